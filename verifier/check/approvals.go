@@ -45,7 +45,7 @@ func readRequest(b []byte) (q request, err error) {
 	return q, err
 }
 
-// slack is the allowed difference between the time of a decision and that of its entry.
+// slack is the allowed difference between the time of a decision and the time of its entry.
 const slack = time.Minute
 
 func (q request) inForce(us int64, slack time.Duration) bool {
@@ -102,7 +102,7 @@ func (v *verifier) approval(index uint64, l *leaf.Leaf) error {
 		m.Ended = true
 	}
 
-	p.State, p.Raw, p.Votes = outcome, nil, nil // it is not needed any more
+	p.State, p.Raw, p.Votes = outcome, nil, nil // the data is not needed any more
 	return nil
 }
 

@@ -1,6 +1,6 @@
-// Package check checks an export of a ledger against what the ledger promises: order, hashes, tree and checkpoints (P9),
-// every intent closed once (P1), certificates and done entries one to one and byte for byte (P2, P3), serials and CRLs (P4),
-// officers' signatures under every sensitive act (P7), and one purpose for each key (P8).
+// Package check checks an export of an audit log against what the log promises: order, hashes, tree and checkpoints (P9), every intent
+// closed once (P1), certificates and done entries one to one and byte for byte (P2, P3), serials and CRLs (P4), officers' signatures under
+// every sensitive act (P7), and one purpose for each key (P8).
 //
 // It goes through the entries once, in order, and keeps 40 bytes per certificate.
 package check
@@ -26,7 +26,8 @@ import (
 type Violation struct {
 	Index uint64 `json:"index"` // the first bad entry
 	What  string `json:"what"`
-	File  string `json:"file,omitempty"` // that no entry records, or a damaged one of the archive; Index is the ledger's size then
+	// a file that no entry records, or a damaged file of the archive; Index is the audit log's size then
+	File string `json:"file,omitempty"`
 }
 
 func (v *Violation) Error() string {
@@ -40,7 +41,7 @@ func bad(index uint64, format string, args ...any) error {
 	return &Violation{Index: index, What: fmt.Sprintf(format, args...)}
 }
 
-// File is a certificate, CRL or signature that must be in the ledger.
+// File is a certificate, CRL or signature that must be in the audit log.
 type File struct {
 	Name  string    `json:"file"`
 	Hash  leaf.Hash `json:"sha256"` // of its DER
@@ -56,15 +57,15 @@ type Trusted struct{ Name, Note string }
 // Options configures a verification.
 type Options struct {
 	Ledger     string    // the expected ledger ID in hex, or ""
-	Trusted    []Trusted // each must be a prefix of this ledger
+	Trusted    []Trusted // each must be a prefix of this audit log
 	Files      []File
 	State      *State // of an earlier verification, or nil
 	Signatures bool   // verify each certificate's signature too, which takes ten times as long
 
-	ReplacementKeys []string // in hex: the only ones that a [Replacement] may name
-	AnyReplacement  bool     // it may name any: for a check on which no auditor's verdict rests
+	ReplacementKeys []string // in hex: the only keys that a [Replacement] may name
+	AnyReplacement  bool     // a replacement may name any key: for a check on which no auditor's verdict rests
 
-	Policy *policy.Policy // that the newest checkpoint must satisfy, or nil
+	Policy *policy.Policy // the policy that the newest checkpoint must satisfy, or nil
 
 	// Observe, if it is set, is called for each entry that this run reads, in order. Its error ends the run. What it has seen is
 	// verified only once [Run] has succeeded, because the last checks need all entries.
@@ -93,7 +94,7 @@ type Report struct {
 	From         uint64        `json:"from"` // entries below were verified before
 	Checkpoints  uint64        `json:"checkpoints"`
 	Intents      uint64        `json:"intents"`
-	Uses         uint64        `json:"uses,omitempty"` // that intents list
+	Uses         uint64        `json:"uses,omitempty"` // the uses that intents list
 	Done         uint64        `json:"done"`
 	Failed       uint64        `json:"failed"`
 	Orphans      uint64        `json:"orphans"`
@@ -130,7 +131,7 @@ type verifier struct {
 	notary  notary
 	newest  checkpoint
 	marks   []checkpoint // to be reached, the smallest first
-	notes   []checkpoint // signed ones, to be judged when all keys are known
+	notes   []checkpoint // signed checkpoints, to be evaluated when all keys are known
 	proved  uint64       // size at which tree and a checkpoint last agreed
 	s       *State
 	report  Report
@@ -145,13 +146,13 @@ type verifier struct {
 	}
 	rosters      rosters
 	before       leaf.Hash    // root of the entries before the current one; of a recovery
-	recovered    tree         // that the last recovery continued from
-	beyond       []checkpoint // larger than the ledger: only a recovery explains them
+	recovered    tree         // the tree that the last recovery continued from
+	beyond       []checkpoint // larger than the audit log: only a recovery explains them
 	genesisGrant leaf.Hash
 	newer        *newerEntry // nil while all entries are known
 
 	evidence, openings sideFile
-	entitled           int               // names that the evidence of the current entry authorizes
+	entitled           int               // the number of names that the evidence of the current entry authorizes
 	erased             map[erased]uint64 // by which entry; only if the export opens anything
 
 	decoded          leaf.Leaf // the current entry
@@ -225,7 +226,7 @@ func (v *verifier) run() (err error) {
 	return v.finish()
 }
 
-// begin reads leaf 0, the checkpoint, the roster, and where an earlier run stopped.
+// begin reads leaf 0, the checkpoint, the user list, and where an earlier run stopped.
 func (v *verifier) begin() error {
 	text, err := v.f.Checkpoint()
 	if err != nil {
@@ -320,8 +321,7 @@ func (v *verifier) mustReadAll() (bool, error) {
 	return true, r.Close()
 }
 
-// readWitnesses are the checkpoints that must be prefixes: the older ones of the export and
-// those that the auditor trusts.
+// readWitnesses are the checkpoints that must be prefixes: the older checkpoints of the export and the checkpoints that the auditor trusts.
 func (v *verifier) readWitnesses() error {
 	for _, t := range v.opt.Trusted {
 		if origin, _, _ := strings.Cut(t.Note, "\n"); origin != v.notary.origin {
@@ -332,7 +332,7 @@ func (v *verifier) readWitnesses() error {
 		}
 	}
 
-	var older []string // those below an earlier run were checked against the tree by it
+	var older []string // an earlier run has checked the checkpoints below its size against the tree
 	err := v.f.Notes(func(text string) error {
 		if sizeOf(text) > v.s.Edge.Size {
 			older = append(older, text)
@@ -499,7 +499,7 @@ func (v *verifier) tile(level int, n uint64, hashes []leaf.Hash) error {
 	return nil
 }
 
-// checkNothingCutOff requires a recovery for each kept checkpoint that is larger than the ledger.
+// checkNothingCutOff requires a recovery for each kept checkpoint that is larger than the audit log.
 func (v *verifier) checkNothingCutOff() error {
 	for _, c := range v.beyond {
 		if !v.s.gaveUp(c.size) {

@@ -45,7 +45,7 @@ func (c *Checkpoint) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// CheckpointVerifiers returns the verifiers of a ledger's checkpoint keys, which are given as SPKI: Ed25519 or ECDSA P-256.
+// CheckpointVerifiers returns the verifiers of an audit log's checkpoint keys, which are given as SPKI: Ed25519 or ECDSA P-256.
 func CheckpointVerifiers(origin string, spkis [][]byte) (note.Verifiers, error) {
 	n, err := newNotary(origin, spkis)
 	return n.keys, err

@@ -151,7 +151,7 @@ type certificate struct {
 	constrained                   bool   // RFC 5280 §4.2.1.10
 	names                         int    // subject alternative names, RFC 5280 §4.2.1.6
 	altNames                      []byte // their elements
-	shard                         uint64 // that its CRL distribution points name, RFC 5280 §4.2.1.13
+	shard                         uint64 // the shard that its CRL distribution points name, RFC 5280 §4.2.1.13
 }
 
 // isBriefCA reports whether the certificate is all that the standing approval of a PKI mount can give.
@@ -279,8 +279,8 @@ type crl struct {
 	this   int64
 	number []byte // RFC 5280 §5.2.3; nil if there is none
 	base   []byte // of a delta CRL, RFC 5280 §5.2.4
-	shard  uint64 // that it says it is for, RFC 5280 §5.2.5
-	named  bool   // it names a shard
+	shard  uint64 // the shard that the CRL says it is for, RFC 5280 §5.2.5
+	named  bool   // the CRL names a shard
 	list   []byte // the entries
 }
 
@@ -361,12 +361,12 @@ func (c crl) entries(fn func(crlEntry)) error {
 // crlEntry is an entry of a CRL. Its times are in seconds since 1970.
 type crlEntry struct {
 	serial  []byte
-	free    bool // it ends a hold, as on a delta CRL
+	free    bool // the entry ends a hold, as on a delta CRL
 	date    int64
 	invalid int64 // the invalidity date (RFC 5280 §5.3.2), or 0
 }
 
-// algorithms are those that issuers sign with, by the OID (RFC 5758, RFC 4055, RFC 8410, RFC 9881).
+// algorithms are the algorithms that issuers sign with, by the OID (RFC 5758, RFC 4055, RFC 8410, RFC 9881).
 var algorithms = []struct {
 	oid string
 	alg x509.SignatureAlgorithm

@@ -75,7 +75,7 @@ var attributeNames = map[string]string{
 	"\x09\x92\x26\x89\x93\xf2\x2c\x64\x01\x19": "DC",
 }
 
-// Subject returns the attributes of the subject for people to read, in the order in which they are encoded.
+// Subject returns the attributes of the subject in human-readable form, in the order in which they are encoded.
 func (d Description) Subject() string {
 	outer := reader{b: d.subject}
 	sets, _ := outer.next(tagSequence)

@@ -52,7 +52,8 @@ func (v *verifier) addIssuer(der []byte) error {
 	return nil
 }
 
-// readIssuer returns what is needed of an issuer's certificate. That of an old CA may have names or a serial that crypto/x509 refuses.
+// readIssuer returns what is needed of an issuer's certificate. The certificate of an old CA may have names or a serial that crypto/x509
+// refuses.
 func readIssuer(der []byte) (*x509.Certificate, error) {
 	if c, err := x509.ParseCertificate(der); err == nil {
 		return c, nil
@@ -70,8 +71,8 @@ func readIssuer(der []byte) (*x509.Certificate, error) {
 	return &x509.Certificate{RawSubjectPublicKeyInfo: c.spki, RawSubject: c.subject, PublicKey: key, NotAfter: time.Unix(c.ends, 0)}, nil
 }
 
-// nextCertificate reads the next certificate of the export; behind is the index of the last. Those that an earlier run has
-// seen are skipped.
+// nextCertificate reads the next certificate of the export; behind is the index of the last certificate. Certificates that an earlier run
+// has seen are skipped.
 func (v *verifier) nextCertificate(behind uint64) (err error) {
 	for {
 		v.cert.index, v.cert.der, err = v.certs.Next()
@@ -196,7 +197,7 @@ func (v *verifier) intent(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 // maxBatch is the largest number of messages that one intent can be for.
 const maxBatch = 4096
 
-// sumAttempts adds up the attempts of a closing entry: a list of member and count.
+// sumAttempts adds up the attempts of a closing entry: a list of HSM and count.
 func sumAttempts(l *leaf.Leaf) (n uint64, err error) {
 	items, err := leaf.List(l.Get(leaf.TagAttempts))
 	for i := 1; i < len(items); i += 2 {
@@ -351,7 +352,7 @@ func (v *verifier) matchFiles(index uint64, artefact leaf.Hash) error {
 	return nil
 }
 
-// event checks an entry for an act that uses no key.
+// event checks an entry for an operation that uses no key.
 func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 	s := v.s
 	key, named := l.Hash(leaf.TagKey)
@@ -401,7 +402,7 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 			return bad(index, "a key that is %q becomes %.20q", was, state)
 		}
 		s.KeyStates[key] = state
-	case leaf.OpMemberState: // ending a member permanently needs a grant; the other changes are protective
+	case leaf.OpMemberState: // removing an HSM permanently needs a grant; the other changes are protective
 		needs = state == "removed" || state == "retired"
 		member := l.Text(leaf.TagMember)
 		if was := s.Members[member]; state != "" && was != state && (was == "removed" || was == "retired") {
@@ -412,7 +413,7 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		s.Retired = s.Retired || state == "retired"
 	case leaf.OpMachine:
 		needs = state == "renewed"
-	case leaf.OpBackup: // a manifest alone gives nothing away
+	case leaf.OpBackup: // a manifest alone reveals nothing
 		needs = named || state != ""
 		if named && v.exceedsGenesis(l) {
 			return bad(index, "without a vote, it wraps a key to a token that leaf 0 does not name")

@@ -12,7 +12,7 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// Follower verifies a growing ledger step by step, each in a time that depends only on its own entries. The rules are those of [Run],
+// Follower verifies a growing audit log step by step, each in a time that depends only on its own entries. It applies the rules of [Run],
 // except that it sees no CRLs, and does not ask which entry records the certificate of an issuer. After an error it must not be used.
 type Follower struct {
 	v       verifier
@@ -31,7 +31,7 @@ type Step struct {
 	Entries      [][]byte        `json:"entries"`
 	Certificates []folder.Record `json:"certificates"`
 	Evidence     []folder.Record `json:"evidence"`
-	Checkpoints  []Checkpoint    `json:"checkpoints"`           // ascending. If there are any, the last ends where the step does
+	Checkpoints  []Checkpoint    `json:"checkpoints"`           // ascending. If there are any, the last checkpoint ends where the step does
 	Authorities  *Authorities    `json:"authorities,omitempty"` // see [Follower.NeedsAuthorities]
 }
 
@@ -44,7 +44,7 @@ type Authorities struct {
 	} `json:"rosters"`
 }
 
-// Divergence is a violation which says that the ledger does not continue an earlier checkpoint: a rollback or a fork.
+// Divergence is a violation which says that the audit log does not continue an earlier checkpoint: a rollback or a fork.
 type Divergence struct{ Violation }
 
 func (d *Divergence) Unwrap() error { return &d.Violation }
@@ -105,7 +105,7 @@ func (f *Follower) NeedsAuthorities(entries [][]byte) bool {
 	return false
 }
 
-// Advance verifies the next entries. If they reach the size of kept, they must have its root. Its errors are those of [Run].
+// Advance verifies the next entries. If they reach the size of kept, they must have its root. It returns the errors of [Run].
 func (f *Follower) Advance(step Step, kept Checkpoint) error {
 	v := &f.v
 	end := step.From + uint64(len(step.Entries))
@@ -145,7 +145,7 @@ func (f *Follower) Advance(step Step, kept Checkpoint) error {
 	return f.checkSignatures(step.Checkpoints)
 }
 
-// begin takes the ledger's name and first keys from entry 0.
+// begin takes the audit log's name and first keys from entry 0.
 func (f *Follower) begin(genesis []byte) error {
 	v := &f.v
 	g, origin, keys, err := leaf.GenesisOf(genesis)
@@ -270,7 +270,7 @@ func (f *Follower) checkSerials() error {
 // maxRecent bounds the checkpoints that [Follower.Includes] knows without asking: about an hour's of a busy CA.
 const maxRecent = 4096
 
-// checkSignatures checks who has signed the checkpoints of a step. The last one is verified then.
+// checkSignatures checks who has signed the checkpoints of a step. The last checkpoint is verified then.
 func (f *Follower) checkSignatures(checkpoints []Checkpoint) error {
 	if len(checkpoints) == 0 {
 		return nil
@@ -309,8 +309,8 @@ func (f *Follower) checkSignatures(checkpoints []Checkpoint) error {
 
 // CheckComplete runs the checks that hold only at the newest checkpoint.
 //
-// An export is made while all is well, but a follower also sees the moment after a restart, when old intents are about to be closed. So
-// an intent that is too old is a violation only if the ledger goes on for as long again without closing it.
+// An export is made while all is well, but a follower also sees the moment after a restart, when old intents are about to be closed. So an
+// intent that is too old is a violation only if the audit log goes on for as long again without closing it.
 func (f *Follower) CheckComplete() error {
 	s := f.v.s
 	overdue := map[uint64]int64{}
@@ -339,8 +339,8 @@ func (f *Follower) CheckComplete() error {
 	return s.Restore.finish()
 }
 
-// Includes reports whether a checkpoint is one of the verified entries. The tiles are read only for one that is not recent, and
-// an error is about them.
+// Includes reports whether a checkpoint is a checkpoint of the verified entries. The tiles are read only for a checkpoint that is not
+// recent, and an error is about the tiles.
 func (f *Follower) Includes(c Checkpoint, tiles tlog.TileReader) (bool, error) {
 	if c.Origin != f.signed.Origin || c.Size > f.signed.Size {
 		return false, nil

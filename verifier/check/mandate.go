@@ -11,7 +11,7 @@ import (
 // mandate is what a grant allows, and how much of it was used.
 type mandate struct {
 	Acts  []string     `json:"acts"`
-	Used  map[int]bool `json:"used,omitempty"` // by index in Acts: those that count once
+	Used  map[int]bool `json:"used,omitempty"` // by index in Acts: the acts that count once
 	Ended bool         `json:"ended,omitempty"`
 }
 
@@ -23,8 +23,8 @@ func newMandate(acts [][]byte) *mandate {
 	return m
 }
 
-// checkGrant requires the grant that an entry names to have been made earlier, for exactly that act, and not to be used up (P7);
-// needs: the entry must name one.
+// checkGrant requires the grant that an entry names to have been made earlier, for exactly that act, and not to be used up (P7); needs: the
+// entry must name a grant.
 func (s *State) checkGrant(index uint64, l *leaf.Leaf, needs bool) error {
 	g, named := l.Hash(leaf.TagGrant)
 	m := s.Grants[g]
@@ -45,8 +45,8 @@ func (s *State) checkGrant(index uint64, l *leaf.Leaf, needs bool) error {
 	return nil
 }
 
-// exceedsGenesis reports whether an entry wraps a key under the grant of leaf 0, to a token that leaf 0 does not designate. Nobody
-// voted for that grant, and it never ends.
+// exceedsGenesis reports whether an entry wraps a key under the grant of leaf 0, to a token that leaf 0 does not designate. Nobody voted
+// for that grant, and it never expires.
 func (v *verifier) exceedsGenesis(l *leaf.Leaf) bool {
 	grant, _ := l.Hash(leaf.TagGrant)
 	m := v.s.Grants[grant]
@@ -56,8 +56,8 @@ func (v *verifier) exceedsGenesis(l *leaf.Leaf) bool {
 	return !m.use(act{words: []string{"backup-recipient", l.Text(leaf.TagRecipient), l.Text(leaf.TagSerialNumber)}})
 }
 
-// act is what an entry does in the words of the acts that officers sign: the first says
-// what, the others to whom. The rest of an act, which entries do not repeat, is not compared.
+// act is what an entry does in the words of the acts that officers sign: the first word says what is done, the other words to whom. The
+// rest of an act, which entries do not repeat, is not compared.
 type act struct {
 	words []string
 	once  bool // a grant allows it only once
@@ -78,7 +78,7 @@ func actsOf(l *leaf.Leaf) []act {
 	once := func(words ...string) act { return act{words: words, once: true} }
 	any := func(words ...string) act { return act{words: words} }
 
-	// with a role it is a different act
+	// with a role joining is a different act
 	joins := act{words: []string{"add-member", member, serial}, once: l.Op == leaf.OpMemberAdd, whole: true}
 	if role := l.Text(leaf.TagRole); role != "" && joins.once {
 		joins.words = append(joins.words, role)
@@ -125,7 +125,7 @@ func actsOf(l *leaf.Leaf) []act {
 		issuer, _ := l.Hash(leaf.TagIssuer)
 		cert, _ := l.Hash(leaf.TagArtefact)
 		return []act{{words: []string{"renew-issuer", l.Text(leaf.TagIssuerName), issuer.String(), cert.String()}, once: true, whole: true}}
-	case leaf.OpMachine: // its entry names the machine by a digest, so only their number is compared
+	case leaf.OpMachine: // its entry names the service account by a digest, so only the number of such entries is compared
 		return []act{once("renew-machine")}
 	case leaf.OpRecovery:
 		return []act{any("recover-ledger")}

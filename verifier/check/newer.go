@@ -21,7 +21,7 @@ func (e *newerEntry) Error() string {
 
 func (e *newerEntry) Unwrap() error { return e.why }
 
-// entryUnlessNewer checks an entry, unless it or an earlier one is unknown.
+// entryUnlessNewer checks an entry, unless it or an earlier entry is unknown.
 func (v *verifier) entryUnlessNewer(index uint64, h leaf.Hash, raw []byte) error {
 	if v.newer != nil {
 		return nil
@@ -47,9 +47,9 @@ func (v *verifier) entryUnlessNewer(index uint64, h leaf.Hash, raw []byte) error
 	return v.entry(index, h, l)
 }
 
-// declineNewer ends a run that has met an unknown entry. A forger would like to be told "newer" in place of a violation. So the
-// tree has been compared with all checkpoints as usual, and the first one that covers the entry must be signed by a key that the
-// entries before it name. Later ones may be signed by keys that the unread entries name.
+// declineNewer ends a run that has met an unknown entry. A forger would like to be told "newer" in place of a violation. So the tree has
+// been compared with all checkpoints as usual, and the first checkpoint that covers the entry must be signed by a key that the entries
+// before it name. Later checkpoints may be signed by keys that the unread entries name.
 func (v *verifier) declineNewer() error {
 	if err := v.checkNothingCutOff(); err != nil {
 		return err

@@ -27,7 +27,7 @@ type checkpoint struct {
 	origin string
 	size   uint64
 	root   leaf.Hash
-	from   string // where it was found
+	from   string // where the checkpoint was found
 	kept   bool   // by the auditor: a recovery may have given up its entries
 
 	by   []uint32 // IDs of the keys whose lines are verified
@@ -55,7 +55,7 @@ func (k noteKey) Verify(msg, sig []byte) bool {
 	return false
 }
 
-// notary opens the notes of one ledger.
+// notary opens the notes of one audit log.
 type notary struct {
 	origin string
 	keys   note.Verifiers
@@ -97,9 +97,8 @@ func newNoteKey(origin string, spki []byte) (noteKey, error) {
 	return noteKey{origin, binary.BigEndian.Uint32(sum[:]), pub}, nil
 }
 
-// open reads a signed note and verifies the lines of the keys that are known. One without
-// such a line is not an error as long as it has others under the ledger's name: their keys may
-// become known.
+// open reads a signed note and verifies the lines of the keys that are known. A note without such a line is not an error as long as it has
+// other lines under the audit log's name: their keys may become known.
 func (n notary) open(text, from string) (c checkpoint, err error) {
 	opened, err := note.Open([]byte(text), n.keys)
 	var unsigned *note.UnverifiedNoteError
@@ -135,7 +134,7 @@ type openedNote struct {
 	err error
 }
 
-// openAll is open for many notes, in parallel: a ledger has one for every second in which something was signed.
+// openAll is open for many notes, in parallel: an audit log has a note for every second in which something was signed.
 func (n notary) openAll(texts []string, from string) []openedNote {
 	out := make([]openedNote, len(texts))
 	inParallel(len(texts), func(i int) { out[i].checkpoint, out[i].err = n.open(texts[i], from) })

@@ -5,7 +5,7 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// Entry is an entry that has passed the checks which need no later ones. Its memory is reused for the next entry.
+// Entry is an entry that has passed the checks which need no later entries. Its memory is reused for the next entry.
 type Entry struct {
 	Index uint64
 	Leaf  *leaf.Leaf
@@ -16,7 +16,7 @@ type Entry struct {
 	Key leaf.Hash
 	// Certificate is the DER of the certificate that a done entry records, or nil.
 	Certificate []byte
-	// Roster is set if the entry puts a list of people into force, as entry 0 does.
+	// Roster is set if the entry puts a user list into force, as entry 0 does.
 	Roster *folder.Roster
 	// Officer is the name of the person who signed a request or a vote.
 	Officer string
@@ -30,7 +30,7 @@ type Entry struct {
 	Address string
 }
 
-// IsDiscardedCRL reports whether the entry closes an intent whose CRL was signed and then thrown away. That happens when two nodes sign one
+// IsDiscardedCRL reports whether the entry closes an intent whose CRL was signed and then discarded. That happens when two nodes sign a CRL
 // at the same time. Its kind is orphan, but its outcome is known.
 func (e Entry) IsDiscardedCRL() bool {
 	l := e.Leaf

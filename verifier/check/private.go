@@ -56,7 +56,7 @@ func (b *sideFile) next(from uint64, first bool) (err error) {
 
 func (b *sideFile) close() {
 	if b.r != nil {
-		b.r.Close() // it was only read
+		b.r.Close() // the file was only read
 	}
 }
 

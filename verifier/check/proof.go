@@ -18,7 +18,7 @@ import (
 // MaxProof bounds a proof bundle, in bytes.
 const MaxProof = 1 << 20
 
-// Proven is what a proof bundle shows: that one entry is in a ledger.
+// Proven is what a proof bundle shows: that one entry is in an audit log.
 type Proven struct {
 	Origin string    `json:"origin"`
 	Ledger string    `json:"ledger"`
@@ -31,13 +31,13 @@ type Proven struct {
 	Files  []File    `json:"files,omitempty"`
 	Use    *Use      `json:"use,omitempty"`
 
-	Replaced *Replacement `json:"replacement,omitempty"` // whose key is trusted besides those of leaf 0
+	Replaced *Replacement `json:"replacement,omitempty"` // the replacement whose key is trusted besides the keys of leaf 0
 
 	Cosigned []policy.Cosignature `json:"cosigned,omitempty"` // by the witnesses of the policy
 }
 
-// Proof checks a proof bundle: leaf 0, which names the ledger and its checkpoint keys, and a C2SP tlog-proof whose extra data
-// is the entry. Of the options it uses Ledger, ReplacementKeys, Policy and Files: each file must be what the entry records.
+// Proof checks a proof bundle: leaf 0, which names the audit log and its checkpoint keys, and a C2SP tlog-proof whose extra data is the
+// entry. Of the options it uses Ledger, ReplacementKeys, Policy and Files: each file must be what the entry records.
 func Proof(b []byte, opt Options) (p Proven, err error) {
 	var bundle struct {
 		Version int
@@ -58,7 +58,7 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		return p, errors.New("it is neither the folder of an export nor a proof bundle")
 	}
 
-	// What is newer is declined only once the proof has shown that the ledger's key vouches for it.
+	// What is newer is declined only once the proof has shown that the audit log's key vouches for it.
 	g, origin, keys, newerGenesis := leaf.GenesisOf(bundle.Genesis)
 	if newerGenesis != nil && !errors.Is(newerGenesis, leaf.ErrNewer) {
 		return p, bad(0, "%v", newerGenesis)

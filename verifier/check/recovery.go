@@ -8,22 +8,22 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// Recovery is a place where the officers let the ledger continue from an older database. Checkpoints of more than Kept and up
-// to Known entries may cover what they gave up.
+// Recovery is a place where the officers let the audit log continue from an older database. Checkpoints of more than Kept and up to Known
+// entries may cover what they gave up.
 type Recovery struct {
-	Entry uint64 `json:"entry"` // the ledger continued from this size
+	Entry uint64 `json:"entry"` // the audit log continued from this size
 	Kept  uint64 `json:"kept"`  // entries below this one were not given up
 	Known uint64 `json:"known"` // entries that were known before
 	Why   string `json:"why,omitempty"`
 }
 
-// tree is the size and the root of the entries that a warrant names.
+// tree is the size and the root of the entries that a signed approval names.
 type tree struct {
 	size uint64
 	root leaf.Hash
 }
 
-// signsRoot reports whether an encoded entry records a recovery or a replacement, whose warrants name the tree before them.
+// signsRoot reports whether an encoded entry records a recovery or a replacement, whose signed approvals name the tree before them.
 func signsRoot(entry []byte) bool {
 	if len(entry) <= 7 {
 		return false
@@ -53,7 +53,7 @@ func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
 	return nil
 }
 
-// fileWarrant checks a warrant that the officers in force signed without a server, and notes its grant.
+// fileWarrant checks an approval that the officers in force signed without a server, and notes its grant.
 func (v *verifier) fileWarrant(index uint64, l *leaf.Leaf, fits func(request) bool) error {
 	items, q, err := warrantIn(index, l)
 	if err != nil {

@@ -119,7 +119,7 @@ func (s *State) panelOf(index uint64, l *leaf.Leaf, q request) (*panel, error) {
 	return policy.Approvers, nil
 }
 
-// narrowedTo returns the roster in which the people of a panel vote, and nobody else. Both may be nil.
+// narrowedTo returns the user list in which the officers of a panel vote, and nobody else. Both may be nil.
 func (r *roster) narrowedTo(p *panel) *roster {
 	if r == nil || p == nil {
 		return r
@@ -136,7 +136,7 @@ func (r *roster) narrowedTo(p *panel) *roster {
 // Hashes counts the signatures of files by what is known about the hash of the file that each intent records.
 type Hashes struct {
 	Checked uint64 `json:"checked"` // somebody besides the requester derived the signed digest from that file
-	Stated  uint64 `json:"stated"`  // it is only the requester's statement
+	Stated  uint64 `json:"stated"`  // the file is only the requester's statement
 }
 
 // noteFileHash counts the signature of a file, and tells the auditor who has asked about that signature.

@@ -12,7 +12,7 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// Replacement is a place where the officers replaced lost HSMs. No earlier key can vouch for the next one, so they signed it.
+// Replacement is a place where the officers replaced lost HSMs. No earlier key can vouch for the next key, so they signed it.
 type Replacement struct {
 	Entry uint64    `json:"entry"`
 	Key   leaf.Hash `json:"key"` // SHA-256 of the SPKI of the new checkpoint key
@@ -61,7 +61,7 @@ func (v *verifier) replacement(index uint64, l *leaf.Leaf) error {
 	return nil
 }
 
-// replaced is the entry of a replacement in a proof bundle, with the rosters that lead from leaf 0 to its officers.
+// replaced is the entry of a replacement in a proof bundle, with the user lists that lead from leaf 0 to its officers.
 type replaced struct {
 	Entry    []byte
 	Officers struct {
@@ -70,7 +70,7 @@ type replaced struct {
 	}
 }
 
-// key returns the checkpoint key that officers of the ledger of leaf 0 named.
+// key returns the checkpoint key that officers of the audit log of leaf 0 named.
 func (r *replaced) key(genesis *leaf.Leaf) (spki []byte, by Replacement, err error) {
 	var l leaf.Leaf
 	if err := leaf.Decode(r.Entry, &l); err != nil {

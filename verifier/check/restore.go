@@ -10,20 +10,20 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// restore is what the entries record about the restore that began a ledger.
+// restore is what the entries record about the restore that began an audit log.
 type restore struct {
 	Previous  string    `json:"previous"` // last checkpoint of the predecessor; "": there is none
 	Manifest  leaf.Hash `json:"manifest"` // of the backup
 	Warranted bool      `json:"warranted"`
 	Carried   uint64    `json:"carried"` // revocations
 	Ended     bool      `json:"ended"`
-	Succeeds  string    `json:"succeeds"` // id of the predecessor, once its officers' warrant is verified
+	Succeeds  string    `json:"succeeds"` // id of the predecessor, once its officers' signed approval is verified
 }
 
 func (r *restore) origin() string { origin, _, _ := strings.Cut(r.Previous, "\n"); return origin }
 
-// restored follows the entries of a restore: first the warrant of the predecessor's
-// officers, then keys and issuers from the one manifest, then the end.
+// restored follows the entries of a restore: first the signed approval of the predecessor's officers, then keys and issuers from the one
+// manifest, then the end.
 func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 	r := &v.s.Restore
 	manifest, _ := l.Hash(leaf.TagManifest)
@@ -47,7 +47,7 @@ func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 	key, named := l.Hash(leaf.TagKey)
 	if named {
 		purpose, _ := l.Uint(leaf.TagPurpose)
-		v.s.KeyStates[key] = l.Text(leaf.TagState) // as it was in the predecessor
+		v.s.KeyStates[key] = l.Text(leaf.TagState) // the key's state in the predecessor
 		if v.s.KeyStates[key] == "destroyed" {
 			v.s.Destroyed[key] = index
 		}
@@ -73,11 +73,11 @@ func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 	return nil
 }
 
-// warrantSlack is how long after its expiry a warrant may still be recorded.
+// warrantSlack is how long after its expiry a signed approval may still be recorded.
 const warrantSlack = time.Hour
 
-// warrant checks that a quorum of the predecessor's officers, who are those of this ledger, signed for exactly this manifest;
-// leaf 0 of the predecessor shows whose officers they were.
+// warrant checks that a quorum of the predecessor's officers, who are also the officers of this audit log, signed for exactly this
+// manifest; leaf 0 of the predecessor shows whose officers they were.
 func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 	r := &v.s.Restore
 	zero, origin, keys, err := leaf.GenesisOf(l.Get(leaf.TagPredecessor))
@@ -126,8 +126,8 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 	return nil
 }
 
-// warrantVotes checks that a quorum of distinct officers, none of them the requester, approved exactly the proposal that is
-// the first of items; the others are SHA-256 of SPKI ‖ signature.
+// warrantVotes checks that a quorum of distinct officers, none of them the requester, approved exactly the proposal that is the first of
+// items; the other items are SHA-256 of SPKI ‖ signature.
 func (v *verifier) warrantVotes(index uint64, items [][]byte, q request) error {
 	r := v.rosters.by[q.roster]
 	if r == nil { // an earlier run knew them, this export does not

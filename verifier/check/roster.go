@@ -29,21 +29,21 @@ const (
 	rejects  = 2
 )
 
-// rosters are all rosters that were ever in force, by their digests.
+// rosters are all user lists that were ever in force, by their digests.
 type rosters struct {
 	by  map[leaf.Hash]*roster
 	all []*roster // oldest first
-	why string    // why they cannot be used; "" if they can
+	why string    // why the user lists cannot be used; "" if they can
 }
 
-// roster is who may decide, and how many must.
+// roster says who may decide, and how many must approve.
 type roster struct {
 	folder.Roster
 	digest leaf.Hash
 	keys   map[leaf.Hash]key // by SPKI
 
-	warrant folder.Warrant // from the previous officers; the first roster has none
-	entry   uint64         // that put it into force; 0: none of this ledger
+	warrant folder.Warrant // from the previous officers; the first user list has none
+	entry   uint64         // the entry that put the user list into force; 0: no entry of this audit log
 }
 
 // key is one of an officer's keys.
@@ -54,8 +54,8 @@ type key struct {
 	spki    []byte
 }
 
-// readRosters takes the officers of the export if the digest of one roster appears in leaf
-// 0. Otherwise it is only an error once a decision is to be checked.
+// readRosters takes the officers of the export if the digest of one user list appears in leaf 0. Otherwise it is only an
+// error once a decision is to be checked.
 func readRosters(f *folder.Folder, g leaf.Leaf) (r rosters, err error) {
 	file, err := f.Rosters()
 	if errors.Is(err, folder.ErrMissing) {
@@ -119,8 +119,8 @@ func (r *rosters) add(one *roster) {
 // maxQuorum bounds every quorum, in [2, 20] overall and [1, 20] for a group.
 const maxQuorum = 20
 
-// flaw reports why a roster is invalid even if its digest matches: the digest of version 0 covers only names, keys and the
-// quorum, and every digest only 16 bits of a number.
+// flaw reports why a user list is invalid even if its digest matches: the digest of version 0 covers only names, keys and the quorum, and
+// every digest only 16 bits of a number.
 func flaw(r folder.Roster) string {
 	more := len(r.Groups) > 0 || r.CLI != 0 || r.RPID != "" || len(r.Origins) > 0
 	for _, o := range r.Officers {
@@ -146,9 +146,9 @@ func flaw(r folder.Roster) string {
 	return ""
 }
 
-// digestOf is, for version 0, H("roster", quorum u16 ‖ (name, SPKI)*) in the order of the SPKIs; for others
-// H("people", version u64 ‖ quorum u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), these in the order of their names.
-// Texts are prefixed with u32 lengths, lists with u16 counts.
+// digestOf is, for version 0, H("roster", quorum u16 ‖ (name, SPKI)*) in the order of the SPKIs; for other versions H("people", version u64
+// ‖ quorum u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), these in the order of their names. Texts are prefixed with u32 lengths,
+// lists with u16 counts.
 func digestOf(r folder.Roster) leaf.Hash {
 	var b []byte
 	n := func(n int) { b = binary.BigEndian.AppendUint16(b, uint16(n)) }
@@ -243,7 +243,7 @@ func (r *roster) verifyAssertion(spki []byte, challenge leaf.Hash, signature []b
 		Origin      string `json:"origin"`
 		CrossOrigin bool   `json:"crossOrigin"`
 	}
-	if err := json.Unmarshal(client, &says); err != nil { // a member that is listed twice is refused
+	if err := json.Unmarshal(client, &says); err != nil { // a JSON member that is listed twice is refused
 		return err
 	}
 
@@ -284,7 +284,7 @@ func (r *roster) verifyAssertion(spki []byte, challenge leaf.Hash, signature []b
 	return nil
 }
 
-// isRequester reports whether a requester is this officer, or a machine of theirs: the requester has no vote.
+// isRequester reports whether a requester is this officer, or a service account of theirs: the requester has no vote.
 func isRequester(requester, officer string) bool {
 	if machine, ok := strings.CutPrefix(requester, "machine:"); ok {
 		_, requester, _ = strings.Cut(machine, "/")
@@ -325,8 +325,8 @@ func (r *roster) shortfall(keys []leaf.Hash) string {
 	return ""
 }
 
-// checkSuccession checks that the officers of each roster approved the next, from one digest to another: in a predecessor's ledger,
-// which is not available.
+// checkSuccession checks that the officers of each user list approved the next user list, from one digest to another: in a predecessor's
+// audit log, which is not available.
 func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
 	at := slices.IndexFunc(r.all, func(x *roster) bool { return x.digest == from })
 	if at < 0 {
@@ -350,7 +350,7 @@ func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
 	return nil
 }
 
-// checkApproved checks that officers approved a roster to follow another, in a ledger.
+// checkApproved checks that officers approved a user list to follow another user list, in an audit log.
 func (r rosters) checkApproved(next, before *roster, ledger leaf.Hash) error {
 	q, err := readRequest(next.warrant.Proposal)
 	isChange := err == nil && q.ledger == ledger && q.action == "change-roster" && len(q.targets) == 1
@@ -360,7 +360,7 @@ func (r rosters) checkApproved(next, before *roster, ledger leaf.Hash) error {
 	return next.checkVotes(r.by[q.roster], q)
 }
 
-// checkVotes checks the warrant of a roster against the officers whom its request names.
+// checkVotes checks the signed approval of a user list against the officers whom its request names.
 func (r *roster) checkVotes(before *roster, q request) error {
 	var keys []leaf.Hash
 	seen := map[string]bool{}

@@ -73,7 +73,7 @@ func (s *State) noteTerms(r revocation, l *leaf.Leaf) error {
 	return nil
 }
 
-// crlName stands for the CRL of a shard, or its delta CRL. That of shard 0 is the issuer's.
+// crlName stands for the CRL of a shard, or its delta CRL. The name for shard 0 is the issuer's name.
 func crlName(issuer leaf.Hash, shard uint64, delta bool) leaf.Hash {
 	if shard == 0 && !delta {
 		return issuer
@@ -110,8 +110,8 @@ type scope struct {
 	Since  uint64    `json:"since,omitempty"`
 }
 
-// crlIntent checks that numbers and coverage only increase (P4). So does thisUpdate, unless the last one was in the future:
-// clocks get corrected, and CRLs are ordered by number (RFC 5280 §5.2.3).
+// crlIntent checks that numbers and coverage only increase (P4). So does thisUpdate, unless the last thisUpdate was in the future: clocks
+// get corrected, and CRLs are ordered by number (RFC 5280 §5.2.3).
 func (s *State) crlIntent(index uint64, in *openIntent, l *leaf.Leaf) error {
 	number, numbered := l.Uint(leaf.TagCRLNumber)
 	if !numbered {
@@ -126,7 +126,7 @@ func (s *State) crlIntent(index uint64, in *openIntent, l *leaf.Leaf) error {
 	name := crlName(in.Issuer, in.Shard, in.Delta)
 	last, again := s.Scopes[name]
 	now := scope{Issuer: in.Issuer, Number: number, This: in.This, Covers: in.Covers, Base: in.Base, Since: in.Since}
-	if in.Delta { // it belongs to the newest complete one
+	if in.Delta { // a delta CRL belongs to the newest complete CRL
 		whole := s.CRLs[crlName(in.Issuer, in.Shard, false)]
 		goesOn := in.Base == whole.Number && in.Since == whole.Covers || again && in.Base == last.Base && in.Since == last.Since
 		if number != whole.Number || in.This != whole.This || in.Covers != whole.Covers || !goesOn {
@@ -141,7 +141,7 @@ func (s *State) crlIntent(index uint64, in *openIntent, l *leaf.Leaf) error {
 		last.This = of.This
 	}
 
-	early := last.This > uint64(l.Time/1e6) // it was dated ahead of this entry: the clock had run ahead
+	early := last.This > uint64(l.Time/1e6) // the last CRL was dated ahead of this entry: the clock had run ahead
 	if known && number <= of.Number || (again || last.This > 0) && in.This <= last.This && !early || in.Covers < last.Covers ||
 		in.Covers > index {
 		return bad(index, "CRL %d goes back before CRL %d, or covers what does not exist yet", number, of.Number)
@@ -155,8 +155,8 @@ func (s *State) crlIntent(index uint64, in *openIntent, l *leaf.Leaf) error {
 // stateLost is the state of a revocation of a serial whose entry was lost; see recovery.go.
 const stateLost = "lost"
 
-// revoke follows a revocation. One of a predecessor's certificate comes with the restore, from the predecessor's CRL, or
-// later with the certificate's expiry time.
+// revoke follows a revocation. A revocation of a predecessor's certificate comes with the restore, from the predecessor's CRL, or later
+// with the certificate's expiry time.
 func (s *State) revoke(index uint64, l *leaf.Leaf) error {
 	issuer, ok := l.Hash(leaf.TagIssuer)
 	serial := l.Get(leaf.TagSerial)
@@ -291,8 +291,8 @@ func (v *verifier) serialsAndCRLs() error {
 	return v.crls()
 }
 
-// replaySerial replays the history of one serial: a hold ends or is replaced by another reason; any other reason can be replaced only
-// by a key compromise, and that only to give it a date, or an earlier one.
+// replaySerial replays the history of one serial: a hold ends or is replaced by another reason; any other reason can be replaced only by a
+// key compromise, and that only to give it a date, or an earlier date.
 func (v *verifier) replaySerial(all []revocation, ends map[uint64]int64) error {
 	known, found := v.s.find(all[0].of)
 	first := all[0]
@@ -364,8 +364,8 @@ func (s *State) find(of digest16) (serialRecord, bool) {
 	return s.serials[i], true
 }
 
-// orphansEnds reads the expiry times of orphans, certificates that may exist but were never released. The ledger does not
-// say, so the exporter is trusted: it decides only whether such a serial may already be off a CRL.
+// orphansEnds reads the expiry times of orphans, certificates that may exist but were never released. The audit log does not say, so the
+// exporter is trusted: it decides only whether such a serial may already be off a CRL.
 func (v *verifier) orphansEnds() (map[uint64]int64, error) {
 	out := map[uint64]int64{}
 	r, err := v.f.Orphans()
@@ -528,7 +528,7 @@ type listed struct {
 	crlEntry
 }
 
-// showsCompromise reports whether both dates of the entry are the same, and no later than that of a compromise.
+// showsCompromise reports whether both dates of the entry are the same, and no later than the date of a compromise.
 func (l listed) showsCompromise(since int64) bool { return l.invalid == l.date && l.date <= since }
 
 // checkCRLEntries checks the entries of a CRL against what was revoked when it was made.
@@ -598,7 +598,7 @@ func (s *State) datesCompromise(of digest16) bool {
 	return false
 }
 
-// backsCRLEntry reports whether a CRL entry is backed by a ledger entry: a revocation that had not ended, or the end of a hold.
+// backsCRLEntry reports whether a CRL entry is backed by an audit log entry: a revocation that had not ended, or the end of a hold.
 func (s *State) backsCRLEntry(l listed, c recordedCRL) bool {
 	i, _ := slices.BinarySearchFunc(s.revoked, l.of, func(r revocation, of digest16) int { return bytes.Compare(r.of[:], of[:]) })
 	for ; i < len(s.revoked) && s.revoked[i].of == l.of; i++ {

@@ -9,14 +9,14 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// signer is a key that may sign checkpoints: of leaf 0, or of a member that joined later. The latter counts from the first
-// checkpoint that covers its generation and is signed by a key that already counted: a grant says that some key was
-// generated, not which. The key of a replacement counts at once.
+// signer is a key that may sign checkpoints: a key of leaf 0, or of an HSM that joined later. The latter counts from the first checkpoint
+// that covers its generation and is signed by a key that already counted: a grant says that some key was generated, not which. The key of a
+// replacement counts at once.
 type signer struct {
 	SPKI    []byte `json:"spki"`
 	Birth   uint64 `json:"birth"`   // its entry; 0: leaf 0 names it
 	Vouched uint64 `json:"vouched"` // size of that checkpoint; 0: none yet
-	End     uint64 `json:"end"`     // entry that ended it; 0: none
+	End     uint64 `json:"end"`     // entry that retired the key; 0: none
 }
 
 func (s signer) counts(size uint64) bool {
@@ -145,15 +145,15 @@ func (v *verifier) checkNotes() error {
 	return nil
 }
 
-// The purposes that members with a role hold keys for.
+// The purposes that HSMs with a role hold keys for.
 const (
 	purposeIssuer     = 1
 	purposeCheckpoint = 3
 	purposeProbe      = 7
 )
 
-// checkRole enforces a member's role: a token of role checkpoint has no other keys, before it joins and after; one of role offline
-// has only those of issuers that were generated there, and they stay there.
+// checkRole enforces an HSM's role: a token of role checkpoint has no other keys, before it joins and after; a token of role offline has
+// only the keys of issuers that were generated there, and they stay there.
 func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 	token, role := l.Text(leaf.TagSerialNumber), l.Text(leaf.TagRole)
 	switch l.Op {

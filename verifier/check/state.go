@@ -9,9 +9,9 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// State is what a verification has to keep so that the next one continues from there: the
-// right edge of the tree and what the entries have left open. Nobody signs it: it is the
-// auditor's own. It is bound to the ledger, and to its first Edge.Size entries by their hash.
+// State is what a verification has to keep so that the next verification continues from there: the right edge of the tree and what the
+// entries have left open. Nobody signs it: it is the auditor's own. It is bound to the audit log, and to its first Edge.Size entries by
+// their hash.
 type State struct {
 	Version    int                       `json:"version"`
 	Origin     string                    `json:"origin"`
@@ -25,7 +25,7 @@ type State struct {
 	CRLs       map[leaf.Hash]recordedCRL `json:"crls"`    // by crlName
 	Issuers    []leaf.Hash               `json:"issuers"`
 	Certified  map[leaf.Hash]bool        `json:"certified"` // issuers' certificates: an entry records it
-	Keys       map[leaf.Hash]uint64      `json:"keys"`      // their one purpose (P8)
+	Keys       map[leaf.Hash]uint64      `json:"keys"`      // the single purpose of each key (P8)
 	Destroyed  map[leaf.Hash]uint64      `json:"destroyed"` // keys: by which entry
 	KeyStates  map[leaf.Hash]string      `json:"key_states"`
 	Roster     leaf.Hash                 `json:"roster"` // digest
@@ -34,8 +34,8 @@ type State struct {
 	Signers    []signer                  `json:"signers"` // keys of checkpoints
 	Roles      map[string]string         `json:"roles"`   // of tokens, by serial number
 	Others     map[string]bool           `json:"others"`  // tokens with keys that are not for checkpoints or probes
-	Offline    map[leaf.Hash]bool        `json:"offline"` // keys of offline members
-	Members    map[string]string         `json:"members"` // the state of members that are not active
+	Offline    map[leaf.Hash]bool        `json:"offline"` // keys of offline HSMs
+	Members    map[string]string         `json:"members"` // the state of HSMs that are not active
 	Retired    bool                      `json:"retired"`
 	Mounted    bool                      `json:"mounted,omitempty"` // a PKI mount has been in force
 	Signing    []signingPolicy           `json:"signing_policies,omitempty"`
@@ -56,7 +56,7 @@ type State struct {
 	serialAt map[digest16]int // the index of serials that a [Follower] keeps, because it cannot sort them at each step
 }
 
-// Export is the entry by which a key left the HSMs. From then on, the ledger may lack uses of that key.
+// Export is the entry by which a key left the HSMs. From then on, the audit log may lack uses of that key.
 type Export struct {
 	Entry uint64 `json:"entry"`
 	Key   string `json:"key"`
@@ -92,12 +92,12 @@ type openIntent struct {
 	Covers   uint64    `json:"covers,omitempty"`
 	Delta    bool      `json:"delta,omitempty"`    // of a delta CRL; then:
 	Base     uint64    `json:"base,omitempty"`     // number of its base
-	Since    uint64    `json:"since,omitempty"`    // that the base covers
+	Since    uint64    `json:"since,omitempty"`    // the size that the base covers
 	Shard    uint64    `json:"shard,omitempty"`    // of a certificate or CRL
-	Batch    uint64    `json:"batch,omitempty"`    // messages that it is for; 0: one, and no batch
+	Batch    uint64    `json:"batch,omitempty"`    // messages that the intent is for; 0: one, and no batch
 	Tries    uint64    `json:"tries,omitempty"`    // of a batch: how often each may be tried
-	Entitled int       `json:"entitled,omitempty"` // names that its evidence authorizes; 0: it does not say
-	OfFile   bool      `json:"of_file,omitempty"`  // it records the hash of a file; then:
+	Entitled int       `json:"entitled,omitempty"` // names that its evidence authorizes; 0: the evidence does not say
+	OfFile   bool      `json:"of_file,omitempty"`  // the intent records the hash of a file; then:
 	Checked  string    `json:"checked,omitempty"`  // who has checked that hash
 
 	at int // in State.serials

@@ -7,11 +7,11 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// A request outlasts the changes of the roster that only add people. The people of the roster that it names decide it, and their
-// votes would count under the roster in force too (docs/reference/encodings.md).
+// A request outlasts the changes of the user list that only add users. The users of the user list that it names decide it, and their votes
+// would count under the user list in force too (docs/reference/encodings.md).
 
-// stillCounts reports whether the request of a grant was made under the roster in force, or under an earlier one that the entry
-// names and to which people were only added.
+// stillCounts reports whether the request of a grant was made under the user list in force, or under an earlier user list that the entry
+// names and to which users were only added.
 func (v *verifier) stillCounts(grant *leaf.Leaf, asked leaf.Hash) bool {
 	named, isEarlier := grant.Hash(leaf.TagEarlierRoster)
 	if !isEarlier {
@@ -20,7 +20,7 @@ func (v *verifier) stillCounts(grant *leaf.Leaf, asked leaf.Hash) bool {
 	return named == asked && v.rosters.onlyAddedBetween(asked, v.s.Roster)
 }
 
-// onlyAddedBetween reports whether each roster after one, up to another, only adds people to the one before it.
+// onlyAddedBetween reports whether each user list after a given user list, up to another, only adds users to its predecessor.
 func (r rosters) onlyAddedBetween(from, to leaf.Hash) bool {
 	at := slices.IndexFunc(r.all, func(one *roster) bool { return one.digest == from })
 	if at < 0 {
@@ -35,7 +35,8 @@ func (r rosters) onlyAddedBetween(from, to leaf.Hash) bool {
 	return true
 }
 
-// onlyAddsTo reports whether r follows a roster with further people and no other change. If that had no relying party, r may name one.
+// onlyAddsTo reports whether r follows a user list with further users and no other change. If that user list had no relying party, r may
+// name one.
 func (r *roster) onlyAddsTo(before *roster) bool {
 	added := except(r.Officers, before.Officers)
 
@@ -56,8 +57,8 @@ func (r *roster) onlyAddsTo(before *roster) bool {
 	return len(added) > 0 && digestOf(want) == r.digest
 }
 
-// actsFor returns the acts, any of which lets a roster follow another, in a request that was made under the roster asked. If people
-// were added since then, the officers approved the roster without them, and they must have stayed as they were.
+// actsFor returns the acts, any of which lets a user list follow another, in a request that was made under the user list asked. If users
+// were added since then, the officers approved the user list without them, and they must have stayed as they were.
 func (r rosters) actsFor(next, before *roster, asked leaf.Hash) []string {
 	if next == nil || before == nil || next.Version != before.Version+1 {
 		return nil
@@ -86,7 +87,7 @@ func (r rosters) actsFor(next, before *roster, asked leaf.Hash) []string {
 		return acts
 	}
 
-	// The relying party came with those people. The request either names the same one, or none.
+	// The relying party came with those users. The request either names the same relying party, or none.
 	if next.RPID != before.RPID || !slices.Equal(next.Origins, before.Origins) {
 		return nil
 	}
@@ -95,7 +96,7 @@ func (r rosters) actsFor(next, before *roster, asked leaf.Hash) []string {
 	return append(acts, changeRoster(approved.Version, asked, digestOf(approved)))
 }
 
-// except returns the people whose names are not among others.
+// except returns the users whose names are not among others.
 func except(people, others []folder.Officer) []folder.Officer {
 	return slices.DeleteFunc(slices.Clone(people), func(o folder.Officer) bool {
 		return slices.ContainsFunc(others, func(other folder.Officer) bool { return other.Name == o.Name })

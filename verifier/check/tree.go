@@ -12,7 +12,7 @@ import (
 // edge is the right edge of the tree: what has to be kept of it to add entries.
 type edge struct {
 	Size  uint64        `json:"size"`
-	Range []leaf.Hash   `json:"range"` // one per set bit of Size, the largest first
+	Range []leaf.Hash   `json:"range"` // one hash per set bit of Size, the largest first
 	Tiles [][]leaf.Hash `json:"tiles"` // by level: the hashes of the tile that is not full yet
 }
 

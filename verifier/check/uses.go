@@ -118,7 +118,7 @@ func (v *verifier) usesDone(index uint64, in openIntent, l *leaf.Leaf) error {
 	return nil
 }
 
-// notesMatch reports whether the notes of an intent, or those that an erasure keeps, hash to the root in that entry.
+// notesMatch reports whether the notes of an intent, or the notes that an erasure keeps, hash to the root in that entry.
 func notesMatch(l *leaf.Leaf, opening []byte) bool {
 	const most = 512 << 10
 	text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(opening)), most+1))

@@ -9,8 +9,8 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// accounts lists the service accounts that had access at some time of the period. Entries name only credentials, by their digests, so
-// an account is followed from each credential to the one that replaces it.
+// accounts lists the service accounts that had access at some time of the period. Entries name only credentials, by their digests, so an
+// account is followed from each credential to the credential that replaces it.
 type accounts struct {
 	list *table
 
@@ -19,7 +19,7 @@ type accounts struct {
 
 	all      []*account
 	byDigest map[leaf.Hash]*account // of each credential that it has had
-	byID     map[string]*account    // of those whose IDs an entry has told
+	byID     map[string]*account    // the accounts of the credentials whose IDs an entry has stated
 }
 
 type account struct {
@@ -31,9 +31,9 @@ type account struct {
 	revoked   time.Time
 
 	credential leaf.Hash // the newest
-	replaced   time.Time // when it last replaced one
+	replaced   time.Time // when the account last replaced a credential
 	entry      uint64    // of the last change
-	reason     string    // for it
+	reason     string    // the reason for that change
 }
 
 func newAccounts(open opener, period span, names map[string]string) *accounts {
@@ -47,7 +47,7 @@ func newAccounts(open opener, period span, names map[string]string) *accounts {
 	}
 }
 
-// rotation matches the reason of an entry that gives an account a new credential: its ID, the account's name, and the old one's ID.
+// rotation matches the reason of an entry that gives an account a new credential: its ID, the account's name, and the old credential's ID.
 var rotation = regexp.MustCompile(`^credential (\S+) of (\S+) replaces (\S+)$`)
 
 func (as *accounts) event(e check.Entry) {
@@ -69,7 +69,7 @@ func (as *accounts) event(e check.Entry) {
 
 	a := as.byDigest[digest]
 	if l.Text(leaf.TagState) == "revoked" {
-		// The revocation of an account names its newest credential. That of an older one leaves the account its access.
+		// The revocation of an account names its newest credential. The revocation of an older credential leaves the account its access.
 		if a != nil && a.credential == digest {
 			a.revoked = timeOf(l)
 			a.entry = e.Index
@@ -84,7 +84,7 @@ func (as *accounts) event(e check.Entry) {
 		a = cmp.Or(a, as.byID[rotated[3]], as.firstRotated(said))
 	}
 
-	// An account that returns, or gets other roles, begins a new row, so that the earlier one stays visible.
+	// An account that returns, or gets other roles, begins a new row, so that the earlier row stays visible.
 	if a == nil || !a.revoked.IsZero() || a.roles != said.roles {
 		a = said
 		as.all = append(as.all, a)
@@ -104,8 +104,8 @@ func (as *accounts) event(e check.Entry) {
 	as.byDigest[digest] = a
 }
 
-// firstRotated finds the account whose first credential is replaced. No entry has told that one's ID, but the account keeps its roles
-// and its end. One with the right name is preferred to one whose name the server no longer knows.
+// firstRotated finds the account whose first credential is replaced. No entry has stated that credential's ID, but the account keeps its
+// roles and its expiry. An account with the right name is preferred to an account whose name the server no longer knows.
 func (as *accounts) firstRotated(said *account) (found *account) {
 	for _, a := range as.all {
 		alike := a.replaced.IsZero() && a.revoked.IsZero() && a.roles == said.roles && a.ends.Equal(said.ends)

@@ -110,7 +110,7 @@ func timeField(l *leaf.Leaf, tag leaf.Tag) string {
 
 // listField writes a field that holds a list of texts.
 func listField(l *leaf.Leaf, tag leaf.Tag) string {
-	items, _ := leaf.List(l.Get(tag)) // One that cannot be read is an empty cell.
+	items, _ := leaf.List(l.Get(tag)) // A list that cannot be read gives an empty cell.
 	texts := make([]string, len(items))
 	for i, item := range items {
 		texts[i] = string(item)

@@ -103,7 +103,7 @@ func (cs *certificates) event(e check.Entry) {
 
 // sshKeys names the SSH CAs for which a revocation holds.
 func (cs *certificates) sshKeys(l *leaf.Leaf) string {
-	publicKeys, _ := leaf.List(l.Get(leaf.TagSSHCAs)) // One that cannot be read names none.
+	publicKeys, _ := leaf.List(l.Get(leaf.TagSSHCAs)) // A list that cannot be read names no keys.
 	var names []string
 	for _, spki := range publicKeys {
 		names = append(names, cs.keys.nameOf(leaf.Sum(spki)))

@@ -68,8 +68,8 @@ func gapsOf(k *key) (gaps Gaps) {
 	return gaps
 }
 
-// gapsOfRecoveries names the recoveries that may have given up entries of the period. Such entries were written after the last one
-// that was kept, and before the recovery, which may itself be later than the period.
+// gapsOfRecoveries names the recoveries that may have given up entries of the period. Such entries were written after the last entry that
+// was kept, and before the recovery, which may itself be later than the period.
 func gapsOfRecoveries(all []check.Recovery, period span) (gaps Gaps) {
 	for _, r := range all {
 		if r.Kept <= period.last+1 && r.Entry >= period.first {

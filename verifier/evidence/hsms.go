@@ -58,7 +58,7 @@ func (hs *hsms) event(e check.Entry) {
 
 // addCounts reads four items for each HSM: its name, its tests, its checkpoints, and the head of its journal.
 func (hs *hsms) addCounts(l *leaf.Leaf) {
-	items, _ := leaf.List(l.Get(leaf.TagCounts)) // One that cannot be read counts nothing.
+	items, _ := leaf.List(l.Get(leaf.TagCounts)) // A list that cannot be read counts nothing.
 	for ; len(items) >= 4; items = items[4:] {
 		h, tests, checkpoints := hs.byName[string(items[0])], items[1], items[2]
 		if h != nil && len(tests) == 8 && len(checkpoints) == 8 {

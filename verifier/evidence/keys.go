@@ -16,7 +16,7 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// keys follows each key through its life, up to the end of the period.
+// keys follows each key through its lifetime, up to the end of the period.
 type keys struct {
 	list *table
 
@@ -39,7 +39,7 @@ type key struct {
 	exportedBy      uint64 // the first such entry
 
 	hsms    map[string]bool
-	backups map[string]time.Time // by the name of the backup token
+	backups map[string]time.Time // by the name of the backup HSM
 
 	uses outcomes
 }
@@ -53,7 +53,7 @@ func newKeys(open opener, period span) *keys {
 	}
 }
 
-// of returns the key that an entry names. One that no entry has created is still listed, under its hash.
+// of returns the key that an entry names. A key that no entry has created is still listed, under its hash.
 func (ks *keys) of(l *leaf.Leaf) *key {
 	hash, _ := l.Hash(leaf.TagKey)
 	k := ks.byHash[hash]
@@ -112,7 +112,7 @@ func (ks *keys) event(e check.Entry) {
 	}
 }
 
-// tokenEvent takes an HSM or a backup token that was removed off all keys.
+// tokenEvent takes an HSM or a backup HSM that was removed off all keys.
 func (ks *keys) tokenEvent(l *leaf.Leaf) {
 	if l.Text(leaf.TagState) != "removed" {
 		return
@@ -151,7 +151,7 @@ func (k *key) become(state string, entry uint64) {
 // onlyCounted reports whether the key is exempt from promise P1: it signs checkpoints, or the tests of an HSM.
 func (k *key) onlyCounted() bool { return k.purpose == "checkpoint" || k.purpose == "probe" }
 
-// inPeriod returns the keys that existed at some time of the period. Those that only serve the log and the HSMs come last.
+// inPeriod returns the keys that existed at some time of the period. Keys that only serve the log and the HSMs come last.
 func (ks *keys) inPeriod() []*key {
 	var working, serving []*key
 	for _, k := range ks.all {
@@ -206,7 +206,7 @@ func algorithmOf(spki []byte) string {
 		}
 	}
 
-	public, _ := x509.ParsePKIXPublicKey(spki) // It is nil if the algorithm is unknown.
+	public, _ := x509.ParsePKIXPublicKey(spki) // The key is nil if the algorithm is unknown.
 	switch k := public.(type) {
 	case *ecdsa.PublicKey:
 		return k.Params().Name

@@ -89,7 +89,7 @@ func parseManifest(text []byte) (Manifest, error) {
 		return Manifest{}, fmt.Errorf("it has more than %d bytes", maxManifest)
 	}
 
-	// The other members of a later version may have other types.
+	// The other JSON members of a later version may have other types.
 	var head struct {
 		Version int `json:"version"`
 	}

@@ -36,8 +36,8 @@ type bufferedFile struct {
 
 func (f *bufferedFile) Close() error { return errors.Join(f.Flush(), f.file.Close()) }
 
-// comparison compares the files with those that were handed over. A difference does not stop the computation: if the log is at
-// fault too, that is the finding which matters, and its checks end only with its last entry.
+// comparison compares the files with the files that were handed over. A difference does not stop the computation: if the log is at fault
+// too, that is the finding which matters, and its checks end only with its last entry.
 type comparison struct {
 	files      fs.FS
 	computed   map[string]bool

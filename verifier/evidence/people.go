@@ -72,7 +72,7 @@ func (p *people) event(e check.Entry) {
 	}
 }
 
-// noteQuorum keeps the rule by which the people of a roster decide.
+// noteQuorum keeps the rule by which the officers of a user list decide.
 func (p *people) noteQuorum(e check.Entry) {
 	r := e.Roster
 
@@ -86,7 +86,7 @@ func (p *people) noteQuorum(e check.Entry) {
 		groups = append(groups, fmt.Sprintf("%s: %d of %s", g.Name, g.Quorum, list(slices.Sorted(slices.Values(g.Members)))))
 	}
 
-	// The digest of a roster does not cover the order in which the export lists its people and groups.
+	// The digest of a user list does not cover the order in which the export lists its users and groups.
 	slices.Sort(voters)
 	slices.Sort(groups)
 
@@ -98,7 +98,7 @@ func (p *people) noteQuorum(e check.Entry) {
 	})
 }
 
-// rolesOf returns a person's roles, each with its limits. All people of version 0 are crypto officers.
+// rolesOf returns a person's roles, each with its limits. All users of version 0 are crypto officers.
 func rolesOf(person folder.Officer, version uint64) []string {
 	if version == 0 {
 		return []string{"crypto-officer"}

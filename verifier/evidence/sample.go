@@ -16,8 +16,8 @@ const groupSize = 33
 // linter returns the findings about the certificate of a done entry, or "". issuedUnder names the lints of its issuance.
 type linter func(entry uint64, der []byte, issuedUnder string) string
 
-// sample draws one certificate from each group of consecutive ones: that with the lowest hash of the seed and its bytes. An auditor
-// who chooses the seed therefore gets a sample that the CA could not foresee.
+// sample draws one certificate from each group of consecutive certificates: the certificate with the lowest hash of the seed and its bytes.
+// An auditor who chooses the seed therefore gets a sample that the CA could not foresee.
 type sample struct {
 	list *table
 

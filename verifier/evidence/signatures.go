@@ -161,7 +161,7 @@ func (s *signatures) end(e check.Entry) (use, bool) {
 
 // hsmsOf lists the HSMs that were asked. The field has a name and a count for each.
 func hsmsOf(l *leaf.Leaf) string {
-	items, _ := leaf.List(l.Get(leaf.TagAttempts)) // One that cannot be read is an empty cell.
+	items, _ := leaf.List(l.Get(leaf.TagAttempts)) // A list that cannot be read gives an empty cell.
 	var names []string
 	for i := 0; i < len(items); i += 2 {
 		names = append(names, string(items[i]))

@@ -35,7 +35,7 @@ type spanFinder struct {
 
 	dated         uint64    // entries that are dated in the period
 	nearestBefore time.Time // among the entries before the first of these
-	nearestAfter  time.Time // among those after the last
+	nearestAfter  time.Time // among the entries after the last
 }
 
 func (f *spanFinder) add(index uint64, at time.Time) {

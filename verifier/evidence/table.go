@@ -14,8 +14,8 @@ const rowsPerFile = 1_000_000
 // rowsInReport is how many rows of a table the report shows.
 const rowsInReport = 200
 
-// table writes rows as CSV (RFC 4180), and keeps the first ones for the report. A long one continues in NAME-2.csv, and so on. Its
-// first error is sticky, and close returns it.
+// table writes rows as CSV (RFC 4180), and keeps the first rows for the report. A long table continues in NAME-2.csv, and so on. Its first
+// error is sticky, and close returns it.
 type table struct {
 	out     output
 	name    string
@@ -50,7 +50,7 @@ func (t *table) beginFile(name string) {
 	t.err = t.csv.Write(t.columns)
 }
 
-// add writes a row. Cells beyond the table's columns are left out, as those of personal data are unless it was asked for.
+// add writes a row. Cells beyond the table's columns are left out, as are the cells of personal data unless that data was requested.
 func (t *table) add(cells ...string) {
 	if t.rows > 0 && t.rows%rowsPerFile == 0 && t.close() == nil {
 		t.beginFile(fmt.Sprintf("%s-%d.csv", t.name, t.rows/rowsPerFile+1))

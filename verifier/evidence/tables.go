@@ -98,7 +98,7 @@ func (t *tables) observe(e check.Entry) error {
 		return t.closeUse(e)
 	}
 
-	// The tables show keys, people and requests as they were at the end of the period.
+	// The tables show keys, users and requests as they were at the end of the period.
 	if e.Index > t.span.last {
 		return nil
 	}
@@ -145,7 +145,7 @@ func (t *tables) finish(report check.Report) Summary {
 	}
 
 	// The tables end with the period, or with the log if that comes first.
-	from, end, _ := t.manifest.period() // It was read before.
+	from, end, _ := t.manifest.period() // The period was read before.
 	if !t.span.goesOn {
 		end = t.span.ends
 	}

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// An export that is not whole leaves out what is archived. Each line of chancery/archived names a stretch of entries, the digest of its
-// file SHA256SUMS, and its folder in the archive, which has the files of an export for these entries. The digests only serve to name a
-// damaged file: what the files hold is checked like the rest.
+// An export that is not whole leaves out what is archived. Each line of chancery/archived names an archive segment, the digest of its file
+// SHA256SUMS, and its folder in the archive, which has the files of an export for these entries. The digests only serve to name a damaged
+// file: what the files hold is checked like the rest.
 
 type stretch struct {
 	from, to     uint64
@@ -91,7 +91,7 @@ func parseStretches(text string) (all []stretch, err error) {
 // SkipBelow says that notes, certificates and evidence of the entries below an index are not needed.
 func (f *Folder) SkipBelow(index uint64) { f.skip = index }
 
-// stretchesFrom returns the stretches from the one that has an entry on.
+// stretchesFrom returns the archive segments from the segment that contains an entry onwards.
 func (f *Folder) stretchesFrom(index uint64) []stretch {
 	return f.stretches[sort.Search(len(f.stretches), func(i int) bool { return f.stretches[i].to > index }):]
 }
@@ -104,7 +104,7 @@ func (f *Folder) readAt(index uint64, name string, most int64) ([]byte, error) {
 	return f.read(name, most)
 }
 
-// archived reads a file of a stretch.
+// archived reads a file of an archive segment.
 func (f *Folder) archived(s stretch, name string) ([]byte, error) {
 	if f.sumsOf != s {
 		sums, err := f.withDigest(s, "SHA256SUMS", s.sums)
@@ -123,7 +123,7 @@ func (f *Folder) archived(s stretch, name string) ([]byte, error) {
 	return nil, f.damaged(s, "SHA256SUMS", "does not list "+name)
 }
 
-// CheckIndexes compares the files of the stretches that an export lacks, and so nothing else reads, with their digests.
+// CheckIndexes compares the files of the archive segments that an export lacks, and so nothing else reads, with their digests.
 func (f *Folder) CheckIndexes() error {
 	for _, s := range f.stretchesFrom(f.skip) {
 		for _, name := range []string{"chancery/certificates.jsonl", "chancery/orders.jsonl", "chancery/uses.bin"} {

@@ -1,5 +1,5 @@
-// Package folder reads an export of a ledger: a folder in the layout of C2SP tlog-tiles with what Chancery adds to it under
-// chancery/. Nothing outside the folder is read, whatever links it holds, and nothing that it holds is trusted here.
+// Package folder reads an export of an audit log: a folder in the layout of C2SP tlog-tiles with what Chancery adds to it under chancery/.
+// Nothing outside the folder is read, whatever links it holds, and nothing that it holds is trusted here.
 package folder
 
 import (
@@ -44,7 +44,7 @@ type Folder struct {
 	archive   *Folder // nil: none was named
 	stretches []stretch
 	skip      uint64
-	sumsOf    stretch // the one whose list of files was read last
+	sumsOf    stretch // the archive segment whose list of files was read last
 	sums      []byte
 	damage    *Damage
 }
@@ -125,7 +125,7 @@ func (f *Folder) About() (a About, err error) {
 			"an archive is given beside it, with --archive")
 	}
 
-	// The other members of a later version may have other types.
+	// The other JSON members of a later version may have other types.
 	if a.Version > leaf.NewestFormat {
 		return a, fmt.Errorf("export.json: version %d is not known, so the export is %w; it is NOT verified: use a newer chancery-verify",
 			a.Version, leaf.ErrNewer)
@@ -150,7 +150,7 @@ func (f *Folder) About() (a About, err error) {
 	return a, nil
 }
 
-// Officer is a person on the roster, with or without a vote.
+// Officer is a person on the user list, with or without a vote.
 type Officer struct {
 	Name     string    `json:"name"`
 	SPKI     []byte    `json:"spki"` // of the CLI key; nil: none
@@ -180,7 +180,7 @@ type Group struct {
 	Members []string `json:"members"`
 }
 
-// Roster is who the officers are, and how many must approve.
+// Roster says who the officers are, and how many must approve.
 type Roster struct {
 	Version  uint64    `json:"version"`
 	Quorum   int       `json:"quorum"`
@@ -200,15 +200,15 @@ type Warrant struct {
 	} `json:"votes"`
 }
 
-// RosterChange is a roster that followed another one.
+// RosterChange is a user list that followed another user list.
 type RosterChange struct {
 	Roster  Roster  `json:"roster"`
 	Warrant Warrant `json:"warrant"`
-	Leaf    uint64  `json:"leaf"` // the entry; 0: in an earlier ledger
+	Leaf    uint64  `json:"leaf"` // the entry; 0: in an earlier audit log
 }
 
-// Rosters is chancery/roster.json: the first roster, and those that followed it. The digest
-// of one of them is recorded in leaf 0.
+// Rosters is chancery/roster.json: the first user list, and the user lists that followed it. The digest of one of them is recorded in leaf
+// 0.
 type Rosters struct {
 	Roster
 	Changes []RosterChange `json:"changes"`
@@ -316,7 +316,7 @@ func Next(b []byte) (entry, rest []byte, ok bool) {
 func (f *Folder) Tile(level int, n, w uint64) ([]byte, error) {
 	name := path(fmt.Sprint(level), n, w)
 	first := n * Width
-	if level > 0 { // it is never archived
+	if level > 0 { // a tile above level 0 is never archived
 		first = math.MaxUint64
 	}
 	b, err := f.readAt(first, name, Width*hashSize)
@@ -326,7 +326,7 @@ func (f *Folder) Tile(level int, n, w uint64) ([]byte, error) {
 	return b, err
 }
 
-// Records reads a file of records: u64 index, if it has one, then u32 length and value.
+// Records reads a file of records: u64 index, if the file has indexes, then u32 length and value.
 type Records struct {
 	name    string
 	indexed bool
@@ -336,11 +336,11 @@ type Records struct {
 	buf     []byte
 
 	folder  *Folder
-	earlier []stretch // whose records come before those of f
+	earlier []stretch // the archive segments whose records come before the records of f
 	size    int64     // of f, until it is its turn
 }
 
-// Certificates are those of chancery/certificates.bin, by the index of their done leaf.
+// Certificates returns the certificates in chancery/certificates.bin, by the index of their done leaf.
 func (f *Folder) Certificates() (*Records, error) {
 	return f.recordsAcross("chancery/certificates.bin")
 }
@@ -355,7 +355,7 @@ func (f *Folder) Evidence() (*Records, error) { return f.recordsAcross("chancery
 // Openings open commitments of entries, by their index; ErrMissing unless they were asked for.
 func (f *Folder) Openings() (*Records, error) { return f.records("chancery/openings.bin", true) }
 
-// CRLs are those of chancery/crls.bin, the newest of each issuer.
+// CRLs returns the CRLs in chancery/crls.bin, the newest of each issuer.
 func (f *Folder) CRLs() (*Records, error) { return f.records("chancery/crls.bin", false) }
 
 // Issuers returns the certificates of chancery/issuers.bin.

@@ -1,6 +1,5 @@
-// Package leaf reads the entries of a Chancery ledger as docs/reference/encodings.md defines
-// them. It is written a second time on purpose: package audit of the server writes what
-// is read here, and neither knows the other.
+// Package leaf reads the entries of a Chancery audit log as docs/reference/encodings.md defines them. It is written a second time on
+// purpose: package audit of the server writes what is read here, and neither knows the other.
 package leaf
 
 import (
@@ -264,9 +263,8 @@ func List(b []byte) (out [][]byte, err error) {
 	return out, nil
 }
 
-// GenesisOf reads leaf 0: its ledger id must be the digest of itself with a zero id.
-// It returns the origin of the ledger's checkpoints and the keys (SPKI DER) that sign them.
-// These also accompany an error that wraps [ErrNewer].
+// GenesisOf reads leaf 0: its ledger id must be the digest of itself with a zero id. It returns the origin of the audit log's checkpoints
+// and the keys (SPKI DER) that sign them. These results also accompany an error that wraps [ErrNewer].
 func GenesisOf(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	unknown := Decode(b, &l)
 	if unknown != nil && !errors.Is(unknown, ErrNewer) {

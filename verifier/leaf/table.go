@@ -9,10 +9,10 @@ type Kind uint8
 const (
 	Genesis Kind = iota // index 0 only
 	Intent              // a key is about to be used
-	Done                // it was used, and the result is recorded
-	Failed              // it was not used, or produced nothing that verifies
+	Done                // the key was used, and the result is recorded
+	Failed              // the key was not used, or produced nothing that verifies
 	Orphan              // nobody knows
-	Event               // an act without a key
+	Event               // an operation without a key
 )
 
 func (k Kind) String() string {
@@ -95,8 +95,8 @@ const (
 	OpEnvelope       Op = 85
 )
 
-// ops has the name of each operation and the purpose that a key must have for it: 0 if
-// it is an act without a key, any if every key does it.
+// ops has the name of each operation and the purpose that a key must have for it: 0 if it is an operation without a key, any if every key
+// does it.
 var ops = map[Op]struct {
 	name    string
 	purpose uint8
@@ -319,7 +319,7 @@ func (t Tag) Committed() bool { return t == TagAddress || t == TagAsked || t == 
 type shape uint8
 
 const (
-	octets shape = iota // one or more
+	octets shape = iota // one or more bytes
 	hash                // 32
 	u8
 	u64

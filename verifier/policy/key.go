@@ -109,8 +109,8 @@ func (k *key) verifier() (func(text, signature []byte) bool, error) {
 // lastTime is the end of the year 9999, the last that JSON can have.
 const lastTime = 253_402_300_799
 
-// timestamped splits a cosignature into its time and its signature (C2SP tlog-cosignature). One with the time 0 does not say that the
-// tree was the largest that the witness had seen, so it does not count.
+// timestamped splits a cosignature into its time and its signature (C2SP tlog-cosignature). A cosignature with the time 0 does not say that
+// the tree was the largest that the witness had seen, so it does not count.
 func timestamped(verify func(text []byte, time uint64, signature []byte) bool) func(text, cosignature []byte) bool {
 	return func(text, cosignature []byte) bool {
 		if len(cosignature) < 8 {

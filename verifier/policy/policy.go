@@ -67,7 +67,7 @@ func (p *Policy) Check(signed string) ([]Cosignature, error) {
 		}
 	}
 
-	// A policy without logs leaves them to the ledger's ID.
+	// A policy without logs leaves them to the ledger ID.
 	namesLogs := slices.ContainsFunc(p.keys, func(k *key) bool { return !k.isWitness() })
 	if namesLogs && !signedByLog {
 		return nil, errors.New("none of the policy's logs has signed it")

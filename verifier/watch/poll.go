@@ -65,7 +65,7 @@ func diverges(index uint64, format string, args ...any) error {
 	return &check.Divergence{Violation: check.Violation{Index: index, What: fmt.Sprintf(format, args...)}}
 }
 
-// catchUp takes the follower to a checkpoint, by way of the kept one. It calls verified at each checkpoint where a step ends.
+// catchUp takes the follower to a checkpoint, by way of the kept checkpoint. It calls verified at each checkpoint where a step ends.
 func (w *Watch) catchUp(ctx context.Context, newest, kept check.Checkpoint, verified func() error) error {
 	if newest.Size == 0 {
 		return remote.Failure("its checkpoint has no entries")
@@ -130,7 +130,7 @@ func (w *Watch) observe(e check.Entry) error {
 func (w *Watch) commit() error {
 	verified := w.follower.Verified()
 	if verified.Size < w.position.Verified.Size {
-		return nil // it is on its way to the position, and only that shows whether these are the same entries
+		return nil // the follower is on its way to the position, and only that shows whether these are the same entries
 	}
 
 	if err := w.emit(webhook.Normal, w.pending...); err != nil {

@@ -86,7 +86,7 @@ func (w *Watch) findRecovery(entry uint64) (report.Recovery, error) {
 	return report.Recovery{}, fmt.Errorf("entry %d is not a recovery; the log has them at the entries %d", entry, entries)
 }
 
-// lostCheckpoints returns those of the follower and the witness that are not of the entries just verified.
+// lostCheckpoints returns the checkpoints of the follower and the witness that do not match the entries just verified.
 func (w *Watch) lostCheckpoints(ctx context.Context) (lost []check.Checkpoint, err error) {
 	kept := []check.Checkpoint{w.position.Verified}
 	if w.witness != nil {
@@ -108,7 +108,7 @@ func (w *Watch) lostCheckpoints(ctx context.Context) (lost []check.Checkpoint, e
 
 // continueAfter moves to the new history. The position comes last, so that the command can be repeated after a crash.
 func (w *Watch) continueAfter(recovery report.Recovery, newest check.Checkpoint, hasReportedLostEntries bool) error {
-	// Without its saved state, the next start reads all entries, and reports those that it has not.
+	// Without its saved state, the next start reads all entries, and reports the entries that it has not reported yet.
 	if err := w.folder.Remove(followerFile); err != nil {
 		return err
 	}

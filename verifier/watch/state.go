@@ -14,7 +14,7 @@ import (
 const (
 	positionFile   = "position.json"
 	followerFile   = "follower.json"
-	checkpointFile = "checkpoint" // a copy for people, as --trusted-checkpoint takes it
+	checkpointFile = "checkpoint" // a copy for users, as --trusted-checkpoint takes it
 )
 
 const stateVersion = 1
@@ -28,14 +28,14 @@ type position struct {
 	Reported uint64           `json:"reported"` // entries below this one are not reported again
 
 	// These are from the last poll that reached the newest checkpoint and found nothing wrong.
-	Keys       [][]byte              `json:"keys"`          // that sign checkpoints
+	Keys       [][]byte              `json:"keys"`          // the keys that sign checkpoints
 	Recoveries []leaf.Hash           `json:"recoveries"`    // their grants. None of them can excuse a later fork
 	Open       map[uint64]openIntent `json:"open,omitzero"` // by their entries
 
 	Grew    time.Time `json:"grew,omitzero"`    // when the log was last seen to grow
 	Failing time.Time `json:"failing,omitzero"` // since when no poll has succeeded
-	Silent  bool      `json:"silent,omitzero"`  // that was reported
-	Alarm   alarm     `json:"alarm,omitzero"`   // that was reported, and is not over
+	Silent  bool      `json:"silent,omitzero"`  // the silence was reported
+	Alarm   alarm     `json:"alarm,omitzero"`   // the alarm that was reported, and is not over
 }
 
 // hasBegun reports whether a poll has ever reached the newest checkpoint.

@@ -25,7 +25,7 @@ type alarm struct {
 // exhibits are what a poll has compared. Two signed checkpoints that contradict each other convince a third party.
 type exhibits struct {
 	verified, served, cosigned, refused check.Checkpoint
-	step                                *check.Step // that has failed, or nil
+	step                                *check.Step // the step that has failed, or nil
 }
 
 // round polls, and reports the troubles that begin or end with that.
@@ -125,7 +125,7 @@ func (w *Watch) raise(finding error) error {
 		return nil
 	}
 
-	// The alarm must go out even if the disk has no room for the evidence.
+	// The alarm must go out even if the disk has no space for the evidence.
 	var keeping error
 	if broken {
 		var place string

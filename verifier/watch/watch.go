@@ -1,10 +1,10 @@
-// Package watch follows a ledger on its server, verifies what is new, reports what concerns a team, and is a witness of the ledger.
+// Package watch follows an audit log on its server, verifies what is new, reports what concerns a team, and is a witness of the log.
 //
 // After each verified step the events go to the outbox, then to the output, and only then does the position on disk move. So a crash
-// repeats events, with the same IDs, and loses none. The position is small. The state of the verification grows with the ledger, so it is
-// saved seldom, and what it lacks at a start is fetched and verified again.
+// repeats events, with the same IDs, and loses none. The position is small. The state of the verification grows with the audit log, so it
+// is saved seldom, and what it lacks at a start is fetched and verified again.
 //
-// These packages are the only ones of chancery-verify that use the network. All rules are in package check, which does not.
+// These packages are the only packages of chancery-verify that use the network. All rules are in package check, which does not.
 //
 // A watch applies the rules of an export, except that it reads neither CRLs nor personal data, and does not check that an entry records
 // each CA's own certificate. It sees only what the log records, so a compromised server can sign without an entry, or swap the names of
@@ -52,7 +52,7 @@ type Config struct {
 	Silence  time.Duration // how long the server may fail before that is an event
 }
 
-// lastDelivery is how long a watch that ends tries again to reach its webhook.
+// lastDelivery is how long a watch that is stopping tries again to reach its webhook.
 const lastDelivery = 30 * time.Second
 
 // Watch is used by one goroutine.
@@ -72,7 +72,7 @@ type Watch struct {
 	pending  []report.Event // of entries that no checkpoint covers yet
 
 	exhibits exhibits
-	agreed   map[string]check.Checkpoint // by their roles: the last ones of the witness that are known to be of this ledger
+	agreed   map[string]check.Checkpoint // by their roles: the last checkpoints of the witness that are known to be of this audit log
 	warned   bool                        // of keys that the log lacks
 }
 
@@ -120,7 +120,7 @@ func (w *Watch) say(format string, args ...any) {
 
 func (w *Watch) warnOfWebhook(err error) { w.say("the webhook fails, and its events wait: %v", err) }
 
-// Once verifies and reports what is new. Its errors are those of [Watch.Run], and any failure of the server or the webhook.
+// Once verifies and reports what is new. It returns the errors of [Watch.Run], and any failure of the server or the webhook.
 func (w *Watch) Once(ctx context.Context) error {
 	w.loadFollower()
 	err := w.round(ctx)
@@ -185,7 +185,7 @@ func (w *Watch) pollUntilDone(ctx context.Context) error {
 	}
 }
 
-// deliverRest empties the outbox of a watch that ends. It goes on for as long as the receiver takes events.
+// deliverRest empties the outbox of a watch that is stopping. It goes on for as long as the receiver takes events.
 func (w *Watch) deliverRest(ctx context.Context) error {
 	if w.outbox == nil {
 		return nil
@@ -235,8 +235,8 @@ func (w *Watch) suspendWitness(suspended bool) {
 	}
 }
 
-// updateWitness gives the witness the keys of the verified log. A new witness begins at the verified checkpoint, and so need not believe
-// the first one that is sent to it.
+// updateWitness gives the witness the keys of the verified log. A new witness begins at the verified checkpoint, and so need not trust the
+// first checkpoint that is sent to it.
 func (w *Watch) updateWitness() error {
 	if w.witness == nil || !w.position.hasBegun() {
 		return nil

@@ -11,7 +11,7 @@ import (
 )
 
 // NewHTTPClient returns a client that uses the proxy of the environment, and follows no redirect, since that would take a credential
-// elsewhere. Without roots it trusts those of the system.
+// elsewhere. Without roots it trusts the system's roots.
 func NewHTTPClient(roots *x509.CertPool, timeout time.Duration) *http.Client {
 	return &http.Client{
 		Timeout:       timeout,

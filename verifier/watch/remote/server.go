@@ -1,4 +1,4 @@
-// Package remote fetches a ledger from its server, step by step. It trusts nothing that it fetches, and verifies nothing.
+// Package remote fetches an audit log from its server, step by step. It trusts nothing that it fetches, and verifies nothing.
 package remote
 
 import (
@@ -56,7 +56,8 @@ type Server struct {
 	client *http.Client
 }
 
-// New trusts only the given roots, or without any those of the system. It asks for the token at each request, so that it can be renewed.
+// New trusts only the given roots, or the system's roots if none are given. It asks for the token at each request, so that the token can be
+// renewed.
 func New(base *url.URL, roots []*x509.Certificate, token func() (string, error)) *Server {
 	var pool *x509.CertPool
 	if len(roots) > 0 {
@@ -162,7 +163,7 @@ func (s *Server) entries(ctx context.Context, from, to uint64) (entries [][]byte
 	return entries, nil
 }
 
-// tilePath turns the path that package tlog gives a tile into that of C2SP tlog-tiles, which has no height and calls data entries.
+// tilePath turns the path that package tlog gives a tile into the path of C2SP tlog-tiles, which has no height and calls data entries.
 func tilePath(t tlog.Tile) string {
 	return "tile/" + strings.Replace(strings.TrimPrefix(t.Path(), "tile/8/"), "data/", "entries/", 1)
 }
@@ -238,7 +239,7 @@ func (s *Server) get(ctx context.Context, path string, limit int64) ([]byte, err
 	return body, nil
 }
 
-// explain describes a status, with the detail of a problem document (RFC 9457) if the body is one.
+// explain describes a status, with the detail of a problem document (RFC 9457) if the body is such a document.
 func explain(path string, status int, body []byte) error {
 	route, _, _ := strings.Cut(path, "?")
 	text := fmt.Sprintf("/ledger/%s answers with status %d", route, status)

@@ -33,7 +33,7 @@ const (
 	WatchOutdated Type = "watch.outdated"
 )
 
-// Event is one report. Its JSON has the members of the server's notices (Standard Webhooks, "Payload structure").
+// Event is one report. Its JSON has the members of the server's notifications (Standard Webhooks, "Payload structure").
 type Event struct {
 	ID   string    `json:"id"` // the same if the event is repeated
 	Type Type      `json:"type"`
@@ -41,7 +41,7 @@ type Event struct {
 	Data Data      `json:"data"`
 }
 
-// Data is what has happened, for people and for programs.
+// Data is what has happened, for users and for programs.
 type Data struct {
 	Subject     string       `json:"subject"` // a name, a key or the log
 	Text        string       `json:"text"`
@@ -53,7 +53,7 @@ type Data struct {
 	Use         *Use         `json:"use,omitzero"`
 }
 
-// Certificate describes one that the log records.
+// Certificate describes a certificate that the log records.
 type Certificate struct {
 	Serial    string    `json:"serial"`
 	Issuer    string    `json:"issuer"` // the name of its key
@@ -88,7 +88,7 @@ func eventID(parts ...any) string {
 	return fmt.Sprintf("%x", sum[:16])
 }
 
-// Line returns the event as one line for people.
+// Line returns the event as one line of human-readable text.
 func (e Event) Line() string {
 	text := e.Data.Text
 	if e.Data.Entry != nil {
@@ -100,8 +100,8 @@ func (e Event) Line() string {
 	return fmt.Sprintf("%s  %-19s %s\n", e.Time.Format("2006-01-02 15:04:05 MST"), e.Type, Printable(text))
 }
 
-// JSON returns the event as one line for programs. The sentence that they may pass on to people shows its control characters. In the
-// other members these are only escaped, so that names keep their values.
+// JSON returns the event as one line for programs. The sentence that they may pass on to users shows its control characters. In the other
+// members these are only escaped, so that names keep their values.
 func (e Event) JSON() ([]byte, error) {
 	e.Data.Text = Printable(e.Data.Text)
 	text, err := json.Marshal(e, jsontext.AllowInvalidUTF8(true))

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// name is one of a certificate.
+// name is one name of a certificate.
 type name struct {
 	kind  string // dns, ip, email, upn, uri or cn
 	value string
@@ -26,7 +26,7 @@ var (
 	oidUPN        = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 20, 2, 3}
 )
 
-// namesOf returns the names under which somebody might accept a certificate. Those of the subject come last, unless they repeat others.
+// namesOf returns the names under which somebody might accept a certificate. The names in the subject come last, unless they repeat others.
 func namesOf(c *x509.Certificate) (names []name) {
 	for _, host := range c.DNSNames {
 		names = append(names, name{"dns", host})
@@ -78,7 +78,7 @@ func principalNames(extension []byte) (names []name) {
 	return names
 }
 
-// Names are those of a team. In doubt a name matches, because a needless report costs less than a missing one.
+// Names are the names of a team. In doubt a name matches, because a needless report costs less than a missing report.
 type Names struct {
 	domains  []string
 	mail     []string // addresses, and domains after an @
@@ -93,7 +93,7 @@ var domainPattern = regexp.MustCompile(`^[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*$`
 func (all *Names) Add(text string) error {
 	text = strings.ToLower(strings.TrimSpace(text))
 
-	// Events print each name after its kind, and people paste that.
+	// Events print each name after its kind, and users paste that.
 	if kind, value, _ := strings.Cut(text, ":"); slices.Contains([]string{"dns", "ip", "email", "upn", "uri"}, kind) {
 		text = strings.TrimSpace(value)
 	}

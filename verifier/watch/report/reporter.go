@@ -24,7 +24,7 @@ type Interest struct {
 // Memory is what earlier entries have said and later events need. It does not depend on an [Interest], which may change.
 type Memory struct {
 	KeyNames   map[leaf.Hash]string `json:"key_names"`
-	Intents    map[uint64]Intent    `json:"intents"` // those without an outcome
+	Intents    map[uint64]Intent    `json:"intents"` // the intents without an outcome
 	Recoveries []Recovery           `json:"recoveries"`
 }
 
@@ -36,10 +36,10 @@ type Intent struct {
 	Requesters []string  `json:"requesters"`
 }
 
-// Recovery is one that the officers have approved.
+// Recovery is a recovery that the officers have approved.
 type Recovery struct {
 	check.Recovery
-	Grant leaf.Hash `json:"grant"` // it tells two recoveries at the same entry apart
+	Grant leaf.Hash `json:"grant"` // the grant tells two recoveries at the same entry apart
 }
 
 // GaveUp reports whether a checkpoint of a size may cover entries that the recovery gave up.
@@ -197,7 +197,7 @@ func (m *Memory) Stalled(ledger string, index uint64, now time.Time, interest *I
 	return events
 }
 
-// hasKey reports whether a key concerns the team. One that no entry has named does, since it could be a new version of theirs.
+// hasKey reports whether a key concerns the team. A key that no entry has named does, since it could be a new version of a key of the team.
 func (i *Interest) hasKey(name string) bool {
 	if name == "" {
 		return len(i.Keys) > 0
@@ -251,8 +251,8 @@ func (m *Memory) describeUse(e check.Entry) Data {
 	return Data{Subject: use.Key, Text: text, Use: use}
 }
 
-// describeCertificate also reports whether the certificate concerns a team. That of a CA does, since it could certify their names outside
-// the log. So does one that cannot be parsed here, since another program may accept it.
+// describeCertificate also reports whether the certificate concerns a team. A CA certificate does, since it could certify their names
+// outside the log. So does a certificate that cannot be parsed here, since another program may accept it.
 func (m *Memory) describeCertificate(e check.Entry, wanted *Names) (data Data, matches bool) {
 	c := &Certificate{Issuer: m.nameOf(e.Key), Requester: shortList(m.Intents[e.Leaf.Closes].Requesters)}
 	var what string

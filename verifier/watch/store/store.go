@@ -1,5 +1,5 @@
 // Package store keeps the files of a watch in a folder that one process uses at a time. A write is on disk when it returns, and a crash
-// leaves the old file or the new one.
+// leaves the old file or the new file.
 package store
 
 import (

@@ -1,4 +1,4 @@
-// Package webhook delivers the events of a watch at least once, in the formats of the server's notices.
+// Package webhook delivers the events of a watch at least once, in the formats of the server's notifications.
 package webhook
 
 import (
@@ -42,7 +42,7 @@ type Receiver struct {
 	client *http.Client
 }
 
-// NewReceiver trusts the given roots besides those of the system, so the receiver may have a certificate of the watched CA.
+// NewReceiver trusts the given roots besides the system's roots, so the receiver may have a certificate of the watched CA.
 func NewReceiver(to *url.URL, format Format, secret []byte, roots []*x509.Certificate) (*Receiver, error) {
 	if format != Standard && format != Slack && format != Teams {
 		return nil, fmt.Errorf("%q is not a format; allowed: %s, %s, %s", format, Standard, Slack, Teams)
@@ -72,7 +72,7 @@ func (r *Receiver) send(ctx context.Context, e report.Event) error {
 		return remote.WithoutURL(err)
 	}
 
-	stamp := strconv.FormatInt(time.Now().Unix(), 10) // that of this attempt, because receivers refuse old ones
+	stamp := strconv.FormatInt(time.Now().Unix(), 10) // the time of this attempt, because receivers refuse old timestamps
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("User-Agent", "chancery-verify")
 	request.Header.Set("webhook-id", e.ID)

@@ -16,7 +16,7 @@ import (
 // cosignatureEd25519 is the signature type of C2SP tlog-cosignature.
 const cosignatureEd25519 = 0x04
 
-// privatePrefix begins a private key, which is written like those of golang.org/x/mod/sumdb/note.
+// privatePrefix begins a private key, which is written like the keys of golang.org/x/mod/sumdb/note.
 const privatePrefix = "PRIVATE+KEY+"
 
 // key is the name and the key of a witness.

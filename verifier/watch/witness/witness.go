@@ -96,7 +96,7 @@ func Open(folder *store.Folder, name string, warn func(error)) (*Witness, error)
 	return w, nil
 }
 
-// PublicKey returns its key as the setting ledger.witnesses and a policy take it.
+// PublicKey returns the witness's key as the setting ledger.witnesses and a policy take it.
 func (w *Witness) PublicKey() string { return w.key.publicText() }
 
 // Trust sets the log and the SPKI of the keys that may sign its checkpoints.
@@ -113,7 +113,7 @@ func (w *Witness) Trust(origin string, spkis [][]byte) error {
 	return nil
 }
 
-// BeginAt cosigns a checkpoint that the caller has verified, and forgets the last one.
+// BeginAt cosigns a checkpoint that the caller has verified, and forgets the last checkpoint.
 func (w *Witness) BeginAt(c check.Checkpoint) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -131,8 +131,9 @@ func (w *Witness) remember(c check.Checkpoint) error {
 	return nil
 }
 
-// Seen returns the last checkpoint that it has cosigned, and the last that the log has signed and that came without a valid proof. Anybody
-// can send a wrong proof, so only the log's entries show whether that one is of a fork. Either may be the zero value.
+// Seen returns the last checkpoint that it has cosigned, and the last checkpoint that the log has signed and that came without a valid
+// proof. Anybody can send a wrong proof, so only the log's entries show whether that checkpoint belongs to a fork. Either may be the zero
+// value.
 func (w *Witness) Seen() (cosigned, refused check.Checkpoint) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
