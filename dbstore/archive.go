@@ -14,14 +14,14 @@ import (
 	"chancery/audit/archive"
 )
 
-// ArchiveReader reads the list of archived stretches, and reads on in the archive where the ledger's tables have nothing. See
-// package archive for the design.
+// ArchiveReader reads the list of archived segments, and reads on in the archive where the audit log's tables have nothing. See package
+// archive for the design.
 //
-// Rows leave only after their stretch is listed. So a reader that first looks in the database and then in the list misses nothing,
+// Rows leave only after their archive segment is listed. So a reader that first looks in the database and then in the list misses nothing,
 // even without a snapshot.
 type ArchiveReader struct {
 	db *DB
-	// ignoresTags is for a caller that proves each stretch by its entry.
+	// ignoresTags is for a caller that proves each archive segment by its entry.
 	ignoresTags bool
 }
 
@@ -38,7 +38,7 @@ type Reader struct {
 	Older    bool // the database has not been migrated to a version with an archive
 }
 
-// Matching returns the stretches that some clauses select from archive_stretch s.
+// Matching returns the segments that some clauses select from archive_stretch s.
 func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any) (out []archive.Stretch, err error) {
 	if r.db.older {
 		return nil, nil
@@ -121,7 +121,7 @@ func (r ArchiveReader) Size(ctx context.Context) (uint64, error) {
 	return s.To, err
 }
 
-// Unfinished returns the first stretches of which something has yet to leave the database.
+// Unfinished returns the first archive segments of which something has yet to leave the database.
 func (r ArchiveReader) Unfinished(ctx context.Context) ([]archive.Stretch, error) {
 	return r.Matching(ctx, "WHERE s.cleared = 0 OR s.place <> 2 ORDER BY s.begins LIMIT 100") // 2: archive.InArchive, as in the index
 }
@@ -131,12 +131,12 @@ func (r ArchiveReader) Contents(ctx context.Context, s archive.Record) (*archive
 	return r.db.Archive().Read(ctx, s)
 }
 
-// EachStretch calls fn for the stretches from the first on, and returns how many entries they have.
+// EachStretch calls fn for the archive segments from the first on, and returns how many entries they have.
 func (r ArchiveReader) EachStretch(ctx context.Context, fn func(archive.Stretch) error) (size uint64, err error) {
 	return r.EachStretchFrom(ctx, 0, fn)
 }
 
-// EachStretchFrom is [ArchiveReader.EachStretch] from the stretch that begins at size.
+// EachStretchFrom is [ArchiveReader.EachStretch] from the archive segment that begins at size.
 func (r ArchiveReader) EachStretchFrom(ctx context.Context, size uint64, fn func(archive.Stretch) error) (uint64, error) {
 	for {
 		s, err := r.StretchAt(ctx, size)
@@ -189,8 +189,8 @@ func (r ArchiveReader) Tile(ctx context.Context, n uint64) ([]byte, error) {
 	return bytes.Clone(data), err
 }
 
-// Closing returns the archived entry that closes an intent. If it were in a later stretch, it would have stayed in the database.
-// Errors: audit.ErrNotFound.
+// Closing returns the archived entry that closes an intent. If it were in a later segment, it would have stayed in the database. Errors:
+// audit.ErrNotFound.
 func (r ArchiveReader) Closing(ctx context.Context, intent uint64) (uint64, error) {
 	s, err := r.StretchAt(ctx, intent)
 	if err != nil {

@@ -20,8 +20,8 @@ func (s *Store) UnlockArchive(secret []byte) {
 	s.db.wrappingKey = protection.NewSecret(secret).WrappingKey()
 }
 
-// storedKey is the key of a stretch's personal data, as the database has it. Encrypted, it is as long as in clear. So SQLite never moves
-// its row, and an erasure overwrites the only copy.
+// storedKey is the key of an archive segment's personal data, as the database has it. Encrypted, it is as long as in clear. So SQLite never
+// moves its row, and an erasure overwrites the only copy.
 //
 // Zeros are no key, whatever the tag. Encrypted zeros record that the key was lost with an earlier secret.
 type storedKey struct {
@@ -76,8 +76,8 @@ func putArchiveKey(t *Tx, begins int64, key archive.Key) error {
 	return wrapKey(t.s.db.wrappingKey, begins, key).store(t)
 }
 
-// hasArchiveKey reports whether a key is still that of a stretch. A statement cannot compare them, as it would show the key to the
-// database.
+// hasArchiveKey reports whether a key still belongs to an archive segment. A statement cannot compare the keys, as it would show the key to
+// the database.
 func hasArchiveKey(t *Tx, begins int64, want archive.Key) (bool, error) {
 	var k storedKey
 	err := t.Row([]any{&k.begins, &k.secret, &k.tag}, selectStoredKeys+" WHERE s.begins = ?", begins)
@@ -102,7 +102,7 @@ func storedKeys(ctx context.Context, each eachRow) (all []storedKey, err error) 
 	return all, err
 }
 
-// archiveKeysIntact reports whether each key is encrypted under the database secret. The verifier notices one that is gone.
+// archiveKeysIntact reports whether each key is encrypted under the database secret. The verifier notices a key that is gone.
 func archiveKeysIntact(ctx context.Context, snap *DB) (bool, error) {
 	all, err := storedKeys(ctx, snap.Each)
 	if err != nil {
@@ -133,7 +133,7 @@ func (s *Store) HasLockedArchive(ctx context.Context) (bool, error) {
 	}), nil
 }
 
-// wrapArchiveKeys encrypts all keys under this node's secret. One that it cannot read is overwritten as lost, because no erasure could
+// wrapArchiveKeys encrypts all keys under this node's secret. A key that it cannot read is overwritten as lost, because no erasure could
 // reach its data any more.
 func wrapArchiveKeys(t *Tx) error {
 	all, err := storedKeys(t.ctx, t.eachStored)

@@ -8,7 +8,7 @@ import (
 	"chancery/dbstore/dbkey"
 )
 
-// stretchRow is the part of a row of archive_stretch that never changes. The sweeper believes the summary in its record.
+// stretchRow is the part of a row of archive_stretch that never changes. The sweeper trusts the summary in its record.
 type stretchRow struct {
 	begins, ends, entry int64
 	record, tag         []byte
@@ -29,7 +29,7 @@ func eachStretchRow(ctx context.Context, each eachRow, fn func(stretchRow)) erro
 	}, "SELECT begins, ends, entry, record, tag FROM archive_stretch ORDER BY begins")
 }
 
-// stretchesIntact reports whether the stretches are authentic and follow each other.
+// stretchesIntact reports whether the archive segments are authentic and follow each other.
 func stretchesIntact(ctx context.Context, snap *DB) (bool, error) {
 	intact := true
 	var next int64

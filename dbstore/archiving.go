@@ -11,11 +11,11 @@ import (
 	"chancery/audit/archive"
 )
 
-// archiveMigration is the one that a node must know once something is archived.
+// archiveMigration is the migration that a node must know once something is archived.
 const archiveMigration = 160
 
 func claimArchiving(t *Tx, p archive.Claim) error {
-	// A claim that ends later than a new one is from a clock that ran ahead.
+	// A claim that expires later than a new claim is from a clock that ran ahead.
 	return t.CAS("UPDATE archive_claim SET node = ?, until = ? WHERE id = 1 AND (node = ? OR until < ? OR until > ?)",
 		p.Node, p.Until.Unix(), p.Node, p.Now.Unix(), p.Until.Add(p.Until.Sub(p.Now)).Unix())
 }
@@ -58,7 +58,7 @@ func dropEntries(t *Tx, p archive.DropEntries) error {
 	return dropFromLedger(t, entries, nil)
 }
 
-// dropFromLedger deletes entries, and tiles of level 0. The database refuses unless their stretch is being cleared.
+// dropFromLedger deletes entries, and tiles of level 0. The database refuses unless their archive segment is being cleared.
 func dropFromLedger(t *Tx, entries, tiles []int64) error {
 	if t.Postgres() {
 		_, err := t.Exec("SELECT ledger_drop_archived(?::bigint[], ?::bigint[])", entries, tiles)
@@ -73,8 +73,8 @@ func dropFromLedger(t *Tx, entries, tiles []int64) error {
 
 func jsonList(numbers []int64) string { return strings.ReplaceAll(fmt.Sprint(numbers), " ", ",") }
 
-// cleared keeps tiles of level 0 until the one above them is full, because the tree's edge is computed from them. A tile with a
-// recovery or a replacement stays for good: their warrants name the root before them, which each start checks.
+// cleared keeps tiles of level 0 until the tile above them is full, because the tree's edge is computed from them. A tile with a recovery
+// or a replacement stays for good: their signed approvals name the root before them, which each start checks.
 func cleared(t *Tx, p archive.Cleared) error {
 	if p.To%archive.Block == 0 {
 		op := func(o audit.Op) []byte { return binary.BigEndian.AppendUint16(nil, uint16(o)) }

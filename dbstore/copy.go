@@ -17,8 +17,8 @@ import (
 
 // Copy writes a snapshot of a database that may be in use into a new SQLite file.
 //
-// The copy of a PostgreSQL database is a SQLite file too. So every backup can be verified and rehearsed without a database server,
-// the ordinary migrations bring an old one up to date, and no pg_dump of the right version is needed. [LoadPostgres] puts it back.
+// The copy of a PostgreSQL database is a SQLite file too. So every backup can be verified and rehearsed without a database server, the
+// ordinary migrations bring an old backup up to date, and no pg_dump of the right version is needed. [LoadPostgres] restores it.
 func Copy(ctx context.Context, database, file string) error {
 	if source, ok := strings.CutPrefix(database, "sqlite:"); ok {
 		return copySQLite(ctx, source, file)

@@ -12,8 +12,8 @@ import (
 	"github.com/pressly/goose/v3"
 )
 
-// ownTables lists the tables of a PostgreSQL database that the migrations made. Those with foreign keys come last, which is an order
-// in which they can be filled, because no table both refers to one and is referred to.
+// ownTables lists the tables of a PostgreSQL database that the migrations made. Tables with foreign keys come last, which is an order in
+// which they can be filled, because no table both refers to another table and is referred to.
 const ownTables = `SELECT relname FROM pg_class c
 	WHERE relkind = 'r' AND relnamespace = current_schema()::regnamespace AND pg_has_role(relowner, 'USAGE')
 	AND relname <> '` + goose.DefaultTablename + `'
@@ -97,7 +97,7 @@ func migrateFile(ctx context.Context, file string) error {
 	return s.Close()
 }
 
-// fillSQLite copies all tables. The triggers are away meanwhile, because the rows that they would write are copied too.
+// fillSQLite copies all tables. The triggers are removed meanwhile, because the rows that they would write are copied too.
 func fillSQLite(ctx context.Context, from, to *sql.Tx) error {
 	drop, err := texts(ctx, to, "SELECT 'DROP TRIGGER ' || name FROM sqlite_master WHERE type = 'trigger'")
 	if err != nil {
@@ -139,7 +139,7 @@ func tableToSQLite(ctx context.Context, from, to *sql.Tx, table string) error {
 	}
 	columns := strings.Join(names, ", ")
 
-	// A table that only PostgreSQL has is created, and one that a migration has filled is emptied.
+	// A table that only PostgreSQL has is created, and a table that a migration has filled is emptied.
 	if _, err := to.ExecContext(ctx, fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (%s); DELETE FROM %[1]s", table, columns)); err != nil {
 		return err
 	}
@@ -191,10 +191,10 @@ func (r tableRows) Values() ([]any, error) {
 	return values, r.Scan(places...)
 }
 
-// ErrNotEmpty means that a database which was to be loaded has a ledger.
+// ErrNotEmpty means that a database which was to be loaded has an audit log.
 var ErrNotEmpty = errors.New("the database is not empty")
 
-// LoadPostgres fills a PostgreSQL database that has no ledger from a file that [Copy] made, completely or not at all. It brings both
+// LoadPostgres fills a PostgreSQL database that has no audit log from a file that [Copy] made, completely or not at all. It brings both
 // schemas up to date first. without is as in [Open].
 func LoadPostgres(ctx context.Context, dsn, file string, without ...string) error {
 	if err := migrateFile(ctx, file); err != nil {
@@ -259,7 +259,7 @@ func tableToPostgres(ctx context.Context, from *sql.DB, to pgx.Tx, name string) 
 	}
 	defer rows.Close()
 
-	// Only tables that a migration has filled are emptied. The role may not delete from the ledger's, even if they have no rows.
+	// Only tables that a migration has filled are emptied. The role may not delete from the audit log's tables, even if they have no rows.
 	var filled bool
 	if err := to.QueryRow(ctx, "SELECT EXISTS (SELECT FROM "+table+")").Scan(&filled); err != nil {
 		return err

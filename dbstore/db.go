@@ -15,8 +15,8 @@ import (
 	"chancery/dbstore/dbkey"
 )
 
-// DB is what the nouns read with: the connections outside the write transaction, or one snapshot of them. It sees only what is
-// committed. Statements have ? as their placeholder on both databases.
+// DB is what the stores read with: the connections outside the write transaction, or one snapshot of them. It sees only what is committed.
+// Statements have ? as their placeholder on both databases.
 type DB struct {
 	dialect
 	ro      *gorm.DB
@@ -74,7 +74,7 @@ func forRows(rows *sql.Rows, fn func(*sql.Rows) error) error {
 	return MapError(rows.Err())
 }
 
-// One reads one row that an index finds at once; none is audit.ErrNotFound.
+// One reads one row that an index finds at once; a missing row gives audit.ErrNotFound.
 func (db *DB) One(ctx context.Context, dest []any, query string, args ...any) error {
 	return MapError(db.QueryRow(db.Brief(ctx), query, args...).Scan(dest...))
 }
@@ -110,7 +110,7 @@ func (db *DB) Brief(ctx context.Context) context.Context {
 	return ctx
 }
 
-// Snapshot runs fn on one snapshot of the database. If db is a snapshot already, fn gets that one.
+// Snapshot runs fn on one snapshot of the database. If db is a snapshot already, fn gets that snapshot.
 func (db *DB) Snapshot(ctx context.Context, fn func(snap *DB) error) error {
 	if db.rodb.pinned {
 		return fn(db)
@@ -136,8 +136,8 @@ func (db *DB) Snapshot(ctx context.Context, fn func(snap *DB) error) error {
 	return fn(snap)
 }
 
-// BeginAside begins a write transaction on PostgreSQL beside the ledger's, so that no entry waits for it. It is only for an index
-// that can be computed again from other rows. Its statements need [DB.Rebind].
+// BeginAside begins a write transaction on PostgreSQL beside the audit log's transaction, so that no entry waits for it. It is only for an
+// index that can be computed again from other rows. Its statements need [DB.Rebind].
 func (db *DB) BeginAside(ctx context.Context) (*sql.Tx, error) {
 	if !db.Postgres() || db.rodb.pinned {
 		return nil, errors.New("dbstore: only the audit log's transaction may write here")
@@ -150,7 +150,7 @@ func (db *DB) Rebind(query string) string { return db.rebind(query) }
 
 // reads is where queries outside the write transaction go.
 type reads struct {
-	gorm.ConnPool // of the pool, or the one connection of a snapshot
+	gorm.ConnPool // the connections of the pool, or the one connection of a snapshot
 	db            *sql.DB
 	rebind        func(string) string
 	pinned        bool // to a snapshot

@@ -76,7 +76,7 @@ func (s LedgerReader) DecisionRecords(ctx context.Context, from, to uint64, fn f
 		"ORDER BY k.idx", int64(from), int64(to))
 }
 
-// authenticDecisions follows the list to its end even beyond to, because only a later record shows that an earlier one is missing.
+// authenticDecisions follows the list to its end even beyond to, because only a later record shows that an earlier record is missing.
 func (s LedgerReader) authenticDecisions(ctx context.Context, seen *sighting, from, to int64, fn func(audit.DecisionRecord) error) error {
 	complete := true
 	reached := max(from-1, 0) // entry 0 is never a decision record
@@ -148,7 +148,7 @@ func decisionsIntact(ctx context.Context, snap *DB) (bool, error) {
 	return intact && reached == snap.lastDecision, err
 }
 
-// tagDecisions links and tags the rows. One outside the ledger is deleted, since no later record could follow it.
+// tagDecisions links and tags the rows. A row outside the audit log is deleted, since no later record could follow it.
 func tagDecisions(t *Tx, previous *dbkey.Key) error {
 	if _, err := t.Exec("DELETE FROM ledger_lasting WHERE idx < 1 OR idx >= ?", int64(t.protected.head.size)); err != nil {
 		return err
@@ -201,8 +201,8 @@ func tagDecisions(t *Tx, previous *dbkey.Key) error {
 	return nil
 }
 
-// rightHash chooses between the hash in an authentic row and that of the stored entry. Either can be wrong: the entry may be damaged and
-// be put back later, or the row may be from a time that a recovery has given up. So the tree decides.
+// rightHash chooses between the hash in an authentic row and the hash of the stored entry. Either can be wrong: the entry may be damaged
+// and be restored later, or the row may be from a time that a recovery has given up. So the tree decides.
 func (t *Tx) rightHash(row decisionRow, leaf []byte) (tlog.Hash, error) {
 	var recorded tlog.Hash
 	copy(recorded[:], row.leafHash)

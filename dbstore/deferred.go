@@ -18,7 +18,7 @@ type deferred struct {
 	gathered []gathered
 }
 
-// gathered are the projections that a writer of [WriteTogether] will store with one statement.
+// gathered are the row changes that a writer of [WriteTogether] will store with one statement.
 type gathered struct {
 	writer *writer
 	all    []audit.Projection
@@ -36,7 +36,7 @@ func (t *Tx) gather(w *writer, p audit.Projection) {
 // Apart implements [audit.Tx].
 func (t *Tx) Apart() { t.fast = false }
 
-// store writes the deferred rows. Entries are deferred in both modes, because their position in the ledger is certain.
+// store writes the deferred rows. Entries are deferred in both modes, because their position in the audit log is certain.
 func (t *Tx) store() error {
 	if len(t.closed) > 0 {
 		t.Expect(len(t.closed), "DELETE FROM ledger_open WHERE idx = ANY(?::bigint[])", t.closed)

@@ -16,10 +16,10 @@ import (
 	"chancery/dbstore/protection"
 )
 
-// LedgerReader reads the ledger: its entries, tiles, checkpoints and openings, in the database and in the archive.
+// LedgerReader reads the audit log: its entries, tiles, checkpoints and openings, in the database and in the archive.
 type LedgerReader struct{ db *DB }
 
-// Ledger returns the reader of the ledger.
+// Ledger returns the reader of the audit log.
 func (db *DB) Ledger() LedgerReader { return LedgerReader{db} }
 
 // Update implements [audit.Storage]. The transaction begins as a write transaction, so that the head read in it cannot change
@@ -104,7 +104,7 @@ func (s *Store) beginTx(ctx context.Context) (*Tx, error) {
 	return t, nil
 }
 
-// dropConnection discards a connection that may be broken; the next Update makes a new one.
+// dropConnection discards a connection that may be broken; the next Update makes a new connection.
 func (s *Store) dropConnection() {
 	if s.db.Postgres() {
 		s.disconnect()
@@ -305,7 +305,7 @@ func (s LedgerReader) Head(ctx context.Context) (audit.Head, error) {
 		return audit.Head{}, err
 	}
 
-	// A node that has learnt of an entry must never again read the rows from before it. Lost entries are for the ledger to report.
+	// A node that has learnt of an entry must never again read the rows from before it. Lost entries are for the audit log to report.
 	if known != nil {
 		if _, err := p.accept(row, known); err != nil && !errors.Is(err, audit.ErrLost) {
 			return audit.Head{}, err
@@ -394,7 +394,7 @@ func (s LedgerReader) Tile(ctx context.Context, level int, n uint64) ([]byte, er
 	return data, MapError(err)
 }
 
-// KeptHashes implements [audit.Storage]. The stretch's tag vouches for its summary, and that for the entries.
+// KeptHashes implements [audit.Storage]. The archive segment's tag vouches for its summary, and the summary for the entries.
 func (s LedgerReader) KeptHashes(ctx context.Context, index uint64) (map[uint64]tlog.Hash, error) {
 	stretch, err := s.db.Stretches().StretchAt(ctx, index)
 	if err != nil {
@@ -412,7 +412,8 @@ func (s LedgerReader) KeptHashes(ctx context.Context, index uint64) (map[uint64]
 	return hashes, nil
 }
 
-// eachKeptLeaf calls fn for the entries of a stretch that stay in the database. They are whole and authentic only if it returns nil.
+// eachKeptLeaf calls fn for the entries of an archive segment that stay in the database. They are whole and authentic only if it returns
+// nil.
 func (s LedgerReader) eachKeptLeaf(ctx context.Context, stretch archive.Stretch, fn audit.LeafFunc) error {
 	var all archive.KeptHasher
 	err := s.StoredLeaves(ctx, stretch.From, stretch.To, func(l audit.StoredLeaf) error {

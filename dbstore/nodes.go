@@ -104,9 +104,9 @@ func (s *Store) tryLock(ctx context.Context, class int, name string) (release fu
 	}, true, nil
 }
 
-// LockNode takes the lock of a node on the connection that commits, and waits while another session has it: after kill -9 of
-// a server its backend may still commit, and its open intents may be judged only after that (AUD-12). Two servers with one
-// node_id never write at the same time. SQLite needs none: the intent journal's lock is enough on one machine.
+// LockNode takes the lock of a node on the connection that commits, and waits while another session has it: after kill -9 of a server its
+// backend may still commit, and its open intents may be evaluated only after that (AUD-12). Two servers with one node_id never write at the
+// same time. SQLite needs no such lock: the intent journal's lock is enough on one machine.
 func (s *Store) LockNode(ctx context.Context, node string) error {
 	if !s.db.Postgres() {
 		return nil

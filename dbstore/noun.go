@@ -8,13 +8,14 @@ import (
 	"chancery/dbstore/dbkey"
 )
 
-// Noun is what a package below this one tells the core: how its projections are stored, and what it keeps in memory.
+// Noun is what a package below this package tells the core: how its row changes are stored, and what it keeps in memory.
 type Noun struct {
 	Writers []Writer
 
-	// Protected lists the tables that grant or withdraw access, and are small enough for memory. One that refers to another comes after it.
+	// Protected lists the tables that grant or revoke access, and are small enough for memory. A table that refers to another table comes
+	// after it.
 	Protected []Table
-	// Checks cover the larger tables, whose rows the noun authenticates with [Tx.RowKey].
+	// Checks cover the larger tables, whose rows the store authenticates with [Tx.RowKey].
 	Checks []TableCheck
 	// Adopt may be nil. It fills the protected tables from the others when a database is taken as it is, which can happen more than once.
 	// Its statements run on the database's own tables.
@@ -23,56 +24,56 @@ type Noun struct {
 	// and returns [NotAdopted] unless that vouches for the very values that it tags.
 	Tag func(t *Tx, previous *dbkey.Key) error
 
-	// Caches lists all that the noun keeps in memory. They are emptied after a projection whose effect is not declared.
+	// Caches lists everything that the store keeps in memory. They are emptied after a row change whose effect is not declared.
 	Caches []Cache
 }
 
 // Cache is a copy of rows in memory.
 type Cache interface{ Clear() }
 
-// Writer stores the projections of one type; [Write], [WriteAt] and [WriteTogether] make one. If several nouns have a writer for a
-// type, all of them run, in the order of the nouns.
+// Writer stores the row changes of one type; [Write], [WriteAt] and [WriteTogether] create a Writer. If several stores have a writer for a
+// type, all of them run, in the order of the stores.
 type Writer interface{ untyped() *writer }
 
-// WriterOf is the [Writer] for projections of type P. Each commit of such a projection empties the caches of all nouns, until
-// [WriterOf.KeepsCache] or [WriterOf.Forgets] says otherwise. So a new projection can cost speed, but cannot leave a stale row.
+// WriterOf is the [Writer] for row changes of type P. Each commit of such a row change empties the caches of all stores, until
+// [WriterOf.KeepsCache] or [WriterOf.Forgets] says otherwise. So a new row change can cost speed, but cannot leave a stale row.
 type WriterOf[P audit.Projection] struct {
 	write    func(*Tx, P, *audit.StoredLeaf) error
 	together func(*Tx, []P)
 	forget   func(P)
 }
 
-// Write declares how a projection is stored.
+// Write declares how a row change is stored.
 func Write[P audit.Projection](write func(*Tx, P) error) WriterOf[P] {
 	return WriteAt(func(t *Tx, p P, _ *audit.StoredLeaf) error { return write(t, p) })
 }
 
-// WriteAt is [Write] for a projection whose rows name the entry that they commit with.
+// WriteAt is [Write] for a row change whose rows name the entry that they commit with.
 func WriteAt[P audit.Projection](write func(t *Tx, p P, at *audit.StoredLeaf) error) WriterOf[P] {
 	return WriterOf[P]{write: write}
 }
 
-// WriteTogether is [Write] for a projection that nearly every item of a batch has. While statements are pipelined, those of a
-// transaction are collected, and all queues one statement for them with [Tx.Expect]. Otherwise, and when that statement has
-// failed and the batch is repeated, one stores each.
+// WriteTogether is [Write] for a row change that nearly every item of a batch has. While statements are pipelined, the row changes of a
+// transaction are collected, and the argument all queues one statement for them with [Tx.Expect]. Otherwise, and when that statement has
+// failed and the batch is repeated, the argument one stores each row change.
 func WriteTogether[P audit.Projection](one func(*Tx, P) error, all func(*Tx, []P)) WriterOf[P] {
 	w := Write(one)
 	w.together = all
 	return w
 }
 
-// Forgets declares which cached rows the projection changes. forget is called after COMMIT even if that has failed, because its
-// outcome may be unknown.
+// Forgets declares which cached rows the row change modifies. forget is called after COMMIT even if that has failed, because its outcome
+// may be unknown.
 func (w WriterOf[P]) Forgets(forget func(P)) WriterOf[P] {
 	w.forget = forget
 	return w
 }
 
-// KeepsCache declares that the projection changes no cached row of any noun, other than those that its statements note with
+// KeepsCache declares that the row change modifies no cached row of any store, other than the rows that its statements note with
 // [Tx.AfterCommit].
 func (w WriterOf[P]) KeepsCache() WriterOf[P] { return w.Forgets(func(P) {}) }
 
-// writer is a [WriterOf] as the core keeps it, among those of other types.
+// writer is a [WriterOf] as the core keeps it, among the writers of other types.
 type writer struct {
 	stores   reflect.Type
 	write    func(*Tx, audit.Projection, *audit.StoredLeaf) error
@@ -102,7 +103,7 @@ func (w WriterOf[P]) untyped() *writer {
 	return out
 }
 
-// ledgerNoun declares the projections of the ledger's own tables.
+// ledgerNoun declares the row changes of the audit log's own tables.
 func ledgerNoun() Noun {
 	writers := []Writer{
 		Write(beginAdoption),
@@ -113,7 +114,7 @@ func ledgerNoun() Noun {
 		WriteAt(keepNotes).KeepsCache(),
 		WriteAt(putDecisionRecord).KeepsCache(),
 		Write(probe).KeepsCache(),
-		WriteAt(putRecovery), // after a recovery, nothing in memory is believed
+		WriteAt(putRecovery), // after a recovery, nothing in memory is trusted
 
 		Write(claimArchiving).KeepsCache(),
 		WriteAt(putStretch).KeepsCache(),
@@ -145,7 +146,7 @@ func tagLedger(t *Tx, previous *dbkey.Key) error {
 	return tagDecisions(t, previous)
 }
 
-// declared is what all nouns of a store have declared. It does not change once the store is open.
+// declared is what all stores of a database have declared. It does not change once the database is open.
 type declared struct {
 	nouns   []Noun
 	writers map[reflect.Type][]*writer
@@ -164,7 +165,7 @@ func declare(nouns []Noun) declared {
 
 func (d declared) writersOf(p audit.Projection) []*writer { return d.writers[reflect.TypeOf(p)] }
 
-// Apply implements [audit.Tx]: it runs the writers that are declared for the type of the projection.
+// Apply implements [audit.Tx]: it runs the writers that are declared for the type of the row change.
 func (t *Tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 	writers := t.s.declared.writersOf(p)
 	if len(writers) == 0 {
@@ -184,8 +185,8 @@ func (t *Tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 	return nil
 }
 
-// AfterCommit has forget called after COMMIT, whatever its result. It is for a statement that changes a cached row on behalf of
-// several kinds of projections. Where nothing is cached, forget is not called.
+// AfterCommit has forget called after COMMIT, whatever its result. It is for a statement that changes a cached row on behalf of several
+// kinds of row changes. Where nothing is cached, forget is not called.
 func (t *Tx) AfterCommit(forget func()) { t.afterCommit = append(t.afterCommit, forget) }
 
 // updateCaches is called after COMMIT, whatever its result, and before any writer learns of it.

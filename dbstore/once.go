@@ -13,8 +13,8 @@ import (
 // Once is something that a row with a tag allows a single time, such as the certificate of an ACME order. The row cannot show that it
 // was used, because an older copy of it has a valid tag too. So the nodes keep a receipt for each use.
 //
-// A protected row for each receipt would slow down issuance. They therefore gather in the head row, which the transaction writes
-// anyway, and move to the protected table "receipts" in groups. A database that is not protected keeps none.
+// A protected row for each receipt would slow down issuance. Receipts therefore accumulate in the head row, which the transaction writes
+// anyway, and move to the protected table "receipts" in groups. A database that is not protected keeps no receipts.
 type Once struct {
 	Kind string
 	ID   string // chosen by the server, so that nobody can make receipts collide
@@ -75,7 +75,7 @@ func (o Once) Use(t *Tx) error {
 	return t.Put("INSERT INTO receipts (until, last, list) VALUES (?, ?, ?)", group.Until, receipt, []byte(group.List))
 }
 
-// DeleteReceipts deletes those that are no longer needed at a time.
+// DeleteReceipts deletes the receipts that are no longer needed at a time.
 func DeleteReceipts(t *Tx, now time.Time) error {
 	return t.Put("DELETE FROM receipts WHERE until < ?", now.Add(-receiptMargin).Unix())
 }

@@ -72,9 +72,8 @@ func (t *Tx) eraseOpenings(p audit.EraseOpenings) error {
 	return t.eraseTogether(gone, changed, left)
 }
 
-// blanked overwrites openings of one entry with zeros. SQLite keeps a row like that permanently: as it has the same size, it
-// is written over the old one. Deleting rows would move their neighbours to other pages and leave copies of these behind,
-// whatever secure_delete says.
+// blanked overwrites openings of one entry with zeros. SQLite keeps a row like that permanently: as it has the same size, it is written
+// over the old row. Deleting rows would move their neighbours to other pages and leave copies of these behind, whatever secure_delete says.
 func blanked(data []byte, refs []audit.OpeningRef) ([]audit.Opening, error) {
 	stored, err := audit.DecodeOpenings(data)
 	if err != nil {

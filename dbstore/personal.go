@@ -12,7 +12,7 @@ import (
 	"chancery/audit/archive"
 )
 
-// Openings implements [audit.Storage]. Openings move in both directions, so each stretch is read in one snapshot.
+// Openings implements [audit.Storage]. Openings move in both directions, so each archive segment is read in one snapshot.
 func (r ArchiveReader) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
 	if q.Entry != 0 {
 		return r.openingsAt(ctx, q, fn)
@@ -196,7 +196,7 @@ func (t *Tx) pragma(text string) error {
 	return MapError(err)
 }
 
-// Recall is the value of [audit.Options.Recall]: it brings the openings of an entry's stretch back from the archive.
+// Recall is the value of [audit.Options.Recall]: it brings the openings of an entry's segment back from the archive.
 func (s *Store) Recall(ctx context.Context, index uint64) error {
 	stretch, err := s.db.Stretches().StretchAt(ctx, index)
 	if errors.Is(err, audit.ErrNotFound) {
@@ -221,7 +221,7 @@ func (s *Store) Recall(ctx context.Context, index uint64) error {
 	})
 }
 
-// recall puts the openings of a stretch back into the database, and destroys the key of their copy. It does nothing if that key is
+// recall puts the openings of an archive segment back into the database, and destroys the key of their copy. It does nothing if that key is
 // already gone.
 func recall(t *Tx, s archive.Stretch, all []audit.StoredOpenings) error {
 	current, err := hasArchiveKey(t, int64(s.From), s.Personal.Key)
@@ -255,7 +255,7 @@ func recall(t *Tx, s archive.Stretch, all []audit.StoredOpenings) error {
 // noteErasure returns audit.ErrConflict unless all of the openings are in the database alone. A copy of them that is being made
 // will not count.
 func noteErasure(t *Tx, refs []audit.OpeningRef) error {
-	var passed int64 // the end of the last stretch that was noted
+	var passed int64 // the end of the last archive segment that was noted
 	for _, ref := range refs {
 		if int64(ref.Index) < passed {
 			continue
@@ -265,7 +265,7 @@ func noteErasure(t *Tx, refs []audit.OpeningRef) error {
 		err := t.Row([]any{&passed, &place}, `UPDATE archive_stretch SET revision = revision + 1
 			WHERE begins = (SELECT max(begins) FROM archive_stretch WHERE begins <= ?) AND ends > ? RETURNING ends, place`,
 			int64(ref.Index), int64(ref.Index))
-		if errors.Is(err, audit.ErrNotFound) { // nor is any later one archived
+		if errors.Is(err, audit.ErrNotFound) { // nor is any later entry archived
 			return nil
 		}
 		if err != nil {

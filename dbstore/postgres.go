@@ -52,8 +52,8 @@ func numberPlaceholders(query string) string {
 	}
 }
 
-// openPostgres opens a database, checks that a commit there is durable and that the role can only append to the ledger, and
-// brings the schema up to date under an advisory lock. Pools are fixed: connections are neither opened nor closed under load.
+// openPostgres opens a database, checks that a commit there is durable and that the role can only append to the audit log, and brings the
+// schema up to date under an advisory lock. Pools are fixed: connections are neither opened nor closed under load.
 func openPostgres(ctx context.Context, dsn string, without []string) (*Store, error) {
 	s := newStore(postgresDialect())
 	s.without = without
@@ -112,14 +112,14 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	return err
 }
 
-// Timeouts for an unreachable PostgreSQL: a host that does not answer when it is dialled, and one that stopped answering.
+// Timeouts for an unreachable PostgreSQL: a host that does not answer when it is dialled, and a host that stopped answering.
 const (
 	dialTime = 3 * time.Second
 	deadTime = 8 * time.Second
 )
 
-// idleTime is how long a transaction that writes may wait for its node, which has the
-// lock on the head row: a node that hangs or whose machine is gone must not stop the others.
+// idleTime is how long a transaction that writes may wait for its node, which has the lock on the head row: a node that hangs or whose
+// machine is gone must not stop the other nodes.
 const idleTime = 10 * time.Second
 
 // serverSide has PostgreSQL notice as soon as we do that the other side is gone: by default it waits two hours, and until
@@ -133,11 +133,11 @@ var serverSide = fmt.Sprintf(
 const noJIT = "SET jit = off"
 
 // byKeys is for the writing connection, whose statements all find their rows by a key. A plan that was made while a table was small would
-// scan it under the ledger's lock until the next ANALYZE.
+// scan it under the audit log's lock until the next ANALYZE.
 const byKeys = "SET enable_seqscan = off"
 
-// openPool makes a pool for a URL, which may name several hosts: connections go to the one that accepts writes, so that a
-// promoted standby is found. Each begins with the statements of set.
+// openPool makes a pool for a URL, which may name several hosts: connections go to the host that accepts writes, so that a promoted standby
+// is found. Each begins with the statements of set.
 func openPool(dsn string, set ...string) (*sql.DB, error) {
 	c, err := pgx.ParseConfig(dsn)
 	if err != nil {
@@ -286,7 +286,7 @@ func checkSession(ctx context.Context, db *sql.DB) error {
 	return nil
 }
 
-// checkRole refuses a role that could change what is in the ledger.
+// checkRole refuses a role that could change what is in the audit log.
 func checkRole(ctx context.Context, db *sql.DB) error {
 	var super bool
 	if err := db.QueryRowContext(ctx, "SELECT rolsuper FROM pg_roles WHERE rolname = current_user").Scan(&super); err != nil {

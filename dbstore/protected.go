@@ -28,7 +28,7 @@ type Protection struct {
 	Secret []byte // empty: this node has none, and cannot use a protected database
 	// AsItIs disregards the database's protection, which the first entry then removes or [Store.Adopt] replaces.
 	AsItIs bool
-	// Required refuses a database that has a ledger and no protection, with [ErrUnprotected].
+	// Required refuses a database that has an audit log and no protection, with [ErrUnprotected].
 	Required bool
 }
 
@@ -41,7 +41,7 @@ type protector struct {
 	schema replica.Schema
 	covers map[string]bool // results of schema.Covers; only the write transaction uses it
 
-	// SQLite in memory has no snapshots, so readers need a copy apart from the one in which a transaction is open.
+	// SQLite in memory has no snapshots, so readers need a copy apart from the copy in which a transaction is open.
 	working   *follower
 	committed *follower
 
@@ -54,14 +54,14 @@ type protector struct {
 	mu     sync.Mutex // for changes of the fields below
 	newest atomic.Pointer[sighting]
 	mark   *protection.Mark    // nil: none is kept
-	marked protection.Position // what it says
+	marked protection.Position // the position in the mark
 	forged map[string]time.Time
 }
 
 // sighting is an authentic head row.
 type sighting struct {
 	protection.State
-	size uint64     // of the ledger
+	size uint64     // the size of the audit log
 	key  *dbkey.Key // of the epoch; nil if the database is not protected
 }
 
@@ -71,7 +71,7 @@ func newProtector() *protector {
 	return p
 }
 
-// ProtectedSchema returns the tables that the nouns have declared as protected.
+// ProtectedSchema returns the tables that the stores have declared as protected.
 func (s *Store) ProtectedSchema() (replica.Schema, error) {
 	var tables []Table
 	for _, noun := range s.declared.nouns {
@@ -82,8 +82,8 @@ func (s *Store) ProtectedSchema() (replica.Schema, error) {
 	return replica.NewSchema(migrations.Protected, tables)
 }
 
-// Protect loads the protected tables. It is called once, before anything is read. A database without a ledger is protected at once;
-// any other that is not protected yet stays so until [Store.Adopt]. Errors wrap [protection.ErrOtherSecret] or audit.ErrTampered.
+// Protect loads the protected tables. It is called once, before anything is read. A database without an audit log is protected at once; any
+// other database that is not protected yet stays so until [Store.Adopt]. Errors wrap [protection.ErrOtherSecret] or audit.ErrTampered.
 func (s *Store) Protect(ctx context.Context, with Protection) error {
 	if err := s.loadProtected(ctx, with); err != nil {
 		return err
@@ -126,7 +126,7 @@ func (s *Store) loadProtected(ctx context.Context, with Protection) (err error) 
 	return nil
 }
 
-// ProtectionBy returns the state of the database's protection, and changes nothing. Errors are those of [protection.Secret.Open].
+// ProtectionBy returns the state of the database's protection, and changes nothing. It returns the errors of [protection.Secret.Open].
 func (s *Store) ProtectionBy(ctx context.Context, secret []byte) (protection.State, error) {
 	row, err := s.db.headRow(ctx)
 	if err != nil {
@@ -150,7 +150,7 @@ func (s *Store) KeepMark(ctx context.Context, path string) error {
 	switch {
 	case p.asItIs.Load():
 		return p.openMark(path, marked)
-	case seen.size == 0: // a new CA; the intent journal shows an emptied ledger
+	case seen.size == 0: // a new CA; the intent journal shows an emptied audit log
 		return s.ResetMark(path)
 	case !seen.MayFollow(marked):
 		return protection.ErrRolledBack
@@ -219,7 +219,7 @@ func (p *protector) authenticate(row protection.Head, known *sighting) (protecti
 	return state, err
 }
 
-// accept checks that a head row is authentic and not older than one that was known before it was read, and remembers it.
+// accept checks that a head row is authentic and not older than a head row that was known before it was read, and remembers it.
 func (p *protector) accept(row protection.Head, known *sighting) (*sighting, error) {
 	state, err := p.authenticate(row, known)
 	if err != nil {
@@ -241,7 +241,7 @@ func (p *protector) accept(row protection.Head, known *sighting) (*sighting, err
 	return seen, nil
 }
 
-// remember notes a head row, unless a later one is known.
+// remember notes a head row, unless a later head row is known.
 func (p *protector) remember(seen *sighting) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

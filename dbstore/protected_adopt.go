@@ -15,13 +15,13 @@ import (
 	"chancery/dbstore/replica"
 )
 
-// protectionMigration is the one that a node must know to write to a protected database.
+// protectionMigration is the migration that a node must know to write to a protected database.
 const protectionMigration = 261
 
 // ErrNodesLackSecret means that other running nodes could not use a protected database.
 var ErrNodesLackSecret = errors.New("other running nodes are of an older version, or lack this node's database secret")
 
-// protectEmpty protects a database without a ledger. Rows that it has already count for nothing.
+// protectEmpty protects a database without an audit log. Rows that it has already count for nothing.
 func (pt *protectedTx) protectEmpty() error {
 	head, err := pt.tx.Head()
 	if err != nil {

@@ -25,8 +25,8 @@ import (
 // journal of every node. A writer can make a transaction fail and keep its rows: for example the account of a single-use external
 // account key that stays unspent, or a certificate that OCSP calls good although no entry records it as done.
 //
-// A node that has never seen the protected database trusts the one that it finds, even an older one or, on PostgreSQL, one whose
-// protection was removed. That applies to a new node, to a node that was stopped when the protection began, and after a recovery that
+// A node that has never seen the protected database trusts the database that it finds, even an older copy or, on PostgreSQL, a database
+// whose protection was removed. That applies to a new node, to a node that was stopped when the protection began, and after a recovery that
 // has warned of it.
 type TableCheck struct {
 	Table string
@@ -136,9 +136,9 @@ func (s *Store) damaged(ctx context.Context, p *protector, inspections ...inspec
 	return slices.Compact(tables), err
 }
 
-// damagedMirrors compares the database's own tables with the log. It needs no memory for rows: for each table it adds the tags of the
-// rows that the log inserts, and subtracts those that it deletes and those that are stored. Without the key, nobody can make other rows
-// cancel out.
+// damagedMirrors compares the database's own tables with the log. It needs no memory for rows: for each table it adds the tags of the rows
+// that the log inserts, and subtracts the tags of the rows that it deletes and of the rows that are stored. Without the key, nobody can
+// make other rows cancel out.
 func damagedMirrors(ctx context.Context, snap *DB, schema replica.Schema, seen *sighting) (tables []string, err error) {
 	weight := func(row []any) uint64 {
 		if row == nil {

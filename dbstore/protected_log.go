@@ -103,7 +103,7 @@ func (pt *protectedTx) appendRecords(r records) error {
 			return err
 		}
 
-		// A row that somebody has put in this place must not block a withdrawal.
+		// A row that somebody has put in this place must not block a revocation.
 		const insert = "INSERT INTO protected_change (seq, data) VALUES (?, ?) ON CONFLICT (seq) DO UPDATE SET data = excluded.data"
 		if err := pt.tx.Put(insert, int64(state.Next), record); err != nil {
 			return err

@@ -45,7 +45,7 @@ func (r ProtectedReader) One(ctx context.Context, dest []any, query string, args
 	return r.with(ctx, func(rows *DB, _ uint64) error { return rows.One(ctx, dest, query, args...) })
 }
 
-// Read calls fn with the tables as they are at a size of the ledger. Other readers wait meanwhile, so fn must read only from rows.
+// Read calls fn with the tables as they are at a size of the audit log. Other readers wait meanwhile, so fn must read only from rows.
 func (r ProtectedReader) Read(ctx context.Context, fn func(rows *DB, ledgerSize uint64) error) error {
 	return r.with(ctx, func(rows *DB, size uint64) error {
 		if rows != r.db {
@@ -62,7 +62,7 @@ func (r ProtectedReader) Read(ctx context.Context, fn func(rows *DB, ledgerSize 
 	})
 }
 
-// with calls fn with the readers' copy and its size of the ledger, or else with the database itself.
+// with calls fn with the readers' copy and its size of the audit log, or else with the database itself.
 func (r ProtectedReader) with(ctx context.Context, fn func(*DB, uint64) error) error {
 	p := r.db.protector
 	if p == nil || p.secret == nil {
@@ -106,7 +106,7 @@ type follower struct {
 
 	mu   sync.Mutex
 	at   protection.Position
-	size uint64 // a size of the ledger at which the tables were like this
+	size uint64 // a size of the audit log at which the tables were like this
 }
 
 // load reads the log into the readers' copy, and makes the working copy from that.

@@ -36,14 +36,14 @@ func identify(table *replica.Layout, row []any) string {
 	return string(dbkey.AppendValues(nil, table.KeyOf(row)))
 }
 
-// Salvage reads the secrets of rows from a log that [Protection.AsItIs] disregards, so that [Store.Adopt] keeps those of unchanged rows.
-// Rows that are secret as a whole, which are the server's own keys, are generated again. Call it before the ledger is opened, with the
-// node's mark.
+// Salvage reads the secrets of rows from a log that [Protection.AsItIs] disregards, so that [Store.Adopt] keeps the secrets of unchanged
+// rows. Rows that are secret as a whole, which are the server's own keys, are generated again. Call it before the audit log is opened, with
+// the node's mark.
 func (s *Store) Salvage(ctx context.Context, secret []byte, marked protection.Position) error {
 	return s.salvage(ctx, salvage{secret: protection.NewSecret(secret), marked: marked})
 }
 
-// SalvageProtected is [Store.Salvage] for taking only the tagged tables as they are. The ledger then accepts no head row but the one
+// SalvageProtected is [Store.Salvage] for taking only the tagged tables as they are. The audit log then accepts no head row but the row
 // that was salvaged, and [Store.Adopt] fails if a protected table differs from the log.
 func (s *Store) SalvageProtected(ctx context.Context, secret []byte, marked protection.Position) error {
 	return s.salvage(ctx, salvage{secret: protection.NewSecret(secret), marked: marked, checks: checkProtected})
@@ -106,7 +106,7 @@ func (s *salvage) apply(c replica.Change) error {
 	return nil
 }
 
-// checkHead checks that the head row is still the one that was salvaged, if the adoption checks anything.
+// checkHead checks that the head row is still the row that was salvaged, if the adoption checks anything.
 func (s *salvage) checkHead(row protection.Head) error {
 	if s.checks == checkNothing {
 		return nil
@@ -135,7 +135,7 @@ func (s *salvage) mustMatch(table *replica.Layout) bool {
 	return s.checks == checkTags || s.checks == checkProtected && !table.Derived
 }
 
-// KeepsProtected reports whether an adoption keeps the protected tables as the log has them. [Noun.Adopt] may then change only those
+// KeepsProtected reports whether an adoption keeps the protected tables as the log has them. [Noun.Adopt] may then change only the tables
 // that are [Table.Derived].
 func (t *Tx) KeepsProtected() bool { return t.s.db.protector.salvaged.checks != checkNothing }
 

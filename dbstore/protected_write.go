@@ -25,8 +25,8 @@ type protectedTx struct {
 	tx *Tx
 
 	began *sighting // the head row as it was locked; nil before that
-	head  sighting  // what it becomes
-	nodes []byte    // of that head
+	head  sighting  // the new head
+	nodes []byte    // the nodes of that head
 
 	open    bool // the working copy is in a transaction
 	changes []replica.Change
@@ -147,7 +147,7 @@ func (pt *protectedTx) logChanges() error {
 	return nil
 }
 
-// writeHead stores the head row, with a MAC over the ledger and the log of changes.
+// writeHead stores the head row, with a MAC over the audit log and the log of changes.
 func (pt *protectedTx) writeHead() error {
 	head := &pt.head
 	var authenticated []byte
@@ -172,7 +172,7 @@ func (pt *protectedTx) finish() error {
 	switch {
 	case pt.adopts:
 		return pt.adopt()
-	case pt.logged < len(pt.changes), pt.newReceipts: // they have no entry
+	case pt.logged < len(pt.changes), pt.newReceipts: // these changes have no entry
 		return pt.writeHead()
 	}
 	return nil

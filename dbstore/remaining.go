@@ -10,11 +10,12 @@ import (
 	"chancery/audit/archive"
 )
 
-// EachRemainingLeaf calls fn in order for the leaves from an index up to a head, except those that have left for the archive. They are
-// that head's only if it returns nil. It needs no archive, and believes nothing but the head, so no entry can be hidden from it.
+// EachRemainingLeaf calls fn in order for the leaves from an index up to a head, except those that have left for the archive. The leaves
+// belong to that head only if EachRemainingLeaf returns nil. It needs no archive, and trusts nothing but the head, so no entry can be
+// hidden from it.
 //
-// The head vouches for the entries after the last stretch. The record of a stretch vouches for those of its entries that stay, and a later
-// entry for that record. So the proof runs backwards, and is complete once every stretch has met its entry.
+// The head vouches for the entries after the last archive segment. The record of a segment vouches for those of its entries that stay, and
+// a later entry for that record. So the proof runs backwards, and is complete once every segment has met its entry.
 func (s LedgerReader) EachRemainingLeaf(ctx context.Context, head audit.Head, from uint64, fn audit.LeafFunc) error {
 	var unproved []archive.Stretch
 	visit := func(index uint64, raw []byte, hash tlog.Hash) {

@@ -10,7 +10,7 @@ import (
 // and sign-ins always find one, however many pages and exports are searching.
 var searching = make(chan struct{}, poolSize()/2)
 
-// TakeSearchSlot waits until a search may run. The caller calls leave when it has ended.
+// TakeSearchSlot waits until a search may run. The caller calls leave when the search has finished.
 func TakeSearchSlot(ctx context.Context) (leave func(), err error) {
 	select {
 	case searching <- struct{}{}:
@@ -20,10 +20,10 @@ func TakeSearchSlot(ctx context.Context) (leave func(), err error) {
 	}
 }
 
-// searched is the ledger as searches read it.
+// searched is the audit log as searches read it.
 type searched struct{ s LedgerReader }
 
-// Searched returns the ledger for [audit.Find], which shares the same slots.
+// Searched returns the audit log for [audit.Find], which shares the same slots.
 func (s LedgerReader) Searched() audit.FindStorage { return searched{s} }
 
 func (l searched) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {

@@ -65,8 +65,8 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 		return nil, fmt.Errorf("database: %w", err)
 	}
 
-	// A new file is private to this user, and so are -wal and -shm, which SQLite creates with the same mode. An old one is
-	// not touched: closing it here would drop SQLite's locks on it.
+	// A new file is private to this user, and so are -wal and -shm, which SQLite creates with the same mode. An existing file is not
+	// touched: closing it here would drop SQLite's locks on it.
 	switch f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); {
 	case err == nil:
 		f.Close()
@@ -112,8 +112,8 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 	return s, nil
 }
 
-// sqliteParts makes the index of substrings of names, and reports whether there is one: the library has FTS5 only if the
-// program was built with the tag sqlite_fts5. That is why this one table is not in a migration.
+// sqliteParts makes the index of substrings of names, and reports whether the index exists: the library has FTS5 only if the program was
+// built with the tag sqlite_fts5. That is why this one table is not in a migration.
 func sqliteParts(ctx context.Context, db *sql.DB) (bool, error) {
 	var has bool
 	if err := db.QueryRowContext(ctx, "SELECT sqlite_compileoption_used('ENABLE_FTS5')").Scan(&has); err != nil || !has {

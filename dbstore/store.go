@@ -13,7 +13,7 @@ import (
 	"chancery/internal/dburl"
 )
 
-// Store is an open database. Its own methods serve the ledger; all other tables are read by their nouns, through [Store.DB].
+// Store is an open database. Its own methods serve the audit log; all other tables are read by their stores, through [Store.DB].
 type Store struct {
 	LedgerReader
 	declared declared
@@ -49,8 +49,8 @@ type dialect struct {
 	rebind func(string) string
 }
 
-// Open opens the database of a configuration value, "sqlite:PATH" or "postgres://…", and brings its schema up to date. The store
-// writes the ledger's projections and those of the nouns. without names settings of PostgreSQL that may be off, see
+// Open opens the database of a configuration value, "sqlite:PATH" or "postgres://…", and brings its schema up to date. The Store writes the
+// audit log's row changes and the row changes of the stores. without names settings of PostgreSQL that may be off, see
 // [dburl.CheckWithout].
 func Open(ctx context.Context, database string, nouns []Noun, without ...string) (*Store, error) {
 	s, err := open(ctx, database, without)
@@ -119,8 +119,8 @@ func (s *Store) Close() error {
 	}
 
 	if !s.db.Postgres() && s.conn != nil {
-		// SQLite empties the log when its last connection closes, but one that still reads may be open until the process ends.
-		// If a reader keeps its snapshot for longer, the log stays, and nothing is lost.
+		// SQLite empties the log when its last connection closes, but a connection that still reads may be open until the process ends. If
+		// a reader keeps its snapshot for longer, the log stays, and nothing is lost.
 		if err := s.Scrub(context.Background()); errors.Is(err, audit.ErrDisk) {
 			return err // closing the last connection would remove the log; see checkpointer
 		}

@@ -19,7 +19,7 @@ type StoreHooks struct{ *Store }
 // ForTest returns the internals of a store.
 func ForTest(s *Store) StoreHooks { return StoreHooks{s} }
 
-// Stores reports whether a writer is declared for a projection.
+// Stores reports whether a writer is declared for a row change.
 func (s StoreHooks) Stores(p audit.Projection) bool { return len(s.declared.writersOf(p)) > 0 }
 
 // Reading is how many connections for reading are in use, and how many there are.

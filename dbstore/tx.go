@@ -9,8 +9,8 @@ import (
 	"chancery/audit"
 )
 
-// Tx is one write transaction on the writing connection. The ledger uses it as an [audit.Tx], and the writers of the nouns run their
-// statements on it. Errors are those of [MapError].
+// Tx is one write transaction on the writing connection. The audit log uses it as an [audit.Tx], and the writers of the stores run their
+// statements on it. Errors are translated by [MapError].
 //
 // A statement whose first table is protected runs on this node's own copy, and can name only protected tables. Any other statement
 // sees what the database has, so its conditions prove nothing.
@@ -32,7 +32,7 @@ func (t *Tx) Postgres() bool { return t.s.db.Postgres() }
 // HasTextIndex is [DB.HasTextIndex].
 func (t *Tx) HasTextIndex() bool { return t.s.db.HasTextIndex() }
 
-// stmt prepares a statement once for the life of the writing connection.
+// stmt prepares a statement once for the lifetime of the writing connection.
 func (t *Tx) stmt(query string) (*sql.Stmt, error) {
 	if err := t.pipeline.flush(); err != nil {
 		return nil, err

@@ -37,7 +37,7 @@ const (
 
 	commitsBetweenLooks = 16
 
-	// Commits wait only for the last pass. It follows one that found at most fewPages, or else maxPasses.
+	// Commits wait only for the last pass. It follows a pass that found at most fewPages, or else maxPasses.
 	fewPages  = 500
 	maxPasses = 4
 )
@@ -90,7 +90,7 @@ func isFailedSync(err error) bool {
 	return ok && failure.ExtendedCode == sqlite3.ErrIoErrFsync
 }
 
-// copyMost copies a long log until little of it is left, and reports whether it has. An error is that of a sync.
+// copyMost copies a long log until little of it is left, and reports whether it has. An error comes from a sync.
 func (c *checkpointer) copyMost() (bool, error) {
 	before, err := c.checkpoint("NOOP")
 	if before.length < checkpointAfter || !c.openFile() {
@@ -124,7 +124,7 @@ type progress struct{ length, copied int }
 
 func (p progress) complete() bool { return p.length > 0 && p.copied == p.length }
 
-// checkpoint runs one pass; the mode NOOP only counts (sqlite.org/pragma.html#pragma_wal_checkpoint). An error is that of a sync.
+// checkpoint runs one pass; the mode NOOP only counts (sqlite.org/pragma.html#pragma_wal_checkpoint). An error comes from a sync.
 func (c *checkpointer) checkpoint(mode string) (progress, error) {
 	var p progress
 	var busy bool

@@ -1,11 +1,11 @@
 // Package acme has the SQL of ACME: accounts, external account keys, orders, authorizations, challenges, rate limits, incidents and
 // renewal windows. No other package names these tables.
 //
-// Each projection is a few statements by primary key, whose WHERE clauses are the compare of its compare-and-swap. The transitions
-// come from the state machine of the ACME server.
+// Each row change is a few statements by primary key, whose WHERE clauses are the compare of its compare-and-swap. The transitions come
+// from the state machine of the ACME server.
 //
-// Those clauses keep nodes from racing, but prove nothing against somebody who writes to the database. So readers authenticate each
-// row (tags.go), compare it with what was withdrawn since (withdrawals.go), and check that it is the one that they asked for.
+// Those clauses keep nodes from racing, but prove nothing against somebody who writes to the database. So readers authenticate each row
+// (tags.go), compare it with what was revoked since (withdrawals.go), and check that it is the row that they asked for.
 package acme
 
 import (
@@ -22,7 +22,7 @@ type Cache struct {
 	thumbprints *cache.Filter       // of accounts
 }
 
-// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
+// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same database.
 func NewCache() Cache {
 	return Cache{
 		accounts:    cache.NewRows[acme.Account](cache.Size),
@@ -35,7 +35,7 @@ func NewCache() Cache {
 // writer has the writers that need the cache: to tell it which buckets they change, or to read the era.
 type writer struct{ cache Cache }
 
-// Noun declares the projections that this package stores, and what each does to the cache.
+// Noun declares the row changes that this package stores, and what each does to the cache.
 func Noun(c Cache) dbstore.Noun {
 	w := writer{cache: c}
 	return dbstore.Noun{

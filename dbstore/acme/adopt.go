@@ -81,8 +81,8 @@ func noteUntagged(t *dbstore.Tx, now time.Time) error {
 	return t.Put(setWithdrawal, ofUntagged, strconv.FormatInt(latest.Int64, 10), 0)
 }
 
-// reconcileWithdrawals makes the rows and the withdrawals agree. What has ended by either stays so, and an account whose row has a
-// replaced key ends, because its present key is lost.
+// reconcileWithdrawals makes the rows and the revocations agree. Whatever either shows as revoked stays revoked, and an account whose row
+// has a replaced key is revoked, because its present key is lost.
 func reconcileWithdrawals(t *dbstore.Tx) error {
 	const (
 		noted   = "SELECT w.value FROM acme_withdrawal w WHERE w.subject = "

@@ -9,11 +9,11 @@ import (
 	"chancery/dbstore"
 )
 
-// maxOrders is how many orders go with one stretch: twice as many as it can have certificates, so that a backlog shrinks.
+// maxOrders is how many orders go with one archive segment: twice as many as it can have certificates, so that a backlog shrinks.
 const maxOrders = 16384
 
-// FinishedOrders returns the oldest valid orders that have expired with all their authorizations, so that no new order can reuse
-// one of those. An order that still has its request is from before evidence was kept, and stays in its place.
+// FinishedOrders returns the oldest valid orders that have expired with all their authorizations, so that no new order can reuse one of
+// those authorizations. An order that still has its request is from before evidence was kept, and stays in its place.
 func (s *Reader) FinishedOrders(ctx context.Context, ended time.Time) (out []archive.Order, err error) {
 	at := ended.UnixMicro()
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {

@@ -12,8 +12,8 @@ import (
 // The functions here stand between the rows and everything that decides. The key must have been taken before the rows were read, or
 // a row from just before an adoption would count as forged.
 //
-// A row that a withdrawal contradicts is corrected without an alarm, because the withdrawal may have come after the row was read.
-// The checks in check.go see both at one moment, and report it.
+// A row that a revocation contradicts is corrected without an alarm, because the revocation may have come after the row was read. The
+// checks in check.go see both at one moment, and report it.
 
 // currentAccount reports whether a row is authentic and has the account's present key, and corrects its status.
 func currentAccount(key *dbkey.Key, r *accountRow, w withdrawals) bool {
@@ -49,7 +49,7 @@ func (s *Reader) withdrawalsOfAccounts(ctx context.Context, key *dbkey.Key, rows
 	return s.withdrawalsOf(ctx, subjects...)
 }
 
-// believeOrder reports whether an order may be used. One that had expired before the adoption has no tag. It can be read, but is
+// believeOrder reports whether an order may be used. An order that had expired before the adoption has no tag. It can be read, but is
 // neither finalized nor resumed, whatever the clock says.
 func (s *Reader) believeOrder(ctx context.Context, key *dbkey.Key, r *orderRow) (bool, error) {
 	if isAuthentic(key, r) {
@@ -72,7 +72,7 @@ type storedAuthz struct {
 	challenges []challengeRow
 }
 
-// isAuthenticAuthz is isAuthentic, except that a recovery ends authorizations without giving each a new proof.
+// isAuthenticAuthz is isAuthentic, except that a recovery revokes authorizations without giving each a new proof.
 func isAuthenticAuthz(key *dbkey.Key, r *authzRow, w withdrawals) bool {
 	if r.Era != w[ofEra] && r.hasEnded() {
 		return hasTag(key, r)
@@ -93,7 +93,7 @@ func (a *storedAuthz) forgedTable(key *dbkey.Key, w withdrawals) string {
 	return ""
 }
 
-// authenticateAuthzs leaves out the authorizations that are forged, and corrects the status of those that have ended.
+// authenticateAuthzs leaves out the authorizations that are forged, and corrects the status of the authorizations that have been revoked.
 func (s *Reader) authenticateAuthzs(ctx context.Context, key *dbkey.Key, rows map[string]*storedAuthz) (readAuthzs, error) {
 	out := readAuthzs{believed: map[string]acme.Authz{}}
 	if key == nil || len(rows) == 0 {
@@ -118,7 +118,7 @@ func (s *Reader) authenticateAuthzs(ctx context.Context, key *dbkey.Key, rows ma
 		case table != "" && a.Expires > w.untaggedUntil():
 			out.forged = s.db.Forged(table)
 			continue
-		case table != "": // it had expired before the adoption, and stays so whatever the clock says
+		case table != "": // the authorization had expired before the adoption, and stays so whatever the clock says
 			a.Status = string(a.authz().At(fromMicros(a.Expires)))
 		case w.contradict(&a.authzRow), w.endedWithAll(&a.authzRow):
 			a.Status = string(acme.Deactivated)

@@ -22,7 +22,7 @@ type rowPointer[R any] interface {
 	taggedRow
 }
 
-// checks find rows that no node wrote, and rows from before a withdrawal. They do not notice that a row is missing.
+// checks find rows that no node wrote, and rows from before a revocation. They do not notice that a row is missing.
 func checks() []dbstore.TableCheck {
 	return []dbstore.TableCheck{
 		checkRows("", func(key *dbkey.Key, r *accountRow, w withdrawals) bool {
@@ -36,7 +36,7 @@ func checks() []dbstore.TableCheck {
 	}
 }
 
-// errDamaged ends a check at the first bad row.
+// errDamaged stops a check at the first bad row.
 var errDamaged = errors.New("a row is not as it was written")
 
 // checkRows returns the check of the rows that a condition selects, or of all if that is "".

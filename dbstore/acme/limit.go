@@ -10,8 +10,7 @@ import (
 	"chancery/dbstore"
 )
 
-// A bucket is stored as the time when it is full again. One that is full has no row, or one
-// in the past.
+// A bucket is stored as the time when it is full again. A full bucket has no row, or a row with a time in the past.
 const bucketFull = "SELECT full_at FROM rate_bucket WHERE bucket = ?"
 
 // pay applies charges, or returns an [*acme.Limited] for the first that exceeds its limit.

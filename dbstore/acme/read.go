@@ -183,8 +183,8 @@ func (s *Reader) ACMEAccountByKey(ctx context.Context, provisioner, thumbprint s
 	return s.acmeAccount(ctx, isAsked, "thumbprint = ? AND provisioner = ?", thumbprint, provisioner)
 }
 
-// accountReads is how often an account is read before it counts as forged. Its key may change between the read of its row and that
-// of the withdrawals.
+// accountReads is how often an account is read before it counts as forged. Its key may change between the read of its row and the read of
+// the revocations.
 const accountReads = 3
 
 func (s *Reader) acmeAccount(ctx context.Context, isAsked func(*accountRow) bool, where string, args ...any) (acme.Account, error) {
@@ -436,7 +436,7 @@ func (s *Reader) ACMEValidAuthz(
 		return acme.Authz{}, err
 	}
 
-	// The query only finds a candidate. If that is forged or withdrawn, the client proves the name again.
+	// The query only finds a candidate. If the candidate is forged or revoked, the client proves the name again.
 	for _, a := range read.believed {
 		coversName := a.Name == name || a.Subdomains && a.Name.Kind == san.DNS && slices.Contains(above, a.Name.Value)
 		proved := slices.ContainsFunc(a.Challenges, func(c acme.Challenge) bool {

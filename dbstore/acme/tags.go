@@ -7,9 +7,9 @@ import (
 	"chancery/dbstore/dbkey"
 )
 
-// Accounts, orders, authorizations and challenges are too many for protected tables, so each row has two MACs under the database
-// secret. Its tag covers what never changes, and its proof covers its state. They are separate so that a writer can compute the next
-// proof from the projection alone: a MAC over values that were read back would vouch for whatever somebody had put there.
+// Accounts, orders, authorizations and challenges are too many for protected tables, so each row has two MACs under the database secret.
+// Its tag covers what never changes, and its proof covers its state. They are separate so that a writer can compute the next proof from the
+// row change alone: a MAC over values that were read back would vouch for whatever somebody had put there.
 //
 // Contacts, errors and the steps of a validation decide nothing, and are not covered.
 
@@ -26,7 +26,7 @@ type taggedRow interface {
 	proof(key *dbkey.Key) []byte
 }
 
-// isAuthentic reports whether a node wrote a row like this, at some time. Without a key, every row is believed.
+// isAuthentic reports whether a node wrote a row like this, at some time. Without a key, every row is trusted.
 func isAuthentic(key *dbkey.Key, r taggedRow) bool {
 	if key == nil {
 		return true
@@ -62,7 +62,7 @@ func (r *accountRow) tag(key *dbkey.Key) []byte {
 	return key.Tag("acme account", r.ID, r.Provisioner, r.Binding, r.Grp, r.TermsAgreed, r.Created)
 }
 
-// proof covers the key. The status of an account is taken from the withdrawals.
+// proof covers the key. The status of an account is taken from the revocations.
 func (r *accountRow) proof(key *dbkey.Key) []byte {
 	return key.Tag("acme account key", r.ID, r.Thumbprint, string(r.JWK))
 }
@@ -114,7 +114,8 @@ func (r *authzRow) tag(key *dbkey.Key) []byte {
 	return key.Tag("acme authz", r.ID, r.Account, r.Name, r.Subdomains, r.Granted, r.Created, r.Era)
 }
 
-// proof covers an end too. Otherwise a client could be told that its authorization has ended, and so be kept from deactivating it.
+// proof covers a revocation too. Otherwise a client could be told that its authorization has been revoked, and so be kept from deactivating
+// it.
 func (r *authzRow) proof(key *dbkey.Key) []byte {
 	if r.hasEnded() {
 		return key.Tag("acme authz end", r.ID, r.Status)

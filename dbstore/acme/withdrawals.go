@@ -13,18 +13,18 @@ import (
 	"chancery/dbstore"
 )
 
-// A tag cannot tell a row from an older copy of it. So whatever withdraws access is also noted in the protected table acme_withdrawal,
-// under one of these subjects. The table is written and believed only while the database is protected.
+// A tag cannot tell a row from an older copy of it. So whatever revokes access is also noted in the protected table acme_withdrawal, under
+// one of these subjects. The table is written and trusted only while the database is protected.
 const (
-	// ofAccount and an ID: the account has ended. The value is its status.
+	// ofAccount and an ID: the account is deactivated or revoked. The value is its status.
 	ofAccount = "account:"
-	// ofKey and an ID: the account has changed its key. The value is the thumbprint of the only one that counts.
+	// ofKey and an ID: the account has changed its key. The value is the thumbprint of the only key that counts.
 	ofKey = "key:"
 	// ofAuthz and ACCOUNT/ID: the authorization was deactivated. It is removed once every copy of the row has expired.
 	ofAuthz = "authz:"
-	// ofAllAuthzs and an account: its authorizations have ended if they were created up to the time in the value.
+	// ofAllAuthzs and an account: its authorizations are revoked if they were created up to the time in the value.
 	ofAllAuthzs = "authzs:"
-	// ofEra names the last recovery, which has ended the authorizations of all other eras, also those of the lost time.
+	// ofEra names the last recovery, which has revoked the authorizations of all other eras, including the authorizations of the lost time.
 	ofEra = "era"
 	// ofUntagged has the latest expiry among the orders and authorizations that were adopted without a tag.
 	ofUntagged = "untagged"
@@ -36,7 +36,7 @@ const (
 	selectWithdrawal = "SELECT value FROM acme_withdrawal WHERE subject = ?"
 )
 
-// withdraw notes the end of an account or authorization. The error is audit.ErrConflict if it has ended before.
+// withdraw notes the revocation of an account or authorization. The error is audit.ErrConflict if it was revoked before.
 func withdraw(t *dbstore.Tx, subject string, status acme.Status, expires int64) error {
 	if t.RowKey() == nil {
 		return nil
@@ -46,8 +46,9 @@ func withdraw(t *dbstore.Tx, subject string, status acme.Status, expires int64) 
 
 func authzSubject(account, id string) string { return ofAuthz + account + "/" + id }
 
-// Any client can deactivate authorizations by the million, and each node has the withdrawals in memory. So beyond manyDeactivations in
-// all, those of an account that has fewDeactivations are replaced by one that ends all its authorizations. It proves its names again.
+// Any client can deactivate authorizations by the million, and each node has the revocations in memory. So beyond manyDeactivations in all,
+// the deactivations of an account that has fewDeactivations are replaced by one revocation of all its authorizations. The account proves
+// its names again.
 const (
 	manyDeactivations = 20_000
 	fewDeactivations  = 10
@@ -89,7 +90,7 @@ func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
 	return t.Put(setWithdrawal, ofAllAuthzs+p.Account, strconv.FormatInt(micros(p.Now), 10), micros(p.Until))
 }
 
-// checkNotWithdrawn refuses an order whose account, key or authorization another node has only just ended; see [Reader.withdrawalsOf].
+// checkNotWithdrawn refuses an order whose account, key or authorization another node has only just revoked; see [Reader.withdrawalsOf].
 func checkNotWithdrawn(t *dbstore.Tx, p acme.OrderProcessing) error {
 	if t.RowKey() == nil || !t.Postgres() {
 		return nil
@@ -154,8 +155,8 @@ func (w withdrawals) scan(rows *sql.Rows) error {
 
 // withdrawalsOf looks subjects up in the protected table, as this node knows it.
 //
-// Asking the database for news would double the reads of an order, and gain little: an honest one shows a withdrawal in the row itself,
-// and a dishonest one can hold news back. Issuance looks again, under the ledger's lock.
+// Asking the database for updates would double the reads of an order, and gain little: an honest database shows a revocation in the row
+// itself, and a dishonest database can withhold updates. Issuance looks again, under the audit log's lock.
 func (s *Reader) withdrawalsOf(ctx context.Context, subjects ...string) (withdrawals, error) {
 	args := make([]any, len(subjects))
 	for i, subject := range subjects {
@@ -168,7 +169,7 @@ func (s *Reader) withdrawalsOf(ctx context.Context, subjects ...string) (withdra
 	return found, err
 }
 
-// cachedWithdrawalsOf is withdrawalsOf for the subjects about authorizations, which each order that reuses one asks for.
+// cachedWithdrawalsOf is withdrawalsOf for the subjects about authorizations, which each order that reuses an authorization asks for.
 func (s *Reader) cachedWithdrawalsOf(ctx context.Context, subjects ...string) (withdrawals, error) {
 	if s.cache.withdrawals == nil {
 		return s.withdrawalsOf(ctx, subjects...)
@@ -208,7 +209,8 @@ func (w withdrawals) contradict(r *authzRow) bool {
 	return ended && !r.hasEnded()
 }
 
-// endedWithAll reports whether an authorization has ended with all of its account's, which leaves their rows as they are.
+// endedWithAll reports whether an authorization was revoked together with all authorizations of its account, which leaves their rows as
+// they are.
 func (w withdrawals) endedWithAll(r *authzRow) bool {
 	return !r.hasEnded() && r.Created <= w.timeOf(ofAllAuthzs+r.Account)
 }

@@ -40,7 +40,7 @@ func deactivateAccount(t *dbstore.Tx, p acme.DeactivateAccount) error {
 		return t.Swap(update+" AND "+in(acme.Left.Account), p.ID)
 	}
 
-	// The row has no say. It may be missing, as in a recovery for an account of the lost time, and be put back later.
+	// The row has no say. It may be missing, as in a recovery for an account of the lost time, and be restored later.
 	if err := withdraw(t, ofAccount+p.ID, acme.Left.Account.To, 0); err != nil {
 		return err
 	}
@@ -115,14 +115,14 @@ func (w writer) createAccount(t *dbstore.Tx, p acme.CreateAccount) error {
 		return err
 	}
 
-	// A restore also brings back the accounts that have ended.
+	// A restore also brings back the accounts that are no longer valid.
 	if a.Status != acme.Valid {
 		return withdraw(t, ofAccount+a.ID, a.Status, 0)
 	}
 	return nil
 }
 
-// openOrders are those that the partial index acme_order_open has.
+// openOrders are the orders that the partial index acme_order_open has.
 const openOrders = "FROM acme_order WHERE account = ? AND status IN ('pending', 'ready') AND expires > ?"
 
 // checkOpenOrders refuses an account that has too many open orders, or too many names in them. It reads the index alone, and at most as
@@ -436,7 +436,8 @@ func orderProcessing(t *dbstore.Tx, p acme.OrderProcessing) error {
 		p.CSR, p.Serial, proof, p.ID, p.Account, p.Old, now)
 }
 
-// giveUpAll ends all authorizations after a recovery: a client may have deactivated one in the lost time, which leaves no entry.
+// giveUpAll revokes all authorizations after a recovery: a client may have deactivated an authorization in the lost time, which leaves no
+// entry.
 func giveUpAll(t *dbstore.Tx, _ audit.PutRecovery, at *audit.StoredLeaf) error {
 	// The era is named by the entry and not by its index, which a second recovery from the same backup may have again.
 	if t.RowKey() != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// Size is how many rows of one kind a noun keeps; all kinds together take about 10 MB.
+// Size is how many rows of one kind a store keeps; all kinds together take about 10 MB.
 const Size = 2048
 
 // Rows keeps the most recently read rows of one kind, until they change. Callers must not modify them.
@@ -23,7 +23,7 @@ type Rows[V any] struct {
 
 // NewRows keeps at most that many.
 func NewRows[V any](limit int) *Rows[V] {
-	kept, _ := simplelru.NewLRU[string, V](max(limit, 1), nil) // it refuses only sizes below 1
+	kept, _ := simplelru.NewLRU[string, V](max(limit, 1), nil) // NewLRU refuses only sizes below 1
 	return &Rows[V]{kept: kept, reading: map[string]*int{}}
 }
 

@@ -46,7 +46,7 @@ func TraceOf(parts ...[]byte) int64 {
 	return int64(binary.BigEndian.Uint64(sum[:]))
 }
 
-// KeyTrace is the stretch in the trace of a key.
+// KeyTrace is the archive segment in the trace of a key.
 const KeyTrace = -1
 
 // KeyCertified reports whether a certificate that has left had a key.
@@ -58,10 +58,10 @@ func (r archived) KeyCertified(ctx context.Context, spki [32]byte) (bool, error)
 	return len(found) > 0, err
 }
 
-// decoding lets one lookup at a time decode the certificates of a stretch: anyone who knows a serial can ask for one.
+// decoding lets one lookup at a time decode the certificates of an archive segment: anyone who knows a serial can ask for a lookup.
 var decoding = make(chan struct{}, 1)
 
-// Certificate returns a certificate that has left the database, and its stretch. Errors: audit.ErrNotFound.
+// Certificate returns a certificate that has left the database, and its archive segment. Errors: audit.ErrNotFound.
 func (r archived) Certificate(ctx context.Context, issuer [32]byte, serial []byte) (archive.Certificate, archive.Record, error) {
 	const withTrace = "WHERE s.begins IN (SELECT begins FROM archive_trace WHERE hash = ?)"
 	traced, err := r.db.Stretches().Matching(ctx, withTrace, TraceOf(issuer[:], serial))
@@ -96,8 +96,8 @@ func (r archived) Certificate(ctx context.Context, issuer [32]byte, serial []byt
 	return archive.Certificate{}, archive.Record{}, audit.ErrNotFound
 }
 
-// expiredCertificate is Certificate for one that may have left. The archive has copies of valid certificates too, to which a forged trace
-// can lead. Such a copy would be accepted as a credential, and could not be revoked.
+// expiredCertificate is Certificate for a certificate that may have left the database. The archive has copies of valid certificates too, to
+// which a forged trace can lead. Such a copy would be accepted as a credential, and could not be revoked.
 func (r archived) expiredCertificate(ctx context.Context, issuer [32]byte, serial []byte) (*ca.StoredCertificate, error) {
 	left, _, err := r.Certificate(ctx, issuer, serial)
 	if err != nil {
@@ -111,7 +111,7 @@ func (r archived) expiredCertificate(ctx context.Context, issuer [32]byte, seria
 		return &c, nil
 	}
 
-	// It may have left while the clock ran ahead.
+	// The certificate may have left the database while the clock ran ahead.
 	newest, err := r.db.Stretches().Newest(ctx)
 	if err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (r archived) CertificatesAfter(ctx context.Context, after uint64, limit int
 
 // Evidence returns the evidence of a certificate that has left the database. Errors: audit.ErrNotFound.
 func (r archived) Evidence(ctx context.Context, issuer [32]byte, serial []byte) ([]byte, error) {
-	// Every certificate has its serial until it leaves, also one that never had evidence.
+	// Every certificate has its serial until it leaves, even a certificate that never had evidence.
 	c, s, err := r.Certificate(ctx, issuer, serial)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, ca.ErrEvidenceGone

@@ -72,7 +72,7 @@ func putCertificate(t *dbstore.Tx, p ca.PutCertificate, at *audit.StoredLeaf) er
 }
 
 const (
-	// COALESCE tells PostgreSQL the types of parameters. The tag is NULL only where that of the serial is.
+	// COALESCE tells PostgreSQL the types of parameters. The tag is NULL only where the tag of the serial is.
 	insertCertificate = `INSERT INTO certificate (issuer, serial, done, intent, profile, requester, names, not_before, not_after,
 		spki_hash, der, shard, tag)
 		SELECT COALESCE(?, issuer), COALESCE(?, serial), COALESCE(?, intent), COALESCE(?, intent), ?, ?, ?, COALESCE(?, intent),
@@ -161,8 +161,8 @@ func (s *Reader) BySerials(
 
 // withSerials reads the certificates that have one of the issuers and one of the serials.
 func (s *Reader) withSerials(ctx context.Context, issuers, serials [][]byte) ([]ca.StoredCertificate, error) {
-	// Each pair is looked up by itself. With statistics from before a burst of certificates, PostgreSQL would rather compare all that
-	// an issuer has with the whole list.
+	// Each pair is looked up by itself. With statistics from before a burst of certificates, PostgreSQL would rather compare all
+	// certificates that an issuer has with the whole list.
 	if s.db.Postgres() {
 		return s.Matching(ctx, `c.done = ANY (ARRAY(SELECT (SELECT x.done FROM certificate x WHERE x.issuer = i AND x.serial = s)
 			FROM unnest(?::bytea[]) i, unnest(?::bytea[]) s))`, issuers, serials)
@@ -270,7 +270,7 @@ func (s *Reader) Repeated(ctx context.Context, key [32]byte, since time.Time) (*
 func (s *Reader) KeyCertified(ctx context.Context, spki [32]byte) (bool, error) {
 	err := s.db.One(ctx, []any{new(int)}, "SELECT 1 FROM certificate WHERE spki_hash = ? LIMIT 1", spki[:])
 
-	// Deleting a revoked certificate must not get its key a new one.
+	// Deleting a revoked certificate must not get its key a new certificate.
 	if errors.Is(err, audit.ErrNotFound) && s.db.RowKey() != nil {
 		err = s.db.Protected().One(ctx, []any{new(int)}, "SELECT 1 FROM revocation WHERE key_id = ? LIMIT 1", keyID(spki))
 	}

@@ -1,9 +1,9 @@
 // Package certificates has the SQL of the CA: issuers, reserved serials, certificates, revocations, blocked keys, CRLs, presigned OCSP
-// responses and reports. They are one noun because nearly every question needs several of them.
+// responses and reports. They are one store because nearly every question needs several of them.
 //
-// Issuers and all that withdraws are protected tables. What grows with each certificate has tags. A forged certificate raises the alarm
-// and then counts as missing, which its forger could have had by deleting it. So it proves nothing, and can still be revoked by its bytes.
-// The statements that join a protected table see its mirror, and are only for reports and for the verifier.
+// Issuers and everything that revokes access are protected tables. What grows with each certificate has tags. A forged certificate raises
+// the alarm and then counts as missing, which its forger could have had by deleting it. So it proves nothing, and can still be revoked by
+// its bytes. The statements that join a protected table see its mirror, and are only for reports and for the verifier.
 //
 // A certificate that has expired may have left for the archive; the readers then look there. Searches are in package inventory, and
 // what is archived when is in package history.
@@ -20,12 +20,12 @@ type Cache struct {
 	blocked *cache.Filter // hashes of keys
 }
 
-// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
+// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same database.
 func NewCache() Cache {
 	return Cache{blocked: cache.NewFilter()}
 }
 
-// Noun declares the projections that this package stores, and what each does to the cache.
+// Noun declares the row changes that this package stores, and what each does to the cache.
 func Noun(c Cache) dbstore.Noun {
 	return dbstore.Noun{
 		Protected: protectedTables,

@@ -28,9 +28,9 @@ func putShard(t *dbstore.Tx, issuer [32]byte, shard uint64, this, until time.Tim
 	return copyShard(t, issuer, int64(shard))
 }
 
-// beginCRL enforces that numbers increase across all shards of an issuer, and thisUpdate across the CRLs of a shard, unless
-// the last one was made by a clock that had run ahead: it is dated after the intent of the next. A delta CRL takes both from
-// the newest complete one. The first intent creates the shard.
+// beginCRL enforces that numbers increase across all shards of an issuer, and thisUpdate across the CRLs of a shard, unless the last CRL
+// was made by a clock that had run ahead: it is dated after the intent of the next CRL. A delta CRL takes both from the newest complete
+// CRL. The first intent creates the shard.
 func beginCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
 	if err := claimCRL(t, p, at); err != nil {
 		return err
@@ -65,7 +65,7 @@ func claimCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
 		p.Issuer[:], int64(s.Shard), s.ThisUpdate.Unix(), intent.Time.Unix())
 }
 
-// putCRL stores a CRL, unless a newer one has been stored or begun.
+// putCRL stores a CRL, unless a newer CRL has been stored or begun.
 func putCRL(t *dbstore.Tx, p ca.PutCRL) error {
 	delta, base := 0, audit.CRLBase{}
 	if p.Base != nil {
@@ -100,7 +100,7 @@ func putCRL(t *dbstore.Tx, p ca.PutCRL) error {
 	return t.Put("UPDATE crl SET der = ?"+oneCRL, p.DER, p.Issuer[:], int64(p.Shard), delta)
 }
 
-// raiseCRLs moves the numbers and dates of an issuer's CRLs past those that a recovery has lost.
+// raiseCRLs moves the numbers and dates of an issuer's CRLs past the values that a recovery has lost.
 func raiseCRLs(t *dbstore.Tx, p ca.RaiseCRLs) error {
 	table := crlTable(t.RowKey())
 	err := t.CAS(
@@ -120,7 +120,7 @@ func raiseCRLs(t *dbstore.Tx, p ca.RaiseCRLs) error {
 // never is the renewal time of a shard whose CRL is no longer issued.
 var never = ca.Never.Unix()
 
-// crlColumns are those that crlRecord scans, without the last, der.
+// crlColumns are the columns that crlRecord scans, without the last, der.
 const crlColumns = "c.issuer, c.shard, c.delta, c.begun, c.number, c.this_update, c.next_update, c.cover, c.renew, " +
 	"c.base_number, c.base_cover, "
 

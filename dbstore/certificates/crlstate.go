@@ -28,7 +28,7 @@ func crlTable(key *dbkey.Key) string {
 }
 
 const (
-	// sharedColumns are those that both tables have, and sharedValues their placeholders.
+	// sharedColumns are the columns that both tables have, and sharedValues their placeholders.
 	sharedColumns = "issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until, base_number, base_cover"
 	sharedValues  = "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"
 	sharedCount   = 12
@@ -68,7 +68,7 @@ func copyShard(t *dbstore.Tx, issuer [32]byte, shard int64) error {
 	return copyStates(t, "issuer = ? AND shard = ?", issuer[:], shard)
 }
 
-// copyStates writes whole rows into the table crl, so that one which was changed or deleted cannot hold back the next CRL.
+// copyStates writes whole rows into the table crl, so that a row that was changed or deleted cannot hold back the next CRL.
 func copyStates(t *dbstore.Tx, condition string, args ...any) error {
 	if t.RowKey() == nil {
 		return nil

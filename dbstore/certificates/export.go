@@ -89,9 +89,8 @@ func (s *Reader) CertificatesAfter(ctx context.Context, after uint64, limit int)
 	return page[:min(limit, len(page))], nil
 }
 
-// SerialsWithoutCertificate calls fn for each serial of an issuer that has no certificate row here: those of other CAs, of
-// a predecessor, and
-// of what a crash left behind. fn must not query the store.
+// SerialsWithoutCertificate calls fn for each serial of an issuer that has no certificate row here: the serials of other CAs, of a
+// predecessor, and of what a crash left behind. fn must not query the store.
 func (s *Reader) SerialsWithoutCertificate(ctx context.Context, fn func(issuer [32]byte, c ca.ForeignCertificate) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
 		var issuer []byte

@@ -76,7 +76,7 @@ func certificatesIn(ders []byte) (out [][]byte, err error) {
 	return out, nil
 }
 
-// FirstForeign is the first position for certificates from other CAs. Later ones come above it, so that they are found first.
+// FirstForeign is the first position for certificates from other CAs. Later certificates come above it, so that they are found first.
 const FirstForeign = -1 << 62
 
 // carryRevocation stores a revocation of what was issued elsewhere.
@@ -132,8 +132,8 @@ func (s *Reader) Foreign(ctx context.Context, issuer [32]byte, serial []byte) (*
 	return &found[0], nil
 }
 
-// PutForeign stores a certificate that another CA issued, and reports whether that was news. One that is known is unchanged, unless
-// only its serial was known.
+// PutForeign stores a certificate that another CA issued, and reports whether it was new. A known certificate is unchanged, unless only its
+// serial was known.
 func PutForeign(t *dbstore.Tx, issuer [32]byte, c ca.ForeignCertificate) (changed bool, err error) {
 	values := []any{issuer[:], c.Serial, c.NotAfter.Unix(), c.DER}
 	n, err := t.Exec(`INSERT INTO foreign_certificate (issuer, serial, not_after, der, tag) VALUES (?, ?, ?, ?, ?)

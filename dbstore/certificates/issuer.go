@@ -144,7 +144,7 @@ func createIssuer(t *dbstore.Tx, p ca.PutIssuer) error {
 	return putIssuer(t, p, 0, time.Unix(0, 0), time.Unix(0, 0))
 }
 
-// restoreIssuer stores an issuer that had a life elsewhere, with its shards and its other certificates.
+// restoreIssuer stores an issuer that was in use elsewhere, with its shards and its other certificates.
 func restoreIssuer(t *dbstore.Tx, p ca.PutRestoredIssuer, at *audit.StoredLeaf) error {
 	if err := putIssuer(t, p.PutIssuer, p.CRLNumber, p.CRLThis, p.Until); err != nil {
 		return err

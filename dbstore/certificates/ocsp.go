@@ -96,7 +96,7 @@ func (s *Reader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now
 		return c.Issuer == issuer && c.NotAfter.Unix() > now.Unix() && c.Revoked == nil
 	}
 
-	// Those that are due, or else those made by a clock that had run far ahead.
+	// Renew the responses that are due, or else the responses made by a clock that had run far ahead.
 	serials, err := s.answersToRenew(ctx, issuer, "<=", now, limit)
 	if err == nil && len(serials) == 0 {
 		serials, err = s.answersToRenew(ctx, issuer, ">", now.Add(farAhead), limit)

@@ -36,7 +36,7 @@ var (
 )
 
 // tableChecks find forged rows by their tags. A deleted certificate is found by its serial, and the reverse. If both are gone, only the
-// ledger's verifier can tell.
+// audit log's verifier can tell.
 func tableChecks() []dbstore.TableCheck {
 	const (
 		withoutCertificate = `SELECT 1 FROM serial s WHERE NOT EXISTS (SELECT 1 FROM certificate c WHERE c.intent = s.intent)

@@ -28,8 +28,8 @@ func revoke(t *dbstore.Tx, p ca.RevokeSerial, at *audit.StoredLeaf) error {
 	return putRevocation(t, p, c.Row.NotAfter.Unix(), int64(c.Row.Shard), c.Parsed, at)
 }
 
-// toRevoke returns the certificate of a revocation, or audit.ErrNotFound. Of one that is known, it only asks whether it has left for
-// the archive, which needs no round trip to PostgreSQL.
+// toRevoke returns the certificate of a revocation, or audit.ErrNotFound. For a known certificate, it only asks whether it has left for the
+// archive, which needs no round trip to PostgreSQL.
 func toRevoke(t *dbstore.Tx, p ca.RevokeSerial) (*ca.KnownCertificate, error) {
 	if p.Known == nil {
 		row, err := Find(t, bySerial, p.Issuer[:], p.Serial)
@@ -48,7 +48,7 @@ func toRevoke(t *dbstore.Tx, p ca.RevokeSerial) (*ca.KnownCertificate, error) {
 	return p.Known, t.Require([]any{new(int)}, mustExist, "SELECT 1 FROM certificate c WHERE "+bySerial, p.Issuer[:], p.Serial)
 }
 
-// putRevocation stores a revocation, unless there is one that it does not replace (ca.Revocation.Replaces): then it returns
+// putRevocation stores a revocation, unless there is a revocation that it does not replace (ca.Revocation.Replaces): then it returns
 // ca.ErrAlreadyRevoked. The date of an earlier revocation is kept, unless that was a hold (reason 6). cert may be nil.
 func putRevocation(t *dbstore.Tx, p ca.RevokeSerial, notAfter, shard int64, cert *x509.Certificate, at *audit.StoredLeaf) error {
 	id, client := revokedKey(cert)
@@ -116,9 +116,8 @@ func release(t *dbstore.Tx, p ca.ReleaseSerial, at *audit.StoredLeaf) error {
 	return t.CAS("DELETE FROM revocation WHERE issuer = ? AND serial = ? AND reason = 6", p.Issuer[:], p.Serial)
 }
 
-// revokeOrphan puts a serial on the CRL whose certificate may exist although nobody ever got it. Intents of issuers' own
-// certificates reserve a serial as well. One that is already revoked is left unchanged: otherwise the intent could never be
-// closed.
+// revokeOrphan puts a serial on the CRL whose certificate may exist although nobody ever got it. Intents of issuers' own certificates
+// reserve a serial as well. A serial that is already revoked is left unchanged: otherwise the intent could never be closed.
 func revokeOrphan(t *dbstore.Tx, p record.Orphaned, at *audit.StoredLeaf) error {
 	if _, err := t.Exec("DELETE FROM issuer_pending WHERE intent = ?", int64(p.Intent)); err != nil {
 		return err

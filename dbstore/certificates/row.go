@@ -74,7 +74,8 @@ func (r *certificateRow) stored() ca.StoredCertificate {
 	}
 }
 
-// hasSerial reports whether a certificate is the one that was asked for. The database could answer with another, authentic one.
+// hasSerial reports whether a certificate is the certificate that was asked for. The database could answer with another, authentic
+// certificate.
 func hasSerial(c *ca.StoredCertificate, issuer [32]byte, serial []byte) bool {
 	return c.Issuer == issuer && bytes.Equal(c.Serial, serial)
 }

@@ -1,12 +1,12 @@
-// Package cluster has the SQL of the HSM cluster: its members, its keys, the hashes of ECDSA nonces, wrapped backups with their
-// recipients, and the officers' shares of PINs. No row holds a key in the clear.
+// Package cluster has the SQL of the cluster: its HSMs, its keys, the hashes of ECDSA nonces, wrapped backups with their recipients, and
+// the officers' shares of PINs. No row holds a key in the clear.
 package cluster
 
 import (
 	"chancery/dbstore"
 )
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Protected: []dbstore.Table{
@@ -36,7 +36,7 @@ func Noun() dbstore.Noun {
 	}
 }
 
-// Reader reads keys, members, shares and backups.
+// Reader reads keys, HSMs, shares and backups.
 type Reader struct{ db *dbstore.DB }
 
 // NewReader returns the reader of a database or of a snapshot.

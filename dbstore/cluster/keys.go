@@ -45,7 +45,7 @@ func describeKey(t *dbstore.Tx, p record.KeyDescribed) error {
 	return t.CAS("UPDATE hsm_key SET description = ? WHERE id = ?", p.Description, p.ID[:])
 }
 
-// putMember lets a member that left rejoin under its old name.
+// putMember lets an HSM that left rejoin under its old name.
 func putMember(t *dbstore.Tx, p record.PutMember, at *audit.StoredLeaf) error {
 	_, err := t.Exec("DELETE FROM hsm_member WHERE (name = ? OR serial = ?) AND standing = ?",
 		p.Name, p.Serial, string(hsmstore.StandingRemoved))
@@ -121,7 +121,7 @@ func seenNonce(t *dbstore.Tx, p record.SeenNonce) error {
 	return nil
 }
 
-// keyMembers changes the list of members that hold a key.
+// keyMembers changes the list of HSMs that hold a key.
 func keyMembers(t *dbstore.Tx, id hsmstore.KeyID, change func([]string) ([]string, error)) error {
 	var members string
 	if err := t.Row([]any{&members}, "SELECT members FROM hsm_key WHERE id = ?", id[:]); err != nil {
@@ -171,7 +171,7 @@ func (s *Reader) Keys(ctx context.Context) (out []hsmstore.KeyRecord, err error)
 	return out, err
 }
 
-// Members returns the enrolled HSM members.
+// Members returns the enrolled HSMs.
 func (s *Reader) Members(ctx context.Context) (out []hsmstore.MemberRecord, err error) {
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var m hsmstore.MemberRecord
@@ -182,7 +182,7 @@ func (s *Reader) Members(ctx context.Context) (out []hsmstore.MemberRecord, err 
 	return out, err
 }
 
-// storeNonces records the nonces of a batch; one that already exists, or of a key that is quarantined, is examined
+// storeNonces records the nonces of a batch; a nonce that already exists, or that belongs to a key that is quarantined, is examined
 // separately.
 func storeNonces(t *dbstore.Tx, nonces []record.SeenNonce) {
 	var key, cut, r, message [][]byte

@@ -99,7 +99,7 @@ func cutValue(b []byte) (value any, rest []byte, err error) {
 	return nil, nil, errMalformed
 }
 
-// cutLength decodes a number that is at most that of the bytes after it.
+// cutLength decodes a number that is at most the number of bytes after it.
 func cutLength(b []byte) (length int, rest []byte, err error) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {

@@ -11,7 +11,7 @@ import (
 	"chancery/dbstore/certificates"
 )
 
-// Collect adds to the entries of a stretch what belongs to them, and the orders that had ended by a time.
+// Collect adds to the entries of an archive segment what belongs to them, and the orders that had ended by a time.
 func (r *Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Time) (err error) {
 	from, to := int64(c.From), int64(c.To())
 	c.Certificates, err = certificates.NewReader(r.db, certificates.Cache{}).ForArchive(ctx, from, to)
@@ -45,7 +45,7 @@ func (r *Reader) collectEvidence(ctx context.Context, c *archive.Contents) error
 	for i, raw := range c.Leaves {
 		l, err := audit.DecodeLeaf(raw)
 		if err != nil {
-			continue // it is reported with the summary
+			continue // this is reported with the summary
 		}
 		if l.Kind != audit.KindIntent || l.Op != audit.OpCertificate {
 			continue
@@ -62,10 +62,10 @@ func (r *Reader) collectEvidence(ctx context.Context, c *archive.Contents) error
 	return nil
 }
 
-// Expired returns the next certificates that may leave: those of archived entries that expired before a time, by expiry and done
-// entry, after the given one. Certificates stay if they are revoked, or for a key of the cluster, or if their entries stay.
-// One for signatures stays for as long as a CRL would list it, so that it can still be revoked. These are only candidates:
-// the deletion checks each again, by what is authentic.
+// Expired returns the next certificates that may leave: the certificates of archived entries that expired before a time, by expiry and done
+// entry, after the given certificate. Certificates stay if they are revoked, or for a key of the cluster, or if their entries stay. A
+// certificate for signatures stays for as long as a CRL would list it, so that it can still be revoked. These are only candidates: the
+// deletion checks each again, by what is authentic.
 func (r *Reader) Expired(ctx context.Context, archived uint64, before time.Time, after archive.Expired, limit int) (
 	out []archive.Expired, err error,
 ) {

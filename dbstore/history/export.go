@@ -8,8 +8,8 @@ import (
 	"chancery/dbstore/internal/evidence"
 )
 
-// EachCertificate calls fn for each certificate whose done entry is in from..size-1, in that order. from is where a stretch begins
-// or the archive ends. fn must not query the database.
+// EachCertificate calls fn for each certificate whose done entry is in from..size-1, in that order. from is where a segment begins or the
+// archive ends. fn must not query the database.
 func (r *Reader) EachCertificate(ctx context.Context, from, size uint64, fn func(done uint64, der []byte) error) error {
 	archived, err := r.EachStretchFrom(ctx, from, func(s archive.Stretch) error {
 		certs, err := r.db.Archive().Certificates(ctx, s.Record)

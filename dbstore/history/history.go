@@ -1,6 +1,6 @@
-// Package history has the SQL with which certificates leave for the archive: it collects what belongs to a stretch of entries, finds
-// and deletes the certificates that have expired, and reads database and archive as one for an export. The stretches themselves
-// belong to the ledger, and so to package dbstore. See package archive for the design.
+// Package history has the SQL with which certificates leave for the archive: it collects what belongs to an archive segment, finds and
+// deletes the certificates that have expired, and reads database and archive as one for an export. The segments themselves belong to the
+// audit log, and so to package dbstore. See package archive for the design.
 package history
 
 import (
@@ -11,7 +11,7 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Writers: []dbstore.Writer{
@@ -21,7 +21,7 @@ func Noun() dbstore.Noun {
 	}
 }
 
-// Orders finds the ACME orders that leave with a stretch. Their tables belong to another noun.
+// Orders finds the ACME orders that leave with an archive segment. Their tables belong to another store.
 type Orders interface {
 	FinishedOrders(ctx context.Context, ended time.Time) ([]archive.Order, error)
 }

@@ -9,7 +9,7 @@ import (
 	"chancery/audit/archive"
 )
 
-// Span returns the records of the entries from..to-1. It reads only the stretches that have these entries.
+// Span returns the records of the entries from..to-1. It reads only the archive segments that have these entries.
 func (r *Reader) Span(ctx context.Context, from, to uint64) (archive.Span, error) {
 	for {
 		archived, err := r.Size(ctx)

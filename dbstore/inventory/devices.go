@@ -14,7 +14,8 @@ import (
 // ofDevice is the condition of the index inventory_device, which the query must repeat word for word.
 const ofDevice = unrenewed + " AND substr(requester, 1, 4) IN ('est:', 'scep')"
 
-// lastsDays leaves out the certificates of a day or less, whose holders come and go. A third of the lifetime is left when one is due.
+// lastsDays leaves out the certificates of a day or less, whose holders come and go. A third of the lifetime is left when a certificate is
+// due.
 const lastsDays = "not_after - due > 9 * 3600"
 
 // addDevices narrows a plan to the current certificates of devices. Each way to enrol is a query of its own, so that it has an index.

@@ -10,8 +10,8 @@ import (
 	"chancery/dbstore/certificates"
 )
 
-// putForeign stores certificates that another CA issued, and makes them searchable. One that is known is unchanged, unless
-// only its serial was known.
+// putForeign stores certificates that another CA issued, and makes them searchable. A known certificate is unchanged, unless only its
+// serial was known.
 func (w writer) putForeign(t *dbstore.Tx, p ca.PutForeign) error {
 	var last sql.NullInt64
 	if err := t.Row([]any{&last}, "SELECT max(done) FROM inventory WHERE done < 0"); err != nil {

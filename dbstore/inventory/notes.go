@@ -13,7 +13,7 @@ import (
 
 var _ catalog.Storage = (*Reader)(nil)
 
-// putNotes stores a note for the certificates of one issuer, and perhaps also for those of any.
+// putNotes stores a note for the certificates of one issuer, and perhaps also for the certificates of any issuer.
 func putNotes(t *dbstore.Tx, p catalog.PutNote) error {
 	if err := putNote(t, p, p.Issuer); err != nil {
 		return err

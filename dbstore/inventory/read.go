@@ -34,7 +34,7 @@ func (s *Reader) Newest(ctx context.Context, before, after uint64, limit int) ([
 	return s.certs.Between(ctx, before, after, limit)
 }
 
-// readResults reads what a search has found, newest first; those of other CAs come last.
+// readResults reads what a search has found, newest first; certificates of other CAs come last.
 func (s *Reader) readResults(ctx context.Context, places []int64) (out []ca.StoredCertificate, err error) {
 	here := len(places)
 	for here > 0 && places[here-1] < 0 {

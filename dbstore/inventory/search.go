@@ -172,7 +172,7 @@ func (s *Reader) scanRange(ctx context.Context, p *plan, before, last int64, lim
 	return found, last, err
 }
 
-// shortestList returns the positions below before of the shortest list, newest first, if one has few. Each list is read once,
+// shortestList returns the positions below before of the shortest list, newest first, if a list has few positions. Each list is read once,
 // unordered and as a single value: FTS5 is slow backwards, and so is passing thousands of rows through the driver.
 func (s *Reader) shortestList(ctx context.Context, p *plan, before int64) (list []int64, few bool, err error) {
 	least, shortest, lists := s.index.steps.Few+1, "", p.lists
@@ -380,7 +380,7 @@ func where(sql string, args ...any) condition {
 	return condition{sql: "SELECT done FROM inventory WHERE " + sql, args: args}
 }
 
-// term translates one term to SQL, and the list of its index if it has one.
+// term translates one term to SQL, and the list of its index if the term has an index.
 func (s *Reader) term(ctx context.Context, t *certsearch.Term, now int64, within []ca.Scope) (c, list condition, err error) {
 	both := func(sql string, args ...any) { c, list = condition{sql: sql, args: args}, where(sql, args...) }
 	switch t.Key {

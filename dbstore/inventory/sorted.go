@@ -125,7 +125,8 @@ func (s *Reader) sortedPlaces(
 			return hits, next, err
 		}
 	} else {
-		over = over.Add(10 * s.index.steps.Time) // it cannot continue on the next page, and must not fail because the server is busy
+		// the search cannot continue on the next page, and must not fail because the server is busy
+		over = over.Add(10 * s.index.steps.Time)
 	}
 
 	all, below, err := s.places(ctx, p, 0, catalog.MaxSorted+1, over)

@@ -170,7 +170,7 @@ func rareParts(text string, usual map[string]int) []string {
 	return out
 }
 
-// rarest returns the trigrams of a search text that few names contain. Looking up one that all share, such as a domain, would
+// rarest returns the trigrams of a search text that few names contain. Looking up a trigram that all names share, such as a domain, would
 // amount to a scan.
 func rarest(text string, usual map[string]int) []string {
 	all := slices.Compact(slices.Sorted(trigrams(text)))
@@ -205,7 +205,7 @@ func (s *Reader) placesOf(ctx context.Context, all []string) (found []int64, mor
 	}
 
 	var segment int64
-	var lists [][]byte // of this segment, one for each part that appears in it
+	var lists [][]byte // the lists of this segment, one for each part that appears in it
 	close := func() {
 		if len(lists) == len(all) && !more {
 			for _, low := range slices.Backward(common(lists)) {

@@ -52,8 +52,8 @@ func putInventory(t *dbstore.Tx, p ca.PutInventory) error {
 	return err
 }
 
-// linkPastRevoked corrects the successors where a new certificate, or the one before it, is revoked. The view inventory_link has
-// the rule, and a trigger applies it to later revocations.
+// linkPastRevoked corrects the successors where a new certificate, or its predecessor, is revoked. The view inventory_link has the rule,
+// and a trigger applies it to later revocations.
 func linkPastRevoked(t *dbstore.Tx, after, last int64) error {
 	const affected = `SELECT (SELECT l.previous FROM inventory_link l WHERE l.done = n.done) FROM inventory n
 		WHERE n.done > ? AND n.done <= ? AND coalesce(n.revoked,

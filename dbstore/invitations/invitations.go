@@ -13,7 +13,7 @@ import (
 	"chancery/enrol/devices"
 )
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Protected: []dbstore.Table{
@@ -33,7 +33,7 @@ type Reader struct{ db *dbstore.DB }
 // NewReader returns the reader of a database or of a snapshot.
 func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
 
-// endAll removes all invitations after a recovery: one may have been used or withdrawn in the lost time.
+// endAll removes all invitations after a recovery: an invitation may have been used or revoked in the lost time.
 func endAll(t *dbstore.Tx, _ audit.PutRecovery) error {
 	_, err := t.Exec("DELETE FROM invitation")
 	return err
@@ -43,7 +43,7 @@ func end(t *dbstore.Tx, p devices.EndInvitation) error {
 	return t.CAS("UPDATE invitation SET ended = ?, serial = ? WHERE id = ? AND ended = 0", p.At.Unix(), p.Serial, p.ID)
 }
 
-// sweptSpan is how far back invitations are removed. While the clock is ahead by more, those that still matter stay.
+// sweptSpan is how far back invitations are removed. While the clock is ahead by more, the invitations that still matter stay.
 const sweptSpan = 150 * 24 * time.Hour
 
 func put(t *dbstore.Tx, p devices.PutInvitation, at *audit.StoredLeaf) error {

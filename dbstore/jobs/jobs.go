@@ -13,10 +13,10 @@ import (
 	"chancery/ops/jobs"
 )
 
-// table has tags because a notice's payload is sent as it is, with the CA's signature or from its mail account.
+// table has tags because a notification's payload is sent as it is, with the CA's signature or from its mail account.
 var table = tagged.Table{Name: "jobs", Columns: "kind, job_key, payload"}
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Tag:    table.TagAll,
@@ -129,8 +129,8 @@ func putJob(t *dbstore.Tx, p jobs.Put) error {
 		return err
 	}
 
-	// A waiting or running job keeps its attempts, and a running one its lease. A time that is days away comes from a clock that
-	// had run ahead.
+	// A waiting or running job keeps its attempts, and a running job its lease. A time that is days away comes from a clock that had run
+	// ahead.
 	_, err := t.Exec(query+`UPDATE SET payload = excluded.payload, tag = excluded.tag, puts = jobs.puts + 1, state = 0,
 		run_at = CASE WHEN jobs.state = 0 AND jobs.run_at < ? THEN jobs.run_at ELSE excluded.run_at END,
 		attempts = CASE WHEN jobs.state = 0 THEN jobs.attempts ELSE 0 END`, p.Kind, p.Key, p.Payload, tag, p.RunAt.UnixMicro(),

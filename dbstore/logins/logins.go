@@ -1,4 +1,4 @@
-// Package logins has the SQL of logins outside the console: those of people at the command line, and the state of the short tokens that
+// Package logins has the SQL of logins outside the console: the logins of users at the command line, and the state of the short tokens that
 // programs get, with their refused attempts.
 package logins
 
@@ -8,7 +8,7 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Protected: []dbstore.Table{
@@ -29,7 +29,7 @@ func Noun() dbstore.Noun {
 // redactCode keeps a login out of the table while it has a code, with which anybody who is signed in could confirm it.
 func redactCode(row dbstore.Row) (keep bool) { return row["code"] == nil }
 
-// endAll ends all logins and short tokens after a recovery: one may have been given up in the lost time without an entry.
+// endAll revokes all logins and short tokens after a recovery: a login or token may have been given up in the lost time without an entry.
 func endAll(t *dbstore.Tx, _ audit.PutRecovery) error {
 	if err := putTokenState(t, workload.EndAll()); err != nil {
 		return err

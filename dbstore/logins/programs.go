@@ -10,7 +10,7 @@ import (
 	"chancery/dbstore"
 )
 
-// sweptSpan is how far back ended rows of token_state are removed. While the clock is ahead by more, revocations that still matter stay.
+// sweptSpan is how far back expired rows of token_state are removed. While the clock is ahead by more, revocations that still matter stay.
 const sweptSpan = 7 * 24 * time.Hour
 
 // putTokenState never brings a revoked token back, whichever node's write comes last.

@@ -1,4 +1,4 @@
-// Package notices has the SQL of notices: the troubles that have been announced, so that only one node announces each, and the search
+// Package notices has the SQL of notifications: the troubles that have been announced, so that only one node announces each, and the search
 // for certificates whose owners are due a reminder.
 package notices
 
@@ -15,7 +15,7 @@ import (
 	"chancery/ops/notices"
 )
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Writers: []dbstore.Writer{
@@ -59,7 +59,7 @@ func putReminderScan(t *dbstore.Tx, p notices.PutReminderScan) error {
 	return err
 }
 
-// onlyIf applies projections if the statement changed a row: if several nodes try, only one succeeds.
+// onlyIf applies row changes if the statement changed a row: if several nodes try, only one succeeds.
 func onlyIf(t *dbstore.Tx, then []audit.Projection, query string, args ...any) error {
 	n, err := t.Exec(query, args...)
 	if err != nil || n == 0 {
@@ -109,8 +109,8 @@ func (s *Reader) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn
 		requester = "acme:%"
 	}
 
-	// A successor n is found by its chain in the inventory, or among the few certificates that the inventory does not have yet.
-	// The + 0 and the upper bound of done keep the planners from reading all later certificates for each one that is due.
+	// A successor n is found by its chain in the inventory, or among the few certificates that the inventory does not have yet. The + 0 and
+	// the upper bound of done keep the planners from reading all later certificates for each certificate that is due.
 	const succeeds = `c.names <> '' AND n.names = c.names AND n.profile = c.profile AND n.not_after + 0 > c.not_after
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = n.issuer AND r.serial = n.serial)`
 	return s.db.Each(ctx, func(rows *sql.Rows) error {

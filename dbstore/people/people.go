@@ -1,5 +1,5 @@
-// Package people has the SQL of the people and of what they decide: the rosters, the enrolment of passkeys, requests and votes. They
-// are one noun because a request is approved only while the roster that its votes were counted under is still in force.
+// Package people has the SQL of the users and of what they decide: the user lists, the enrolment of passkeys, requests and votes. They are
+// one store because a request is approved only while the user list that its votes were counted under is still in force.
 package people
 
 import (
@@ -13,10 +13,10 @@ type Cache struct {
 	roster *cache.Rows[uint64] // its version, under ""
 }
 
-// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
+// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same database.
 func NewCache() Cache { return Cache{roster: cache.NewRows[uint64](1)} }
 
-// Noun declares the projections that this package stores, and what each does to the cache.
+// Noun declares the row changes that this package stores, and what each does to the cache.
 func Noun(c Cache) dbstore.Noun {
 	return dbstore.Noun{
 		Protected: []dbstore.Table{
@@ -45,7 +45,7 @@ func Noun(c Cache) dbstore.Noun {
 	}
 }
 
-// Reader reads rosters, enrolments, requests and votes.
+// Reader reads user lists, enrolments, requests and votes.
 type Reader struct {
 	db    *dbstore.DB
 	cache Cache

@@ -166,7 +166,7 @@ func (s *Reader) ProposalOfGrant(ctx context.Context, grant [32]byte) (id string
 	return id, err
 }
 
-// ProposalsExpiring lists the IDs of proposals below a ledger entry (0: all) that expire in a period, newest first.
+// ProposalsExpiring lists the IDs of proposals below an audit log entry (0: all) that expire in a period, newest first.
 func (s *Reader) ProposalsExpiring(ctx context.Context, from, until time.Time, below uint64, limit int) (ids []string, err error) {
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var id string

@@ -33,8 +33,8 @@ func putRoster(t *dbstore.Tx, p admin.PutRoster) error {
 	return nil
 }
 
-// putFirstRoster stores the roster that no officers have approved. The tables of version 0 have no place for roles, so a later
-// version is stored like a change, without a warrant.
+// putFirstRoster stores the user list that no officers have approved. The tables of version 0 have no place for roles, so a later version
+// is stored like a change, without a signed approval.
 func putFirstRoster(t *dbstore.Tx, r quorum.Roster) error {
 	if r.Version > 0 {
 		return putRosterChange(t, quorum.RosterChange{Roster: r})
@@ -87,7 +87,7 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 			return fmt.Errorf("%w: the row of version %d of the list of users cannot be read", audit.ErrTampered, version)
 		}
 
-		// Like every first roster, this one counts only if its digest is that of entry 0, or leads to it.
+		// Like every first user list, this user list counts only if its digest is the digest in entry 0, or leads to it.
 		isFirst := len(h.Base.Officers) == 0 && len(h.Changes) == 0 && len(c.Warrant.Proposal) == 0
 		if isFirst {
 			h.Base = c.Roster

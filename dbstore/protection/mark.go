@@ -10,8 +10,8 @@ import (
 	"chancery/internal/safefile"
 )
 
-// Mark is a file with the newest [Position] that a node has seen. The intent journal shows a rollback of entries. The mark also shows
-// one of changes that have no entry, such as a revoked short token, and that the protection was removed.
+// Mark is a file with the newest [Position] that a node has seen. The intent journal shows a rollback of entries. The mark also shows a
+// rollback of changes that have no entry, such as a revoked short token, and that the protection was removed.
 //
 // It is written after the commit, so it is never ahead of an honest database. It is overwritten in place and fits into one sector,
 // so a write is atomic and needs no free space.
@@ -48,7 +48,7 @@ func OpenMark(path string, p Position) (*Mark, error) {
 }
 
 func (p Position) bytes() []byte {
-	b, _ := binary.Append(nil, binary.BigEndian, &p) // it fails only for types without a fixed size
+	b, _ := binary.Append(nil, binary.BigEndian, &p) // Append fails only for types without a fixed size
 	return b
 }
 

@@ -5,12 +5,13 @@ import (
 	"strings"
 )
 
-// ReceiptSize is the length of a receipt. Beside a million others, a new one is taken for an old one less than once in 10¹² times.
+// ReceiptSize is the length of a receipt. Beside a million others, a new receipt is mistaken for an old receipt less than once in 10¹²
+// times.
 const ReceiptSize = 8
 
 // Receipts stand for single uses; dbstore.Once explains them. The zero value has none.
 type Receipts struct {
-	List  string // one after the other
+	List  string // the receipts, one after the other
 	Until int64  // when the last of them may be deleted, in seconds since 1970
 }
 
@@ -20,7 +21,7 @@ func (r Receipts) Len() int { return len(r.List) / ReceiptSize }
 // Contain reports whether a receipt is among them.
 func (r Receipts) Contain(receipt []byte) bool { return strings.Contains(r.List, string(receipt)) }
 
-// With returns them with one more.
+// With returns the receipts with one receipt added.
 func (r Receipts) With(receipt []byte, until int64) Receipts {
 	return Receipts{List: r.List + string(receipt), Until: max(r.Until, until)}
 }

@@ -17,7 +17,7 @@ import (
 var (
 	// ErrOtherSecret means that the database is protected, but not by the secret that was given.
 	ErrOtherSecret = errors.New("the table ledger_head says that the database is protected by a secret which this node does not have")
-	// ErrForged means that the head row is not one that a holder of the secret has written.
+	// ErrForged means that the head row was not written by a holder of the secret.
 	ErrForged = fmt.Errorf("%w: the table ledger_head was not written with the database secret", audit.ErrTampered)
 	// ErrRolledBack means that the database lacks changes that this node has seen.
 	ErrRolledBack = fmt.Errorf("%w: the table ledger_head lacks changes of access that this node has seen: it was rolled back",
@@ -27,7 +27,7 @@ var (
 // Position names the log of changes up to some record. The zero value stands for a database that is not protected.
 type Position struct {
 	Epoch      [16]byte // random, and new each time that the rows are taken as they are
-	Generation uint64   // one more than that of the epoch which the operator has thereby replaced
+	Generation uint64   // one more than the generation of the epoch which the operator has thereby replaced
 	Next       uint64   // number of the next record
 	Chain      [32]byte // hash chain over all records of the epoch
 }
@@ -53,7 +53,7 @@ func (p Position) MayFollow(earlier Position) bool {
 	return p == earlier || p.Next > earlier.Next
 }
 
-// State is what the head row has besides the ledger.
+// State is what the head row has besides the audit log.
 type State struct {
 	Log
 	Receipts Receipts // the newest, which are not in the log yet
@@ -69,7 +69,7 @@ type Log struct {
 	Live       int64    // bytes that the present rows alone would take
 	Adopted    int64    // when existing rows were taken as they were, in seconds since 1970; 0: there were none
 
-	LastDecision int64 // index of the newest decision record, or 0; each names the one before it
+	LastDecision int64 // index of the newest decision record, or 0; each record names its predecessor
 }
 
 // NewEpoch returns the state of an empty log that replaces another.
@@ -104,7 +104,7 @@ const slack = 1 << 20
 // NeedsCompaction reports whether most of the log is about rows that have changed since.
 func (s State) NeedsCompaction() bool { return s.Logged > 2*s.Live+slack }
 
-// Head is the head row of the ledger.
+// Head is the head row of the audit log.
 type Head struct {
 	Size       int64
 	Nodes      []byte
@@ -140,9 +140,9 @@ func (s *Secret) WrappingKey() *dbkey.Key {
 	return s.key.Derive("wrapping")
 }
 
-// Authenticate returns the ID of the secret, the state, and a MAC over that and the ledger's head. The head commits to all entries.
+// Authenticate returns the ID of the secret, the state, and a MAC over that and the audit log's head. The head commits to all entries.
 func (s *Secret) Authenticate(size int64, nodes []byte, state State) []byte {
-	body, _ := binary.Append(bytes.Clone(s.id), binary.BigEndian, &state.Log) // it fails only for types without a fixed size
+	body, _ := binary.Append(bytes.Clone(s.id), binary.BigEndian, &state.Log) // Append fails only for types without a fixed size
 	body = state.Receipts.appendTo(body)
 	return append(body, s.key.Tag("head", size, nodes, body)...)
 }

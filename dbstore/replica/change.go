@@ -74,7 +74,7 @@ func Equal(a, b []any) bool {
 	return bytes.Equal(dbkey.AppendValues(nil, a), dbkey.AppendValues(nil, b))
 }
 
-// Append encodes the change as three lists: the table's name, the old row and the new one.
+// Append encodes the change as three lists: the table's name, the old row and the new row.
 func (c Change) Append(b []byte) []byte {
 	b = dbkey.AppendValues(b, []any{c.Table.Name})
 	b = dbkey.AppendValues(b, c.Old)

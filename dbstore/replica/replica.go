@@ -1,5 +1,5 @@
-// Package replica keeps some tables in an SQLite database in this process's memory, where nobody else can change them. The nouns run
-// their ordinary SQL on it. It reports which rows a statement has changed, and repeats such changes: row-based replication.
+// Package replica keeps some tables in an SQLite database in this process's memory, where nobody else can change them. The stores run their
+// ordinary SQL on it. It reports which rows a statement has changed, and repeats such changes: row-based replication.
 package replica
 
 import (
@@ -112,7 +112,7 @@ func (r *Replica) execAll(statements []string) error {
 	return nil
 }
 
-// capture is called by the triggers, with the old values of a row and then the new ones. A function of SQL must return something.
+// capture is called by the triggers, with the old values of a row and then the new values. A function of SQL must return something.
 func (r *Replica) capture(table, operation string, values ...any) bool {
 	for i, value := range values {
 		if b, isBytes := value.([]byte); isBytes && b == nil { // how the driver passes NULL to a function
@@ -178,8 +178,8 @@ func (r *Replica) Exec(statement string, args ...any) error {
 	return err
 }
 
-// The methods below are those of a pool of connections. They ignore the context: nothing here waits, and an interruption could cost
-// the connection, and so the data.
+// The methods below implement a pool of connections. They ignore the context: nothing here waits, and an interruption could cost the
+// connection, and so the data.
 
 // ExecContext is [sql.Conn.ExecContext].
 func (r *Replica) ExecContext(_ context.Context, statement string, args ...any) (sql.Result, error) {

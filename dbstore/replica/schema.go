@@ -19,8 +19,8 @@ type Table struct {
 	Review string
 	// Derived says that the table must agree with tagged ones, and so changes whenever these are taken as they are.
 	Derived bool
-	// InBulk says that rows come by the thousand, so that those of a transaction share a statement. No other table may refer
-	// to such a table.
+	// InBulk says that rows come by the thousand, so that the rows of a transaction share a statement. No other table may refer to such a
+	// table.
 	InBulk bool
 	// Redact removes the secrets from a row before it goes into the database's own table, or keeps the row out. It may be nil. It
 	// must be idempotent and leave the key alone, and what it leaves must give no access.
@@ -44,7 +44,7 @@ type Layout struct {
 	selectAll, remove string // the same on both databases
 }
 
-// Schema lists the protected tables. One that refers to another comes after it.
+// Schema lists the protected tables. A table that refers to another table comes after it.
 type Schema []*Layout
 
 // NewSchema takes the layout of the tables from the statements that create them in SQLite.
@@ -199,7 +199,7 @@ func (l *Layout) ByColumn(values []any) Row {
 	return row
 }
 
-// Redacted returns a row as the database's own table has it, or nil if that lacks it.
+// Redacted returns a row as the database's own table has it, or nil if that table lacks the row.
 func (l *Layout) Redacted(values []any) []any {
 	if l.Redact == nil || values == nil {
 		return values

@@ -26,7 +26,7 @@ type Cache struct {
 // NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
 func NewCache() Cache { return Cache{machines: cache.NewRows[admin.Machine](cache.Size)} }
 
-// Noun declares the projections that this package stores, and what each does to the cache.
+// Noun declares the row changes that this package stores, and what each does to the cache.
 func Noun(c Cache) dbstore.Noun {
 	return dbstore.Noun{
 		Protected: []dbstore.Table{

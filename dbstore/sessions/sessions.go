@@ -13,7 +13,7 @@ import (
 	"chancery/dbstore/internal/column"
 )
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Protected: []dbstore.Table{
@@ -122,8 +122,8 @@ type Ledger interface {
 	Write(ctx context.Context, p ...audit.Projection) error
 }
 
-// Store keeps the console's sessions, for all nodes: it reads from the database, and writes through the ledger's queue, like
-// everything else.
+// Store keeps the console's sessions, for all nodes: it reads from the database, and writes through the audit log's queue, like everything
+// else.
 type Store struct {
 	db     *dbstore.DB
 	ledger Ledger

@@ -21,7 +21,7 @@ import (
 	"chancery/signing"
 )
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Protected: []dbstore.Table{
@@ -56,8 +56,8 @@ func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error 
 		return err
 	}
 
-	// An earlier attempt is replaced only if it failed. One of this same transaction is beyond the head: on PostgreSQL it is not
-	// in ledger_open yet.
+	// An earlier attempt is replaced only if it failed. An attempt of this same transaction is beyond the head: on PostgreSQL it is not in
+	// ledger_open yet.
 	if err := t.Swap(`INSERT INTO signing_request (request, wanted, intent) VALUES (?, ?, ?)
 		ON CONFLICT (request) DO UPDATE SET wanted = excluded.wanted, intent = excluded.intent
 		WHERE NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = signing_request.intent)
@@ -90,7 +90,7 @@ func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, e
 	var wanted []byte
 	var open int
 
-	// A request loses its row when it gets its signature: read in this order, one of them is always seen.
+	// A request loses its row when it gets its signature: read in this order, one of the two rows is always seen.
 	err := dbstore.MapError(s.db.QueryRow(ctx,
 		"SELECT wanted, (SELECT count(*) FROM ledger_open WHERE idx = r.intent) FROM signing_request AS r WHERE request = ?", id[:]).
 		Scan(&wanted, &open))

@@ -2,8 +2,8 @@ package signing
 
 import "chancery/dbstore/internal/tagged"
 
-// signatureTable has tags because callers get its rows as the server's word. One of them is the OpenPGP certificate of a key, which
-// people install as trusted.
+// signatureTable has tags because callers get its rows as the server's word. One of them is the OpenPGP certificate of a key, which users
+// install as trusted.
 var signatureTable = tagged.Table{
 	Name:    "document_signature",
 	Columns: "done, key_name, digest, signed_at, cms, request, wanted, format, chain, stamped",
@@ -16,7 +16,7 @@ type signatureRow struct {
 	tag                                   []byte
 }
 
-// fields are those of the table's columns, and then the tag.
+// fields are the fields for the table's columns, and then the tag.
 func (r *signatureRow) fields() []any {
 	return []any{&r.done, &r.key, &r.digest, &r.signedAt, &r.value, &r.request, &r.wanted, &r.format, &r.chain, &r.stamped, &r.tag}
 }

@@ -14,8 +14,8 @@ func putRevocation(t *dbstore.Tx, _ sshca.PutRevocation, at *audit.StoredLeaf) e
 	return t.Put("INSERT INTO ssh_revocation (entry, leaf) VALUES (?, ?)", int64(at.Index), at.Bytes)
 }
 
-// Revocations implements [sshca.Events]. Until the database is protected, a node of an earlier release may revoke without writing a
-// row, so all events of the ledger are returned instead.
+// Revocations implements [sshca.Events]. Until the database is protected, a node of an earlier release may revoke without writing a row, so
+// all events of the audit log are returned instead.
 func (r *Reader) Revocations(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error) {
 	if r.db.RowKey() == nil {
 		return r.db.Ledger().Events(ctx, below, limit)
@@ -38,7 +38,7 @@ func (e *events) scan(rows *sql.Rows) error {
 	return nil
 }
 
-// adoptRevocations fills the table from the ledger's events, which the verifier checks and the archive leaves in the database.
+// adoptRevocations fills the table from the audit log's events, which the verifier checks and the archive leaves in the database.
 func adoptRevocations(t *dbstore.Tx) error {
 	if t.KeepsProtected() {
 		return nil

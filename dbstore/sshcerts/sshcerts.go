@@ -15,7 +15,7 @@ import (
 	"chancery/sshca"
 )
 
-// Noun declares the projections that this package stores.
+// Noun declares the row changes that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Writers: []dbstore.Writer{
@@ -35,13 +35,13 @@ type Reader struct{ db *dbstore.DB }
 // NewReader returns the reader of a database or of a snapshot.
 func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
 
-// sweptSpan is how far back certificates are removed. While the clock is ahead by much more, those that still matter stay.
+// sweptSpan is how far back certificates are removed. While the clock is ahead by much more, the certificates that still matter stay.
 const sweptSpan = 150 * 24 * time.Hour
 
-// sweepEvery spares most certificates the statement that removes old ones.
+// sweepEvery spares most certificates the statement that removes old certificates.
 const sweepEvery = 16
 
-// put stores a certificate, and now and then removes old ones.
+// put stores a certificate, and now and then removes old certificates.
 func put(t *dbstore.Tx, p sshca.PutCertificate) error {
 	c := p.Certificate
 	from, until := sshca.Validity(c.Certificate)

@@ -68,7 +68,7 @@ func (l *rowList) scan(rows *sql.Rows) error {
 	return nil
 }
 
-// allAuthentic reports whether a node wrote each certificate's row. It does not notice that one is missing.
+// allAuthentic reports whether a node wrote each certificate's row. It does not notice that a row is missing.
 func allAuthentic(ctx context.Context, snap *dbstore.DB) (bool, error) {
 	key := snap.RowKey()
 	intact := true

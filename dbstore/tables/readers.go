@@ -26,14 +26,14 @@ import (
 	"chancery/dbstore/witnesses"
 )
 
-// readers makes the readers of the nouns, for a database or for one snapshot of it.
+// readers makes the readers of the stores, for a database or for one snapshot of it.
 type readers struct {
 	db    *dbstore.DB
 	cache caches
 	index *inventory.Index
 }
 
-// People returns the reader of rosters, enrolments, requests and votes.
+// People returns the reader of user lists, enrolments, requests and votes.
 func (r readers) People() *people.Reader { return people.NewReader(r.db, r.cache.people) }
 
 // ServiceAccounts returns the reader of service accounts.
@@ -47,12 +47,12 @@ func (r readers) Policies() *policies.Reader { return policies.NewReader(r.db) }
 // Logins returns the reader of logins at the command line, and of programs' short tokens.
 func (r readers) Logins() *logins.Reader { return logins.NewReader(r.db) }
 
-// Sessions returns the console's sessions, which are written through a ledger.
+// Sessions returns the console's sessions, which are written through an audit log.
 func (r readers) Sessions(ledger sessions.Ledger) *sessions.Store {
 	return sessions.NewStore(r.db, ledger)
 }
 
-// Cluster returns the reader of keys, members, shares and backups.
+// Cluster returns the reader of keys, HSMs, shares and backups.
 func (r readers) Cluster() *cluster.Reader { return cluster.NewReader(r.db) }
 
 // Uses returns the reader of the uses of keys, and of their quotas.
@@ -112,7 +112,7 @@ func (r readers) VerifySource() verify.Source {
 	}
 }
 
-// ledgerAndCertificates joins two readers, because the verifier also asks of the ledger which rows have no entry.
+// ledgerAndCertificates joins two readers, because the verifier also asks of the audit log which rows have no entry.
 type ledgerAndCertificates struct {
 	dbstore.LedgerReader
 	*certificates.Reader

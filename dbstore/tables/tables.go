@@ -1,5 +1,5 @@
-// Package tables lists the nouns of the database, and opens it with all of them. It is the only package that knows them all: programs
-// and tests open a [Store] here, and take the reader of each noun from it.
+// Package tables lists the stores of the database, and opens it with all of them. It is the only package that knows them all: programs and
+// tests open a [Store] here, and take the reader of each store from it.
 //
 // The list does not depend on settings. A feature that is switched off keeps its tables, so that its rows are still backed up,
 // recovered and archived.
@@ -31,7 +31,7 @@ import (
 	"chancery/dbstore/witnesses"
 )
 
-// nouns is the list of all nouns. Where several store the same projection, they do so in this order.
+// nouns is the list of all stores. Where several store the same row change, they do so in this order.
 func nouns(c caches, index *inventory.Index) []dbstore.Noun {
 	return []dbstore.Noun{
 		people.Noun(c.people),
@@ -56,7 +56,7 @@ func nouns(c caches, index *inventory.Index) []dbstore.Noun {
 	}
 }
 
-// caches are what the nouns of one store keep in memory. The zero value keeps nothing.
+// caches are what the stores of one database keep in memory. The zero value keeps nothing.
 type caches struct {
 	people          people.Cache
 	serviceAccounts serviceaccounts.Cache
@@ -73,7 +73,7 @@ func newCaches() caches {
 	}
 }
 
-// Store is an open database. Its own methods serve the ledger, and those such as CA and ACME return the readers of the nouns.
+// Store is an open database. Its own methods serve the audit log, and methods such as CA and ACME return the readers of the stores.
 type Store struct {
 	*dbstore.Store
 	readers
@@ -84,7 +84,7 @@ var (
 	_ verify.Snapshotter = (*Store)(nil)
 )
 
-// Open is [dbstore.Open] with all nouns.
+// Open is [dbstore.Open] with all stores.
 func Open(ctx context.Context, database string, without ...string) (*Store, error) {
 	kept := newCaches()
 	index := inventory.NewIndex()
@@ -93,7 +93,7 @@ func Open(ctx context.Context, database string, without ...string) (*Store, erro
 		return nil, err
 	}
 
-	// This is the one place where readers get caches, and only where every commit passes through this store.
+	// This is the one place where readers get caches, and only where every commit passes through this Store.
 	r := readers{db: core.DB(), index: index}
 	if core.DB().Cacheable() {
 		r.cache = kept
@@ -101,7 +101,7 @@ func Open(ctx context.Context, database string, without ...string) (*Store, erro
 	return &Store{Store: core, readers: r}, nil
 }
 
-// OpenSnapshot is [dbstore.OpenSnapshot] with the readers of all nouns.
+// OpenSnapshot is [dbstore.OpenSnapshot] with the readers of all stores.
 func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
 	core, err := dbstore.OpenSnapshot(ctx, database, nouns(caches{}, inventory.NewIndex()))
 	if err != nil {
@@ -110,7 +110,7 @@ func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
 	return &Store{Store: core, readers: readers{db: core.DB(), index: inventory.NewIndex()}}, nil
 }
 
-// RosterRows implements [audit.Storage]: the ledger checks a recovery against the officers of its time.
+// RosterRows implements [audit.Storage]: the audit log checks a recovery against the officers of its time.
 func (s *Store) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 	return s.People().RosterRows(ctx)
 }

@@ -12,10 +12,10 @@ import (
 	"chancery/hsmstore/gather"
 )
 
-// forever is the hour that counts a key's whole life.
+// forever is the hour that counts a key's whole lifetime.
 const forever = -1
 
-// Spend counts uses in their hour and in the life of the key, or returns audit.ErrConflict.
+// Spend counts uses in their hour and in the lifetime of the key, or returns audit.ErrConflict.
 func Spend(t *dbstore.Tx, p gather.Spend) error {
 	if p.PerHour > 0 && p.Uses > p.PerHour || p.Total > 0 && p.Uses > p.Total {
 		return audit.ErrConflict

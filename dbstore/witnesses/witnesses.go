@@ -1,4 +1,4 @@
-// Package witnesses has the SQL of the checkpoints that witnesses have cosigned. They are kept apart from the ledger's own checkpoints,
+// Package witnesses has the SQL of the checkpoints that witnesses have cosigned. They are kept apart from the audit log's own checkpoints,
 // which never change.
 package witnesses
 
@@ -10,7 +10,7 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the projection that this package stores.
+// Noun declares the row change that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{Writers: []dbstore.Writer{dbstore.Write(putCosigned).KeepsCache()}}
 }

@@ -1,4 +1,4 @@
-// Package column converts between the values of columns and those of Go, where several nouns do it alike.
+// Package column converts between the values of columns and Go values, where several stores do it alike.
 package column
 
 import (

@@ -4,7 +4,7 @@
 // table evidence_ending has each such ending once. The row of a serial has the rest of the record, a zero byte, and the ID of the
 // ending. The ID is a hash, so the tag of that row also vouches for the ending.
 //
-// A record is text without zero bytes, so one that was stored whole is read as it is.
+// A record is text without zero bytes, so a record that was stored whole is read as it is.
 package evidence
 
 import (
@@ -84,7 +84,7 @@ func (s Stored) Record() (record []byte, whole bool) {
 // ErrNoEnding means that the ending of a record is missing or changed.
 var ErrNoEnding = errors.New("the evidence lacks its ending")
 
-// Complete returns the record for the column of a row that has been read. Errors: ErrNoEnding, or those of the database.
+// Complete returns the record for the column of a row that has been read. Errors: ErrNoEnding, or the errors of the database.
 func Complete(ctx context.Context, db *dbstore.DB, column []byte) ([]byte, error) {
 	s := Stored{Column: column}
 	if _, id, split := cut(column); split {

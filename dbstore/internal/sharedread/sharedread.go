@@ -20,7 +20,7 @@ type Group struct {
 // New returns a group in which no read has begun.
 func New() *Group { return &Group{ended: make(chan struct{})} }
 
-// longestShare is the time after which one more read begins, in case the last has met a connection that hangs. If all callers read for
+// longestShare is the time after which one more read begins, in case the last read has met a connection that hangs. If all callers read for
 // themselves then, a database that is slow for a moment would get many times the load, and stay slow.
 const longestShare = 100 * time.Millisecond
 

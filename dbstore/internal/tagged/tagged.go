@@ -1,8 +1,8 @@
 // Package tagged describes tables whose rows are written once, with a MAC in the column "tag". From one list of columns it derives the
 // tag of a row, the adoption of existing rows, and the check of the whole table.
 //
-// A tag shows that a node wrote the row. It does not show that the row is the one that a query asked for, since a table can be
-// replaced by a view: a reader that decides must compare the row with its question.
+// A tag shows that a node wrote the row. It does not show that the row is the row that a query asked for, since a table can be replaced by
+// a view: a reader that decides must compare the row with its question.
 package tagged
 
 import (
@@ -17,7 +17,7 @@ import (
 // Table is a table with tags.
 type Table struct {
 	Name    string
-	Columns string // that the tag covers, by comma; values are given in this order
+	Columns string // the columns that the tag covers, separated by commas; values are given in this order
 }
 
 // Column returns what a query selects for a tag. A database that is not protected may be too old to have the column.
@@ -33,7 +33,7 @@ func (tb Table) Tag(key *dbkey.Key, values ...any) []byte {
 	return key.Tag(tb.Name, emptyAsNull(values)...)
 }
 
-// Authentic reports whether a row has its tag. Without a key every row is believed.
+// Authentic reports whether a row has its tag. Without a key every row is trusted.
 func (tb Table) Authentic(key *dbkey.Key, tag []byte, values ...any) bool {
 	return key.Authentic(tag, tb.Name, emptyAsNull(values)...)
 }
@@ -86,7 +86,7 @@ func (tb Table) Check() dbstore.TableCheck {
 // pageSize is how many rows are adopted at a time.
 const pageSize = "2000"
 
-// TagAll is a [dbstore.Noun.Tag]. It takes the rows in the order of the disk, because that of their keys is random.
+// TagAll is a [dbstore.Noun.Tag]. It takes the rows in the order of the disk, because the order of their keys is random.
 func (tb Table) TagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	adopt := tb.adoptSQLite
 	if t.Postgres() {
