@@ -1,6 +1,6 @@
 // Package formats describes the files that are signed: programs, archives, packages and documents.
 //
-// It has no key. Signing a file takes two machines, and each has its half of a [Format]:
+// The package has no key. Signing a file takes two machines, and each has its half of a [Format]:
 //
 //	where the file is                         where the key is
 //	Prepare: hash what is signed   ─Statement→  Frame: what exactly the key must sign

@@ -57,9 +57,10 @@ type Options struct {
 	Fields map[string]string
 	// Attachments are the files that a format's options need, by their role, such as "font" and "picture" for pdf.
 	Attachments map[string][]byte
-	// Replace removes the signatures of others. Without it they stay, and a format that has room for only one refuses the file.
+	// Replace removes the signatures of others. Without it they stay, and a format that has room for only one signature refuses the file.
 	Replace bool
-	// OpenPGPKeyIDs are those of the signing key's versions, if it is for OpenPGP. Signatures by them are not those of others.
+	// OpenPGPKeyIDs are the key IDs of the signing key's versions, if it is for OpenPGP. Signatures by them do not count as signatures of
+	// others.
 	OpenPGPKeyIDs []uint64
 	// Requester is the name of the person or program that asks for the signature. Formats that show no name ignore it.
 	Requester string
@@ -89,7 +90,7 @@ type Statement struct {
 
 // Signature is one signature that was found in a file.
 type Signature struct {
-	Frame Frame  // what it must cover, as the file is now
+	Frame Frame  // what the signature must cover, as the file is now
 	Value []byte // as [Prepared.Embed] got it
 	// Key and Chain, the signer's certificate first, are what a plain signature says of its signer.
 	// Nobody has vouched for them. CMS and OpenPGP signatures name their signers in Value.

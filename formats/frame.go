@@ -42,13 +42,13 @@ type Attribute struct {
 // sign this way.
 type OpenPGP struct {
 	Type byte // signature type (§5.2.1): 0x00 binary document, 0x01 canonical text
-	// State is that of SHA-256, or of SHA-384 or SHA-512, as Go's crypto packages marshal it. It identifies its hash
-	// function; keys on P-384 need one of the longer two.
+	// State is the state of SHA-256, or of SHA-384 or SHA-512, as Go's crypto packages marshal it. It identifies its hash function; keys on
+	// P-384 need one of the two longer hashes.
 	State []byte
 }
 
-// Text is a text that is signed as it is; it begins with a prefix that identifies its format, so it cannot be mistaken for
-// anything else. The signature is the plain one of the key's algorithm.
+// Text is a text that is signed as it is; it begins with a prefix that identifies its format, so it cannot be mistaken for anything else.
+// The signature is the plain signature of the key's algorithm.
 type Text struct {
 	Kind    TextKind
 	Message []byte

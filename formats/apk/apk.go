@@ -36,7 +36,7 @@ func (Format) Detect(head []byte, name string) bool {
 	return zipfile.Begins(head) && strings.EqualFold(filepath.Ext(name), ".apk")
 }
 
-// The fields of options, and that of statements.
+// The fields of options, and the field of statements.
 const (
 	fieldCertificate  = "certificate"  // in PEM, with its chain
 	fieldMinSDK       = "min-sdk"      // the lowest API level that must accept the signature
@@ -100,7 +100,7 @@ func (k Format) Prepare(f *os.File, o formats.Options) (formats.Prepared, error)
 
 	p := &prepared{sections: a.asItIs}
 	if slices.ContainsFunc(a.Entries, func(e *zipfile.Entry) bool { return jarSignatureKind(e.Name) != "" }) {
-		p.sections = a.rewritten // it would name another signer, or announce schemes that are no longer there
+		p.sections = a.rewritten // the JAR signature would name another signer, or announce schemes that are no longer there
 		p.advice = append(p.advice, "the package's JAR signature (scheme v1) is removed; Android reads it only below version 7")
 	}
 	if slices.ContainsFunc(a.Entries, isMisaligned) {
@@ -179,7 +179,7 @@ type prepared struct {
 	advice    []string
 }
 
-// chooseChain returns the certificates that the signature names: those of the field, or the key's current ones.
+// chooseChain returns the certificates that the signature names: the certificates in the field, or the key's current certificates.
 func (p *prepared) chooseChain(o formats.Options) ([]*x509.Certificate, error) {
 	pinned, ok := o.Fields[fieldCertificate]
 	if !ok {

@@ -124,7 +124,7 @@ func prefixed(parts ...[]byte) []byte {
 	return append(le.AppendUint32(nil, uint32(len(joined))), joined...)
 }
 
-// reader reads the numbers and length-prefixed values of a scheme's block. Once one is missing, ok stays false.
+// reader reads the numbers and length-prefixed values of a scheme's block. Once a value is missing, ok stays false.
 type reader struct {
 	rest []byte
 	ok   *bool

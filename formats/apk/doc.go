@@ -4,8 +4,8 @@
 // The signatures are in a block between the archive's files and its directory, and cover every other byte. No file moves, so the
 // alignment that zipalign made stays. The JAR signature of scheme v1, which Android needs below API level 24, is not written.
 //
-// Android ignores issuer and validity of a certificate, but takes an update only if it has the same certificate as the installed
-// app. The field "certificate" therefore names the one to use, which may be an earlier one of the key.
+// Android ignores issuer and validity of a certificate, but takes an update only if it has the same certificate as the installed app. The
+// field "certificate" therefore names the certificate to use, which may be an earlier certificate of the key.
 //
 // Neither scheme v4 (.idsig) nor the proof of rotation of scheme v3 is written, so an app's key must never be rotated. The schemes have
 // no timestamps: chancery-sign verify rejects a package once its certificate has expired, although Android and apksigner do not. A

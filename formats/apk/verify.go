@@ -17,7 +17,7 @@ import (
 	"chancery/internal/signedtext"
 )
 
-// hashes are those of the signature algorithms that can be verified here: RSA with PKCS #1 v1.5, and ECDSA.
+// hashes are the hashes of the signature algorithms that can be verified here: RSA with PKCS #1 v1.5, and ECDSA.
 var hashes = map[uint32]crypto.Hash{
 	signedtext.APKWithRSA: crypto.SHA256, 0x0104: crypto.SHA512,
 	signedtext.APKWithECDSA: crypto.SHA256, 0x0202: crypto.SHA512,
@@ -112,7 +112,7 @@ func readPairs(r *reader) (all []pair) {
 	return all
 }
 
-// Signatures finds those of the schemes from v2 on. Two that were made together, as here, are listed as one.
+// Signatures finds the signatures of the schemes from v2 on. Two signatures that were made together, as here, are listed as one.
 func (Format) Signatures(f *os.File, _ []byte) ([]formats.Signature, error) {
 	a, err := open(f)
 	if err != nil {
@@ -165,7 +165,7 @@ func areOnePair(first, second signer) bool {
 	return err == nil && usual(first) && usual(second) && slices.EqualFunc(first.chain, second.chain, (*x509.Certificate).Equal)
 }
 
-// check judges one of a signer's signatures, given the package's digest.
+// check evaluates one of a signer's signatures, given the package's digest.
 func (a *archive) check(s signer, at int, digest []byte) formats.Signature {
 	h := hashes[s.signatures[at].id].New()
 	h.Write(s.data)
@@ -220,7 +220,7 @@ const (
 	maxJARSignature = 1 << 20 // bytes
 )
 
-// holders returns the certificate of each signer of any scheme; nil for one that cannot be read.
+// holders returns the certificate of each signer of any scheme; nil for a certificate that cannot be read.
 func (a *archive) holders() ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	signers, err := a.signers()

@@ -67,7 +67,7 @@ func (b *blocks) packer(method zipfile.Method, h crypto.Hash) zipfile.Packer {
 		*b = blocks{whole: h.New()}
 		writer := &blockWriter{blocks: b, w: w, hash: h}
 		if method == zipfile.Deflate {
-			writer.deflate, _ = flate.NewWriter(w, flate.DefaultCompression) // it fails only for an unknown level
+			writer.deflate, _ = flate.NewWriter(w, flate.DefaultCompression) // NewWriter fails only for an unknown level
 		}
 		return writer
 	}}
@@ -76,7 +76,7 @@ func (b *blocks) packer(method zipfile.Method, h crypto.Hash) zipfile.Packer {
 // fileHash finds the element, with its prefix, in which newer block maps have the hash of a whole file.
 var fileHash = regexp.MustCompile(`<([\w.-]+:FileHash)\s`)
 
-// element returns the block map's element for an entry in place of an old one.
+// element returns the block map's element for an entry in place of an old element.
 func (b *blocks) element(e *zipfile.Entry, name string, old []byte) string {
 	whole := ""
 	if found := fileHash.FindSubmatch(old); found != nil {

@@ -16,7 +16,7 @@ const (
 	blockMapName       = "AppxBlockMap.xml"
 	typesName          = "[Content_Types].xml"
 	signatureName      = "AppxSignature.p7x"
-	catalogName        = "AppxMetadata/CodeIntegrity.cat" // SignTool adds it, signed by the same key
+	catalogName        = "AppxMetadata/CodeIntegrity.cat" // SignTool adds this file, signed by the same key
 )
 
 // maxXML is the largest size of a manifest, block map or list of content types, in bytes: each is held in memory.

@@ -43,7 +43,7 @@ func (p *Package) writeUnsigned(z *zipfile.Writer, contents map[string]*zipfile.
 	return nil
 }
 
-// measure returns the new contents by their names, among them that of the block map.
+// measure returns the new contents by their names, among them the content of the block map.
 func (p *Package) measure(replaced map[string]zipfile.Source) (map[string]*zipfile.Content, error) {
 	contents := map[string]*zipfile.Content{}
 	if len(replaced) == 0 {
@@ -85,7 +85,7 @@ func (p *Package) measure(replaced map[string]zipfile.Source) (map[string]*zipfi
 	return contents, err
 }
 
-// unsignedTypes returns the list of content types without those of the signature's files.
+// unsignedTypes returns the list of content types without the types of the signature's files.
 func (p *Package) unsignedTypes() (*zipfile.Content, error) {
 	text, err := p.typesWith("")
 	if err != nil {
@@ -94,7 +94,7 @@ func (p *Package) unsignedTypes() (*zipfile.Content, error) {
 	return zipfile.NewContent(zipfile.Bytes(text), zipfile.PackerFor(zipfile.Deflate))
 }
 
-// typesWith returns the list of content types with an element in place of those for the signature's files.
+// typesWith returns the list of content types with an element in place of the elements for the signature's files.
 func (p *Package) typesWith(more string) ([]byte, error) {
 	d, err := p.readXML(typesName)
 	if err != nil {

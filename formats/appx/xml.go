@@ -100,7 +100,7 @@ func attribute(e xml.StartElement, name string) string {
 	return ""
 }
 
-// rewrite returns the text with those children replaced for which change returns true, and with more after the last one.
+// rewrite returns the text with those children replaced for which change returns true, and with more after the last child.
 func (d *document) rewrite(change func(e element) (string, bool), more string) []byte {
 	var b bytes.Buffer
 	done := 0

@@ -24,8 +24,8 @@ var (
 // maxText is the maximum length of a statement field, in bytes. Windows shows one line.
 const maxText = 1024
 
-// attributes are those that Authenticode adds to the signed ones: SpcSpOpusInfo with description and
-// address, and SpcSpStatementType.
+// attributes are the attributes that Authenticode adds to the signed attributes: SpcSpOpusInfo with description and address, and
+// SpcSpStatementType.
 func attributes(description, address string) ([]formats.Attribute, error) {
 	if len(description) > maxText || !utf8.ValidString(description) ||
 		strings.ContainsFunc(description, func(r rune) bool { return !unicode.IsPrint(r) }) {

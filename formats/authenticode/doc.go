@@ -5,8 +5,8 @@
 // digest [Authenticode_PE]. They differ in what the digest covers and where the signature appears; each kind has a file for
 // that. Statements may have the fields "description" and "url", which Windows shows before it asks a user for elevation.
 //
-// Signatures of others stay, and the new one is nested in the first. Images for UEFI get a further entry instead, because
-// firmware reads no nested ones, and MSIX has room for one only. An earlier signature by the same key is replaced.
+// Signatures of others stay, and the new signature is nested in the first. Images for UEFI get a further entry instead, because firmware
+// reads no nested signatures, and MSIX has room for only one signature. An earlier signature by the same key is replaced.
 //
 // After a rotation, a signature by an earlier version of the key counts as another signer's. A trusted signature does not cover the
 // signatures of others: anyone can add one, under any name and with any data in it.

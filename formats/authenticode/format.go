@@ -37,14 +37,14 @@ var (
 type subject interface {
 	// signatures are the outer ones in the file, in CMS with padding.
 	signatures() ([][]byte, error)
-	// digest hashes what a signature covers: one that is in the file or, after begin, the new one.
+	// digest hashes what a signature covers: a signature that is in the file or, after begin, the new signature.
 	digest(h crypto.Hash) ([]byte, error)
 	// room says where a further signature goes.
 	room() room
-	// begin turns from the signatures in the file to a new one; shared says that some of them stay.
+	// begin turns from the signatures in the file to a new signature; shared says that some of them stay.
 	begin(o formats.Options, shared bool) error
-	// embed writes the file with outer signatures in place of those it has. There is one, unless signatures found several or the
-	// room is roomBeside. digest must be called first.
+	// embed writes the file with outer signatures in place of its existing signatures. There is one outer signature, unless signatures
+	// found several or the room is roomBeside. digest must be called first.
 	embed(w io.Writer, signatures [][]byte) error
 }
 

@@ -19,7 +19,7 @@ import (
 type language struct {
 	first, prefix, last string // the lines of a signature, and what precedes each line of Base64
 	guid                string // of its component in wshext.dll
-	before              string // what follows the signature; "": it ends the file
+	before              string // what follows the signature; "": the signature ends the file
 }
 
 var (
@@ -45,7 +45,7 @@ func isScriptFile(_ []byte, name string) bool { return hasExtension(name, ".wsf"
 // never is for JScript, which must be asked for: most files named .js are for browsers and Node.js.
 func never([]byte, string) bool { return false }
 
-// hostObjects are what scripts use only under the Windows Script Host.
+// hostObjects are the objects that scripts use only under the Windows Script Host.
 var hostObjects = regexp.MustCompile(`\bWScript\.[A-Za-z]`)
 
 // LooksLikeJScript reports whether a file's name and beginning suggest a script for the Windows Script Host.

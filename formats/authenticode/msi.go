@@ -15,8 +15,8 @@ import (
 	"chancery/formats/authenticode/compound"
 )
 
-// installer is a package for Windows Installer: a compound file with its signature in two streams.
-// One has the CMS, the other the digest of the directory, so that names and times are signed too.
+// installer is a package for Windows Installer: a compound file with its signature in two streams. One stream has the CMS, the other the
+// digest of the directory, so that names and times are signed too.
 type installer struct {
 	nesting
 	file  *compound.File
@@ -71,8 +71,8 @@ func isSignatureStream(e *compound.Entry) bool {
 	return e.Name() == signatureStream || e.Name() == namesStream
 }
 
-// signedEntries are those that are hashed, in the order of their names' bytes. Names have their final zero, so that none is a
-// prefix of another one.
+// signedEntries are the entries that are hashed, in the order of their names' bytes. Names have their final zero, so that no name is a
+// prefix of another.
 func signedEntries(storage *compound.Entry) []*compound.Entry {
 	all := slices.DeleteFunc(slices.Clone(storage.Children), isSignatureStream)
 	slices.SortFunc(all, func(a, b *compound.Entry) int { return bytes.Compare(a.RawName(), b.RawName()) })

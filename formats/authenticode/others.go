@@ -10,7 +10,7 @@ import (
 	"chancery/formats/cms"
 )
 
-// group is a signature followed by those that are nested in it. Only a PE file can have several groups.
+// group is a signature followed by the signatures that are nested in it. Only a PE file can have several groups.
 type group []*cms.Outline
 
 // maxSignatures bounds how many signatures a file may have.
@@ -51,14 +51,14 @@ func readGroups(s subject) ([]group, error) {
 	return groups, nil
 }
 
-// layout is the signatures that a file has once it is signed. The new one's place is nil.
+// layout is the signatures that a file has once it is signed. The new signature's place is nil.
 type layout struct {
 	groups []group
 	others int // how many signatures of others stay
 	advice []string
 }
 
-// arrange decides which signatures stay, and where the new one goes: in the place of an earlier one by the same key, or last.
+// arrange decides which signatures stay, and where the new signature goes: in the place of an earlier signature by the same key, or last.
 func arrange(s subject, o formats.Options) (*layout, error) {
 	if o.Replace {
 		return &layout{groups: []group{{nil}}}, nil
@@ -86,7 +86,7 @@ func arrange(s subject, o formats.Options) (*layout, error) {
 				continue
 			}
 
-			// Windows judges a file by its first signature, so one that no longer fits would spoil the new one.
+			// Windows evaluates a file by its first signature, so a signature that no longer fits would spoil the new signature.
 			if stale, err := digests.outdated(one); err != nil {
 				return nil, err
 			} else if stale {
@@ -127,7 +127,7 @@ func (l *layout) placeLast(r room) {
 		formats.QuoteName(formats.NameOf(l.groups[0][0].Signer))))
 }
 
-// encode returns the outer signatures, with the new one in its place.
+// encode returns the outer signatures, with the new signature in its place.
 func (l *layout) encode(signature []byte) ([][]byte, error) {
 	if l.others == 0 {
 		return [][]byte{signature}, nil
@@ -160,7 +160,7 @@ func (d *digests) outdated(signature *cms.Outline) (bool, error) {
 	content, _, oid, err := parseIndirect(signature.Content)
 	h := anyHashOf(oid)
 	if err != nil || h == 0 {
-		return false, nil // it cannot be judged here, so it stays
+		return false, nil // the signature cannot be evaluated here, so it stays
 	}
 
 	digest, err := d.by(h)

@@ -46,7 +46,7 @@ func (p *image) begin(_ formats.Options, shared bool) error {
 	return p.keepArchiveReadable(shared)
 }
 
-// room is beside the others for UEFI: firmware tries each entry of the table, and reads no nested signature.
+// room is beside the other signatures for UEFI: firmware tries each entry of the table, and reads no nested signature.
 func (p *image) room() room {
 	if p.forUEFI {
 		return roomBeside

@@ -22,7 +22,7 @@ const (
 
 	// paddedTableSize leaves room for several signatures with their timestamps, in a comment of at most 64 KiB.
 	paddedTableSize = 48 << 10
-	// minPadding is the shortest padding whose length takes two bytes in DER, as that of every element around it does.
+	// minPadding is the shortest padding whose length takes two bytes in DER, as the length of every element around it does.
 	minPadding = 256
 )
 

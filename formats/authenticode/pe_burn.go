@@ -7,7 +7,7 @@ import (
 )
 
 // A bundle of the WiX Toolset consists of its engine, called Burn, and the packages attached to it. Unless the engine was signed on its
-// own, Burn takes the file's signature for the end of the engine, and looks for the packages after it. The layout is that of
+// own, Burn takes the file's signature for the end of the engine, and looks for the packages after it. The layout follows
 // BURN_SECTION_HEADER in WiX's src/burn/engine/section.cpp.
 const (
 	burnSection = ".wixburn"

@@ -23,13 +23,13 @@ func HasTraceOfSignature(f *os.File) bool {
 	}
 
 	if isJScript {
-		narrow := bytes.ReplaceAll(head, []byte{0}, nil) // it may be in UTF-16
+		narrow := bytes.ReplaceAll(head, []byte{0}, nil) // the text may be in UTF-16
 		return bytes.Contains(narrow, []byte("\n"+jScript.first))
 	}
 	return namesCertificateTable(head)
 }
 
-// namesCertificateTable reports whether the beginning of a file is that of a program whose directory has an entry for signatures.
+// namesCertificateTable reports whether the beginning of a file belongs to a program whose directory has an entry for signatures.
 func namesCertificateTable(head []byte) bool {
 	if !isPE(head, "") {
 		return false

@@ -22,7 +22,8 @@ func malformed(format string, args ...any) error {
 // ErrOnlyDigestChecked marks the error of a signature whose algorithm is not accepted, if it names the digest that the file has.
 var ErrOnlyDigestChecked = errors.New("its digest fits the file")
 
-// Signatures finds the signatures of a file, including nested ones. Each is returned without those that are nested in it.
+// Signatures finds the signatures of a file, including nested signatures. Each signature is returned without the signatures that are nested
+// in it.
 func (a *Format) Signatures(f *os.File, _ []byte) ([]formats.Signature, error) {
 	info, err := f.Stat()
 	if err != nil {

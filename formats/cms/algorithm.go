@@ -12,7 +12,7 @@ import (
 	"chancery/formats"
 )
 
-// hashes are those of package formats by their OIDs (RFC 5754 §2).
+// hashes are the hashes of package formats by their OIDs (RFC 5754 §2).
 var hashes = []struct {
 	oid  asn1.ObjectIdentifier
 	hash crypto.Hash
@@ -54,7 +54,7 @@ const (
 	mldsa87
 )
 
-// schemes are the signature algorithms that are accepted. Those that name a hash must name the signer's; the first one of a
+// schemes are the signature algorithms that are accepted. Algorithms that name a hash must name the signer's hash; the first algorithm of a
 // scheme and hash is written.
 var schemes = []struct {
 	oid    asn1.ObjectIdentifier
@@ -134,5 +134,5 @@ func (s scheme) verify(pub crypto.PublicKey, h crypto.Hash, digest, signature []
 	return nil
 }
 
-// IsRSA distinguishes signatures with RSA from those with ECDSA; some formats name files by it.
+// IsRSA distinguishes signatures with RSA from signatures with ECDSA; some formats name files by it.
 func (s *SignedData) IsRSA() bool { return s.scheme == pkcs1 || s.scheme == pss }

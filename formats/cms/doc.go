@@ -1,7 +1,7 @@
 // Package cms writes and reads CMS signatures (RFC 5652) with one signer: the shape that
 // Authenticode, JAR, PDF and CAdES have in common.
 //
-// It has no key. A signature is built in three steps, so that a remote key signs exactly the bytes that were built here:
+// The package has no key. A signature is built in three steps, so that a remote key signs exactly the bytes that were built here:
 //
 //	draft, err := cms.New(frame, hash, chain, now)  // the frame comes from a format
 //	signature  := … the key signs draft.Message(), hashed with hash, or with ML-DSA as it is (RFC 9882) …
@@ -9,5 +9,5 @@
 //	signed.Stamp(token)                             // if a time-stamp over signed.Value is wanted
 //	file.Embed(w, signed.DER())
 //
-// [Parse] and [SignedData.Verify] read third-party signatures too, including those in BER.
+// [Parse] and [SignedData.Verify] read third-party signatures too, including signatures in BER.
 package cms

@@ -70,7 +70,7 @@ func (Document) Frame(s formats.Statement) (formats.Frame, error) {
 	return wholeFileFrame(s, "cms")
 }
 
-// wholeFileFrame returns the frame of formats that sign the whole file. The file that people approve must be the one whose digest is
+// wholeFileFrame returns the frame of formats that sign the whole file. The file that officers approve must be the file whose digest is
 // signed.
 func wholeFileFrame(s formats.Statement, format string) (formats.Frame, error) {
 	if _, err := s.Check(format); err != nil {

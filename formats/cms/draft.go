@@ -55,7 +55,7 @@ func New(frame *formats.CMS, hash crypto.Hash, chain []*x509.Certificate, at tim
 	}}, nil
 }
 
-// AttributesOfContent returns the signed attributes of [New] without those that depend on the key or the time.
+// AttributesOfContent returns the signed attributes of [New] without the attributes that depend on the key or the time.
 func AttributesOfContent(frame *formats.CMS) ([]byte, error) {
 	attributes, err := signedAttributes(frame, nil, 0, 0, time.Time{})
 	if err != nil {
@@ -170,8 +170,7 @@ type Signature struct {
 // LeaveOutCertificates omits the certificates, for verifiers that already have them (RFC 3161 §2.4.1).
 func (s *Signature) LeaveOutCertificates() { s.silent = true }
 
-// Finish inserts the signature value and verifies it as a reader would: a wrong one is never returned. Errors:
-// formats.ErrTampered.
+// Finish inserts the signature value and verifies it as a reader would: a wrong signature is never returned. Errors: formats.ErrTampered.
 func (d *Draft) Finish(value []byte) (*Signature, error) { return d.FinishVerified(value, nil) }
 
 // FinishVerified is Finish for a value that the caller has verified over [Draft.Message], with a key and the draft's hash. If

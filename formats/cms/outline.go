@@ -16,7 +16,7 @@ import (
 // may be ones that [Parse] refuses, such as the SHA-1 of a vendor's signature that must be kept. Nothing in it is verified.
 type Outline struct {
 	Signer       *x509.Certificate   // nil: it is not in the signature
-	Certificates []*x509.Certificate // all that it carries
+	Certificates []*x509.Certificate // all certificates that the signature carries
 	Content      []byte              // DER of eContent's value; nil: detached
 
 	raw      []byte   // as it was read, without padding

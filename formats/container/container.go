@@ -44,8 +44,8 @@ type Package struct {
 	app     *appx.Package // of the kind msix
 }
 
-// Open reads a package, whose kind is that of its name. It refuses one that unpacks to more than a hundred times its size and
-// 16 MiB. Errors: formats.ErrMalformed, formats.ErrUnsupported.
+// Open reads a package, whose kind follows from its name. It refuses a package that unpacks to more than a hundred times its size and 16
+// MiB. Errors: formats.ErrMalformed, formats.ErrUnsupported.
 func Open(f *os.File) (*Package, error) {
 	p := &Package{kind: kindOf(f)}
 	var err error

@@ -12,8 +12,8 @@ const (
 	manifestName = metaInf + "MANIFEST.MF"
 )
 
-// manifest is a text of sections (JAR File Specification, "JAR Manifest"): the first one is about the
-// archive, each other one about a file. The same form serves signature files.
+// manifest is a text of sections (JAR File Specification, "JAR Manifest"): the first section is about the archive, each other section about
+// a file. The same form serves signature files.
 type manifest struct {
 	sections []*section
 	byName   map[string]*section
@@ -21,7 +21,7 @@ type manifest struct {
 
 // section is a block of attributes.
 type section struct {
-	name       string            // "" for the first one
+	name       string            // "" for the first section
 	lines      []byte            // as they appear there
 	end        string            // the empty line after them; "" at the end of a sloppy file
 	surplus    string            // further empty lines, covered only by the digest of the whole manifest

@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// HasManifest reports whether a file is a Java archive by its content: one with a manifest that is not an Android package,
-// which has one too.
+// HasManifest reports whether a file is a Java archive by its content: an archive with a manifest that is not an Android package, which
+// also has a manifest.
 func HasManifest(f *os.File) bool {
 	info, err := f.Stat()
 	if err != nil {

@@ -17,7 +17,7 @@ func (s *signer) stem() string {
 	return stem
 }
 
-// keepOthers leaves only the signers that stay, and returns the stem of the new one: the wanted one, or a free one if that is "".
+// keepOthers leaves only the signers that stay, and returns the stem of the new signer: the requested stem, or a free stem if that is "".
 func (c *content) keepOthers(wanted string, o formats.Options) (string, error) {
 	var kept []*signer
 	for _, s := range c.signers {
@@ -41,7 +41,7 @@ func (c *content) keepOthers(wanted string, o formats.Options) (string, error) {
 			return "", formats.SignedByOther(formats.NameOf(holder), "that signature has the name "+wanted+", so choose another")
 		}
 
-		// The signature file is copied as it is, so it must be one that a verifier will read.
+		// The signature file is copied as it is, so it must be a file that a verifier will read.
 		if _, err := c.read(s); err != nil {
 			return "", fmt.Errorf("%s: %w", s.file.Name, err)
 		}

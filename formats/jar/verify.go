@@ -131,7 +131,7 @@ func (c *content) removed(stated *manifest) (notes []string) {
 	return notes
 }
 
-// hasDigest distinguishes sections for files from those for packages, which have other attributes only.
+// hasDigest distinguishes sections for files from sections for packages, which have other attributes only.
 func (s *section) hasDigest() bool {
 	for name := range s.attributes {
 		if strings.HasSuffix(name, "-digest") {

@@ -7,7 +7,7 @@ import (
 	"chancery/formats/zipfile"
 )
 
-// file is one to be added.
+// file is a file to be added.
 type file struct {
 	name    string
 	content []byte

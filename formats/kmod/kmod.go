@@ -185,7 +185,7 @@ func (p *prepared) Embed(w io.Writer, signature []byte) error {
 	return nil
 }
 
-// Frame implements [formats.Format]. What people approve must be what is signed.
+// Frame implements [formats.Format]. What officers approve must be what is signed.
 func (m Format) Frame(s formats.Statement) (formats.Frame, error) {
 	if _, err := s.Check(m.Name()); err != nil {
 		return nil, err

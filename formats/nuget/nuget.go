@@ -43,7 +43,7 @@ func (Format) Detect(head []byte, name string) bool {
 	return zipfile.Begins(head) && slices.Contains([]string{".nupkg", ".snupkg"}, strings.ToLower(filepath.Ext(name)))
 }
 
-// IsManifest reports whether a file of a package is the one that describes it.
+// IsManifest reports whether a file of a package is the file that describes it.
 func IsManifest(name string) bool {
 	return strings.EqualFold(filepath.Ext(name), ".nuspec") && !strings.Contains(name, "/")
 }
@@ -75,7 +75,7 @@ func open(f *os.File) (archive, error) {
 	return archive{a}, nil
 }
 
-// write writes the package with a signature in place of the one that it has; nil: with none.
+// write writes the package with a signature in place of its existing signature; nil: with no signature.
 func (a archive) write(w io.Writer, signature *zipfile.Content) error {
 	z := a.NewWriter(w)
 	for _, e := range a.Entries {

@@ -60,8 +60,8 @@ func (c *control) listings() ([]listing, error) {
 	return all, nil
 }
 
-// outdated returns the lines that do not match the files in a folder, corrected. Only files that match the filter are read, and
-// those that are not there are passed over: an upload is often signed away from where it was built.
+// outdated returns the lines that do not match the files in a folder, corrected. Only files that match the filter are read, and missing
+// files are skipped: an upload is often signed somewhere other than where it was built.
 func (c *control) outdated(folder string, filter func(name string) bool) ([]listing, error) {
 	all, err := c.listings()
 	if err != nil {
@@ -108,7 +108,7 @@ func checksum(path string, h crypto.Hash) (sum, size string, err error) {
 	return hex.EncodeToString(running.Sum(nil)), strconv.FormatInt(n, 10), err
 }
 
-// changesWhenSigned reports whether a listed file is one that is signed before the file that lists it.
+// changesWhenSigned reports whether a listed file is signed before the file that lists it.
 func changesWhenSigned(name string) bool {
 	return strings.HasSuffix(name, "."+DSC.Name()) || strings.HasSuffix(name, "."+BuildInfo.Name())
 }

@@ -32,7 +32,7 @@ func signerMember(role string) string { return "_gpg" + role }
 
 type preparedDeb struct {
 	prepared
-	parts []member // those that stay
+	parts []member // the members that stay
 	role  string
 	now   time.Time
 }
@@ -137,7 +137,7 @@ func memberSignatures(f *os.File, m member) ([]signature, error) {
 	return found, nil
 }
 
-// Signatures finds those of the three roles.
+// Signatures finds the signatures of the three roles.
 func (Deb) Signatures(f *os.File, detached []byte) ([]formats.Signature, error) {
 	if len(detached) > 0 {
 		return nil, fmt.Errorf("%w: deb embeds the signature in the package; for a detached one use the format openpgp",

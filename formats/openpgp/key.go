@@ -153,9 +153,8 @@ func (k *Key) Packet(message, signature []byte) ([]byte, error) {
 	return packetOf(tagSignature, append(body, numbers...)), nil
 }
 
-// Certificate returns the key as people import it: the public key, a user id such as "Example releases
-// <releases@example.org>", and the key's own signature that binds them. sign gives the key's plain signature over a message,
-// as for [Key.Packet].
+// Certificate returns the key as users import it: the public key, a user id such as "Example releases <releases@example.org>", and the
+// key's own signature that binds them. sign gives the key's plain signature over a message, as for [Key.Packet].
 func (k *Key) Certificate(userID string, sign func(message []byte) ([]byte, error)) ([]byte, error) {
 	if userID == "" || len(userID) > 1000 || !utf8.ValidString(userID) || !printable(userID) {
 		return nil, errors.New("OpenPGP user id: use 1 to 1000 bytes of printable UTF-8, such as \"Releases <releases@example.org>\"")

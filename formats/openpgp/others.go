@@ -12,7 +12,7 @@ import (
 
 // KeyIDs returns the IDs of the keys in a keyring, for [formats.Options]; none if it cannot be read.
 func KeyIDs(keyring []byte) (ids []uint64) {
-	keys, _ := readKeyring(keyring) // without IDs, Embed tells own signatures from those of others
+	keys, _ := readKeyring(keyring) // without IDs, Embed tells own signatures from the signatures of others
 	for _, k := range keys {
 		ids = append(ids, k.PrimaryKey.KeyId)
 	}
@@ -28,10 +28,10 @@ func (s signature) issuer() uint64 {
 	return 0
 }
 
-// displaced are the signatures that a new one takes the place of. They must be by the same key.
+// displaced are the signatures that a new signature replaces. They must be by the same key.
 type displaced struct {
 	signatures []signature
-	why        string // they cannot stay
+	why        string // why the signatures cannot stay
 	own        []uint64
 }
 

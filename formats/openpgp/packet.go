@@ -44,7 +44,7 @@ func appendMPI(b []byte, n *big.Int) []byte {
 type signature struct {
 	packet []byte // with its header
 	kind   byte
-	hash   crypto.Hash // 0: one that is not allowed
+	hash   crypto.Hash // 0: a hash that is not allowed
 	hashed []byte      // the trailer that its data is hashed with
 	left   []byte      // the first two bytes of the digest
 }

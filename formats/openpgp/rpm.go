@@ -15,10 +15,10 @@ import (
 	"chancery/internal/pgptrailer"
 )
 
-// RPM signs packages of Red Hat and SUSE as rpm 4.14 and newer do: the signature covers the header, and the header has the
-// digest of all that follows. A package of rpm 4 has room for one signature. One of rpm 6 has a list of them, and the first
-// is in the place that rpm 4 reads too ("V6 Package format" of rpm.org, "Signature"). An rpm that was built without Sequoia, as
-// that of Debian 12, does not support ECDSA: sign for it with RSA.
+// RPM signs packages of Red Hat and SUSE as rpm 4.14 and newer do: the signature covers the header, and the header has the digest of all
+// that follows. A package of rpm 4 has room for one signature. A package of rpm 6 has a list of them, and the first is in the place that
+// rpm 4 reads too ("V6 Package format" of rpm.org, "Signature"). An rpm that was built without Sequoia, as in Debian 12, does not support
+// ECDSA: sign for it with RSA.
 type RPM struct{}
 
 // Name returns "rpm".
@@ -127,7 +127,7 @@ var errPayload = errors.New("the payload does not match the header")
 type preparedRPM struct {
 	prepared
 	rpm     *rpmFile
-	earlier []signature // of rpm 6; those of others stay
+	earlier []signature // the signatures of rpm 6; signatures of others stay
 }
 
 // readEarlier decides what becomes of the package's signatures.
@@ -145,7 +145,7 @@ func (p *preparedRPM) readEarlier(o formats.Options) error {
 	return err
 }
 
-// withOthers returns the signatures of the signed package: those of others, then the new one.
+// withOthers returns the signatures of the signed package: the signatures of others, then the new signature.
 func (p *preparedRPM) withOthers(made signature) []signature {
 	own := p.displaced.ownWith(made)
 	others := slices.DeleteFunc(slices.Clone(p.earlier), func(s signature) bool { return slices.Contains(own, s.issuer()) })
@@ -231,7 +231,7 @@ func (p *preparedRPM) Detached() (string, bool) { return "", false }
 // maxRPMSignatures bounds the time to verify a package.
 const maxRPMSignatures = 64
 
-// headerSignatures returns the signatures that rpm inspects: those of rpm 6 if there are any, else those of rpm 4.
+// headerSignatures returns the signatures that rpm inspects: the signatures of rpm 6 if there are any, else the signatures of rpm 4.
 func (r *rpmFile) headerSignatures(f *os.File) (all []signature, err error) {
 	texts, err := r.signatures.value(f, tagOpenPGP)
 	if err != nil {

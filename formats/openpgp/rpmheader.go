@@ -30,7 +30,7 @@ type rpmEntry struct {
 const (
 	headerMagic = "\x8e\xad\xe8\x01\x00\x00\x00\x00"
 	entrySize   = 16
-	// maxEntries and maxHeaderData are what rpm itself reads.
+	// maxEntries and maxHeaderData are the limits of what rpm itself reads.
 	maxEntries    = 0xffff
 	maxHeaderData = 256 << 20
 	// maxSignatureData bounds what is held in memory: per-file (IMA) signatures are the largest.

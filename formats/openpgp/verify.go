@@ -111,7 +111,7 @@ func readKeyring(b []byte) (openpgp.EntityList, error) {
 	return keys, nil
 }
 
-// usable checks a key's own times against those of its signature.
+// usable checks a key's own times against the times of its signature.
 func usable(k openpgp.Key, s *packet.Signature) error {
 	at := s.CreationTime
 	primary, _ := k.Entity.PrimarySelfSignature()

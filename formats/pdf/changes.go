@@ -69,7 +69,7 @@ func touched(old, now *file) map[int]bool {
 	return nums
 }
 
-// changes classifies each object that differs between old and now. uses are those of all such objects, in now.
+// changes classifies each object that differs between old and now. uses are the uses of all such objects, in now.
 func changes(old, now *file, uses map[int][]use) ([]change, error) {
 	h := &history{old: old, now: now, uses: uses, fields: map[int]field{}, containers: map[int]bool{}}
 	if old.root != now.root {

@@ -20,8 +20,8 @@ type crypt struct {
 	num             int         // number of the encryption dictionary, if indirect; its own strings are not encrypted
 }
 
-// unlock reads how the file is encrypted; nil: it is not. All revisions must agree: one that is read without its encryption
-// would have different strings.
+// unlock reads how the file is encrypted; nil: it is not. All revisions must agree: a revision that is read without its encryption would
+// have different strings.
 func (f *file) unlock() (*crypt, error) {
 	said := f.sections[0].trailer["Encrypt"]
 	for _, x := range f.sections[1:] {

@@ -12,7 +12,7 @@
 // The reader is strict where others repair: a file that two programs could read in two ways must not
 // be signed. It decodes the structure only, never pages, images or fonts.
 //
-// [Format.Signatures] reports more than whether the signed bytes are the same. What was appended after a signature may change
-// what people see (https://pdf-insecurity.org), so each object that differs is judged: further signatures are fine, filled
-// fields and annotations are reported, and everything else makes the signature fail.
+// [Format.Signatures] reports more than whether the signed bytes are the same. What was appended after a signature may change what readers
+// see (https://pdf-insecurity.org), so each object that differs is evaluated: further signatures are fine, filled fields and annotations
+// are reported, and everything else makes the signature fail.
 package pdf

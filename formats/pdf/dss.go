@@ -160,9 +160,9 @@ var (
 	oidPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
 )
 
-// Covers reports whether a certificate would appear on a CRL of its issuer if it was revoked. A CA can have a CRL for each of
-// many partitions, which its certificates name; a delta CRL has only what is new, and expired certificates are removed (RFC
-// 5280 §3.3): those for signatures after ten years.
+// Covers reports whether a certificate would appear on a CRL of its issuer if it was revoked. A CA can have a CRL for each of many
+// partitions, which its certificates name; a delta CRL has only what is new, and expired certificates are removed (RFC 5280 §3.3):
+// certificates for signatures after ten years.
 func Covers(l *x509.RevocationList, c, issuer *x509.Certificate) bool {
 	if !bytes.Equal(l.RawIssuer, c.RawIssuer) || l.ThisUpdate.After(crlentry.ListedUntil(c)) {
 		return false

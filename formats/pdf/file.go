@@ -140,8 +140,8 @@ const (
 	blank     = "\r\n\t\f \x00"
 )
 
-// start reads the first line and the last ones (§7.5.2, §7.5.5) before an offset, to locate the newest section. bytes before
-// or between them would be seen by some readers only.
+// start reads the first line and the last lines (§7.5.2, §7.5.5) before an offset, to locate the newest section. bytes before or between
+// them would be seen by some readers only.
 func (f *file) start(end int64) (int64, error) {
 	head := make([]byte, 5)
 	if _, err := f.src.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
@@ -218,7 +218,7 @@ func (f *file) place(num int) place {
 	return place{}
 }
 
-// numbers returns the first number above those of all objects.
+// numbers returns the first number above the numbers of all objects.
 func (f *file) numbers() int {
 	n := 1
 	for _, x := range f.sections {

@@ -74,7 +74,7 @@ func (u *update) addFont(family string, characters []rune, letters map[rune]lett
 		high = typeface.Point{X: max(high.X, g.Max.X), Y: max(high.Y, g.Max.Y)}
 	}
 
-	const symbolic = 4 // it has characters outside Adobe's Latin set (Table 123)
+	const symbolic = 4 // the font has characters outside Adobe's Latin set (Table 123)
 	fontName := name(subsetTag(characters) + "+" + family)
 	descriptor := dict{"Type": name("FontDescriptor"), "FontName": fontName, "Flags": int64(symbolic), "ItalicAngle": int64(0)}
 	return u.add(dict{

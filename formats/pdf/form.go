@@ -22,7 +22,7 @@ type field struct {
 	dict   dict
 	name   string // with the names of its ancestors, separated by dots
 	kind   name   // /FT, perhaps inherited
-	widget ref    // where it is seen: the field itself or its only child; zero if in many places
+	widget ref    // where the field is shown: the field itself or its only child; zero if in many places
 }
 
 // tree walks from node to node and detects cycles.

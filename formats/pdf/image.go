@@ -9,7 +9,7 @@ import (
 )
 
 // Colours are calibrated (ISO 32000-1 §8.6.5), with the white, the primaries and nearly the gamma of sRGB. PDF/A allows such colours in
-// every document, and those of a device only if they fit its output intent.
+// every document, and device colours only if they fit its output intent.
 var (
 	whiteD65       = array{real("0.9505"), int64(1), real("1.089")}
 	calibratedGray = array{name("CalGray"), dict{"WhitePoint": whiteD65}}
@@ -51,7 +51,7 @@ func (u *update) addPicture(p *image.RGBA, opaque bool) ref {
 	return u.addImage(p, d, colours)
 }
 
-// onWhite returns the samples of a picture that lies on white. Those of p are multiplied by their alpha already.
+// onWhite returns the samples of a picture that lies on white. The samples of p are multiplied by their alpha already.
 func onWhite(p *image.RGBA) (samples []byte) {
 	for y := range p.Rect.Dy() {
 		for x := range p.Rect.Dx() {

@@ -50,7 +50,8 @@ type lettering struct {
 	overhang        int // how far any letter reaches beyond its own width, on either side
 }
 
-// newLettering takes each character from the signer's font, if there is one that has it, and otherwise from the built-in font.
+// newLettering takes each character from the signer's font, if there is such a font and it has the character, and otherwise from the
+// built-in font.
 func newLettering(lines []string, ownFont []byte) (*lettering, error) {
 	faces, err := readFaces(ownFont)
 	if err != nil {

@@ -29,7 +29,7 @@ const (
 	LevelLTA Level = "B-LTA" // a time-stamp over all of that, which can be renewed indefinitely
 )
 
-// Levels lists them, the lowest first.
+// Levels lists the levels, the lowest first.
 var Levels = []Level{LevelB, LevelT, LevelLT, LevelLTA}
 
 // ParseLevel reads a level; "" is none.
@@ -154,8 +154,8 @@ func (v *Validation) HasStatus(c *x509.Certificate, among []*x509.Certificate) b
 	})
 }
 
-// Missing returns those of the given certificates, and of the CAs above them, that have no revocation data here. A CA whose issuer
-// the [Source] could not find needs no CRL: verifiers may trust it directly, and the command line warns of it.
+// Missing returns the given certificates, and the CAs above them, that have no revocation data here. A CA whose issuer the [Source] could
+// not find needs no CRL: verifiers may trust it directly, and the command line warns of it.
 func (v *Validation) Missing(of []*x509.Certificate) (out []*x509.Certificate) {
 	all := slices.Concat(of, v.Certificates)
 	for _, c := range all {

@@ -30,7 +30,7 @@ func defaultReserve(o formats.Options) (reserve, needed int) {
 		size += len(c.Raw)
 	}
 
-	// The authority's chain is taken to be like the signer's, if there is one.
+	// The authority's chain is assumed to be like the signer's chain, if there is one.
 	underMLDSA := slices.ContainsFunc(o.Chain, func(c *x509.Certificate) bool { return c.PublicKeyAlgorithm == x509.MLDSA })
 	if o.Stamped && (underMLDSA || o.Signer == nil) {
 		size += stampRoom
@@ -48,11 +48,11 @@ const maxReserve = 4 << 20
 
 // options holds the user's validated options.
 type options struct {
-	field    string // the field's name, "" for a new one
+	field    string // the field's name, "" for a new field
 	page     int    // from 1; 0: not specified
 	box      box    // where the signature is shown; zero: invisible
 	look     look
-	attached bool // it has a font or a picture of the user's
+	attached bool // the signature has a font or a picture of the user's
 	looks    bool // the user specified an appearance
 	certify  int  // 0: an approval signature; else P of DocMDP (ISO 32000-1 Table 254)
 	passive  bool // refuse active content

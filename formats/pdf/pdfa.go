@@ -65,8 +65,8 @@ func claimedPart(xmp []byte) string {
 // maxXMP bounds the metadata that is searched, in bytes.
 const maxXMP = 4 << 20
 
-// longestString returns how many bytes a string may have, and a signature is one. The first part has the limit of PDF 1.4, and the next
-// two that of ISO 32000-1 Annex C.
+// longestString returns how many bytes a string may have, and a signature is a string. The first part has the limit of PDF 1.4, and the
+// next two the limit of ISO 32000-1 Annex C.
 func (p pdfaPart) longestString() int {
 	switch p {
 	case 1:
@@ -77,7 +77,7 @@ func (p pdfaPart) longestString() int {
 	return maxReserve
 }
 
-// keep adapts the options to a document that is PDF/A, and refuses those that would end its conformance.
+// keep adapts the options to a document that is PDF/A, and refuses options that would end its conformance.
 func (p pdfaPart) keep(w *options) error {
 	w.look.opaque = p != 0
 

@@ -64,8 +64,8 @@ func (f *file) visible(page ref) (box, error) {
 	return crop, nil
 }
 
-// toPageSpace turns a rectangle on the page as people see it, from its lower left corner, into the page's own coordinates.
-// Scanners and phones rotate pages with /Rotate, and cropped pages begin anywhere.
+// toPageSpace turns a rectangle on the page as readers see it, from its lower left corner, into the page's own coordinates. Scanners and
+// phones rotate pages with /Rotate, and cropped pages begin anywhere.
 func (f *file) toPageSpace(page ref, seen box) (box, error) {
 	p, err := f.visible(page)
 	if err != nil {

@@ -84,9 +84,9 @@ func (h *history) resources(num int, old, now dict) error {
 	return nil
 }
 
-// resource classifies changes to one kind of resource. An XObject there is not visible on its own: PDFBox, and therefore DSS,
-// stores that of each visible signature there, replacing the previous one. Fonts may be added but not changed, because fields
-// are rendered with them.
+// resource classifies changes to one kind of resource. An XObject there is not visible on its own: PDFBox, and therefore DSS, stores the
+// XObject of each visible signature there, replacing the previous XObject. Fonts may be added but not changed, because fields are rendered
+// with them.
 func (h *history) resource(num int, kind name, old, now dict) {
 	changed := slices.ContainsFunc(differing(old, now), func(one name) bool { return old[one] != nil })
 	switch {
@@ -245,7 +245,7 @@ func (h *history) elements(old, now object) (added array, removed bool, err erro
 	return added, len(a) > 0, nil
 }
 
-// field classifies an existing field or widget: an empty one for a signature may be signed, others may be filled in.
+// field classifies an existing field or widget: an empty signature field may be signed, other fields may be filled in.
 func (h *history) field(num int, old, now dict) error {
 	one, ok := h.fields[num]
 	if !ok { // one of several widgets

@@ -37,7 +37,7 @@ type scanner struct {
 	spans map[name]span
 }
 
-// span is a part of a file: from the first byte to the one after the last.
+// span is a part of a file: from the first byte to the byte after the last.
 type span struct{ from, to int64 }
 
 func scan(src io.ReaderAt, at, end int64) *scanner {

@@ -61,7 +61,7 @@ func (f *file) sign(w options) (*update, error) {
 		return nil, err
 	}
 
-	// 2. The field, an old or a new one, gets the signature as its value.
+	// 2. The field, whether old or new, gets the signature as its value.
 	u, err := f.update()
 	if err != nil {
 		return nil, err
@@ -156,7 +156,7 @@ func (f *file) allows(fields []field, w options) error {
 	return nil
 }
 
-// checkNewName catches the name of a new field that was meant to be that of an empty one. Readers often show only the last part of a
+// checkNewName catches the name of a new field that was meant to be the name of an empty field. Readers often show only the last part of a
 // field's name, so that case is refused: a signature cannot be moved afterwards. Any other name gets a warning.
 func (u *update) checkNewName(fields []field, wanted string) error {
 	if wanted == "" {

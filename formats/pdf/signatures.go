@@ -17,7 +17,7 @@ import (
 // maxSignatures bounds the time: each is hashed and compared separately.
 const maxSignatures = 256
 
-// signature is one that was found.
+// signature is a signature that was found.
 type signature struct {
 	field    field
 	ref      ref
@@ -26,9 +26,8 @@ type signature struct {
 	end      int64
 }
 
-// Signatures implements [formats.Format]. What was changed after a signature is in its Notes, with
-// the numbers of the objects; changes that the signer did not allow, or that touch what people see,
-// are in its Err.
+// Signatures implements [formats.Format]. What was changed after a signature is in its Notes, with the numbers of the objects; changes that
+// the signer did not allow, or that touch what readers see, are in its Err.
 func (Format) Signatures(f *os.File, _ []byte) ([]formats.Signature, error) {
 	doc, err := openFile(f)
 	if errors.Is(err, errLocked) {

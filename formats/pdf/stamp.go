@@ -13,14 +13,14 @@ import (
 	"chancery/formats/cms"
 )
 
-// StampFormat is the Format in statements of [PrepareDocumentStamp]. No [formats.Format] has this name, so that nobody
-// mistakes such a digest for that of a document to sign.
+// StampFormat is the Format in statements of [PrepareDocumentStamp]. No [formats.Format] has this name, so that nobody mistakes such a
+// digest for the digest of a document to sign.
 const StampFormat = "pdf-stamp"
 
-// PrepareDocumentStamp prepares a document time-stamp (ETSI EN 319 142-1 §5.4.3): it proves that all that is in the file,
-// with earlier signatures and what [AddDSS] added, existed at a given time. The statement's Digest is the message imprint for
-// a time-stamping authority, by the statement's Hash; its token (RFC 3161 §2.4.2, TimeStampToken) is what Embed takes. Of o,
-// Hash, Reserve and the field "field" are used.
+// PrepareDocumentStamp prepares a document time-stamp (ETSI EN 319 142-1 §5.4.3): it proves that everything that is in the file, with
+// earlier signatures and what [AddDSS] added, existed at a given time. The statement's Digest is the message imprint for a time-stamping
+// authority, by the statement's Hash; its token (RFC 3161 §2.4.2, TimeStampToken) is what Embed takes. Of o, Hash, Reserve and the field
+// "field" are used.
 func PrepareDocumentStamp(f *os.File, o formats.Options) (formats.Prepared, error) {
 	for key := range o.Fields {
 		if key != "field" {

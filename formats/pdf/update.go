@@ -178,7 +178,7 @@ func (u *update) appendBlob(b []byte, r ref, o blob) ([]byte, error) {
 	return append(append(b, data...), "\nendstream"...), nil
 }
 
-// appendValue writes a signature. All of its strings are encrypted but the one that is still to come.
+// appendValue writes a signature. All of its strings are encrypted but the string that is still to come.
 func (u *update) appendValue(b []byte, r ref, v *value) ([]byte, span, error) {
 	d, err := u.file.crypt.encrypted(r, v.dict)
 	if err != nil {

@@ -62,8 +62,8 @@ func (x *section) sort() error {
 	return nil
 }
 
-// readSections follows the chain of sections from the newest at byte at. Those that were read
-// before, for another revision of the same file, are taken from known.
+// readSections follows the chain of sections from the newest at byte at. Sections that were read before, for another revision of the same
+// file, are taken from known.
 func (f *file) readSections(at int64) error {
 	seen := map[int64]bool{}
 	for {

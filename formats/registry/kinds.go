@@ -65,7 +65,7 @@ var packagesByExtension = map[string]string{
 // alsoEmbedding are further extensions whose readers look for a signature in the file only. They imply no format: there is none here,
 // or other files have the same extension, so that the content decides.
 var alsoEmbedding = slices.Concat(
-	// Those that can have a format.
+	// The kinds that can have a format.
 	strings.Fields(".msix .appx .msixbundle .appxbundle .nupkg .snupkg .apk .vbs .wsf .dsc .buildinfo .changes"),
 	// Microsoft Office, with and without macros.
 	strings.Fields(".docx .docm .dotx .dotm .xlsx .xlsm .xlsb .xltx .xltm .xlam .xla .pptx .pptm .potx .potm .ppsx .ppsm .ppam"),

@@ -50,8 +50,8 @@ func ByName(name string) formats.Format {
 	return nil
 }
 
-// Detect finds the format of a file by its first bytes and its name. Every file can have a
-// detached CMS signature, so one is always found.
+// Detect finds the format of a file by its first bytes and its name. Every file can have a detached CMS signature, so a format is always
+// found.
 func Detect(f *os.File) (formats.Format, error) {
 	head, err := readHead(f)
 	if err != nil {

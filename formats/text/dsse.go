@@ -17,7 +17,7 @@ import (
 //   - with the option "predicateType", a new statement of in-toto about the file, which may have any
 //     size. The option "predicate" is what it says, a JSON object; the default is empty.
 //
-// Which one is never guessed from the file: its supplier would then control what we attest.
+// The kind of payload is never guessed from the file: its supplier would then control what we attest.
 type DSSE struct{}
 
 // Sigstore makes the same signature, in a bundle that has the signer's certificate too and that
@@ -54,8 +54,8 @@ type envelope struct {
 	Signatures  []envelopeSignature `json:"signatures"`
 }
 
-// envelopeSignature has no keyid: cosign skips signatures whose keyid is not the one it expects, and programs do not agree on
-// how to make one.
+// envelopeSignature has no keyid: cosign skips signatures whose keyid is not the keyid that it expects, and programs do not agree on how to
+// compute a keyid.
 type envelopeSignature struct {
 	Sig []byte `json:"sig"`
 }
@@ -170,7 +170,7 @@ func (Sigstore) Signatures(f *os.File, detached []byte) ([]formats.Signature, er
 // maxSignatures bounds the work that an envelope can cause.
 const maxSignatures = 16
 
-// signatures are those of an envelope, which accompanies the file or is the file.
+// signatures returns the signatures of an envelope, which accompanies the file or is the file.
 func (e envelope) signatures(f *os.File, beside bool, certificates ...[]byte) ([]formats.Signature, error) {
 	if len(e.Signatures) == 0 {
 		return nil, fmt.Errorf("%w: there is no signature in the envelope", formats.ErrUnsigned)

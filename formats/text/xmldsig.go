@@ -18,9 +18,9 @@ import (
 	"chancery/internal/signedtext"
 )
 
-// XML signs as XML Signature 1.1 specifies: an XML document with the signature in it, as the last child of its document
-// element, or, if the signature is detached, any file with a detached signature. A signature is always for the whole
-// document: those for parts of one are mistaken for covering others (signature wrapping).
+// XML signs as XML Signature 1.1 specifies: an XML document with the signature in it, as the last child of its document element, or, if the
+// signature is detached, any file with a detached signature. A signature is always for the whole document: signatures for parts of a
+// document are mistaken for covering other parts (signature wrapping).
 type XML struct{}
 
 // Name returns "xml".
@@ -236,8 +236,7 @@ func readXMLSignature(b []byte) (message, value []byte, certificates [][]byte, e
 	return info, value, certificates, nil
 }
 
-// Signatures reads the signature in a document, or the one beside a file. What the signature itself refers to is
-// never fetched.
+// Signatures reads the signature in a document, or the signature beside a file. What the signature itself refers to is never fetched.
 func (x XML) Signatures(f *os.File, detached []byte) ([]formats.Signature, error) {
 	octets, signature := io.NewSectionReader(f, 0, 1<<62), detached
 	var notes []string

@@ -35,7 +35,7 @@ type Request struct {
 	Signer       KeyChoice // not part of the encoding
 }
 
-// KeyChoice says which of an authority's keys may sign a token. Few programs can check one that ML-DSA signed.
+// KeyChoice says which of an authority's keys may sign a token. Few programs can check a token that ML-DSA signed.
 type KeyChoice int
 
 // The choices.

@@ -18,7 +18,7 @@ type onlyASignatureError struct{ cause error }
 func (onlyASignatureError) Error() string   { return OnlyASignature }
 func (e onlyASignatureError) Unwrap() error { return e.cause }
 
-// explainUnsigned rewords the error for a file without a readable signature, if its name or first line shows that it is one itself.
+// explainUnsigned rewords the error for a file without a readable signature, if its name or first line shows that it is a signature itself.
 func explainUnsigned(f *os.File, err error) error {
 	if !errors.Is(err, formats.ErrUnsigned) && !errors.Is(err, formats.ErrMalformed) {
 		return err

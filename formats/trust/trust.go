@@ -29,7 +29,7 @@ type Anchors struct {
 	Roots *x509.CertPool // nil: none
 	// Between are certificates of CAs below the roots, for signatures that carry only their signer's.
 	Between []*x509.Certificate
-	Keyring []byte    // OpenPGP keys, as people export them
+	Keyring []byte    // OpenPGP keys, as users export them
 	Now     time.Time // zero: time.Now
 	// Signer is the expected signer's certificate and chain, for formats that may omit certificates or CA certificates; nil
 	// accepts any signer whose certificate is included.
@@ -61,10 +61,11 @@ func (r *Report) Problem() string {
 // Verdict is the result of verifying one signature.
 type Verdict struct {
 	Valid   bool   `json:"valid"`
-	Problem string `json:"problem,omitempty"` // why it is not valid
-	Foreign bool   `json:"foreign,omitempty"` // it fits the file, leads to none of the roots, and a valid one stands beside it
-	Signer  string `json:"signer,omitempty"`  // subject of the certificate, or user id of the key
-	Serial  string `json:"serial,omitempty"`  // of the certificate, hex
+	Problem string `json:"problem,omitempty"` // why the signature is not valid
+	// the signature fits the file, leads to none of the roots, and a valid signature stands beside it
+	Foreign bool   `json:"foreign,omitempty"`
+	Signer  string `json:"signer,omitempty"` // subject of the certificate, or user id of the key
+	Serial  string `json:"serial,omitempty"` // of the certificate, hex
 	Root    string `json:"root,omitempty"`
 	// Time is when it was made: as the time-stamp says, or, without one, as the signer claims.
 	Time      time.Time `json:"time,omitzero"`
@@ -72,7 +73,7 @@ type Verdict struct {
 	// Revocation is "good", "revoked" after the signature was made, or "unknown": not checked.
 	Revocation string   `json:"revocation,omitempty"`
 	Notes      []string `json:"notes,omitempty"`
-	Artefact   []byte   `json:"-"` // the signature's own bytes, by which the ledger knows it
+	Artefact   []byte   `json:"-"` // the signature's own bytes, by which the audit log knows it
 }
 
 // File examines a file. format is "" to detect it; detached is a detached signature, or nil. Errors: formats.ErrUnsigned,
@@ -164,8 +165,8 @@ func (a Anchors) judge(format string, s formats.Signature) (v Verdict) {
 // OIDDocumentSigning is id-kp-documentSigning (RFC 9336 §3.1).
 var OIDDocumentSigning = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 36}
 
-// code lists the formats that require a code-signing certificate. All others accept one for documents or for code: anyone who
-// may sign programs may sign their documentation.
+// code lists the formats that require a code-signing certificate. All others accept a certificate for documents or for code: anyone who may
+// sign programs may sign their documentation.
 var usages = map[string]bool{
 	"pe": true, "msi": true, "cab": true, "powershell": true, "jar": true,
 	"msix": true, "msixbundle": true, "vbscript": true, "jscript": true, "wsf": true, "nuget": true, "apk": true,
@@ -243,8 +244,8 @@ func (a Anchors) judgeCMS(v *Verdict, code bool, frame *formats.CMS, value []byt
 	return a.judgeChain(v, code, signed.Chain)
 }
 
-// judgeStamp reads a token that can be trusted. Anyone who has the key of an authority can write any time into one, so that
-// those of a revoked authority prove nothing (RFC 3161 §4), even if its compromise has a date.
+// judgeStamp reads a token that can be trusted. Anyone who has the key of an authority can write any time into a token, so the tokens of a
+// revoked authority prove nothing (RFC 3161 §4), even if its compromise has a date.
 func (a Anchors) judgeStamp(v *Verdict, token []byte) (*timestamp.Token, error) {
 	stamp, err := timestamp.Read(token)
 	if err != nil {

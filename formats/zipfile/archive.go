@@ -21,7 +21,7 @@ func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: archive: "+format, append([]any{formats.ErrMalformed}, args...)...)
 }
 
-// Begins reports whether a file's first bytes are those of an archive.
+// Begins reports whether a file's first bytes are the first bytes of an archive.
 func Begins(head []byte) bool { return strings.HasPrefix(string(head), localSignature) }
 
 // Archive is a ZIP file (APPNOTE §4.3).
@@ -72,7 +72,7 @@ func OpenWithGaps(f *os.File) (*Archive, error) {
 	return open(f, info.Size())
 }
 
-// OpenInner is [OpenWithGaps] for an archive that is stored in this one without compression.
+// OpenInner is [OpenWithGaps] for an archive that is stored in this archive without compression.
 func (a *Archive) OpenInner(e *Entry) (*Archive, error) {
 	if e.Method() != Store {
 		return nil, malformed("%q is compressed", e.Name)

@@ -37,7 +37,7 @@ func PackerFor(m Method) Packer {
 	}
 
 	return Packer{Deflate, func(w io.Writer) io.WriteCloser {
-		z, _ := flate.NewWriter(w, flate.DefaultCompression) // it fails only for an unknown level
+		z, _ := flate.NewWriter(w, flate.DefaultCompression) // NewWriter fails only for an unknown level
 		return z
 	}}
 }

@@ -140,9 +140,9 @@ func startsAt(f io.ReaderAt, at int64) bool {
 	return err == nil && Begins(b)
 }
 
-// hasRivalEnd reports whether an earlier end record claims the last one as its comment. Readers that scan from the front, or
-// tolerate bytes after the comment, would use the earlier one. The end records of nested archives, stored as Spring Boot's
-// loader requires, do not count.
+// hasRivalEnd reports whether an earlier end record claims the last end record as its comment. Readers that scan from the front, or
+// tolerate bytes after the comment, would use the earlier record. The end records of nested archives, stored as Spring Boot's loader
+// requires, do not count.
 func hasRivalEnd(tail []byte, last int) bool {
 	signature := []byte(endSignature)
 	for at := bytes.Index(tail, signature); at < last; at += 1 + bytes.Index(tail[at+1:], signature) {

@@ -100,7 +100,7 @@ func parseRecord(rest []byte) (*Entry, error) {
 	return e, nil
 }
 
-// widen reads fields of 32 bits, and takes those that are full from the extra field of Zip64, in their order (§4.5.3).
+// widen reads fields of 32 bits, and takes the fields that are full from the extra field of Zip64, in their order (§4.5.3).
 func (e *Entry) widen(extra []byte, fields ...[]byte) ([]int64, error) {
 	var values []int64
 	wide, _, found := splitExtra(extra)

@@ -118,8 +118,7 @@ func numbers(b []byte) []uint32 {
 	return n
 }
 
-// readFAT collects the sectors of the FAT: the header names the first ones, sectors of their own the
-// rest (§2.5).
+// readFAT collects the sectors of the FAT: the header names the first sectors, sectors of their own the rest (§2.5).
 func (f *File) readFAT(h []byte) error {
 	sectors := numbers(h[76:])
 	for next := le.Uint32(h[68:]); next < difatSector; {
@@ -182,7 +181,7 @@ func (f *File) readTable(start uint32, what string) ([]byte, error) {
 	return all, nil
 }
 
-// readDirectory builds the tree of entries from their records; the first one is the root (§2.6.2).
+// readDirectory builds the tree of entries from their records; the first record is the root (§2.6.2).
 func (f *File) readDirectory(table []byte) error {
 	var all []*Entry
 	for r := range slices.Chunk(table, recordSize) {

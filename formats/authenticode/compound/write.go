@@ -19,8 +19,8 @@ type layout struct {
 	fat, mini []uint32
 }
 
-// Write rewrites the file with the entries now under Root. Errors: formats.ErrUnsupported if it would grow beyond 2 GiB, and
-// those of w.
+// Write rewrites the file with the entries now under Root. Errors: formats.ErrUnsupported if it would grow beyond 2 GiB, and the errors of
+// w.
 func (f *File) Write(w io.Writer) error {
 	l := &layout{sector: f.sector, numbers: map[*Entry]uint32{}}
 	l.number(f.Root)
@@ -75,7 +75,7 @@ func (l *layout) tree(siblings []*Entry) uint32 {
 // units returns the number of blocks of a given size needed for some bytes.
 func units(octets, size int64) int64 { return (octets + size - 1) / size }
 
-// extend adds a chain of n sectors to a table and gives its first one.
+// extend adds a chain of n sectors to a table and gives its first sector.
 func extend(table *[]uint32, n int64) uint32 {
 	if n == 0 {
 		return endOfChain
@@ -227,7 +227,7 @@ func (l *layout) writeDIFAT(out *bufio.Writer) {
 	}
 
 	tables := units(int64(len(l.fat)), l.sector/4)
-	next := uint32(int64(len(l.fat)) - more - tables + headerFAT) // the first one that the header does not name
+	next := uint32(int64(len(l.fat)) - more - tables + headerFAT) // the first sector that the header does not name
 	end := uint32(int64(len(l.fat)) - more)
 	for i := range more {
 		for range l.sector/4 - 1 {

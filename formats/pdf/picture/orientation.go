@@ -20,7 +20,7 @@ const (
 	scanSegment = 0xffda
 )
 
-// orientationOf reads the Exif segment of a JPEG file. Like a viewer, it ignores one that is damaged.
+// orientationOf reads the Exif segment of a JPEG file. Like a viewer, it ignores a segment that is damaged.
 func orientationOf(file []byte) orientation {
 	rest, isJPEG := bytes.CutPrefix(file, []byte(jpegStart))
 	if !isJPEG {

@@ -41,7 +41,7 @@ func Builtin() (*Face, error) { return Parse(dejavusanscondensed.TTF) }
 
 var notInName = regexp.MustCompile(`[^A-Za-z0-9-]`)
 
-// Parse reads a font, or the first of a collection. It refuses one whose maker forbids embedding a part of it.
+// Parse reads a font, or the first of a collection. It refuses a font whose maker forbids embedding a part of it.
 func Parse(file []byte) (f *Face, err error) {
 	defer survive(&err)
 	if len(file) > MaxFile {
@@ -80,7 +80,7 @@ type Point struct{ X, Y int }
 // Step is a piece of an outline: a move that begins a contour, a line, or a cubic Bézier curve. The last point is where it ends.
 type Step struct {
 	Move   bool
-	Points []Point // one, or three for a curve
+	Points []Point // one point, or three for a curve
 }
 
 // Glyph is the shape of a character. It is filled by the nonzero winding rule.

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Name is that of an element.
+// Name is the name of an element.
 type Name struct{ Space, Local string }
 
 // Parts describes a document apart from its canonical form.
@@ -25,15 +25,15 @@ type Parts struct {
 	Comments bool
 }
 
-// The bounds are those of common parsers, or wider than any use.
+// The bounds match the bounds of common parsers, or wider than any use.
 const (
 	maxDepth = 256
 	maxTag   = 1 << 20 // bytes
 	maxLeft  = 1 << 20
 )
 
-// Write writes the canonical form of a document without the one element of a name, which must be the last
-// in the document element. Errors: formats.ErrMalformed, formats.ErrUnsupported, those of r and w.
+// Write writes the canonical form of a document without the one element of a name, which must be the last in the document element. Errors:
+// formats.ErrMalformed, formats.ErrUnsupported, the errors of r and w.
 func Write(w io.Writer, r io.Reader, leave Name) (*Parts, error) {
 	p := &parser{
 		source: source{in: bufio.NewReaderSize(r, 64<<10), line: 1},

@@ -18,7 +18,7 @@ const (
 	xmlnsSpace = "http://www.w3.org/2000/xmlns/"
 )
 
-// startTag reads and writes a start tag, or that of an empty element.
+// startTag reads and writes a start tag, or the tag of an empty element.
 func (p *parser) startTag() {
 	p.text, p.comment, p.cdata = false, false, false
 	switch {
