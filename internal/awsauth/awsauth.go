@@ -41,7 +41,7 @@ type Source struct {
 	provider aws.CredentialsProvider // nil until it is needed
 }
 
-// New reads and contacts nothing. The region is that of STS, unless AWS's own variables or files name one.
+// New reads and contacts nothing. The region is the region for STS, unless AWS's own variables or files name a region.
 func New(region string, g *egress.Guard) *Source {
 	return &Source{region: region, client: g.ForAWSCredentials().Client(requestTime)}
 }

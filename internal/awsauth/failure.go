@@ -10,10 +10,10 @@ import (
 	"github.com/aws/smithy-go"
 )
 
-// ErrMissing means that no source has credentials, or that the one that should have them has failed.
+// ErrMissing means that no source has credentials, or that the source that should have them has failed.
 var ErrMissing = errors.New("no credentials for AWS")
 
-// One of these comes with [ErrMissing] if a source is set up, at least in part. Each has another cure.
+// One of these errors comes with [ErrMissing] if a source is set up, at least in part. Each has a different remedy.
 var (
 	ErrIncomplete   = errors.New("a variable is missing")
 	ErrRoleRefused  = errors.New("the role was refused")

@@ -26,8 +26,8 @@ type DER struct {
 	Bytes []byte
 }
 
-// Objects returns what a file holds: PEM blocks of any kind, the certificates and CRLs of a PKCS #7 file, or the one object
-// in a DER or base64 file. A block of a kind that holds neither is returned unchanged. There is always at least one.
+// Objects returns what a file holds: PEM blocks of any kind, the certificates and CRLs of a PKCS #7 file, or the one object in a DER or
+// base64 file. A block of a kind that holds neither is returned unchanged. There is always at least one object.
 func Objects(b []byte) (out []DER, err error) {
 	text := textOf(b)
 	if !isPEM(text) {

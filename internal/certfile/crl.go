@@ -7,8 +7,8 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 )
 
-// ParseCRL reads a CRL as [x509.ParseRevocationList] does, and also one of version 1, as openssl ca writes without a CRL number, or
-// with an issuer's name like those of [Parse]. Its bytes are preserved, so that its signature verifies.
+// ParseCRL reads a CRL as [x509.ParseRevocationList] does, and also a CRL of version 1, as openssl ca writes without a CRL number, or with
+// an issuer's name like the names accepted by [Parse]. Its bytes are preserved, so that its signature verifies.
 func ParseCRL(der []byte) (*x509.RevocationList, error) {
 	l, err := x509.ParseRevocationList(der)
 	if err == nil {

@@ -11,9 +11,9 @@ import (
 	"unicode/utf8"
 )
 
-// Parse reads a certificate as [x509.ParseCertificate] does, and also one whose names have characters that their type does
-// not allow, such as _ or @ in a PrintableString: other CAs have issued many, and an administrator who has to revoke one
-// cannot fix it. Its bytes are preserved, so that signatures verify.
+// Parse reads a certificate as [x509.ParseCertificate] does, and also a certificate whose names have characters that their type does not
+// allow, such as _ or @ in a PrintableString: other CAs have issued many, and an administrator who has to revoke such a certificate cannot
+// fix it. Its bytes are preserved, so that signatures verify.
 func Parse(der []byte) (*x509.Certificate, error) {
 	c, err := x509.ParseCertificate(der)
 	if err == nil {
@@ -66,7 +66,7 @@ func looseName(der []byte) []byte {
 	return loose
 }
 
-// The tags of strings (X.680 §8.4) that Go checks, and of the one that may hold anything.
+// The tags of strings (X.680 §8.4) that Go checks, and of the string type that may hold anything.
 const (
 	tagUTF8      = 12
 	tagNumeric   = 18
@@ -184,13 +184,13 @@ func Identify(der []byte) string {
 	return fmt.Sprintf("serial %s%x", sign, new(big.Int).Abs(t.Serial))
 }
 
-// HasNegativeSerial reports whether a certificate has a serial that no CRL can name. Its octets are those of another serial.
+// HasNegativeSerial reports whether a certificate has a serial that no CRL can name. Its octets equal the octets of another serial.
 func HasNegativeSerial(der []byte) bool {
 	t, err := parseTBSStart(der)
 	return err == nil && t.Serial.Sign() <= 0
 }
 
-// PoolOf makes a pool of the certificates that can be read: one that cannot is no reason to reject the rest.
+// PoolOf makes a pool of the certificates that can be read: an unreadable certificate is no reason to reject the rest.
 func PoolOf(ders [][]byte) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, der := range ders {

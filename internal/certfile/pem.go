@@ -25,7 +25,7 @@ const (
 	dashes = "-----"
 )
 
-// textOf returns a file as text. One that was copied from a web page may have no-break spaces, even in its BEGIN line.
+// textOf returns a file as text. A file that was copied from a web page may have no-break spaces, even in its BEGIN line.
 func textOf(b []byte) []byte { return textfile.PlainSpaces(textfile.Text(b)) }
 
 // Blocks reads all PEM blocks of a text (RFC 7468), whatever surrounds them. encoding/pem silently skips a block if it does

@@ -21,9 +21,9 @@ var (
 	OldExtensionRequest = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 2, 1, 14}
 )
 
-// ParseRequest reads a certification request as [x509.ParseCertificateRequest] does, and also one whose subject has
-// characters that their type does not allow, one without attributes, and one that asks for its names in the attribute of old
-// Windows clients. Its bytes are preserved, so that its signature verifies.
+// ParseRequest reads a certification request as [x509.ParseCertificateRequest] does, and also a request whose subject has characters that
+// their type does not allow, a request without attributes, and a request that asks for its names in the attribute of old Windows clients.
+// Its bytes are preserved, so that its signature verifies.
 func ParseRequest(der []byte) (*x509.CertificateRequest, error) {
 	var in, request, info, version, subject, key, attributes cryptobyte.String
 	in = der

@@ -17,17 +17,17 @@ import (
 // Retention is how long after its end a certificate for signatures stays on the CRL: ten years with their leap days (CS BR §7.2).
 const Retention = 3653 * 24 * time.Hour
 
-// Earliest is the earliest date that an entry may have. With an earlier one, the lint would refuse every later CRL of the issuer.
+// Earliest is the earliest date that an entry may have. With an earlier date, the lint would refuse every later CRL of the issuer.
 var Earliest = time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// The usages of signatures that are verified after their certificate has expired (RFC 5280 §4.2.1.12, RFC 9336 §3.1). Readers of PDFs
-// take a certificate for mail as one for documents.
+// The usages of signatures that are verified after their certificate has expired (RFC 5280 §4.2.1.12, RFC 9336 §3.1). Readers of PDFs take
+// a certificate for mail as a certificate for documents.
 var (
 	lastingUsages      = []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning, x509.ExtKeyUsageEmailProtection, x509.ExtKeyUsageTimeStamping}
 	oidDocumentSigning = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 36}
 )
 
-// IsLasting reports whether a certificate is for code, documents or time-stamps, or is that of a CA that may issue such ones.
+// IsLasting reports whether a certificate is for code, documents or time-stamps, or belongs to a CA that may issue such certificates.
 func IsLasting(c *x509.Certificate) bool {
 	forSignatures := slices.ContainsFunc(c.ExtKeyUsage, func(u x509.ExtKeyUsage) bool { return slices.Contains(lastingUsages, u) })
 	forDocuments := slices.ContainsFunc(c.UnknownExtKeyUsage, oidDocumentSigning.Equal)

@@ -1,5 +1,5 @@
-// Package dburl checks the settings that name the database. It has no driver, so a command can refuse a wrong value without linking
-// one. Package dbstore makes the same checks when it opens a database.
+// Package dburl checks the settings that name the database. It has no driver, so a command can refuse a wrong value without linking a
+// driver. Package dbstore makes the same checks when it opens a database.
 package dburl
 
 import (

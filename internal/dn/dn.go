@@ -1,5 +1,5 @@
-// Package dn is the distinguished name (RFC 5280 §4.1.2.4) as a sequence of attributes: as people type it ([Parse]), as
-// documents have it (JSON and YAML), and as certificates do ([FromDER], [Name.DER]).
+// Package dn is the distinguished name (RFC 5280 §4.1.2.4) as a sequence of attributes: as users type it ([Parse]), as documents have it
+// (JSON and YAML), and as certificates do ([FromDER], [Name.DER]).
 package dn
 
 import (
@@ -16,7 +16,7 @@ import (
 type Attribute struct {
 	Type   string // as [TypeNamed] returns it
 	Value  string
-	Joined bool // it belongs to the same relative name as the attribute before it
+	Joined bool // the attribute belongs to the same relative name as the attribute before it
 }
 
 func (a Attribute) String() string { return a.Type + "=" + a.Value }
@@ -100,7 +100,7 @@ func (n Name) Values(typ string) (out []string) {
 	return out
 }
 
-// CommonName returns the last CN, which is the one that names the holder; "" if there is none.
+// CommonName returns the last CN, which is the CN that names the holder; "" if there is none.
 func (n Name) CommonName() string {
 	for _, a := range slices.Backward(n) {
 		if a.Type == CN {
@@ -136,7 +136,7 @@ func (n Name) Filter(keep func(Attribute) bool) (out Name) {
 	return out
 }
 
-// Merge returns the attributes of both names, each name's in their order. One of other stands before the first of n that
+// Merge returns the attributes of both names, each name's in their order. An attribute of other stands before the first attribute of n that
 // follows it in the usual order.
 func (n Name) Merge(other Name) (out Name) {
 	for _, a := range n {
@@ -171,7 +171,7 @@ func (n Name) Repeats() bool {
 	return false
 }
 
-// String writes the name for people, as RFC 4514 §2 does: from its end.
+// String writes the name in human-readable form, as RFC 4514 §2 does: from its end.
 func (n Name) String() string {
 	var b strings.Builder
 	for i, a := range slices.Backward(n) {

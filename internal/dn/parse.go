@@ -22,7 +22,7 @@ var (
 	hexPairs  = regexp.MustCompile(`^(?:\\[0-9A-Fa-f]{2})+`)
 )
 
-// Parse reads a name as people and programs write it, with the escapes of RFC 4514 §3 or with quotes:
+// Parse reads a name as users and programs write it, with the escapes of RFC 4514 §3 or with quotes:
 //
 //	/DC=test/DC=corp/CN=Jane       OpenSSL's -subj: in this order
 //	DC = test, DC = corp, CN = J   as OpenSSL prints it: in this order

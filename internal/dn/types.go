@@ -171,7 +171,7 @@ func printable(r rune) bool {
 	return r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" '()+,-./:=?", r))
 }
 
-// OID returns that of a type, or nil if [TypeNamed] refuses the name.
+// OID returns the OID of a type, or nil if [TypeNamed] refuses the name.
 func OID(name string) asn1.ObjectIdentifier {
 	t, _ := lookup(name)
 	return t.id

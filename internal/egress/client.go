@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Client returns an HTTP client that follows no redirects, because one could take a credential to another host, or to the same
-// one without TLS. The timeout covers a whole response.
+// Client returns an HTTP client that follows no redirects, because a redirect could take a credential to another host, or to the same host
+// without TLS. The timeout covers a whole response.
 func Client(transport http.RoundTripper, timeout time.Duration) *http.Client {
 	return &http.Client{
 		Transport:     transport,
@@ -22,7 +22,7 @@ func (g *Guard) Client(timeout time.Duration) *http.Client {
 	return Client(&followingRoots{guard: g, handshakeTime: timeout}, timeout)
 }
 
-// followingRoots makes new transports when the guard's roots change, as an http.Transport keeps those that it was made with.
+// followingRoots makes new transports when the guard's roots change, as an http.Transport keeps the roots that it was made with.
 type followingRoots struct {
 	guard         *Guard
 	handshakeTime time.Duration

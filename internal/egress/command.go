@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Command connects to a host that the user of a command has named. It reaches no more than that user can, so it checks no
-// addresses. Its proxy is that of the [Environment].
+// Command connects to a host that the user of a command has named. It reaches no more than that user can, so it checks no addresses. Its
+// proxy comes from the [Environment].
 type Command struct {
 	Roots       *x509.CertPool                                              // nil: the system's
 	Certificate func(*tls.CertificateRequestInfo) (*tls.Certificate, error) // the client's; nil: none

@@ -10,9 +10,9 @@ import (
 // (aws-sdk-go-v2: feature/ec2/imds/api_client.go and config/resolve_credentials.go).
 var awsCredentials = addrs("169.254.169.254", "fd00:ec2::254", "169.254.170.2", "169.254.170.23", "fd00:ec2::23")
 
-// ForAWSCredentials returns the only kind of guard that may reach a metadata service, and only those of AWS. It must get no URL but
-// those that AWS's library takes from the process's own variables and files. The operator sets these, so all other networks are
-// allowed too. The roots and the proxy stay the same.
+// ForAWSCredentials returns the only kind of guard that may reach a metadata service, and only the services of AWS. It must get no URL but
+// the URLs that AWS's library takes from the process's own variables and files. The operator sets these, so all other networks are allowed
+// too. The roots and the proxy stay the same.
 func (g *Guard) ForAWSCredentials() *Guard {
 	open := *g
 	open.Policy = Policy{Allow: everywhere, Listen: g.Listen, allowAWSCredentials: true}

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// Dial connects to any address but that of a metadata service, without a proxy. It is for a host that the operator has named as
-// part of the installation, such as a log system, and for addresses that the caller has checked.
+// Dial connects to any address but the address of a metadata service, without a proxy. It is for a host that the operator has named as part
+// of the installation, such as a log system, and for addresses that the caller has checked.
 func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	dialer := net.Dialer{Control: refuseMetadata}
 	return dialer.DialContext(ctx, network, address)
@@ -19,7 +19,7 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 func refuseMetadata(_, address string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
-		return nil // it is the path of a Unix socket
+		return nil // the address is the path of a Unix socket
 	}
 
 	open := Policy{Allow: everywhere}

@@ -19,7 +19,7 @@ var ErrForbidden = errors.New("address not allowed")
 type Guard struct {
 	Policy
 	Cure  string         // human-readable advice for a forbidden address
-	Roots *x509.CertPool // trusted TLS roots; nil: those of its [Network], or without one the system's
+	Roots *x509.CertPool // trusted TLS roots; nil: the roots of its [Network], or without a Network the system's roots
 	Proxy ProxyFunc      // for [Guard.Client]; nil: none
 
 	// Lookup and Dial resolve and connect; nil means the system's. A test replaces them, so that no bug in the guard reaches
@@ -27,7 +27,7 @@ type Guard struct {
 	Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 
-	network *Network // that made it, or nil
+	network *Network // the Network that made the guard, or nil
 }
 
 const (

@@ -81,7 +81,7 @@ func (n *Network) SetListeners(addresses []string) error {
 	return nil
 }
 
-// roots returns the roots that the guard trusts now. The pool is another one whenever they have changed.
+// roots returns the roots that the guard trusts now. The pool is a new pool whenever they have changed.
 func (g *Guard) roots() *x509.CertPool {
 	if g.Roots != nil || g.network == nil {
 		return g.Roots

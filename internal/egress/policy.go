@@ -23,9 +23,8 @@ type Policy struct {
 // everywhere allows all but metadata services and the server's own listeners.
 var everywhere = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
 
-// metadata are addresses at which clouds hand out credentials: AWS and most others,
-// AWS (containers, pods, IPv6), Google over IPv6, Alibaba, Azure, Oracle, Scaleway, Akamai. Those
-// in fd00::/8 would pass as private networks.
+// metadata are addresses at which clouds hand out credentials: AWS and most others, AWS (containers, pods, IPv6), Google over IPv6,
+// Alibaba, Azure, Oracle, Scaleway, Akamai. The addresses in fd00::/8 would pass as private networks.
 var metadata = addrs("169.254.169.254", "169.254.170.2", "169.254.170.23", "fd00:ec2::254", "fd00:ec2::23", "fd20:ce::254",
 	"100.100.100.200", "168.63.129.16",
 	"192.0.0.192", "fd00:c1::a9fe:a9fe", "fd00:42::42", "fd00:a9fe:a9fe::1")
@@ -147,7 +146,7 @@ func narrowest(list []netip.Prefix, a netip.Addr) int {
 	return bits
 }
 
-// isOwnAddress reports whether the address is one of this host's.
+// isOwnAddress reports whether the address is one of this host's addresses.
 func isOwnAddress(a netip.Addr) bool {
 	if a.IsLoopback() || a.IsUnspecified() {
 		return true

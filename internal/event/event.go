@@ -82,7 +82,7 @@ const (
 	Test Type = "test"
 )
 
-// Subscribable are those that a target can ask for.
+// Subscribable are the events that a target can ask for.
 var Subscribable = []Type{
 	Issued, Expiring, Overdue, Expired, CRLOld, OCSPOld, BackupOld, HSMMember, LedgerAlarm, JobFailed, Decided, MachineExpiring,
 	IssuanceStopped, IssuerShortening, IssuerExpiring, KeyStopped, KeyExpiring, BackupIncomplete, ServerProblem, SuccessorDue,

@@ -12,10 +12,10 @@ const (
 	Failure     = 1
 	Usage       = 2 // the command line is wrong
 	Config      = 3 // the configuration is wrong
-	Auth        = 4 // the requester or the warrant was not accepted
+	Auth        = 4 // the requester or the signed approval was not accepted
 	Pending     = 5 // the request is waiting for the officers
 	HSM         = 6 // an HSM needs an operator; trying again may lock it
-	Verify      = 7 // a signature, a proof or the ledger does not verify
+	Verify      = 7 // a signature, a proof or the audit log does not verify
 	Unavailable = 8 // no HSM can be reached; trying again may help
 )
 

@@ -1,5 +1,5 @@
-// Package interrupt lets a context end what cannot be cancelled: a read from a pipe or terminal, or the hashing of a large file.
-// The abandoned call goes on until the process ends, so this is for commands and not for the server.
+// Package interrupt lets a context interrupt what cannot be cancelled: a read from a pipe or terminal, or the hashing of a large file. The
+// abandoned call goes on until the process exits, so this is for commands and not for the server.
 package interrupt
 
 import (

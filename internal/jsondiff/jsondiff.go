@@ -1,4 +1,4 @@
-// Package jsondiff says in which values two JSON documents differ, for the people who decide on a change.
+// Package jsondiff says in which values two JSON documents differ, for the officers who decide on a change.
 package jsondiff
 
 import (
@@ -48,12 +48,12 @@ func addMembers(values map[string]jsontext.Value, prefix string, object jsontext
 	}
 
 	for name, value := range members {
-		// Some names are the user's. One that looks like a path is quoted, or it could hide another value.
+		// Some names are the user's. A name that looks like a path is quoted, or it could hide another value.
 		if strings.ContainsAny(name, `."`) {
 			name = strconv.Quote(name)
 		}
 		if !addMembers(values, prefix+name+".", value) {
-			_ = value.Compact() // it has just been read as JSON
+			_ = value.Compact() // the value has just been read as JSON
 			values[prefix+name] = value
 		}
 	}

@@ -1,5 +1,5 @@
-// Package jsondoc reads documents that people write, such as policies, strictly: a member that is not known is a mistake, and
-// each mistake names the member, what is expected there and, where a name was misspelt, the right one.
+// Package jsondoc reads documents that users write, such as policies, strictly: a member that is not known is a mistake, and each mistake
+// names the member, what is expected there and, where a name was misspelt, the right name.
 package jsondoc
 
 import (
@@ -82,7 +82,7 @@ func path(p jsontext.Pointer) string {
 	return out
 }
 
-// unknownMemberError names the valid members, the likely one first.
+// unknownMemberError names the valid members, the likely member first.
 func unknownMemberError(p jsontext.Pointer, in reflect.Type) error {
 	for token := range p.Parent().Tokens() {
 		in = memberType(in, token)

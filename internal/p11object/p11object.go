@@ -28,7 +28,7 @@ const (
 	Data Kind = "data"
 )
 
-// Flag is a boolean attribute that a program chooses. Those of the actions allow them.
+// Flag is a boolean attribute that a program chooses. The flag of an action allows that action.
 type Flag string
 
 // The flags. Programs set and read the last four, and nothing depends on them.
@@ -60,7 +60,7 @@ type Attributes struct {
 	Size        int           `json:"size"`                  // of the key or the value, in bytes
 	ID          []byte        `json:"cka_id,omitempty"`      // CKA_ID of a key, CKA_OBJECT_ID of a data object
 	Application string        `json:"application,omitempty"` // of a data object
-	Flags       map[Flag]bool `json:"flags,omitempty"`       // those that the program has named
+	Flags       map[Flag]bool `json:"flags,omitempty"`       // the flags that the program has named
 }
 
 // Flag returns a flag, and whether objects of this kind have it.
@@ -118,7 +118,7 @@ type List struct {
 	Warnings []string `json:"warnings,omitempty"` // what the caller cannot do in this family
 }
 
-// New asks for an object. A data object replaces that of the same label.
+// New asks for an object. A data object replaces the object with the same label.
 type New struct {
 	Family string `json:"family"`
 	Attributes

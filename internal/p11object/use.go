@@ -68,7 +68,7 @@ func (u Use) Check() error {
 		return errors.New("encrypt and decrypt take the modes cbc and gcm; sign and verify take a hash, such as SHA-256")
 	case u.Mode != GCM && (u.TagSize != 0 || len(u.AAD) > 0), macs && len(u.IV) > 0, u.Action != Verify && len(u.MAC) > 0:
 		return errors.New("there is a parameter that this mode or action does not take")
-	case u.DryRun && u.Action != Encrypt: // that of a verification would look like a success
+	case u.DryRun && u.Action != Encrypt: // a dry run of a verification would look like a success
 		return errors.New("only an encryption has a dry run")
 	case len(u.Data) > u.MaxData():
 		return fmt.Errorf("a message has at most %d bytes", MaxMessage)

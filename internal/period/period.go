@@ -1,4 +1,4 @@
-// Package period reads and writes spans of time as people write them in policies.
+// Package period reads and writes spans of time as users write them in policies.
 package period
 
 import (
@@ -11,8 +11,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Duration is a span of whole seconds that people write as "90d", "12h" or "1y6h": years of
-// 365 days, days, hours, minutes, seconds, largest first, each once.
+// Duration is a span of whole seconds that users write as "90d", "12h" or "1y6h": years of 365 days, days, hours, minutes, seconds, largest
+// first, each once.
 type Duration time.Duration
 
 // durationUnits, largest first.

@@ -17,7 +17,7 @@ import (
 type stateLayout struct {
 	hash  crypto.Hash
 	magic string
-	size  int // of the whole state, in bytes
+	size  int // the size of the whole state, in bytes
 	block int
 }
 

@@ -1,5 +1,5 @@
-// Package phrase keeps the wording of a text for people apart from the values in it, so that one declaration serves the command line
-// in English and the console in each of its languages. A name in a phrase is never taken for a part of the wording.
+// Package phrase keeps the wording of a text for users apart from the values in it, so that one declaration serves the command line in
+// English and the console in each of its languages. A name in a phrase is never mistaken for a part of the wording.
 //
 // The console's translations are found by the English wording. A test compares them with the literals that are given to this package.
 package phrase
@@ -53,7 +53,7 @@ func Count(n int, one, many Form, values ...any) Phrase {
 // maxListed is how many items a list names.
 const maxListed = 5
 
-// List joins some items as "a, b and c". Of a long list it names the first ones, and counts the others.
+// List joins some items as "a, b and c". Of a long list it names the first items, and counts the rest.
 func List[T string | Phrase](items []T) Phrase {
 	named := items
 	if len(items) > maxListed+1 { // "1 more" would be no shorter than the item

@@ -33,7 +33,7 @@ func ShowDirections(text string) string {
 // Cell returns a text for a CSV file, where it can neither be a formula nor reorder its row.
 func Cell(text string) string { return EscapeFormula(ShowDirections(text)) }
 
-// NewJSONEncoder returns an encoder for JSON that people may read. It escapes direction controls.
+// NewJSONEncoder returns an encoder for JSON that users may read. It escapes direction controls.
 func NewJSONEncoder(w io.Writer) *json.Encoder { return json.NewEncoder(directionsShown{w}) }
 
 // PrintJSON writes the result of a command as indented JSON.

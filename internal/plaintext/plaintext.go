@@ -31,8 +31,8 @@ func Visible(s string) string {
 	return Quote(s)
 }
 
-// mixesScripts reports whether a word mixes Latin letters with lookalikes: Cyrillic or Greek in a Latin word, as in a name that
-// imitates another one (UTS #39 §5.2). Japanese, Chinese and Korean mix with Latin in ordinary text.
+// mixesScripts reports whether a word mixes Latin letters with lookalikes: Cyrillic or Greek in a Latin word, as in a name that imitates
+// another name (UTS #39 §5.2). Japanese, Chinese and Korean mix with Latin in ordinary text.
 func mixesScripts(s string) bool {
 	return slices.ContainsFunc(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsMark(r) }), mixedWord)
 }

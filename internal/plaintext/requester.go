@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Requester puts the ledger's notation for a caller into words: machine:shop/officer:ada is "shop (created by ada)".
+// Requester puts the audit log's notation for a caller into words: machine:shop/officer:ada is "shop (created by ada)".
 func Requester(notation string) string {
 	kind, name, _ := strings.Cut(notation, ":")
 	switch {
@@ -30,10 +30,10 @@ func Requester(notation string) string {
 	return name + " (created by " + Requester(owner) + ")"
 }
 
-// roleWords has the names that people see for the roles that are stored as sealer and opener.
+// roleWords has the names that users see for the roles that are stored as sealer and opener.
 var roleWords = map[string]string{"sealer": "encrypt", "opener": "decrypt"}
 
-// Roles lists stored roles as people write them: "sealer,key=orders" is "encrypt,key=orders".
+// Roles lists stored roles as users write them: "sealer,key=orders" is "encrypt,key=orders".
 func Roles(stored []string) string {
 	var words []string
 	for _, text := range stored {

@@ -25,7 +25,7 @@ func (h *Hourly) Take(caller string, limit int, now time.Time) (undo func(), ok 
 		return nil, false
 	}
 
-	counts := h.counts // an undo after the hour must not touch the next one
+	counts := h.counts // an undo after the hour must not touch the next hour
 	counts[caller]++
 	return func() {
 		h.mu.Lock()

@@ -1,4 +1,4 @@
-// Package ratelimit limits the signatures that requests can cause: those of strangers by the second, and renewals by the hour.
+// Package ratelimit limits the signatures that requests can cause: signatures for strangers by the second, and renewals by the hour.
 package ratelimit
 
 import (

@@ -1,6 +1,6 @@
 package refusal
 
-// Code is the machine-readable part of a refusal. Codes are counted in the ledger, so their values never change.
+// Code is the machine-readable part of a refusal. Codes are counted in the audit log, so their values never change.
 type Code string
 
 // Refusals of certificate requests and revocations.
@@ -11,17 +11,17 @@ const (
 	BadProfile        Code = "badProfile"
 	BadReason         Code = "badRevocationReason"
 	BadValidity       Code = "badValidity"
-	BadSerial         Code = "badSerial" // it matches two certificates
+	BadSerial         Code = "badSerial" // the serial matches two certificates
 	NeedsApproval     Code = "needsApproval"
 	KeyReused         Code = "keyReused" // the Idempotency-Key belongs to another request
 	AlreadyRevoked    Code = "alreadyRevoked"
 	NotHeld           Code = "notHeld"
-	Unpublished       Code = "unpublished" // it is recorded all the same
+	Unpublished       Code = "unpublished" // the change is recorded anyway
 	NotFound          Code = "notFound"
 	IssuerUnavailable Code = "issuerUnavailable"
 )
 
-// Refusals of requests to the officers, votes, enrolments and machines.
+// Refusals of requests to the officers, votes, enrolments and service accounts.
 const (
 	BadProposal Code = "bad-proposal" // the request is malformed or impossible
 	NoSuchItem  Code = "not-found"
@@ -37,7 +37,7 @@ const BadDocument Code = "document"
 const (
 	BadStatement     Code = "request"  // no key could sign it
 	AgainstPolicy    Code = "policy"   // the key's policy forbids it
-	QuotaSpent       Code = "quota"    // it may be possible later
+	QuotaSpent       Code = "quota"    // the request may be possible later
 	SigningKeyReused Code = "reused"   // the Idempotency-Key belongs to another request
 	NeedsVotes       Code = "approval" // officers must approve it first
 	TooLarge         Code = "size"     // the file is above the limit
@@ -48,11 +48,11 @@ const (
 	Invalid       Code = "invalid"
 	Denied        Code = "denied"
 	WrongUsage    Code = "wrong-usage" // the key has another purpose
-	WrongKey      Code = "wrong-key"   // the ciphertext is of another key than the one named
+	WrongKey      Code = "wrong-key"   // the ciphertext belongs to a key other than the named key
 	BadCiphertext Code = "bad-ciphertext"
 	KeyDisabled   Code = "disabled"
 	WrongState    Code = "wrong-state" // the version is retired, destroyed, lost, or not backed up
-	NameTaken     Code = "name-taken"  // another key has it
+	NameTaken     Code = "name-taken"  // another key has the name
 	DryRun        Code = "dry-run"     // nothing was wrong
 )
 

@@ -1,6 +1,6 @@
-// Package refusal is how every part of the CA says no to a request: a code for programs, the field at fault, and a
-// sentence for the requester. An edge (API, console, ACME) shows a refusal as it is, and maps its code by one table.
-// Any other error is the operator's business and is only logged (P10).
+// Package refusal is how every part of the CA says no to a request: a code for programs, the field at fault, and a sentence for the
+// requester. A front end (API, console, ACME) shows a refusal as it is, and maps its code by one table. Any other error is the operator's
+// business and is only logged (P10).
 package refusal
 
 import (

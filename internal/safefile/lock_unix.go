@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// The locks are those of flock(2). Closing the file releases its lock, and so does the end of the process.
+// The locks use flock(2). Closing the file releases its lock, and so does the end of the process.
 
 func flock(f *os.File, how int) error {
 	err := syscall.Flock(int(f.Fd()), how)

@@ -49,9 +49,9 @@ func stream(path string, mode fs.FileMode, fill func(io.Writer) error, durable b
 	return commit(f, path, mode, durable)
 }
 
-// WriteNew writes a file that must not exist yet; otherwise the error wraps [fs.ErrExist]. It is for secrets, which
-// must never replace others. The name is claimed first, so a crash may leave an empty file, but never a partial one.
-// (A hard link would avoid that, but the FAT drives on which people keep keys have none.)
+// WriteNew writes a file that must not exist yet; otherwise the error wraps [fs.ErrExist]. It is for secrets, which must never replace
+// other secrets. The name is claimed first, so a crash may leave an empty file, but never a partial file. (A hard link would avoid that,
+// but the FAT drives on which users keep keys have no hard links.)
 func WriteNew(path string, data []byte, mode fs.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package serial reads the serial numbers of certificates as people and programs write them. A serial is
-// a number (RFC 5280 §4.1.2.2): its spelling means nothing.
+// Package serial reads the serial numbers of certificates as users and programs write them. A serial is a number (RFC 5280 §4.1.2.2): its
+// spelling means nothing.
 package serial
 
 import (
@@ -20,12 +20,12 @@ const MaxOctets = 20
 // Number is a serial as it was written.
 type Number struct {
 	Octets []byte // big-endian, without leading zeros
-	// Decimal is what the same digits mean if they were meant as decimal ones; nil: they cannot be. A serial without a letter
-	// is read as hexadecimal, but a caller that has the certificates should look for both.
+	// Decimal is what the same digits mean if they were meant as decimal digits; nil: they cannot be. A serial without a letter is read as
+	// hexadecimal, but a caller that has the certificates should look for both.
 	Decimal []byte
 }
 
-// String returns the serial as the API and the ledger write it: lower-case hex, two digits a byte.
+// String returns the serial as the API and the audit log write it: lower-case hex, two digits a byte.
 func (n Number) String() string { return hex.EncodeToString(n.Octets) }
 
 // Exact spells the serial so that [Parse] reads the same number again, and also both numbers if it had two.

@@ -22,7 +22,8 @@ const (
 	APKMaxSDK = math.MaxInt32
 )
 
-// APKNewerScheme is the attribute by which a signature of scheme v2 says that there is one of v3, so that nobody can strip that.
+// APKNewerScheme is the attribute by which a signature of scheme v2 says that there is a signature of v3, so that nobody can strip that
+// signature.
 const APKNewerScheme = 0xbeeff00d
 
 const (

@@ -27,7 +27,7 @@ var jwsAlgorithms = []string{"RS256", "ES256", "ES384"}
 // Detached reports whether the payload is signed as it is.
 func (h Header) Detached() bool { return h.Plain != nil && !*h.Plain }
 
-// Check refuses headers that a signature of a file must not have, above all those of tokens.
+// Check refuses headers that a signature of a file must not have, above all the headers of tokens.
 func (h Header) Check() error {
 	switch {
 	case !slices.Contains(jwsAlgorithms, h.Algorithm):

@@ -31,7 +31,7 @@ var (
 	xmlSizes = map[string]int{"sha256": 32, "sha384": 48, "sha512": 64}
 )
 
-// XMLNamespace is that of all elements of a signature.
+// XMLNamespace is the namespace of all elements of a signature.
 const XMLNamespace = "http://www.w3.org/2000/09/xmldsig#"
 
 // The fixed parts of the text. The document is canonicalized inclusively: exclusive canonicalization would omit the binding

@@ -1,4 +1,4 @@
-// Package textfile reads text as people's programs save it: with a byte order mark, or in UTF-16.
+// Package textfile reads text as users' programs save it: with a byte order mark, or in UTF-16.
 package textfile
 
 import (
@@ -15,10 +15,10 @@ import (
 func Reader(r io.Reader) io.Reader { return toUTF8(bufio.NewReaderSize(r, 64<<10)) }
 
 func toUTF8(b *bufio.Reader) io.Reader {
-	head, _ := b.Peek(4) // a shorter one is enough too
+	head, _ := b.Peek(4) // a shorter head is enough too
 	switch {
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
-		_, _ = b.Discard(3) // they are in the buffer
+		_, _ = b.Discard(3) // the bytes are in the buffer
 	case bytes.HasPrefix(head, []byte("\xff\xfe")):
 		_, _ = b.Discard(2)
 		return &utf16Reader{from: b, order: binary.LittleEndian}

@@ -16,7 +16,7 @@ const (
 	valueSize = 100     // bytes of a long string that count as one more value
 )
 
-// marks are the characters of YAML's syntax (YAML 1.2 §5.3). There is one between any two values.
+// marks are the characters of YAML's syntax (YAML 1.2 §5.3). There is a mark between any two values.
 const marks = "-?:,[]{}#&*!|>'\"%\n"
 
 // maxMarks bounds the memory of the scanner, which needs some hundred bytes for each token.
@@ -38,7 +38,7 @@ func scan(text []byte) (token.Tokens, error) {
 	return tokens, nil
 }
 
-// upToMaxMarks returns the beginning of a text that has at most [maxMarks]. Those in comments and quotes count too, so none is hidden.
+// upToMaxMarks returns the beginning of a text that has at most [maxMarks]. Marks in comments and quotes count too, so none is hidden.
 func upToMaxMarks(text []byte) []byte {
 	count := 0
 	for at, c := range text {
@@ -136,7 +136,7 @@ func (n *nesting) follow(previous, t *token.Token) {
 		n.levels = n.levels[:bracket+1]
 
 	case token.SequenceEntryType, token.MappingKeyType, token.MappingValueType:
-		// Outside brackets, an entry ends those that began in its column or further right.
+		// Outside brackets, an entry ends the entries that began in its column or further right.
 		if n.lastBracket() < 0 {
 			n.levels = slices.DeleteFunc(n.levels, func(l level) bool { return l.column >= n.nodeColumn })
 		}

@@ -1,5 +1,5 @@
-// Package yamlfile reads the YAML files that people write: strictly, with the position of a mistake, and within limits, so
-// that a small file cannot take all memory.
+// Package yamlfile reads the YAML files that users write: strictly, with the position of a mistake, and within limits, so that a small file
+// cannot take all memory.
 package yamlfile
 
 import (
@@ -20,7 +20,7 @@ import (
 // MaxSize is how long a file may be, in bytes.
 const MaxSize = 1 << 20
 
-// Decode reads a document into a struct; an empty one changes nothing. Unknown and repeated members are mistakes.
+// Decode reads a document into a struct; an empty document changes nothing. Unknown and repeated members are mistakes.
 func Decode(b []byte, into any) error {
 	b, _, err := safeText(b)
 	if err != nil {
@@ -32,7 +32,7 @@ func Decode(b []byte, into any) error {
 	return withPosition(b, yaml.NewDecoder(bytes.NewReader(b), yaml.Strict(), yaml.DisallowUnknownField()).Decode(into))
 }
 
-// DecodePart is [Decode] for a reader that knows only some members of a document, and passes over the others.
+// DecodePart is [Decode] for a reader that knows only some members of a document, and skips the other members.
 func DecodePart(b []byte, into any) error {
 	b, _, err := safeText(b)
 	if err != nil {
@@ -41,7 +41,7 @@ func DecodePart(b []byte, into any) error {
 	return withPosition(b, yaml.Unmarshal(b, into))
 }
 
-// JSON returns the document as JSON; an empty one is null.
+// JSON returns the document as JSON; an empty document is null.
 func JSON(b []byte) ([]byte, error) {
 	b, _, err := safeText(b)
 	if err != nil {
