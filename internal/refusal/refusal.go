@@ -17,11 +17,15 @@ type Error struct {
 	Field   string       // of the request, such as "csr.subjectAltName"; may be empty
 	Detail  string       // for the requester
 	Subject fmt.Stringer // the one value among several that was refused, such as a name; may be nil
+
+	// Format and Args are what [New] made Detail from. The format is the key of its translations.
+	Format string
+	Args   []any
 }
 
 // New formats a refusal.
 func New(code Code, field, format string, args ...any) *Error {
-	return &Error{Code: code, Field: field, Detail: fmt.Sprintf(format, args...)}
+	return &Error{Code: code, Field: field, Detail: fmt.Sprintf(format, args...), Format: format, Args: args}
 }
 
 // Error keeps each source's form, because the text is stored with failed requests.

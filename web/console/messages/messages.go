@@ -1,6 +1,7 @@
-// Package messages translates what the packages below the console say: refusals, causes and cures of HSM faults, and failed
-// validations. These are English at their source, because the API returns them, workers send them over a socket, and the
-// database stores them. So they are recognized by their wording.
+// Package messages translates what the packages below the console say in English.
+//
+// A phrase is translated by its wording as a key ([JapaneseForm]), and so is a refusal by its format ([JapaneseFormat]). A finished text
+// has no key any more: it was stored in the database, came from a worker, or is a finding. [Japanese] recognizes such a text by pattern.
 //
 // A key of the *.ja.json files is a format string as it appears in the source, without a leading "%w: " or trailing ": %w". A
 // value joined with + counts as %s, as do the diagnosis's MEMBER, MODULE and TOKEN. The translation names the values {1}, {2}
@@ -11,6 +12,7 @@ import (
 	"cmp"
 	"embed"
 	"encoding/json/v2"
+	"fmt"
 	"io/fs"
 	"regexp"
 	"slices"
@@ -115,16 +117,44 @@ func lookup(text string, depth int) (translated string, known bool) {
 			continue
 		}
 
-		var values []string
-		for i, value := range found[1:] {
-			if !strings.HasPrefix(value, `"`) || !strings.HasSuffix(value, `"`) { // quoted input stays as it was typed
-				value = translate(value, depth-1)
-			}
-			values = append(values, "{"+strconv.Itoa(i+1)+"}", value)
-		}
-
-		return strings.NewReplacer(values...).Replace(e.japanese), true
+		return e.fill(found[1:], depth), true
 	}
 
 	return text, false
+}
+
+// fill returns the translation with its values, which may be messages themselves.
+func (e *entry) fill(values []string, depth int) string {
+	var pairs []string
+	for i, value := range values {
+		if !strings.HasPrefix(value, `"`) || !strings.HasSuffix(value, `"`) { // quoted input stays as it was typed
+			value = translate(value, depth-1)
+		}
+		pairs = append(pairs, "{"+strconv.Itoa(i+1)+"}", value)
+	}
+	return strings.NewReplacer(pairs...).Replace(e.japanese)
+}
+
+var byFormat = sync.OnceValue(func() map[string]*entry {
+	entries := map[string]*entry{}
+	for _, e := range catalogue() {
+		entries[e.english] = e
+	}
+	return entries
+})
+
+// JapaneseFormat translates a message by its format string, so that no value can be mistaken for a part of the wording. It reports false
+// if the format is no key, or does not take its arguments in order.
+func JapaneseFormat(format string, args []any) (string, bool) {
+	e := byFormat()[format]
+	verbs := verb.FindAllString(format, -1)
+	if e == nil || len(verbs) != len(args) || strings.Contains(format, "%[") {
+		return "", false
+	}
+
+	var values []string
+	for i, arg := range args {
+		values = append(values, fmt.Sprintf(verbs[i], arg))
+	}
+	return e.fill(values, maxDepth), true
 }

@@ -163,3 +163,16 @@ func FuzzJapanese(f *testing.F) {
 		}
 	})
 }
+
+// A pattern would take the semicolon in the value for the end of a clause.
+func TestFormatIsTranslatedWhateverItsValues(t *testing.T) {
+	const format = "service account %s is already revoked"
+
+	got, known := JapaneseFormat(format, []any{"a; b"})
+	if want := strings.Replace(Japanese(fmt.Sprintf(format, "x")), "x", "a; b", 1); !known || got != want {
+		t.Errorf("JapaneseFormat = %q, %v, want %q", got, known, want)
+	}
+	if got, known := JapaneseFormat("no such %s", []any{"key"}); known {
+		t.Errorf("JapaneseFormat(an unknown format) = %q, want false", got)
+	}
+}
