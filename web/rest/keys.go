@@ -9,10 +9,10 @@ import (
 	"slices"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/plaintext"
+	"chancery/ops/keys"
 	"chancery/ops/opsapi"
 	"chancery/web"
 	"chancery/web/problem"
@@ -37,10 +37,8 @@ func (s *API) keyRoutes() []web.Route {
 
 // Lifecycle is what can be done to a key without the officers.
 type Lifecycle interface {
+	keys.Switch
 	Attributes(ctx context.Context, name string) ([]hsmstore.MemberAttributes, error)
-	Disable(ctx context.Context, name, reason string) error
-	Enable(ctx context.Context, name, reason string) error
-	Describe(ctx context.Context, name, text string) error
 	InspectKey(ctx context.Context, member string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
 }
 
@@ -74,7 +72,7 @@ func (s *API) listKeys(ctx context.Context, c web.Context) (hsmapi.KeyList, erro
 
 // showKey handles [hsmapi.ShowKey].
 func (s *API) showKey(ctx context.Context, c web.Context) (hsmapi.Key, error) {
-	k, err := s.key(c, web.Param(c, "name", ""))
+	k, err := s.key(c, c.Param("name"))
 	if err != nil {
 		return hsmapi.Key{}, err
 	}
@@ -87,25 +85,23 @@ func (s *API) showKey(ctx context.Context, c web.Context) (hsmapi.Key, error) {
 }
 
 func (s *API) disableKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
-	return problem.ForHSM(s.Lifecycle.Disable(ctx, web.Param(c, "name", ""), web.ReasonOf(c, body.Reason)))
+	return problem.ForHSM(s.keyManager().Disable(ctx, web.Principal(c), c.Param("name"), web.ReasonOf(c, body.Reason)))
 }
 
 func (s *API) enableKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
-	return problem.ForHSM(s.Lifecycle.Enable(ctx, web.Param(c, "name", ""), web.ReasonOf(c, body.Reason)))
+	return problem.ForHSM(s.keyManager().Enable(ctx, web.Principal(c), c.Param("name"), web.ReasonOf(c, body.Reason)))
 }
 
 // describeKey handles [hsmapi.DescribeKey]. The text is a human-readable note and is not recorded in the audit log.
 func (s *API) describeKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
-	return problem.ForHSM(s.Lifecycle.Describe(ctx, web.Param(c, "name", ""), body.Reason))
+	return problem.ForHSM(s.keyManager().Describe(ctx, web.Principal(c), c.Param("name"), body.Reason))
 }
 
-// mayManageKey returns an error unless the key in the path exists and the caller may manage it.
+func (s *API) keyManager() keys.Manager { return keys.Manager{Keys: s.Keys, Switch: s.Lifecycle} }
+
+// mayManageKey asks before the body is read, so that a refusal comes before any complaint about the body.
 func (s *API) mayManageKey(c web.Context) error {
-	name := web.Param(c, "name", "")
-	if _, err := s.key(c, name); err != nil {
-		return err
-	}
-	return web.Require(c, rbac.ManageKeys, rbac.Resource{Key: name})
+	return s.Keys.MayManage(c.Request().Context(), web.Principal(c), c.Param("name"))
 }
 
 // inspectKey handles [hsmapi.InspectKey]: a key generated elsewhere, before it is adopted.
@@ -155,7 +151,7 @@ func (s *API) closeImport(context.Context, web.Context, api.Empty) error {
 
 // createCSR handles [hsmapi.CreateCSR].
 func (s *API) createCSR(ctx context.Context, c web.Context, body hsmapi.CSRRequest) (hsmapi.CSR, error) {
-	name := web.Param(c, "name", "")
+	name := c.Param("name")
 	k, err := s.Keys.Find(ctx, name)
 	if err != nil {
 		return hsmapi.CSR{}, err

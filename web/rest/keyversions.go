@@ -14,7 +14,7 @@ import (
 
 // keyInPath returns the key that the path names, or of which it names a version.
 func (s *API) keyInPath(ctx context.Context, c web.Context) (keys.Key, error) {
-	return s.Keys.FindFor(ctx, web.Principal(c), web.Param(c, "name", ""))
+	return s.Keys.FindFor(ctx, web.Principal(c), c.Param("name"))
 }
 
 // keyActivity handles [opsapi.ShowKeyActivity].
@@ -58,7 +58,7 @@ func (s *API) keyImpact(ctx context.Context, c web.Context) (keys.Impact, error)
 		return keys.Impact{}, problem.New(problem.BadParameter, "of must be disable, retire or destroy").At("", "of")
 	}
 
-	v, found := k.Named(web.Param(c, "name", ""))
+	v, found := k.Named(c.Param("name"))
 	if text := query.Get("version"); text != "" {
 		number, _ := strconv.Atoi(text) // no version has the number 0
 		v, found = k.Version(number)
