@@ -2,8 +2,11 @@ package keys
 
 import (
 	"encoding/json/v2"
+	"slices"
 
 	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 )
@@ -53,4 +56,17 @@ func newKeyIn(action string, parameters []byte) (key newKey) {
 	}
 
 	return newKey{}
+}
+
+// PostQuantum lists the ML-DSA algorithms that serve a purpose, and that some HSM has which would get a new key for it.
+func PostQuantum(members []hsmstore.MemberStatus, purpose audit.Purpose) (out []string) {
+	for _, name := range keyalg.MLDSA {
+		has := func(m hsmstore.MemberStatus) bool {
+			return m.Role != hsmstore.RoleOffline && m.Role.MayHold(purpose) && m.Profile.Has(name)
+		}
+		if keyalg.CheckPurpose(name, purpose.String()) == nil && slices.ContainsFunc(members, has) {
+			out = append(out, name)
+		}
+	}
+	return out
 }

@@ -46,7 +46,7 @@ func TestOrderPages(t *testing.T) {
 	expect.Contains(t, "the page of a problem: page", body, "later")
 
 	Has(t, v.Get(problem+"x"), 404, "badNonce")
-	if w := f.NewVisitor().Get(problem + ACMEID); w.Header().Get("Location") != "/console/sign-in?to=problem%3A"+ACMEID {
+	if w := f.NewVisitor().Get(problem + ACMEID); w.Header().Get("Location") != "/console/sign-in?to=acme%2Fproblems%2F"+ACMEID {
 		t.Errorf("sign-in does not lead back: %s", w.Header().Get("Location"))
 	}
 }

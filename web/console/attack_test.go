@@ -435,7 +435,7 @@ func TestAttack_WEB_12_OpenRedirect(t *testing.T) {
 	}
 
 	w := f.NewVisitor().Get("/console/certificates/" + f.CA.Certs[0].Serial)
-	if w.Header().Get("Location") != "/console/sign-in?to=certificate%3A"+f.CA.Certs[0].Serial {
+	if w.Header().Get("Location") != "/console/sign-in?to=certificates%2F"+f.CA.Certs[0].Serial {
 		t.Errorf("sign-in does not lead back: %s", w.Header().Get("Location"))
 	}
 }

@@ -126,7 +126,7 @@ func (c *Console) table() kit.Table {
 			{Path: "/console/static/{file}", Permission: kit.Public, NoSession: true, Get: kit.ServeAsset},
 			{Path: "/console/language", Permission: kit.Public, Post: kit.SetLanguage, Fields: []string{"lang", "to"}},
 			{Path: "/console/theme", Permission: kit.Public, Post: kit.SetTheme, Fields: []string{"theme", "to"}},
-			{Path: "/console/jump", Permission: kit.SignedIn, Get: c.jump},
+			{Path: "/console/jump", Permission: kit.SignedIn, NoReturn: true, Get: c.jump},
 			{Path: "/console/events", Permission: kit.SignedIn, Polled: true, Stream: true, Get: c.events},
 		},
 	}

@@ -1,6 +1,9 @@
 package console
 
-import "chancery/web/console/kit"
+import (
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
 
 // What the external tests need to see of the inside.
 
@@ -38,3 +41,7 @@ func (c *Console) Catalogues() map[string]map[string]string {
 
 // End ends all streams, as the end of [Console.Run] does.
 func (c *Console) End() { c.feed.stop() }
+
+func (c *Console) Returns() *urls.ReturnPages { return &c.site.Returns }
+
+func (c *Console) Add(t kit.Table) error { return c.add(t) }

@@ -11,7 +11,6 @@ import (
 	"chancery/admin"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/console/kit"
-	"chancery/web/console/urls"
 )
 
 func TestTokenNeedsItsKey(t *testing.T) {
@@ -77,7 +76,7 @@ func TestTickedMachines(t *testing.T) {
 	revoked("a1", "a3")
 
 	f.Advance(kit.FreshTime)
-	if back := urls.ParseReturn(unescaped(bob.Get(three).Header().Get("Location"))).Path(); back != three {
+	if back := f.Returns().Parse(unescaped(bob.Get(three).Header().Get("Location"))).Path(); back != three {
 		t.Errorf("the step-up leads to %s", back)
 	}
 }

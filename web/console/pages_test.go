@@ -33,7 +33,7 @@ func pagePaths(f *Fixture) []string {
 	good, revoked := f.CA.Certs[0], f.CA.Certs[7]
 	last := f.Ledger.Head().Size - 1
 	const ssh = "/console/ssh/certificates/500000000000000000" // and one digit: a user's, a host's, a revoked one
-	return []string{
+	paths := []string{
 		"/console/", "/console/hsm", "/console/keys", "/console/certificates", "/console/certificates?q=vpn", "/console/certificates?q=zzz",
 		"/console/certificates?q=state:overdue+-vpn", "/console/certificates?q=state:bad", "/console/certificates?q=issuer:x",
 		"/console/certificates?q=-----BEGIN+CERTIFICATE-----",
@@ -89,6 +89,13 @@ func pagePaths(f *Fixture) []string {
 		"/console/officers/export", "/console/policies/provisioner/lab/edit", "/console/policies/signing/release-signing/edit",
 		"/console/policies/server/server/edit?view=text",
 	}
+
+	for _, rt := range f.Routes() {
+		if rt.Form != nil && !strings.Contains(rt.Path, "{") {
+			paths = append(paths, rt.Path)
+		}
+	}
+	return paths
 }
 
 // wellFormed checks what a parser is too kind to complain about: duplicate ids, labels
@@ -295,7 +302,7 @@ func TestTemplateRules(t *testing.T) {
 	// Data of continue.html is a Path; html/template cares for href and action, but not for hx-*
 	fixed := map[string]bool{"href #main": true, "hx-replace-url true": true, "href {{.Data}}": true, "href {{.}}": true}
 	fixed["action {{.Data.To}}"], fixed["href {{.Here.Path}}"], fixed["href #without-order"] = true, true, true
-	for _, path := range []string{"To", "Back", "More", "Has", "Signed", "KeyTo", "Issued", "Join", "Manual"} {
+	for _, path := range []string{"To", "Back", "Parent", "More", "Has", "Signed", "KeyTo", "Issued", "Join", "Manual"} {
 		fixed["href {{."+path+"}}"] = true
 	}
 	for _, path := range []string{"To", "Again", "Verify", "Ask", "Repair"} {

@@ -106,7 +106,7 @@ func (c *Console) dispatch(rt kit.Route, w http.ResponseWriter, r *kit.Request) 
 
 	switch {
 	case r.Session == nil:
-		return kit.RedirectPage(w, r, urls.SignIn.Page(urls.ReturnTo(r.URL)))
+		return kit.RedirectPage(w, r, urls.SignIn.Page(r.Site.Returns.Of(r.URL)))
 	case rt.Permission != kit.SignedIn && !r.Session.Principal.MaySome(rt.Permission),
 		rt.Unscoped && !r.Session.Principal.May(rt.Permission, rbac.Resource{}):
 		return r.Forbidden(rt.Permission)
@@ -126,7 +126,7 @@ func (c *Console) dispatch(rt kit.Route, w http.ResponseWriter, r *kit.Request) 
 	}
 
 	if rt.StepUp && !r.Session.IsFresh(c.site.Now()) {
-		return kit.RedirectPage(w, r, urls.SignIn.StepUp(urls.ReturnTo(r.URL)))
+		return kit.RedirectPage(w, r, urls.SignIn.StepUp(r.Site.Returns.Of(r.URL)))
 	}
 	return h(w, r)
 }

@@ -6,6 +6,7 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/acmeapi"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -68,17 +69,27 @@ func (pg *Pages) account(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "account", v)
 }
 
-// deactivatePage is GET /console/acme/accounts/{id}/deactivate.
-func (pg *Pages) deactivatePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Pages) deactivateForm() kit.Form {
+	return kit.Form{
+		Path: "/console/acme/accounts/{id}/deactivate", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true, EvenIfOff: true,
+		Page:  "acme",
+		Title: "deactivate.title", Explanation: "deactivate.means", ButtonID: "do-end", Danger: true,
+		Prepare: pg.prepareDeactivate, Submit: pg.deactivate,
+	}
+}
+
+func (pg *Pages) prepareDeactivate(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
 	a, err := pg.Records.ACMEAccount(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	return pg.showEnd(w, r,
-		endData{"deactivate", a.ID, kit.Untrusted(contacts(a)), urls.ACME.Deactivate(a.ID), urls.ACME.Account(a.ID)})
+
+	page.Parent = urls.ACME.Account(a.ID)
+	page.ID = kit.Untrusted(a.ID)
+	page.Label = kit.Untrusted(contacts(a))
+	return nil
 }
 
-// deactivate is POST of the same path.
 func (pg *Pages) deactivate(w http.ResponseWriter, r *kit.Request) error {
 	return pg.endAccess(w, r, pg.Office.Deactivate, urls.ACME.Account(r.PathValue("id")))
 }

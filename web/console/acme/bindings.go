@@ -12,6 +12,7 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/acmeapi"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -176,16 +177,15 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, status, "newbinding", v)
 }
 
-// revokeBindingPage is GET /console/acme/bindings/{id}/revoke. The key is not looked up: the page needs only its ID.
-func (pg *Pages) revokeBindingPage(w http.ResponseWriter, r *kit.Request) error {
-	id := r.PathValue("id")
-	if !acme.IsID(id) {
-		return kit.ErrNotFound
+func (pg *Pages) revokeBindingForm() kit.Form {
+	return kit.Form{
+		Path: "/console/acme/bindings/{id}/revoke", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true, EvenIfOff: true,
+		Page: "acme", Parent: urls.ACME.Bindings(),
+		Title: "revoke-binding.title", Explanation: "revoke-binding.means", ButtonID: "do-end", Danger: true,
+		Prepare: kit.ShowID(acme.IsID), Submit: pg.revokeBinding,
 	}
-	return pg.showEnd(w, r, endData{"revoke-binding", id, "", urls.ACME.RevokeBinding(id), urls.ACME.Bindings()})
 }
 
-// revokeBinding is POST of the same path.
 func (pg *Pages) revokeBinding(w http.ResponseWriter, r *kit.Request) error {
 	return pg.endAccess(w, r, pg.Office.RevokeBinding, urls.ACME.Bindings())
 }

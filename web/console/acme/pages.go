@@ -55,8 +55,9 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
-		Feature: feature.ACME,
-		Bundle:  Bundle,
+		Feature:             feature.ACME,
+		Bundle:              Bundle,
+		DescribeProvisioner: describeProvisioner,
 		Routes: []kit.Route{
 			{Path: "/console/acme/orders", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.orders},
 			{Path: "/console/acme/orders/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.order},
@@ -67,31 +68,23 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/acme/problems/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.problem},
 			{Path: "/console/acme/accounts", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.accounts, EvenIfOff: true},
 			{Path: "/console/acme/accounts/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.account, EvenIfOff: true},
-			{
-				Path: "/console/acme/accounts/{id}/deactivate", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true,
-				EvenIfOff: true,
-				Get:       pg.deactivatePage, Post: pg.deactivate,
-			},
+			pg.deactivateForm().Route(),
 			{Path: "/console/acme/bindings", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.bindings, EvenIfOff: true},
 			{
 				Path: "/console/acme/bindings/new", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true,
 				Get: pg.newBindingPage, Post: pg.newBinding,
 				Fields: []string{"label", "provisioner", "group", "reusable", "days"},
 			},
-			{
-				Path: "/console/acme/bindings/{id}/revoke", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true,
-				EvenIfOff: true,
-				Get:       pg.revokeBindingPage, Post: pg.revokeBinding,
-			},
+			pg.revokeBindingForm().Route(),
 			{
 				Path: "/console/acme/accounts/deactivate", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true,
-				EvenIfOff: true,
-				Get:       pg.deactivateMany, Post: pg.deactivateMany,
+				Keeps: urls.KeepTicked, EvenIfOff: true,
+				Get: pg.deactivateMany, Post: pg.deactivateMany,
 			},
 			{
 				Path: "/console/acme/bindings/revoke", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true,
-				EvenIfOff: true,
-				Get:       pg.revokeBindings, Post: pg.revokeBindings,
+				Keeps: urls.KeepTicked, EvenIfOff: true,
+				Get: pg.revokeBindings, Post: pg.revokeBindings,
 			},
 		},
 		Menu: []kit.MenuItem{{

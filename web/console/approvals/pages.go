@@ -72,7 +72,7 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{Path: "/console/approvals", Permission: rbac.ReviewApprovals, Get: pg.inbox},
-			{Path: "/console/approvals/export", Permission: rbac.ReadApprovals, Get: pg.export},
+			{Path: "/console/approvals/export", Permission: rbac.ReadApprovals, NoReturn: true, Get: pg.export},
 			{Path: "/console/approvals/ask", Permission: rbac.Propose, Post: pg.submit, MaxForm: kit.PolicyForm, Fields: SubmitFields},
 			{Path: "/console/approvals/{id}", Permission: rbac.ReviewApprovals, Get: pg.proposal},
 			{Path: "/console/approvals/{id}/live", Permission: rbac.ReviewApprovals, Polled: true, Get: pg.proposalLive},

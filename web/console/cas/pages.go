@@ -70,14 +70,8 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/cas/new", Permission: rbac.Propose, Get: pg.wizardPage, Post: pg.wizardStep, Fields: wizardFields},
 			{Path: "/console/cas/sign", Permission: rbac.Propose, Get: pg.signPage, Post: pg.sign, Fields: signFields},
 			{Path: "/console/cas/{name}/renew", Permission: rbac.Propose, Get: pg.renewPage},
-			{
-				Path: "/console/cas/{name}/revoke", Permission: rbac.Propose,
-				Get: pg.revokeCAPage, Post: pg.revokeCA, Fields: []string{"cause", "reason"},
-			},
-			{
-				Path: "/console/cas/{name}/cross-sign", Permission: rbac.Propose,
-				Get: pg.crossSignPage, Post: pg.crossSign, Fields: []string{"by", "reason"},
-			},
+			pg.revokeForm().Route(),
+			pg.crossSignForm().Route(),
 			{Path: "/console/cas/{name}/drill", Permission: rbac.ReadCertificates, Get: pg.drillPage},
 			{Path: "/console/cas/{name}/drill/live", Permission: rbac.ReadCertificates, Polled: true, Get: pg.drillLive},
 			{

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/internal/certfile"
 	"chancery/ops/cas"
@@ -28,15 +29,12 @@ func (pg *Pages) findIssuer(r *kit.Request) (ca.IssuerInfo, []ca.IssuerInfo, err
 	return all[i], all, nil
 }
 
-// caActData is a page that drafts a request about a CA.
-type caActData struct {
-	Name    kit.Untrusted
-	To      urls.Path
-	Causes  []kit.Choice
-	Figures []string // what a revocation would affect
-	By      []kit.Choice
-	Steps   []rotationRow
-	Ask     bool // the next step needs approval
+// rotationData is the page that replaces a CA with its successor.
+type rotationData struct {
+	Name  kit.Untrusted
+	To    urls.Path
+	Steps []rotationRow
+	Ask   bool // the next step needs approval
 }
 
 type rotationRow struct {
@@ -71,30 +69,37 @@ func (pg *Pages) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, err
 	return p, err
 }
 
-// revokeCAPage is GET /console/cas/{name}/revoke.
-func (pg *Pages) revokeCAPage(w http.ResponseWriter, r *kit.Request) error {
-	i, err := pg.revocationOf(r)
+func (pg *Pages) revokeForm() kit.Form {
+	cause := kit.Input{Name: "cause", Label: "revoke.reason", Type: kit.Selection, Required: true, Prompt: "revoke.choose"}
+	return kit.Form{
+		Path: "/console/cas/{name}/revoke", Permission: rbac.Propose, Page: "cas", Parent: urls.CAs.List(),
+		Title: "revoke-ca.title", Explanation: "revoke-ca.means", Button: "ask.draft", ButtonID: "draft", Danger: true,
+		Inputs: []kit.Input{cause, kit.RequestReason}, Prepare: pg.prepareRevoke, Submit: pg.revokeCA,
+	}
+}
+
+func (pg *Pages) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	p, err := pg.revocationOf(r)
 	if err != nil {
 		return err
 	}
 
-	v := r.View("cas", "revoke-ca.title", nil)
-	d := caActData{Name: kit.Untrusted(i.Name), To: urls.CAs.Act("revoke", i.Name)}
+	page.Subject = kit.Untrusted(p.Name)
+	input := page.Input("cause")
 	for _, cause := range []ca.Reason{
 		ca.KeyCompromise, ca.CACompromise, ca.AffiliationChanged, ca.Superseded, ca.CessationOfOperation, ca.PrivilegeWithdrawn,
 	} {
-		d.Causes = append(d.Causes, kit.Choice{Value: cause.String(), Text: v.Label("reason.", cause.String())})
+		input.Choices = append(input.Choices, kit.Choice{Value: cause.String(), Text: v.Label("reason.", cause.String())})
 	}
 
-	parameters, err := json.Marshal(i)
+	parameters, err := json.Marshal(p)
 	if err != nil {
 		return err
 	}
-	impact := v.Site.Describer.Assess(r.Context(), v.Viewer(), admin.RevokeIssuer, parameters)
-	d.Figures = v.SayEach(append(impact.Figures, impact.Warnings...))
 
-	v.Data = d
-	return bundle.Show(w, http.StatusOK, "revokeca", v)
+	impact := v.Site.Describer.Assess(r.Context(), v.Viewer(), admin.RevokeIssuer, parameters)
+	page.Impact = v.SayEach(append(impact.Figures, impact.Warnings...))
+	return nil
 }
 
 // revokeCA is POST /console/cas/{name}/revoke: it drafts the proposal.
@@ -107,23 +112,33 @@ func (pg *Pages) revokeCA(w http.ResponseWriter, r *kit.Request) error {
 	return pg.Drafts.Show(w, r, "cas", admin.RevokeIssuer, p)
 }
 
-// crossSignPage is GET /console/cas/{name}/cross-sign.
-func (pg *Pages) crossSignPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Pages) crossSignForm() kit.Form {
+	return kit.Form{
+		Path: "/console/cas/{name}/cross-sign", Permission: rbac.Propose, Page: "cas", Parent: urls.CAs.List(),
+		Title: "cross.title", Explanation: "cross.means", Button: "ask.draft", ButtonID: "draft",
+		Inputs:  []kit.Input{{Name: "by", Label: "cross.by", Type: kit.Selection, Required: true}, kit.RequestReason},
+		Prepare: pg.prepareCrossSign, Submit: pg.crossSign,
+	}
+}
+
+func (pg *Pages) prepareCrossSign(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
 	i, all, err := pg.findIssuer(r)
 	if err != nil {
 		return err
 	}
 
-	v := r.View("cas", "cross.title", nil)
-	d := caActData{Name: kit.Untrusted(i.Name), To: urls.CAs.Act("cross-sign", i.Name)}
+	page.Subject = kit.Untrusted(i.Name)
+	by := page.Input("by")
 	for _, o := range all {
 		if o.Name != i.Name && !o.Revoked {
-			d.By = append(d.By, kit.Choice{Value: o.Name, Text: kit.Sanitize(o.Name, 64)})
+			by.Choices = append(by.Choices, kit.Choice{Value: o.Name, Text: kit.Sanitize(o.Name, 64)})
 		}
 	}
 
-	v.Data = d
-	return bundle.Show(w, http.StatusOK, "cross", v)
+	if len(by.Choices) == 0 {
+		page.Obstacle = "cross.nobody"
+	}
+	return nil
 }
 
 // crossSign is POST /console/cas/{name}/cross-sign: it drafts the proposal.
@@ -151,7 +166,7 @@ func (pg *Pages) rotatePage(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("cas", "rotate.title", nil)
-	d := caActData{
+	d := rotationData{
 		Name: kit.Untrusted(i.Name),
 		To:   urls.CAs.Act("rotate", i.Name),
 	}

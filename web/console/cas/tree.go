@@ -15,7 +15,6 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
-	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -139,7 +138,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		if k.Name != i.Key {
 			continue
 		}
-		row.KeyState = keys.StateBadge(v, k)
+		row.KeyState = v.ClusterKeyState(k)
 		for _, m := range k.Members {
 			if v.MayOn(rbac.ReadHSM, rbac.Resource{}) {
 				row.Place = append(row.Place, kit.Untrusted(m))

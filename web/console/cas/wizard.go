@@ -15,7 +15,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
-	"chancery/web/console/keys"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 )
 

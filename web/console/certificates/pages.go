@@ -69,14 +69,14 @@ func (pg *Pages) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/certificates", Permission: rbac.ReadCertificates, Get: pg.list},
 			{Path: "/console/certificates/count", Permission: rbac.ReadCertificates, Polled: true, Get: pg.count},
-			{Path: "/console/certificates/selected", Permission: rbac.ReadCertificates, Get: pg.selected},
-			{Path: "/console/certificates/export", Permission: rbac.ReadCertificates, Get: pg.exportEvidence},
+			{Path: "/console/certificates/selected", Permission: rbac.ReadCertificates, NoReturn: true, Get: pg.selected},
+			{Path: "/console/certificates/export", Permission: rbac.ReadCertificates, NoReturn: true, Get: pg.exportEvidence},
 			{
-				Path: "/console/certificates/dismiss", Permission: dismissal.permission,
+				Path: "/console/certificates/dismiss", Permission: dismissal.permission, NoReturn: true,
 				Get: pg.markPage(dismissal), Post: pg.applyMark(dismissal), Fields: []string{"q", "at"},
 			},
 			{
-				Path: "/console/certificates/owner", Permission: ownership.permission,
+				Path: "/console/certificates/owner", Permission: ownership.permission, NoReturn: true,
 				Get: pg.markPage(ownership), Post: pg.applyMark(ownership), Fields: []string{"q", "at", "owner"},
 			},
 			{
@@ -118,7 +118,7 @@ func (pg *Pages) Table() kit.Table {
 				Post: pg.saveView, Fields: []string{"name", "q", "forget"},
 			},
 			{
-				Path: "/console/certificates/revoke", Permission: rbac.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/revoke", Permission: rbac.RevokeCertificates, Keeps: urls.KeepSearch, StepUp: true,
 				Get: pg.revokeFoundPage, Post: pg.revokeFound, Fields: []string{"q", "shown", "reason", "why"},
 			},
 			{

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"strings"
 
-	"chancery/acme"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
@@ -62,9 +61,9 @@ func (pg *Pages) evidenceRows(
 
 		g := evidenceRow{Name: v.Label("evidence.", f.Name), Value: kit.Untrusted(f.Value)}
 		switch everything := v.MayOn(rbac.ReadCertificates, rbac.Resource{}); {
-		case f.Name == "order" && acme.IsID(f.Value) && everything:
+		case f.Name == "order" && urls.IsACMEID(f.Value) && everything:
 			g.To = urls.ACME.Order(f.Value)
-		case f.Name == "account" && acme.IsID(f.Value) && everything:
+		case f.Name == "account" && urls.IsACMEID(f.Value) && everything:
 			g.To = urls.ACME.Account(f.Value)
 		case f.Name == "profile" && v.MayOn(rbac.ReadPolicies, rbac.Resource{}):
 			if name, _, _ := strings.Cut(f.Value, " "); urls.IsName(name) {

@@ -46,7 +46,7 @@ func (pg *Pages) Table() kit.Table {
 				Post: pg.submit, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
 			},
 			{Path: "/console/connect/{id}", Permission: rbac.Propose, PartsPolled: true, Get: pg.setup},
-			{Path: "/console/connect/{id}/arrival", Permission: rbac.Propose, PartsPolled: true, Get: pg.arrival},
+			{Path: "/console/connect/{id}/arrival", Permission: rbac.Propose, NoReturn: true, PartsPolled: true, Get: pg.arrival},
 			{Path: "/console/connect/{id}/saved", Permission: rbac.Propose, Post: pg.saved},
 		},
 		Menu: []kit.MenuItem{{

@@ -114,24 +114,17 @@ func (pg *Pages) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
 	return pg.show(w, r, v, "invitations", list)
 }
 
-type revokeData struct {
-	ID       string
-	To, Back urls.Path
-}
-
-// RevokePage is GET …/invitations/{id}/revoke. The invitation is not looked up: the page needs only its ID.
-func (in Invitations) RevokePage(w http.ResponseWriter, r *kit.Request) error {
-	id := r.PathValue("id")
-	if !urls.IsID(id) {
-		return kit.ErrNotFound
+// RevokeForm is the page that revokes the invitation with the {id} of its path.
+func (in Invitations) RevokeForm(path string) kit.Form {
+	return kit.Form{
+		Path: path, Permission: rbac.IssueCertificates, StepUp: true, EvenIfOff: true,
+		Page: in.Page, Parent: in.URLs.Invitations(0), ParentName: "devices.invitations",
+		Title: "devices.revoke", Lead: "devices.revoke.lead", ButtonID: "revoke", Danger: true,
+		Prepare: kit.ShowID(urls.IsID), Submit: in.revoke,
 	}
-
-	d := revokeData{ID: id, To: in.URLs.RevokeInvitation(id), Back: in.URLs.Invitations(0)}
-	return Bundle.Show(w, http.StatusOK, "revokeinvitation", r.View(in.Page, "devices.revoke", d))
 }
 
-// Revoke is POST of the same path.
-func (in Invitations) Revoke(w http.ResponseWriter, r *kit.Request) error {
+func (in Invitations) revoke(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 

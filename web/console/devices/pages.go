@@ -63,11 +63,7 @@ func (pg *Pages) Table() kit.Table {
 				Path: "/console/devices/invite", Permission: rbac.IssueCertificates, StepUp: true,
 				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "provisioner", "days"},
 			},
-			{
-				Path: "/console/devices/invitations/{id}/revoke", Permission: rbac.IssueCertificates, StepUp: true,
-				EvenIfOff: true,
-				Get:       invitations.RevokePage, Post: invitations.Revoke,
-			},
+			invitations.RevokeForm("/console/devices/invitations/{id}/revoke").Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page: "devices", Text: "nav.devices", Icon: "device", Shortcut: "d",

@@ -8,7 +8,6 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/web/console/kit"
-	"chancery/web/console/urls"
 )
 
 // Pages is this face of the console.
@@ -33,5 +32,5 @@ func (pg *Pages) approve(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.Approve(ctx, r.PathValue("id")); err != nil {
 		return err
 	}
-	return kit.Redirect(w, urls.ParseReturn(r.Fields.Get("to")).Path())
+	return kit.Redirect(w, r.Site.Returns.Parse(r.Fields.Get("to")).Path())
 }

@@ -9,8 +9,10 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/api/rbac"
 	"chancery/ca/endpoint"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
 // addPage is GET /console/endpoints/add.
@@ -91,23 +93,25 @@ func (pg *Pages) find(r *kit.Request) (list []endpoint.Endpoint, at int, err err
 	return list, at, nil
 }
 
-type removeData struct {
-	ID       string
-	Endpoint kit.Untrusted
+func (pg *Pages) removeForm() kit.Form {
+	return kit.Form{
+		Path: "/console/endpoints/{id}/remove", Permission: rbac.WritePolicies, StepUp: true,
+		Page: "endpoints", Parent: urls.Endpoints.List(), ParentName: "endpoints.title",
+		Title: "endpoints.remove", Lead: "endpoints.remove.lead", ButtonID: "remove", Danger: true,
+		Prepare: pg.prepareRemove, Submit: pg.remove,
+	}
 }
 
-// removePage is GET /console/endpoints/{id}/remove.
-func (pg *Pages) removePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Pages) prepareRemove(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
 	list, at, err := pg.find(r)
 	if err != nil {
 		return err
 	}
 
-	d := removeData{ID: idOf(list[at]), Endpoint: kit.Untrusted(list[at].String())}
-	return bundle.Show(w, http.StatusOK, "remove", r.View("endpoints", "endpoints.remove", d))
+	page.ID = kit.Untrusted(list[at].String())
+	return nil
 }
 
-// remove is POST of the same path.
 func (pg *Pages) remove(w http.ResponseWriter, r *kit.Request) error {
 	list, at, err := pg.find(r)
 	if err != nil {

@@ -43,7 +43,7 @@ func (pg *Pages) Table() kit.Table {
 				Path: "/console/endpoints/add", Permission: rbac.WritePolicies, StepUp: true,
 				Get: addPage, Post: pg.add, Fields: []string{"host", "port", "server_name"},
 			},
-			{Path: "/console/endpoints/{id}/remove", Permission: rbac.WritePolicies, StepUp: true, Get: pg.removePage, Post: pg.remove},
+			pg.removeForm().Route(),
 			{Path: "/console/endpoints/check", Permission: rbac.WritePolicies, Post: pg.check},
 		},
 		Menu: []kit.MenuItem{{

@@ -45,7 +45,7 @@ func (pg *Pages) Table() kit.Table {
 				Fields: []string{"from", "to", "seed", "personal"},
 			},
 			{Path: "/console/evidence/{id}", Permission: rbac.ReadLedger, PartsPolled: true, Get: pg.show},
-			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadLedger, Get: pg.download},
+			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.download},
 		},
 		Unlisted: []kit.MenuItem{{Text: "pack.title", AnyOf: []rbac.Permission{rbac.ReadLedger}, To: urls.Evidence.New("", "")}},
 	}

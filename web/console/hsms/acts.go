@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -53,34 +54,46 @@ func (pg *Pages) findMember(r *kit.Request) (hsmstore.MemberStatus, error) {
 	return hsmstore.MemberStatus{}, kit.Failure{Status: http.StatusNotFound, Text: "error.noMember"}
 }
 
-// memberActPage is GET /console/hsm/{name}/{act}.
-func (pg *Pages) memberActPage(act memberAct) kit.Handler {
-	return func(w http.ResponseWriter, r *kit.Request) error {
+// memberActForm is the page that confirms an act. Removing a member drafts a request; the other acts take effect at once.
+func (pg *Pages) memberActForm(act memberAct) kit.Form {
+	reason := kit.Input{Name: "reason", Label: "revoke.reason", Required: true, MaxLength: 400}
+	form := kit.Form{
+		Path: "/console/hsm/{name}/" + string(act), Permission: rbac.ManageHSM, StepUp: true, Page: "hsm",
+		Title: string(act) + "-member.title", Explanation: string(act) + "-member.means", Danger: act.dangerous(),
+		Inputs: []kit.Input{reason}, Submit: pg.memberAct(act),
+	}
+
+	switch act {
+	case "drain":
+		form.Inputs = []kit.Input{reason, {Name: "force", Label: "act.force", Type: kit.Checkbox}}
+	case "activate":
+		minutes := kit.Input{Name: "minutes", Label: "act.minutes", Type: kit.Number, Required: true, MaxLength: 4}
+		minutes.Value = strconv.Itoa(int(hsmstore.DefaultActivation / time.Minute))
+		form.Inputs = []kit.Input{minutes, reason}
+	case "remove":
+		form.Permission = rbac.Propose
+		form.StepUp = false
+		form.Submit = pg.removeMember
+	}
+
+	form.Prepare = func(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 		m, err := pg.findMember(r)
 		if err != nil {
 			return err
 		}
+
+		page.Parent = urls.Members.Show(m.Name)
 		if !slices.Contains(availableActs(m), act) {
-			return kit.Redirect(w, urls.Members.Show(m.Name))
+			page.Redirect = page.Parent
+			return nil
 		}
 
-		v := r.View("hsm", string(act)+"-member.title", nil)
-		d := kit.Confirmation{
-			Act:     string(act) + "-member",
-			Name:    kit.Untrusted(m.Name),
-			To:      urls.Members.Act(string(act), m.Name),
-			Back:    urls.Members.Show(m.Name),
-			Force:   act == "drain",
-			Danger:  act.dangerous(),
-			Command: "hsm " + string(act) + " " + kit.ShellQuote(m.Name) + " --reason maintenance",
-		}
-
-		if act == "activate" {
-			d.Minutes = int(hsmstore.DefaultActivation / time.Minute)
-		}
-		v.Data = d
-		return kit.ShowConfirmation(w, v)
+		page.Breadcrumb = kit.Untrusted(m.Name)
+		page.Details = []kit.Detail{{Label: "col.name", Text: kit.Untrusted(m.Name), Bold: true}}
+		v.SetEquivalent("hsm "+string(act)+" "+kit.ShellQuote(m.Name)+" --reason maintenance", "")
+		return nil
 	}
+	return form
 }
 
 // memberAct is POST /console/hsm/{name}/{act}.

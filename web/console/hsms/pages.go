@@ -91,15 +91,12 @@ func (pg *Pages) Table() kit.Table {
 				Path: "/console/hsm/{name}/join", Permission: rbac.ManageHSM,
 				Get: kit.AlsoRequire(rbac.Propose, pg.joinPage), Post: kit.AlsoRequire(rbac.Propose, pg.join), Fields: []string{"reason"},
 			},
-			{
-				Path: "/console/hsm/{name}/remove", Permission: rbac.Propose,
-				Get: pg.memberActPage("remove"), Post: pg.removeMember, Fields: []string{"reason"},
-			},
-			pg.actRoute("drain"),
-			pg.actRoute("fence"),
-			pg.actRoute("admit"),
-			pg.actRoute("activate"),
-			pg.actRoute("deactivate"),
+			pg.memberActForm("remove").Route(),
+			pg.memberActForm("drain").Route(),
+			pg.memberActForm("fence").Route(),
+			pg.memberActForm("admit").Route(),
+			pg.memberActForm("activate").Route(),
+			pg.memberActForm("deactivate").Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page: "hsm", Text: "nav.hsm", Icon: "hsm", Shortcut: "m",
@@ -107,12 +104,5 @@ func (pg *Pages) Table() kit.Table {
 		}},
 		Topics:     []kit.Topic{{Name: "hsm", Permission: rbac.ReadHSM, State: pg.pollCluster}},
 		FindByName: pg.findByName,
-	}
-}
-
-func (pg *Pages) actRoute(act memberAct) kit.Route {
-	return kit.Route{
-		Path: "/console/hsm/{name}/" + string(act), Permission: rbac.ManageHSM, StepUp: true,
-		Get: pg.memberActPage(act), Post: pg.memberAct(act), Fields: []string{"reason", "force", "minutes"},
 	}
 }

@@ -9,30 +9,16 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
-	"chancery/hsmstore/protocol/keyalg"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 )
 
 // offered returns the purposes for which the forms make keys.
 func (pg *Pages) offered(v *kit.View) feature.Purposes {
 	return pg.Life.Purposes.On(v.Site.Features).InForm()
-}
-
-// PostQuantum lists the ML-DSA algorithms that serve a purpose, and that some HSM has which would get a new key for it.
-func PostQuantum(members []hsmstore.MemberStatus, purpose audit.Purpose) (out []string) {
-	for _, name := range keyalg.MLDSA {
-		has := func(m hsmstore.MemberStatus) bool {
-			return m.Role != hsmstore.RoleOffline && m.Role.MayHold(purpose) && m.Profile.Has(name)
-		}
-		if keyalg.CheckPurpose(name, purpose.String()) == nil && slices.ContainsFunc(members, has) {
-			out = append(out, name)
-		}
-	}
-	return out
 }
 
 // offeredOrFirst returns the purpose of a name if it is offered, or else the first that is.
@@ -59,7 +45,7 @@ func (pg *Pages) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 func (pg *Pages) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
-	others := slices.Concat(chosen.Algorithms[1:], PostQuantum(pg.Cluster.Members(), chosen.ID))
+	others := slices.Concat(chosen.Algorithms[1:], keys.PostQuantum(pg.Cluster.Members(), chosen.ID))
 	d := newKeyData{Default: chosen.Algorithms[0], Algorithms: kit.Choices(others, v.Sent("algorithm"))}
 	for _, p := range pg.offered(v) {
 		name := p.ID.String()

@@ -11,7 +11,6 @@ import (
 	"chancery/audit"
 	"chancery/audit/activity"
 	"chancery/ca"
-	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
 	"chancery/ops/keys"
@@ -330,38 +329,12 @@ func (pg *Pages) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Download(w, "application/pgp-keys", k.Name+".asc", armored)
 }
 
-// stateTones say how states look. The others are bad.
-var stateTones = map[keys.State]string{
-	keys.Usable: "ok", keys.Current: "ok", keys.Previous: "idle", keys.Prepared: "idle", keys.Retired: "idle",
-	keys.Destroyed: "idle", keys.NeedsBackup: "warn", keys.Unproved: "warn",
-}
-
-func stateBadge(v *kit.View, s keys.State) kit.Badge {
-	if tone, ok := stateTones[s]; ok {
-		return v.Badge(tone, "key.state."+string(s))
-	}
-	return v.Badge("bad", "key.state."+string(s))
-}
-
 // Badge is the one state of a key.
 func Badge(v *kit.View, k keys.Key) kit.Badge {
 	if k.State != keys.Usable {
-		return stateBadge(v, k.State)
+		return v.KeyState(k.State)
 	}
-	return StateBadge(v, k.InUse().Info)
-}
-
-// StateBadge is the state of a key of the cluster, with that of its HSMs.
-func StateBadge(v *kit.View, k hsmstore.KeyInfo) kit.Badge {
-	switch state := keys.State(k.ShownState()); {
-	case state != keys.Usable:
-		return stateBadge(v, state)
-	case len(k.Ready) == 0:
-		return v.Badge("bad", "key.state.away")
-	case len(k.Ready) < len(k.Members):
-		return v.Badge("warn", "key.state.some", len(k.Ready), len(k.Members))
-	}
-	return stateBadge(v, keys.Usable)
+	return v.ClusterKeyState(k.InUse().Info)
 }
 
 // algorithmOf returns the algorithm with which a key does its work.

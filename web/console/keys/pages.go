@@ -90,7 +90,7 @@ func (pg *Pages) Table() kit.Table {
 				Get: kit.AlsoRequire(rbac.Propose, pg.importPage), Post: kit.AlsoRequire(rbac.Propose, pg.importKey),
 				Fields: []string{"member", "restart", "session", "hash", "wrapping", "wrapped", "name", "purpose", "reason"},
 			},
-			{Path: "/console/exported-keys/{id}", Permission: rbac.ReadApprovals, Get: pg.wrappedKey},
+			{Path: "/console/exported-keys/{id}", Permission: rbac.ReadApprovals, NoReturn: true, Get: pg.wrappedKey},
 			// Those who sign with a key see these too. The handlers check the permissions on the key.
 			{Path: "/console/keys/{name}", Permission: kit.SignedIn, Get: pg.tab("overview", pg.overview)},
 			{Path: "/console/keys/{name}/access", Permission: kit.SignedIn, Get: pg.tab("access", pg.access)},
@@ -99,7 +99,7 @@ func (pg *Pages) Table() kit.Table {
 
 			{Path: "/console/keys/{name}/versions", Permission: rbac.ReadKeys, Get: pg.tab("versions", pg.versions)},
 			{Path: "/console/keys/{name}/activity", Permission: rbac.ReadKeys, Get: pg.tab("activity", pg.activity)},
-			{Path: "/console/keys/{name}/activity-report", Permission: rbac.ReadKeys, Get: pg.activityReport},
+			{Path: "/console/keys/{name}/activity-report", Permission: rbac.ReadKeys, NoReturn: true, Get: pg.activityReport},
 			{Path: "/console/keys/{name}/copies", Permission: rbac.ReadKeys, Get: pg.tab("copies", pg.copies)},
 			{Path: "/console/keys/{name}/describe", Permission: rbac.ManageKeys, Post: pg.describeKey, Fields: []string{"text"}},
 			{Path: "/console/keys/{name}/repair", Permission: rbac.Propose, Post: pg.repairKey, Fields: []string{"member", "reason"}},

@@ -74,7 +74,7 @@ func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 			return nil, err
 		}
 		d.Rows = append(d.Rows, versionRow{
-			Number: one.Number, Name: kit.Untrusted(one.ClusterKey), State: stateBadge(v, one.State), Created: v.Timestamp(created),
+			Number: one.Number, Name: kit.Untrusted(one.ClusterKey), State: v.KeyState(one.State), Created: v.Timestamp(created),
 			LastUse: v.Timestamp(last[one.Hash()]), Starts: v.Timestamp(one.Starts), Links: pg.versionLinks(v, k, one),
 		})
 	}

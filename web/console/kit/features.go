@@ -18,9 +18,17 @@ func (s *Site) Off(t Table, rt Route) error {
 func (s *Site) addPages(t Table) {
 	for _, rt := range t.Routes {
 		s.pages.Handle(rt.Path, pageState{served: rt.EvenIfOff || s.Off(t, rt) == nil})
+		s.Returns.Add(rt.Path, rt.isReturnPage(), rt.Keeps)
 	}
 	if !s.Features.Has(t.Feature) {
 		return
+	}
+
+	for _, rt := range t.Routes {
+		if rt.Form != nil && rt.Form.LinkID != "" && s.Off(t, rt) == nil {
+			s.forms = append(s.forms, rt.Form)
+			s.unlisted = append(s.unlisted, rt.Form.menuItem())
+		}
 	}
 
 	isOff := func(item MenuItem) bool { return !s.Serves(item.To) }

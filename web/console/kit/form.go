@@ -2,75 +2,159 @@ package kit
 
 import (
 	"cmp"
-	"errors"
-	"mime"
 	"net/http"
-	neturl "net/url"
-	"regexp"
 	"slices"
-	"strings"
 
-	"chancery/audit"
-	"chancery/web/bodies"
+	"chancery/api/rbac"
+	"chancery/web/console/urls"
 )
 
-// formBytes is the default limit for the body of a POST: enough for a passkey response.
-const formBytes = 16 << 10
+// Form declares a page with one small form, which confirms an action or drafts a request. Its route, its HTML, its button on the
+// parent page and its entry in Ctrl-K all follow from the declaration. Texts are given by their keys.
+//
+//	kit.Form{
+//		Path: "/console/machines/renew", Permission: rbac.Propose, Page: "machines", Parent: urls.Machines.List(), LinkID: "renew",
+//		Title: "renew.title", Explanation: "renew.means", Inputs: []kit.Input{kit.RequestReason}, Submit: pg.renew,
+//	}.Route()
+type Form struct {
+	// These have the same meaning as in a [Route].
+	Path       string
+	Permission rbac.Permission
+	Unscoped   bool
+	StepUp     bool
+	EvenIfOff  bool
 
-// FormToken is the hidden field that shows that a form came from a page of this session.
-const FormToken = "form_token"
+	Page       string    // the current menu item
+	Parent     urls.Path // where the breadcrumb and Cancel lead
+	ParentName string    // "": the text of the menu item
+	// LinkID, if set, adds a button with this element ID to the header of the parent page, and an entry to Ctrl-K. Path must then
+	// have no wildcard.
+	LinkID string
 
-// ReadForm reads a form strictly: URL-encoded, in the body only, only the fields that
-// the route takes, each at most once unless it is a list. read returns the body, if it has at most limit bytes.
-func ReadForm(r *Request, rt Route, read func(limit int64) ([]byte, error)) (neturl.Values, error) {
-	bad := ErrBadForm
-	if t, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || t != "application/x-www-form-urlencoded" {
-		return nil, Failure{Status: http.StatusUnsupportedMediaType, Text: "error.form"}
-	}
+	Title       string
+	Lead        string // below the title; optional
+	Explanation string // above the inputs; optional
+	Danger      bool
+	Inputs      []Input
+	Button      string // "": the title
+	ButtonID    string // "": do-act
 
-	body, err := read(cmp.Or(rt.MaxForm, formBytes))
-	if _, long := errors.AsType[*http.MaxBytesError](err); long {
-		return nil, Failure{Status: http.StatusRequestEntityTooLarge, Text: "error.form"}
-	}
-	if err != nil {
-		return nil, UnreadableForm(err)
-	}
+	// Prepare adds what depends on the request, such as the resource that the path names. It may be nil.
+	Prepare func(r *Request, v *View, page *FormPage) error
+	// Submit runs the action or drafts the request. It must check the inputs: Required and MaxLength only guide the browser.
+	Submit Handler
+}
 
-	form, err := neturl.ParseQuery(string(body))
-	if err != nil {
-		return nil, bad
+// Input is one field of a [Form].
+type Input struct {
+	Name      string // also its element ID
+	Label     string // key of a text
+	Type      InputType
+	Required  bool
+	MaxLength int
+	Value     string   // the initial value of a text or a number
+	Prompt    string   // key of the text of a selection's empty first option; "": there is none
+	Choices   []Choice // of a selection
+	Omitted   bool     // the page does not show it
+}
+
+// InputType says how an [Input] is shown. The zero value is a line of text.
+type InputType string
+
+// The other types of input.
+const (
+	Number    InputType = "number"
+	Checkbox  InputType = "checkbox" // sends "yes" if it is ticked
+	Selection InputType = "selection"
+)
+
+// Inputs that many forms have.
+var (
+	// ActionReason is why the user does something that takes effect at once.
+	ActionReason = Input{Name: "reason", Label: "revoke.reason", Required: true, MaxLength: 256}
+	// RequestReason tells the officers why a request is made.
+	RequestReason = Input{Name: "reason", Label: "ask.reason", MaxLength: 500}
+)
+
+// FormPage is a copy of a [Form] for one request, with what the page says about the resource.
+type FormPage struct {
+	Form
+	To           urls.Path // where the form is sent; initially the page itself
+	Breadcrumb   Untrusted // initially the text of ParentName
+	Subject      Untrusted // follows the title
+	ID, Label    Untrusted // identify the resource in one line
+	Details      []Detail
+	Impact       []string     // a warning of what the action would affect
+	Warning      string       // key of a text about this resource in particular
+	Alternatives []ActionLink // buttons beside Cancel
+	Obstacle     string       // key of a text that says why there is no form
+	Redirect     urls.Path    // if set, the browser is sent there instead
+}
+
+// Detail is a labelled fact on a [FormPage].
+type Detail struct {
+	Label      string // key of a text
+	Text, Code Untrusted
+	Bold       bool
+}
+
+// Input returns the input with a name, which the form must have.
+func (p *FormPage) Input(name string) *Input {
+	return &p.Inputs[slices.IndexFunc(p.Inputs, func(in Input) bool { return in.Name == name })]
+}
+
+// ShowID returns a Prepare function that shows the {id} of the path, if it is well-formed, without looking it up.
+func ShowID(isValid func(id string) bool) func(*Request, *View, *FormPage) error {
+	return func(r *Request, _ *View, page *FormPage) error {
+		id := r.PathValue("id")
+		if !isValid(id) {
+			return ErrNotFound
+		}
+		page.ID = Untrusted(id)
+		return nil
 	}
-	for name, values := range form {
-		isToken := rt.Permission != Public && name == FormToken
-		isSingle := len(values) == 1 && (isToken || isDeclared(rt.Fields, name))
-		if !isSingle && !isDeclared(rt.Lists, name) {
-			return nil, bad
+}
+
+// Route returns the route of the form, which accepts the declared inputs and no other fields.
+func (f Form) Route() Route {
+	rt := Route{
+		Path: f.Path, Permission: f.Permission, Unscoped: f.Unscoped, StepUp: f.StepUp, EvenIfOff: f.EvenIfOff,
+		Get: f.show, Post: f.Submit, Form: &f,
+	}
+	for _, in := range f.Inputs {
+		rt.Fields = append(rt.Fields, in.Name)
+	}
+	return rt
+}
+
+func (f Form) show(w http.ResponseWriter, r *Request) error {
+	page := &FormPage{Form: f, To: urls.FromPattern(f.Path, r.PathValue)}
+	page.Inputs = slices.Clone(f.Inputs)
+	page.Breadcrumb = Untrusted(r.Lang.Text(cmp.Or(f.ParentName, "nav."+f.Page)))
+
+	v := r.View(f.Page, f.Title, page)
+	if f.Prepare != nil {
+		if err := f.Prepare(r, v, page); err != nil {
+			return err
 		}
 	}
-	return form, nil
-}
 
-// partNumber is the place of a part that a form repeats, as in group.2.name.
-var partNumber = regexp.MustCompile(`\.(0|[1-9][0-9]{0,3})\.`)
-
-func isDeclared(fields []string, name string) bool {
-	return !strings.Contains(name, "*") && slices.Contains(fields, partNumber.ReplaceAllString(name, ".*."))
-}
-
-// UnreadableForm returns what the user is told when reading a form fails: that the server is busy, or else [ErrBadForm].
-func UnreadableForm(err error) error {
-	if bodies.Refused(err) {
-		return err
+	if page.Redirect != "" {
+		return Redirect(w, page.Redirect)
 	}
-	return ErrBadForm
+	return shared.Show(w, http.StatusOK, "form", v)
 }
 
-// RequiredReason returns the reason in the form, prefixed with the requester, for whom the ledger entry has no other field. An
-// empty reason is an error.
-func RequiredReason(r *Request) (string, error) {
-	reason := strings.TrimSpace(r.Fields.Get("reason"))
-	if reason == "" {
-		return "", Failure{Status: http.StatusUnprocessableEntity, Text: "error.reason"}
+func (f Form) menuItem() MenuItem {
+	return MenuItem{Text: f.Title, AnyOf: []rbac.Permission{f.Permission}, Unscoped: f.Unscoped, To: urls.FromPattern(f.Path, nil)}
+}
+
+// formLinks returns the buttons of the forms that belong to the current page and that the user may use.
+func (v *View) formLinks() (links []ActionLink) {
+	for _, f := range v.Site.forms {
+		if item := f.menuItem(); f.Parent == v.Here.Path() && v.Page == f.Page && v.canSee(item) {
+			links = append(links, ActionLink{ID: f.LinkID, Text: v.Lang.Text(f.Title), To: item.To, Danger: f.Danger})
+		}
 	}
-	return r.Session.Principal.Requester() + ": " + audit.Text(reason, 400), nil
+	return links
 }

@@ -19,8 +19,13 @@ type Header struct {
 }
 
 // Header builds a header. lead is the key of a text, or "". Each part is a [Badge], an [ActionLink] or a slice of them. The first
-// part is the main action if it is a single link that is not dangerous; in a slice, set Main.
+// part is the main action if it is a single link that is not dangerous; in a slice, set Main. The buttons of the page's forms
+// ([Form.LinkID]) come last.
 func (v *View) Header(title any, lead string, parts ...any) (Header, error) {
+	return v.header(title, lead, append(parts, v.formLinks()))
+}
+
+func (v *View) header(title any, lead string, parts []any) (Header, error) {
 	h := Header{Title: title}
 	if lead != "" {
 		h.Lead = v.Lang.Text(lead)
@@ -82,5 +87,5 @@ func (v *View) Buttons(links ...ActionLink) (shown []ActionLink) {
 //
 //	{{template "empty" (.Empty "endpoints.none" (.Action "" "certificates.issue" "endpoints.add" url.Endpoints.Add))}}
 func (v *View) Empty(text string, actions ...any) (Header, error) {
-	return v.Header("", text, actions...)
+	return v.header("", text, actions)
 }

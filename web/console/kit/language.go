@@ -8,7 +8,6 @@ import (
 	"golang.org/x/text/language"
 
 	"chancery/web/console/messages"
-	"chancery/web/console/urls"
 )
 
 // The languages of the console, as in an HTML lang attribute (BCP 47).
@@ -115,5 +114,5 @@ func SetLanguage(w http.ResponseWriter, r *Request) error {
 		return ErrBadForm
 	}
 	SetPreference(w, languageCookie, tag)
-	return Redirect(w, urls.ParseReturn(r.Fields.Get("to")).Path())
+	return Redirect(w, r.Site.Returns.Parse(r.Fields.Get("to")).Path())
 }

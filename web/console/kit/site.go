@@ -25,16 +25,20 @@ type Site struct {
 	Now       func() time.Time
 	Refresh   func() // notifies live pages of a change without waiting for the next poll
 
+	Returns urls.ReturnPages
+
 	pages     http.ServeMux // of [pageState]
 	menu      []MenuItem
 	unlisted  []MenuItem
+	forms     []*Form                      // that have a button on their parent page
 	texts     map[string]map[string]string // by language and key
 	reporters map[string]Reporter
 	setups    map[connect.Use]Setup
 	homes     map[string]PolicyHome
 	places    map[*checkup.Kind]Place
 
-	comparePolicies PolicyComparer
+	comparePolicies     PolicyComparer
+	describeProvisioner ProvisionerDescriber
 }
 
 // Add loads what a face contributes, so that a broken template stops the server from starting. It must not be called once
@@ -55,6 +59,9 @@ func (s *Site) Add(t Table) error {
 	s.addPages(t)
 	if t.ComparePolicies != nil {
 		s.comparePolicies = t.ComparePolicies
+	}
+	if t.DescribeProvisioner != nil {
+		s.describeProvisioner = t.DescribeProvisioner
 	}
 	maps.Copy(s.reporters, t.Reporters)
 	maps.Copy(s.setups, t.Setups)
@@ -82,6 +89,14 @@ func (s *Site) Add(t Table) error {
 func (s *Site) PolicyHome(kind string) (PolicyHome, bool) {
 	home, declared := s.homes[kind]
 	return home, declared
+}
+
+// DescribeProvisioner returns what the pages of ACME say about a provisioner, or nothing if the console lacks those pages.
+func (s *Site) DescribeProvisioner(name string, document []byte) Provisioner {
+	if s.describeProvisioner == nil {
+		return Provisioner{}
+	}
+	return s.describeProvisioner(s, name, document)
 }
 
 // PlaceOf returns the page that a face has named for a finding, or "" if none has.

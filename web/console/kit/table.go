@@ -4,11 +4,12 @@
 //
 // To add a page to a face, write a handler and a template that defines "content", and add a [Route] to the face's table, a URL
 // to package urls, and the texts to the face's texts.en.json and texts.ja.json. Texts that several faces use are kept here.
-// A page that needs a step-up also needs a row in the table of return addresses ([urls.Return]).
+// A small form that confirms an action or drafts a request needs only a [Form] and its texts.
 package kit
 
 import (
 	"net/http"
+	"path"
 	"time"
 
 	"chancery/admin/quorum"
@@ -32,6 +33,8 @@ type Table struct {
 	Reporters  map[string]Reporter // by the action of a request to the officers
 	// ComparePolicies is set by the pages of policies alone.
 	ComparePolicies PolicyComparer
+	// DescribeProvisioner is set by the pages of ACME alone.
+	DescribeProvisioner ProvisionerDescriber
 	// Places says where the findings of its feature's health check are dealt with.
 	Places map[*checkup.Kind]Place
 	Setups map[connect.Use]Setup // by the use of a request to connect a program
@@ -39,6 +42,17 @@ type Table struct {
 	PolicyHomes map[string]PolicyHome
 	English     map[string]string // texts whose English wording belongs to a lower package
 }
+
+// Provisioner is what the pages of policies show of an ACME provisioner, besides its document.
+type Provisioner struct {
+	Directory string
+	Profile   Untrusted
+	Names     Untrusted
+	EAB       bool
+}
+
+// ProvisionerDescriber reads the document of a provisioner.
+type ProvisionerDescriber func(site *Site, name string, document []byte) Provisioner
 
 // PolicyHome is the menu item under which the pages of a policy appear, and the way back from them.
 type PolicyHome struct {
@@ -77,8 +91,20 @@ type Route struct {
 	NoSession   bool     // the session is not looked up
 	Stream      bool     // the request has no time limit; the handler sets its own
 
+	// Sign-in, step-up and a change of language lead back to the page that the user was on.
+	NoReturn bool // they lead to the page above instead: Get sends a file, or is of no use without its query
+	Keeps    urls.KeptQuery
+
+	Form *Form // set by [Form.Route]
+
 	Feature   feature.Name // that it belongs to; "": that of its table, if any
 	EvenIfOff bool         // it revokes what its feature has issued, or finds what to revoke, and so stays while the feature is off
+}
+
+// isReturnPage reports whether a return address may lead to the route.
+func (rt Route) isReturnPage() bool {
+	isFile := path.Ext(rt.Path) != ""
+	return rt.Get != nil && rt.Permission != Public && !rt.Polled && !isFile && !rt.NoReturn
 }
 
 // LongForm is the MaxForm of routes that carry a request to the officers with its parameters.

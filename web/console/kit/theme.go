@@ -3,8 +3,6 @@ package kit
 import (
 	"net/http"
 	"slices"
-
-	"chancery/web/console/urls"
 )
 
 const themeCookie = "__Host-chancery-theme"
@@ -35,5 +33,5 @@ func SetTheme(w http.ResponseWriter, r *Request) error {
 		return ErrBadForm
 	}
 	SetPreference(w, themeCookie, theme)
-	return Redirect(w, urls.ParseReturn(r.Fields.Get("to")).Path())
+	return Redirect(w, r.Site.Returns.Parse(r.Fields.Get("to")).Path())
 }

@@ -34,7 +34,7 @@ type View struct {
 
 // View starts the view of a page. page names the current menu item, and title is the key of a text.
 func (r *Request) View(page, title string, data any) *View {
-	v := &View{Lang: r.Lang, Page: page, Here: urls.ReturnTo(r.URL), Data: data, Now: r.Site.Now(), Session: r.Session, Site: r.Site}
+	v := &View{Lang: r.Lang, Page: page, Here: r.Site.Returns.Of(r.URL), Data: data, Now: r.Site.Now(), Session: r.Session, Site: r.Site}
 	v.Zone, v.Posted = r.Zone(), r.Method == http.MethodPost
 	v.request = r
 	if r.Session != nil {

@@ -1,28 +1,11 @@
 package kit
 
 import (
-	"net/http"
 	"slices"
 	"strconv"
 
 	"chancery/web/console/urls"
 )
-
-// Confirmation is the page on which the user confirms an act and gives a reason.
-type Confirmation struct {
-	Act     string // the texts of the page begin with its name
-	Name    Untrusted
-	To      urls.Path // the form goes there
-	Back    urls.Path
-	Force   bool // offers to drain even the last member that has some key
-	Minutes int  // default duration; 0: the page does not ask for one
-	Danger  bool
-	Command string // arguments of the chancery command that does the same
-
-	IDs      []Fact       // serials or fingerprints, where the name does not tell the thing from others
-	Warnings []string     // what the act means for this thing in particular
-	Instead  []ActionLink // milder acts
-}
 
 // Fact is a labelled value.
 type Fact struct {
@@ -114,14 +97,6 @@ const (
 	ChartWidth  = 300
 	ChartHeight = 60
 )
-
-// ShowConfirmation renders the page on which the user confirms an act. v.Data is a [Confirmation].
-func ShowConfirmation(w http.ResponseWriter, v *View) error {
-	if c, ok := v.Data.(Confirmation); ok {
-		v.SetEquivalent(c.Command, "")
-	}
-	return shared.Show(w, http.StatusOK, "act", v)
-}
 
 // PerPage is the number of rows on one page of a list.
 const PerPage = 50

@@ -35,10 +35,10 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: Bundle,
 		Routes: []kit.Route{
 			{Path: "/console/ledger", Permission: rbac.ReadLedger, Get: pg.list},
-			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadLedger, Get: pg.checkpoint},
+			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.checkpoint},
 			{Path: "/console/ledger/{index}", Permission: rbac.ReadLedger, Get: pg.entry},
-			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadLedger, Get: pg.proof},
-			{Path: "/console/ledger/export", Permission: rbac.ReadLedger, Get: pg.export},
+			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.proof},
+			{Path: "/console/ledger/export", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.export},
 			{Path: "/console/ledger/find", Permission: rbac.ReadLedger, PartsPolled: true, Get: pg.search},
 			{Path: "/console/ledger/{index}/proof.json", Permission: rbac.ReadLedger, Get: pg.bundle},
 		},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -80,21 +81,23 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "invite", v)
 }
 
-// withdrawPage is GET /console/officers/enrolments/{id}/withdraw.
-func (pg *Pages) withdrawPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Pages) withdrawForm() kit.Form {
+	return kit.Form{
+		Path: "/console/officers/enrolments/{id}/withdraw", Permission: rbac.ManageOfficers, StepUp: true,
+		Page: "officers", Parent: urls.Officers.List(),
+		Title: "withdraw.title", Explanation: "withdraw.means", Button: "withdraw.do", ButtonID: "do-withdraw", Danger: true,
+		Prepare: pg.prepareWithdraw, Submit: pg.withdraw,
+	}
+}
+
+func (pg *Pages) prepareWithdraw(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	e, err := pg.Enrolments.Named(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 
-	h, err := pg.Rosters(r.Context())
-	if err != nil {
-		return err
-	}
-
-	v := r.View("officers", "withdraw.title", nil)
-	v.Data, _ = newEnrolmentRow(v, h, e)
-	return Bundle.Show(w, http.StatusOK, "withdraw", v)
+	page.Details = []kit.Detail{{Label: "enrol.name", Text: kit.Untrusted(e.Name)}, {Label: "enrol.by", Text: v.Requester(e.By)}}
+	return nil
 }
 
 // withdraw is POST /console/officers/enrolments/{id}/withdraw.

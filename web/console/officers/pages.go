@@ -51,19 +51,16 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: Bundle,
 		Routes: []kit.Route{
 			{Path: "/console/officers", Permission: rbac.ReadOfficers, Get: pg.rosterPage},
-			{Path: "/console/officers/export", Permission: rbac.ReadOfficers, Get: pg.export},
+			{Path: "/console/officers/export", Permission: rbac.ReadOfficers, NoReturn: true, Get: pg.export},
 			{
 				Path: "/console/officers/invite", Permission: rbac.ManageOfficers, StepUp: true,
 				Get: pg.invitePage, Post: pg.invite, Fields: RoleFields("name"), Lists: RoleLists(),
 			},
-			{
-				Path: "/console/officers/enrolments/{id}/withdraw", Permission: rbac.ManageOfficers, StepUp: true,
-				Get: pg.withdrawPage, Post: pg.withdraw,
-			},
+			pg.withdrawForm().Route(),
 			{Path: "/console/officers/accept", Permission: rbac.Propose, Post: pg.acceptEnrolment, Fields: []string{"id", "reason"}},
 			{Path: "/console/officers/remove", Permission: rbac.Propose, Post: pg.removeOfficer, Fields: []string{"name", "reason"}},
 			{
-				Path: "/console/officers/roles", Permission: rbac.Propose,
+				Path: "/console/officers/roles", Permission: rbac.Propose, NoReturn: true,
 				Get: pg.rolesPage, Post: pg.changeRoles, Fields: RoleFields("name", "reason"), Lists: RoleLists(),
 			},
 			{

@@ -11,7 +11,6 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
-	acmepages "chancery/web/console/acme"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -24,7 +23,7 @@ func toProfiles(w http.ResponseWriter, _ *kit.Request) error {
 // listed is a profile or provisioner in its list.
 type listed struct {
 	policyRow
-	acmepages.Provisioner
+	kit.Provisioner
 	Validity kit.Untrusted
 	Acts     []kit.ActionLink
 
@@ -109,7 +108,7 @@ func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	for i, row := range rows {
-		rows[i].Provisioner = acmepages.DescribeProvisioner(r.Site, row.Name, row.json)
+		rows[i].Provisioner = r.Site.DescribeProvisioner(row.Name, row.json)
 	}
 
 	v.SetEquivalent("", adminapi.ListPolicies.Path)

@@ -14,7 +14,6 @@ import (
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/ops/requests"
-	acmepages "chancery/web/console/acme"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -23,7 +22,7 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files, acmepages.Bundle)
+var bundle = kit.NewBundle(files)
 
 // Book keeps the policies; *policy.Book is one. Errors are refusals and those of the ledger.
 type Book interface {

@@ -13,7 +13,6 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/feature"
-	acmepages "chancery/web/console/acme"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -203,7 +202,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Diff = diffLines(indentJSON(before), indentJSON(found[at].JSON))
 	}
 	if kind == feature.ProvisionerPolicy && !isOff {
-		d.Directory = acmepages.DescribeProvisioner(r.Site, name, found[at].JSON).Directory
+		d.Directory = r.Site.DescribeProvisioner(name, found[at].JSON).Directory
 	}
 	if kind == feature.ProvisionerPolicy && !isOff && d.Active && v.MayOn(rbac.IssueCertificates, rbac.Resource{}) {
 		d.NewKey = urls.ACME.NewBinding().With("provisioner", name)

@@ -60,16 +60,10 @@ func (pg *Pages) Table() kit.Table {
 				Path: "/console/machines/{id}/rotate", Permission: rbac.ManageMachines, StepUp: true,
 				Get: pg.rotatePage, Post: pg.rotate, Fields: []string{"overlap", "token_days", "token_digest", "reason"},
 			},
+			pg.adoptForm().Route(),
+			pg.revokeForm().Route(),
 			{
-				Path: "/console/machines/{id}/adopt", Permission: rbac.Propose,
-				Get: pg.adoptPage, Post: pg.adopt, Fields: []string{"reason"},
-			},
-			{
-				Path: "/console/machines/{id}/revoke", Permission: rbac.ManageMachines, StepUp: true,
-				Get: pg.revokeMachinePage, Post: pg.revokeMachine, Fields: []string{"reason", "replaced"},
-			},
-			{
-				Path: "/console/machines/revoke", Permission: rbac.ManageMachines, StepUp: true,
+				Path: "/console/machines/revoke", Permission: rbac.ManageMachines, Keeps: urls.KeepTicked, StepUp: true,
 				Get: pg.revokeMany, Post: pg.revokeMany, Fields: []string{"reason"},
 			},
 		},

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
 // rotateData is the page that replaces the token of an account.
@@ -84,15 +86,24 @@ func duration(field string, unit time.Duration) time.Duration {
 	return time.Duration(n) * unit
 }
 
-// adoptPage is GET /console/machines/{id}/adopt.
-func (pg *Pages) adoptPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Pages) adoptForm() kit.Form {
+	return kit.Form{
+		Path: "/console/machines/{id}/adopt", Permission: rbac.Propose, Page: "machines", Parent: urls.Machines.List(),
+		Title: "adoptmachine.title", Explanation: "adoptmachine.means", Button: "machine.review", ButtonID: "do-ask",
+		Inputs:  []kit.Input{{Name: "reason", Label: "revoke.reason", MaxLength: 256}},
+		Prepare: pg.prepareAdopt, Submit: pg.adopt,
+	}
+}
+
+func (pg *Pages) prepareAdopt(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	m, err := pg.findMachine(r.Context(), r)
 	if err != nil {
 		return err
 	}
-	v := r.View("machines", "adoptmachine.title", nil)
-	v.Data = newMachineRow(v, m)
-	return bundle.Show(w, http.StatusOK, "adoptmachine", v)
+
+	row := newMachineRow(v, m)
+	page.Details = []kit.Detail{{Label: "col.name", Text: row.Name}, {Label: "machine.owner", Text: row.Owner}}
+	return nil
 }
 
 // adopt is POST /console/machines/{id}/adopt: it drafts the request.

@@ -233,14 +233,21 @@ func (pg *Pages) findMachine(ctx context.Context, r *kit.Request) (admin.Machine
 	return all[i], nil
 }
 
-// revokeMachinePage is GET /console/machines/{id}/revoke.
-func (pg *Pages) revokeMachinePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Pages) revokeForm() kit.Form {
+	return kit.Form{
+		Path: "/console/machines/{id}/revoke", Permission: rbac.ManageMachines, StepUp: true, Page: "machines", Parent: urls.Machines.List(),
+		Title: "revokemachine.title", Explanation: "revokemachine.means", Button: "revokemachine.do", ButtonID: "do-revoke", Danger: true,
+		Inputs:  []kit.Input{kit.ActionReason, {Name: "replaced", Label: "revokemachine.replaced", Type: kit.Checkbox}},
+		Prepare: pg.prepareRevoke, Submit: pg.revokeMachine,
+	}
+}
+
+func (pg *Pages) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	m, err := pg.findMachine(r.Context(), r)
 	if err != nil {
 		return err
 	}
 
-	v := r.View("machines", "revokemachine.title", nil)
 	all, err := pg.Machines.List(r.Context())
 	if err != nil {
 		return err
@@ -249,11 +256,12 @@ func (pg *Pages) revokeMachinePage(w http.ResponseWriter, r *kit.Request) error 
 	overlaps := slices.ContainsFunc(all, func(o admin.Machine) bool {
 		return o.AccountID() == m.AccountID() && o.ID != m.ID && o.Revoked.IsZero()
 	})
-	v.Data = struct {
-		machineRow
-		Overlaps bool
-	}{newMachineRow(v, m), overlaps}
-	return bundle.Show(w, http.StatusOK, "revokemachine", v)
+	page.Input("replaced").Omitted = !overlaps
+
+	row := newMachineRow(v, m)
+	page.To = urls.Machines.Revoke(row.Account)
+	page.Details = []kit.Detail{{Label: "col.name", Text: row.Name, Code: kit.Untrusted(row.ID)}, {Label: "machine.owner", Text: row.Owner}}
+	return nil
 }
 
 // revokeMachine is POST /console/machines/{id}/revoke.

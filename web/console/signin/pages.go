@@ -69,8 +69,11 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/oidc/start", Permission: kit.Public, Get: pg.providerStart},
 			{Path: "/console/oidc/callback", Permission: kit.Public, NoSession: true, Get: pg.providerCallback},
 			{Path: "/console/sign-out", Permission: kit.SignedIn, Post: pg.signOut},
-			{Path: "/console/step-up", Permission: kit.SignedIn, Get: pg.stepUpPage, Post: pg.stepUp, Fields: []string{"assertion", "to"}},
-			{Path: "/console/step-up/options", Permission: kit.SignedIn, Get: pg.stepUpOptions},
+			{
+				Path: "/console/step-up", Permission: kit.SignedIn, NoReturn: true,
+				Get: pg.stepUpPage, Post: pg.stepUp, Fields: []string{"assertion", "to"},
+			},
+			{Path: "/console/step-up/options", Permission: kit.SignedIn, NoReturn: true, Get: pg.stepUpOptions},
 			{Path: "/console/enrol", Permission: kit.Public, Get: pg.enrolPage, Post: pg.enrolShow, Fields: []string{"secret"}},
 			{Path: "/console/enrol/options", Permission: kit.Public, NoSession: true, Post: pg.enrolOptions, Fields: []string{"secret"}},
 			{

@@ -26,7 +26,7 @@ type signInData struct {
 
 // signInPage is GET /console/sign-in.
 func (pg *Pages) signInPage(w http.ResponseWriter, r *kit.Request) error {
-	to := urls.ParseReturn(r.URL.Query().Get("to"))
+	to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 	if r.Session != nil {
 		return kit.Redirect(w, to.Path())
 	}
@@ -77,7 +77,7 @@ func (pg *Pages) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string
 // proven holder of one that waits for approval learns more. The session is always a new one, whatever cookie came with the request
 // (session fixation).
 func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
-	to := urls.ParseReturn(r.Fields.Get("to"))
+	to := r.Site.Returns.Parse(r.Fields.Get("to"))
 	if wait, ok := pg.allowAttempt(w, r, "sign-in"); !ok {
 		return pg.showSignIn(w, r, http.StatusTooManyRequests,
 			signInData{To: to, Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})
@@ -135,7 +135,7 @@ func (pg *Pages) enter(
 // signedInCheck is GET /console/signed-in: where a sign-in leads, to see whether the
 // browser kept the cookie. It does not over plain HTTP to another host than localhost.
 func (pg *Pages) signedInCheck(w http.ResponseWriter, r *kit.Request) error {
-	to := urls.ParseReturn(r.URL.Query().Get("to"))
+	to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 	if r.Session == nil {
 		return pg.showSignIn(w, r, http.StatusBadRequest, signInData{To: to, Problem: "signin.noCookie"})
 	}

@@ -51,7 +51,7 @@ func (pg *Pages) providerStart(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrNotFound
 	}
 
-	to := urls.ParseReturn(r.URL.Query().Get("to"))
+	to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 	address, f, err := pg.Provider.Start(r.Context(), pg.Now(), r.Session != nil)
 	if err != nil {
 		r.Site.Log.Error("the OpenID provider cannot be asked", "id", r.ID, "err", err)
@@ -142,7 +142,7 @@ func (pg *Pages) finishFlow(ctx context.Context, r *kit.Request) (who oidc.Perso
 
 	text, rest, _ := strings.Cut(cookies[0].Value, "~")
 	place, instead, _ := strings.Cut(rest, "~")
-	to = urls.ParseReturn(place)
+	to = r.Site.Returns.Parse(place)
 	if b, err := hex.DecodeString(instead); err == nil && len(b) == len(had) {
 		had = sessions.ID(b)
 	}

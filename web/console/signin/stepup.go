@@ -24,10 +24,10 @@ type stepUpData struct {
 // stepUpPage is GET /console/step-up.
 func (pg *Pages) stepUpPage(w http.ResponseWriter, r *kit.Request) error {
 	if r.Session.Kind == sessions.OIDC { // they have no passkey here
-		to := urls.ParseReturn(r.URL.Query().Get("to"))
+		to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 		return kit.Redirect(w, urls.SignIn.ProviderStart(to))
 	}
-	return pg.showStepUp(w, r, http.StatusOK, stepUpData{To: urls.ParseReturn(r.URL.Query().Get("to"))})
+	return pg.showStepUp(w, r, http.StatusOK, stepUpData{To: r.Site.Returns.Parse(r.URL.Query().Get("to"))})
 }
 
 func (pg *Pages) showStepUp(w http.ResponseWriter, r *kit.Request, status int, d stepUpData) error {
@@ -63,7 +63,7 @@ func (pg *Pages) stepUp(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrNotFound
 	}
 
-	to := urls.ParseReturn(r.Fields.Get("to"))
+	to := r.Site.Returns.Parse(r.Fields.Get("to"))
 	if wait, ok := pg.allowAttempt(w, r, "step-up"); !ok {
 		return pg.showStepUp(w, r, http.StatusTooManyRequests,
 			stepUpData{To: to, Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})

@@ -112,53 +112,68 @@ func isOfInvitedHost(c sshca.Certificate) bool {
 	return sshca.TypeOf(c.Certificate) == sshca.Host && strings.HasPrefix(c.KeyId, devices.SSHPrefix)
 }
 
-// revokePage is GET /console/ssh/certificates/{serial}/revoke.
-func (pg *Pages) revokePage(w http.ResponseWriter, r *kit.Request) error {
-	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
-	if err != nil {
-		return err
-	}
+var reasonInputs = []kit.Input{{Name: "reason", Label: "revoke.reason", Required: true, MaxLength: 400}}
 
-	serial := serialOf(c)
-	if c.Revoked != nil {
-		return kit.Redirect(w, urls.SSH.Show(serial))
+func (pg *Pages) revokeForm() kit.Form {
+	return kit.Form{
+		Path: "/console/ssh/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true, EvenIfOff: true,
+		Page: "ssh", Title: "ssh.revoke", Explanation: "ssh.revoke.means", Danger: true,
+		Inputs: reasonInputs, Prepare: pg.prepareRevoke, Submit: pg.revoking(pg.revokeSerial),
 	}
-
-	ask := confirmation(r, c, "ssh.revoke")
-	ask.To = urls.SSH.Revoke(serial)
-	ask.Command = "ssh revoke " + serial
-	if isOfInvitedHost(c) {
-		ask.Warnings = []string{r.Lang.Text("ssh.revoke.renewals")}
-	}
-
-	return kit.ShowConfirmation(w, r.View("ssh", ask.Act, ask))
 }
 
-// revokeKeyPage is GET /console/ssh/certificates/{serial}/revoke-key.
-func (pg *Pages) revokeKeyPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Pages) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
 	}
+
+	identify(page, c)
+	if c.Revoked != nil {
+		page.Redirect = page.Parent
+	}
+	if isOfInvitedHost(c) {
+		page.Warning = "ssh.revoke.renewals"
+	}
+
+	v.SetEquivalent("ssh revoke "+serialOf(c), "")
+	return nil
+}
+
+func (pg *Pages) revokeKeyForm() kit.Form {
+	return kit.Form{
+		Path: "/console/ssh/certificates/{serial}/revoke-key", Permission: rbac.RevokeCertificates, Unscoped: true,
+		StepUp: true, EvenIfOff: true,
+		Page: "ssh", Title: "ssh.revokeKey", Explanation: "ssh.revokeKey.means", Danger: true,
+		Inputs: reasonInputs, Prepare: pg.prepareRevokeKey, Submit: pg.revoking(pg.revokeKey),
+	}
+}
+
+func (pg *Pages) prepareRevokeKey(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
+	if err != nil {
+		return err
+	}
+
+	identify(page, c)
 	if revokedPart(c) == "key" {
-		return kit.Redirect(w, urls.SSH.Show(serialOf(c)))
+		page.Redirect = page.Parent
 	}
 
 	key := ssh.FingerprintSHA256(c.Key)
-	ask := confirmation(r, c, "ssh.revokeKey")
-	ask.To = urls.SSH.RevokeKey(serialOf(c))
-	ask.Command = "ssh revoke --key " + kit.ShellQuote(key)
-	ask.Instead = []kit.ActionLink{{Text: r.Lang.Text("ssh.ofKey"), To: urls.SSH.Search(key)}}
-	return kit.ShowConfirmation(w, r.View("ssh", ask.Act, ask))
+	page.Alternatives = []kit.ActionLink{{Text: r.Lang.Text("ssh.ofKey"), To: urls.SSH.Search(key)}}
+	v.SetEquivalent("ssh revoke --key "+kit.ShellQuote(key), "")
+	return nil
 }
 
-func confirmation(r *kit.Request, c sshca.Certificate, act string) kit.Confirmation {
-	return kit.Confirmation{
-		Act: act, Name: kit.Untrusted(strings.Join(c.ValidPrincipals, ", ")), Back: urls.SSH.Show(serialOf(c)), Danger: true,
-		IDs: []kit.Fact{
-			{Label: r.Lang.Text("col.serial"), Text: kit.Untrusted(serialOf(c))},
-			{Label: r.Lang.Text("certificate.key"), Text: kit.Untrusted(ssh.FingerprintSHA256(c.Key))},
-		},
+// identify says on a form which certificate it is about.
+func identify(page *kit.FormPage, c sshca.Certificate) {
+	page.Parent = urls.SSH.Show(serialOf(c))
+	page.Breadcrumb = kit.Untrusted(strings.Join(c.ValidPrincipals, ", "))
+	page.Details = []kit.Detail{
+		{Label: "col.name", Text: page.Breadcrumb, Bold: true},
+		{Label: "col.serial", Code: kit.Untrusted(serialOf(c))},
+		{Label: "certificate.key", Code: kit.Untrusted(ssh.FingerprintSHA256(c.Key))},
 	}
 }
 

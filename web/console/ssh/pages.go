@@ -57,11 +57,7 @@ func (pg *Pages) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/ssh", Permission: rbac.ReadCertificates, Get: pg.list, EvenIfOff: true},
 			{Path: "/console/ssh/invitations", Permission: rbac.ReadCertificates, Get: pg.invitationsTab, EvenIfOff: true},
-			{
-				Path: "/console/ssh/invitations/{id}/revoke", Permission: rbac.IssueCertificates, StepUp: true,
-				EvenIfOff: true,
-				Get:       invitations.RevokePage, Post: invitations.Revoke,
-			},
+			invitations.RevokeForm("/console/ssh/invitations/{id}/revoke").Route(),
 			{Path: "/console/ssh/refusals", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.refusals, EvenIfOff: true},
 			{Path: "/console/ssh/cas", Permission: rbac.ReadCertificates, Get: pg.cas, EvenIfOff: true},
 			{
@@ -73,16 +69,8 @@ func (pg *Pages) Table() kit.Table {
 				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "role", "days"},
 			},
 			{Path: "/console/ssh/certificates/{serial}", Permission: rbac.ReadCertificates, Get: pg.certificate, EvenIfOff: true},
-			{
-				Path: "/console/ssh/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true,
-				EvenIfOff: true,
-				Get:       pg.revokePage, Post: pg.revoking(pg.revokeSerial), Fields: []string{"reason"},
-			},
-			{
-				Path: "/console/ssh/certificates/{serial}/revoke-key", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true,
-				EvenIfOff: true,
-				Get:       pg.revokeKeyPage, Post: pg.revoking(pg.revokeKey), Fields: []string{"reason"},
-			},
+			pg.revokeForm().Route(),
+			pg.revokeKeyForm().Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page: "ssh", Text: "nav.ssh", Icon: "terminal", Shortcut: "x",

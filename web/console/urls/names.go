@@ -3,8 +3,6 @@ package urls
 import (
 	"encoding/base64"
 	"encoding/hex"
-	"slices"
-	"strconv"
 	"strings"
 
 	"chancery/hsmstore/hsmconfig"
@@ -29,21 +27,11 @@ func IsSerial(s string) bool {
 	return err == nil && len(b) > 0 && len(b) <= 20 && b[0] != 0 && s == strings.ToLower(s)
 }
 
-// isACMEID reports whether s can be the ID of an order, an account or an external account key: 16 bytes in base64url.
-func isACMEID(s string) bool {
+// IsACMEID reports whether s can be the ID of an order, an account or an external account key: 16 bytes in base64url.
+func IsACMEID(s string) bool {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	return err == nil && len(b) == 16 && len(s) == 22
 }
 
 // isHSMName reports whether s can be the name of a member, key, backup recipient or issuer.
 func isHSMName(s string) bool { return hsmconfig.CheckName("", s) == nil }
-
-// isIndex reports whether s is the index of a ledger entry, as the decimal serials of our certificates are.
-func isIndex(s string) bool {
-	n, err := strconv.ParseUint(s, 10, 63)
-	return err == nil && number(n) == s
-}
-
-func oneOf(words ...string) func(string) bool {
-	return func(s string) bool { return slices.Contains(words, s) }
-}

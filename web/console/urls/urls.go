@@ -1,4 +1,4 @@
-// Package urls builds every URL of the console, and keeps the table of return addresses ([Return]).
+// Package urls builds every URL of the console, and checks return addresses ([Return]).
 //
 // html/template protects href and action, but treats hx-get and similar attributes as plain text. So handlers and templates
 // take their URLs only from here, where every value is encoded: urls.Keys.Show(name), or {{url.Keys.Show .Name}}.
@@ -25,6 +25,17 @@ func join(segments ...string) Path {
 		segments[i] = neturl.PathEscape(s)
 	}
 	return Path(root + strings.Join(segments, "/"))
+}
+
+// FromPattern fills in the pattern of a route, such as /console/keys/{name}, with the value of each wildcard.
+func FromPattern(pattern string, value func(wildcard string) string) Path {
+	segments := strings.Split(strings.TrimPrefix(pattern, root), "/")
+	for i, segment := range segments {
+		if strings.HasPrefix(segment, "{") {
+			segments[i] = value(strings.Trim(segment, "{}"))
+		}
+	}
+	return join(segments...)
 }
 
 // Manual is a cited page or section of the manual, such as docs/operating/backup.md#test-a-backup.

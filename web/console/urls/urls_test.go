@@ -1,7 +1,7 @@
 package urls_test
 
 import (
-	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"chancery/test/kit/expect"
@@ -12,32 +12,35 @@ import (
 func TestURLBuilder(t *testing.T) {
 	got := urls.Certificates.Search(`x&role=admin#"'<>`, 7)
 	expect.Equal(t, "the URL of a search", got, `/console/certificates?before=7&q=x%26role%3Dadmin%23%22%27%3C%3E`)
-
-	for in, want := range map[string]string{
-		"": "/console/", "hsm": "/console/hsm", "certificate:4f2a": "/console/certificates/4f2a",
-		"revoke:4f2a": "/console/certificates/4f2a/revoke", "entry:12": "/console/ledger/12",
-		"//evil.example": "/console/", "https://evil.example": "/console/", "certificate:../../x": "/console/",
-		"certificate:4F2A": "/console/", "entry:-1": "/console/", "entry:1/../..": "/console/", "hsm:x": "/console/hsm/x",
-		"hsm:x drain": "/console/hsm/x/drain", "hsm:x y": "/console/", "hsm:../x": "/console/", "keys:x/../y": "/console/",
-		"cas:x": "/console/", "backups:x": "/console/", "javascript:alert(1)": "/console/",
-	} {
-		if got := string(urls.ParseReturn(in).Path()); got != want {
-			t.Errorf("%q leads to %s, want %s", in, got, want)
-		}
-	}
 }
 
-// Every page is its own return address, and what is not a page returns to the nearest one above it.
-func TestReturnAddresses(t *testing.T) {
-	for from, want := range map[string]string{
-		"hsm/a/drain": "hsm/a/drain", "hsm/live": "hsm", "hsm/a/live": "hsm/a", "keys/k/describe": "keys/k",
-		"cas/c/drill/begin": "cas/c/drill", "policies/profile/p/edit": "policies/profile/p/edit",
-		"policies/profile/p/ask": "policies/profile/p", "ledger/7/proof": "ledger/7", "ledger/x": "ledger",
-		"certificates/revoke?q=a+%2F%2Fb": "certificates/revoke?q=a+%2F%2Fb", "hsm/a%20b": "hsm", "nothing/at/all/here/either": "",
+func TestFromPatternEscapesValues(t *testing.T) {
+	got := urls.FromPattern("/console/keys/{name}/stop", func(string) string { return "../a?b" })
+	expect.Equal(t, "the path", got, "/console/keys/..%2Fa%3Fb/stop")
+}
+
+func TestReturnAddressIsAlwaysAPage(t *testing.T) {
+	var pages urls.ReturnPages
+	pages.Add("/console/keys", true, "")
+	pages.Add("/console/keys/live", false, "")
+	pages.Add("/console/keys/{name}", true, "")
+	pages.Add("/console/keys/search", true, urls.KeepSearch)
+	pages.Add("/console/keys/revoke", true, urls.KeepTicked)
+
+	const overview = "/console/"
+	for address, want := range map[string]urls.Path{
+		"keys": "/console/keys", "keys/a": "/console/keys/a", "keys:a": "/console/keys/a",
+		"keys/search:a&b=c": "/console/keys/search?q=a%26b%3Dc", "keys/search:" + strings.Repeat("a", 3000): overview,
+		"keys/revoke:a,b": "/console/keys/revoke?id=a&id=b", "keys/revoke:a,b&c": "/console/keys/revoke",
+		"keys/revoke:" + strings.Repeat("a,", urls.MaxTicked) + "a": "/console/keys/revoke",
+
+		"": overview, "nothing": overview, "keys/live": overview, "keys/a:b": overview, "keys/": overview, "/console/keys": overview,
+		"keys/..": overview, "keys/.": overview, "keys/%2e%2e": overview, "keys/a?b": overview, "keys/a#b": overview,
+		"keys/a\r\nb": overview, `keys/\evil.example`: overview, "//evil.example": overview, "https://evil.example": overview,
+		"keys:x/../y": overview, "javascript:alert(1)": overview,
 	} {
-		address := urls.ReturnTo(httptest.NewRequest("GET", "/console/"+from, nil).URL).String()
-		if got := string(urls.ParseReturn(address).Path()); got != "/console/"+want {
-			t.Errorf("%s returns by %q to %s", from, address, got)
+		if got := pages.Parse(address).Path(); got != want {
+			t.Errorf("Parse(%q) leads to %s, want %s", address, got, want)
 		}
 	}
 }
