@@ -27,7 +27,7 @@ var central = []struct{ packages, why string }{
 	{"ops/...", "what spans features loops over their declarations, so that it cannot forget one"},
 	{"dbstore", "a feature's SQL is in its noun"},
 	{"web web/problem", "the edge treats the routes and errors of all features alike"},
-	{"web/console/kit web/console/urls", "the frame of the console is the same for all pages"},
+	{"web/console/kit web/console/urls web/console/services", "the frame of the console is the same for all pages"},
 	{
 		"web/console/policies web/console/approvals web/console/overview web/console/connect web/console/cas",
 		"pages that every CA has show what the features declare",

@@ -28,6 +28,7 @@ import (
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 )
 
 // tab is one browser context with its own cookies that collects everything that a
@@ -189,13 +190,7 @@ func withSessions(t *testing.T, f *Fixture) http.Handler {
 func serveFilled(t *testing.T) (*Fixture, string) {
 	f := Busy(t, func(f *Fixture, c *Backend) {
 		f.Now, c.Dev, c.Now, c.RevokeAlone = time.Now().UTC(), true, time.Now, 20
-		find := c.Ledger.Find
-		c.Ledger.Find = func(ctx context.Context, below uint64, filter audit.Filter, limit int) (audit.FoundPage, error) {
-			if filter.Actor == "acme:4821" && below > 100 { // as if the time were up
-				return audit.FoundPage{Next: max(100, min(below, 200)-50), Looked: 50}, nil
-			}
-			return find(ctx, below, filter, limit)
-		}
+		c.AuditLog = slowSearch{c.AuditLog}
 	})
 
 	srv := httptest.NewServer(withSessions(t, f))
@@ -443,4 +438,14 @@ func TestBrowserLeavesALivePage(t *testing.T) {
 	if at := get(t, tb, chromedp.Location()); !strings.HasSuffix(at, "?followed") {
 		t.Errorf("the link led to %s", at)
 	}
+}
+
+// slowSearch interrupts the search for one actor, as if the time were up.
+type slowSearch struct{ services.AuditLog }
+
+func (s slowSearch) FindQuickly(ctx context.Context, below uint64, filter audit.Filter, limit int) (audit.FoundPage, error) {
+	if filter.Actor == "acme:4821" && below > 100 {
+		return audit.FoundPage{Next: max(100, min(below, 200)-50), Looked: 50}, nil
+	}
+	return s.AuditLog.FindQuickly(ctx, below, filter, limit)
 }

@@ -4,7 +4,8 @@
 //
 // The console is the list of its faces. A face (package certificates, keys, cas, …) keeps the handlers, templates and texts of
 // one noun in one folder, and declares its routes, permissions and menu items in a [kit.Table]. A face that is not passed to
-// [New] does not exist. Package kit has what all faces share, and package urls builds every URL.
+// [New] does not exist. Package kit has what all faces share, package services what they need from the server, and package
+// urls builds every URL. Package wiring lists the faces that every CA has.
 //
 // Every request takes the same steps (serve.go): security headers, the route, the origin of a POST, the session, the
 // permission, the form and its token, and the step-up for dangerous acts. The handler then answers or returns an error, which
@@ -60,7 +61,8 @@ type Config struct {
 }
 
 // Face is the part of the console that deals with one noun: a pointer to a struct whose exported fields are its dependencies.
-// Each string, pointer, function and interface among them must be set, unless it is tagged `optional:"true"`.
+// It usually embeds services.Core. Each string, pointer, function and interface among them must be set, unless it is
+// tagged `optional:"true"`.
 type Face interface {
 	Table() kit.Table
 }

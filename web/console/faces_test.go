@@ -8,15 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/cmd/features"
-	"chancery/ops/requests"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/bodies"
 	"chancery/web/console"
-	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/serviceaccounts"
+	"chancery/web/console/signin"
 )
 
 // A face that is not given has no routes and no menu item, and one that lacks a dependency is refused.
@@ -24,9 +22,8 @@ func TestFaces(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock, Describer: f.Describer()}
-	drafts := &approvals.Drafts{Board: f.Board, Acts: requests.Declared(features.All()).Derive}
-	offers := features.All().Offers()
-	accounts := &serviceaccounts.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Scopes: f.Scopes(), Drafts: drafts, Offers: offers}
+	shared := f.Services(f.Backend)
+	accounts := &serviceaccounts.Pages{Core: shared.Core, Drafts: shared.Drafts()}
 	c, err := console.New(cfg, accounts)
 	if err != nil {
 		t.Fatal(err)
@@ -38,12 +35,13 @@ func TestFaces(t *testing.T) {
 	}
 	Has(t, v.Get("/console/keys"), 404)
 
-	weak := f.Backend
-	weak.Secret = weak.Secret[:31]
+	incomplete := *shared.Core
+	incomplete.Recorder = nil
+	weak := &signin.Pages{Core: shared.Core, Sessions: cfg.Sessions, Secret: f.Backend.Secret[:31], Now: f.Clock}
 	for want, face := range map[string]console.Face{
-		"serviceaccounts.Pages.Machines": &serviceaccounts.Pages{},
-		"ledger.Reader.Head":             &ledger.Pages{Ledger: &ledger.Reader{}, Members: f.Cluster.Members},
-		"Secret":                         f.Faces(weak, cfg.Sessions)[0],
+		"serviceaccounts.Pages.Core": &serviceaccounts.Pages{},
+		"services.Core.Recorder":     &ledger.Pages{Core: &incomplete, Ledger: shared.Reader()},
+		"Secret":                     weak,
 	} {
 		if _, err := console.New(cfg, face); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("New without %s = %v, want an error that names it", want, err)

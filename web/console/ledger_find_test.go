@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
+	"chancery/web/console/services"
 )
 
 // The search in the ledger finds by each of its fields, and pages reach everything once.
@@ -64,11 +65,7 @@ func TestExplorer(t *testing.T) {
 // A search that continues on its own asks a few times a second at most: browsers stop a page that changes its address more
 // often (100 times in 30 s).
 func TestSearchGoesOnCalmly(t *testing.T) {
-	f := Filled(t, func(_ *Fixture, c *Backend) {
-		c.Ledger.Find = func(_ context.Context, below uint64, _ audit.Filter, _ int) (audit.FoundPage, error) {
-			return audit.FoundPage{Looked: 10, Next: below - 10}, nil
-		}
-	})
+	f := Filled(t, func(_ *Fixture, c *Backend) { c.AuditLog = findsNothing{c.AuditLog} })
 
 	v := f.As(t, "ada")
 	Has(t, v.Get("/console/ledger/find?before=90&actor=nobody"), 200, "before=80") // a page is there at once
@@ -107,4 +104,11 @@ func TestSearchOffersNoOlderEntriesIfAllMatchesAreShown(t *testing.T) {
 	v := Filled(t).As(t, "ada")
 	const belowTheOnlyMatch = "/console/ledger/find?op=key-generate&before=1&counted=1&shown=1"
 	Has(t, v.Get(belowTheOnlyMatch, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")), 200, "data-all-shown", ": 1<")
+}
+
+// findsNothing looks at ten entries in each search.
+type findsNothing struct{ services.AuditLog }
+
+func (findsNothing) FindQuickly(_ context.Context, below uint64, _ audit.Filter, _ int) (audit.FoundPage, error) {
+	return audit.FoundPage{Looked: 10, Next: below - 10}, nil
 }

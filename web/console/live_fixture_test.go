@@ -23,6 +23,7 @@ import (
 	"chancery/test/kit/await"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/readydb"
+	"chancery/web/console/services"
 )
 
 // liveConsole is a console on a real ledger, database and board, served as http://localhost.
@@ -87,10 +88,8 @@ func newLiveConsole(t *testing.T) *liveConsole {
 		c.Now, c.Dev, c.Secret, c.PublicURL = time.Now, true, secret, h.base
 		c.Board, c.Enrolments, c.Sessions = h.board, h.links, h.db.Sessions(h.ledger)
 		c.Machines = &admin.Machines{Ledger: h.ledger, Storage: h.db.ServiceAccounts(), Board: h.board}
-		c.Session, c.Refused = h.ledger.Session, h.ledger.Refused
-		c.Expiring, c.Ledger.RequestOfGrant = h.db.People().ProposalsExpiring, h.db.People().ProposalOfGrant
-		c.Ledger.Head, c.Ledger.Entries = h.ledger.Head, h.db.Leaves
-		c.Ledger.Checkpoint = func(context.Context) (string, error) { return "", audit.ErrNotFound }
+		c.Recorder, c.Entries, c.RequestIndex = h.ledger, h.db, h.db.People()
+		c.AuditLog = withoutCheckpoint{c.AuditLog}
 	})
 
 	srv.Config.Handler = withSessions(t, h.Fixture)
@@ -161,3 +160,7 @@ func (h *liveConsole) settled(id string, want admin.State) (a *admin.Approval) {
 	})
 	return a
 }
+
+type withoutCheckpoint struct{ services.AuditLog }
+
+func (withoutCheckpoint) Checkpoint(context.Context) (string, error) { return "", audit.ErrNotFound }

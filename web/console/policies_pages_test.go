@@ -17,7 +17,7 @@ import (
 	"chancery/ops/requests"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
-	"chancery/web/console/serviceaccounts"
+	"chancery/web/console/services"
 )
 
 // A profile is written with a look at the certificate, kept as a draft, compared, and asked for.
@@ -182,7 +182,7 @@ func TestSigningPolicySaysWhomItRefuses(t *testing.T) {
 }
 
 // signer has one service account, which may sign with any key.
-type signer struct{ serviceaccounts.Registry }
+type signer struct{ services.Machines }
 
 func (signer) List(context.Context) ([]admin.Machine, error) {
 	return []admin.Machine{

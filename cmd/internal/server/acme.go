@@ -13,6 +13,7 @@ import (
 	"chancery/web"
 	"chancery/web/console"
 	acmepages "chancery/web/console/acme"
+	"chancery/web/console/wiring"
 	acmerest "chancery/web/rest/acme"
 )
 
@@ -21,9 +22,9 @@ func (s *servingCA) buildACME(ctx context.Context) (_ servedFeature, err error) 
 		return servedFeature{}, err
 	}
 
-	faces := func(*consoleParts) ([]web.Face, []console.Face) {
+	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
 		api := []web.Face{&acmerest.Face{Records: s.db.ACME(), Office: s.acme.Office}}
-		return api, []console.Face{&acmepages.Pages{Records: s.db.ACME(), Office: s.acme.Office, Policies: s.policies.InForce}}
+		return api, []console.Face{&acmepages.Pages{Core: shared.Core, Records: s.db.ACME(), Office: s.acme.Office}}
 	}
 	return servedFeature{Running: s.acme.Running(), faces: faces}, nil
 }

@@ -17,34 +17,17 @@ import (
 	"chancery/internal/exit"
 	"chancery/ops/requests"
 	"chancery/web/console"
-	"chancery/web/console/account"
-	"chancery/web/console/algorithms"
-	"chancery/web/console/approvals"
-	"chancery/web/console/backups"
-	"chancery/web/console/cas"
-	"chancery/web/console/certificates"
-	"chancery/web/console/connect"
 	"chancery/web/console/devmode"
-	"chancery/web/console/endpoints"
-	"chancery/web/console/evidence"
-	"chancery/web/console/hsms"
-	"chancery/web/console/issue"
-	"chancery/web/console/keys"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
-	"chancery/web/console/logins"
-	"chancery/web/console/officers"
-	"chancery/web/console/overview"
-	"chancery/web/console/policies"
-	"chancery/web/console/serviceaccounts"
-	"chancery/web/console/settings"
+	"chancery/web/console/services"
 	"chancery/web/console/signin"
-	"chancery/web/console/use"
+	sshpages "chancery/web/console/ssh"
+	"chancery/web/console/wiring"
 	"chancery/web/landing"
 )
 
 // newConsole builds the console from the pages that every CA has, and those of the features.
-func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (*console.Console, error) {
+func (s *servingCA) newConsole(ctx context.Context, shared *wiring.Services, ofFeatures []console.Face) (*console.Console, error) {
 	consoleSecret, err := s.setting(ctx, "console-secret", func() ([]byte, error) { return random(32), nil })
 	if err != nil {
 		return nil, err
@@ -55,12 +38,8 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
 	}
 
-	store := s.db.Sessions(s.ledger)
-	sessions := &kit.Sessions{Store: store, Rosters: s.board.Rosters, Lineage: s.authority.Registry}
-	entrance := &signin.Pages{
-		Sessions: sessions, Board: s.board, Enrolments: s.enrolments, Secret: consoleSecret,
-		Record: s.ledger.Session, Refused: s.ledger.Refused, Now: time.Now,
-	}
+	sessions := &kit.Sessions{Store: s.db.Sessions(s.ledger), Rosters: s.board.Rosters, Lineage: s.authority.Registry}
+	entrance := &signin.Pages{Core: shared.Core, Sessions: sessions, Secret: consoleSecret, Now: time.Now}
 	if provider != nil { // a nil pointer in an interface would count as a provider
 		sessions.Provider, entrance.Provider = provider, provider
 		s.logins.Provider = provider
@@ -68,9 +47,9 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 
 	cfg := console.Config{
 		Sessions: sessions, Bodies: s.bodies, PublicURL: s.cfg.PublicURL, Shell: s.shell(s.landing), Dev: s.dev, Log: s.log,
-		Features: s.on, Describer: s.describer(),
+		Features: s.on, Describer: shared.Describer,
 	}
-	faces := slices.Concat(s.consoleFaces(store), ofFeatures, []console.Face{entrance})
+	faces := slices.Concat(shared.Parts(), ofFeatures, []console.Face{entrance})
 	if s.shortcuts != nil {
 		entrance.Admit = s.shortcuts.admit
 		faces = append(faces, &devmode.Pages{Approve: s.shortcuts.Approve})
@@ -95,104 +74,51 @@ func (s *storage) shell(page landing.Page) kit.Shell {
 	return shell
 }
 
-// consoleParts are what many pages share.
-type consoleParts struct {
-	drafts  *approvals.Drafts
-	entries *ledger.Reader
+// consoleServices returns the services behind the pages of the console.
+func (s *servingCA) consoleServices() *wiring.Services {
+	core := &services.Core{
+		RA: s.ra(), Authority: s.authority, Registry: s.authority.Registry, Inventory: s.authority.Inventory,
+		Catalog:    &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write},
+		SavedViews: s.db.Sessions(s.ledger), CRLs: s.crls, Rotations: s.planner, Reports: s.authority.Archive, Drills: s.drills,
+		Renewals: s.acme.Office, Orders: acme.OrderSearch(s.db.ACME().ACMESearchOrders),
+		SSHNames: sshpages.Names{Certificates: s.db.SSHCertificates()}, Watcher: s.endpoints, Algorithms: s.algorithms,
+
+		Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
+		Keys: s.keyLife(), Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, OpenPGP: s.files, Usage: keyUsage{s},
+		Backups: s.hsm.Backups, KeyBackups: s.db.Cluster(), Manifests: s.backups(),
+
+		Board: s.board, Acts: requests.Declared(features.All()), RequestIndex: s.db.People(), ReleaseReviews: s.releases,
+		Describer: s.describer(), Policies: s.policies, PolicyPlanner: s.policyActs(), Connections: s.connections,
+		Enrolments: s.enrolments, Logins: s.logins, Machines: s.machines,
+
+		Recorder: s.ledger, Entries: s.db, Intents: s.db.Uses(), AuditLog: s.auditLog, AuditTasks: s.auditTasks,
+		Health: s.health, Node: s.service(),
+
+		Features: features.All(), On: s.on, ACMEDirectory: s.cfg.PublicURL + "/acme/directory",
+		NoticeTargets: s.cfg.NoticeSummaries(), ExportCAKeys: s.cfg.HSM.ExportCAKeys,
+	}
+	return &wiring.Services{Core: core, Signer: s.files, Cipher: s.sealer, Encryption: s.sealer.Inventory()}
 }
 
-func (s *servingCA) consoleParts() *consoleParts {
-	entries := &ledger.Reader{
-		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.auditLog.Checkpoint, Proof: s.auditLog.CosignedProof,
-		Find: s.auditLog.FindQuickly, Closing: s.db.Uses().Closing, Accounts: s.machines.List, Keys: s.hsm.Keys,
-		Certificate: s.authority.Inventory.Certificate, SSHCertificate: s.db.SSHCertificates().BySerial,
-		Rosters: s.board.Rosters, Request: s.board.Show, RequestOfGrant: s.db.People().ProposalOfGrant, Enrolments: s.enrolments.List,
-	}
-	return &consoleParts{drafts: &approvals.Drafts{Board: s.board, Acts: requests.Declared(features.All()).Derive}, entries: entries}
+// keyUsage implements [services.Usage].
+type keyUsage struct{ *servingCA }
+
+func (u keyUsage) KeyInUse(name string) string { return u.keyInUse(name) }
+
+func (u keyUsage) HasSigned(ctx context.Context) (bool, error) {
+	found, _, err := u.files.Newest(ctx, 0, 1, func(string) bool { return true })
+	return len(found) > 0, err
 }
 
-// consoleFaces lists the parts of the console that belong to no feature.
-func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
-	parts := s.consoleParts()
-	drafts := parts.drafts
-	entries := parts.entries
-	catalog := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write}
-	activity := &hsms.Activity{}
-	scopes := &officers.Scopes{Issuers: s.authority.Registry.Issuers, Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys}
-
-	return []console.Face{
-		&overview.Pages{
-			Cluster: s.hsm, Certificates: s.authority.Inventory, Board: s.board,
-			FailedOrders: acme.OrderSearch(s.db.ACME().ACMESearchOrders).FailedLately,
-			Health:       s.health, Catalog: catalog, Enrolments: s.enrolments.List,
-			ACMEDirectory: s.cfg.PublicURL + "/acme/directory", First: s.firstUses(),
-		},
-		&certificates.Pages{
-			RA: s.ra(), Inventory: s.authority.Inventory, SavedViews: views,
-			Ledger: entries, Drafts: drafts, Catalog: catalog,
-		},
-		&issue.Pages{RA: s.ra(), Registry: s.authority.Registry, Catalog: catalog, Drafts: drafts},
-		&endpoints.Pages{Watcher: s.endpoints, Append: s.ledger.Append},
-		&algorithms.Pages{Report: s.algorithms.Report},
-		&hsms.Pages{
-			Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
-			Activity: activity, Ledger: entries, Drafts: drafts,
-		},
-		&keys.Pages{
-			Life: s.keyLife(), Cluster: s.hsm, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports,
-			Encryption: s.sealer.Inventory().Show, InUse: s.keyInUse, OpenPGPKey: s.files.OpenPGPKey, Machines: s.machines.List,
-			Backups: s.db.Cluster().BackupHolders, ExportCAKeys: s.cfg.HSM.ExportCAKeys,
-			Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts,
-		},
-		&cas.Pages{
-			Issuers: s.authority.Registry.Issuers, CRL: s.crls.CRL, Rotation: s.planner.Rotation,
-			Drills: s.drills, Report: s.authority.Archive.Report, Renewals: s.acme.Office,
-			Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys, Members: s.hsm.Members, Ledger: entries, Drafts: drafts,
-		},
-		&backups.Pages{
-			Backups: s.hsm.Backups, Health: s.health.Report, Manifest: s.backups().Manifest, Ledger: entries, Drafts: drafts,
-			Configured: s.tokens().backupNames, Candidate: s.tokens().BackupCandidate,
-		},
-		&policies.Pages{
-			Policies: s.policies, Preview: s.authority.Preview, Plan: s.policyActs().Plan, Signers: s.describer(), Drafts: drafts,
-			Issuers: s.authority.Registry.Issuers, Keys: s.hsm.Keys, Machines: s.machines.List,
-			Kinds: policyKinds(), Withheld: features.All().WithheldProfiles(s.on),
-		},
-		&ledger.Pages{Ledger: entries, Keys: s.keyLife().List, Members: s.hsm.Members, Replacement: s.auditLog.Replacement},
-		&evidence.Pages{Tasks: s.auditTasks},
-		&approvals.Pages{
-			Board: s.board, Expiring: s.db.People().ProposalsExpiring, Drafts: drafts, Ledger: entries,
-			HasChecked: s.releases.HasReviewedAll, Mismatches: s.releases.Mismatches,
-		},
-		&officers.Pages{Ledger: entries, Rosters: s.board.Rosters, Enrolments: s.enrolments, Scopes: scopes, Drafts: drafts},
-		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: s.machines, Keys: s.hsm.Keys, Scopes: scopes, Drafts: drafts},
-		&connect.Pages{Features: features.All(), On: s.on, Planner: s.connections, Keys: s.hsm.Keys, Request: s.board.Show, Drafts: drafts},
-		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
-		&settings.Pages{Service: s.service(), Targets: s.cfg.NoticeSummaries()},
-		&logins.Pages{Logins: s.logins, Refused: s.ledger.Refused},
-		&account.Pages{Board: s.board, Enrolments: s.enrolments, Drafts: drafts},
-	}
-}
-
-// firstUses answers the overview's checklist.
-func (s *servingCA) firstUses() *overview.FirstUses {
-	signed := func(ctx context.Context) (bool, error) {
-		found, _, err := s.files.Newest(ctx, 0, 1, func(string) bool { return true })
-		return len(found) > 0, err
-	}
-
-	encrypted := func(ctx context.Context) (bool, error) {
-		for _, k := range s.hsm.Keys() {
-			if k.Purpose != audit.PurposeSealing {
-				continue
-			}
-			_, err := s.db.Encryption().LastCreating(ctx, sha256.Sum256(k.SPKI), audit.AllEntries)
-			if !errors.Is(err, audit.ErrNotFound) {
-				return err == nil, err
-			}
+func (u keyUsage) HasEncrypted(ctx context.Context) (bool, error) {
+	for _, k := range u.hsm.Keys() {
+		if k.Purpose != audit.PurposeSealing {
+			continue
 		}
-		return false, nil
+		_, err := u.db.Encryption().LastCreating(ctx, sha256.Sum256(k.SPKI), audit.AllEntries)
+		if !errors.Is(err, audit.ErrNotFound) {
+			return err == nil, err
+		}
 	}
-
-	return &overview.FirstUses{Signed: signed, Encrypted: encrypted}
+	return false, nil
 }

@@ -18,6 +18,7 @@ import (
 	"chancery/web"
 	"chancery/web/console"
 	devicespages "chancery/web/console/devices"
+	"chancery/web/console/wiring"
 	devicesrest "chancery/web/rest/devices"
 )
 
@@ -41,12 +42,9 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 	scepServer := &scep.Server{Devices: s.devices, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID}
 	estServer := &est.Server{Devices: s.devices, Registry: s.authority.Registry}
 
-	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
+	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
 		api := []web.Face{&devicesrest.Face{Devices: s.devices}}
-		pages := &devicespages.Pages{
-			Devices: s.devices, Certificates: s.authority.Inventory.Certificates, Refusals: s.workloads.Refusals,
-			Planner: s.connections, Drafts: parts.drafts,
-		}
+		pages := &devicespages.Pages{Core: shared.Core, Devices: s.devices, Refusals: s.workloads.Refusals, Drafts: shared.Drafts()}
 		return api, []console.Face{pages}
 	}
 	node := devices.Node{

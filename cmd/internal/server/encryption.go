@@ -11,6 +11,7 @@ import (
 	"chancery/web/compat/xks"
 	"chancery/web/console"
 	encryptionpages "chancery/web/console/encryption"
+	"chancery/web/console/wiring"
 	encryptionrest "chancery/web/rest/encryption"
 )
 
@@ -42,7 +43,7 @@ func (s *openCA) protectsData(name string) string {
 }
 
 func (s *servingCA) buildEncryption(context.Context) (servedFeature, error) {
-	faces := func(*consoleParts) ([]web.Face, []console.Face) {
+	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
 		backend := s.gateway()
 		api := []web.Face{
 			&encryptionrest.Face{
@@ -53,7 +54,7 @@ func (s *servingCA) buildEncryption(context.Context) (servedFeature, error) {
 		}
 
 		pages := &encryptionpages.Pages{
-			Life: s.keyLife(), Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.auditLog.FreshUseBundle,
+			Core: shared.Core, Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.auditLog.FreshUseBundle,
 			NewToken: s.machines.NewToken,
 		}
 		return api, []console.Face{pages}

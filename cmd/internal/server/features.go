@@ -10,6 +10,7 @@ import (
 	"chancery/kms"
 	"chancery/web"
 	"chancery/web/console"
+	"chancery/web/console/wiring"
 )
 
 // servedFeature is a feature in a serving CA: what it declares itself, and its adapters.
@@ -17,7 +18,7 @@ type servedFeature struct {
 	feature.Running
 
 	// faces returns its parts of the REST API and of the console. It is called when the board and all features exist.
-	faces func(*consoleParts) ([]web.Face, []console.Face)
+	faces func(*wiring.Services) ([]web.Face, []console.Face)
 }
 
 // buildFeatures builds every feature. One may use the services of those before it.
@@ -75,10 +76,9 @@ func (s *servingCA) featuresOn() (on []feature.Running) {
 }
 
 // featureFaces returns the features' parts of the edge and of the console.
-func (s *servingCA) featureFaces() (api []web.Face, pages []console.Face) {
-	parts := s.consoleParts()
+func (s *servingCA) featureFaces(shared *wiring.Services) (api []web.Face, pages []console.Face) {
 	for _, f := range s.features {
-		ownAPI, ownPages := f.faces(parts)
+		ownAPI, ownPages := f.faces(shared)
 		for _, route := range f.Routes {
 			ownAPI = append(ownAPI, &web.Mount{Prefix: route.Prefix, Handler: route.Handler, Plain: route.Plain})
 		}

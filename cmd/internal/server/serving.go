@@ -87,8 +87,9 @@ func (s *openCA) serve(ctx context.Context, l listeners, page landing.Page, shor
 		return err
 	}
 
-	featureAPI, featurePages := serving.featureFaces()
-	pages, err := serving.newConsole(ctx, featurePages)
+	shared := serving.consoleServices()
+	featureAPI, featurePages := serving.featureFaces(shared)
+	pages, err := serving.newConsole(ctx, shared, featurePages)
 	if err != nil {
 		return err
 	}

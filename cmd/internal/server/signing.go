@@ -16,6 +16,7 @@ import (
 	"chancery/web"
 	"chancery/web/console"
 	signingpages "chancery/web/console/signing"
+	"chancery/web/console/wiring"
 	signingrest "chancery/web/rest/signing"
 )
 
@@ -32,7 +33,7 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 		Spool: signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes()), API: s.cfg.PublicURL,
 	})
 
-	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
+	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
 		api := []web.Face{
 			&signingrest.Signing{
 				Board: s.board, Keys: s.files, Signer: s.files, Releases: s.releases, Refused: s.ledger.Refused,
@@ -46,8 +47,8 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 		}
 
 		pages := &signingpages.Pages{
-			Signer: s.files, Examine: s.examineUpload(), Life: s.keyLife(), Requests: s.board.List, Ledger: parts.entries,
-			FileName: s.uploadName, Releases: s.releases, Request: s.board.Show,
+			Core: shared.Core, Signer: s.files, Examine: s.examineUpload(), FileName: s.uploadName,
+			Releases: s.releases, Ledger: shared.Reader(),
 		}
 		return api, []console.Face{pages}
 	}

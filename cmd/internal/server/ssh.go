@@ -10,6 +10,7 @@ import (
 	"chancery/web"
 	"chancery/web/console"
 	sshpages "chancery/web/console/ssh"
+	"chancery/web/console/wiring"
 	sshrest "chancery/web/rest/ssh"
 )
 
@@ -25,10 +26,10 @@ func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 	s.ssh = sshca.New(cfg)
 	s.otherKinds.service = s.ssh
 
-	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
+	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
 		rest := []web.Face{&sshrest.Face{Issuer: s.ssh, Inventory: s.ssh, CAs: s.ssh, HasKeys: sshca.AnyKey(s.hsm.Keys())}}
 		pages := &sshpages.Pages{
-			SSH: s.ssh, Invitations: s.devices, Refusals: s.workloads.Refusals, Planner: s.connections, Drafts: parts.drafts,
+			Core: shared.Core, SSH: s.ssh, Invitations: s.devices, Refusals: s.workloads.Refusals, Drafts: shared.Drafts(),
 		}
 		return rest, []console.Face{pages}
 	}

@@ -198,8 +198,8 @@ func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberCon
 			"the ceremony), no restart is needed", hsmstore.ErrNoMember, audit.Text(name, 64))
 }
 
-// backupNames returns the backup tokens that the configuration has now.
-func (t hsmTokens) backupNames() (names []string, err error) {
+// BackupNames returns the backup tokens that the configuration has now.
+func (t hsmTokens) BackupNames() (names []string, err error) {
 	cfg, err := t.reload()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)

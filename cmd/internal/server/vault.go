@@ -15,6 +15,7 @@ import (
 	"chancery/web/compat/vault"
 	"chancery/web/console"
 	authpages "chancery/web/console/auth"
+	"chancery/web/console/wiring"
 	authrest "chancery/web/rest/auth"
 )
 
@@ -24,7 +25,7 @@ func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 		Policies: s.policies, Accounts: s.db.ServiceAccounts(), KeyAt: s.sealer.KeyAt, Dev: s.dev, Now: time.Now,
 	})
 
-	faces := func(*consoleParts) ([]web.Face, []console.Face) {
+	faces := func(*wiring.Services) ([]web.Face, []console.Face) {
 		api := []web.Face{
 			&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(s.gateway()), Methods: []string{vault.MethodList}},
 			&authrest.Face{Workloads: s.workloads, Mounts: s.mounts.Mounts},

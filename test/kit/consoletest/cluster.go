@@ -191,7 +191,7 @@ func (c *fakeCluster) Done() []string {
 }
 
 // fakeTokens has one token that could join.
-type fakeTokens struct{}
+type fakeTokens struct{ f *Fixture }
 
 func (fakeTokens) Candidates(context.Context) ([]string, error) { return []string{"hsm-d"}, nil }
 
@@ -229,7 +229,7 @@ func (b fakeBackups) RecipientStatuses(context.Context) ([]hsmstore.RecipientSta
 	return []hsmstore.RecipientStatus{b.f.Backup.RecipientStatus, {RecipientRecord: old}}, nil
 }
 
-func (fakeBackups) Holders(context.Context, hsmstore.KeyID) ([]string, error) {
+func (fakeBackups) BackupHolders(context.Context, hsmstore.KeyID) ([]string, error) {
 	return []string{"far"}, nil
 }
 
@@ -285,7 +285,9 @@ func (fakeHierarchy) Rotation(_ context.Context, issuer string) ([]cas.RotationS
 }
 
 // fakeActs names the act of anything.
-func fakeActs(action string, parameters []byte) ([]string, error) {
+type fakeActs struct{}
+
+func (fakeActs) Derive(action string, parameters []byte) ([]string, error) {
 	return []string{fmt.Sprintf("%s %x", action, sha256.Sum256(parameters))}, nil
 }
 
@@ -306,7 +308,7 @@ func (l *fakeLedger) Leaves(ctx context.Context, from, to uint64, fn func(uint64
 	return l.entries(ctx, from, to, fn)
 }
 
-func (l *fakeLedger) find(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
+func (l *fakeLedger) FindQuickly(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
 	return audit.Find(ctx, l, l.Head().Size, below, f, limit, time.Second)
 }
 
@@ -336,4 +338,10 @@ func (l *fakeLedger) tree(size uint64) (stored []tlog.Hash, root tlog.Hash) {
 	}
 
 	return stored, root
+}
+
+func (fakeTokens) BackupNames() ([]string, error) { return []string{"spare"}, nil }
+
+func (t fakeTokens) BackupCandidate(_ context.Context, name string) (admin.RecipientParameters, error) {
+	return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, t.f.BackupFault
 }

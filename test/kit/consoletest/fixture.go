@@ -47,14 +47,12 @@ import (
 	"chancery/internal/refusal"
 	"chancery/ops/health"
 	"chancery/ops/ra"
-	"chancery/sshca"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
 	"chancery/web/bodies"
 	"chancery/web/console"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
-	"chancery/web/console/signin"
+	"chancery/web/console/services"
 )
 
 const origin = "ca.example/ledger/5f1e0b7a9c3d2e41"
@@ -301,7 +299,7 @@ func (l *fakeLedger) entries(_ context.Context, from, to uint64, fn func(uint64,
 	return nil
 }
 
-func (l *fakeLedger) closing(_ context.Context, intent uint64) (uint64, error) {
+func (l *fakeLedger) Closing(_ context.Context, intent uint64) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -313,7 +311,7 @@ func (l *fakeLedger) closing(_ context.Context, intent uint64) (uint64, error) {
 	return 0, audit.ErrNotFound
 }
 
-func (l *fakeLedger) checkpoint(context.Context) (string, error) {
+func (l *fakeLedger) Checkpoint(context.Context) (string, error) {
 	if l.Signed == 0 {
 		return "", audit.ErrNotFound
 	}
@@ -322,7 +320,7 @@ func (l *fakeLedger) checkpoint(context.Context) (string, error) {
 		origin, l.Signed, base64.StdEncoding.EncodeToString(root[:]), origin, base64.StdEncoding.EncodeToString(make([]byte, 75))), nil
 }
 
-func (l *fakeLedger) proof(ctx context.Context, index uint64) ([]byte, error) {
+func (l *fakeLedger) CosignedProof(ctx context.Context, index uint64) ([]byte, error) {
 	if index >= l.Signed {
 		return nil, fmt.Errorf("%w: no checkpoint covers entry %d yet", audit.ErrNotFound, index)
 	}
@@ -343,7 +341,7 @@ func (l *fakeLedger) proof(ctx context.Context, index uint64) ([]byte, error) {
 		out = append(out, base64.StdEncoding.EncodeToString(h[:])+"\n"...)
 	}
 
-	note, err := l.checkpoint(ctx)
+	note, err := l.Checkpoint(ctx)
 	return append(append(out, '\n'), note...), err
 }
 
@@ -405,15 +403,6 @@ func (f *Fixture) Clock() time.Time { f.mu.Lock(); defer f.mu.Unlock(); return f
 // Advance moves the clock.
 func (f *Fixture) Advance(d time.Duration) { f.mu.Lock(); defer f.mu.Unlock(); f.Now = f.Now.Add(d) }
 
-func (f *Fixture) recordSession(_ context.Context, s audit.Session) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.LedgerErr == nil {
-		f.Recorded = append(f.Recorded, s)
-	}
-	return f.LedgerErr
-}
-
 // NewFixture makes a console on an empty backend.
 func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	t.Helper()
@@ -427,24 +416,17 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	f.Cluster = &fakeCluster{f: f, stats: map[string]hsmstore.MemberStats{}}
 
 	cfg := Backend{
-		Drills:       &FakeDrills{},
-		Certificates: f.CA,
-		Ledger: &ledger.Reader{
-			Keys: f.Cluster.Keys, Head: f.Ledger.Head, Entries: f.Ledger.entries, Checkpoint: f.Ledger.checkpoint,
-			Proof: f.Ledger.proof, Find: f.Ledger.find, Closing: f.Ledger.closing, Certificate: f.CA.Certificate,
-			SSHCertificate: func(context.Context, sshca.Serial) (sshca.Certificate, error) {
-				return sshca.Certificate{}, audit.ErrNotFound
-			},
-			RequestOfGrant: func(context.Context, [32]byte) (string, error) { return "", audit.ErrNotFound },
-		},
+		Drills:        &FakeDrills{},
+		Certificates:  f.CA,
+		Recorder:      fakeRecorder{f},
+		Entries:       f.Ledger,
+		AuditLog:      f.Ledger,
 		Board:         f.Board,
-		Expiring:      f.Board.expiring,
+		RequestIndex:  f.Board,
 		Enrolments:    f.Enrolments,
 		Machines:      f.Machines,
 		Sessions:      f.Sessions,
 		Secret:        []byte("0123456789abcdef0123456789abcdef"),
-		Session:       f.recordSession,
-		Refused:       func(r audit.Refusal) { f.mu.Lock(); defer f.mu.Unlock(); f.Refused = append(f.Refused, r) },
 		ACMEDirectory: "https://ca.example:8443/acme/directory",
 		CertbotLine:   "certbot certonly --standalone --http-01-port 5002 --server https://ca.example:8443/acme/directory -d app.localhost",
 		PublicURL:     "https://ca.example:8443",
@@ -745,7 +727,7 @@ func (f *Fixture) As(t testing.TB, officer string) *Visitor {
 }
 
 // Session opens a session and returns what the browser has of it.
-func (f *Fixture) Session(t testing.TB, board signin.Board, into kit.SessionStore, officer string) string {
+func (f *Fixture) Session(t testing.TB, board services.Board, into kit.SessionStore, officer string) string {
 	t.Helper()
 
 	h, err := board.Rosters(t.Context())

@@ -181,7 +181,10 @@ func (c fakeCatalog) Walk(_ context.Context, now time.Time, fn func(issuer, prof
 	return nil
 }
 
-func (f *Fixture) algorithms(ctx context.Context, who admin.Principal) (*algorithms.Report, error) {
+type fakeAlgorithms struct{ f *Fixture }
+
+func (a fakeAlgorithms) Report(ctx context.Context, who admin.Principal) (*algorithms.Report, error) {
+	f := a.f
 	if f.Counting {
 		return nil, algorithms.ErrCounting
 	}

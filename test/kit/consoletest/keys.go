@@ -5,6 +5,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/kms"
 	"chancery/ops/keys"
 	"chancery/test/fake/fakesealing"
 )
@@ -17,14 +18,20 @@ func (f *Fixture) keyLife() keys.Service {
 	return life
 }
 
-func keyInUse(name string) string {
+type fakeUsage struct{}
+
+func (fakeUsage) HasSigned(context.Context) (bool, error) { return true, nil }
+
+func (fakeUsage) HasEncrypted(context.Context) (bool, error) { return true, nil }
+
+func (fakeUsage) KeyInUse(name string) string {
 	if name == "issuing" {
 		return "it is the key of the issuer issuing"
 	}
 	return ""
 }
 
-func openPGPKey(context.Context, string, string) ([]byte, error) {
+func (*fakeSigning) OpenPGPKey(context.Context, string, string) ([]byte, error) {
 	return []byte("-----BEGIN PGP PUBLIC KEY BLOCK-----"), nil
 }
 
@@ -48,4 +55,10 @@ func (f *Fixture) addPlainKeys() {
 		}
 		f.Keys = append(f.Keys, k)
 	}
+}
+
+type fakeEncryption struct{}
+
+func (fakeEncryption) Show(ctx context.Context, name string) (kms.Description, error) {
+	return fakesealing.Service{}.Describe(ctx, name)
 }

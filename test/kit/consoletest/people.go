@@ -466,7 +466,7 @@ func (s *FakeSessions) Holds(text string) bool {
 	return false
 }
 
-func (b *fakeBoard) expiring(ctx context.Context, _, _ time.Time, _ uint64, limit int) (ids []string, err error) {
+func (b *fakeBoard) ProposalsExpiring(ctx context.Context, _, _ time.Time, _ uint64, limit int) (ids []string, err error) {
 	all, err := b.List(ctx, "")
 	for _, a := range all[:min(len(all), limit-1)] {
 		ids = append(ids, a.ID)

@@ -22,8 +22,6 @@ func (refusingSigner) Show(context.Context, string) (*signing.KeyView, error) {
 	return nil, signing.ErrNoKey
 }
 
-func yes(context.Context) (bool, error) { return true, nil }
-
 // Permitted limits every provisioner to one domain.
 func (*fakeOffice) Permitted(context.Context, acme.Binding) ([]string, error) {
 	return []string{"10.0.0.0/8", "lab.internal"}, nil

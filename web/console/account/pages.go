@@ -4,7 +4,6 @@ package account
 
 import (
 	"bytes"
-	"context"
 	"embed"
 	"net/http"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -21,17 +21,10 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Board is the part of *admin.Board that this face reads.
-type Board interface {
-	Rosters(ctx context.Context) (admin.History, error)
-	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Board      Board
-	Enrolments officers.Enrolments
-	Drafts     *approvals.Drafts
+	*services.Core
+	Drafts *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

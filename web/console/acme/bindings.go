@@ -107,7 +107,7 @@ func (pg *Pages) newBindingPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 func (pg *Pages) provisioners(r *kit.Request, chosen string) ([]kit.Choice, error) {
-	set, err := pg.Policies(r.Context())
+	set, err := pg.Policies.InForce(r.Context())
 	if err != nil {
 		return nil, err
 	}

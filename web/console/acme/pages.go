@@ -9,10 +9,10 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
-	"chancery/admin/policy"
 	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -47,9 +47,9 @@ type Office interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	Records  Records
-	Office   Office
-	Policies func(ctx context.Context) (*policy.Set, error) // those in force
+	*services.Core
+	Records Records
+	Office  Office
 }
 
 // Table returns what the face adds to the console.

@@ -2,16 +2,15 @@
 package algorithms
 
 import (
-	"context"
 	"embed"
 	"errors"
 	"net/http"
 
-	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/ops/algorithms"
 	"chancery/ops/opsapi"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -22,7 +21,7 @@ var bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
-	Report func(context.Context, admin.Principal) (*algorithms.Report, error)
+	*services.Core
 }
 
 // Table returns what the face adds to the console.
@@ -48,7 +47,7 @@ func (pageData) Number(n int) string { return kit.Thousands(uint64(n)) }
 
 // show is GET /console/algorithms.
 func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
-	report, err := pg.Report(r.Context(), r.Session.Principal)
+	report, err := pg.Algorithms.Report(r.Context(), r.Session.Principal)
 	if err != nil && !errors.Is(err, algorithms.ErrCounting) {
 		return err
 	}
@@ -72,7 +71,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
 
 // cbom is GET /console/algorithms/cbom.json.
 func (pg *Pages) cbom(w http.ResponseWriter, r *kit.Request) error {
-	report, err := pg.Report(r.Context(), r.Session.Principal)
+	report, err := pg.Algorithms.Report(r.Context(), r.Session.Principal)
 	if errors.Is(err, algorithms.ErrCounting) {
 		return kit.Redirect(w, urls.Algorithms.Page())
 	}

@@ -2,7 +2,6 @@ package approvals
 
 import (
 	"cmp"
-	"context"
 	"encoding/hex"
 	jsonv1 "encoding/json"
 	"errors"
@@ -13,28 +12,14 @@ import (
 	"chancery/admin/quorum"
 	"chancery/web/console/kit"
 	"chancery/web/console/passkey"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
-// Proposer is the part of *admin.Board that takes new requests.
-type Proposer interface {
-	Terms(ctx context.Context) (admin.Terms, error)
-	Rosters(ctx context.Context) (admin.History, error)
-	// Check refuses what Propose would, before anyone signs.
-	Check(ctx context.Context, a admin.Ask) error
-	// WithTerms adds to the parameters what a signer must know.
-	WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error)
-	// Room refuses a requester who has too many pending requests.
-	Room(ctx context.Context, requester string) error
-	// Propose verifies the officer's signature, and returns when the ledger entry is durable.
-	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
-}
-
 // Drafts is how any face lets the user review, sign and submit a request to the officers.
 type Drafts struct {
-	Board Proposer
-	// Acts derives the acts of an action from its parameters, as everybody who signs them does.
-	Acts func(action string, parameters []byte) ([]string, error)
+	Board services.Proposer
+	Acts  services.Acts
 
 	to      urls.Path // see SubmittedTo
 	vouched bool
@@ -160,7 +145,7 @@ func (dr *Drafts) Show(w http.ResponseWriter, r *kit.Request, page, action strin
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	acts, err := dr.Acts(action, canonical)
+	acts, err := dr.Acts.Derive(action, canonical)
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}

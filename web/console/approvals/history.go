@@ -79,7 +79,7 @@ func voters(a *admin.Approval, d quorum.Decision) kit.Untrusted {
 func (pg *Pages) eachRequest(ctx context.Context, p period, below uint64, visit func(a *admin.Approval, decided time.Time) bool) error {
 	const batch = 100
 	for {
-		ids, err := pg.Expiring(ctx, p.since, p.until.Add(quorum.MaxLifetime), below, batch)
+		ids, err := pg.RequestIndex.ProposalsExpiring(ctx, p.since, p.until.Add(quorum.MaxLifetime), below, batch)
 		if err != nil {
 			return err
 		}

@@ -8,12 +8,12 @@ package approvals
 import (
 	"context"
 	"embed"
-	"time"
 
 	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -22,27 +22,11 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Board is the part of *admin.Board on which officers decide.
-type Board interface {
-	Rosters(ctx context.Context) (admin.History, error)
-	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
-	Show(ctx context.Context, id string) (*admin.Approval, error)
-	Cancel(ctx context.Context, id string) (*admin.Approval, error)
-	// Vote verifies the officer's signature, and returns when the ledger entry is durable.
-	Vote(ctx context.Context, id string, v admin.Ballot) (*admin.Approval, error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Board Board
-	// Expiring lists the IDs of requests below a ledger entry (0: all) that expire in a period, newest first.
-	Expiring func(ctx context.Context, from, until time.Time, below uint64, limit int) ([]string, error)
-	Drafts   *Drafts
-	Ledger   *ledger.Reader
-	// HasChecked reports whether a person has checked all the files of a release in the console.
-	HasChecked func(ctx context.Context, a *admin.Approval, person string) (bool, error)
-	// Mismatches returns the files of a release that differ from an approver's copy.
-	Mismatches func(ctx context.Context, a *admin.Approval) ([]admin.Mismatch, error)
+	*services.Core
+	Drafts *Drafts
+	Ledger *ledger.Reader
 }
 
 // find returns the request in the path, if the user may see it.
@@ -62,7 +46,7 @@ func (pg *Pages) lacksCheck(ctx context.Context, a *admin.Approval, person strin
 	if !a.NeedsCheck {
 		return false, nil
 	}
-	checked, err := pg.HasChecked(ctx, a, person)
+	checked, err := pg.ReleaseReviews.HasReviewedAll(ctx, a, person)
 	return !checked, err
 }
 

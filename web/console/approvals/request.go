@@ -255,7 +255,7 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 		return proposalData{}, err
 	}
 
-	mismatches, err := pg.Mismatches(ctx, a)
+	mismatches, err := pg.ReleaseReviews.Mismatches(ctx, a)
 	if err != nil {
 		return proposalData{}, err
 	}

@@ -15,7 +15,7 @@ func (pg *Pages) downloadManifest(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 
-	m, err := pg.Manifest(ctx, r.PathValue("name"))
+	m, err := pg.Manifests.Manifest(ctx, r.PathValue("name"))
 	if err != nil {
 		return pg.tokenFailed(w, r, err)
 	}

@@ -3,17 +3,13 @@
 package backups
 
 import (
-	"context"
 	"embed"
 
-	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/hsmstore"
-	"chancery/hsmstore/hsmapi"
-	"chancery/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -22,24 +18,11 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Store keeps the backups of keys; *hsmstore.Backups is one.
-type Store interface {
-	RecipientStatuses(ctx context.Context) ([]hsmstore.RecipientStatus, error)
-	// VerifyBackup verifies every key on the recipient's token.
-	VerifyBackup(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Backups Store
-	Health  func(ctx context.Context) *health.Report
-	// Manifest records a manifest in the ledger and returns it with its proof.
-	Manifest func(ctx context.Context, name string) (hsmapi.BackupManifest, error)
-	// Configured names the tokens of hsm.backups, and Candidate examines one.
-	Configured func() ([]string, error)
-	Candidate  func(ctx context.Context, name string) (admin.RecipientParameters, error)
-	Ledger     *ledger.Reader
-	Drafts     *approvals.Drafts
+	*services.Core
+	Ledger *ledger.Reader
+	Drafts *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

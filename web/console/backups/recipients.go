@@ -64,7 +64,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 		return kit.ClusterFailure(err)
 	}
 
-	report := pg.Health(ctx)
+	report := pg.Health.Report(ctx)
 	facts := report.Facts
 	v := r.View("backups", "backups.title", nil)
 	d := backupsData{Answer: answer(v, facts), Refused: refused}
@@ -86,7 +86,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 		d.Recipients = append(d.Recipients, row)
 	}
 
-	configured, err := pg.Configured()
+	configured, err := pg.Tokens.BackupNames()
 	if err != nil { // the rest of the page is still true
 		d.Unreadable = kit.Untrusted(err.Error())
 	}
@@ -160,7 +160,7 @@ func (pg *Pages) recipientRow(ctx context.Context, v *kit.View, rec health.Recip
 		row.Missing = append(row.Missing, kit.Untrusted(name))
 	}
 
-	proofs, err := pg.Ledger.Find(ctx, audit.NoIndex,
+	proofs, err := pg.AuditLog.FindQuickly(ctx, audit.NoIndex,
 		audit.Filter{Op: audit.OpKeyProof, Actor: "backup:" + rec.Name, Outcome: audit.KindDone}, 1)
 	if err != nil {
 		return row, fmt.Errorf("looking for proofs of a backup: %w", err)

@@ -10,7 +10,7 @@ import (
 
 // designate is POST /console/backups/{name}/designate: it examines a configured token, and drafts the request to use it.
 func (pg *Pages) designate(w http.ResponseWriter, r *kit.Request) error {
-	p, err := pg.Candidate(r.Context(), r.PathValue("name"))
+	p, err := pg.Tokens.BackupCandidate(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return pg.tokenFailed(w, r, err)
 	}

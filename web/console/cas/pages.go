@@ -3,20 +3,15 @@
 package cas
 
 import (
-	"context"
 	"embed"
 	"time"
 
 	"chancery/api/rbac"
 	"chancery/ca"
-	"chancery/ca/certprofile"
-	"chancery/ca/renewal"
-	"chancery/ca/revocation"
-	"chancery/hsmstore"
-	"chancery/ops/cas"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -25,39 +20,11 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, ledger.Bundle)
 
-// Drills is the response to a compromised issuer key, as a drill or for real.
-type Drills interface {
-	// Replacement returns the progress of replacing a compromised issuer.
-	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
-	// BeginDrill starts a drill in the background, unless one is running for the issuer. Replacement reports its progress.
-	BeginDrill(r cas.DrillRequest)
-	// Progress changes whenever a drill on this node advances.
-	Progress() string
-}
-
-// Renewals is the part of the ACME server that schedules renewals.
-type Renewals interface {
-	// RenewEarly tells the holders of certificates when to renew: those of an issuer, or those that next gives.
-	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Issuers  func(ctx context.Context) ([]ca.IssuerInfo, error)
-	Profiles func(ctx context.Context) ([]*certprofile.Profile, error)
-	// CRL is the newest CRL of a shard of an issuer.
-	CRL func(ctx context.Context, issuer string, shard uint64, delta bool) (*revocation.Published, error)
-	// Rotation returns the steps of replacing an issuer with its successor, and their states.
-	Rotation func(ctx context.Context, issuer string) ([]cas.RotationStep, error)
-	// Report finds the report of a ledger entry.
-	Report func(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
-
-	Drills   Drills
-	Renewals Renewals
-	Keys     func() []hsmstore.KeyInfo
-	Members  func() []hsmstore.MemberStatus
-	Ledger   *ledger.Reader
-	Drafts   *approvals.Drafts
+	*services.Core
+	Ledger *ledger.Reader
+	Drafts *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

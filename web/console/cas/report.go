@@ -64,7 +64,7 @@ func (pg *Pages) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 		return nil, kit.ErrNotFound
 	}
 
-	kept, err := pg.Report(r.Context(), entry)
+	kept, err := pg.Reports.Report(r.Context(), entry)
 	if denial := (*refusal.Error)(nil); errors.As(err, &denial) {
 		return nil, kit.ErrNotFound
 	}

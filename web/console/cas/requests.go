@@ -18,7 +18,7 @@ import (
 
 // findIssuer finds the CA that the path names.
 func (pg *Pages) findIssuer(r *kit.Request) (ca.IssuerInfo, []ca.IssuerInfo, error) {
-	all, err := pg.Issuers(r.Context())
+	all, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return ca.IssuerInfo{}, nil, err
 	}
@@ -160,7 +160,7 @@ func (pg *Pages) rotatePage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	steps, err := pg.Rotation(r.Context(), i.Name)
+	steps, err := pg.Rotations.Rotation(r.Context(), i.Name)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (pg *Pages) rotateCA(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	steps, err := pg.Rotation(r.Context(), i.Name)
+	steps, err := pg.Rotations.Rotation(r.Context(), i.Name)
 	if err != nil {
 		return err
 	}

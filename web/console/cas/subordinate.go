@@ -69,7 +69,7 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 
 // findSubordinate returns the certificates of the CA, whose key is elsewhere, that the path names: those that end first at the front.
 func (pg *Pages) findSubordinate(r *kit.Request) ([]ca.Subordinate, error) {
-	issuers, err := pg.Issuers(r.Context())
+	issuers, err := pg.Registry.Issuers(r.Context())
 	return ca.SubordinatesNamed(issuers, r.PathValue("name")), err
 }
 
@@ -128,12 +128,12 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 }
 
 func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, values map[string]string, problem error) error {
-	issuers, err := pg.Issuers(r.Context())
+	issuers, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
 	}
 
-	profiles, err := pg.Profiles(r.Context())
+	profiles, err := pg.Registry.Profiles(r.Context())
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ type caRow struct {
 
 // tree is GET /console/cas: the tree of all CAs.
 func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Issuers(r.Context())
+	all, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
 	all = slices.DeleteFunc(slices.Clone(all), func(i ca.IssuerInfo) bool {
 		return !v.MayOn(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name})
 	})
-	hsmKeys := pg.Keys()
+	hsmKeys := pg.Cluster.Keys()
 
 	var children func(parent string, depth int) ([]caRow, error)
 	children = func(parent string, depth int) (out []caRow, err error) {
@@ -149,7 +149,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 	row.caLimits = limitsOf(v, cert)
 	row.Subordinates = subordinateRows(v, i.Subordinates)
 
-	crl, err := pg.CRL(ctx, i.Name, 0, false)
+	crl, err := pg.CRLs.CRL(ctx, i.Name, 0, false)
 	switch {
 	case err != nil:
 		row.CRL = v.Badge("bad", "crl.none")
@@ -201,7 +201,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 
 // certificate is GET /console/cas/{name}/certificate.pem.
 func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Issuers(r.Context())
+	all, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ func (pg *Pages) loadWaves(r *kit.Request) (d wavesData, i ca.IssuerInfo, err er
 
 	d = wavesData{Name: kit.Untrusted(i.Name), ID: i.Name, Left: kit.Thousands(uint64(now.Left)), Number: "1", Hours: "1"}
 	if len(now.Reports) > 0 {
-		if kept, err := pg.Report(r.Context(), now.Reports[0]); err == nil {
+		if kept, err := pg.Reports.Report(r.Context(), now.Reports[0]); err == nil {
 			if report, err := drill.ReadReport(kept); err == nil {
 				d.Number = strconv.Itoa(max(1, report.Pace.Waves))
 			}

@@ -44,7 +44,7 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	}
 	p.Subject = p.Subject.Filter(func(a dn.Attribute) bool { return a.Value != "" })
 
-	all, err := pg.Issuers(r.Context())
+	all, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
 	}
@@ -73,12 +73,12 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 }
 
 func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, problem error) error {
-	issuers, err := pg.Issuers(r.Context())
+	issuers, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
 	}
 
-	profiles, err := pg.Profiles(r.Context())
+	profiles, err := pg.Registry.Profiles(r.Context())
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, 
 	d.Parents = parentChoices(issuers, d.Values["parent"])
 	profiles = slices.DeleteFunc(slices.Clone(profiles), func(p *certprofile.Profile) bool { return p.Name == ca.SubordinateProfile })
 	d.Profiles = profileChoices(v, profiles, cmp.Or(d.Values["profile"], "issuing"))
-	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(pg.Members(), audit.PurposeIssuer)...)
+	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(pg.Cluster.Members(), audit.PurposeIssuer)...)
 	d.Algorithms = kit.Choices(algorithms, d.Values["algorithm"])
 	if problem != nil {
 		d.Problem, status = kit.Verbatim(problem.Error()), http.StatusUnprocessableEntity

@@ -4,19 +4,12 @@
 package certificates
 
 import (
-	"context"
 	"embed"
-	"time"
 
-	"chancery/admin/sessions"
 	"chancery/api/rbac"
-	"chancery/audit"
-	"chancery/ca"
-	"chancery/ca/catalog"
-	"chancery/ops/ra"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -26,40 +19,10 @@ var files embed.FS
 // Bundle has the templates and texts of this folder, some of which other faces use.
 var Bundle = kit.NewBundle(files)
 
-// Inventory is the part of the CA that finds certificates.
-type Inventory interface {
-	// Certificate finds a certificate by its serial in lower-case hex, or refuses
-	// with ca.NotFound.
-	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
-	// SameKey finds the others that have the key of a certificate and are valid.
-	SameKey(ctx context.Context, c *ca.Certificate) ([]*ca.Certificate, error)
-	// Certificates finds certificates, newest first. Errors: *certsearch.Error.
-	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
-	// Renewal finds the predecessor and successor of a certificate.
-	Renewal(ctx context.Context, c *ca.Certificate) (ca.Renewal, error)
-	// Expiry counts the certificates that expire on each day of a period.
-	Expiry(ctx context.Context, from, until time.Time, within []ca.Scope) ([]ca.ExpiryCount, error)
-	// Evidence returns the evidence for an issuance, or audit.ErrNotFound if none was recorded.
-	Evidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
-}
-
-// SavedViews keeps named searches; package dbstore/sessions has one.
-type SavedViews interface {
-	// Views lists the searches that a person has named.
-	Views(ctx context.Context, kind, subject string) ([]sessions.View, error)
-	// Write makes the projections of package sessions durable, all or none, before it
-	// returns nil.
-	Write(ctx context.Context, p ...audit.Projection) error
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Inventory  Inventory
-	Catalog    *catalog.Catalog
-	RA         *ra.Service
-	SavedViews SavedViews
-	Ledger     *ledger.Reader
-	Drafts     *approvals.Drafts
+	*services.Core
+	Drafts *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

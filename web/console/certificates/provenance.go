@@ -87,7 +87,7 @@ func (pg *Pages) signedBy(ctx context.Context, v *kit.View, done uint64) (out ki
 		return ""
 	}
 
-	err := pg.Ledger.Entries(ctx, done, done+1, func(_ uint64, leaf []byte) error {
+	err := pg.Entries.Leaves(ctx, done, done+1, func(_ uint64, leaf []byte) error {
 		if l, err := audit.DecodeLeaf(leaf); err == nil {
 			if tries, ok := l.Get(audit.TagAttempts); ok {
 				out = kit.Untrusted(ledger.AttemptsText(tries))

@@ -26,7 +26,7 @@ func (d arrivalData) Open() bool { return d.Progress != connect.Arrived }
 
 // describeArrival returns nil if there is nothing to say.
 func (pg *Pages) describeArrival(ctx context.Context, v *kit.View, id string, c setup.Connection) (*arrivalData, error) {
-	found, err := pg.Planner.Arrival(ctx, c)
+	found, err := pg.Connections.Arrival(ctx, c)
 	if err != nil || found == nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (pg *Pages) describeArrival(ctx context.Context, v *kit.View, id string, c 
 
 // arrival is GET /console/connect/{id}/arrival: the part that waits for the first request.
 func (pg *Pages) arrival(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Request(r.Context(), r.PathValue("id"))
+	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

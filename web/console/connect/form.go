@@ -137,7 +137,7 @@ func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *
 		}
 	}
 
-	for _, k := range pg.Keys() {
+	for _, k := range pg.Cluster.Keys() {
 		d.AskAWS = d.AskAWS && k.Name != connect.AWSKey
 		suits := k.State == hsmstore.KeyUsable && slices.Contains(current.Purposes, k.Purpose.String())
 		if name := setup.KeyName(k.Name); suits && !slices.Contains(d.Keys, name) {
@@ -145,7 +145,7 @@ func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *
 		}
 	}
 
-	hasToken, err := pg.Planner.HasBackupToken(r.Context())
+	hasToken, err := pg.Connections.HasBackupToken(r.Context())
 	if err != nil {
 		return err
 	}
@@ -189,10 +189,10 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	token := admin.PlanToken()
 	if offer.Gives == connect.Token {
 		wish.TokenDigest = admin.TokenDigest(token)
-		wish.AWS = wish.AWS || slices.ContainsFunc(pg.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == connect.AWSKey })
+		wish.AWS = wish.AWS || slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == connect.AWSKey })
 	}
 
-	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
+	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil && slices.Contains(formFields, refused.Field) && refused.Field != "use" {
 		v := pg.formView(r, wish.Use)
 		v.Reject(refused.Field, v.Lang.Message(refused.Detail))

@@ -3,16 +3,13 @@
 package connect
 
 import (
-	"context"
 	"embed"
 
 	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/feature"
-	"chancery/hsmstore"
-	"chancery/ops/setup"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -23,13 +20,8 @@ var bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
-	Features feature.List
-	On       feature.Set
-
-	Planner setup.Planner
-	Keys    func() []hsmstore.KeyInfo
-	Request func(ctx context.Context, id string) (*admin.Approval, error)
-	Drafts  *approvals.Drafts
+	*services.Core
+	Drafts *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

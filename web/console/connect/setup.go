@@ -36,7 +36,7 @@ func (d setupData) Open() bool { return d.State == admin.Pending || d.State == a
 
 // setup is GET /console/connect/{id}. Others than the requester are led to the request.
 func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Request(r.Context(), r.PathValue("id"))
+	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		d.Panes = v.Panes(pg.Features.Offers().Lines(site, p.Wish, connect.Credential{}))
 	}
 
-	withSecret, err := pg.Planner.Collect(r.Context(), site, p.Parameters, p.Result)
+	withSecret, err := pg.Connections.Collect(r.Context(), site, p.Parameters, p.Result)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 
 // saved is POST /console/connect/{id}/saved: the browser forgets the token.
 func (pg *Pages) saved(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Request(r.Context(), r.PathValue("id"))
+	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

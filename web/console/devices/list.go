@@ -96,7 +96,7 @@ func (pg *Pages) search(r *kit.Request, v *kit.View, d listData, provisioners []
 		}
 	}
 
-	return pg.Certificates(r.Context(), ca.Query{
+	return pg.Inventory.Certificates(r.Context(), ca.Query{
 		Before: d.From, Limit: kit.PerPage, Terms: terms, At: v.Now, Within: ca.Readable(r.Session.Principal), Devices: enrolled,
 	})
 }

@@ -12,15 +12,14 @@ import (
 	"chancery/admin/adminapi"
 	"chancery/admin/workload"
 	"chancery/api/rbac"
-	"chancery/ca"
 	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/feature/checkup"
 	"chancery/feature/connect"
-	"chancery/ops/setup"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/refusals"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -40,11 +39,10 @@ type Devices interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	Devices      Devices
-	Certificates func(ctx context.Context, q ca.Query) (ca.Page, error)
-	Refusals     refusals.Source
-	Planner      setup.Planner
-	Drafts       *approvals.Drafts
+	*services.Core
+	Devices  Devices
+	Refusals refusals.Source
+	Drafts   *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

@@ -52,7 +52,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		wish.Purpose = audit.PurposeSecret.String()
 	}
 
-	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
+	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil {
 		return reject(setupFieldOf(refused), refused.Detail)
 	}

@@ -30,7 +30,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 	v := r.View("sealing", "nav.sealing", &d)
 	var err error
-	d.Keys, err = keys.Rows(r.Context(), v, pg.Life, opskeys.Key.Encrypts)
+	d.Keys, err = keys.Rows(r.Context(), v, pg.Keys, opskeys.Key.Encrypts)
 	if err == nil && v.MayOn(rbac.ReadPolicies, rbac.Resource{}) {
 		d.Stores, err = pg.Service.Stores(r.Context())
 	}

@@ -13,9 +13,9 @@ import (
 	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/kms"
-	opskeys "chancery/ops/keys"
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -36,7 +36,7 @@ type Service interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	Life     opskeys.Service
+	*services.Core
 	Service  Service
 	Tenants  Tenants
 	Proof    func(ctx context.Context, done uint64, position int) ([]byte, error)

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"chancery/api/rbac"
-	"chancery/audit"
 	"chancery/ca/endpoint"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -25,8 +25,7 @@ var bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
-	Watcher *endpoint.Watcher
-	Append  func(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
+	*services.Core
 }
 
 // Table returns what the face adds to the console.
@@ -160,7 +159,7 @@ func (pg *Pages) edit(w http.ResponseWriter, r *kit.Request) error {
 // replace records a new list, and checks it.
 func (pg *Pages) replace(w http.ResponseWriter, r *kit.Request, list []endpoint.Endpoint) error {
 	entry, put := endpoint.Replace(list, r.Session.Principal.Requester(), r.Site.Now())
-	if _, err := pg.Append(r.Context(), entry, put); err != nil { // recorded before the first connection
+	if _, err := pg.Recorder.Append(r.Context(), entry, put); err != nil { // recorded before the first connection
 		return err
 	}
 

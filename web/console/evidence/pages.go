@@ -6,7 +6,6 @@ import (
 	"embed"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"chancery/audit/activity"
 	"chancery/ops/audittask"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -25,14 +25,7 @@ var bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
-	Tasks Tasks
-}
-
-// Tasks is an [audittask.Queue].
-type Tasks interface {
-	Start(requester string, order api.AuditOrder) (api.AuditTask, error)
-	Task(requester, id string) (api.AuditTask, error)
-	File(requester, id string) (api.AuditTask, io.ReadSeeker, error)
+	*services.Core
 }
 
 // Table returns what the face adds to the console.
@@ -90,7 +83,7 @@ func (pg *Pages) start(w http.ResponseWriter, r *kit.Request) error {
 		PersonalData: r.Fields.Get("personal") != "",
 	}
 
-	task, err := pg.Tasks.Start(r.Session.Principal.Requester(), order)
+	task, err := pg.AuditTasks.Start(r.Session.Principal.Requester(), order)
 	if err == nil {
 		return kit.Redirect(w, urls.Evidence.Task(task.ID))
 	}
@@ -133,7 +126,7 @@ func (taskData) Number(n uint64) string { return kit.Thousands(n) }
 // show is GET /console/evidence/{id}. While the task runs, the page asks for its progress every second.
 func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
 	id := r.PathValue("id")
-	task, err := pg.Tasks.Task(r.Session.Principal.Requester(), id)
+	task, err := pg.AuditTasks.Task(r.Session.Principal.Requester(), id)
 	known := err == nil && task.Order.Kind == api.AuditEvidence
 	v := r.View("ledger", "pack.title", nil)
 
@@ -186,7 +179,7 @@ func gapText(v *kit.View, gap api.EvidenceGap) string {
 // download is GET /console/evidence/{id}/file.
 func (pg *Pages) download(w http.ResponseWriter, r *kit.Request) error {
 	id := r.PathValue("id")
-	task, file, err := pg.Tasks.File(r.Session.Principal.Requester(), id)
+	task, file, err := pg.AuditTasks.File(r.Session.Principal.Requester(), id)
 	if err != nil { // The task's page says why.
 		return kit.Redirect(w, urls.Evidence.Task(id))
 	}

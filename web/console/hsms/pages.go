@@ -4,17 +4,13 @@
 package hsms
 
 import (
-	"context"
 	"embed"
-	"time"
 
-	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/hsmstore"
-	"chancery/hsmstore/doctor"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -24,55 +20,12 @@ var files embed.FS
 // Bundle has the templates and texts of this folder, some of which other faces use.
 var Bundle = kit.NewBundle(files, ledger.Bundle)
 
-// Cluster is the current state of the HSM cluster; *hsmstore.Store is one.
-type Cluster interface {
-	Members() []hsmstore.MemberStatus
-	Keys() []hsmstore.KeyInfo
-	Stats() hsmstore.Stats
-}
-
-// Membership takes members out of service and back; *hsmstore.Membership is one. A change is in the ledger when a
-// method returns nil.
-type Membership interface {
-	Drain(ctx context.Context, name, reason string, force bool) error
-	Fence(ctx context.Context, name, reason string) error
-	Admit(ctx context.Context, name, reason string) error
-}
-
-// Custody activates offline members; *hsmstore.Custody is one.
-type Custody interface {
-	Activate(ctx context.Context, name, reason string, lasts time.Duration) (hsmstore.Collection, error)
-	Deactivate(ctx context.Context, name, reason string) error
-	Collecting() []hsmstore.Collection
-}
-
-// DriftChecker checks every key on every member; *hsmstore.DriftChecker is one.
-type DriftChecker interface {
-	// LastDrift is the newest check of all keys, Verify makes one.
-	LastDrift() (hsmstore.Drift, bool)
-	Verify(ctx context.Context) (hsmstore.Drift, error)
-}
-
-// Tokens are the HSM tokens that the server's configuration names. Errors are those of hsmstore.
-type Tokens interface {
-	// Candidates are the members that it names and the cluster does not have.
-	Candidates(ctx context.Context) ([]string, error)
-	// Candidate inspects a candidate's token and returns the parameters of admin.AddMember.
-	Candidate(ctx context.Context, name string) (admin.MemberParameters, error)
-	// Doctor looks for what is wrong with a member, call by call.
-	Doctor(ctx context.Context, name string) (doctor.Diagnosis, error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Cluster    Cluster
-	Membership Membership
-	Custody    Custody
-	Drift      DriftChecker
-	Tokens     Tokens
-	Activity   *Activity // recorded here, and shared with the overview
-	Ledger     *ledger.Reader
-	Drafts     *approvals.Drafts
+	*services.Core
+	Activity *Activity // recorded here
+	Ledger   *ledger.Reader
+	Drafts   *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

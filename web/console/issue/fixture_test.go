@@ -35,6 +35,7 @@ import (
 	"chancery/web/console/approvals"
 	"chancery/web/console/issue"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 )
 
 func must[T any](v T, err error) T {
@@ -53,11 +54,11 @@ const (
 // fixture is a console with this face alone, and all that is behind it. Dan is signed in, and is a registration officer of the
 // issuer "issuing". Only the profile smime needs approval.
 type fixture struct {
-	catalog.Storage    // only UnsavedKeys is called
-	approvals.Proposer // not called
-	ra.Authority       // only for forms
-	ra.Inventory       // only Certificate is called
-	ra.Revoker         // only Revoke is called
+	catalog.Storage   // only UnsavedKeys is called
+	services.Proposer // not called
+	ra.Authority      // only for forms
+	ra.Inventory      // only Certificate is called
+	ra.Revoker        // only Revoke is called
 
 	t       *testing.T
 	handler http.Handler
@@ -84,7 +85,7 @@ func newFixture(t *testing.T) *fixture {
 		},
 		Registry: f,
 		Catalog:  &catalog.Catalog{Storage: f, Describe: func([]ca.StoredCertificate) []*ca.Certificate { return nil }, Write: f.Write},
-		Drafts:   &approvals.Drafts{Board: f, Acts: func(string, []byte) ([]string, error) { return nil, errors.ErrUnsupported }},
+		Drafts:   &approvals.Drafts{Board: f, Acts: f},
 	}
 
 	config := console.Config{
@@ -214,3 +215,5 @@ func (p page) leadsTo(path string) {
 		p.t.Errorf("it leads to %s, want /console/%s", to, path)
 	}
 }
+
+func (*fixture) Derive(string, []byte) ([]string, error) { return nil, errors.ErrUnsupported }

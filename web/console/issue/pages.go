@@ -7,7 +7,6 @@
 package issue
 
 import (
-	"context"
 	"crypto/x509"
 	"embed"
 	"net/http"
@@ -15,12 +14,12 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/catalog"
-	"chancery/ca/certprofile"
 	"chancery/internal/certfile"
 	"chancery/ops/ra"
 	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -29,15 +28,9 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, certificates.Bundle)
 
-// Registry is the part of the CA that knows profiles and issuers.
-type Registry interface {
-	Profiles(ctx context.Context) ([]*certprofile.Profile, error)
-	Issuers(ctx context.Context) ([]ca.IssuerInfo, error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Registry Registry
+	Registry services.Registry
 	RA       *ra.Service
 	Catalog  *catalog.Catalog
 	Drafts   *approvals.Drafts

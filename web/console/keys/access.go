@@ -48,7 +48,7 @@ type rules struct {
 }
 
 func (pg *Pages) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
-	set, err := pg.Life.Policies.InForce(ctx)
+	set, err := pg.Keys.Policies.InForce(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -110,7 +110,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 		d.NoPolicy = v.Lang.Text("access.open." + policy.kind)
 	}
 
-	isOn := v.Site.Features.Has(pg.Life.Purposes.Named(k.Purpose).Feature)
+	isOn := v.Site.Features.Has(pg.Keys.Purposes.Named(k.Purpose).Feature)
 	if isOn && v.MayOn(rbac.WritePolicies, rbac.Resource{}) {
 		text := "access.write"
 		if policy.governed {
@@ -149,7 +149,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Principal, partial bool, err error) {
 	people, accounts := v.MayOn(rbac.ReadOfficers, rbac.Resource{}), v.MayOn(rbac.ReadMachines, rbac.Resource{})
 	if people {
-		history, err := pg.Ledger.Rosters(ctx)
+		history, err := pg.Board.Rosters(ctx)
 		if err != nil {
 			return nil, false, err
 		}
@@ -159,7 +159,7 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 	}
 
 	if accounts {
-		machines, err := pg.Machines(ctx)
+		machines, err := pg.Machines.List(ctx)
 		if err != nil {
 			return nil, false, err
 		}
@@ -175,7 +175,7 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 
 	logins := v.MayOn(rbac.ReadPolicies, rbac.Resource{})
 	if logins && v.Site.Features.Has(feature.Logins) {
-		set, err := pg.Life.Policies.InForce(ctx)
+		set, err := pg.Keys.Policies.InForce(ctx)
 		if err != nil {
 			return nil, false, err
 		}

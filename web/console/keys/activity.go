@@ -96,7 +96,7 @@ func (pg *Pages) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 		}
 	}
 
-	report, err := pg.Life.Activity.Report(r.Context(), k.Hashes(), period)
+	report, err := pg.Keys.Activity.Report(r.Context(), k.Hashes(), period)
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (pg *Pages) activityReport(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Failure{Status: http.StatusBadRequest, Text: "activity.badPeriod"}
 	}
 
-	report, err := pg.Life.Activity.Report(r.Context(), k.Hashes(), period)
+	report, err := pg.Keys.Activity.Report(r.Context(), k.Hashes(), period)
 	if err != nil {
 		return err
 	}

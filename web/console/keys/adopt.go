@@ -37,7 +37,7 @@ func (pg *Pages) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData) e
 		name := kit.Sanitize(m.Name, 64) // a valid name is unchanged
 		d.Members = append(d.Members, kit.Choice{Value: name, Text: name, Chosen: name == string(d.Member)})
 	}
-	for _, name := range pg.Life.Purposes.On(v.Site.Features).Listed() {
+	for _, name := range pg.Keys.Purposes.On(v.Site.Features).Listed() {
 		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name)})
 	}
 	v.Data = d

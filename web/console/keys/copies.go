@@ -96,7 +96,7 @@ func (pg *Pages) backupsOf(ctx context.Context, v *kit.View, version keys.Versio
 	if !v.MayOn(rbac.ReadBackups, rbac.Resource{}) {
 		return nil, nil
 	}
-	tokens, err := pg.Backups(ctx, version.Info.ID)
+	tokens, err := pg.KeyBackups.BackupHolders(ctx, version.Info.ID)
 	for _, name := range tokens {
 		names = append(names, kit.Untrusted(name))
 	}

@@ -23,7 +23,7 @@ import (
 func (pg *Pages) exportObstacle(v *kit.View, k keys.Key, version keys.Version) string {
 	ofCA := protocol.IsCAPurpose(version.Info.Purpose)
 	switch {
-	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == connect.AWSKey || pg.InUse(version.ClusterKey) != ""):
+	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == connect.AWSKey || pg.Usage.KeyInUse(version.ClusterKey) != ""):
 		return v.Lang.Text("export-key.own")
 	case version.Info.Adopted != nil, k.Algorithm == keyalg.Ed25519, ofCA && version.Info.Confined:
 		return v.Lang.Text("export-key.confined")
@@ -57,7 +57,7 @@ func (pg *Pages) showExport(w http.ResponseWriter, v *kit.View, status int, k ke
 		Name: kit.Untrusted(version.ClusterKey), To: urls.Keys.Act("export", version.ClusterKey), Back: urls.Keys.Show(k.Name),
 		Obstacle: pg.exportObstacle(v, k, version),
 	}
-	for _, effect := range k.IfExported(pg.Life.Purposes, version) {
+	for _, effect := range k.IfExported(pg.Keys.Purposes, version) {
 		d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Message(effect)))
 	}
 	v.Data = d
@@ -121,7 +121,7 @@ func reportExport(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcom
 
 // wrappedKey is GET /console/exported-keys/{id}. Only the holder of the recipient's private key can open it.
 func (pg *Pages) wrappedKey(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Ledger.Request(r.Context(), r.PathValue("id"))
+	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 
 // offered returns the purposes for which the forms make keys.
 func (pg *Pages) offered(v *kit.View) feature.Purposes {
-	return pg.Life.Purposes.On(v.Site.Features).InForm()
+	return pg.Keys.Purposes.On(v.Site.Features).InForm()
 }
 
 // offeredOrFirst returns the purpose of a name if it is offered, or else the first that is.

@@ -24,7 +24,7 @@ var errNoKey = kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
 // findKey finds the key that the path names, and the version of that name, if the user has one of some permissions on the key.
 func (pg *Pages) findKey(r *kit.Request, anyOf ...rbac.Permission) (keys.Key, keys.Version, error) {
 	name := r.PathValue("name")
-	k, err := pg.Life.FindWith(r.Context(), r.Session.Principal, name, anyOf...)
+	k, err := pg.Keys.FindWith(r.Context(), r.Session.Principal, name, anyOf...)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		err = errNoKey
 	}
@@ -129,7 +129,7 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 	if !may(v, rbac.Propose, k) || k.State == keys.Destroyed {
 		return acts, nil
 	}
-	if !v.Site.Features.Has(pg.Life.Purposes.Named(k.Purpose).Feature) { // nothing new is set up for it
+	if !v.Site.Features.Has(pg.Keys.Purposes.Named(k.Purpose).Feature) { // nothing new is set up for it
 		return acts, nil
 	}
 
@@ -143,7 +143,7 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 		}
 		add("connect", "connect.build", urls.Connect.New(use, k.Name))
 	}
-	if k.MayRotate(pg.Life.Purposes) == nil {
+	if k.MayRotate(pg.Keys.Purposes) == nil {
 		add("rotate-key", "rotate-key.button", urls.Keys.Act("rotate", k.Name))
 	}
 
@@ -160,7 +160,7 @@ func (pg *Pages) issuersOf(ctx context.Context, k keys.Key) ([]ca.IssuerInfo, er
 	if !k.Is(audit.PurposeIssuer, audit.PurposeOCSP) {
 		return nil, nil
 	}
-	all, err := pg.Issuers(ctx)
+	all, err := pg.Registry.Issuers(ctx)
 	return slices.DeleteFunc(all, func(i ca.IssuerInfo) bool { return i.Key != k.Name && i.OCSP != k.Name }), err
 }
 
@@ -208,7 +208,7 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 		d.Witnesses = kit.Untrusted(strings.Join(w.Names(), ", "))
 		d.Quorum = w.Need
 	}
-	if k.MayRotate(pg.Life.Purposes) == nil {
+	if k.MayRotate(pg.Keys.Purposes) == nil {
 		d.Version = k.Current
 		d.Rotation = scheduleText(v, k)
 	}
@@ -254,7 +254,7 @@ func hasPublicKey(k keys.Key) bool { return !k.Is(audit.PurposeSealing, audit.Pu
 func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	const shownUsers = 3
 	today := activity.DayOf(k.At)
-	report, err := pg.Life.Activity.Report(ctx, k.Hashes(), activity.Period{From: today - 29, To: today})
+	report, err := pg.Keys.Activity.Report(ctx, k.Hashes(), activity.Period{From: today - 29, To: today})
 	if err != nil {
 		return err
 	}
@@ -263,7 +263,7 @@ func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overvi
 	d.Total = totalText(v, report)
 	d.Users = useRows(v, users[:min(len(users), shownUsers)])
 	d.Periods = periodLinks(v, k, "7d", "last-month", "all")
-	last, err := pg.Life.Activity.LastUses(ctx, k.Hashes())
+	last, err := pg.Keys.Activity.LastUses(ctx, k.Hashes())
 	d.LastUse = lastUse(v, k, last)
 	return err
 }
@@ -321,7 +321,7 @@ func (pg *Pages) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
 		return errNoKey
 	}
 
-	armored, err := pg.OpenPGPKey(r.Context(), k.Name, r.Session.Principal.Requester())
+	armored, err := pg.OpenPGP.OpenPGPKey(r.Context(), k.Name, r.Session.Principal.Requester())
 	if err != nil {
 		return err
 	}

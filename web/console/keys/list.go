@@ -80,7 +80,7 @@ func (pg *Pages) showKeys(w http.ResponseWriter, r *kit.Request, block string) (
 	v := r.View("keys", "keys.title", nil)
 	query, internal := kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), r.URL.Query().Get("internal")
 	d := listData{Query: kit.Untrusted(query), Internal: internal == "yes"}
-	d.Rows, err = Rows(r.Context(), v, pg.Life, func(k keys.Key) bool {
+	d.Rows, err = Rows(r.Context(), v, pg.Keys, func(k keys.Key) bool {
 		found := matches(v, k, query)
 		if found && k.Internal() && !d.Internal {
 			d.Hidden++
@@ -125,13 +125,13 @@ func (pg *Pages) keysState(time.Time) string {
 
 // findByName finds keys for Ctrl-K.
 func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
-	all, err := pg.Life.List(ctx)
+	all, err := pg.Keys.List(ctx)
 	for _, k := range all {
 		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && may(v, rbac.ReadKeys, k) {
 			out = append(out, v.Hit("col.key", k.Name, urls.Keys.Show(k.Name)))
 		}
 
-		mayRotate := v.Session.Principal.MaySome(rbac.Propose) && k.MayRotate(pg.Life.Purposes) == nil
+		mayRotate := v.Session.Principal.MaySome(rbac.Propose) && k.MayRotate(pg.Keys.Purposes) == nil
 		hit, found := v.FindAction(q, "jump.rotateKey", k.Name, urls.Keys.Act("rotate", k.Name))
 		if found && mayRotate && len(out) < kit.MaxHits {
 			out = append(out, hit)

@@ -9,14 +9,13 @@ import (
 
 	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/ca"
 	"chancery/feature"
-	"chancery/hsmstore"
 	"chancery/kms"
 	"chancery/ops/keys"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -26,46 +25,12 @@ var files embed.FS
 // Bundle has the templates and texts of this folder, some of which other faces use.
 var Bundle = kit.NewBundle(files, ledger.Bundle)
 
-// Cluster is the current state of the HSM cluster; *hsmstore.Store is one.
-type Cluster interface {
-	Members() []hsmstore.MemberStatus
-	Keys() []hsmstore.KeyInfo
-}
-
-// Lifecycle inspects and changes keys; *hsmstore.Lifecycle is one. A change is in the ledger when a method returns nil.
-type Lifecycle interface {
-	// InspectKey examines a key that was generated elsewhere, before it is adopted.
-	InspectKey(ctx context.Context, member string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
-	Attributes(ctx context.Context, key string) ([]hsmstore.MemberAttributes, error)
-	Disable(ctx context.Context, key, reason string) error
-	Enable(ctx context.Context, key, reason string) error
-	Describe(ctx context.Context, key, text string) error
-}
-
-// Imports is the one import session of the cluster; *hsmstore.Imports is one.
-type Imports interface {
-	OpenImport(ctx context.Context, member string) (hsmstore.ImportTerms, error)
-	CloseImport() error
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Life       keys.Service
-	Cluster    Cluster
-	Lifecycle  Lifecycle
-	Imports    Imports
-	Encryption func(ctx context.Context, name string) (kms.Description, error)
-	// InUse says why a key of the cluster cannot be destroyed, or returns "".
-	InUse      func(name string) string
-	OpenPGPKey func(ctx context.Context, name, requester string) ([]byte, error)
-	Machines   func(ctx context.Context) ([]admin.Machine, error)
-	// Backups names the backup tokens that have a key, also after it is destroyed here.
-	Backups func(ctx context.Context, key hsmstore.KeyID) ([]string, error)
-	Issuers func(ctx context.Context) ([]ca.IssuerInfo, error)
-	Ledger  *ledger.Reader
-	Drafts  *approvals.Drafts
-	// ExportCAKeys is the setting hsm.export_ca_keys.
-	ExportCAKeys bool
+	*services.Core
+	Encryption Encryption
+	Ledger     *ledger.Reader
+	Drafts     *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.
@@ -145,4 +110,9 @@ func (pg *Pages) Table() kit.Table {
 		FindByName: pg.findByName,
 		Reporters:  map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport, admin.ImportKey: reportImport},
 	}
+}
+
+// Encryption describes encryption keys.
+type Encryption interface {
+	Show(ctx context.Context, name string) (kms.Description, error)
 }

@@ -85,7 +85,7 @@ func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, v
 		return v.Lang.Text("destroy-key.versions"), nil
 	}
 
-	why := pg.InUse(version.ClusterKey)
+	why := pg.Usage.KeyInUse(version.ClusterKey)
 	switch {
 	case why == "":
 		return "", nil
@@ -95,7 +95,7 @@ func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, v
 		return v.Lang.Message(why), nil
 	}
 
-	described, err := pg.Encryption(ctx, k.Name)
+	described, err := pg.Encryption.Show(ctx, k.Name)
 	if err != nil {
 		return "", err
 	}
@@ -152,7 +152,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 	}
 
 	if act != enable {
-		impact, err := pg.Life.Impact(r.Context(), r.Session.Principal, k, one, act)
+		impact, err := pg.Keys.Impact(r.Context(), r.Session.Principal, k, one, act)
 		if err != nil {
 			return err
 		}
@@ -244,12 +244,12 @@ func (pg *Pages) askToStop(act keys.Stop) kit.Handler {
 }
 
 func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.Key, version keys.Version) error {
-	set, err := pg.Life.Policies.InForce(r.Context())
+	set, err := pg.Keys.Policies.InForce(r.Context())
 	if err != nil {
 		return err
 	}
 	encryption, _ := set.Find(kms.PolicyKind, k.Name)
-	action, parameters, err := k.Retire(pg.Life.Purposes, version.Number, encryption.JSON)
+	action, parameters, err := k.Retire(pg.Keys.Purposes, version.Number, encryption.JSON)
 	if err != nil {
 		return err
 	}

@@ -57,13 +57,13 @@ func scheduleText(v *kit.View, k keys.Key) string {
 
 func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	d := versionsData{head: h, Rotation: scheduleText(v, k)}
-	if err := k.MayRotate(pg.Life.Purposes); err != nil {
+	if err := k.MayRotate(pg.Keys.Purposes); err != nil {
 		d.Rotation = v.Lang.Message(refusal.As(err).Detail)
 	} else if may(v, rbac.Propose, k) && k.State != keys.Destroyed {
 		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
 	}
 
-	last, err := pg.Life.Activity.LastUses(r.Context(), k.Hashes())
+	last, err := pg.Keys.Activity.LastUses(r.Context(), k.Hashes())
 	if err != nil {
 		return nil, err
 	}
@@ -127,14 +127,14 @@ func (pg *Pages) rotatePage(page string) kit.Handler {
 }
 
 func (pg *Pages) showRotate(w http.ResponseWriter, v *kit.View, page string, k keys.Key, status int) error {
-	plan, err := k.Plan(pg.Life.Purposes, keys.Wish{Now: true})
+	plan, err := k.Plan(pg.Keys.Purposes, keys.Wish{Now: true})
 	if err != nil { // that tab says how the key is replaced
 		return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
 	}
 
 	_, prepared := k.NextRotation()
 	d := rotateData{Name: kit.Untrusted(k.Name), Slug: k.Name, Rotation: scheduleText(v, k), MaxAhead: keys.MaxAhead}
-	for _, line := range plan.Describe(pg.Life.Purposes) {
+	for _, line := range plan.Describe(pg.Keys.Purposes) {
 		d.Means = append(d.Means, kit.Untrusted(v.Lang.Message(line)))
 	}
 
@@ -173,7 +173,7 @@ func (pg *Pages) rotate(page string) kit.Handler {
 		}
 
 		wish.AllHSMs = v.Sent("all_hsms") == "yes"
-		plan, err := k.Plan(pg.Life.Purposes, wish)
+		plan, err := k.Plan(pg.Keys.Purposes, wish)
 		if err == nil {
 			err = pg.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
 		}

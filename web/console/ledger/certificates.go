@@ -9,7 +9,6 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/certfile"
-	"chancery/sshca"
 	"chancery/web/console/kit"
 )
 
@@ -32,7 +31,7 @@ func (rd *Reader) namesWithCertificates(ctx context.Context, v *kit.View) names 
 }
 
 func (rd *Reader) certificateNames(ctx context.Context, v *kit.View, serial string) []string {
-	c, err := rd.Certificate(ctx, serial)
+	c, err := rd.Inventory.Certificate(ctx, serial)
 	if err != nil {
 		return nil
 	}
@@ -59,17 +58,12 @@ func NamesOf(c *ca.Certificate) (all []string) {
 	return all
 }
 
-func (rd *Reader) principals(ctx context.Context, v *kit.View, text string) []string {
-	serial, err := sshca.ParseSerial(text)
-	if err != nil {
+func (rd *Reader) principals(ctx context.Context, v *kit.View, serial string) []string {
+	principals, resource, err := rd.SSHNames.Principals(ctx, serial)
+	if err != nil || !v.MayOn(rbac.ReadCertificates, resource) {
 		return nil
 	}
-
-	c, err := rd.SSHCertificate(ctx, serial)
-	if err != nil || !v.MayOn(rbac.ReadCertificates, c.Resource()) {
-		return nil
-	}
-	return c.ValidPrincipals
+	return principals
 }
 
 // named puts the name of a certificate in the place of its serial, if it is known. The link stays.

@@ -30,7 +30,7 @@ type ledgerData struct {
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ledger", "ledger.title", nil)
 	q := r.URL.Query()
-	size := pg.Ledger.Head().Size
+	size := pg.Recorder.Head().Size
 	d := ledgerData{Raw: q.Get("show") == urls.RawEntries}
 	d.Tabs = []kit.Tab{
 		{Name: "events", Text: v.Lang.Text("ledger.events"), To: urls.Ledger.List(), Current: !d.Raw},
@@ -83,7 +83,7 @@ func (pg *Pages) entryRows(ctx context.Context, v *kit.View, before uint64) (row
 	from := before - min(before, kit.PerPage)
 	leaves := make([][]byte, 0, kit.PerPage)
 	if from < before {
-		err := pg.Ledger.Entries(ctx, from, before, func(_ uint64, leaf []byte) error {
+		err := pg.Entries.Leaves(ctx, from, before, func(_ uint64, leaf []byte) error {
 			leaves = append(leaves, slices.Clone(leaf))
 			return nil
 		})
@@ -123,7 +123,7 @@ type entryData struct {
 
 func (pg *Pages) pathIndex(r *kit.Request) (uint64, error) {
 	index, err := strconv.ParseUint(r.PathValue("index"), 10, 63)
-	if err != nil || strconv.FormatUint(index, 10) != r.PathValue("index") || index >= pg.Ledger.Head().Size {
+	if err != nil || strconv.FormatUint(index, 10) != r.PathValue("index") || index >= pg.Recorder.Head().Size {
 		return 0, kit.Failure{Status: http.StatusNotFound, Text: "error.noEntry"}
 	}
 	return index, nil
@@ -150,7 +150,7 @@ func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
 		Raw:    hex.Dump(leaf),
 		Before: max(index, 1) - 1,
 		After:  index + 1,
-		Last:   index+1 >= pg.Ledger.Head().Size,
+		Last:   index+1 >= pg.Recorder.Head().Size,
 	}
 
 	if l, err := audit.DecodeLeaf(leaf); err == nil {
@@ -171,7 +171,7 @@ func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	if text, err := pg.Ledger.Checkpoint(r.Context()); err == nil {
+	if text, err := pg.AuditLog.Checkpoint(r.Context()); err == nil {
 		_, size, err := checkpointHead(text)
 		d.Covered = err == nil && index < size
 	} else if !errors.Is(err, audit.ErrNotFound) {
@@ -196,7 +196,7 @@ func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	text, err := pg.Ledger.Proof(r.Context(), index)
+	text, err := pg.AuditLog.CosignedProof(r.Context(), index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
 	}
@@ -209,7 +209,7 @@ func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
 
 // checkpoint is GET /console/ledger/checkpoint.
 func (pg *Pages) checkpoint(w http.ResponseWriter, r *kit.Request) error {
-	text, err := pg.Ledger.Checkpoint(r.Context())
+	text, err := pg.AuditLog.Checkpoint(r.Context())
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
 	}
@@ -222,7 +222,7 @@ func (pg *Pages) checkpoint(w http.ResponseWriter, r *kit.Request) error {
 // findByID finds an entry for Ctrl-K: #12.
 func (pg *Pages) findByID(_ context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	if text, ok := strings.CutPrefix(q, "#"); ok && v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
-		if n, err := strconv.ParseUint(text, 10, 63); err == nil && n < pg.Ledger.Head().Size {
+		if n, err := strconv.ParseUint(text, 10, 63); err == nil && n < pg.Recorder.Head().Size {
 			return []kit.Hit{v.Hit("entry.title", q, urls.Ledger.Entry(n))}, nil
 		}
 	}

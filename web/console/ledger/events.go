@@ -49,7 +49,7 @@ func isPassedSelfTest(one audit.Found) bool {
 // operations is [Reader.Find] with the outcome of every intent that has one. A search sees only the closing entries near its own range,
 // and that of an orphan can be far away: it is written at the next start.
 func (rd *Reader) operations(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
-	page, err := rd.Find(ctx, below, f, limit)
+	page, err := rd.AuditLog.FindQuickly(ctx, below, f, limit)
 	if err != nil {
 		return page, fmt.Errorf("looking for entries: %w", err)
 	}
@@ -59,7 +59,7 @@ func (rd *Reader) operations(ctx context.Context, below uint64, f audit.Filter, 
 			continue
 		}
 
-		end, err := rd.Closing(ctx, one.Index)
+		end, err := rd.Intents.Closing(ctx, one.Index)
 		if errors.Is(err, audit.ErrNotFound) {
 			continue
 		}

@@ -18,7 +18,7 @@ import (
 // export is GET /console/ledger/export: everything that a search finds.
 func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	v, f := r.View("ledger", "find.report", nil), readFilter(r)
-	keys, err := pg.Keys(r.Context())
+	keys, err := pg.Keys.List(r.Context())
 	if err != nil {
 		return err
 	}

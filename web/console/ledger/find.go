@@ -70,7 +70,7 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 		d.Newest = urls.Ledger.Find(d.LedgerFilter)
 	}
 
-	keys, err := pg.Keys(r.Context())
+	keys, err := pg.Keys.List(r.Context())
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (pg *Pages) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d fin
 	}
 
 	for begin := time.Now(); below > 0 && time.Since(begin) < partTime; {
-		page, err := pg.Ledger.Find(r.Context(), below, filter, 2000)
+		page, err := pg.AuditLog.FindQuickly(r.Context(), below, filter, 2000)
 		if err != nil {
 			return fmt.Errorf("counting entries: %w", err)
 		}
@@ -185,7 +185,7 @@ func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 		d.Keys = append(d.Keys, kit.Choice{Value: name, Text: name, Chosen: name == d.Key})
 	}
 
-	for _, m := range pg.Members() {
+	for _, m := range pg.Cluster.Members() {
 		name := kit.Sanitize(m.Name, 64)
 		d.Members = append(d.Members, kit.Choice{Value: name, Text: name, Chosen: name == d.Member})
 	}

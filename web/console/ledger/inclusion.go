@@ -49,7 +49,7 @@ const (
 
 // drawInclusion draws the proof of an entry; nil: no checkpoint covers it yet.
 func (pg *Pages) drawInclusion(ctx context.Context, v *kit.View, index uint64) (*inclusion, error) {
-	text, err := pg.Ledger.Proof(ctx, index)
+	text, err := pg.AuditLog.CosignedProof(ctx, index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil
 	}
@@ -116,7 +116,7 @@ func (pg *Pages) bundle(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	proof, err := pg.Ledger.Proof(r.Context(), index)
+	proof, err := pg.AuditLog.CosignedProof(r.Context(), index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
 	}
@@ -130,7 +130,7 @@ func (pg *Pages) bundle(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	bundle := audit.Bundle{Genesis: genesis, Proof: string(proof)}
-	if bundle.Replacement, err = pg.Replacement(r.Context()); err != nil {
+	if bundle.Replacement, err = pg.AuditLog.Replacement(r.Context()); err != nil {
 		return err
 	}
 

@@ -39,18 +39,18 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 	}
 
 	n := names{keys: map[[32]byte]string{}}
-	for _, k := range rd.Keys() {
+	for _, k := range rd.Cluster.Keys() {
 		n.keys[kit.SPKIHash(k.SPKI)] = k.Name
 	}
 
 	n.officers = sync.OnceValue(func() map[[32]byte]string {
-		h, err := rd.Rosters(ctx)
+		h, err := rd.Board.Rosters(ctx)
 		warn(err)
 		return h.KeyOwners()
 	})
 
 	n.enrolments = sync.OnceValue(func() map[[32]byte]string {
-		all, err := rd.Enrolments(ctx)
+		all, err := rd.Enrolments.List(ctx)
 		warn(err)
 		out := map[[32]byte]string{}
 		for _, e := range all {
@@ -60,7 +60,7 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 	})
 
 	n.accounts = sync.OnceValue(func() map[[32]byte]string {
-		all, err := rd.Accounts(ctx)
+		all, err := rd.Machines.List(ctx)
 		warn(err)
 		out := map[[32]byte]string{}
 		for _, account := range all {
@@ -82,10 +82,10 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 		var a *admin.Approval
 		id, err := quorum.ProposalID(hash), error(nil)
 		if !direct {
-			id, err = rd.RequestOfGrant(ctx, hash)
+			id, err = rd.RequestIndex.ProposalOfGrant(ctx, hash)
 		}
 		if err == nil {
-			a, err = rd.Request(ctx, id)
+			a, err = rd.Board.Show(ctx, id)
 		}
 
 		warn(err)

@@ -3,13 +3,11 @@
 package ledger
 
 import (
-	"context"
 	"embed"
 
 	"chancery/api/rbac"
-	"chancery/hsmstore"
-	"chancery/ops/keys"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -21,12 +19,8 @@ var Bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
-	Ledger  *Reader
-	Keys    func(context.Context) ([]keys.Key, error)
-	Members func() []hsmstore.MemberStatus
-
-	// Replacement returns that member of an [audit.Bundle].
-	Replacement func(context.Context) ([]byte, error)
+	*services.Core
+	Ledger *Reader
 }
 
 // Table returns what the face adds to the console.

@@ -10,13 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/activity"
-	"chancery/ca"
-	"chancery/hsmstore"
-	"chancery/sshca"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 )
 
 // Summary is the ledger in short.
@@ -33,10 +30,10 @@ type Summary struct {
 // Summary reads head and newest checkpoint. A checkpoint has no time of its own (C2SP
 // tlog-checkpoint); the newest entry that it covers has.
 func (rd *Reader) Summary(ctx context.Context, v *kit.View) (Summary, error) {
-	head := rd.Head()
+	head := rd.Recorder.Head()
 	root := head.Root()
 	d := Summary{Size: kit.Thousands(head.Size), Root: hex.EncodeToString(root[:])}
-	text, err := rd.Checkpoint(ctx)
+	text, err := rd.AuditLog.Checkpoint(ctx)
 	if errors.Is(err, audit.ErrNotFound) {
 		d.Signed = v.Badge("warn", "checkpoint.none")
 		return d, nil
@@ -60,7 +57,7 @@ func (rd *Reader) Summary(ctx context.Context, v *kit.View) (Summary, error) {
 	}
 
 	if size > 0 && size <= head.Size {
-		err = rd.Entries(ctx, size-1, size, func(_ uint64, leaf []byte) error {
+		err = rd.Entries.Leaves(ctx, size-1, size, func(_ uint64, leaf []byte) error {
 			if l, err := audit.DecodeLeaf(leaf); err == nil {
 				d.Newest = v.Timestamp(l.Time)
 			}
@@ -85,7 +82,7 @@ func checkpointHead(note string) (origin string, size uint64, err error) {
 
 // Leaf reads the bytes of one entry.
 func (rd *Reader) Leaf(ctx context.Context, index uint64) (leaf []byte, err error) {
-	err = rd.Entries(ctx, index, index+1, func(_ uint64, b []byte) error { leaf = slices.Clone(b); return nil })
+	err = rd.Entries.Leaves(ctx, index, index+1, func(_ uint64, b []byte) error { leaf = slices.Clone(b); return nil })
 	if err == nil && leaf == nil {
 		err = fmt.Errorf("%w: entry %d", audit.ErrNotFound, index)
 	}
@@ -94,7 +91,7 @@ func (rd *Reader) Leaf(ctx context.Context, index uint64) (leaf []byte, err erro
 
 // Time returns when an entry was written; zero if it cannot be decoded.
 func (rd *Reader) Time(ctx context.Context, index uint64) (at time.Time, err error) {
-	err = rd.Entries(ctx, index, index+1, func(_ uint64, leaf []byte) error {
+	err = rd.Entries.Leaves(ctx, index, index+1, func(_ uint64, leaf []byte) error {
 		if l, err := audit.DecodeLeaf(leaf); err == nil {
 			at = l.Time
 		}
@@ -105,7 +102,7 @@ func (rd *Reader) Time(ctx context.Context, index uint64) (at time.Time, err err
 
 // Requester returns who asked for the operation that an entry begins or closes; "" if the ledger does not say.
 func (rd *Reader) Requester(ctx context.Context, v *kit.View, index uint64) (kit.Untrusted, error) {
-	if index >= rd.Head().Size { // another node wrote it just now
+	if index >= rd.Recorder.Head().Size { // another node wrote it just now
 		return "", nil
 	}
 
@@ -114,9 +111,9 @@ func (rd *Reader) Requester(ctx context.Context, v *kit.View, index uint64) (kit
 		l, _ = audit.DecodeLeaf(slices.Clone(raw)) // an unreadable one names nobody
 		return nil
 	}
-	err := rd.Entries(ctx, index, index+1, read)
+	err := rd.Entries.Leaves(ctx, index, index+1, read)
 	if err == nil && l.Kind == audit.KindDone {
-		err = rd.Entries(ctx, l.Closes, l.Closes+1, read)
+		err = rd.Entries.Leaves(ctx, l.Closes, l.Closes+1, read)
 	}
 
 	if uses := activity.UsesOf(l, audit.Leaf{}); err == nil && len(uses) == 1 && uses[0].Requester != "" {
@@ -128,32 +125,7 @@ func (rd *Reader) Requester(ctx context.Context, v *kit.View, index uint64) (kit
 
 // Reader is how the console reads the ledger.
 type Reader struct {
-	// Head is the last committed head.
-	Head func() audit.Head
-	// Entries calls fn for the leaves from..to-1 in order.
-	Entries func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
-	// Checkpoint is the newest signed checkpoint (C2SP tlog-checkpoint), or
-	// audit.ErrNotFound before the first.
-	Checkpoint func(ctx context.Context) (string, error)
-	// Proof is the inclusion proof of a leaf (C2SP tlog-proof), or audit.ErrNotFound
-	// while no checkpoint covers it.
-	Proof func(ctx context.Context, index uint64) ([]byte, error)
-	// Find looks for operations below an index, newest first, as long as a page may take.
-	Find func(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
-	// Closing returns the entry that closes an intent. Errors: audit.ErrNotFound.
-	Closing func(ctx context.Context, intent uint64) (uint64, error)
-	// These give names to the serials in entries.
-	Certificate    func(ctx context.Context, serial string) (*ca.Certificate, error)
-	SSHCertificate func(ctx context.Context, serial sshca.Serial) (sshca.Certificate, error)
-	// Accounts gives names to the digests of service accounts' credentials.
-	Accounts func(ctx context.Context) ([]admin.Machine, error)
-	// Keys gives names to the key hashes in entries.
-	Keys func() []hsmstore.KeyInfo
-	// These give names to the hashes of officers' keys, requests, grants and enrolments.
-	Rosters        func(ctx context.Context) (admin.History, error)
-	Request        func(ctx context.Context, id string) (*admin.Approval, error)
-	RequestOfGrant func(ctx context.Context, grant [32]byte) (id string, err error)
-	Enrolments     func(ctx context.Context) ([]admin.Enrolment, error)
+	*services.Core
 }
 
 // historyRows is how many entries a page about something else shows.
@@ -161,7 +133,7 @@ const historyRows = 12
 
 // History returns the newest entries that match a filter.
 func (rd *Reader) History(ctx context.Context, v *kit.View, f audit.Filter) (out []Row, err error) {
-	page, err := rd.Find(ctx, audit.NoIndex, f, historyRows)
+	page, err := rd.AuditLog.FindQuickly(ctx, audit.NoIndex, f, historyRows)
 	if err != nil {
 		return nil, fmt.Errorf("looking for entries: %w", err)
 	}
@@ -173,11 +145,11 @@ func (rd *Reader) History(ctx context.Context, v *kit.View, f audit.Filter) (out
 }
 
 // State changes with every new entry; see [kit.Topic].
-func (rd *Reader) State(time.Time) string { return strconv.FormatUint(rd.Head().Size, 10) }
+func (rd *Reader) State(time.Time) string { return strconv.FormatUint(rd.Recorder.Head().Size, 10) }
 
 // ID returns the ledger's ID; zero before its first entry.
 func (rd *Reader) ID(ctx context.Context) (audit.LedgerID, error) {
-	if rd.Head().Size == 0 {
+	if rd.Recorder.Head().Size == 0 {
 		return audit.LedgerID{}, nil
 	}
 	raw, err := rd.Leaf(ctx, 0)

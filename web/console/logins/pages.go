@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/internal/ratelimit"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -22,9 +23,7 @@ var bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
-	Logins *logins.Service
-	// Refused counts a wrong code. It neither waits nor fails.
-	Refused func(audit.Refusal)
+	*services.Core
 
 	guesses ratelimit.Budget
 }
@@ -86,7 +85,7 @@ func (pg *Pages) decide(w http.ResponseWriter, r *kit.Request) error {
 		return bundle.Show(w, http.StatusOK, "review", v.With(review(r, v, one)))
 	}
 	if errors.Is(err, logins.ErrUnknown) {
-		pg.Refused(audit.Refusal{Kind: "console:login-code", Detail: "unknown code", Client: r.ClientAddr()})
+		pg.Recorder.Refused(audit.Refusal{Kind: "console:login-code", Detail: "unknown code", Client: r.ClientAddr()})
 		v.Reject("code", v.Lang.Text("login.unknown"))
 		return bundle.Show(w, http.StatusUnprocessableEntity, "code", v)
 	}

@@ -68,7 +68,7 @@ func (pg *Pages) rolesPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("officers", "roles.title", nil)
-	form, err := pg.Scopes.RolesForm(r.Context(), v, admin.PrincipalOf(r.Session.Roster, o).Assignments)
+	form, err := NewRolesForm(r.Context(), pg.Core, v, admin.PrincipalOf(r.Session.Roster, o).Assignments)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 
 // export is GET /console/officers/export: every officer of every roster version, newest first.
 func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
-	h, err := pg.Rosters(r.Context())
+	h, err := pg.Board.Rosters(r.Context())
 	if err != nil {
 		return err
 	}

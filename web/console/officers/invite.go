@@ -25,7 +25,7 @@ type inviteData struct {
 // invitePage is GET /console/officers/invite.
 func (pg *Pages) invitePage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("officers", "invite.title", nil)
-	form, err := pg.Scopes.RolesForm(r.Context(), v, nil)
+	form, err := NewRolesForm(r.Context(), pg.Core, v, nil)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	}
 	if err != nil {
 		d.Problem = kit.Untrusted(err.Error())
-		if d.Roles, err = pg.Scopes.RolesForm(ctx, v, roles); err != nil {
+		if d.Roles, err = NewRolesForm(ctx, pg.Core, v, roles); err != nil {
 			return err
 		}
 		return Bundle.Show(w, http.StatusUnprocessableEntity, "invite", v.With(d))

@@ -3,15 +3,13 @@
 package officers
 
 import (
-	"context"
 	"embed"
-	"time"
 
-	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -21,28 +19,11 @@ var files embed.FS
 // Bundle has the templates and texts of this folder, some of which other faces use.
 var Bundle = kit.NewBundle(files)
 
-// Enrolments is the part of *admin.Enrolments that manages invitations.
-type Enrolments interface {
-	// Open makes a link; its secret is shown only once.
-	Open(
-		ctx context.Context, name string, roles []rbac.Assignment, by string, lifetime time.Duration,
-	) (secret string, e admin.Enrolment, err error)
-	List(ctx context.Context) ([]admin.Enrolment, error)
-	Named(ctx context.Context, id string) (admin.Enrolment, error)
-	Withdraw(ctx context.Context, id, by string) error
-	// RP is the relying party of passkeys, even before the roster has one.
-	RP(ctx context.Context) (rpID string, origins []string, err error)
-	// Parameters are those of quorum.ChangeRoster for an enrolment that is done.
-	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Rosters    func(ctx context.Context) (admin.History, error)
-	Enrolments Enrolments
-	Scopes     *Scopes
-	Ledger     *ledger.Reader
-	Drafts     *approvals.Drafts
+	*services.Core
+	Ledger *ledger.Reader
+	Drafts *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

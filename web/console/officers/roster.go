@@ -69,7 +69,7 @@ type matrixRow struct {
 
 // rosterPage is GET /console/officers.
 func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
-	h, err := pg.Rosters(r.Context())
+	h, err := pg.Board.Rosters(r.Context())
 	if err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 		return nil, nil
 	}
 
-	h, err := pg.Rosters(ctx)
+	h, err := pg.Board.Rosters(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -6,19 +6,12 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/audit"
-	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 )
-
-// Scopes lists what a role can be limited to. Anyone who can give roles may also read all of these.
-type Scopes struct {
-	Issuers  func(ctx context.Context) ([]ca.IssuerInfo, error)
-	Profiles func(ctx context.Context) ([]*certprofile.Profile, error)
-	Keys     func() []hsmstore.KeyInfo
-}
 
 // scopeNames are the names of what exists. Some may come twice.
 type scopeNames struct {
@@ -38,19 +31,19 @@ func (n scopeNames) of(role rbac.Role, l limit) []string {
 	return n.encryptionKeys
 }
 
-// RolesForm returns the form with the given roles filled in.
-func (s *Scopes) RolesForm(ctx context.Context, v *kit.View, have []rbac.Assignment) (RolesForm, error) {
-	issuers, err := s.Issuers(ctx)
+// NewRolesForm returns the form with the given roles filled in.
+func NewRolesForm(ctx context.Context, core *services.Core, v *kit.View, have []rbac.Assignment) (RolesForm, error) {
+	issuers, err := core.Registry.Issuers(ctx)
 	if err != nil {
 		return RolesForm{}, fmt.Errorf("listing the CAs: %w", err)
 	}
 
-	profiles, err := s.Profiles(ctx)
+	profiles, err := core.Registry.Profiles(ctx)
 	if err != nil {
 		return RolesForm{}, fmt.Errorf("listing the profiles: %w", err)
 	}
 
-	existing := keyNames(s.Keys())
+	existing := keyNames(core.Cluster.Keys())
 	for _, i := range issuers {
 		if !i.Revoked {
 			existing.issuers = append(existing.issuers, i.Name)

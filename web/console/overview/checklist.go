@@ -15,11 +15,6 @@ import (
 	"chancery/web/console/urls"
 )
 
-// FirstUses reports what has ever been done with this CA.
-type FirstUses struct {
-	Signed, Encrypted func(context.Context) (bool, error)
-}
-
 // firstStep is one item of the checklist for a new CA.
 type firstStep struct {
 	Name string // of its texts and its element
@@ -44,8 +39,8 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 		done  func(context.Context) (bool, error)
 	}{
 		{"certificate", "", rbac.IssueCertificates, urls.Issue.New(), pg.hasIssued},
-		{"signature", feature.Signing, rbac.SignDocuments, urls.Use.Sign(""), pg.First.Signed},
-		{"encryption", feature.Encryption, rbac.Propose, urls.Connect.New("encryption", ""), pg.First.Encrypted},
+		{"signature", feature.Signing, rbac.SignDocuments, urls.Use.Sign(""), pg.Usage.HasSigned},
+		{"encryption", feature.Encryption, rbac.Propose, urls.Connect.New("encryption", ""), pg.Usage.HasEncrypted},
 	} {
 		if !r.Site.Features.Has(step.of) || !r.Session.Principal.May(step.needs, rbac.Resource{}) {
 			continue
@@ -83,7 +78,7 @@ func (pg *Pages) canTryEncrypting(r *kit.Request) bool {
 
 // hasIssued reports whether anybody has asked for a certificate. The server's own are few.
 func (pg *Pages) hasIssued(ctx context.Context) (bool, error) {
-	found, err := pg.Certificates.Certificates(ctx, ca.Query{Limit: 20})
+	found, err := pg.Inventory.Certificates(ctx, ca.Query{Limit: 20})
 	if err != nil {
 		return false, err
 	}

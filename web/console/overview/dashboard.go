@@ -50,7 +50,7 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 
 	if r.Session.Principal.MaySome(rbac.ReadCertificates) {
 		newest := ca.Query{Limit: newestShown, Within: ca.Readable(r.Session.Principal)}
-		found, err := ca.FillPage(r.Context(), pg.Certificates.Certificates, newest)
+		found, err := ca.FillPage(r.Context(), pg.Inventory.Certificates, newest)
 		if err != nil {
 			return err
 		}

@@ -17,7 +17,7 @@ const weeksAhead = 13
 func (pg *Pages) expiryChart(ctx context.Context, v *kit.View) (kit.Chart, error) {
 	const week = 7 * 24 * time.Hour
 	today := v.Now.UTC().Truncate(24 * time.Hour)
-	counts, err := pg.Certificates.Expiry(ctx, today, today.Add(weeksAhead*week), ca.Readable(v.Session.Principal))
+	counts, err := pg.Inventory.Expiry(ctx, today, today.Add(weeksAhead*week), ca.Readable(v.Session.Principal))
 	if err != nil {
 		return kit.Chart{}, err
 	}

@@ -56,7 +56,7 @@ func (pg *Pages) certificateFigure(ctx context.Context, v *kit.View, name, searc
 	}
 
 	within := ca.Readable(v.Session.Principal)
-	days, err := pg.Certificates.Expiry(ctx, v.Now, until, within)
+	days, err := pg.Inventory.Expiry(ctx, v.Now, until, within)
 	if err != nil {
 		return figure{}, err
 	}

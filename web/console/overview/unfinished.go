@@ -91,7 +91,7 @@ func (pg *Pages) enrolmentNotices(ctx context.Context, v *kit.View) (out []notic
 		return nil, err
 	}
 
-	all, err := pg.Enrolments(ctx)
+	all, err := pg.Enrolments.List(ctx)
 	for _, e := range all {
 		if officers.AwaitsRoster(e, h, v.Now) {
 			out = append(out, notice{State: v.Badge("warn", "notice.enrolled", kit.Untrusted(e.Name)), To: urls.Officers.List()})
@@ -115,7 +115,7 @@ func cappedCount(n int, more bool) string {
 func (pg *Pages) overdue(ctx context.Context, v *kit.View) (ca.Page, error) {
 	terms := []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Overdue)}}
 	q := ca.Query{Limit: maxCounted + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)}
-	return ca.FillPage(ctx, pg.Certificates.Certificates, q)
+	return ca.FillPage(ctx, pg.Inventory.Certificates, q)
 }
 
 // overdueNotices counts the certificates that are overdue for renewal.
@@ -146,7 +146,7 @@ func (pg *Pages) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice,
 		return nil, nil
 	}
 
-	n, err := pg.FailedOrders(ctx, v.Now, maxCounted+1)
+	n, err := pg.Orders.FailedLately(ctx, v.Now, maxCounted+1)
 	if err != nil {
 		return nil, err
 	}

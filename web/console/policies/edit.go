@@ -298,7 +298,7 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 		return &previewData{Problem: kit.Untrusted(v.Lang.Text("editpolicy.badTest"))}, nil
 	}
 
-	p, err := pg.Preview(ctx, d.Name, text, ca.Request{CSR: request, Requester: v.Session.Principal.Requester()})
+	p, err := pg.Authority.Preview(ctx, d.Name, text, ca.Request{CSR: request, Requester: v.Session.Principal.Requester()})
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
 		return &previewData{Problem: kit.Untrusted(denial.Detail)}, nil
@@ -333,7 +333,7 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 
 // previewPlan shows why a request for changes would be refused, or whom they affect.
 func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy.Change) (*previewData, error) {
-	warnings, err := pg.Plan(ctx, v.Session.Principal, changes)
+	warnings, err := pg.PolicyPlanner.Plan(ctx, v.Session.Principal, changes)
 	if problem := string(refusalText(err)); problem != "" {
 		problem = strings.TrimPrefix(problem, string(refusal.BadProposal)+": ")
 		if len(changes) == 1 { // the page names it
@@ -350,7 +350,7 @@ func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy
 		out.Warnings = append(out.Warnings, kit.Untrusted(w))
 	}
 
-	refused, err := pg.Signers.RefusedSigners(ctx, v.Session.Principal, changes)
+	refused, err := pg.Describer.RefusedSigners(ctx, v.Session.Principal, changes)
 	if err != nil {
 		return nil, err
 	}

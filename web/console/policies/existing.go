@@ -51,7 +51,7 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View, kind feature.PolicyK
 		return nil, err
 	}
 
-	issuers, err := pg.Issuers(ctx)
+	issuers, err := pg.Registry.Issuers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View, kind feature.PolicyK
 		}
 	}
 
-	e.addKeys(v, pg.Keys())
+	e.addKeys(v, pg.Cluster.Keys())
 	e.addPeople(v)
 	if err := pg.addPrograms(ctx, v, e); err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func (e *existing) addPeople(v *kit.View) {
 func (pg *Pages) addPrograms(ctx context.Context, v *kit.View, e *existing) error {
 	e.addRequester(v, "machine:*")
 	if v.MayOn(rbac.ReadMachines, rbac.Resource{}) {
-		machines, err := pg.Machines(ctx)
+		machines, err := pg.Machines.List(ctx)
 		if err != nil {
 			return err
 		}

@@ -4,18 +4,13 @@
 package policies
 
 import (
-	"context"
 	"embed"
 
-	"chancery/admin"
-	"chancery/admin/policy"
 	"chancery/api/rbac"
-	"chancery/ca"
 	"chancery/feature"
-	"chancery/hsmstore"
-	"chancery/ops/requests"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -24,33 +19,12 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Book keeps the policies; *policy.Book is one. Errors are refusals and those of the ledger.
-type Book interface {
-	InForce(ctx context.Context) (*policy.Set, error)
-	// Versions lists those of one document, newest first; with name "", the newest of each.
-	Versions(ctx context.Context, kind, name string) ([]policy.Document, error)
-	// Write keeps a draft.
-	Write(ctx context.Context, kind, name string, json []byte, author string) (policy.Document, error)
-	// Canonical checks a document and gives its canonical JSON.
-	Canonical(kind, name string, json []byte) ([]byte, error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Policies Book
+	*services.Core
 	Kinds    feature.PolicyKinds
 	Withheld map[string]error // the built-in profiles of the features that are off
-	// Preview returns what a profile would make of a request, and stores nothing.
-	Preview func(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
-	// Plan checks changes as a request for them would be checked, and says whom they affect.
-	Plan    func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
-	Signers *requests.Describer
-	Drafts  *approvals.Drafts
-
-	// What forms offer to choose from:
-	Issuers  func(ctx context.Context) ([]ca.IssuerInfo, error)
-	Keys     func() []hsmstore.KeyInfo
-	Machines func(ctx context.Context) ([]admin.Machine, error)
+	Drafts   *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

@@ -3,17 +3,13 @@
 package serviceaccounts
 
 import (
-	"context"
 	"embed"
-	"time"
 
-	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/feature/connect"
-	"chancery/hsmstore"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -22,27 +18,10 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, officers.Bundle)
 
-// Registry is where programs get and lose access; *admin.Machines is one. Errors:
-// *refusal.Error, and the sentinels of audit.
-type Registry interface {
-	List(ctx context.Context) ([]admin.Machine, error)
-	// NewRenewableToken and RotateToken make a token, which is shown only once.
-	NewRenewableToken(
-		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
-	) (token string, m admin.Machine, err error)
-	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
-	// Revoke ends an account's access at once, and EndOverlap that of its replaced credential.
-	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
-	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Machines Registry
-	Keys     func() []hsmstore.KeyInfo
-	Scopes   *officers.Scopes
-	Drafts   *approvals.Drafts
-	Offers   connect.Offers // their lines are shown to a new account with the same roles
+	*services.Core
+	Drafts *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

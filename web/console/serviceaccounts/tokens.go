@@ -131,7 +131,7 @@ type newMachineData struct {
 // newMachinePage is GET /console/machines/new.
 func (pg *Pages) newMachinePage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("machines", "newmachine.title", nil)
-	form, err := pg.Scopes.RolesForm(r.Context(), v, nil)
+	form, err := officers.NewRolesForm(r.Context(), pg.Core, v, nil)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	status := http.StatusOK
 	if err != nil {
 		status, d.Problem, d.Token = http.StatusUnprocessableEntity, kit.Untrusted(err.Error()), ""
-		if d.Roles, err = pg.Scopes.RolesForm(ctx, v, roles); err != nil {
+		if d.Roles, err = officers.NewRolesForm(ctx, pg.Core, v, roles); err != nil {
 			return err
 		}
 	}
@@ -189,7 +189,7 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 
 // key finds any version of a key.
 func (pg *Pages) key(name string) (hsmstore.KeyInfo, bool) {
-	for _, k := range pg.Keys() {
+	for _, k := range pg.Cluster.Keys() {
 		if setup.KeyName(k.Name) == name && k.State != hsmstore.KeyDestroyed {
 			return k, true
 		}
@@ -209,15 +209,15 @@ func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []connect.Rec
 		}
 
 		lacks := func(a rbac.Assignment) bool { return !slices.Contains(m.Roles, a) }
-		at := slices.IndexFunc(pg.Offers, func(o connect.Offer) bool {
+		at := slices.IndexFunc(pg.Features.Offers(), func(o connect.Offer) bool {
 			return slices.Contains(o.Purposes, key.Purpose.String()) && !slices.ContainsFunc(o.Assignments(role.Key), lacks)
 		})
 		if at >= 0 {
-			wish.Use, wish.Key, wish.Purpose = pg.Offers[at].Use, role.Key, key.Purpose.String()
+			wish.Use, wish.Key, wish.Purpose = pg.Features.Offers()[at].Use, role.Key, key.Purpose.String()
 			break
 		}
 	}
-	return pg.Offers.Lines(v.Site.Shell.Site(), wish, connect.Credential{Token: token})
+	return pg.Features.Offers().Lines(v.Site.Shell.Site(), wish, connect.Credential{Token: token})
 }
 
 // findMachine finds the current credential of the account in the path.
@@ -235,7 +235,8 @@ func (pg *Pages) findMachine(ctx context.Context, r *kit.Request) (admin.Machine
 
 func (pg *Pages) revokeForm() kit.Form {
 	return kit.Form{
-		Path: "/console/machines/{id}/revoke", Permission: rbac.ManageMachines, StepUp: true, Page: "machines", Parent: urls.Machines.List(),
+		Path: "/console/machines/{id}/revoke", Permission: rbac.ManageMachines, StepUp: true,
+		Page: "machines", Parent: urls.Machines.List(),
 		Title: "revokemachine.title", Explanation: "revokemachine.means", Button: "revokemachine.do", ButtonID: "do-revoke", Danger: true,
 		Inputs:  []kit.Input{kit.ActionReason, {Name: "replaced", Label: "revokemachine.replaced", Type: kit.Checkbox}},
 		Prepare: pg.prepareRevoke, Submit: pg.revokeMachine,

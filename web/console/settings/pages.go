@@ -3,13 +3,11 @@
 package settings
 
 import (
-	"context"
 	"embed"
 
-	"chancery/api"
 	"chancery/api/rbac"
-	"chancery/ops/notices"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -18,17 +16,9 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Service is the running server, as its settings page shows it.
-type Service interface {
-	Settings() api.Settings
-	// TestNotice sends a test notice to a target, if there is one of that name.
-	TestNotice(ctx context.Context, target string) (known bool, err error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Service Service
-	Targets []notices.TargetSummary
+	*services.Core
 }
 
 // Table returns what the face adds to the console.

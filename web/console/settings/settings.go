@@ -31,10 +31,10 @@ func (pg *Pages) settings(w http.ResponseWriter, r *kit.Request) error {
 
 func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsData) error {
 	v := r.View("settings", "settings.title", nil)
-	s := pg.Service.Settings()
+	s := pg.Node.Settings()
 	d.Version, d.Node = kit.Untrusted(s.Version), kit.Untrusted(s.Node)
 	d.Started = v.Timestamp(s.Started)
-	d.Notices = pg.Targets
+	d.Notices = pg.NoticeTargets
 
 	for _, one := range s.Values {
 		d.Values = append(d.Values,
@@ -56,7 +56,7 @@ func (pg *Pages) testNotice(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 
 	target := r.PathValue("target")
-	known, err := pg.Service.TestNotice(ctx, target)
+	known, err := pg.Node.TestNotice(ctx, target)
 	if !known {
 		return kit.ErrNotFound
 	}

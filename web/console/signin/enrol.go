@@ -52,7 +52,7 @@ func (pg *Pages) findEnrolment(ctx context.Context, w http.ResponseWriter, r *ki
 	e, err := pg.Enrolments.Find(ctx, secret)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
-		pg.Refused(audit.Refusal{Kind: "console:enrol", Detail: "unknown link", Client: r.ClientAddr()})
+		pg.Recorder.Refused(audit.Refusal{Kind: "console:enrol", Detail: "unknown link", Client: r.ClientAddr()})
 		return e, enrolData{Problem: "enrol.unknown"}, nil
 	}
 

@@ -10,10 +10,8 @@ import (
 	"errors"
 	"time"
 
-	"chancery/admin"
-	"chancery/admin/quorum"
-	"chancery/audit"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 )
 
 //go:embed *.html texts.*.json
@@ -21,37 +19,13 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Board is the part of *admin.Board that says who the officers are.
-type Board interface {
-	Terms(ctx context.Context) (admin.Terms, error)
-	Rosters(ctx context.Context) (admin.History, error)
-	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
-}
-
-// Enrolments is the part of *admin.Enrolments that an invited person uses.
-type Enrolments interface {
-	// Find is the open enrolment of a secret.
-	Find(ctx context.Context, secret string) (admin.Enrolment, error)
-	AddPasskey(ctx context.Context, secret string, k quorum.Passkey) (admin.Enrolment, error)
-	// Finish closes the link with as many passkeys as the user saw, and returns the request if the change is asked for at once.
-	Finish(ctx context.Context, secret string, seen int) (admin.Enrolment, *admin.Approval, error)
-	List(ctx context.Context) ([]admin.Enrolment, error)
-	// RP is the relying party of passkeys, even before the roster has one.
-	RP(ctx context.Context) (rpID string, origins []string, err error)
-}
-
 // Pages is this face of the console.
 type Pages struct {
-	Sessions   *kit.Sessions
-	Board      Board
-	Enrolments Enrolments
-	Provider   Provider `optional:"true"` // nil: passkeys only; must be the provider of Sessions
-	Secret     []byte   // authenticates challenges; at least 32 bytes, the same on all nodes
-	// Record writes a sign-in or sign-out to the ledger. Nobody is signed in before it returns nil.
-	Record func(ctx context.Context, s audit.Session) error
-	// Refused counts a refused attempt. It neither waits nor fails.
-	Refused func(audit.Refusal)
-	Now     func() time.Time
+	*services.Core
+	Sessions *kit.Sessions
+	Provider Provider `optional:"true"` // nil: passkeys only; must be the provider of Sessions
+	Secret   []byte   // authenticates challenges; at least 32 bytes, the same on all nodes
+	Now      func() time.Time
 	// Admit approves the request that puts the first person on the roster, and waits for it. Only a development server has it.
 	Admit func(ctx context.Context, request string) error `optional:"true"`
 

@@ -68,7 +68,7 @@ func (pg *Pages) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string
 	if !ok {
 		w.Header().Set("Retry-After", strconv.Itoa(int(wait/time.Second)+1))
 		r.Site.Log.Warn("too many failed attempts", "id", r.ID, "kind", kind, "remote", r.Addr())
-		pg.Refused(audit.Refusal{Kind: "console:" + kind, Detail: "too many attempts", Client: r.ClientAddr()})
+		pg.Recorder.Refused(audit.Refusal{Kind: "console:" + kind, Detail: "too many attempts", Client: r.ClientAddr()})
 	}
 	return wait, ok
 }
@@ -105,7 +105,7 @@ func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 		}
 
 		r.Site.Log.Warn("failed sign-in", "id", r.ID, "remote", r.Addr(), "err", refused.error)
-		pg.Refused(audit.Refusal{Kind: "console:sign-in", Detail: "passkey refused", Client: r.ClientAddr()})
+		pg.Recorder.Refused(audit.Refusal{Kind: "console:sign-in", Detail: "passkey refused", Client: r.ClientAddr()})
 		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "signin.wrong"})
 	}
 
@@ -122,7 +122,8 @@ func (pg *Pages) enter(
 	ctx context.Context, w http.ResponseWriter, r *kit.Request, roster quorum.Roster, o quorum.Officer, credential []byte, to urls.Return,
 ) error {
 	op := audit.NewOpID()
-	if err := pg.Record(ctx, audit.Session{ID: op, Requester: quorum.OfficerRequester(o.Name), Client: r.ClientAddr()}); err != nil {
+	entry := audit.Session{ID: op, Requester: quorum.OfficerRequester(o.Name), Client: r.ClientAddr()}
+	if err := pg.Recorder.Session(ctx, entry); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)
 	}
 	if err := pg.Sessions.OpenForOfficer(ctx, w, r, roster, o, credential, op); err != nil {
@@ -149,7 +150,7 @@ func (pg *Pages) signOut(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.Sessions.Close(ctx, w, r); err != nil {
 		return err
 	}
-	if err := pg.Record(ctx,
+	if err := pg.Recorder.Session(ctx,
 		audit.Session{ID: r.Session.Op, Requester: r.Session.Principal.Requester(), Client: r.ClientAddr(), Out: true}); err != nil {
 		r.Site.Log.Error("a sign-out could not be recorded", "id", r.ID, "err", err)
 	}

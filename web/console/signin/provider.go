@@ -91,7 +91,7 @@ func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 	who, to, instead, err := pg.finishFlow(ctx, r)
 	if errors.Is(err, oidc.ErrRefused) {
 		r.Site.Log.Warn("failed sign-in with the OpenID provider", "id", r.ID, "remote", r.Addr(), "err", err)
-		pg.Refused(audit.Refusal{Kind: "console:oidc", Detail: "refused", Client: r.ClientAddr()})
+		pg.Recorder.Refused(audit.Refusal{Kind: "console:oidc", Detail: "refused", Client: r.ClientAddr()})
 		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "oidc.refused"})
 	}
 
@@ -102,7 +102,7 @@ func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	op := audit.NewOpID()
-	if err := pg.Record(ctx, audit.Session{ID: op, Requester: who.Principal().Requester(), Client: r.ClientAddr()}); err != nil {
+	if err := pg.Recorder.Session(ctx, audit.Session{ID: op, Requester: who.Principal().Requester(), Client: r.ClientAddr()}); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)
 	}
 

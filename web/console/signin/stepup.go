@@ -80,7 +80,7 @@ func (pg *Pages) stepUp(w http.ResponseWriter, r *kit.Request) error {
 	var refused *refusedPasskey
 	if errors.As(err, &refused) {
 		r.Site.Log.Warn("failed step-up", "id", r.ID, "officer", r.Session.Officer.Name, "remote", r.Addr(), "err", refused.error)
-		pg.Refused(audit.Refusal{Kind: "console:step-up", Detail: "passkey refused", Client: r.ClientAddr()})
+		pg.Recorder.Refused(audit.Refusal{Kind: "console:step-up", Detail: "passkey refused", Client: r.ClientAddr()})
 		return pg.showStepUp(w, r, http.StatusUnauthorized, stepUpData{To: to, Problem: "signin.wrong"})
 	}
 

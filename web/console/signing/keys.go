@@ -41,12 +41,12 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 		return nil, err
 	}
 
-	set, err := pg.Life.Policies.InForce(ctx)
+	set, err := pg.Keys.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	lives, err := pg.Life.List(ctx)
+	lives, err := pg.Keys.List(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 
 // signingRequests lists signing requests, pending and closed: all for users who may read approvals, otherwise the user's own.
 func (pg *Pages) signingRequests(ctx context.Context, v *kit.View) (out []approvals.Row, err error) {
-	all, err := pg.Requests(ctx, "")
+	all, err := pg.Board.List(ctx, "")
 	for _, a := range all {
 		signs := a.Asked.Action == admin.SignFile || a.Asked.Action == admin.SignRelease
 		visible := v.Session.Principal.MayReview(a) || a.Asked.Requester == v.Session.Principal.Requester()

@@ -7,14 +7,13 @@ import (
 	"context"
 	"embed"
 
-	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/checkup"
-	"chancery/ops/keys"
 	"chancery/signing"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -33,14 +32,12 @@ type Signer interface {
 
 // Pages is this face of the console.
 type Pages struct {
+	*services.Core
 	Signer  Signer
 	Examine Examine
 	// FileName returns the name of the upload that an entry signed, or "".
 	FileName func(ctx context.Context, done uint64) (string, error)
-	Life     keys.Service
 	Ledger   *ledger.Reader
-	Requests func(ctx context.Context, state admin.State) ([]*admin.Approval, error)
-	Request  func(ctx context.Context, id string) (*admin.Approval, error)
 	Releases Releases
 }
 

@@ -70,7 +70,7 @@ type openRelease struct {
 
 // findRelease reads the request in the path, if the user may see it.
 func (pg *Pages) findRelease(r *kit.Request) (o openRelease, err error) {
-	if o.request, err = pg.Request(r.Context(), r.PathValue("id")); err != nil {
+	if o.request, err = pg.Board.Show(r.Context(), r.PathValue("id")); err != nil {
 		return o, err
 	}
 	if !r.Session.Principal.MayReview(o.request) {

@@ -13,12 +13,12 @@ import (
 	"chancery/feature"
 	"chancery/feature/checkup"
 	"chancery/feature/connect"
-	"chancery/ops/setup"
 	"chancery/sshca"
 	"chancery/web/console/approvals"
 	devicespages "chancery/web/console/devices"
 	"chancery/web/console/kit"
 	"chancery/web/console/refusals"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -41,10 +41,10 @@ type Service interface {
 
 // Pages is this face of the console.
 type Pages struct {
+	*services.Core
 	SSH         Service
 	Invitations devicespages.InvitationBook
 	Refusals    refusals.Source
-	Planner     setup.Planner
 	Drafts      *approvals.Drafts
 }
 

@@ -9,11 +9,11 @@ import (
 	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/feature"
-	"chancery/hsmstore"
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/signing"
 	"chancery/web/console/kit"
+	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
 
@@ -38,9 +38,9 @@ type Cipher interface {
 
 // Pages is this face of the console.
 type Pages struct {
+	*services.Core
 	Signer Signer
 	Cipher Cipher
-	Keys   func() []hsmstore.KeyInfo
 }
 
 // Table returns what the face adds to the console.

@@ -69,7 +69,7 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 	}
 	chosen = cmp.Or(chosen, defaultKey)
 	d.Keys = kit.Choices(names, chosen)
-	d.Stamps = slices.ContainsFunc(pg.Keys(), stamps)
+	d.Stamps = slices.ContainsFunc(pg.Cluster.Keys(), stamps)
 	listed := slices.ContainsFunc(all, func(k signing.KeyView) bool { return k.Name == chosen })
 	if !listed && !v.Posted && v.MayOn(rbac.SignDocuments, rbac.Resource{Key: chosen}) {
 		_, err := pg.Signer.Show(r.Context(), chosen) // any other error leaves the keys that are listed

@@ -1,0 +1,104 @@
+package services
+
+import (
+	"context"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/sessions"
+	"chancery/api/rbac"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/ca/renewal"
+	"chancery/ca/revocation"
+	"chancery/ops/algorithms"
+	"chancery/ops/cas"
+)
+
+// Registry lists the CAs and the profiles.
+type Registry interface {
+	Profiles(ctx context.Context) ([]*certprofile.Profile, error)
+	Issuers(ctx context.Context) ([]ca.IssuerInfo, error)
+}
+
+// Inventory finds the certificates that were issued.
+type Inventory interface {
+	// Certificate finds a certificate by its serial in lower-case hex, or refuses
+	// with ca.NotFound.
+	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
+	// SameKey finds the others that have the key of a certificate and are valid.
+	SameKey(ctx context.Context, c *ca.Certificate) ([]*ca.Certificate, error)
+	// Certificates finds certificates, newest first. Errors: *certsearch.Error.
+	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
+	// Renewal finds the predecessor and successor of a certificate.
+	Renewal(ctx context.Context, c *ca.Certificate) (ca.Renewal, error)
+	// Expiry counts the certificates that expire on each day of a period.
+	Expiry(ctx context.Context, from, until time.Time, within []ca.Scope) ([]ca.ExpiryCount, error)
+	// Evidence returns the evidence for an issuance, or audit.ErrNotFound if none was recorded.
+	Evidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
+}
+
+// SavedViews stores the searches that users have named.
+type SavedViews interface {
+	// Views lists the searches that a person has named.
+	Views(ctx context.Context, kind, subject string) ([]sessions.View, error)
+	// Write makes the projections of package sessions durable, all or none, before it
+	// returns nil.
+	Write(ctx context.Context, p ...audit.Projection) error
+}
+
+// Authority previews certificates.
+type Authority interface {
+	// Preview returns what a profile would make of a request, and stores nothing.
+	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
+}
+
+// CRLs has the published revocation lists.
+type CRLs interface {
+	// CRL returns the newest CRL of a shard of an issuer.
+	CRL(ctx context.Context, issuer string, shard uint64, delta bool) (*revocation.Published, error)
+}
+
+// Rotations plans the replacement of an issuer with its successor.
+type Rotations interface {
+	Rotation(ctx context.Context, issuer string) ([]cas.RotationStep, error)
+}
+
+// Reports finds the report that an entry of the audit log records.
+type Reports interface {
+	Report(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
+}
+
+// Drills replaces compromised issuers.
+type Drills interface {
+	// Replacement returns the progress of replacing a compromised issuer.
+	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
+	// BeginDrill starts a drill in the background, unless one is running for the issuer. Replacement reports its progress.
+	BeginDrill(r cas.DrillRequest)
+	// Progress changes whenever a drill on this node advances.
+	Progress() string
+}
+
+// Renewals asks ACME clients to renew.
+type Renewals interface {
+	// RenewEarly tells the holders of certificates when to renew: those of an issuer, or those that next gives.
+	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
+}
+
+// Orders counts ACME orders.
+type Orders interface {
+	// FailedLately counts the orders that failed in the last day, up to a limit.
+	FailedLately(ctx context.Context, now time.Time, limit int) (int, error)
+}
+
+// SSHNames names the SSH certificates that the audit log mentions.
+type SSHNames interface {
+	// Principals returns those of the certificate with a serial, and the resource that a reader needs access to.
+	Principals(ctx context.Context, serial string) ([]string, rbac.Resource, error)
+}
+
+// Algorithms reports which algorithms are in use.
+type Algorithms interface {
+	Report(ctx context.Context, by admin.Principal) (*algorithms.Report, error)
+}

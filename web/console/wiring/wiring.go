@@ -1,0 +1,74 @@
+// Package wiring builds the parts of the console that every CA has, for the server and for the fixture of the tests.
+package wiring
+
+import (
+	"chancery/ops/requests"
+	"chancery/web/console"
+	"chancery/web/console/account"
+	"chancery/web/console/algorithms"
+	"chancery/web/console/approvals"
+	"chancery/web/console/backups"
+	"chancery/web/console/cas"
+	"chancery/web/console/certificates"
+	"chancery/web/console/connect"
+	"chancery/web/console/endpoints"
+	"chancery/web/console/evidence"
+	"chancery/web/console/hsms"
+	"chancery/web/console/issue"
+	"chancery/web/console/keys"
+	"chancery/web/console/ledger"
+	"chancery/web/console/logins"
+	"chancery/web/console/officers"
+	"chancery/web/console/overview"
+	"chancery/web/console/policies"
+	"chancery/web/console/serviceaccounts"
+	"chancery/web/console/services"
+	"chancery/web/console/settings"
+	"chancery/web/console/use"
+)
+
+// Services is everything that the parts need.
+type Services struct {
+	*services.Core
+
+	// The types of these services belong to features, so they cannot be in Core.
+	Signer     use.Signer
+	Cipher     use.Cipher
+	Encryption keys.Encryption
+}
+
+// Drafts returns the service with which pages draft requests to the officers.
+func (s *Services) Drafts() *approvals.Drafts { return &approvals.Drafts{Board: s.Board, Acts: s.Acts} }
+
+// Reader returns the service with which pages show entries of the audit log.
+func (s *Services) Reader() *ledger.Reader { return &ledger.Reader{Core: s.Core} }
+
+// Parts returns the parts that belong to no feature, except sign-in, which has settings of its own.
+// Ctrl-K lists its results in this order.
+func (s *Services) Parts() []console.Face {
+	drafts := s.Drafts()
+	reader := s.Reader()
+
+	return []console.Face{
+		&overview.Pages{Core: s.Core},
+		&certificates.Pages{Core: s.Core, Drafts: drafts},
+		&issue.Pages{RA: s.RA, Registry: s.Registry, Catalog: s.Catalog, Drafts: drafts},
+		&endpoints.Pages{Core: s.Core},
+		&algorithms.Pages{Core: s.Core},
+		&hsms.Pages{Core: s.Core, Ledger: reader, Drafts: drafts, Activity: &hsms.Activity{}},
+		&keys.Pages{Core: s.Core, Ledger: reader, Drafts: drafts, Encryption: s.Encryption},
+		&cas.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
+		&backups.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
+		&policies.Pages{Core: s.Core, Drafts: drafts, Kinds: requests.PolicyKinds(s.Features), Withheld: s.Features.WithheldProfiles(s.On)},
+		&ledger.Pages{Core: s.Core, Ledger: reader},
+		&evidence.Pages{Core: s.Core},
+		&approvals.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
+		&officers.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
+		&serviceaccounts.Pages{Core: s.Core, Drafts: drafts},
+		&connect.Pages{Core: s.Core, Drafts: drafts},
+		&use.Pages{Core: s.Core, Signer: s.Signer, Cipher: s.Cipher},
+		&settings.Pages{Core: s.Core},
+		&logins.Pages{Core: s.Core},
+		&account.Pages{Core: s.Core, Drafts: drafts},
+	}
+}
