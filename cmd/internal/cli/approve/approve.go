@@ -44,8 +44,9 @@ type Proposal struct {
 	adminapi.Approval
 	inForce *quorum.Roster // as reported by the server; nil: not fetched
 
-	onTerminal  bool // the introduction has shown the description, so only a pipe needs its rows
-	peopleShown bool // the introduction has listed the changes of people, so the rows need not
+	onTerminal      bool // the introduction has shown the description, so only a pipe needs its rows
+	peopleShown     bool // the introduction has listed the changes of people, so the rows need not
+	fromOlderServer bool // it sends no warnings
 }
 
 var idOrAddress = regexp.MustCompile(`^[0-9a-f]{16}$|/console/`)
@@ -333,7 +334,13 @@ func fetchApproval(ctx context.Context, r *client.Remote, id string) (*Proposal,
 
 // fetchToRead is fetchApproval with the server's assessment.
 func fetchToRead(ctx context.Context, r *client.Remote, id string) (*Proposal, json.RawMessage, error) {
-	return fetchFrom(ctx, r, adminapi.ShowApproval.For(id).Where(url.Values{"brief": {"true"}}))
+	a, raw, err := fetchFrom(ctx, r, adminapi.ShowApproval.For(id).Where(url.Values{"brief": {"true"}}))
+	if err != nil {
+		return nil, nil, err
+	}
+
+	a.fromOlderServer = a.Brief == nil || a.Brief.Warnings == nil
+	return a, raw, nil
 }
 
 func fetchFrom(ctx context.Context, r *client.Remote, op api.Query[adminapi.Approval]) (*Proposal, json.RawMessage, error) {

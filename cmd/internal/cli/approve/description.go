@@ -65,9 +65,6 @@ func (a *Proposal) printDescription(w io.Writer) {
 		for _, figure := range a.assessment().Figures {
 			plaintext.Printf(w, "  ! %s\n", figure)
 		}
-		if a.Brief != nil && a.Brief.Warnings == nil {
-			plaintext.Printf(w, "  ! The server is of an earlier version, and shows whom a request affects only in the console.\n")
-		}
 		for _, consequence := range d.Consequences {
 			plaintext.Printf(w, "  - %s\n", consequence)
 		}

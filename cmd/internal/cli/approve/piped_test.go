@@ -19,11 +19,12 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/quorum"
 	"chancery/admin/adminapi"
+	"chancery/admin/quorum"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/internal/clitest"
 	"chancery/ops/requests"
+	"chancery/test/kit/expect"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata/piped.golden")
@@ -67,7 +68,7 @@ func pendingRequest(t *testing.T, action string, parameters []byte) adminapi.App
 	raw := must(admin.Terms{}.Draft(action, acts, parameters, quorum.AdminToken, made, 0).Encode())
 	return adminapi.Approval{
 		ID: quorum.ProposalID(quorum.ProposalHash(raw)), State: admin.Pending, Action: action, Acts: acts, Requester: quorum.AdminToken,
-		Parameters: parameters, Proposal: raw, Quorum: 2,
+		Parameters: parameters, Proposal: raw, Quorum: 2, Brief: &adminapi.Brief{Warnings: []string{}},
 	}
 }
 
@@ -134,4 +135,10 @@ func TestPipesKeepTheReleasedRows(t *testing.T) {
 			t.Errorf("approve show printed\n%s\n\nwant\n%s", shown[i], want[i])
 		}
 	}
+}
+
+func TestOfficersLearnThatAnOlderServerSendsNoWarnings(t *testing.T) {
+	a := pendingRequest(t, admin.DestroyKey, []byte(`{"name": "orders", "spki_sha256": "`+strings.Repeat("ab", 32)+`"}`))
+	a.Brief = nil
+	expect.Contains(t, "approve show", showInPipe(t, a), "warning    the server is of an earlier version")
 }

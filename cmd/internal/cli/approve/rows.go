@@ -117,6 +117,9 @@ func (a *Proposal) printNotes(w io.Writer) {
 	for _, warning := range a.assessment().Warnings {
 		printLine(w, "warning", warning)
 	}
+	if a.fromOlderServer {
+		printLine(w, "warning", "the server is of an earlier version, and shows whom a request affects only in the console")
+	}
 }
 
 // printPiped prints the rows that have a label for pipes.

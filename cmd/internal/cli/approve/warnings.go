@@ -47,6 +47,7 @@ func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 		printLine(w, "warning", "the server did not say whom this affects")
 	} else {
 		a.Brief = assessed.Brief
+		a.fromOlderServer = assessed.fromOlderServer
 	}
 	a.printNotes(w)
 }
