@@ -15,7 +15,7 @@ var (
 	// RunDrill rehearses the compromise of an issuer's key, and records the report.
 	RunDrill = Post[DrillRequest, DrillResult]("/api/v1/issuers/{name}/reports", rbac.RevokeCertificates, Created, Cancellable, Slow)
 	// ShowReport returns a report on an issuer or a list of certificates to revoke, as the bytes whose hash is in the audit log.
-	ShowReport = Get[Raw]("/api/v1/reports/{entry}", rbac.ReadCertificates)
+	ShowReport = Get[Raw]("/api/v1/reports/{entry}", rbac.ReadCertificates, Slow)
 	// ImportCertificates imports certificates that another CA issued with an issuer's key, and their revocations.
 	ImportCertificates = Post[ForeignRequest, ForeignResult]("/api/v1/issuers/{name}/foreign-certificates", rbac.RevokeCertificates, Slow)
 	// ImportCRL imports a published CRL after an older database was restored.

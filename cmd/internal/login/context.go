@@ -62,7 +62,7 @@ func printOf(what string, part func(*connection.Context) string) func(*cobra.Com
 		if part(stored) == "" {
 			return fmt.Errorf("the context %s has no %s", stored.Name, what)
 		}
-		return plaintext.Printf(c.OutOrStdout(), "%s\n", part(stored))
+		return plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(part(stored)))
 	}
 }
 

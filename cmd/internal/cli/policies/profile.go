@@ -353,7 +353,7 @@ func profileImportCommand() *cobra.Command {
 				if err := safefile.Write(filepath.Join(dir, p.Name+".json"), p.JSON, 0o644); err != nil {
 					return err
 				}
-				plaintext.Printf(c.OutOrStdout(), "%s\n", filepath.Join(dir, p.Name+".json"))
+				plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(filepath.Join(dir, p.Name+".json")))
 			}
 
 			for _, n := range notes {
