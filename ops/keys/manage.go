@@ -60,3 +60,11 @@ func (s Service) MayManage(ctx context.Context, by admin.Principal, name string)
 	}
 	return err
 }
+
+// MaySignCSR returns nil if a principal's role covers exactly this name. So a role for a key gets a CSR only from the version in use.
+func (s Service) MaySignCSR(by admin.Principal, name string) error {
+	if _, visible := s.ClusterKey(by, name); !visible {
+		return errNoKey(name)
+	}
+	return by.Require(rbac.ManageKeys, rbac.Resource{Key: name})
+}

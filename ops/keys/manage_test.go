@@ -21,14 +21,14 @@ func (c *changes) Disable(context.Context, string, string) error  { c.n++; retur
 func (c *changes) Enable(context.Context, string, string) error   { c.n++; return nil }
 func (c *changes) Describe(context.Context, string, string) error { c.n++; return nil }
 
-func TestOnlyTheRoleOfAKeyOrItsVersionChangesIt(t *testing.T) {
-	twoVersions := fakesealing.Life(func() (all []hsmstore.KeyInfo) {
-		for _, name := range []string{"orders", "orders.v2"} {
-			all = append(all, hsmstore.KeyInfo{Name: name, Purpose: audit.PurposeSealing, Algorithm: "AES-256", State: hsmstore.KeyUsable})
-		}
-		return all
-	})
+var twoVersions = fakesealing.Life(func() (all []hsmstore.KeyInfo) {
+	for _, name := range []string{"orders", "orders.v2"} {
+		all = append(all, hsmstore.KeyInfo{Name: name, Purpose: audit.PurposeSealing, Algorithm: "AES-256", State: hsmstore.KeyUsable})
+	}
+	return all
+})
 
+func TestOnlyTheRoleOfAKeyOrItsVersionChangesIt(t *testing.T) {
 	for _, c := range []struct {
 		by      admin.Principal
 		name    string
@@ -53,4 +53,11 @@ func TestOnlyTheRoleOfAKeyOrItsVersionChangesIt(t *testing.T) {
 		expect.Equal(t, what, err == nil, c.allowed)
 		expect.Equal(t, what+" in the cluster", cluster.n > 0, c.allowed)
 	}
+}
+
+func TestCSRNeedsARoleForExactlyThatName(t *testing.T) {
+	officer := withRole(rbac.CryptoOfficer, "orders")
+	expect.Outcome(t, "its own key", twoVersions.MaySignCSR(officer, "orders"), "")
+	expect.Outcome(t, "a version of it", twoVersions.MaySignCSR(officer, "orders.v2"), "there is no key")
+	expect.Outcome(t, "an auditor", twoVersions.MaySignCSR(withRole(rbac.Auditor, ""), "orders"), "keys.manage")
 }

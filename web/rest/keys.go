@@ -31,7 +31,7 @@ func (s *API) keyRoutes() []web.Route {
 		web.Command(hsmapi.DisableKey, s.disableKey).Requiring(s.mayManageKey),
 		web.Command(hsmapi.EnableKey, s.enableKey).Requiring(s.mayManageKey),
 		web.Command(hsmapi.DescribeKey, s.describeKey).Requiring(s.mayManageKey),
-		web.Action(hsmapi.CreateCSR, s.createCSR).Requiring(s.mayManageKey),
+		web.Action(hsmapi.CreateCSR, s.createCSR).Requiring(s.maySignCSR),
 	}
 }
 
@@ -102,6 +102,10 @@ func (s *API) keyManager() keys.Manager { return keys.Manager{Keys: s.Keys, Swit
 // mayManageKey asks before the body is read, so that a refusal comes before any complaint about the body.
 func (s *API) mayManageKey(c web.Context) error {
 	return s.Keys.MayManage(c.Request().Context(), web.Principal(c), c.Param("name"))
+}
+
+func (s *API) maySignCSR(c web.Context) error {
+	return s.Keys.MaySignCSR(web.Principal(c), c.Param("name"))
 }
 
 // inspectKey handles [hsmapi.InspectKey]: a key generated elsewhere, before it is adopted.

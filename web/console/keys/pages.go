@@ -91,12 +91,12 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{
 				Path: "/console/keys/{name}/disable", Permission: rbac.ManageKeys, StepUp: true,
-				Get: pg.stopPage(keys.Disable, rbac.ManageKeys), Post: pg.switchKey(keys.Disable, pg.Lifecycle.Disable),
+				Get: pg.stopPage(keys.Disable, rbac.ManageKeys), Post: pg.switchKey(keys.Disable, keys.Manager.Disable),
 				Fields: reason,
 			},
 			{
 				Path: "/console/keys/{name}/enable", Permission: rbac.ManageKeys, StepUp: true,
-				Get: pg.stopPage(enable, rbac.ManageKeys), Post: pg.switchKey(enable, pg.Lifecycle.Enable), Fields: reason,
+				Get: pg.stopPage(enable, rbac.ManageKeys), Post: pg.switchKey(enable, keys.Manager.Enable), Fields: reason,
 			},
 		},
 		Menu: []kit.MenuItem{{

@@ -197,7 +197,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 }
 
 // switchKey is POST /console/keys/{name}/disable and enable.
-func (pg *Pages) switchKey(act keys.Stop, do func(ctx context.Context, name, reason string) error) kit.Handler {
+func (pg *Pages) switchKey(act keys.Stop, do func(keys.Manager, context.Context, admin.Principal, string, string) error) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, version, err := pg.findKey(r, rbac.ManageKeys)
 		if err != nil {
@@ -212,7 +212,7 @@ func (pg *Pages) switchKey(act keys.Stop, do func(ctx context.Context, name, rea
 		ctx, cancel := r.Detach()
 		defer cancel()
 
-		if err := do(ctx, r.PathValue("name"), reason); err != nil {
+		if err := do(pg.manager(), ctx, r.Session.Principal, r.PathValue("name"), reason); err != nil {
 			return kit.ClusterFailure(err)
 		}
 
@@ -262,8 +262,11 @@ func (pg *Pages) describeKey(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := pg.Lifecycle.Describe(r.Context(), k.Versions[0].ClusterKey, strings.TrimSpace(r.Fields.Get("text"))); err != nil {
+	text := strings.TrimSpace(r.Fields.Get("text"))
+	if err := pg.manager().Describe(r.Context(), r.Session.Principal, k.Versions[0].ClusterKey, text); err != nil {
 		return kit.ClusterFailure(err)
 	}
 	return kit.Redirect(w, urls.Keys.Show(k.Name))
 }
+
+func (pg *Pages) manager() keys.Manager { return keys.Manager{Keys: pg.Keys, Switch: pg.Lifecycle} }

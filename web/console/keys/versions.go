@@ -58,7 +58,7 @@ func scheduleText(v *kit.View, k keys.Key) string {
 func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	d := versionsData{head: h, Rotation: scheduleText(v, k)}
 	if err := k.MayRotate(pg.Keys.Purposes); err != nil {
-		d.Rotation = v.Lang.Message(refusal.As(err).Detail)
+		d.Rotation = v.Lang.Refusal(refusal.As(err))
 	} else if may(v, rbac.Propose, k) && k.State != keys.Destroyed {
 		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
 	}

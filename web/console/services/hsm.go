@@ -8,6 +8,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/hsmapi"
+	"chancery/ops/keys"
 )
 
 // Cluster is the state of the HSMs and their keys.
@@ -56,9 +57,7 @@ type Lifecycle interface {
 	// InspectKey examines a key that was generated elsewhere, before it is adopted.
 	InspectKey(ctx context.Context, member string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
 	Attributes(ctx context.Context, key string) ([]hsmstore.MemberAttributes, error)
-	Disable(ctx context.Context, key, reason string) error
-	Enable(ctx context.Context, key, reason string) error
-	Describe(ctx context.Context, key, text string) error
+	keys.Switch
 }
 
 // Imports prepares an HSM to receive a wrapped key.
