@@ -197,7 +197,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		why := notRevoked(f.Err)
 		text := kit.Untrusted(v.Lang.Text(why.Text))
 		if why.Detail != "" {
-			text += kit.Untrusted(" " + v.Lang.Message(string(why.Detail)))
+			text += kit.Untrusted(" " + v.Lang.Detail(why))
 		}
 		d.Done.Failed = append(d.Done.Failed, bulkFailure{kit.Sanitize(f.Serial, 64), text})
 	}

@@ -195,7 +195,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil && slices.Contains(formFields, refused.Field) && refused.Field != "use" {
 		v := pg.formView(r, wish.Use)
-		v.Reject(refused.Field, v.Lang.Message(refused.Detail))
+		v.Reject(refused.Field, v.Lang.Refusal(refused))
 		return pg.showForm(w, r, http.StatusUnprocessableEntity, v, wish.Use, wish.Key)
 	}
 	if err != nil {

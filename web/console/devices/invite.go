@@ -67,7 +67,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 		if refused.Field == "provisioner" || refused.Field == "" {
 			field = "provisioner"
 		}
-		v.Reject(field, v.Lang.Message(refused.Detail))
+		v.Reject(field, v.Lang.Refusal(refused))
 		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
 	}
 	if err != nil {

@@ -77,7 +77,7 @@ func (b BulkAct) doAll(w http.ResponseWriter, r *Request, rows []bulkRow) (ok bo
 		if err := b.Do(ctx, r, row.ID); err != nil {
 			r.Site.Log.Warn("part of a bulk act failed", "id", r.ID, "act", b.Act, "row", row.ID, "err", err)
 			f := AsFailure(err)
-			rows[i].Problem, ok = Untrusted(cmp.Or(r.Lang.Message(string(f.Detail)), r.Lang.Text(f.Text))), false
+			rows[i].Problem, ok = Untrusted(cmp.Or(r.Lang.Detail(f), r.Lang.Text(f.Text))), false
 		}
 	}
 

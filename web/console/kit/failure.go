@@ -28,6 +28,8 @@ type Failure struct {
 	Text       string // key of the catalogue; text+".cure" says what to do
 	RetryAfter int    // seconds, for Retry-After
 	Detail     Untrusted
+
+	refusal *refusal.Error // that Detail is from, if any
 }
 
 func (f Failure) Error() string { return strconv.Itoa(f.Status) + " " + f.Text }
@@ -48,28 +50,7 @@ func AsFailure(err error) Failure {
 		return Failure{Status: http.StatusForbidden, Text: "error.forbidden"}
 
 	case errors.As(err, &denial):
-		switch denial.Code {
-		case refusal.NotFound:
-			if denial.Field == "name" { // of an issuer
-				return Failure{Status: http.StatusNotFound, Text: "error.refused", Detail: Untrusted(denial.Detail)}
-			}
-			return Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
-		case refusal.IssuerUnavailable:
-			return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: answer.Unavailable.RetryAfter()}
-		case refusal.Unpublished:
-			return Failure{Status: http.StatusConflict, Text: "error.unpublished", Detail: Untrusted(denial.Detail)}
-		case refusal.NoSuchItem:
-			return Failure{Status: http.StatusNotFound, Text: "error.notFound", Detail: Untrusted(denial.Detail)}
-		case refusal.FeatureOff:
-			return Failure{Status: http.StatusNotFound, Text: "error.featureOff", Detail: Untrusted(denial.Detail)}
-		case refusal.NotAllowed:
-			return Failure{Status: http.StatusForbidden, Text: "error.board", Detail: Untrusted(denial.Detail)}
-		case refusal.Closed:
-			return Failure{Status: http.StatusConflict, Text: "error.board", Detail: Untrusted(denial.Detail)}
-		case refusal.BadProposal, refusal.VoteRefused:
-			return Failure{Status: http.StatusUnprocessableEntity, Text: "error.board", Detail: Untrusted(denial.Detail)}
-		}
-		return Failure{Status: http.StatusConflict, Text: "error.refused", Detail: Untrusted(denial.Detail)}
+		return failureOf(denial)
 	}
 
 	told := answer.For(err)
@@ -90,6 +71,36 @@ func AsFailure(err error) Failure {
 	}
 
 	return Failure{Status: http.StatusInternalServerError, Text: "error.internal"}
+}
+
+// failureOf returns what the user is told about a refusal.
+func failureOf(refused *refusal.Error) Failure {
+	with := func(status int, text string) Failure {
+		return Failure{Status: status, Text: text, Detail: Untrusted(refused.Detail), refusal: refused}
+	}
+
+	switch refused.Code {
+	case refusal.NotFound:
+		if refused.Field == "name" { // of an issuer
+			return with(http.StatusNotFound, "error.refused")
+		}
+		return Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
+	case refusal.IssuerUnavailable:
+		return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: answer.Unavailable.RetryAfter()}
+	case refusal.Unpublished:
+		return with(http.StatusConflict, "error.unpublished")
+	case refusal.NoSuchItem:
+		return with(http.StatusNotFound, "error.notFound")
+	case refusal.FeatureOff:
+		return with(http.StatusNotFound, "error.featureOff")
+	case refusal.NotAllowed:
+		return with(http.StatusForbidden, "error.board")
+	case refusal.Closed:
+		return with(http.StatusConflict, "error.board")
+	case refusal.BadProposal, refusal.VoteRefused:
+		return with(http.StatusUnprocessableEntity, "error.board")
+	}
+	return with(http.StatusConflict, "error.refused")
 }
 
 // Forbidden is the error for a user who lacks a permission.
@@ -125,7 +136,7 @@ func Fail(w http.ResponseWriter, r *Request, err error) {
 	}
 
 	r.Partial = false
-	v := r.View("", "error.title", errorData{Status: f.Status, Text: f.Text, Detail: f.Detail, RequestID: r.ID})
+	v := r.View("", "error.title", errorData{Status: f.Status, Text: f.Text, Detail: Untrusted(r.Lang.Detail(f)), RequestID: r.ID})
 	if e := shared.Show(w, f.Status, "error", v); e != nil {
 		r.Site.Log.Error("the error page failed", "id", r.ID, "err", e)
 		http.Error(w, "error "+r.ID, http.StatusInternalServerError)

@@ -29,7 +29,7 @@ func (v *View) RejectFor(field string, err error) bool {
 	if f.Detail == "" {
 		v.Reject(field, v.Lang.Text(f.Text))
 	} else {
-		v.Reject(field, v.Lang.Message(string(f.Detail)))
+		v.Reject(field, v.Lang.Detail(f))
 	}
 	return true
 }

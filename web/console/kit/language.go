@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/text/language"
 
+	"chancery/internal/refusal"
 	"chancery/web/console/messages"
 )
 
@@ -81,12 +82,31 @@ func (l Lang) Text(key string, args ...any) string {
 	return s
 }
 
-// Message translates what a lower package said in English.
+// Message translates a finished English text, such as a stored reason or a worker's message.
 func (l Lang) Message(english string) string {
 	if l.Tag == Japanese {
 		return messages.Japanese(english)
 	}
 	return tradeWords.Replace(english)
+}
+
+// Refusal translates a refusal by its format. A refusal whose detail was composed in another way is translated as a [Lang.Message].
+func (l Lang) Refusal(refused *refusal.Error) string {
+	isFormatted := refused.Format != "" && fmt.Sprintf(refused.Format, refused.Args...) == refused.Detail
+	if l.Tag == Japanese && isFormatted {
+		if text, known := messages.JapaneseFormat(refused.Format, refused.Args); known {
+			return text
+		}
+	}
+	return l.Message(refused.Detail)
+}
+
+// Detail translates the detail of a failure, which may be "".
+func (l Lang) Detail(f Failure) string {
+	if f.refusal != nil {
+		return l.Refusal(f.refusal)
+	}
+	return l.Message(string(f.Detail))
 }
 
 // tradeWords gives today's terms to stored messages, which keep the released ones. Do not extend it: reword other messages at their source.

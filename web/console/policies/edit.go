@@ -301,7 +301,7 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 	p, err := pg.Authority.Preview(ctx, d.Name, text, ca.Request{CSR: request, Requester: v.Session.Principal.Requester()})
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
-		return &previewData{Problem: kit.Untrusted(denial.Detail)}, nil
+		return &previewData{Problem: kit.Untrusted(v.Lang.Refusal(denial))}, nil
 	}
 	if err != nil {
 		return nil, err

@@ -64,7 +64,7 @@ func (pg *Pages) rotate(w http.ResponseWriter, r *kit.Request) error {
 
 	status := http.StatusOK
 	if denial := refusal.As(err); denial != nil {
-		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(denial.Detail)
+		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(r.Lang.Refusal(denial))
 	} else if err != nil {
 		return err
 	}

@@ -192,7 +192,7 @@ func (pg *Pages) checkRelease(w http.ResponseWriter, r *kit.Request) error {
 		err := pg.Releases.CompareUpload(comparison, signing.Upload{Body: file.Body, Size: -1, Name: file.Name})
 		switch refused := refusal.As(err); {
 		case refused != nil:
-			d.Problem = cmp.Or(d.Problem, kit.Untrusted(refused.Detail))
+			d.Problem = cmp.Or(d.Problem, kit.Untrusted(r.Lang.Refusal(refused)))
 		case err != nil:
 			return err
 		}

@@ -146,7 +146,7 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 	var denial *refusal.Error
 	switch {
 	case errors.As(err, &denial):
-		d.Problem = kit.Untrusted(denial.Detail)
+		d.Problem = kit.Untrusted(r.Lang.Refusal(denial))
 	case errors.Is(err, formats.ErrUnsupported):
 		d.Problem = kit.Untrusted(err.Error())
 	case err != nil:

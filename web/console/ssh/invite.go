@@ -77,7 +77,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 		if refused.Field == "principals" {
 			field = "names"
 		}
-		v.Reject(field, v.Lang.Message(refused.Detail))
+		v.Reject(field, v.Lang.Refusal(refused))
 		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
 	}
 	if err != nil {

@@ -76,7 +76,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	wish := connect.Wish{Name: field("name"), Use: sshca.Use, Provisioner: document, Algorithm: field("algorithm")}
 	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil {
-		return reject(setupFieldOf(refused), r.Lang.Message(refused.Detail))
+		return reject(setupFieldOf(refused), r.Lang.Refusal(refused))
 	}
 	if err != nil {
 		return err

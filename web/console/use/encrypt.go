@@ -95,7 +95,7 @@ func (pg *Pages) encrypt(w http.ResponseWriter, r *kit.Request) error {
 	text := strings.ReplaceAll(r.Fields.Get("text"), "\r\n", "\n") // browsers send every line break as CRLF
 	result, err := pg.Cipher.Seal(ctx, caller(r), key, []byte(text), binding)
 	if refused := refusal.As(err); refused != nil {
-		v.Reject("key", v.Lang.Message(refused.Detail))
+		v.Reject("key", v.Lang.Refusal(refused))
 		return pg.showEncrypt(w, r, v, key, cipherData{})
 	}
 	if err != nil {
@@ -136,7 +136,7 @@ func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
 		return show()
 	}
 	if refused := refusal.As(err); refused != nil {
-		v.Reject("ciphertext", v.Lang.Message(refused.Detail))
+		v.Reject("ciphertext", v.Lang.Refusal(refused))
 		return show()
 	}
 	if err != nil {

@@ -124,7 +124,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 		if cause, _, malformed := strings.Cut(refused.Detail, "; format=cms"); malformed { // the cure of the API
 			return refuse(r.Lang.Text("sign.malformed", kit.Untrusted(cause)))
 		}
-		return refuse(r.Lang.Message(refused.Detail))
+		return refuse(r.Lang.Refusal(refused))
 	}
 	if stopped, ok := errors.AsType[signing.StoppedError](err); ok {
 		return refuse(r.Lang.Message(stopped.Error()))
