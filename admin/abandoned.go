@@ -10,10 +10,10 @@ import (
 	"chancery/audit"
 )
 
-// A grant exists only in the memory of the node that made it. If that node never starts again, another one must end the request.
+// A grant exists only in the memory of the node that made it. If that node never starts again, another node must end the request.
 
-// abandonedAfter is how old a grant of a stopped node must be before the sweep ends it. A node that has only lost its database
-// for a while can still finish the act.
+// abandonedAfter is how old a grant of a stopped node must be before the sweep ends its request. A node that has only lost its database for
+// a while can still finish the operation.
 const abandonedAfter = 15 * time.Minute
 
 // failAbandoned ends the approved requests of other nodes that have stopped.
@@ -42,8 +42,8 @@ func (b *Board) failAbandoned(ctx context.Context) error {
 	return nil
 }
 
-// failIfNodeStopped ends an approved request as failed. It returns audit.ErrConflict if the request has ended, or its node runs.
-// Should that node come back with the grant still in its memory, its ledger refuses the remaining acts.
+// failIfNodeStopped ends an approved request as failed. It returns audit.ErrConflict if the request has ended, or its node runs. Should
+// that node come back with the grant still in its memory, its audit log refuses the remaining acts.
 func (b *Board) failIfNodeStopped(ctx context.Context, rec Record) error {
 	if b.cfg.HoldStoppedNode == nil || rec.Node == b.cfg.Ledger.Node() {
 		return audit.ErrConflict

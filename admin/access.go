@@ -14,7 +14,7 @@ type PrincipalKind string
 // The kinds of principals.
 const (
 	ByAdminToken PrincipalKind = "admin-token" // the token created at first start; not a person
-	ByOfficer    PrincipalKind = "officer"     // a person on the roster, with a passkey
+	ByOfficer    PrincipalKind = "officer"     // a person on the user list, with a passkey
 	ByMachine    PrincipalKind = "machine"     // an API token or a client certificate
 	ByOIDC       PrincipalKind = "oidc"        // a person whom an OpenID provider vouches for; never votes
 	ByWorkload   PrincipalKind = "workload"    // a build for which its CI system vouches; only signs
@@ -26,28 +26,28 @@ type Principal struct {
 	Kind        PrincipalKind
 	Name        string
 	Assignments []rbac.Assignment
-	Owner       string            // of a machine: the requester who made it
-	Created     time.Time         // of a machine
-	Expires     time.Time         // of a machine or a login
+	Owner       string            // of a service account: the requester who made it
+	Created     time.Time         // of a service account
+	Expires     time.Time         // of a service account or a login
 	Login       string            // the ID of a person's login at the command line, or ""
-	Stale       bool              // that login was confirmed too long ago to grant access to others
+	Stale       bool              // the login was confirmed too long ago to grant access to others
 	Claims      map[string]string // of a workload: its token's claims
 
 	// These are set only for a person with single sign-on whose token has the claim that oidc.username_claim names.
 	User   string   // the value of that claim
-	Groups []string // those of the person's groups that have a role
+	Groups []string // the person's groups that have a role
 
-	OfOrganisation bool   // of a machine: see [Machine.OfOrganisation]
-	Credential     string // of a machine: the ID of its token or certificate
-	Short          bool   // it presented a short token, which must not lead to a credential that lasts longer
+	OfOrganisation bool   // of a service account: see [Machine.OfOrganisation]
+	Credential     string // of a service account: the ID of its token or certificate
+	Short          bool   // the caller presented a short token, which must not lead to a credential that lasts longer
 
 	// These become the [Origin] of what the principal creates.
-	Account string      // of a machine: the ID that stays when its credentials change
-	Roster  uint64      // of an officer: the version of the roster
-	Token   *ShortToken // if it presented a short token
+	Account string      // of a service account: the ID that stays when its credentials change
+	Roster  uint64      // of an officer: the version of the user list
+	Token   *ShortToken // if the caller presented a short token
 }
 
-// Lineage knows which issuers took the place of others, as officers decided; ca.Registry is one.
+// Lineage knows which issuers took the place of others, as officers decided; ca.Registry implements it.
 type Lineage interface {
 	Successors(name string) []string
 	// Predecessors names issuers by the SHA-256 of their SPKI.
@@ -177,8 +177,8 @@ func (p Principal) Proposer() string {
 	return p.Requester()
 }
 
-// VouchedProposer is [Principal.Proposer] for a request whose parameters the server writes, such as one for a certificate. An officer
-// at the command line cannot sign those in advance, and so asks like a login also with a key.
+// VouchedProposer is [Principal.Proposer] for a request whose parameters the server writes, such as one for a certificate. An officer at
+// the command line cannot sign these parameters in advance, and so asks like a login also with a key.
 func (p Principal) VouchedProposer() string {
 	if p.MustSign() {
 		return LoginProposer(p.Requester())
@@ -201,8 +201,8 @@ func PrincipalOf(r quorum.Roster, o quorum.Officer) Principal {
 	return p
 }
 
-// Administered reports whether someone who can admit others can sign in with a passkey: an administrator, or a crypto
-// officer, whose machine submits what others sign.
+// Administered reports whether someone who can admit others can sign in with a passkey: an administrator, or a crypto officer, whose
+// service account submits what others sign.
 func Administered(r quorum.Roster) bool {
 	return slices.ContainsFunc(r.Officers, func(o quorum.Officer) bool {
 		p := PrincipalOf(r, o)

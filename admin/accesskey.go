@@ -14,8 +14,8 @@ import (
 	"chancery/audit"
 )
 
-// An access key ID is this prefix and the machine's ID in base32. That fits the rules of AWS's external key stores: 20 to 30 of
-// A-Z and 2-7.
+// An access key ID is this prefix and the service account's ID in base32. That fits the rules of AWS's external key stores: 20 to 30 of A-Z
+// and 2-7.
 const accessKeyPrefix = "CHANCERY"
 
 var accessKeyEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)

@@ -8,7 +8,7 @@ import (
 	"chancery/audit"
 )
 
-// KeyOwners returns the name of the officer behind each key that was ever on the roster, by the SHA-256 of its SPKI.
+// KeyOwners returns the name of the officer behind each key that was ever on the user list, by the SHA-256 of its SPKI.
 func (h History) KeyOwners() map[[32]byte]string {
 	owners := map[[32]byte]string{}
 	for _, c := range append([]quorum.RosterChange{{Roster: h.Base}}, h.Changes...) {
@@ -39,5 +39,5 @@ func (h History) ActedIn(actor string) func(*audit.Leaf) bool {
 	}
 }
 
-// Subject returns the digest by which ledger entries refer to the enrolment.
+// Subject returns the digest by which audit log entries refer to the enrolment.
 func (en Enrolment) Subject() [32]byte { return audit.Digest("enrolment", []byte(en.ID)) }

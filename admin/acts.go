@@ -45,7 +45,7 @@ func (p IssueParameters) Act() string {
 		words = append(words, "for", p.Lifetime.String())
 	}
 
-	// An act stays in the ledger for good, so it has only a hash of the names. The CSR in it keeps others from guessing them.
+	// An act stays in the audit log for good, so it has only a hash of the names. The CSR in it keeps others from guessing them.
 	if len(p.Names) > 0 {
 		hashed := fmt.Appendf(nil, "%x %q", p.CSR, p.Names)
 		words = append(words, "names", quorum.HexHash(sha256.Sum256(hashed)))

@@ -19,12 +19,12 @@ type Ballot struct {
 	Passkey   []byte // ID of the credential that signed; nil: the officer's CLI key
 	Decision  quorum.Decision
 	Signature []byte // of the CLI key, see [quorum.VoteText], or an encoded [quorum.Assertion]
-	Reason    string // of a rejection. The ledger records it with the vote, but the signature does not cover it.
+	Reason    string // of a rejection. The audit log records it with the vote, but the signature does not cover it.
 	Checked   bool   // the voter has derived the digests of a release from its files; see [Conditions]
 }
 
-// Vote records an officer's vote, which is final. If the vote completes the quorum, it also creates the grant, which [Board.Run]
-// then carries out. It returns a *refusal.Error for a vote that does not count, and otherwise the errors of the ledger.
+// Vote records an officer's vote, which is final. If the vote completes the quorum, it also creates the grant, which [Board.Run] then
+// carries out. It returns a *refusal.Error for a vote that does not count, and otherwise the errors of the audit log.
 func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
@@ -105,7 +105,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 		return o, nil, refusal.New(refusal.VoteRefused, "",
 			"the officers or the quorum have changed since the request was made; make a new one")
 	case p.Policy != roster.PolicyDigest():
-		// This policy is the rule of the quorum. [quorum.Roster.Policy] says what it adds to the roster's digest.
+		// This policy is the rule of the quorum. [quorum.Roster.Policy] says what it adds to the user list's digest.
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the policy has changed since the request was made; make a new one")
 	case now.Before(p.NotBefore):
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the request is valid from %s; the server's time is %s",
@@ -135,7 +135,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 	return o, key, nil
 }
 
-// objections reads the reasons of rejections from their ledger entries.
+// objections reads the reasons of rejections from their audit log entries.
 func (b *Board) objections(ctx context.Context, votes []quorum.VoteRecord) (map[string]string, error) {
 	reasons := map[string]string{}
 	for _, v := range votes {

@@ -16,10 +16,10 @@ import (
 	"chancery/audit"
 )
 
-// Executor carries out the acts of a grant, and spends each one just before it does so. The result is stored as JSON of at most
-// 16 KiB, and the text of err is stored too. Anyone who may read requests sees both, so neither may contain a secret.
+// Executor carries out the acts of a grant, and spends each act just before carrying it out. The result is stored as JSON of at most 16
+// KiB, and the text of err is stored too. Anyone who may read requests sees both, so neither may contain a secret.
 //
-// Package ops/requests has the executors that every CA needs, and adds those of the features. Begin with Keys.Actions in its
+// Package ops/requests has the executors that every CA needs, and adds the executors of the features. Begin with Keys.Actions in its
 // keys.go.
 type Executor func(ctx context.Context, g *Grant, parameters []byte) (result any, err error)
 
@@ -38,19 +38,19 @@ type Action struct {
 	// MayAsk refuses a requester for whom the parameters were not written. It may be nil.
 	MayAsk func(requester string, parameters []byte) error
 
-	// Obstacle reports what the act still lacks and an operator can supply, such as the PIN of an HSM's security officer.
-	// Meanwhile the request stays pending and keeps its votes, until it expires or is cancelled. It may be nil.
+	// Obstacle reports what the operation still lacks and an operator can supply, such as the PIN of an HSM's security officer. Meanwhile
+	// the request stays pending and keeps its votes, until it expires or is cancelled. It may be nil.
 	Obstacle func(ctx context.Context, effort Effort, parameters []byte) error
 
 	// Recheck reports why a pending request would be refused if it were made now, for example because an identical request has
 	// run. It touches no HSM token, and only informs the officers. It may be nil.
 	Recheck func(ctx context.Context, parameters []byte) error
 
-	// Overtaken reports that a request would undo something that was decided after it was made; made is the index of its ledger
-	// entry. After [ErrOvertaken] the request is shown as obsolete, and after any error it fails if it is approved. It may be nil.
+	// Overtaken reports that a request would undo something that was decided after it was made; made is the index of its audit log entry.
+	// After [ErrOvertaken] the request is shown as obsolete, and after any error it fails if it is approved. It may be nil.
 	Overtaken func(ctx context.Context, made uint64, parameters []byte) error
 
-	// Terms returns the certificates or signatures that the request approves, once there are ceilings. A pending request is cancelled
+	// Terms returns the certificates or signatures that the request approves, once there are signing limits. A pending request is cancelled
 	// if the answer changes, or becomes a *refusal.Error. It may be nil.
 	Terms func(ctx context.Context, parameters []byte) (terms.Terms, error)
 }
@@ -66,9 +66,9 @@ type Effort int
 
 // The efforts.
 const (
-	// Recall touches no HSM token and repeats what the last probe found. It serves anyone who may read a request.
+	// Recall touches no HSM token and repeats the result of the last probe. It serves anyone who may read a request.
 	Recall Effort = iota
-	// Probe may try PINs on HSM tokens, those of the SO included. It is for a request that was just made, has its votes, or has met
+	// Probe may try PINs on HSM tokens, including the SO's PINs. It is for a request that was just made, has its votes, or has met
 	// [ErrUnchecked], so it needs no approval. Package hsmstore/internal/pincheck limits the tries, so as not to lock a token.
 	Probe
 )
@@ -83,12 +83,11 @@ type Nodes interface {
 type Config struct {
 	Ledger  Ledger
 	Storage Storage
-	Rosters History           // up to the one in force; the caller checked it against the ledger, see [History.Check]
-	Actions map[string]Action // by Proposal.Action; the board adds [quorum.ChangeRoster]
-	// RosterChanged notifies others of a roster that came into force; it may be nil. What it returns appears in the result of
-	// the act.
+	Rosters History           // the user lists up to the one in force; the caller checked it against the audit log, see [History.Check]
+	Actions map[string]Action // by Proposal.Action; the approvals service adds [quorum.ChangeRoster]
+	// RosterChanged notifies others of a user list that came into force; it may be nil. Its return value appears in the result of the act.
 	RosterChanged func(ctx context.Context, h History) error
-	// Ended returns projections to commit when a proposal ends, such as notices; it may be nil.
+	// Ended returns row changes to commit when a proposal ends, such as notifications; it may be nil.
 	Ended func(rec Record, to State, reason string) []audit.Projection
 	// Proposed may vote on a new proposal before its requester is answered; it may be nil.
 	Proposed func(ctx context.Context, id string)
@@ -108,7 +107,7 @@ type Config struct {
 	Now             func() time.Time // nil: time.Now
 }
 
-// Board is where proposals are made, voted on and carried out. [Board.Run] must run.
+// Board is the approvals service, which records proposals and votes and carries out approved proposals. [Board.Run] must run.
 type Board struct {
 	cfg Config
 
@@ -116,11 +115,11 @@ type Board struct {
 	awaited atomic.Uint64
 
 	mu     sync.Mutex
-	roster inForce          // the newest roster that this process has verified
+	roster inForce          // the newest user list that this process has verified
 	queue  []job            // grants that wait for [Board.Run]; they exist only here, so a crash loses them
 	made   map[[32]byte]int // by proposal: the grants that this process has made, or is making
 
-	unrecorded []outcome     // of grants that have ended while the ledger took no entries; only Run uses it
+	unrecorded []outcome     // outcomes of grants that have ended while the audit log took no entries; only Run uses it
 	queued     chan struct{} // wakes [Board.Run]
 }
 
@@ -151,7 +150,7 @@ func NewBoard(cfg Config) (*Board, error) {
 
 	b := &Board{cfg: cfg, roster: inForceOf(cfg.Rosters), made: map[[32]byte]int{}, queued: make(chan struct{}, 1)}
 
-	// The board owns the roster, so it adds that action itself, to a copy of the caller's map.
+	// The approvals service owns the user list, so it adds that action itself, to a copy of the caller's map.
 	b.cfg.Actions = map[string]Action{}
 	maps.Copy(b.cfg.Actions, cfg.Actions)
 	rosterActs := func(_ context.Context, parameters []byte) ([]string, error) { return RosterActs(parameters) }
@@ -163,7 +162,7 @@ func NewBoard(cfg Config) (*Board, error) {
 	return b, nil
 }
 
-// Terms are what a proposal is bound to: the ledger, the roster in force, and the rule by which that roster decides.
+// Terms are the values to which a proposal is bound: the audit log, the user list in force, and the rule by which that user list decides.
 type Terms struct {
 	Ledger       audit.LedgerID
 	Roster       quorum.Roster
@@ -173,8 +172,8 @@ type Terms struct {
 	ForSigner bool
 }
 
-// Terms returns the current terms for proposals. Errors: those of the storage, and audit.ErrTampered for a roster that the
-// officers did not approve.
+// Terms returns the current terms for proposals. Errors: any from the storage, and audit.ErrTampered for a user list that the officers did
+// not approve.
 func (b *Board) Terms(ctx context.Context) (Terms, error) {
 	f, err := b.refresh(ctx)
 	t := f.terms(b.cfg.Ledger.ID())

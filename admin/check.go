@@ -34,7 +34,7 @@ func (b *Board) Check(ctx context.Context, a Ask) error {
 
 // checkAsk returns the canonical parameters, with their terms, and the acts of a request that could be carried out.
 func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []string, error) {
-	// The request may build on one that another node has just carried out.
+	// The request may build on a request that another node has just carried out.
 	b.cfg.AwaitOtherNodes(ctx)
 	action, ok := b.cfg.Actions[a.Action]
 	if !ok {

@@ -11,7 +11,7 @@ import (
 	"chancery/admin/quorum"
 )
 
-// Difference is one difference between a roster and its predecessor; "" means absent.
+// Difference is one difference between a user list and its predecessor; "" means absent.
 type Difference struct {
 	What   string `json:"what"` // "quorum", "officer ada", "passkey … of officer ada", "group …"
 	Before string `json:"before"`

@@ -18,8 +18,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Enrolment is an invitation to register passkeys for an officer through a single-use link. It changes nothing on its own:
-// the passkeys come into force with a roster that the officers approve.
+// Enrolment is an invitation to register passkeys for an officer through a single-use link. It changes nothing on its own: the passkeys
+// come into force with a user list that the officers approve.
 //
 // A stolen link lets anyone enrol a passkey, and the officers who approve it see only its SHA-256. The person who completes an
 // enrolment sees all passkeys that were made with the link, and none can be added afterwards.
@@ -32,13 +32,13 @@ type Enrolment struct {
 	Expires  time.Time
 	Passkeys []quorum.Passkey // registered so far
 	State    string           // open, done or withdrawn
-	Leaf     uint64           // index of the OpEnrol entry that ended it
+	Leaf     uint64           // index of the OpEnrol entry that closed the enrolment
 }
 
 // The states of an enrolment. They are recorded in the database.
 const (
 	EnrolmentOpen      = "open"
-	EnrolmentDone      = "done" // its passkeys wait for the officers, or are on the roster
+	EnrolmentDone      = "done" // its passkeys wait for the officers, or are on the user list
 	EnrolmentWithdrawn = "withdrawn"
 )
 
@@ -69,8 +69,8 @@ type AddPasskey struct {
 	At      time.Time
 }
 
-// CloseEnrolment ends an open enrolment with its OpEnrol entry; one that is not open, or is completed with a number of
-// passkeys other than the one in the entry, is audit.ErrConflict.
+// CloseEnrolment closes an open enrolment with its OpEnrol entry; an enrolment that is not open, or is completed with a number of passkeys
+// other than the number in the entry, is audit.ErrConflict.
 type CloseEnrolment struct {
 	ID       string
 	To       string // done or withdrawn
@@ -82,7 +82,7 @@ func (PutEnrolment) Projection()   {}
 func (AddPasskey) Projection()     {}
 func (CloseEnrolment) Projection() {}
 
-// EnrolmentStorage reads what the projections wrote. Package dbstore implements it.
+// EnrolmentStorage reads the rows that the row changes wrote. Package dbstore implements it.
 type EnrolmentStorage interface {
 	// Enrolment finds one by the SHA-256 of its secret, or returns audit.ErrNotFound.
 	Enrolment(ctx context.Context, hash [32]byte) (Enrolment, error)
@@ -91,13 +91,13 @@ type EnrolmentStorage interface {
 	Enrolments(ctx context.Context, limit int) ([]Enrolment, error)
 }
 
-// EnrolmentLedger is what enrolments need from the ledger; *audit.Ledger is one.
+// EnrolmentLedger is what enrolments need from the audit log; *audit.Ledger implements it.
 type EnrolmentLedger interface {
 	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
 	Write(ctx context.Context, p ...audit.Projection) error
 }
 
-// Enrolments manages the registration of officers' passkeys. RPID and Origins are for a roster that has none yet.
+// Enrolments manages the registration of officers' passkeys. RPID and Origins are for a user list that has no relying party yet.
 type Enrolments struct {
 	Ledger  EnrolmentLedger
 	Storage EnrolmentStorage
@@ -114,8 +114,8 @@ func (e *Enrolments) now() time.Time {
 	return time.Now()
 }
 
-// Open makes a link; its secret is 64 hex digits, and shown only once. roles may be nil for someone who is on the roster.
-// lifetime 0 is [DefaultEnrolment]. Errors: *refusal.Error, and those of the ledger.
+// Open makes a link; its secret is 64 hex digits, and shown only once. roles may be nil for someone who is on the user list. lifetime 0 is
+// [DefaultEnrolment]. Errors: *refusal.Error, and errors from the audit log.
 func (e *Enrolments) Open(
 	ctx context.Context, name string, roles []rbac.Assignment, by string, lifetime time.Duration,
 ) (secret string, en Enrolment, err error) {
@@ -172,7 +172,7 @@ func randomHex(n int) string {
 	return hex.EncodeToString(b)
 }
 
-// check rejects an enrolment that could never be added to the roster.
+// check rejects an enrolment that could never be added to the user list.
 func (en Enrolment) check(r quorum.Roster) error {
 	if _, known := r.Officer(en.Name); !known && len(en.Roles) == 0 {
 		return refusal.New(refusal.BadProposal, "roles", "%q is not a user yet: name at least one role; allowed: %v",
@@ -235,7 +235,7 @@ func (e *Enrolments) Find(ctx context.Context, secret string) (Enrolment, error)
 	return en, nil
 }
 
-// AddPasskey stores a passkey that the link's holder registered. Errors: *refusal.Error, and those of the ledger.
+// AddPasskey stores a passkey that the link's holder registered. Errors: *refusal.Error, and errors from the audit log.
 func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k quorum.Passkey) (Enrolment, error) {
 	en, err := e.Find(ctx, secret)
 	if err != nil {
@@ -269,9 +269,9 @@ func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k quorum.Pas
 	return e.Find(ctx, secret)
 }
 
-// Finish closes the link, with as many passkeys as the person saw: if someone else registered another, it stays open. If the
-// admin token created the link, the roster change is requested at once, and the proposal returned; otherwise an administrator
-// must request it. Errors: *refusal.Error, and those of the ledger.
+// Finish closes the link, with as many passkeys as the person saw: if someone else registered another passkey, the link stays open. If the
+// admin token created the link, the user list change is requested at once, and the proposal returned; otherwise an administrator must
+// request it. Errors: *refusal.Error, and errors from the audit log.
 func (e *Enrolments) Finish(ctx context.Context, secret string, seen int) (Enrolment, *Approval, error) {
 	en, err := e.Find(ctx, secret)
 	if err != nil {
@@ -293,7 +293,7 @@ func (e *Enrolments) Finish(ctx context.Context, secret string, seen int) (Enrol
 
 	en.State = EnrolmentDone
 
-	// The server can ask the officers in the name of the admin token, but not in that of a person, who must sign the request.
+	// The server can ask the officers in the name of the admin token, but not in the name of a person, who must sign the request.
 	if en.By != quorum.AdminToken {
 		return en, nil, nil
 	}
@@ -302,7 +302,7 @@ func (e *Enrolments) Finish(ctx context.Context, secret string, seen int) (Enrol
 	return en, a, err
 }
 
-// Ask requests, as the admin token, a roster that includes an enrolment's passkeys.
+// Ask requests, as the admin token, a user list that includes an enrolment's passkeys.
 func (e *Enrolments) Ask(ctx context.Context, en Enrolment) (*Approval, error) {
 	parameters, err := e.Parameters(ctx, en)
 	if err != nil {
@@ -311,8 +311,7 @@ func (e *Enrolments) Ask(ctx context.Context, en Enrolment) (*Approval, error) {
 	return e.Board.Propose(ctx, Ask{Action: quorum.ChangeRoster, Parameters: parameters, Requester: quorum.AdminToken})
 }
 
-// Used reports whether passkeys of the enrolment are on the roster, or were: once the officers have removed them, a new link
-// is needed.
+// Used reports whether passkeys of the enrolment are on the user list, or were: once the officers have removed them, a new link is needed.
 func (en Enrolment) Used(h History) bool {
 	on := func(r quorum.Roster) bool {
 		return slices.ContainsFunc(en.Passkeys, func(k quorum.Passkey) bool { _, _, found := r.ByPasskey(k.ID); return found })
@@ -320,16 +319,15 @@ func (en Enrolment) Used(h History) bool {
 	return on(h.Base) || slices.ContainsFunc(h.Changes, func(c quorum.RosterChange) bool { return on(c.Roster) })
 }
 
-// Parameters returns the parameters of [quorum.ChangeRoster] for a completed enrolment, in canonical JSON. Errors: *refusal.Error
-// for one that is used.
+// Parameters returns the parameters of [quorum.ChangeRoster] for a completed enrolment, in canonical JSON. Errors: *refusal.Error for an
+// enrolment that is used.
 func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, error) {
 	rosters, err := e.Board.Rosters(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	// The passkeys come from rows of the database, so they are checked against the ledger before officers are asked to trust
-	// them.
+	// The passkeys come from rows of the database, so they are checked against the audit log before officers are asked to trust them.
 	if err := e.checkRecorded(ctx, en); err != nil {
 		return nil, err
 	}
@@ -342,7 +340,7 @@ func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, erro
 	return ChangeParameters(now, e.Next(now, en))
 }
 
-// ChangeParameters returns the parameters of [quorum.ChangeRoster] from one roster to the next, in canonical JSON.
+// ChangeParameters returns the parameters of [quorum.ChangeRoster] from one user list to the next, in canonical JSON.
 func ChangeParameters(now, next quorum.Roster) ([]byte, error) {
 	digest := now.Digest()
 	j, err := json.Marshal(RosterParameters{Before: hex.EncodeToString(digest[:]), Roster: next}, json.Deterministic(true))
@@ -363,8 +361,8 @@ func (e *Enrolments) close(ctx context.Context, en Enrolment, to, by string) (le
 	return at.Index, nil
 }
 
-// checkRecorded requires the entry that ended an enrolment to name its officer, roles and passkeys, so that tampering with its
-// rows later cannot change the roster.
+// checkRecorded requires the entry that closed an enrolment to name its officer, roles and passkeys, so that tampering with its rows later
+// cannot change the user list.
 func (e *Enrolments) checkRecorded(ctx context.Context, en Enrolment) error {
 	leaf, err := e.Board.cfg.Ledger.Leaf(ctx, en.Leaf)
 	if err != nil {
@@ -410,7 +408,7 @@ func (e *Enrolments) Named(ctx context.Context, id string) (Enrolment, error) {
 	return Enrolment{}, refusal.New(refusal.NoSuchItem, "id", "there is no enrolment with this id")
 }
 
-// Withdraw ends an open link. Errors: *refusal.Error, and those of the ledger.
+// Withdraw revokes an open link. Errors: *refusal.Error, and errors from the audit log.
 func (e *Enrolments) Withdraw(ctx context.Context, id, by string) error {
 	en, err := e.Named(ctx, id)
 	if err != nil {
@@ -432,7 +430,7 @@ func (e *Enrolments) RP(ctx context.Context) (rpID string, origins []string, err
 	return e.RPID, e.Origins, nil
 }
 
-// Next returns the roster that follows r, with the passkeys and roles of an enrolment.
+// Next returns the user list that follows r, with the passkeys and roles of an enrolment.
 func (e *Enrolments) Next(r quorum.Roster, en Enrolment) quorum.Roster {
 	r = r.Successor()
 	if r.RPID == "" {

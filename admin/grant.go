@@ -10,8 +10,8 @@ import (
 	"chancery/audit"
 )
 
-// Grant is a capability: it allows a list of acts, each of them once. Only this package can make one, and the zero value and nil
-// allow nothing. It is never stored, so it ends with the process. It is safe for concurrent use.
+// Grant is a capability: it allows a list of acts, each of them once. Only this package can make a grant, and the zero value and nil allow
+// nothing. It is never stored, so it is lost with the process. It is safe for concurrent use.
 type Grant struct {
 	hash    [32]byte
 	warrant *quorum.Warrant // nil at genesis
@@ -23,8 +23,8 @@ type Grant struct {
 	left map[string]int // how often an act may still be spent
 }
 
-// Genesis makes the only grant that needs no officers, for the creation of a CA. It fails unless the ledger with that head is
-// empty. The caller records the acts unchanged in entry 0 (audit.Genesis.Acts).
+// Genesis makes the only grant that needs no officers, for the creation of a CA. It fails unless the audit log with that head is empty. The
+// caller records the acts unchanged in entry 0 (audit.Genesis.Acts).
 func Genesis(head audit.Head, acts []string) (*Grant, error) {
 	if head.Size != 0 {
 		return nil, fmt.Errorf("%w: the audit log has %d entries; the genesis grant exists only while it is empty, ask the officers",
@@ -33,8 +33,8 @@ func Genesis(head audit.Head, acts []string) (*Grant, error) {
 	return genesis(acts, nil)
 }
 
-// ResumeGenesis recreates the grant of a genesis that was interrupted. leaf0 is entry 0 of the ledger, and done reports whether
-// the ledger shows that an act was carried out. Such acts are not granted a second time.
+// ResumeGenesis recreates the grant of a genesis that was interrupted. leaf0 is entry 0 of the audit log, and done reports whether the
+// audit log shows that an act was carried out. Such acts are not granted a second time.
 func ResumeGenesis(leaf0 audit.Leaf, done func(act string) bool) (*Grant, error) {
 	if leaf0.Kind != audit.KindGenesis {
 		return nil, fmt.Errorf("%w: an entry of the kind %s is not a genesis", quorum.ErrNotGranted, leaf0.Kind)
@@ -114,11 +114,11 @@ func (g *Grant) Spend(act string) error {
 	return nil
 }
 
-// errEndedElsewhere means that another node took this one for dead.
+// errEndedElsewhere means that another node took this node for dead.
 var errEndedElsewhere = fmt.Errorf("%w: another node has ended the request", quorum.ErrNotGranted)
 
-// CheckStanding refuses a grant whose request has ended while this node was away. The ledger would refuse its entries too, but some
-// acts cannot be undone and come before their entry, as the erasure of a key does.
+// CheckStanding refuses a grant whose request has ended while this node was unavailable. The audit log would refuse its entries too, but
+// some acts cannot be undone and come before their entry, as the erasure of a key does.
 func (g *Grant) CheckStanding(ctx context.Context) error {
 	if g == nil || g.storage == nil {
 		return nil
@@ -142,7 +142,7 @@ func (g *Grant) Warrant() (*quorum.Warrant, bool) {
 	return g.warrant, true
 }
 
-// ForSigner returns the warrant that goes with each certificate or signature of the grant. It is nil unless the request has terms.
+// ForSigner returns the signed approval that goes with each certificate or signature of the grant. It is nil unless the request has terms.
 func (g *Grant) ForSigner() *terms.Warrant {
 	if g == nil {
 		return nil

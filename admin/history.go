@@ -13,13 +13,13 @@ import (
 	"chancery/internal/refusal"
 )
 
-// History is every roster that was ever in force: the first, and each that followed.
+// History holds every user list that was ever in force: the first, and each that followed.
 type History struct {
 	Base    quorum.Roster         `json:"base"`
 	Changes []quorum.RosterChange `json:"changes,omitempty"`
 }
 
-// Current returns the roster in force.
+// Current returns the user list in force.
 func (h History) Current() quorum.Roster {
 	if n := len(h.Changes); n > 0 {
 		return h.Changes[n-1].Roster
@@ -27,7 +27,7 @@ func (h History) Current() quorum.Roster {
 	return h.Base
 }
 
-// Tenure returns the rosters whose requests still count. It does not verify the changes.
+// Tenure returns the user lists whose requests still count. It does not verify the changes.
 func (h History) Tenure() quorum.Tenure {
 	tenure := quorum.TenureOf(h.Base.Digest())
 	for _, c := range h.Changes {
@@ -36,7 +36,7 @@ func (h History) Tenure() quorum.Tenure {
 	return tenure
 }
 
-// Rows returns the rosters for the verifier of the ledger.
+// Rows returns the user lists for the verifier of the audit log.
 func (h History) Rows() ([]audit.RosterRow, error) {
 	tenure := quorum.TenureOf(h.Base.Digest())
 	rows := []audit.RosterRow{{Electorate: h.Base, Version: h.Base.Version, InTenure: tenure.Includes}}
@@ -62,8 +62,8 @@ func (h History) Rows() ([]audit.RosterRow, error) {
 	return rows, nil
 }
 
-// CheckChain checks that each roster was approved by the previous one, and that one of them is the roster of entry 0, whose
-// digest is first. It returns the changes after that one. Every error wraps audit.ErrTampered.
+// CheckChain checks that each user list was approved by the previous one, and that one of them is the user list of entry 0, whose digest is
+// first. It returns the changes after that one. Every error wraps audit.ErrTampered.
 func (h History) CheckChain(first [32]byte) (after []quorum.RosterChange, err error) {
 	tenure := quorum.TenureOf(h.Base.Digest())
 	begun := tenure.InForce() == first
@@ -73,7 +73,7 @@ func (h History) CheckChain(first [32]byte) (after []quorum.RosterChange, err er
 			return nil, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 		}
 
-		// A restored CA begins its ledger with a later roster, and keeps the earlier ones from its predecessor.
+		// A restored CA begins its audit log with a later user list, and keeps the earlier lists from its predecessor.
 		tenure = tenure.Then(c)
 		if tenure.InForce() == first {
 			begun = true
@@ -93,8 +93,8 @@ func (h History) CheckChain(first [32]byte) (after []quorum.RosterChange, err er
 	return after, nil
 }
 
-// Check checks a stored history against entry 0 and the entries of its changes: a roster that the officers did not approve, or
-// the ledger does not record, has no authority. Errors wrap audit.ErrTampered, or are those of reading entries.
+// Check checks a stored history against entry 0 and the entries of its changes: a user list that the officers did not approve, or the audit
+// log does not record, has no authority. Errors wrap audit.ErrTampered, or come from reading entries.
 func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index uint64) (audit.Leaf, error)) error {
 	zero, err := leaf(ctx, 0)
 	if err != nil {
@@ -132,7 +132,7 @@ func checkRecorded(ctx context.Context, c quorum.RosterChange, leaf func(ctx con
 	return nil
 }
 
-// inForce is the roster in force, with values derived from it.
+// inForce is the user list in force, with values derived from it.
 type inForce struct {
 	history History
 	roster  quorum.Roster
@@ -147,7 +147,7 @@ func inForceOf(h History) inForce {
 	return inForce{history: h, roster: r, digest: r.Digest(), tenure: h.Tenure(), reusedNames: h.reusedNames()}
 }
 
-// rosterOf returns the roster whose people decide a proposal. It reports false if a change has ended the requests of that roster.
+// rosterOf returns the user list whose users decide a proposal. It reports false if a change has cancelled the requests of that user list.
 func (f inForce) rosterOf(p quorum.Proposal) (quorum.Roster, bool) {
 	if p.Roster == f.digest {
 		return f.roster, true
@@ -158,9 +158,8 @@ func (f inForce) rosterOf(p quorum.Proposal) (quorum.Roster, bool) {
 	return f.history.WithDigest(p.Roster)
 }
 
-// reusedNames lists the names that were put on the roster again after their holder had left, each with the time at which that was
-// last requested. No request outlasts a removal, so that time lies after the removal and before anything that the new holder has
-// done.
+// reusedNames lists the names that were put on the user list again after their holder had left, each with the time at which that was last
+// requested. No request outlasts a removal, so that time lies after the removal and before anything that the new holder has done.
 func (h History) reusedNames() map[string]time.Time {
 	returned := map[string]time.Time{}
 	known := map[string]bool{}
@@ -186,13 +185,13 @@ func (h History) reusedNames() map[string]time.Time {
 // ReturnedAt returns when a name was last given again after its holder had left; zero if it never was.
 func (h History) ReturnedAt(name string) time.Time { return h.reusedNames()[name] }
 
-// returnedAt returns when a name of the roster that was read last was given again; zero if it never was.
+// returnedAt returns when a name of the user list that was read last was given again; zero if it never was.
 func (b *Board) returnedAt(name string) time.Time {
 	return b.verified().reusedNames[name]
 }
 
-// currentRoster returns the roster in force cheaply, for the paths that every API call takes. The roster in memory was verified, so the
-// stored ones are read only if the stored version differs from it.
+// currentRoster returns the user list in force cheaply, for the paths that every API call takes. The user list in memory was verified, so
+// the stored lists are read only if the stored version differs from it.
 func (b *Board) currentRoster(ctx context.Context) (quorum.Roster, error) {
 	version, err := b.cfg.Storage.RosterVersion(ctx)
 	if err != nil {
@@ -211,20 +210,20 @@ func (f inForce) terms(ledger audit.LedgerID) Terms {
 	return Terms{Ledger: ledger, Roster: f.roster, RosterDigest: f.digest, PolicyDigest: f.roster.PolicyDigest()}
 }
 
-// RosterSource returns all rosters up to the one in force. [Board] and its storage implement it.
+// RosterSource returns all user lists up to the list in force. [Board] and its storage implement it.
 type RosterSource interface {
 	Rosters(ctx context.Context) (History, error)
 }
 
-// Rosters returns all rosters up to the one in force. Errors: those of the storage, and audit.ErrTampered for a roster that
-// the officers did not approve.
+// Rosters returns all user lists up to the list in force. Errors: any from the storage, and audit.ErrTampered for a user list that the
+// officers did not approve.
 func (b *Board) Rosters(ctx context.Context) (History, error) {
 	f, err := b.refresh(ctx)
 	return f.history, err
 }
 
-// refresh returns the roster in force, after verifying any changes that this process has not seen yet. A stored history that was
-// rolled back, or that the ledger does not record, is audit.ErrTampered, and nothing can be decided while that lasts.
+// refresh returns the user list in force, after verifying any changes that this process has not seen yet. A stored history that was rolled
+// back, or that the audit log does not record, is audit.ErrTampered, and nothing can be decided while that lasts.
 func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	// Memory is read before the database, so that an honest database cannot look older than memory.
 	now := b.verified()
@@ -240,7 +239,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 			audit.ErrTampered, now.roster.Version)
 	}
 
-	// Each new roster must be approved by the one before it, and be recorded in the ledger.
+	// Each new user list must be approved by the one before it, and be recorded in the audit log.
 	next := now
 	for _, c := range stored.Changes[len(now.history.Changes):] {
 		if err := next.tenure.Verify(c); err != nil {
@@ -261,7 +260,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	// Another caller may have verified a newer roster in the meantime.
+	// Another caller may have verified a newer user list in the meantime.
 	if len(next.history.Changes) > len(b.roster.history.Changes) {
 		b.roster = next
 	}
@@ -269,14 +268,14 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	return next, nil
 }
 
-// verified returns the newest roster that this process has verified.
+// verified returns the newest user list that this process has verified.
 func (b *Board) verified() inForce {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.roster
 }
 
-// WithDigest finds one of the rosters.
+// WithDigest finds one of the user lists.
 func (h History) WithDigest(digest [32]byte) (quorum.Roster, bool) {
 	if h.Base.Digest() == digest {
 		return h.Base, true
@@ -317,7 +316,7 @@ func rosterParameters(parameters []byte) (p RosterParameters, err error) {
 	return p, nil
 }
 
-// mayChange refuses a change of the roster that does not begin at the one in force.
+// mayChange refuses a change of the user list that does not begin at the list in force.
 func (f inForce) mayChange(action string, parameters []byte) error {
 	if action != quorum.ChangeRoster {
 		return nil
@@ -336,8 +335,8 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 	return nil
 }
 
-// Successor returns the roster that an approved change would put into force now. It keeps the people who were added since the change
-// was asked for, and fails if anything else has changed.
+// Successor returns the user list that an approved change would put into force now. It keeps the users who were added since the change was
+// asked for, and fails if anything else has changed.
 func (h History) Successor(p RosterParameters) (quorum.Roster, error) {
 	before, _ := quorum.ParseHash(p.Before)
 	asked, known := h.WithDigest(before)
@@ -351,8 +350,8 @@ func (h History) Successor(p RosterParameters) (quorum.Roster, error) {
 	return quorum.Merge(asked, p.Roster, h.Current())
 }
 
-// changeRoster is the [Executor] of [quorum.ChangeRoster]. It verifies the officers' signatures once more, and then commits the new
-// roster together with its entry.
+// changeRoster is the [Executor] of [quorum.ChangeRoster]. It verifies the officers' signatures once more, and then commits the new user
+// list together with its entry.
 func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (any, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
@@ -394,7 +393,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 		fields.Hash(audit.TagEarlierRoster, asked)
 	}
 
-	// Rows are unique by version, so of two nodes that change the roster at once only one succeeds.
+	// Rows are unique by version, so of two nodes that change the user list at once only one succeeds.
 	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpRoster, fields), PutRosterChange{c})
 	if errors.Is(err, audit.ErrExists) {
 		return nil, errors.New("another change to the users came first; review it, then submit a new request")
@@ -408,7 +407,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 		return nil, err
 	}
 
-	// The new roster is in force already, so a failure to announce it does not fail the act.
+	// The new user list is in force already, so a failure to announce it does not fail the operation.
 	if b.cfg.RosterChanged != nil {
 		if err := b.cfg.RosterChanged(ctx, f.history); err != nil {
 			b.cfg.Log.Warn("the new list of users is in force; components that could not be notified will load it at the next operation",

@@ -20,10 +20,10 @@ import (
 	"chancery/internal/refusal"
 )
 
-// MachineKind is how a machine authenticates.
+// MachineKind is how a service account authenticates.
 type MachineKind string
 
-// The kinds of machines.
+// The kinds of service accounts.
 const (
 	MachineToken       MachineKind = "token"       // a bearer token (RFC 6750)
 	MachineCertificate MachineKind = "certificate" // a TLS client certificate of this CA (RFC 8446 §4.4.2)
@@ -55,10 +55,10 @@ type Machine struct {
 	KeyProblem string `json:"-"` // why its key gives no access, or ""; see [Machines.WithKeyProblems]
 }
 
-// AccountID returns the ID that stays when credentials change: that of the first one.
+// AccountID returns the ID that stays when credentials change: the ID of the first credential.
 func (one Machine) AccountID() string { return cmp.Or(one.Account, one.ID) }
 
-// End returns when the account ends. Only officers can make that later.
+// End returns when the account expires. Only officers can extend it.
 func (one Machine) End() time.Time {
 	if one.AccountEnds.After(one.Expires) {
 		return one.AccountEnds
@@ -74,11 +74,11 @@ func (one Machine) HasAccess(now time.Time) bool {
 // IsCurrent reports whether this is the credential by which an account with access is listed once.
 func (one Machine) IsCurrent(now time.Time) bool { return one.HasAccess(now) && one.Replaced.IsZero() }
 
-// PutMachine stores a machine with its OpMachine entry. A certificate that belongs to another unrevoked machine is
-// audit.ErrExists, and so is the name of one that has access.
+// PutMachine stores a service account with its OpMachine entry. A certificate that belongs to another unrevoked service account is
+// audit.ErrExists, and so is the name of a service account that has access.
 type PutMachine struct{ Machine }
 
-// RevokeMachine revokes a machine with its OpMachine entry; one that is already revoked, or missing, is audit.ErrConflict.
+// RevokeMachine revokes a service account with its OpMachine entry; an account that is already revoked, or missing, is audit.ErrConflict.
 type RevokeMachine struct {
 	ID      string
 	At      time.Time
@@ -91,7 +91,7 @@ type TouchMachine struct {
 	At time.Time
 }
 
-// LearnSecret replaces a machine's verifier with its secret; it has no entry.
+// LearnSecret replaces a service account's verifier with its secret; it has no entry.
 type LearnSecret struct {
 	ID     string
 	Secret [32]byte
@@ -108,26 +108,26 @@ type LiveMachines interface {
 	LiveMachines(ctx context.Context, at time.Time) ([]Machine, error)
 }
 
-// MachineStorage reads what the projections wrote. Package dbstore implements it.
+// MachineStorage reads the rows that the row changes wrote. Package dbstore implements it.
 type MachineStorage interface {
-	// Machine finds one by its ID, or returns audit.ErrNotFound.
+	// Machine finds a service account by its ID, or returns audit.ErrNotFound.
 	Machine(ctx context.Context, id string) (Machine, error)
-	// Credentials lists those of the account that has this ID, or a credential with it; none if there is no such account.
+	// Credentials lists the credentials of the account that has this ID, or a credential with it; none if there is no such account.
 	Credentials(ctx context.Context, id string) (Credentials, error)
-	// MachineByCertificate finds the one that is not revoked, or returns audit.ErrNotFound.
+	// MachineByCertificate finds the service account that is not revoked, or returns audit.ErrNotFound.
 	MachineByCertificate(ctx context.Context, issuer, spki [32]byte) (Machine, error)
-	// Machines lists at most limit machines: first those that expire last, then revoked ones, newest first.
+	// Machines lists at most limit service accounts: first the accounts that expire last, then revoked accounts, newest first.
 	Machines(ctx context.Context, limit int) ([]Machine, error)
-	// LiveMachines lists those that are not revoked and expire after the given time.
+	// LiveMachines lists the service accounts that are not revoked and expire after the given time.
 	LiveMachines(ctx context.Context, at time.Time) ([]Machine, error)
 }
 
-// Machines grants and revokes machine access.
+// Machines grants and revokes service account access.
 type Machines struct {
 	Ledger  EnrolmentLedger
 	Storage MachineStorage
 	Board   *Board
-	// TokenOver reports whether the admin token is refused: the machines it created then lose access too.
+	// TokenOver reports whether the admin token is refused: the service accounts it created then lose access too.
 	TokenOver func(context.Context) (bool, error)
 	// CheckKey returns a [KeyError] if the key (SHA-256 of the SPKI) of an account that was created at a time
 	// gives no access any more; nil: every key does.
@@ -139,7 +139,7 @@ type Machines struct {
 	touched map[string]time.Time
 }
 
-// MaxMachineLife is the longest lifetime of a machine's access.
+// MaxMachineLife is the longest lifetime of a service account's access.
 const MaxMachineLife = 366 * 24 * time.Hour
 
 // maxMachines limits the accounts with access. A list has room for two credentials of each, and omits the oldest beyond that.
@@ -257,7 +257,7 @@ func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Pr
 	return Principal{}, ErrUnknownMachine
 }
 
-// principal returns a machine that has presented its credential, and notes the use.
+// principal returns a service account that has presented its credential, and notes the use.
 func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error) {
 	who, err := m.principalWithoutUse(ctx, one)
 	if err != nil {
@@ -267,7 +267,7 @@ func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error
 	return who, nil
 }
 
-// principalWithoutUse returns a machine whose credential gives access, with those of its roles that its owner can still give.
+// principalWithoutUse returns a service account whose credential gives access, with the roles that its owner can still give.
 func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Principal, error) {
 	if !one.HasAccess(m.now()) {
 		return Principal{}, ErrUnknownMachine
@@ -293,8 +293,8 @@ func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Princi
 	return p.Following(m.Lineage), nil
 }
 
-// rolesOf returns those of a machine's roles that its owner could still give. They are derived at every use, so an account loses
-// a role at the moment when its owner does, and nothing has to be revoked.
+// rolesOf returns the roles of a service account that its owner could still give. They are derived at every use, so an account loses a role
+// at the moment when its owner does, and nothing has to be revoked.
 func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []rbac.Assignment, err error) {
 	if one.OfOrganisation() {
 		return one.Roles, nil
@@ -316,7 +316,7 @@ func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []rbac.Assig
 	return roles, nil
 }
 
-// Ownerless returns the IDs of those machines that have lost a role because their owner may no longer give it.
+// Ownerless returns the IDs of the service accounts that have lost a role because their owner may no longer give it.
 func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]bool, error) {
 	ids := map[string]bool{}
 	owners := map[string]Principal{}
@@ -341,9 +341,9 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 	return ids, nil
 }
 
-// isNamesake reports whether a person has the name of the account's owner, but was put on the roster after that owner had left.
-// Removing a person and adding them again is how a stolen laptop is replaced, and it must not revive the accounts that the thief
-// created. A time in the future comes from a wrong clock, and is ignored.
+// isNamesake reports whether a person has the name of the account's owner, but was put on the user list after that owner had left. Removing
+// a person and adding them again is how a stolen laptop is replaced, and it must not revive the accounts that the thief created. A time in
+// the future comes from a wrong clock, and is ignored.
 func (m *Machines) isNamesake(person Principal, one Machine) bool {
 	if person.Kind != ByOfficer {
 		return false
@@ -352,7 +352,7 @@ func (m *Machines) isNamesake(person Principal, one Machine) bool {
 	return returned.After(one.Created) && !returned.After(m.now())
 }
 
-// owner returns the creator of a machine with their current roles. For a creator who no longer has access it returns the zero
+// owner returns the creator of a service account with their current roles. For a creator who no longer has access it returns the zero
 // Principal, which may do nothing.
 func (m *Machines) owner(ctx context.Context, requester string) (Principal, error) {
 	if requester == quorum.AdminToken {
@@ -385,8 +385,8 @@ func (m *Machines) owner(ctx context.Context, requester string) (Principal, erro
 // machineRoles are the roles that an administrator can give without having them.
 var machineRoles = []rbac.Role{rbac.RegistrationOfficer, rbac.Enroller, rbac.Signer, rbac.Sealer, rbac.Opener, rbac.Auditor}
 
-// mayGive reports whether a principal can give a role to a machine. To prevent an escalation of privileges, the principal must
-// have every permission of that role. The exception is that administrators can give [machineRoles].
+// mayGive reports whether a principal can give a role to a service account. To prevent an escalation of privileges, the principal must have
+// every permission of that role. The exception is that administrators can give [machineRoles].
 func (p Principal) mayGive(a rbac.Assignment) bool {
 	if !p.May(rbac.ManageMachines, rbac.Resource{}) {
 		return false
@@ -421,7 +421,7 @@ func (m *Machines) noteUse(ctx context.Context, one Machine, now time.Time) {
 
 var machineName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
-// NewToken creates a token, which is shown only once. Errors: *refusal.Error, and those of the ledger.
+// NewToken creates a token, which is shown only once. Errors: *refusal.Error, and errors from the audit log.
 func (m *Machines) NewToken(
 	ctx context.Context, by Principal, name string, roles []rbac.Assignment, lifetime time.Duration,
 ) (token string, one Machine, err error) {
@@ -451,7 +451,7 @@ func (m *Machines) AddCertificate(
 	return m.create(ctx, by, Machine{Name: name, Kind: MachineCertificate, Secret: spki, Issuer: issuer, Roles: roles}, lifetime)
 }
 
-// checkNew refuses a machine that cannot be created.
+// checkNew refuses a service account that cannot be created.
 func (m *Machines) checkNew(ctx context.Context, by Principal, one Machine, lifetime time.Duration) error {
 	if !machineName.MatchString(one.Name) {
 		return refusal.New(refusal.BadProposal, "name",
@@ -524,17 +524,17 @@ func (m *Machines) create(ctx context.Context, by Principal, one Machine, lifeti
 	return one, nil
 }
 
-// RestoredFrom returns the entry with which a restore gives a machine of the predecessor its access again.
+// RestoredFrom returns the entry with which a restore gives a service account of the predecessor its access again.
 func (one Machine) RestoredFrom(origin string) audit.Entry {
 	return audit.Event(audit.OpMachine, one.fields("granted", one.Owner, "restored from "+origin))
 }
 
-// event returns the entry that records a change to a machine.
+// event returns the entry that records a change to a service account.
 func (one Machine) event(state string, by Principal, reason string) audit.Entry {
 	return audit.Event(audit.OpMachine, one.fields(state, by.Requester(), reason))
 }
 
-// Subject returns the digest by which entries and manifests name a machine. Unlike Secret, it authenticates no request.
+// Subject returns the digest by which entries and manifests name a service account. Unlike Secret, it authenticates no request.
 func (one Machine) Subject() [32]byte {
 	if one.Verifier != [32]byte{} {
 		return one.Verifier
@@ -557,7 +557,7 @@ func (one Machine) fields(state, by, reason string) (f audit.Fields) {
 	return f
 }
 
-// List returns all machines that have access, and former ones, newest first.
+// List returns all service accounts that have access, and former accounts, newest first.
 func (m *Machines) List(ctx context.Context) ([]Machine, error) {
 	all, err := m.Storage.Machines(ctx, 2*maxMachines)
 	if err != nil {
@@ -569,8 +569,8 @@ func (m *Machines) List(ctx context.Context) ([]Machine, error) {
 	return m.WithKeyProblems(ctx, all)
 }
 
-// Revoke ends all credentials of an account at once, given its ID or that of one of them. Errors: *refusal.Error, and those of the
-// ledger.
+// Revoke revokes all credentials of an account at once, given its ID or the ID of one of its credentials. Errors: *refusal.Error, and
+// errors from the audit log.
 func (m *Machines) Revoke(ctx context.Context, by Principal, id, reason string) error {
 	all, err := m.revocable(ctx, by, id, reason)
 	if err != nil {
@@ -613,7 +613,7 @@ func (m *Machines) revoke(ctx context.Context, one Machine, by Principal, reason
 	return nil
 }
 
-// RevocableBy reports whether someone who manages machines may revoke this one.
+// RevocableBy reports whether someone who manages service accounts may revoke this one.
 func (one Machine) RevocableBy(p Principal) bool {
 	return p.isAdministrator() || one.ownedBy(p)
 }

@@ -13,15 +13,15 @@ import (
 	"chancery/internal/refusal"
 )
 
-// An account of the organisation keeps its Owner, and so the requester name that policies list, but no longer depends on that
-// person. Its entries say "renewed" and its acts begin like [quorum.RenewMachineAct], since verifiers of earlier releases accept no other
-// grant for a machine.
+// An account of the organisation keeps its Owner, and so the requester name that policies list, but no longer depends on that person. Its
+// entries say "renewed" and its acts begin like [quorum.RenewMachineAct], since verifiers of earlier releases accept no other grant for a
+// service account.
 
 // OfOrganisation reports whether the officers have adopted the account.
 func (one Machine) OfOrganisation() bool { return !one.Adopted.IsZero() }
 
-// organisation is the [Principal.Proposer] of the organisation's accounts, which [Board.Room] refuses: any officer might hold the
-// token of one, and then approve their own request.
+// organisation is the [Principal.Proposer] of the organisation's accounts, which [Board.Room] refuses: any officer might hold the token of
+// such an account, and then approve their own request.
 const organisation = "organisation"
 
 // AdoptMachineParameters are the parameters of [AdoptAccount].
@@ -30,12 +30,12 @@ type AdoptMachineParameters struct {
 	RenewedMachine
 }
 
-// Act returns what officers sign.
+// Act returns the text that officers sign.
 func (p AdoptMachineParameters) Act() string {
 	return quorum.Act("renew-machine", p.ID, p.Name, "owner", organisation)
 }
 
-// AdoptMachine gives an account to the organisation with its OpMachine entry. One that is revoked or adopted is audit.ErrConflict.
+// AdoptMachine gives an account to the organisation with its OpMachine entry. An account that is revoked or adopted is audit.ErrConflict.
 type AdoptMachine struct {
 	Account string
 	At      time.Time
@@ -65,7 +65,7 @@ func (m *Machines) adoptable(ctx context.Context, p AdoptMachineParameters) (Mac
 	return one, nil
 }
 
-// MayAdopt refuses what [Machines.Adopt] would refuse. Errors: *refusal.Error, and those of the storage.
+// MayAdopt refuses what [Machines.Adopt] would refuse. Errors: *refusal.Error, and errors from the storage.
 func (m *Machines) MayAdopt(ctx context.Context, p AdoptMachineParameters) error {
 	_, err := m.adoptable(ctx, p)
 	return err
@@ -108,7 +108,7 @@ func (p RotateMachineParameters) Rotation() Rotation {
 	return Rotation{Overlap: time.Duration(p.Overlap) * time.Second, TokenLife: time.Duration(p.TokenLife) * time.Second}
 }
 
-// Act returns what officers sign.
+// Act returns the text that officers sign.
 func (p RotateMachineParameters) Act() string {
 	how := p.Rotation()
 	return quorum.Act("renew-machine", p.ID, p.Name, "token", p.TokenDigest,
@@ -136,7 +136,7 @@ func (m *Machines) plannedRotation(ctx context.Context, p RotateMachineParameter
 	return all.Rotated(fresh, p.Rotation(), m.now()), nil
 }
 
-// MayRotate refuses what [Machines.Rotate] would refuse. Errors: *refusal.Error, and those of the storage.
+// MayRotate refuses what [Machines.Rotate] would refuse. Errors: *refusal.Error, and errors from the storage.
 func (m *Machines) MayRotate(ctx context.Context, p RotateMachineParameters) error {
 	_, err := m.plannedRotation(ctx, p)
 	return err

@@ -16,7 +16,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// PlannedMachine is a machine that a request creates. Its requester made the token and keeps it. The request has only its
+// PlannedMachine is a service account that a request creates. Its requester made the token and keeps it. The request has only its
 // [TokenDigest], which authenticates nothing, so everybody who may read requests may see it.
 type PlannedMachine struct {
 	Name, Owner string
@@ -28,7 +28,7 @@ type PlannedMachine struct {
 // PlanToken returns a new token, which is valid once a [PlannedMachine] with its digest is created.
 func PlanToken() string { return tokenPrefix + randomHex(8) + "_" + randomHex(32) }
 
-// TokenDigest returns the ID of a token's machine and, after a hyphen, its [Machine.Subject].
+// TokenDigest returns the ID of a token's service account and, after a hyphen, its [Machine.Subject].
 func TokenDigest(token string) string {
 	id, secret, _ := strings.Cut(strings.TrimPrefix(token, tokenPrefix), "_")
 	return id + "-" + quorum.HexHash(Machine{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject())
@@ -36,7 +36,7 @@ func TokenDigest(token string) string {
 
 var tokenDigest = regexp.MustCompile(`^([0-9a-f]{16})-([0-9a-f]{64})$`)
 
-// Act returns what officers sign for the machine.
+// Act returns the text that officers sign for the service account.
 func (p PlannedMachine) Act() string {
 	words := []string{"create-machine", p.Name, "of", p.Owner, "for", p.Lifetime.String(), "token", p.Token}
 	for _, a := range p.Roles {
@@ -77,7 +77,7 @@ func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, e
 		return one, err
 	}
 
-	// The requester chose the ID and the digest, which must not be those of a credential that exists or existed.
+	// The requester chose the ID and the digest, which must not belong to a credential that exists or existed.
 	same, err := m.Storage.Credentials(ctx, one.ID)
 	if err != nil {
 		return one, fmt.Errorf("reading a service account: %w", err)
@@ -89,7 +89,7 @@ func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, e
 	return one, nil
 }
 
-// planned returns the machine and its owner, if it can be created.
+// planned returns the service account and its owner, if it can be created.
 func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Principal, error) {
 	one, err := m.newCredential(ctx, p.Token)
 	if err != nil {
@@ -109,13 +109,13 @@ func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Prin
 	return one, owner, m.checkNew(ctx, owner, one, p.Lifetime)
 }
 
-// MayCreate refuses a machine that [Machines.Create] would refuse. Errors: *refusal.Error, and those of the storage.
+// MayCreate refuses a service account that [Machines.Create] would refuse. Errors: *refusal.Error, and errors from the storage.
 func (m *Machines) MayCreate(ctx context.Context, p PlannedMachine) error {
 	_, _, err := m.planned(ctx, p)
 	return err
 }
 
-// Create creates a machine as its owner could alone, so its entry names no grant. Errors: as for NewToken.
+// Create creates a service account as its owner could alone, so its entry names no grant. Errors: as for NewToken.
 func (m *Machines) Create(ctx context.Context, g *Grant, p PlannedMachine) (Machine, error) {
 	one, owner, err := m.planned(ctx, p)
 	if err != nil {

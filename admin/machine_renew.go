@@ -29,9 +29,9 @@ type RenewedMachine struct {
 	Roles []string `json:"roles"`
 }
 
-// RenewMachine gives the account with this ID a later end, with its OpMachine entry. Its current credential lasts as long, or, if the
-// account renews its own tokens, for one more token's life. It is audit.ErrConflict if the account is revoked or ends later already,
-// or if it had expired and another one has its name.
+// RenewMachine gives the account with this ID a later expiry, with its OpMachine entry. Its current credential lasts as long, or, if the
+// account renews its own tokens, for one more token's lifetime. It is audit.ErrConflict if the account is revoked or expires later already,
+// or if it had expired and another account has its name.
 type RenewMachine struct {
 	ID          string
 	At, Expires time.Time
@@ -40,15 +40,15 @@ type RenewMachine struct {
 // Projection marks the type as audit.Projection; dbstore applies it.
 func (RenewMachine) Projection() {}
 
-// MaxRenewed is how many machines one request renews: officers read them all.
+// MaxRenewed is how many service accounts one request renews: officers read them all.
 const MaxRenewed = 50
 
-// renewalWindow bounds the time in which the server asks for an account's renewal. That time begins this long before the account
-// ends, but not before the last third of its life, and lasts until this long afterwards. An account with a shorter life is meant
-// to end.
+// renewalWindow bounds the time in which the server asks for an account's renewal. That time begins this long before the account expires,
+// but not before the last third of its lifetime, and lasts until this long afterwards. An account with a shorter lifetime is meant to
+// expire.
 const renewalWindow = 30 * 24 * time.Hour
 
-// Renewed returns the machine as a request for its renewal names it.
+// Renewed returns the service account as a request for its renewal names it.
 func (one Machine) Renewed() RenewedMachine {
 	r := RenewedMachine{ID: one.AccountID(), Name: one.Name, Owner: one.Owner}
 	for _, a := range one.Roles {
@@ -57,8 +57,8 @@ func (one Machine) Renewed() RenewedMachine {
 	return r
 }
 
-// dueForRenewal reports whether a machine is near its end and still needed. One that may decrypt counts as needed even if it is
-// idle, as it may be the one that restores backups.
+// dueForRenewal reports whether a service account is near its expiry and still needed. An account that may decrypt counts as needed even if
+// it is idle, as it may be the account that restores backups.
 func (one Machine) dueForRenewal(now time.Time) bool {
 	life := one.End().Sub(one.Created)
 	if !one.Replaced.IsZero() || life < renewalWindow {
@@ -72,7 +72,7 @@ func (one Machine) dueForRenewal(now time.Time) bool {
 	return nearItsEnd && needed
 }
 
-// DueForRenewal lists the machines whose renewal the server asks for, those that end first at the front.
+// DueForRenewal lists the service accounts whose renewal the server asks for, earliest expiry first.
 func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error) {
 	now := m.now()
 	recent, err := m.Storage.LiveMachines(ctx, now.Add(-renewalWindow))
@@ -90,7 +90,7 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 	}
 
 	for _, one := range recent {
-		// A younger account of the same name has replaced this one, even if the younger one is revoked by now.
+		// A younger account of the same name has replaced this account, even if the younger account is revoked by now.
 		if slices.ContainsFunc(all, func(o Machine) bool { return o.Name == one.Name && o.Created.After(one.Created) }) {
 			continue
 		}
@@ -108,7 +108,7 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 	return due, nil
 }
 
-// MayRenew refuses a renewal that would not work, or that describes a machine wrongly. Errors: *refusal.Error, and those of the
+// MayRenew refuses a renewal that would not work, or that describes a service account wrongly. Errors: *refusal.Error, and errors from the
 // storage.
 func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) error {
 	now := m.now()
@@ -135,7 +135,7 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 				one.Name, live[at].ID)
 		}
 
-		// The renewed account may have expired, and will have access again. A later one in this request must not share its name.
+		// The renewed account may have expired, and will have access again. A later account in this request must not share its name.
 		live = append(live, one)
 	}
 
@@ -149,7 +149,7 @@ func (m *Machines) findAsDescribed(ctx context.Context, asked RenewedMachine) (C
 		return nil, err
 	}
 
-	// Officers decide on the name, owner and roles that they read, so these must be those of the account with that ID.
+	// Officers decide on the name, owner and roles that they read, so these must match the account with that ID.
 	actual := all[0].Renewed()
 	sameAccount := actual.Name == asked.Name && actual.Owner == asked.Owner
 	if !sameAccount || !slices.Equal(actual.Roles, asked.Roles) {
@@ -158,7 +158,7 @@ func (m *Machines) findAsDescribed(ctx context.Context, asked RenewedMachine) (C
 	return all, nil
 }
 
-// renewable finds a machine that a renewal would give access until a time.
+// renewable finds a service account that a renewal would give access until a time.
 func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until time.Time) (Machine, error) {
 	all, err := m.findAsDescribed(ctx, asked)
 	if err != nil {
@@ -180,17 +180,17 @@ func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until ti
 	return one, nil
 }
 
-// RenewalResult is what became of the machines of a renewal, by name.
+// RenewalResult is the outcome for the service accounts of a renewal, by name.
 type RenewalResult struct {
 	Renewed []string `json:"renewed"`
 	Skipped []string `json:"skipped,omitempty"` // revoked, replaced or renewed since the request was made
 }
 
-// Renew extends the access of machines, as officers decided. The acts are RenewMachineAct.
+// Renew extends the access of service accounts, as officers decided. The acts are RenewMachineAct.
 func (m *Machines) Renew(ctx context.Context, g *Grant, p RenewMachinesParameters) (result RenewalResult, err error) {
 	for _, asked := range p.Machines {
-		// Each account is renewed by an act and an entry of its own. One that has changed since the vote is skipped, so that it
-		// does not cost the others their renewal.
+		// Each account is renewed by an act and an entry of its own. An account that has changed since the vote is skipped, so that it does
+		// not cost the others their renewal.
 		err := m.renew(ctx, g, asked, p.Until)
 		switch {
 		case err == nil:

@@ -25,7 +25,7 @@ type Rotation struct {
 	TokenLife time.Duration // from now on the account renews its own tokens, and each lasts this long; 0: as before
 }
 
-// RetireCredentials ends the credentials of an account at a time, except Keep, which lasts until Ends. It makes none last longer.
+// RetireCredentials expires the credentials of an account at a time, except Keep, which lasts until Ends. It makes none last longer.
 type RetireCredentials struct {
 	Account, Keep string
 	At, Ends      time.Time
@@ -38,8 +38,8 @@ type RotateMachine struct {
 	Retire   RetireCredentials
 }
 
-// ReplayRotation is [RotateMachine] for a recovery, which cannot read what it has put back so far. So To gets the end, the adoption and,
-// unless it has one, the token life that the account has by then. It is audit.ErrConflict if the account is revoked.
+// ReplayRotation is [RotateMachine] for a recovery, which cannot read what it has restored so far. So To gets the expiry, the adoption and,
+// unless it has one, the token lifetime that the account has by then. It is audit.ErrConflict if the account is revoked.
 type ReplayRotation struct {
 	To     Machine
 	Retire RetireCredentials
@@ -50,7 +50,7 @@ func (RetireCredentials) Projection() {}
 func (RotateMachine) Projection()     {}
 func (ReplayRotation) Projection()    {}
 
-// Credentials are those of one account, the newest first: one, or two.
+// Credentials are the credentials of one account, the newest first: one, or two.
 type Credentials []Machine
 
 // Rotated returns the change that replaces the newest credential with a fresh one. Only the kind, the ID and the secrets are
@@ -77,7 +77,7 @@ func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) Rotat
 	to.EndAccountAt(from.End(), now)
 	retire := RetireCredentials{Account: to.Account, Keep: from.ID, At: now, Ends: now.Add(how.Overlap)}
 
-	// Normally the credential that is replaced lasts for the overlap. If the program never got it, the one before it must stay
+	// Normally the credential that is replaced lasts for the overlap. If the program never got it, the credential before it must stay
 	// instead.
 	if all.newestNeverArrived(now) {
 		retire.Keep = all[1].ID
@@ -95,7 +95,7 @@ func (all Credentials) newestNeverArrived(now time.Time) bool {
 	return newest.LastUsed.IsZero() && older.HasAccess(now)
 }
 
-// EndAccountAt sets the ends of a credential that begins now.
+// EndAccountAt sets the expiry times of a credential that begins now.
 func (one *Machine) EndAccountAt(end, now time.Time) {
 	one.AccountEnds, one.Expires = end, end
 	if own := now.Add(one.TokenLife); one.TokenLife > 0 && own.Before(end) {
@@ -103,7 +103,7 @@ func (one *Machine) EndAccountAt(end, now time.Time) {
 	}
 }
 
-// credentials finds an account by its ID, or by that of one of its credentials.
+// credentials finds an account by its ID, or by the ID of one of its credentials.
 func (m *Machines) credentials(ctx context.Context, id string) (Credentials, error) {
 	all, err := m.Storage.Credentials(ctx, id)
 	if err != nil {
@@ -167,14 +167,14 @@ func (m *Machines) rotateAsOwner(ctx context.Context, by Principal, id string, f
 	return m.rotate(ctx, change, change.To.fields("granted", by.Requester(), change.reason()))
 }
 
-// ErrTokenLifeOfCertificate refuses the wish that a client certificate be renewed like a token.
+// ErrTokenLifeOfCertificate refuses a request that a client certificate be renewed like a token.
 var ErrTokenLifeOfCertificate error = refusal.New(refusal.BadProposal, "token_lifetime", "a client certificate has no token lifetime")
 
 // RenewOwnToken exchanges a token for its successor. It takes the token and not a principal, so that nothing derived from a token,
 // such as an AWS access key or a short token, can be turned into one.
 //
-// A thief gains no time by it: the account ends when people said that it would. Nor can two holders both continue: once the
-// successor is in use, its predecessor cannot renew, and ends. Errors: as for ByToken and NewToken.
+// A thief gains no time by it: the account expires when users said that it would. Nor can two holders both continue: once the successor is
+// in use, its predecessor cannot renew, and expires. Errors: as for ByToken and NewToken.
 func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (string, Machine, error) {
 	by, err := m.ByToken(ctx, token)
 	if err != nil {
@@ -248,7 +248,7 @@ func (m *Machines) mayRotate(ctx context.Context, one Machine, how Rotation) err
 	return m.checkOwned(ctx, one)
 }
 
-// checkAlive refuses an account that is revoked or has ended.
+// checkAlive refuses an account that is revoked or has expired.
 func (m *Machines) checkAlive(one Machine) error {
 	switch {
 	case !one.Revoked.IsZero():
@@ -289,7 +289,7 @@ func (m *Machines) rotate(ctx context.Context, change RotateMachine, f audit.Fie
 	return change.To, nil
 }
 
-// EndOverlap revokes the credential that an account's current one has replaced. Errors: as for Revoke.
+// EndOverlap revokes the credential that an account's current credential has replaced. Errors: as for Revoke.
 func (m *Machines) EndOverlap(ctx context.Context, by Principal, id, reason string) error {
 	all, err := m.revocable(ctx, by, id, reason)
 	if err != nil {

@@ -107,7 +107,7 @@ func (k *OfficerKey) SignVote(d quorum.Decision, proposal []byte) ([]byte, error
 	return sig, nil
 }
 
-// Unseal opens what was sealed to the officer.
+// Unseal decrypts what was encrypted to the officer.
 func (k *OfficerKey) Unseal(info string, box []byte) ([]byte, error) {
 	dh, err := k.key.ECDH()
 	if err != nil {

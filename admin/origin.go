@@ -14,19 +14,19 @@ import (
 	"chancery/api/rbac"
 )
 
-// An invitation or an external account key is a credential that another credential has made. It carries its origin, and works only
-// while its creator could make it again. Nothing has to be found and revoked when an access ends, so nothing can be missed.
+// An invitation or an external account key is a credential that another credential has made. It carries its origin, and works only while
+// its creator could make it again. Nothing has to be found and revoked when access expires or is revoked, so nothing can be missed.
 
 // Origin identifies the access with which something was created. A name alone does not: a service account can be revoked and created
 // again, and a person removed and added again. The zero value knows only the name, as in rows of releases before 0.4.0.
 type Origin struct {
 	Kind    PrincipalKind `json:"kind,omitzero"`
 	Account string        `json:"account,omitzero"` // of a service account: its ID
-	Roster  uint64        `json:"roster,omitzero"`  // of a person on the roster: its version
+	Roster  uint64        `json:"roster,omitzero"`  // of a person on the user list: its version
 	Token   *ShortToken   `json:"token,omitzero"`   // if a short token was presented
 }
 
-// ShortToken is what package workload needs in order to find out whether a token was withdrawn, even after it has expired.
+// ShortToken holds what package workload needs in order to find out whether a token was revoked, even after it has expired.
 type ShortToken struct {
 	Login   string   `json:"login,omitzero"`
 	Role    string   `json:"role,omitzero"`
@@ -80,7 +80,7 @@ type Creator struct {
 var ErrAccessEnded = errors.New("the access of its creator has ended")
 
 // Creator returns a creator with the roles that it has now, if it is the admin token, a person or a service account. Errors:
-// [ErrAccessEnded], and those of the storage.
+// [ErrAccessEnded], and errors from the storage.
 func (m *Machines) Creator(ctx context.Context, c Creator) (Principal, error) {
 	kind, name, _ := strings.Cut(c.Requester, ":")
 	switch {
@@ -91,8 +91,8 @@ func (m *Machines) Creator(ctx context.Context, c Creator) (Principal, error) {
 	case kind == "machine":
 		return m.accountAsCreator(ctx, c)
 	case kind == "oidc":
-		// The provider names a person's roles only at a sign-in, and never says that somebody has left. So what such a person created
-		// lasts until it expires or is revoked, and this role stands for the one with which it was created.
+		// The provider names a person's roles only at a sign-in, and never says that somebody has left. So what such a person created lasts
+		// until it expires or is revoked, and this role stands for the role with which it was created.
 		return Principal{Kind: ByOIDC, Name: name, Assignments: []rbac.Assignment{{Role: rbac.RegistrationOfficer}}}, nil
 	}
 
@@ -110,8 +110,8 @@ func (m *Machines) adminTokenAsCreator(ctx context.Context) (Principal, error) {
 	return token, nil
 }
 
-// personAsCreator finds a person who has been on every roster since a version. A person who was removed and added again has a new
-// access, and does not count. If the version is 0, it is not known, and only the roster in force is checked.
+// personAsCreator finds a person who has been on every user list since a version. A person who was removed and added again has a new
+// access, and does not count. If the version is 0, it is not known, and only the user list in force is checked.
 func (m *Machines) personAsCreator(ctx context.Context, name string, since uint64) (Principal, error) {
 	history, err := m.Board.Rosters(ctx)
 	if err != nil {
@@ -134,8 +134,8 @@ func (m *Machines) personAsCreator(ctx context.Context, name string, since uint6
 	return PrincipalOf(roster, person).Following(m.Lineage), nil
 }
 
-// accountAsCreator finds a service account that has a credential with access. That need not be the one it had: tokens are replaced as a
-// matter of routine.
+// accountAsCreator finds a service account that has a credential with access. That need not be its original credential: tokens are replaced
+// as a matter of routine.
 func (m *Machines) accountAsCreator(ctx context.Context, c Creator) (Principal, error) {
 	credentials, err := m.credentialsOfCreator(ctx, c)
 	if err != nil {
@@ -163,7 +163,7 @@ func (m *Machines) credentialsOfCreator(ctx context.Context, c Creator) ([]Machi
 }
 
 // RequesterWithdrawn implements [Config.RequesterWithdrawn]. An account that has merely expired does not count: it may have been created
-// for this one request. Nor does one whose credential was replaced, which is routine.
+// for this one request. Nor does an account whose credential was replaced, which is routine.
 func (m *Machines) RequesterWithdrawn(ctx context.Context, p quorum.Proposal) (bool, error) {
 	if !strings.HasPrefix(p.Requester, "machine:") {
 		return false, nil
@@ -178,7 +178,8 @@ func (m *Machines) RequesterWithdrawn(ctx context.Context, p quorum.Proposal) (b
 			return true, nil
 		}
 
-		// A request does not record its credential, so it ends with any key that could have made it, even one that was replaced since.
+		// A request does not record its credential, so it is cancelled on the revocation of any key that could have made it, even a key
+		// that was replaced since.
 		couldHaveAsked := one.Expires.After(p.NotBefore)
 		if !couldHaveAsked || !m.checksKeyOf(one) {
 			continue

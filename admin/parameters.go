@@ -13,24 +13,24 @@ import (
 	"chancery/internal/refusal"
 )
 
-// The actions that officers must approve, besides those of genesis. Each has its parameters below, as JSON; they contain
-// everything that the acts are derived from.
+// The actions that officers must approve, besides the actions of genesis. Each has its parameters below, as JSON; they contain everything
+// that the acts are derived from.
 const (
 	GenerateKey  = "generate-key"  // a key is generated: [KeyParameters]
-	AddMember    = "add-member"    // an HSM member joins: [MemberParameters]
-	RemoveMember = "remove-member" // a member leaves: [RemoveParameters]
+	AddMember    = "add-member"    // an HSM joins: [MemberParameters]
+	RemoveMember = "remove-member" // an HSM leaves: [RemoveParameters]
 	DestroyKey   = "destroy-key"   // every copy of a key is destroyed: [DestroyParameters]
 	RepairKey    = "repair-key"    // one copy is made again: [RepairParameters]
 	AdoptKey     = "adopt-key"     // an existing key is adopted into the cluster: [AdoptParameters]
-	SplitSOPIN   = "split-so-pin"  // officers hold a member's SO PIN in shares: [SplitParameters]
+	SplitSOPIN   = "split-so-pin"  // officers hold an HSM's SO PIN in shares: [SplitParameters]
 	ImportKey    = "import-key"    // a wrapped key is unwrapped into the cluster: [ImportParameters]
 
 	BackupRecipient  = "backup-recipient"        // a token receives backups: [RecipientParameters]
-	RemoveRecipient  = "remove-backup-recipient" // it receives no more: [RecipientParameters]
+	RemoveRecipient  = "remove-backup-recipient" // a recipient receives no more: [RecipientParameters]
 	Backup           = "backup"                  // keys without a backup are wrapped to a recipient: [BackupParameters]
 	Restore          = "restore"                 // a predecessor's keys are restored elsewhere: [RestoreParameters]
-	RecoverLedger    = "recover-ledger"          // the ledger continues from an older database: [RecoverParameters]
-	ReplaceHSMs      = "replace-hsms"            // a backup token takes the place of lost HSMs: [ReplaceParameters]
+	RecoverLedger    = "recover-ledger"          // the audit log continues from an older database: [RecoverParameters]
+	ReplaceHSMs      = "replace-hsms"            // a backup HSM takes the place of lost HSMs: [ReplaceParameters]
 	ChangePolicy     = "change-policy"           // profiles, issuers' settings, provisioners come into force: policy.Parameters
 	MakeIssuer       = "make-issuer"             // a CA with its key and certificate: [IssuerParameters]
 	CrossSign        = "cross-sign"              // one more certificate of a CA, by another: [CrossParameters]
@@ -47,7 +47,7 @@ const (
 	IssueCertificate = "issue-certificate"       // one certificate, under a profile that requires approval: [IssueParameters]
 	SignFile         = "sign-file"               // one signature, by a key whose policy requires approval: [SignParameters]
 	SignRelease      = "sign-release"            // the signatures of a list of files, by such a key: [ReleaseParameters]
-	SetCeilings      = "set-ceilings"            // the ceilings become what the policies need: [Why], and the terms
+	SetCeilings      = "set-ceilings"            // the signing limits become what the policies need: [Why], and the terms
 	RetireCluster    = "retire-cluster"          // nothing is signed here any more: [RetireParameters]
 )
 
@@ -100,13 +100,13 @@ type KeyParameters struct {
 	Name      string   `json:"name"`
 	Purpose   string   `json:"purpose"`           // text of an audit.Purpose
 	Algorithm string   `json:"algorithm"`         // e.g. "P-256"
-	Members   []string `json:"members,omitempty"` // that must hold the key; none: all
+	Members   []string `json:"members,omitempty"` // the HSMs that must hold the key; none: all
 
 	// Subject is for the key of an issuer whose certificate another CA signs.
 	Subject dn.Name `json:"subject,omitempty"`
 }
 
-// NeedsVendorBackup reports whether the key seals only once it is backed up, although no backup token can hold it.
+// NeedsVendorBackup reports whether the key encrypts only once it is backed up, although no backup HSM can hold it.
 func (p KeyParameters) NeedsVendorBackup() bool {
 	return p.Purpose == audit.PurposeSealing.String() && len(p.Members) > 0
 }
@@ -158,7 +158,7 @@ type AdoptParameters struct {
 	Name        string   `json:"name"`
 	Purpose     string   `json:"purpose"`
 	Algorithm   string   `json:"algorithm"`
-	Member      string   `json:"member"`                // that holds the key
+	Member      string   `json:"member"`                // the HSM that holds the key
 	CKAID       string   `json:"cka_id,omitempty"`      // hex
 	Label       string   `json:"label,omitempty"`       // CKA_LABEL
 	Subject     []byte   `json:"subject,omitempty"`     // issuer keys: Name DER
@@ -208,7 +208,7 @@ type RestoreParameters struct {
 	Manifest    string `json:"manifest_sha256"` // hex
 	Ledger      string `json:"ledger"`          // id of the predecessor, hex
 	Made        string `json:"made"`            // time of the manifest, RFC 3339
-	Size        uint64 `json:"entries"`         // of the ledger at that time, as signed
+	Size        uint64 `json:"entries"`         // of the audit log at that time, as signed
 	Recipient   string `json:"recipient"`
 	Serial      string `json:"serial"` // of its token
 	Keys        int    `json:"keys"`
@@ -234,7 +234,7 @@ type RecoverParameters struct {
 	Common  uint64 `json:"entries_kept"`  // entries from this index on, up to Known, had different content and are given up
 	Known   uint64 `json:"entries_known"` // according to the intent journal and the anchors
 	Serials int    `json:"serials"`       // serials of lost entries found in the journal; they are revoked
-	Reason  string `json:"reason"`        // is recorded in the ledger
+	Reason  string `json:"reason"`        // is recorded in the audit log
 
 	Replayed uint64   `json:"entries_put_back,omitzero"` // the last of Size
 	Lost     string   `json:"lost_sha256,omitzero"`      // digest of the lost entries and serials, which the request's file holds
@@ -253,7 +253,7 @@ type IssuerParameters struct {
 	Profile   string   `json:"profile"` // e.g. root, intermediate, issuing
 	Subject   dn.Name  `json:"subject"`
 	Algorithm string   `json:"algorithm"`
-	Members   []string `json:"members,omitempty"` // HSM members that must hold the key; none: all
+	Members   []string `json:"members,omitempty"` // HSMs that must hold the key; none: all
 	// KeyThere means that an earlier request generated the key, but its certificate was never issued.
 	KeyThere bool     `json:"key_there,omitzero"`
 	Permit   []string `json:"permit,omitempty"` // name constraints, as dns:lab.internal
@@ -271,8 +271,8 @@ type CrossParameters struct {
 // SubordinateParameters are the parameters of [SignSubordinate].
 type SubordinateParameters struct {
 	Why
-	Name     string   `json:"name"`   // in lists; one that exists is renewed
-	Issuer   string   `json:"issuer"` // that signs
+	Name     string   `json:"name"`   // its name in lists; an existing cross-certificate is renewed
+	Issuer   string   `json:"issuer"` // the issuer that signs
 	Profile  string   `json:"profile"`
 	CSR      []byte   `json:"csr"`               // DER
 	PathLen  int      `json:"path_len"`          // levels of CAs allowed below it, in place of the profile's
@@ -294,7 +294,7 @@ type RevokeIssuerParameters struct {
 type RevokeManyParameters struct {
 	Why
 	Search string `json:"search"`
-	List   uint64 `json:"list"` // ledger entry of the list of them, which GET /api/v1/reports/{entry} shows
+	List   uint64 `json:"list"` // audit log entry of the list of them, which GET /api/v1/reports/{entry} shows
 	Number int    `json:"number"`
 	Digest string `json:"digest"` // SHA-256 over a line ISSUER/SERIAL of each, in the list's order, in hex
 	Cause  string `json:"cause"`  // CRLReason (RFC 5280 §5.3.1)
@@ -322,7 +322,7 @@ type IssueParameters struct {
 	Issuer    string   `json:"issuer"`
 	CSR       []byte   `json:"csr"`       // DER
 	Asked     []string `json:"asked"`     // a readable summary of the CSR and Names, which a reader can check against them
-	Requester string   `json:"requester"` // who gets it
+	Requester string   `json:"requester"` // who gets the certificate
 
 	// What the requester chose beside the CSR.
 	Names    []string        `json:"names,omitzero"`    // all of the certificate, as kind:value, in place of the CSR's
@@ -335,7 +335,7 @@ type SignParameters struct {
 	Key       string         `json:"key"`
 	Statement jsontext.Value `json:"statement"` // what is signed of the file: its format, digests, size
 	Timestamp bool           `json:"timestamp,omitzero"`
-	Requester string         `json:"requester"` // who gets it
+	Requester string         `json:"requester"` // who gets the signature
 	// Claims are the token claims of the requesting workload.
 	Claims map[string]string `json:"claims,omitzero"`
 	// Request is the id by which the request can be repeated, 32 bytes; none: it cannot.
@@ -344,12 +344,12 @@ type SignParameters struct {
 
 // RetireParameters are the parameters of [RetireCluster].
 type RetireParameters struct {
-	Reason string `json:"reason"` // is recorded in the ledger
+	Reason string `json:"reason"` // is recorded in the audit log
 }
 
 // RosterParameters are the parameters of [quorum.ChangeRoster].
 type RosterParameters struct {
 	Why
-	Before string        `json:"before"` // digest of the roster in force, hex
-	Roster quorum.Roster `json:"roster"` // the complete new roster
+	Before string        `json:"before"` // digest of the user list in force, hex
+	Roster quorum.Roster `json:"roster"` // the complete new user list
 }

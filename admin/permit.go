@@ -15,9 +15,9 @@ import (
 // PermitGrace is how long a [Permit] outlasts the time for voting on its request.
 const PermitGrace = terms.Grace
 
-// Permit is the evidence that a release was approved. A [Grant] exists once, in one process. A permit can be made again from the
-// votes, on any node, so that a requester who was cut off can collect the remaining signatures. Each of those is made only once,
-// because its ID follows from the request and the file. Only [Board.Permit] makes one.
+// Permit is the evidence that a release was approved. A [Grant] exists once, in one process. A permit can be made again from the votes, on
+// any node, so that a requester who was cut off can collect the remaining signatures. Each signature is made only once, because its ID
+// follows from the request and the file. Only [Board.Permit] makes a permit.
 type Permit struct {
 	parameters ReleaseParameters
 	grant      [32]byte
@@ -33,8 +33,8 @@ func (p *Permit) Grant() [32]byte { return p.grant }
 // ForSigner is as [Grant.ForSigner].
 func (p *Permit) ForSigner() *terms.Warrant { return p.forSigner }
 
-// Permit verifies the approval of a release again. The state in the request's row decides nothing: the votes must verify, and must
-// be those of a grant in the ledger. It returns a *refusal.Error for a release that may not be signed.
+// Permit verifies the approval of a release again. The state in the request's row decides nothing: the votes must verify, and must belong
+// to a grant in the audit log. It returns a *refusal.Error for a release that may not be signed.
 func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
@@ -73,7 +73,7 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 	return &Permit{parameters: parameters, grant: w.Grant(), forSigner: forSigner(w, rec.Parameters)}, nil
 }
 
-// verifyGrant returns the warrant of a request's grant, once the stored votes have given the same hash as the grant's entry.
+// verifyGrant returns the signed approval of a request's grant, once the stored votes have given the same hash as the grant's entry.
 func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum.Proposal) (*quorum.Warrant, error) {
 	entry, err := b.cfg.Ledger.Leaf(ctx, rec.GrantLeaf)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Ask is a request for a sensitive act.
+// Ask is a request for a sensitive operation.
 type Ask struct {
 	Action     string
 	Parameters []byte        // JSON
@@ -29,7 +29,7 @@ type Ask struct {
 
 	Requester string // with Officer "": the requester, see [Principal.Requester]; "": the admin token
 	Vouched   bool   // the server wrote the parameters, from what it knows of the requester
-	// PanelPolicy is the policy in force that names the [quorum.Panel] of the request, if it has one. The ledger records it, so that
+	// PanelPolicy is the policy in force that names the [quorum.Panel] of the request, if it has one. The audit log records it, so that
 	// verifiers can see that the officers appointed these approvers.
 	PanelPolicy []byte
 }
@@ -41,8 +41,8 @@ var serverWrittenActions = []string{IssueCertificate, SignFile, SignRelease}
 // maxPending limits the number of pending proposals.
 const maxPending = 100
 
-// maxPendingOfRequester limits the pending proposals (for certificates, say) of one machine or non-voting person, so that none of them can
-// crowd out the officers' own requests.
+// maxPendingOfRequester limits the pending proposals (for certificates, say) of one service account or non-voting person, so that none of
+// them can crowd out the officers' own requests.
 const maxPendingOfRequester = 10
 
 // countRequestsOf counts the proposals of a requester.
@@ -58,8 +58,8 @@ func countRequestsOf(waiting []Record, requester string) (n int) {
 // maxSkew is how far the clock of an officer's machine may be ahead of ours.
 const maxSkew = 5 * time.Minute
 
-// Propose checks a request and records it as pending. It returns a *refusal.Error for a request that cannot be made, and
-// otherwise the errors of the ledger.
+// Propose checks a request and records it as pending. It returns a *refusal.Error for a request that cannot be made, and otherwise the
+// errors of the audit log.
 func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
@@ -117,8 +117,8 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 		return b.Show(ctx, quorum.ProposalID(rec.Hash))
 	}
 
-	// The answer says what the act still lacks. To find out, Probe may log in to HSMs with the configured PINs, so a requester
-	// can cause a login before any officer has voted. The process that logs in has no warrant, and ends after the login.
+	// The answer says what the operation still lacks. To find out, Probe may log in to HSMs with the configured PINs, so a requester can
+	// cause a login before any officer has voted. The process that logs in has no signed approval, and ends after the login.
 	return b.approval(ctx, Probe, rec, nil)
 }
 

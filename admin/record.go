@@ -33,13 +33,13 @@ type Record struct {
 	Proposal   []byte
 	Parameters []byte // canonical JSON
 	Signature  []byte // the requesting officer's, over decision Request; nil: the admin token asked
-	Leaf       uint64 // index of the OpProposal entry; as a projection: 0, meaning the entry it commits with
+	Leaf       uint64 // index of the OpProposal entry; as a row change: 0, meaning the entry it commits with
 	Expires    time.Time
 
 	State     State
 	Grant     [32]byte // once approved
 	GrantLeaf uint64   // once approved
-	Node      string   // that carries the grant out, once approved
+	Node      string   // the node that carries the grant out, once approved
 	EndLeaf   uint64   // once ended
 	Result    []byte   // JSON, once done
 	Reason    string   // once failed
@@ -66,7 +66,7 @@ type SpendProposal struct {
 	Proposal [32]byte
 	Grant    [32]byte
 	Votes    []uint64 // entry indexes
-	Roster   uint64   // version of the one in force; another one: audit.ErrConflict
+	Roster   uint64   // version of the user list in force; any other version: audit.ErrConflict
 	Node     string
 	At       time.Time
 }
@@ -80,10 +80,10 @@ type EndProposal struct {
 	Reason   string
 }
 
-// PutRoster stores the officers at genesis, with all rosters before them. A roster that is already there is audit.ErrExists.
+// PutRoster stores the officers at genesis, with all user lists before them. A user list that is already there is audit.ErrExists.
 type PutRoster struct{ History }
 
-// PutRosterChange stores the next roster with its OpRoster entry. A version that is already there is audit.ErrExists.
+// PutRosterChange stores the next user list with its OpRoster entry. A version that is already there is audit.ErrExists.
 type PutRosterChange struct{ quorum.RosterChange }
 
 // Projection marks the types as audit.Projection; dbstore applies them.
@@ -94,21 +94,21 @@ func (EndProposal) Projection()     {}
 func (PutRoster) Projection()       {}
 func (PutRosterChange) Projection() {}
 
-// Storage reads what the projections wrote. Package dbstore implements it.
+// Storage reads the rows that the row changes wrote. Package dbstore implements it.
 type Storage interface {
 	// Proposals lists the proposals in a state ("": all), newest first, at most limit.
 	Proposals(ctx context.Context, state State, limit int) ([]Record, error)
 	// Proposal finds a proposal by [quorum.ProposalID], or returns audit.ErrNotFound.
 	Proposal(ctx context.Context, id string) (Record, error)
-	// Rosters reads all rosters that were ever in force.
+	// Rosters reads all user lists that were ever in force.
 	Rosters(ctx context.Context) (History, error)
-	// RosterVersion returns the version of the latest roster.
+	// RosterVersion returns the version of the latest user list.
 	RosterVersion(ctx context.Context) (uint64, error)
 	// Votes lists the votes on a proposal by entry index.
 	Votes(ctx context.Context, proposal [32]byte) ([]quorum.VoteRecord, error)
 }
 
-// Ledger is what the board needs from the ledger; *audit.Ledger is one.
+// Ledger is what the approvals service needs from the audit log; *audit.Ledger implements it.
 type Ledger interface {
 	ID() audit.LedgerID
 	Node() string

@@ -11,8 +11,8 @@ import (
 	"chancery/audit"
 )
 
-// RecoveryResolutions returns the recoveries of a ledger as a signer takes them, up to the roster in force of h. Officers sign those
-// in a file, so their warrants are in the ledger and not among the requests.
+// RecoveryResolutions returns the recoveries of an audit log as a signer takes them, up to the user list in force of h. Officers sign
+// recoveries in a file, so their signed approvals are in the audit log and not among the requests.
 func RecoveryResolutions(ctx context.Context, ledger audit.RecoveryReader, h History) ([]quorum.Resolution, error) {
 	places, err := ledger.Recoveries(ctx)
 	if err != nil {
@@ -39,8 +39,8 @@ func RecoveryResolutions(ctx context.Context, ledger audit.RecoveryReader, h His
 	return all, nil
 }
 
-// warrantIn rebuilds a warrant from the [quorum.Warrant.Evidence] in an entry, and does not verify it. known is false if a roster
-// that h lacks has signed it.
+// warrantIn rebuilds a signed approval from the [quorum.Warrant.Evidence] in an entry, and does not verify it. known is false if a user
+// list that h lacks has signed it.
 func (h History) warrantIn(entry []byte) (w quorum.Warrant, known bool, err error) {
 	leaf, err := audit.DecodeLeaf(bytes.Clone(entry))
 	if err != nil {
@@ -75,7 +75,7 @@ func (h History) warrantIn(entry []byte) (w quorum.Warrant, known bool, err erro
 	return w, true, nil
 }
 
-// approvalIn reads one vote of a warrant's evidence, which is the SHA-256 of an officer's key and then the signature.
+// approvalIn reads one vote of a signed approval's evidence, which is the SHA-256 of an officer's key and then the signature.
 func approvalIn(roster quorum.Roster, item []byte) (vote quorum.VoteRecord, ok bool) {
 	if len(item) <= sha256.Size {
 		return vote, false

@@ -45,7 +45,7 @@ func errTooFew(p *quorum.Panel, requester string) error {
 // Conditions are what the parameters of a request say about its vote. Only a release has any.
 type Conditions struct {
 	Panel      *quorum.Panel // nil: the officers decide
-	NeedsCheck bool          // only those may approve who have derived the digests from the files
+	NeedsCheck bool          // only approvers who have derived the digests from the files may approve
 }
 
 // conditionsOf reads the conditions of a request. Parameters that cannot be read have none, and are never carried out.
@@ -57,7 +57,7 @@ func conditionsOf(action string, parameters []byte) Conditions {
 	return Conditions{Panel: p.Approvers, NeedsCheck: p.CheckedBy == audit.CheckedByApprovers}
 }
 
-// MayReview reports whether the principal may see a request. An approver sees only those whose panel names that person.
+// MayReview reports whether the principal may see a request. An approver sees only the requests whose panel names that person.
 func (p Principal) MayReview(a *Approval) bool {
 	if p.May(rbac.ReadApprovals, rbac.Resource{}) {
 		return true

@@ -22,7 +22,7 @@ type ReplaceParameters struct {
 	Unread []string `json:"history_not_read,omitempty"`
 
 	Member     string `json:"member"`    // the token's name from now on
-	Recipient  string `json:"recipient"` // its name as a backup token
+	Recipient  string `json:"recipient"` // its name as a backup HSM
 	Designated bool   `json:"designated"`
 	Serial     string `json:"serial"`
 
@@ -31,7 +31,7 @@ type ReplaceParameters struct {
 	Checkpoint OwnKey `json:"checkpoint_key"`
 	Probe      OwnKey `json:"probe_key"`
 
-	Keys    int      `json:"keys"`        // that are unwrapped
+	Keys    int      `json:"keys"`        // the number of keys that are unwrapped
 	Wrapped string   `json:"keys_sha256"` // digest of these, hex
 	NotBack []string `json:"does_not_come_back,omitempty"`
 }
@@ -45,7 +45,7 @@ type OwnKey struct {
 	Attributes []string `json:"attributes"`
 }
 
-// Acts returns what the officers grant with these parameters.
+// Acts returns the acts that the officers grant with these parameters.
 func (p ReplaceParameters) Acts() ([]string, error) {
 	root, rootOK := quorum.ParseHash(p.Root)
 	wrapped, wrappedOK := quorum.ParseHash(p.Wrapped)
@@ -71,8 +71,8 @@ func (p ReplaceParameters) Acts() ([]string, error) {
 	return acts, nil
 }
 
-// Replacement shows, to someone who has only entry 0, which checkpoint key the officers named when they replaced lost HSMs. No
-// earlier key can vouch for that key, so the trust runs from entry 0 through the rosters to the officers' signatures.
+// Replacement shows, to someone who has only entry 0, which checkpoint key the officers named when they replaced lost HSMs. No earlier key
+// can vouch for that key, so the trust runs from entry 0 through the user lists to the officers' signatures.
 type Replacement struct {
 	Entry    []byte  `json:"entry"`    // the OpReplace entry
 	Officers History `json:"officers"` // at least up to those who signed
@@ -82,14 +82,14 @@ type Replacement struct {
 type NamedKey struct {
 	SPKI       []byte
 	At         time.Time // when the officers were asked
-	Checkpoint string    // what the entry gives as the last one by a key of entry 0; not verified
+	Checkpoint string    // the checkpoint that the entry gives as the last one signed by a key of entry 0; not verified
 }
 
 func (k NamedKey) String() string {
 	return fmt.Sprintf("%s, checkpoint key %x", k.At.UTC().Format(time.DateOnly), sha256.Sum256(k.SPKI))
 }
 
-// Open verifies that officers of the ledger that begins with genesis named the key.
+// Open verifies that officers of the audit log that begins with genesis named the key.
 func (r *Replacement) Open(genesis audit.Leaf) (NamedKey, error) {
 	k, err := r.open(genesis)
 	if err != nil {
@@ -140,8 +140,8 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 	return NamedKey{SPKI: spki, At: p.NotBefore, Checkpoint: string(note)}, w.CheckVotes(roster)
 }
 
-// rosterInLedger returns the roster with a digest, provided that it is the roster of entry 0, or followed that one by decisions in the
-// same ledger.
+// rosterInLedger returns the user list with a digest, provided that it is the user list of entry 0, or followed that list by decisions in
+// the same audit log.
 func (h History) rosterInLedger(genesis audit.Leaf, digest [32]byte) (quorum.Roster, error) {
 	first, _ := genesis.Hash(audit.TagRoster)
 	after, err := h.CheckChain(first)
@@ -149,7 +149,7 @@ func (h History) rosterInLedger(genesis audit.Leaf, digest [32]byte) (quorum.Ros
 		return quorum.Roster{}, err
 	}
 
-	// The candidates are the roster of entry 0, and its successors up to the first one that was decided in another ledger.
+	// The candidates are the user list of entry 0, and its successors up to the first list that was decided in another audit log.
 	all := []quorum.Roster{History{Base: h.Base, Changes: h.Changes[:len(h.Changes)-len(after)]}.Current()}
 	for _, c := range after {
 		p, err := quorum.DecodeProposal(c.Warrant.Proposal)

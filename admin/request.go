@@ -16,9 +16,9 @@ import (
 // RequestTime is how far the time of a signed request may be from the server's.
 const RequestTime = 5 * time.Minute
 
-// RequestText returns what an officer's CLI key signs in order to call the API without a token. It binds the signature to the
-// whole request, to one host (host[:port], as in the URL), to a time and to a nonce. Its first line differs from that of a vote,
-// so neither signature can pass for the other.
+// RequestText returns what an officer's CLI key signs in order to call the API without a token. It binds the signature to the whole
+// request, to one host (host[:port], as in the URL), to a time and to a nonce. Its first line differs from the first line of a vote, so
+// neither signature can pass for the other.
 func RequestText(host, method, uri string, at time.Time, nonce [16]byte, bodySHA256 [32]byte) []byte {
 	b := []byte("chancery/request/v1\n")
 	for _, line := range []string{

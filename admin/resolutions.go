@@ -18,7 +18,7 @@ type GrantedStorage interface {
 	Votes(ctx context.Context, proposal [32]byte) ([]quorum.VoteRecord, error)
 }
 
-// Resolutions finds the approved requests that a signer must learn of, and rebuilds their warrants from the stored votes. It reads
+// Resolutions finds the approved requests that a signer must learn of, and rebuilds their signed approvals from the stored votes. It reads
 // each request once, and is safe for concurrent use.
 type Resolutions struct {
 	Storage GrantedStorage
@@ -28,14 +28,14 @@ type Resolutions struct {
 	found []quorum.Resolution
 }
 
-// isResolution reports whether a signer keeps the effect of a request. Changes of the roster reach it as a chain of their own.
+// isResolution reports whether a signer keeps the effect of a request. Changes of the user list reach it as a chain of their own.
 func isResolution(p quorum.Proposal, parameters []byte) bool {
 	changesCeilings := terms.MayChangeCeilings(p.Action) && terms.In(parameters)
 	return changesCeilings || p.Action == AdoptKey || p.Action == RetireCluster
 }
 
-// All returns the resolutions in the order of their grants, up to the roster in force of h. Read h first: a roster that is newer
-// than the list could make a signer pass over a resolution of the officers before it.
+// All returns the resolutions in the order of their grants, up to the user list in force of h. Read h first: a user list that is newer than
+// the list could make a signer pass over a resolution of the officers before it.
 func (rs *Resolutions) All(ctx context.Context, h History) ([]quorum.Resolution, error) {
 	const page = 500
 
@@ -65,7 +65,7 @@ func (rs *Resolutions) All(ctx context.Context, h History) ([]quorum.Resolution,
 	}
 }
 
-// add keeps a request if it is a resolution. later is set if a roster that h does not have yet has decided it.
+// add keeps a request if it is a resolution. later is set if a user list that h does not have yet has decided it.
 func (rs *Resolutions) add(ctx context.Context, h History, rec Record) (later bool, err error) {
 	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
@@ -85,7 +85,7 @@ func (rs *Resolutions) add(ctx context.Context, h History, rec Record) (later bo
 	}
 
 	approvals := slices.DeleteFunc(votes, func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
-	deciding, _ := roster.DecidingVotes(approvals) // the signer refuses a warrant with too few
+	deciding, _ := roster.DecidingVotes(approvals) // the signer refuses a signed approval with too few
 	warrant := quorum.Warrant{Proposal: rec.Proposal, Votes: deciding, Roster: roster}
 	rs.found = append(rs.found, quorum.Resolution{Warrant: warrant, Parameters: rec.Parameters})
 	return false, nil

@@ -64,7 +64,7 @@ func (b *Board) Run(ctx context.Context) error {
 
 		select {
 		case <-ctx.Done():
-			// Grants do not survive the process, so those that have not begun fail now.
+			// Grants do not survive the process, so grants that have not begun fail now.
 			for j, ok := b.dequeue(); ok; j, ok = b.dequeue() {
 				b.recordOutcome(j, nil, errInterrupted)
 			}
@@ -104,8 +104,8 @@ func (b *Board) failInterrupted(ctx context.Context) error {
 	return nil
 }
 
-// madeHere reports whether this process made the grant of a proposal. Votes can arrive before [Board.Run] has started, so an
-// approved proposal of this node is not always one that a crash left.
+// madeHere reports whether this process made the grant of a proposal. Votes can arrive before [Board.Run] has started, so an approved
+// proposal of this node is not always a proposal that a crash left.
 func (b *Board) madeHere(proposal [32]byte) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -118,8 +118,8 @@ func (b *Board) countMade(proposal [32]byte, change int) {
 	b.made[proposal] += change
 }
 
-// sweep settles every pending proposal that can be settled. It is what expires requests, and what grants those whose last vote
-// was followed by a crash or met an obstacle.
+// sweep settles every pending proposal that can be settled. It is what expires requests, and what grants the requests whose last vote was
+// followed by a crash or met an obstacle.
 func (b *Board) sweep(ctx context.Context) {
 	recs, err := b.cfg.Storage.Proposals(ctx, Pending, maxPending)
 	if err != nil && ctx.Err() == nil {
@@ -156,7 +156,7 @@ const maxResult = 16 << 10
 // execute carries out a grant and records its outcome. These are separate commits: a crash between them leaves the acts done,
 // and the next start records the request as interrupted.
 func (b *Board) execute(ctx context.Context, j job) {
-	// The acts may need the request's own ceilings, as a new CA does for its first CRL.
+	// The acts may need the request's own signing limits, as a new CA does for its first CRL.
 	b.cfg.SignerTerms.Granted(ctx)
 
 	result, err := b.carryOut(ctx, j)
@@ -189,7 +189,7 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 		return nil, err
 	}
 
-	// The grant may have waited in the queue behind one that replaced the officers who approved it.
+	// The grant may have waited in the queue behind a grant that replaced the officers who approved it.
 	f, err := b.refresh(ctx)
 	if err != nil {
 		return nil, err

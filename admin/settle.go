@@ -12,8 +12,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// settle ends or grants a pending proposal if its votes, its age or a change of the roster have decided it. Any node may call it
-// at any time: each change of state is a compare-and-swap in the database, and losing that race is not an error.
+// settle closes or grants a pending proposal if its votes, its age or a change of the user list have decided it. Any node may call it at
+// any time: each change of state is a compare-and-swap in the database, and losing that race is not an error.
 func (b *Board) settle(ctx context.Context, rec Record) error {
 	f, err := b.refresh(ctx)
 	if err != nil {
@@ -76,7 +76,7 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 	return err
 }
 
-// whyOutdated returns why a proposal has not outlasted the changes of the roster since it was made, or "". See [quorum.Tenure].
+// whyOutdated returns why a proposal has not outlasted the changes of the user list since it was made, or "". See [quorum.Tenure].
 func (b *Board) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, parameters []byte) (string, error) {
 	const changed = "the roster of the officers changed"
 	if p.Roster == f.digest {
@@ -103,7 +103,7 @@ func (b *Board) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, p
 	return "", nil
 }
 
-// whyUnfit returns why a change of the roster cannot be merged with the people who were added since, or "".
+// whyUnfit returns why a change of the user list cannot be merged with the users who were added since, or "".
 func whyUnfit(h History, parameters []byte) string {
 	change, err := rosterParameters(parameters)
 	if err == nil {
@@ -167,11 +167,11 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p quorum.Propo
 		fields.Hash(audit.TagEarlierRoster, p.Roster)
 	}
 
-	// The mark comes before the commit. Otherwise failInterrupted could find the approved row, and take it for one that a crash left.
+	// The mark comes before the commit. Otherwise failInterrupted could find the approved row, and take it for a request that a crash left.
 	b.countMade(rec.Hash, 1)
 
-	// This commit spends the proposal: it changes the row from pending to approved. A conflict means that another caller has
-	// granted or ended it, or that the roster has changed.
+	// This commit spends the proposal: it changes the row from pending to approved. A conflict means that another caller has granted or
+	// ended it, or that the user list has changed.
 	_, err = b.cfg.Ledger.Append(ctx, audit.Event(audit.OpGrant, fields), spend)
 	if err != nil {
 		b.countMade(rec.Hash, -1) // if it was stored all the same, nothing carries it out, and failInterrupted must end it
@@ -190,7 +190,7 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p quorum.Propo
 	return nil
 }
 
-// warrantOf returns the warrant that votes make at a time. The votes and the parameters were read from the database, which is not
+// warrantOf returns the signed approval that votes make at a time. The votes and the parameters were read from the database, which is not
 // trusted to decide. So the parameters are checked against the digest that was signed, and every signature is verified again.
 func (b *Board) warrantOf(f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord, at time.Time) (*quorum.Warrant, error) {
 	if quorum.ParametersDigest(rec.Parameters) != p.Parameters {
@@ -198,7 +198,7 @@ func (b *Board) warrantOf(f inForce, rec Record, p quorum.Proposal, votes []quor
 			audit.ErrTampered, quorum.ProposalID(rec.Hash))
 	}
 
-	roster, _ := f.rosterOf(p) // the check refuses a warrant without one
+	roster, _ := f.rosterOf(p) // the check refuses a signed approval without a user list
 	w := &quorum.Warrant{Proposal: rec.Proposal, Votes: votes, Roster: roster}
 	if _, err := w.CheckFor(conditionsOf(p.Action, rec.Parameters).Panel, b.cfg.Ledger.ID(), f.tenure.Trusted(w), at); err != nil {
 		return nil, fmt.Errorf("%w: proposal %s: %w", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
@@ -206,7 +206,7 @@ func (b *Board) warrantOf(f inForce, rec Record, p quorum.Proposal, votes []quor
 	return w, nil
 }
 
-// officersGrant makes the grant of a warrant that was checked and spent.
+// officersGrant makes the grant of a signed approval that was checked and spent.
 func officersGrant(w *quorum.Warrant, acts []string, parameters []byte, storage Storage) *Grant {
 	g := &Grant{hash: w.Grant(), warrant: w, storage: storage, forSigner: forSigner(w, parameters), left: make(map[string]int)}
 	for _, a := range acts {
@@ -245,8 +245,8 @@ func (b *Board) endProposal(ctx context.Context, rec Record, from, to State, res
 	return nil
 }
 
-// Cancel ends a pending proposal, no matter who made it; the caller checks the permission. An approved one whose node has stopped
-// ends as failed. It returns a *refusal.Error for any other proposal, and otherwise the errors of the ledger.
+// Cancel cancels a pending proposal, no matter who made it; the caller checks the permission. An approved proposal whose node has stopped
+// is recorded as failed. It returns a *refusal.Error for any other proposal, and otherwise the errors of the audit log.
 func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
 	rec, err := b.readRecord(ctx, id)
 	if err != nil {

@@ -17,9 +17,9 @@ type Approval struct {
 	ID     string
 	Asked  quorum.Proposal // Record.Proposal, decoded
 	Votes  []quorum.VoteRecord
-	Quorum int // of its panel, or of the roster that the proposal was made under; 0 if it is not known
+	Quorum int // of its panel, or of the user list that the proposal was made under; 0 if it is not known
 	Conditions
-	// Earlier is the roster that decides it, if people were added since it was made. See [quorum.Tenure].
+	// Earlier is the user list that decides it, if users were added since it was made. See [quorum.Tenure].
 	Earlier *quorum.Roster
 	// WaitsFor is what a pending proposal lacks on this node besides votes, or "".
 	WaitsFor string
@@ -29,7 +29,8 @@ type Approval struct {
 	Objections map[string]string
 }
 
-// Voters returns those who decide the request, given the roster in force. It reports false if a change of people has ended it.
+// Voters returns the users who decide the request, given the user list in force. It reports false if a change of users has cancelled the
+// request.
 func (a *Approval) Voters(inForce quorum.Roster) (quorum.Roster, bool) {
 	if a.Earlier != nil {
 		return a.Earlier.Deciding(a.Panel), true
@@ -59,7 +60,7 @@ func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes [
 	return a, nil
 }
 
-// Show returns one proposal. Errors: *refusal.Error, and those of the storage.
+// Show returns one proposal. Errors: *refusal.Error, and errors from the storage.
 func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	rec, err := b.readRecord(ctx, id)
 	if err != nil {

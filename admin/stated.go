@@ -11,7 +11,7 @@ import (
 var statedByAction = map[string][]string{
 	SignFile:    {"statement"},   // the server never sees the file
 	RevokeMany:  {"search"},      // the list is what is revoked, and the search is not repeated
-	AdoptKey:    {"attestation"}, // it is recorded as it came
+	AdoptKey:    {"attestation"}, // the attestation is recorded as it came
 	AdoptIssuer: {"crl_sha256"},  // the server does not get that CRL
 }
 

@@ -11,9 +11,9 @@ import (
 	"chancery/internal/refusal"
 )
 
-// SignerTerms derives what a signer must know about requests, and tells it of those that are granted. See package terms.
+// SignerTerms derives what a signer must know about requests, and tells it of the requests that are granted. See package terms.
 type SignerTerms interface {
-	// InUse reports whether the installation has ceilings. Without them, only the request for the first ones has terms.
+	// InUse reports whether the installation has signing limits. Without them, only the request for the first limits has terms.
 	InUse(ctx context.Context) bool
 	// For returns the terms that a request needs now. Its parameters have none.
 	For(ctx context.Context, action string, parameters []byte) (terms.Terms, error)
@@ -21,7 +21,7 @@ type SignerTerms interface {
 	Granted(ctx context.Context)
 }
 
-// noTerms is the [SignerTerms] of a board that is given none.
+// noTerms is the [SignerTerms] of an approvals service that is given none.
 type noTerms struct{}
 
 func (noTerms) InUse(context.Context) bool { return false }
@@ -54,7 +54,7 @@ func (b *Board) WithTerms(ctx context.Context, action string, parameters []byte)
 	return parameters, nil
 }
 
-// neededTerms joins the ceilings that a request changes with what its action says that it approves.
+// neededTerms joins the signing limits that a request changes with what its action says that it approves.
 func (b *Board) neededTerms(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
 	needed, err := b.cfg.SignerTerms.For(ctx, action, parameters)
 	if err != nil {
@@ -74,7 +74,7 @@ func (b *Board) neededTerms(ctx context.Context, action string, parameters []byt
 	return approved, nil
 }
 
-// forSigner returns the warrant that a signer needs beside a message, or nil for a request without terms.
+// forSigner returns the signed approval that a signer needs beside a message, or nil for a request without terms.
 func forSigner(votes *quorum.Warrant, parameters []byte) *terms.Warrant {
 	if !terms.In(parameters) {
 		return nil
@@ -117,8 +117,8 @@ func (b *Board) checkTerms(ctx context.Context, action string, rec Record) error
 
 // grantUnlessOutdated grants a request that has its quorum, or cancels it if its terms must not come into force.
 //
-// Terms count from the grant on, on every node, whatever becomes of the request afterwards. So one with terms must not be granted if it
-// is bound to fail: its ceilings would belong to a policy that never comes.
+// Terms count from the grant on, on every node, whatever becomes of the request afterwards. So a request with terms must not be granted if
+// it is bound to fail: its signing limits would belong to a policy that never comes.
 func (b *Board) grantUnlessOutdated(ctx context.Context, f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord) error {
 	// Parameters that were not signed are tampering, which must not pass for an outdated request.
 	if _, err := b.warrantOf(f, rec, p, votes, b.cfg.Now()); err != nil {

@@ -39,7 +39,7 @@ type Approval struct {
 	Expires    time.Time      `json:"expires"`
 	Quorum     int            `json:"quorum"`
 	Votes      []Vote         `json:"votes"`
-	Leaf       uint64         `json:"leaf"`            // index of the proposal in the ledger
+	Leaf       uint64         `json:"leaf"`            // the index of the proposal in the audit log
 	Grant      string         `json:"grant,omitempty"` // hex, once approved
 	Result     jsontext.Value `json:"result,omitempty"`
 	Reason     string         `json:"reason,omitempty"`    // once failed
@@ -54,7 +54,7 @@ type Brief struct {
 	Sentence     string   `json:"sentence"`
 	Consequences []string `json:"consequences"`
 	Figures      []string `json:"figures,omitempty"` // how much a pending request would affect now
-	Final        bool     `json:"final"`             // it cannot be undone
+	Final        bool     `json:"final"`             // the operation cannot be undone
 
 	// These need the state of the server. Servers of earlier versions send neither.
 	Warnings []string   `json:"warnings"`       // what and whom a pending request would stop or change
@@ -72,7 +72,7 @@ type Vote struct {
 	Officer   string `json:"officer"`
 	Decision  string `json:"decision"`
 	Signature []byte `json:"signature"`
-	Leaf      uint64 `json:"leaf"`             // index in the ledger
+	Leaf      uint64 `json:"leaf"`             // index in the audit log
 	Reason    string `json:"reason,omitempty"` // of a rejection; not in lists
 }
 
@@ -92,12 +92,13 @@ type Terms struct {
 	ForSigner bool `json:"for_signer,omitzero"`
 }
 
-// AskedBy is what every request for a sensitive act may have besides its own members: the requester, if that is an officer.
+// AskedBy is what every request for a sensitive operation may have besides its own members: the requester, if that is an officer.
 type AskedBy struct {
 	Officer   string `json:"officer,omitzero"`   // "": the requester is the caller, who is not an officer
 	Proposal  []byte `json:"proposal,omitzero"`  // of an officer: the proposal, made on the officer's machine
 	Signature []byte `json:"signature,omitzero"` // of an officer: over decision "request" and the proposal
-	Lifetime  int64  `json:"lifetime,omitzero"`  // seconds that the request may wait; 0: 24 h. An officer's proposal carries its own
+	// seconds that the request may wait; 0: 24 h. An officer's proposal carries its own lifetime
+	Lifetime int64 `json:"lifetime,omitzero"`
 }
 
 // ProposalRequest is the body of POST /api/v1/approvals.

@@ -14,7 +14,7 @@ var ShowLimits = api.Get[Ceilings]("/api/v1/hsm/ceilings", rbac.ReadApprovals)
 // Ceilings is the response to GET /api/v1/hsm/ceilings.
 type Ceilings struct {
 	Digest   string          `json:"digest,omitempty"`   // of Approved; "": there are none
-	Enforced string          `json:"enforced,omitempty"` // the digest of those that this node enforces
+	Enforced string          `json:"enforced,omitempty"` // the digest of the signing limits that this node enforces
 	Approved ceiling.Entries `json:"approved"`
 	Needed   ceiling.Entries `json:"needed"` // the change after which they allow what the policies need, and no more
 }

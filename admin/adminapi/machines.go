@@ -22,7 +22,7 @@ var (
 	RenewOwnToken = api.Post[OwnTokenRequest, Machine]("/api/v1/token/renew", api.Authenticated, api.Created)
 )
 
-// Machine is a machine as the API shows it.
+// Machine is a service account as the API shows it.
 type Machine struct {
 	ID       string            `json:"id"`
 	Name     string            `json:"name"`

@@ -24,32 +24,33 @@ var (
 // OfficerList is the response to GET /api/v1/officers.
 type OfficerList struct {
 	Version      uint64        `json:"version"`
-	Entry        uint64        `json:"entry"`         // that put the roster into force
+	Entry        uint64        `json:"entry"`         // the entry that put the user list into force
 	RosterDigest string        `json:"roster_digest"` // hex
 	Roster       quorum.Roster `json:"roster"`
 	Enrolments   []Enrolment   `json:"enrolments"`
-	// Earlier is the roster with the digest in the query's "earlier", if people were only added to it since.
+	// Earlier is the user list with the digest in the query's "earlier", if users were only added to that list since.
 	Earlier *quorum.Roster `json:"earlier,omitzero"`
 }
 
 // Enrolment is a link as the API shows it.
 type Enrolment struct {
-	ID         string         `json:"id"`
-	Name       string         `json:"name"`
-	Roles      []string       `json:"roles"`
-	By         string         `json:"by"`
-	Created    time.Time      `json:"created"`
-	Expires    time.Time      `json:"expires"`
-	Passkeys   int            `json:"passkeys"`
-	State      string         `json:"state"`
-	Link       string         `json:"link,omitempty"`       // only when created
-	Parameters jsontext.Value `json:"parameters,omitempty"` // of the action change-roster, once it is done and until it is used
+	ID       string    `json:"id"`
+	Name     string    `json:"name"`
+	Roles    []string  `json:"roles"`
+	By       string    `json:"by"`
+	Created  time.Time `json:"created"`
+	Expires  time.Time `json:"expires"`
+	Passkeys int       `json:"passkeys"`
+	State    string    `json:"state"`
+	Link     string    `json:"link,omitempty"` // only when created
+	// the parameters of the action change-roster, once the enrolment is done and until it is used
+	Parameters jsontext.Value `json:"parameters,omitempty"`
 }
 
 // InviteRequest is the body of POST /api/v1/enrolments.
 type InviteRequest struct {
 	Name     string   `json:"name"`     // of the officer
-	Roles    []string `json:"roles"`    // e.g. "signer,key=release"; none: those that the officer has
+	Roles    []string `json:"roles"`    // e.g. "signer,key=release"; none: the roles that the officer has
 	Lifetime int64    `json:"lifetime"` // seconds; 0: 24 h
 }
 

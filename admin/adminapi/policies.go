@@ -34,14 +34,14 @@ type Policy struct {
 	State    policy.State   `json:"state"`
 	Author   string         `json:"author,omitempty"`
 	Made     *time.Time     `json:"made,omitempty"`
-	Leaf     uint64         `json:"leaf,omitempty"` // entry that put it into force
+	Leaf     uint64         `json:"leaf,omitempty"` // entry that put the policy into force
 	Document jsontext.Value `json:"document"`
 }
 
 // PolicyList holds the policies in force, or the versions of one.
 type PolicyList struct {
 	Policies []Policy `json:"policies"`
-	// DefaultProvisioner is the built-in ACME provisioner as the settings define it, while no policy does. It may be {}.
+	// DefaultProvisioner is the built-in ACME provisioner as the configuration file defines it, while no policy does. It may be {}.
 	DefaultProvisioner jsontext.Value `json:"default_provisioner,omitzero"`
 }
 
@@ -54,7 +54,7 @@ type DraftRequest struct {
 type PreviewRequest struct {
 	CSR      string         `json:"csr"`               // PEM
 	Issuer   string         `json:"issuer"`            // "": as for an issuance
-	Document jsontext.Value `json:"document,omitzero"` // of a profile that is not in force; absent: the one that is
+	Document jsontext.Value `json:"document,omitzero"` // of a profile that is not in force; absent: the profile in force
 }
 
 // Preview is the response to a [PreviewRequest].
@@ -69,7 +69,7 @@ type Preview struct {
 type ShadowRequest struct {
 	Certificates [][]byte       `json:"certificates"`      // DER
 	Issuer       string         `json:"issuer"`            // "": as for an issuance
-	Document     jsontext.Value `json:"document,omitzero"` // of a profile that is not in force; absent: the one that is
+	Document     jsontext.Value `json:"document,omitzero"` // of a profile that is not in force; absent: the profile in force
 }
 
 // ShadowResults is the response to POST /api/v1/profiles/{name}/shadow.

@@ -8,7 +8,7 @@ import (
 	"chancery/internal/period"
 )
 
-// Allowance is one thing that may be signed. It has exactly one of the members from CA to Use.
+// Allowance is one kind of message that may be signed. It has exactly one of the members from CA to Use.
 type Allowance struct {
 	// Keys names the keys that it is for, each version by itself. Certificates are signed by the keys of their issuers instead.
 	Keys []string `json:"keys,omitempty"`
@@ -24,13 +24,13 @@ type Allowance struct {
 	NameList     []string      `json:"name_list,omitempty"` // see [NameListEntry]
 	Use          Use           `json:"use,omitzero"`
 
-	// Approval means that each message needs a warrant.
+	// Approval means that each message needs a signed approval.
 	Approval  bool          `json:"approval,omitzero"`
 	Approvers *quorum.Panel `json:"approvers,omitzero"` // who give it; nil: the officers
-	Checked   bool          `json:"checked,omitzero"`   // they must derive the digests from the files
+	Checked   bool          `json:"checked,omitzero"`   // the approvers must derive the digests from the files
 }
 
-// CA makes a key that of an issuer. It then signs CRLs, and the [Certificates] that are for this issuer.
+// CA makes a key the key of an issuer. It then signs CRLs, and the [Certificates] that are for this issuer.
 type CA struct {
 	Name string `json:"name"`
 	// Root is set for a root that was created here, which signs only the certificates that are meant for roots or name it.
@@ -46,14 +46,14 @@ type CA struct {
 type Certificates struct {
 	Issuers []string `json:"issuers,omitempty"` // none: all but roots
 	Roots   bool     `json:"roots,omitzero"`    // without Issuers: roots too
-	OwnKeys bool     `json:"own_keys,omitzero"` // they are for keys of the signer's; see [CheckForOwnKey]
+	OwnKeys bool     `json:"own_keys,omitzero"` // the certificates are for the signer's own keys; see [CheckForOwnKey]
 
 	// Lifetime counts from now, or from a later start, which itself is at most that far ahead.
 	Lifetime period.Duration `json:"lifetime"`
 	Backdate period.Duration `json:"backdate"`
 
 	KeyUsage    []string `json:"key_usage"`     // by the names of RFC 5280 §4.2.1.3
-	ExtKeyUsage []string `json:"ext_key_usage"` // OIDs; a certificate without any counts as one with [AnyUsage]
+	ExtKeyUsage []string `json:"ext_key_usage"` // OIDs; a certificate without any counts as a certificate with [AnyUsage]
 
 	// Names has the rules of profiles, such as dns:lab.internal. KIND:* permits every name of a kind.
 	Names     Rules `json:"names,omitzero"`
@@ -63,7 +63,7 @@ type Certificates struct {
 	Subject    Rules          `json:"subject,omitzero"`
 	CommonName CommonNameRule `json:"common_name,omitzero"`
 
-	// Extensions are the OIDs of those that it may have besides the usual ones. Their values are not bounded.
+	// Extensions are the OIDs of the extensions that a certificate may have besides the usual ones. Their values are not bounded.
 	Extensions []string `json:"extensions,omitempty"`
 
 	// Constraints makes it an allowance for CAs that can sign no further CA, and that have at least these name constraints.
@@ -81,8 +81,8 @@ type CommonNameRule string
 
 // The rules for a CN, besides the empty one, which adds nothing.
 const (
-	RepeatsName   CommonNameRule = "name" // it is one of the certificate's names
-	PermittedHost CommonNameRule = "host" // if it reads as a host or an address, the rules for names apply
+	RepeatsName   CommonNameRule = "name" // the CN is one of the certificate's names
+	PermittedHost CommonNameRule = "host" // if the CN reads as a host or an address, the rules for names apply
 )
 
 // SSH bounds OpenSSH certificates. Whether they are for users or hosts follows from the key's purpose.
@@ -92,7 +92,7 @@ type SSH struct {
 	// Principals has names, in which each * stands for any text, and networks like ip:10.0.0.0/8 for hosts.
 	Principals Rules    `json:"principals"`
 	Required   []Option `json:"critical_options,omitempty"` // a certificate has exactly these
-	Extensions []Option `json:"extensions,omitempty"`       // it has some of these
+	Extensions []Option `json:"extensions,omitempty"`       // the certificate has some of these
 }
 
 // Option is a critical option or an extension of an SSH certificate.

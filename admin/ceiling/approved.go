@@ -28,7 +28,7 @@ type Approved struct {
 
 	Lifetime period.Duration `json:"lifetime"` // the longest, from the time of the signature
 	Subject  []byte          `json:"subject"`  // a Name, in DER
-	// Extensions has each Extension in DER, in their order, except for those that only point to keys, CRLs and the issuer.
+	// Extensions has each Extension in DER, in their order, except for the extensions that only point to keys, CRLs and the issuer.
 	Extensions []byte `json:"extensions"`
 }
 
@@ -74,7 +74,7 @@ func (a Approved) read() (*certificate, error) {
 	return c, c.readExtensions(a.Extensions)
 }
 
-// Check refuses an approval that cannot be put into words, and reports whether it is that of a CA.
+// Check refuses an approval that cannot be put into words, and reports whether it is for a CA certificate.
 func (a Approved) Check() (isCA bool, err error) {
 	_, isHash := quorum.ParseHash(a.Key)
 	namesOneKey := a.CA != "" && a.Key == "" || a.CA == "" && isHash
@@ -118,7 +118,7 @@ func (s *Set) CheckApproved(a Approved, signer string, tbs []byte, asked time.Ti
 	return nil
 }
 
-// signsAs reports whether the ceilings make a key that of a CA.
+// signsAs reports whether the signing limits make a key the key of a CA.
 func (s *Set) signsAs(key, ca string) bool {
 	return slices.ContainsFunc(s.byKey[key], func(r *rule) bool { return r.CA != nil && r.CA.Name == ca })
 }

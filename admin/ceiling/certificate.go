@@ -49,11 +49,11 @@ var (
 		base.PurposeDocument:  mustOID("1.3.6.1.5.5.7.3.36"),
 	}
 
-	// sensitiveUsages are those, and any usage.
+	// sensitiveUsages are the usages above, and any usage.
 	sensitiveUsages = slices.AppendSeq([]oid{mustOID(AnyUsage)}, maps.Values(usageOfPurpose))
 )
 
-// IsSensitiveUsage reports whether a certificate with an extended key usage, given as its OID, needs a warrant.
+// IsSensitiveUsage reports whether a certificate with an extended key usage, given as its OID, needs a signed approval.
 func IsSensitiveUsage(text string) bool {
 	id, err := parseOID(text)
 	return err == nil && slices.Contains(sensitiveUsages, id)
@@ -67,7 +67,7 @@ type certificateRule struct {
 	permit, deny            []nameRule
 
 	permitSubject, denySubject map[oid][]string // the patterns of each attribute
-	otherAttributes            bool             // those without a pattern are permitted
+	otherAttributes            bool             // attributes without a pattern are permitted
 }
 
 func readCertificateRule(c *Certificates) (r *certificateRule, err error) {
@@ -132,7 +132,7 @@ func readSubjectRules(texts []string) (map[oid][]string, error) {
 	return patterns, nil
 }
 
-// checkCertificate returns the allowance that a certificate fits, and whether it needs a warrant.
+// checkCertificate returns the allowance that a certificate fits, and whether it needs a signed approval.
 func checkCertificate(rules []*rule, tbs []byte, clock Clock) (*Allowance, Cause, error) {
 	c, err := parseCertificate(tbs)
 	if err != nil {
@@ -144,7 +144,7 @@ func checkCertificate(rules []*rule, tbs []byte, clock Clock) (*Allowance, Cause
 
 	fitting, cause, err := choose(rules, func(r *rule) misfit { return r.certificates.judge(c, clock) })
 
-	// No allowance is wide enough for the CAs that officers vote on. The warrant says what each of them may be.
+	// No allowance is wide enough for the CAs that officers vote on. The signed approval says what each of these CAs may be.
 	if err != nil && c.signsForCAs() {
 		return nil, IsCA, nil
 	}
@@ -168,7 +168,7 @@ func checkCertificate(rules []*rule, tbs []byte, clock Clock) (*Allowance, Cause
 	return fitting, cause, nil
 }
 
-// foreignName returns a name of a certificate that the rule does not allow, also one that clients would take from its subject.
+// foreignName returns a name of a certificate that the rule does not allow, including a name that clients would take from its subject.
 func (r *certificateRule) foreignName(c *certificate) (foreign string, has bool) {
 	if r == nil {
 		return "", false
@@ -191,8 +191,8 @@ func (r *certificateRule) foreignName(c *certificate) (foreign string, has bool)
 	return "", false
 }
 
-// allowsAsHost judges the CN of a server. Without a DNS name, clients may compare any host with it, also one without a dot
-// (RFC 6125 §6.4.4). No host has a space.
+// allowsAsHost evaluates the CN of a server. Without a DNS name, clients may compare any host with it, even a host without a dot (RFC 6125
+// §6.4.4). No host has a space.
 func (r *certificateRule) allowsAsHost(cn attribute, names []name) bool {
 	if !cn.isText || !r.allowsAsCommonName(cn, names) {
 		return false

@@ -10,7 +10,7 @@ import (
 	"chancery/internal/period"
 )
 
-// Form is a kind of message, as far as ceilings tell them apart.
+// Form is a kind of message, as far as signing limits tell them apart.
 type Form int
 
 // The forms. No allowance is for the zero value.
@@ -66,7 +66,7 @@ func (c Clock) isTooLate(t time.Time, ahead period.Duration) bool {
 	return t.After(c.Now.Add(ahead.Std() + c.Slack))
 }
 
-// Verdict says on which conditions a request is within the ceilings.
+// Verdict says on which conditions a request is within the signing limits.
 type Verdict struct {
 	// The messages must be counted under the name Counter, at most PerHour in an hour. Both are zero if there is no rate.
 	Counter string
@@ -78,20 +78,20 @@ type Verdict struct {
 	Witnesses *cosign.Quorum
 }
 
-// NeededWarrant is a message that only a warrant can allow.
+// NeededWarrant is a message that only a signed approval can allow.
 type NeededWarrant struct {
 	Message   int // its index
 	Because   Cause
-	Allowance *Allowance // that it fits, with the approvers; nil for [IsCA]
+	Allowance *Allowance // the allowance that the message fits, with the approvers; nil for [IsCA]
 }
 
-// Cause is why a message needs a warrant.
+// Cause is why a message needs a signed approval.
 type Cause int
 
 // The causes.
 const (
-	IsCA           Cause = iota + 1 // it is the certificate of a CA, and fits no allowance for short-lived ones
-	SensitiveUsage                  // it has a usage or an allowance that only the signer's own keys get without a vote
+	IsCA           Cause = iota + 1 // the message is the certificate of a CA, and fits no allowance for short-lived CAs
+	SensitiveUsage                  // the message has a usage or an allowance that only the signer's own keys get without a vote
 	NeedsApproval                   // its allowance says so
 )
 
@@ -206,8 +206,8 @@ func judgeOfUse(use Use) func(*rule) misfit {
 	}
 }
 
-// choose returns an allowance that a message fits, if possible one without a condition, or else one for the signer's own keys. If it
-// fits none, the error says what is in the way of the allowance that comes closest.
+// choose returns an allowance that a message fits, if possible an allowance without a condition, or else an allowance for the signer's own
+// keys. If it fits none, the error says what conflicts with the allowance that comes closest.
 func choose(rules []*rule, judge func(*rule) misfit) (*Allowance, Cause, error) {
 	var forOwnKeys, withApproval *Allowance
 	var closest *rule
@@ -249,7 +249,7 @@ type misfit struct {
 // fits is the absence of a misfit.
 var fits misfit
 
-// part is a part of a message. They are judged in this order.
+// part is a part of a message. They are evaluated in this order.
 type part int
 
 const (

@@ -10,16 +10,17 @@ import (
 	"chancery/audit/base"
 )
 
-// Entry has the allowances of one policy. One without any remains, so that its version is not forgotten.
+// Entry has the allowances of one policy. An entry without allowances remains, so that its version is not forgotten.
 type Entry struct {
 	Version    uint64      `json:"version"` // from 1
 	Allowances []Allowance `json:"allowances,omitempty"`
 }
 
-// Entries are ceilings, or a change of them, by names such as "profile tls-server".
+// Entries are signing limits, or a change of them, by names such as "profile tls-server".
 type Entries map[string]Entry
 
-// With returns the ceilings after a change. An entry of the change counts only if its version is higher than that of the one there is.
+// With returns the signing limits after a change. An entry of the change counts only if its version is higher than the version of the
+// existing entry.
 func (e Entries) With(change Entries) Entries {
 	next := Entries{}
 	maps.Copy(next, e)
@@ -31,7 +32,7 @@ func (e Entries) With(change Entries) Entries {
 	return next
 }
 
-// Digest identifies ceilings in 64 hex digits, so that people can compare those of two nodes. It is "" if there are none.
+// Digest identifies signing limits in 64 hex digits, so that users can compare the limits of two nodes. It is "" if there are none.
 func (e Entries) Digest() string {
 	if len(e) == 0 {
 		return ""
@@ -42,7 +43,7 @@ func (e Entries) Digest() string {
 // Needs are the allowances that policies need, by the names of their entries.
 type Needs map[string][]Allowance
 
-// ChangeTo returns the change after which the ceilings allow what is needed, and nothing else.
+// ChangeTo returns the change after which the signing limits allow what is needed, and nothing else.
 func (e Entries) ChangeTo(needs Needs) Entries {
 	change := Entries{}
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(e)), maps.Keys(needs)) {
@@ -53,8 +54,8 @@ func (e Entries) ChangeTo(needs Needs) Entries {
 	return change
 }
 
-// ChangeBetween returns the part of [Entries.ChangeTo] that is due to a difference between two needs. So a request changes the ceilings
-// only of what it changes, and other requests that wait stay valid.
+// ChangeBetween returns the part of [Entries.ChangeTo] that is due to a difference between two needs. So a request changes the signing
+// limits only of what it changes, and other requests that wait stay valid.
 func (e Entries) ChangeBetween(before, after Needs) Entries {
 	change := e.ChangeTo(after)
 	isRequested := func(name string) bool { return !same(before[name], after[name]) }

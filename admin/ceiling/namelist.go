@@ -8,8 +8,8 @@ import (
 // NameListEntry is the entry with the names that CAs may certify. Each CA refers to it by [CA.UsesNameList], so a request carries the
 // list once, however many CAs there are.
 //
-// The list does not bind the certificates of CAs and those with a sensitive usage, which officers approve otherwise or which name a key
-// of the signer's.
+// The list does not bind the certificates of CAs and certificates with a sensitive usage, which officers approve otherwise or which name
+// one of the signer's keys.
 const NameListEntry = "server names"
 
 // checkNameListEntry refuses a list in any other entry, and anything else in that entry.
@@ -45,7 +45,7 @@ func hasNameLimits(allowances []Allowance) bool {
 	})
 }
 
-// nameListWords divides a list into lines that people can read.
+// nameListWords divides a list into lines that users can read.
 func nameListWords(names []string) (lines []string) {
 	const perLine = 10
 	lines = []string{"applies to each CA whose entry refers to it"}

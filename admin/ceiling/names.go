@@ -38,7 +38,7 @@ type name struct {
 // managedID is the one URI that may have spaces: Cisco ISE looks a device up by it (see package san).
 var managedID = regexp.MustCompile(`^(?i:id):[\w.-]+([ :][\w.-]+)*$`)
 
-// textName returns a name of the kind kindUnknown if programs could read it as another one than the rules do.
+// textName returns a name of the kind kindUnknown if programs could read it as a different name than the rules do.
 func textName(kind nameKind, value string) name {
 	isPlain := value != "" && !strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r == '\\' || r == 0x7f })
 	switch kind {
@@ -152,7 +152,7 @@ func (r nameRule) holdsURI(uri string) bool {
 		return false
 	}
 
-	// One without a host is compared without regard to case, and by whole components.
+	// A URI without a host is compared without regard to case, and by whole components.
 	if u.Opaque != "" {
 		prefix := strings.ToLower(strings.TrimSuffix(r.value, ":")) + ":"
 		return strings.Contains(r.value, ":") && strings.HasPrefix(strings.ToLower(uri)+":", prefix)

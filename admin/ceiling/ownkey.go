@@ -46,8 +46,8 @@ func CommonNameOfKey(purpose base.Purpose, key string) string {
 // PathOfKey returns how the URI in such a certificate ends, if the key signs code.
 func PathOfKey(key string) string { return "/api/v1/keys/" + url.PathEscape(key) }
 
-// CheckForOwnKey refuses a certificate with a sensitive usage, unless it is for a key of the signer's whose purpose is that usage, and
-// names that key. So a key that signs without approval cannot get the name of one that needs it.
+// CheckForOwnKey refuses a certificate with a sensitive usage, unless it is for one of the signer's keys whose purpose is that usage, and
+// names that key. So a key that signs without approval cannot get the name of a key that needs it.
 func CheckForOwnKey(tbs []byte, own OwnKeys) error {
 	c, err := parseCertificate(tbs)
 	if err != nil {
@@ -68,7 +68,7 @@ func CheckForOwnKey(tbs []byte, own OwnKeys) error {
 	return nil
 }
 
-// namesOnly reports whether the certificate has one CN, and whether that and all its names follow from a key.
+// namesOnly reports whether the certificate has one CN, and whether that CN and all its names follow from a key.
 func (c *certificate) namesOnly(key OwnKey) bool {
 	commonNames := slices.DeleteFunc(slices.Clone(c.subject), func(a attribute) bool { return a.id != oidCommonName })
 	if len(commonNames) != 1 || !commonNames[0].isText {

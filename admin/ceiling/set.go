@@ -9,14 +9,14 @@ import (
 	"chancery/audit/cosign"
 )
 
-// Set is ceilings that are ready for checks. It never changes. The nil Set is that of an installation without ceilings.
+// Set holds signing limits that are ready for checks. It never changes. The nil Set stands for an installation without signing limits.
 type Set struct {
 	entries   Entries
 	byKey     map[string][]*rule
 	witnesses map[string]*cosign.Quorum // by the names of keys, without their versions
 }
 
-// Nothing allows no message that needs an allowance. It holds at a signer that has not been given any ceilings.
+// Nothing allows no message that needs an allowance. It holds at a signer that has not been given any signing limits.
 var Nothing = &Set{}
 
 // rule is an allowance with the name of its entry, and with its texts parsed.
@@ -71,7 +71,7 @@ func NewSet(entries Entries) (*Set, error) {
 	return s, nil
 }
 
-// Entries returns what the set was made of. It must not be changed.
+// Entries returns the entries from which the set was made. They must not be changed.
 func (s *Set) Entries() Entries {
 	if s == nil {
 		return nil

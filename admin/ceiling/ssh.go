@@ -26,7 +26,7 @@ func parseSSH(message []byte) (*ssh.Certificate, error) {
 	return cert, nil
 }
 
-// principalRules are those of [SSH], parsed.
+// principalRules are the rules of [SSH], parsed.
 type principalRules struct{ permit, deny []principalRule }
 
 // principalRule is a pattern, or a network.
@@ -96,7 +96,7 @@ func (r *rule) judgeSSH(cert *ssh.Certificate, clock Clock) misfit {
 	return judgeOptions(a.Extensions, cert.Extensions)
 }
 
-// sshTime converts seconds since 1970. It cuts off those that would overflow a time, and so come out as early ones.
+// sshTime converts seconds since 1970. It caps values that would overflow a time, and so come out as early times.
 func sshTime(seconds uint64) time.Time { return time.Unix(int64(min(seconds, math.MaxInt64/4)), 0) }
 
 func judgeOptions(allowed []Option, options map[string]string) misfit {

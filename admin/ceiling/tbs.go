@@ -15,8 +15,8 @@ import (
 	tag "golang.org/x/crypto/cryptobyte/asn1"
 )
 
-// certificate is what ceilings bound of a TBSCertificate (RFC 5280 §4.1). Only DER is read, and no extension twice, so that no verifier
-// can find in it what was not judged here.
+// certificate holds the parts of a TBSCertificate that signing limits bound (RFC 5280 §4.1). Only DER is read, and no extension twice, so
+// that no verifier can find in it what was not evaluated here.
 type certificate struct {
 	notBefore, notAfter time.Time
 	subject             []attribute
@@ -35,7 +35,7 @@ type certificate struct {
 	constraints Rules
 }
 
-// attribute is one of a subject.
+// attribute is an attribute of a subject.
 type attribute struct {
 	id     oid
 	value  string
@@ -163,7 +163,7 @@ func (c *certificate) readSubject(der []byte) bool {
 	return true
 }
 
-// The extensions of RFC 5280 §4.2, and that for the SID of an account ([MS-WCCE] §2.2.2.7.7.4).
+// The extensions of RFC 5280 §4.2, and the extension for the SID of an account ([MS-WCCE] §2.2.2.7.7.4).
 var (
 	oidKeyUsage         = mustOID("2.5.29.15")
 	oidAltNames         = mustOID("2.5.29.17")

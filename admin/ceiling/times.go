@@ -11,7 +11,7 @@ import (
 	tag "golang.org/x/crypto/cryptobyte/asn1"
 )
 
-// Of CRLs, OCSP responses and timestamps, ceilings bound only a time. What they say about a certificate, only the server knows.
+// Of CRLs, OCSP responses and timestamps, signing limits bound only a time. What they say about a certificate, only the server knows.
 
 // nextUpdateOfCRL reads a TBSCertList (RFC 5280 §5.1).
 func nextUpdateOfCRL(tbs []byte) (next time.Time, err error) {
@@ -21,7 +21,7 @@ func nextUpdateOfCRL(tbs []byte) (next time.Time, err error) {
 		return next, errors.New("the TBSCertList is malformed, or has no nextUpdate")
 	}
 
-	// Of two CRLs, clients keep the one with the later thisUpdate, so that is bounded too.
+	// Of two CRLs, clients keep the CRL with the later thisUpdate, so thisUpdate is bounded too.
 	return later(this, next), nil
 }
 
@@ -42,8 +42,8 @@ func (a *CA) judgeCRL(next time.Time, clock Clock) misfit {
 	return fits
 }
 
-// nextUpdateOfOCSP returns the latest time in the responses of a ResponseData (RFC 6960 §4.2.1). Each must have a nextUpdate, because
-// some clients accept one without it for ever.
+// nextUpdateOfOCSP returns the latest time in the responses of a ResponseData (RFC 6960 §4.2.1). Each must have a nextUpdate, because some
+// clients accept a response without it for ever.
 func nextUpdateOfOCSP(data []byte) (latest time.Time, err error) {
 	malformed := errors.New("the ResponseData is malformed, or has a response without a nextUpdate")
 
@@ -84,7 +84,7 @@ func timeOfStamp(attributes, info []byte) (time.Time, error) {
 		return time.Time{}, errors.New("a timestamp must come with its TSTInfo")
 	}
 
-	// The time follows the version, the policy, the imprint and the serial. Unlike that of a certificate, it may have a fraction.
+	// The time follows the version, the policy, the imprint and the serial. Unlike the time in a certificate, it may have a fraction.
 	var text cryptobyte.String
 	s, ok := only(info, tag.SEQUENCE)
 	if !ok || !skip(&s, tag.INTEGER, tag.OBJECT_IDENTIFIER, tag.SEQUENCE, tag.INTEGER) || !s.ReadASN1(&text, tag.GeneralizedTime) {
@@ -99,7 +99,7 @@ func timeOfStamp(attributes, info []byte) (time.Time, error) {
 
 var oidMessageDigest = mustOID("1.2.840.113549.1.9.4")
 
-// messageDigest returns that of CMS signed attributes (RFC 5652 §11.2), or nil.
+// messageDigest returns the message digest of CMS signed attributes (RFC 5652 §11.2), or nil.
 func messageDigest(attributes []byte) []byte {
 	set, _ := only(attributes, tag.SET)
 	for {

@@ -12,7 +12,7 @@ import (
 // have seen. Package hsmstore/protocol/witnessed checks that.
 //
 // It has an entry of its own, named by [WitnessedEntry]. So no change of another entry and no new version of the key can shed it, and
-// officers cannot overlook that it ends.
+// officers cannot overlook that it is removed.
 type Witnessed struct {
 	Witnesses []string `json:"witnesses"` // their keys, as NAME+ID+KEY
 	Quorum    int      `json:"quorum"`    // how many of them must have cosigned
@@ -23,7 +23,7 @@ const witnessedPrefix = "witnessed "
 // WitnessedEntry returns the name of the entry with the witnesses of a key.
 func WitnessedEntry(key string) string { return witnessedPrefix + key }
 
-// Witnesses returns those that must have seen what a key signs, or nil.
+// Witnesses returns the witnesses that must have seen what a key signs, or nil.
 func (s *Set) Witnesses(key string) *cosign.Quorum {
 	if s == nil {
 		return nil
@@ -53,7 +53,7 @@ func (w Witnessed) read(key string) (*cosign.Quorum, error) {
 	return cosign.NewQuorum(w.Witnesses, w.Quorum)
 }
 
-// checkWitnessedEntry refuses witnesses in any entry but that of their key, and anything else in that one.
+// checkWitnessedEntry refuses witnesses in any entry but the entry of their key, and anything else in that entry.
 func checkWitnessedEntry(name string, allowances []Allowance) error {
 	key, isForWitnesses := strings.CutPrefix(name, witnessedPrefix)
 	for _, a := range allowances {
@@ -66,7 +66,7 @@ func checkWitnessedEntry(name string, allowances []Allowance) error {
 	return nil
 }
 
-// wordsOfEmpty says what an entry without allowances means. That of witnesses then allows more, and not less.
+// wordsOfEmpty says what an entry without allowances means. An empty entry for witnesses then allows more, and not less.
 func wordsOfEmpty(entry string) string {
 	if key, isForWitnesses := strings.CutPrefix(entry, witnessedPrefix); isForWitnesses {
 		return "key " + list([]string{key}) + " signs WITHOUT witnesses"

@@ -21,7 +21,7 @@ type Words struct {
 func (e Entries) Words() (all []Words) {
 	for _, name := range slices.Sorted(maps.Keys(e)) {
 		w := Words{Entry: plaintext.Visible(name)}
-		// The server chooses the version, and one that is too high would outrank later changes.
+		// The server chooses the version, and a version that is too high would outrank later changes.
 		if version := e[name].Version; version > 1 {
 			w.Entry += fmt.Sprintf(" (version %d)", version)
 		}

@@ -1,9 +1,9 @@
 // Package logins lets a person log in at the command line by confirming in the console, as in the device authorization grant
 // (RFC 8628).
 //
-// The terminal generates its own token and sends only the digest, so no answer of the server and no row of the database holds
-// a credential, and a code that someone overhears gives them nothing. The person must type the code: no link contains it
-// (RFC 8628 §5.4). The login then has the person's roles until it expires, is revoked, or their entry on the roster changes.
+// The terminal generates its own token and sends only the digest, so no answer of the server and no row of the database holds a credential,
+// and a code that someone overhears gives them nothing. The person must type the code: no link contains it (RFC 8628 §5.4). The login then
+// has the person's roles until it expires, is revoked, or their entry on the user list changes.
 package logins
 
 import (
@@ -42,20 +42,20 @@ type Digest [sha256.Size]byte
 // DigestOf returns the digest of a token.
 func DigestOf(token string) Digest { return sha256.Sum256([]byte(token)) }
 
-// Login is a terminal that waits for a confirmation, or has one.
+// Login is a terminal that waits for a confirmation, or has been confirmed.
 type Login struct {
 	ID      string     // 16 hex digits
-	Op      audit.OpID // of its entries in the ledger
+	Op      audit.OpID // of its entries in the audit log
 	Token   Digest
 	Code    string    // as [ParseCode] returns it; "" once it is confirmed
 	Device  string    // what the terminal calls itself; nobody has checked it
-	Address string    // that it connected from
-	Created time.Time // when it asked, and then when it was confirmed
+	Address string    // the address from which the terminal connected
+	Created time.Time // when the terminal asked, and later when the login was confirmed
 	Expires time.Time
 	Person
 }
 
-// Person is who confirmed a login. The fields are those of a [sessions.Session], but see [tenure] for an officer's Entry.
+// Person is who confirmed a login. The fields are as in a [sessions.Session], but see [tenure] for an officer's Entry.
 type Person struct {
 	Kind, Subject string
 	Entry         [32]byte
@@ -75,10 +75,10 @@ func (l Login) validAt(now time.Time) bool {
 // Put stores a login that waits, and removes those that have expired. A token or code that is in use is audit.ErrExists.
 type Put struct{ Login }
 
-// Confirm gives a waiting login its person and its new times. One that does not wait is audit.ErrConflict.
+// Confirm gives a waiting login its person and its new times. A login that is not waiting is audit.ErrConflict.
 type Confirm struct{ Login }
 
-// End removes a login. One that is missing, or whose code is no longer Code, is audit.ErrConflict.
+// End removes a login. A login that is missing, or whose code is no longer Code, is audit.ErrConflict.
 type End struct{ ID, Code string }
 
 // Projection marks the types as audit.Projection; dbstore applies them.
@@ -86,12 +86,12 @@ func (Put) Projection()     {}
 func (Confirm) Projection() {}
 func (End) Projection()     {}
 
-// Storage reads what the projections wrote, whether it has expired or not. Package dbstore implements it.
+// Storage reads the rows that the row changes wrote, whether it has expired or not. Package dbstore implements it.
 type Storage interface {
 	// ByToken and ByCode return audit.ErrNotFound if there is none.
 	ByToken(ctx context.Context, token Digest) (Login, error)
 	ByCode(ctx context.Context, code string) (Login, error)
-	// Confirmed lists those that do not wait, newest first.
+	// Confirmed lists the logins that are no longer waiting, newest first.
 	Confirmed(ctx context.Context) ([]Login, error)
 }
 

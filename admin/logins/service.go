@@ -20,7 +20,7 @@ type Service struct {
 	Ledger  admin.EnrolmentLedger
 	Storage Storage
 	Users   admin.RosterSource
-	// Provider is the OpenID provider, if there is one. Logins that were confirmed under other settings have ended.
+	// Provider is the OpenID provider, if there is one. Logins that were confirmed under other settings are no longer valid.
 	Provider interface{ Fingerprint() [32]byte } `optional:"true"`
 	Now      func() time.Time
 }
@@ -31,7 +31,7 @@ var ErrUnknown = errors.New("there is no such login, or it is no longer valid")
 // maxDevice is the longest name of a terminal, in bytes.
 const maxDevice = 100
 
-// Ask stores the wish of a terminal to log in. Anyone can call it, so the caller limits the rate.
+// Ask stores a terminal's request to log in. Anyone can call it, so the caller limits the rate.
 func (s *Service) Ask(ctx context.Context, token Digest, device, address string) (Login, error) {
 	now := s.Now().UTC().Truncate(time.Second)
 	one := Login{
@@ -49,7 +49,7 @@ func (s *Service) Ask(ctx context.Context, token Digest, device, address string)
 	return one, err
 }
 
-// unlessEnded takes the result of reading a login, and turns one that is missing or has expired into [ErrUnknown].
+// unlessEnded takes the result of reading a login, and turns a login that is missing or has expired into [ErrUnknown].
 func (s *Service) unlessEnded(one Login, err error) (Login, error) {
 	switch {
 	case errors.Is(err, audit.ErrNotFound):
@@ -79,7 +79,7 @@ func (s *Service) Waiting(ctx context.Context, typed string) (Login, error) {
 	return s.unlessEnded(s.Storage.ByCode(ctx, code))
 }
 
-// Confirm gives a waiting login to the person of a console session. Errors: [ErrUnknown], *refusal.Error, and the ledger's.
+// Confirm gives a waiting login to the person of a console session. Errors: [ErrUnknown], *refusal.Error, and errors from the audit log.
 func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) error {
 	one.Person = Person{Kind: by.Kind, Subject: by.Subject, Entry: by.Entry, Roles: by.Roles}
 	if by.Kind == sessions.Officer {
@@ -106,7 +106,7 @@ func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) e
 	one.Created = s.Now().UTC().Truncate(time.Second)
 	one.Expires = one.Created.Add(Life)
 
-	// The update requires the login to be still waiting, so of two people who type the same code only one succeeds.
+	// The update requires the login to be still waiting, so of two users who type the same code only one succeeds.
 	_, err = s.Ledger.Append(ctx, one.event(who.Requester(), "signed in at the command line", ""), Confirm{one})
 	if errors.Is(err, audit.ErrConflict) {
 		return ErrUnknown
@@ -115,7 +115,7 @@ func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) e
 	return err
 }
 
-// Deny ends a login that waits. Errors: [ErrUnknown], and the ledger's.
+// Deny rejects a waiting login. Errors: [ErrUnknown], and errors from the audit log.
 func (s *Service) Deny(ctx context.Context, one Login, by admin.Principal) error {
 	_, err := s.Ledger.Append(ctx, one.event(by.Requester(), "denied a command-line login", ""), End{ID: one.ID, Code: one.Code})
 	if errors.Is(err, audit.ErrConflict) {
@@ -157,7 +157,7 @@ func (s *Service) principal(ctx context.Context, one Login) (admin.Principal, er
 	case sessions.Officer:
 		return s.officer(ctx, one.Person)
 	case sessions.OIDC:
-		// The stored roles followed from the settings at that time, so they end when the settings change.
+		// The stored roles followed from the settings at that time, so they become invalid when the settings change.
 		if s.Provider == nil || s.Provider.Fingerprint() != one.Entry {
 			break
 		}
@@ -185,9 +185,8 @@ func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error
 	return admin.PrincipalOf(roster, o), nil
 }
 
-// tenure returns a digest of an officer's entry on the roster, together with the number of the change since which that entry has
-// been the same. A login ends when this digest changes. It therefore stays ended even if the officers undo the change that ended
-// it.
+// tenure returns a digest of an officer's entry on the user list, together with the number of the change since which that entry has been
+// the same. A login is revoked when this digest changes. It therefore stays revoked even if the officers undo the change that revoked it.
 func tenure(h admin.History, officer string, entry [32]byte) [32]byte {
 	since := len(h.Changes)
 	for ; since > 0; since-- {
@@ -208,12 +207,12 @@ type Active struct {
 	Requester string // its person
 }
 
-// RevocableBy reports whether the login is the principal's own, or the principal manages people.
+// RevocableBy reports whether the login is the principal's own, or the principal manages users.
 func (a Active) RevocableBy(p admin.Principal) bool {
 	return a.Requester == p.Requester() || p.May(rbac.ManageOfficers, rbac.Resource{})
 }
 
-// List returns a principal's own logins, newest first, and those of others if it may see who the people are.
+// List returns a principal's own logins, newest first, and the logins of others if it may see who the users are.
 func (s *Service) List(ctx context.Context, by admin.Principal) ([]Active, error) {
 	return s.list(ctx, func(a Active) bool {
 		return a.Requester == by.Requester() || by.May(rbac.ReadOfficers, rbac.Resource{})
@@ -244,7 +243,7 @@ func (s *Service) list(ctx context.Context, wanted func(Active) bool) (out []Act
 	return out, nil
 }
 
-// Revoke ends a login at once. Errors: *refusal.Error, and the ledger's.
+// Revoke invalidates a login at once. Errors: *refusal.Error, and errors from the audit log.
 func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) error {
 	all, err := s.List(ctx, by)
 	if err != nil {

@@ -45,7 +45,7 @@ func below(value jsontext.Value, step string) jsontext.Value {
 	return all[index]
 }
 
-// elements returns those of a list, and nil for any other value.
+// elements returns the elements of a list, and nil for any other value.
 func elements(value jsontext.Value) (all []jsontext.Value) {
 	if json.Unmarshal(value, &all) != nil {
 		return nil

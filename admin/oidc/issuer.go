@@ -12,7 +12,7 @@ import (
 	"chancery/internal/egress"
 )
 
-// algorithms are those that an ID token may be signed with (RFC 7518 §3.1): no "none", and nothing that a client secret, or a
+// algorithms are the algorithms that an ID token may be signed with (RFC 7518 §3.1): no "none", and nothing that a client secret, or a
 // public key mistaken for one, could make.
 var algorithms = []string{
 	oidc.RS256, oidc.RS384, oidc.RS512, oidc.ES256, oidc.ES384, oidc.ES512, oidc.PS256, oidc.PS384, oidc.PS512, oidc.EdDSA,
@@ -72,7 +72,7 @@ func requireHTTPS(endpoint string, loopback bool) error {
 	return fmt.Errorf("the OpenID provider names the endpoint %q, which is not https", audit.Text(endpoint, 200))
 }
 
-// limitedClient returns a client with limits on time and response size; given nil, one that follows no redirects.
+// limitedClient returns a client with limits on time and response size; given nil, a client that follows no redirects.
 func limitedClient(c *http.Client) *http.Client {
 	if c == nil {
 		c = egress.Command{}.Client(requestTimeout)

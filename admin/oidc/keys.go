@@ -148,7 +148,7 @@ func keySet(text []byte) (keys []jose.JSONWebKey, err error) {
 
 // How long fetched keys are used.
 const (
-	freshFor   = 5 * time.Minute  // without asking again: a key that the issuer withdraws stops working after that
+	freshFor   = 5 * time.Minute  // how long keys are used without asking again: a key that the issuer revokes stops working after that
 	staleFor   = 24 * time.Hour   // while the issuer does not answer
 	fetchPause = 10 * time.Second // between two fetches, as anyone can send a token with an unknown key
 	patience   = time.Second      // of a caller that can do without the fetch in progress
@@ -230,7 +230,7 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 
 	have = i.keys.Load()
 
-	// An outage of the issuer is bridged with the old keys, but only for a limited time: it may have withdrawn one.
+	// An outage of the issuer is bridged with the old keys, but only for a limited time: it may have revoked one of them.
 	if failure := i.failure.Load(); failure != nil && now.Sub(have.at).Abs() > staleFor {
 		return nil, fmt.Errorf("%w: %w", ErrAway, *failure)
 	}
@@ -254,7 +254,7 @@ func (i *Issuer) refresh(ctx context.Context, now time.Time) {
 	i.failure.Store(nil)
 }
 
-// Failure returns why the last fetch failed, or nil. It starts a fetch if one is due, and waits for that only briefly.
+// Failure returns why the last fetch failed, or nil. It starts a fetch if one is due, and waits for the fetch only briefly.
 func (i *Issuer) Failure(ctx context.Context, now time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -328,8 +328,8 @@ func (i *Issuer) get(ctx context.Context, url string) ([]byte, error) {
 	return io.ReadAll(answer.Body)
 }
 
-// bearer reads the file each time, as Kubernetes replaces it. It must hold a token of this issuer, or a policy could have any file of
-// the server sent away, such as a PIN.
+// bearer reads the file each time, as Kubernetes replaces it. It must hold a token of this issuer, or a policy could have any file of the
+// server sent elsewhere, such as a PIN.
 func (i *Issuer) bearer() (string, error) {
 	name := i.trust.BearerFile
 	errFile := fmt.Errorf("bearer_file %s is not a readable file with a token of %s", name, i.trust.Issuer)

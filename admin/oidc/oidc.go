@@ -1,6 +1,6 @@
-// Package oidc lets people sign in at the console with an OpenID provider (OpenID Connect Core 1.0, authorization code with
-// PKCE). The provider says who someone is and in which groups; the configuration says which roles a group gives. It never
-// counts as an approval: such a person neither asks the officers nor votes, see admin.ByOIDC.
+// Package oidc lets users sign in at the console with an OpenID provider (OpenID Connect Core 1.0, authorization code with PKCE). The
+// provider says who someone is and in which groups; the configuration says which roles a group gives. It never counts as an approval: such
+// a person neither asks the officers nor votes, see admin.ByOIDC.
 //
 // A sign-in is two requests. [Provider.Start] redirects the browser with a [Flow], which the browser keeps in a cookie of its
 // own; [Provider.Finish] checks what comes back against it. What the provider says counts only as its signed ID token, for
@@ -38,10 +38,10 @@ type Config struct {
 	ClientSecret string
 	RedirectURL  string                       // of our callback, as it is registered there
 	GroupsClaim  string                       // "": groups
-	UserClaim    string                       // the name under which people log in by SSH; "": they cannot
+	UserClaim    string                       // the name under which users log in by SSH; "": they cannot
 	Roles        map[string][]rbac.Assignment // by group
 	Scopes       []string                     // besides openid
-	Client       *http.Client                 // nil: one with a time limit
+	Client       *http.Client                 // nil: a client with a time limit
 	Loopback     bool                         // http://127.0.0.1 and http://localhost are allowed, for tests and dev
 }
 
@@ -52,7 +52,7 @@ const (
 	maxSubject     = 255 // OpenID Connect Core 1.0 §2, sub
 	flowTime       = 10 * time.Minute
 	leeway         = time.Minute // between the provider's clock and ours
-	loginAge       = 120         // seconds: recent enough for dangerous acts
+	loginAge       = 120         // seconds: recent enough for dangerous operations
 )
 
 // ErrRefused is wrapped by every refusal of a callback. The rest of the message is for the log, not for the user.
@@ -98,7 +98,7 @@ func New(cfg Config) (*Provider, error) {
 	return &Provider{cfg: cfg}, nil
 }
 
-// Fingerprint returns a digest of the settings that decide who gets which roles. Sessions end when it changes.
+// Fingerprint returns a digest of the settings that decide who gets which roles. Sessions are revoked when it changes.
 func (p *Provider) Fingerprint() [32]byte {
 	var b strings.Builder
 	for _, s := range append([]string{p.cfg.Issuer, p.cfg.ClientID, p.cfg.GroupsClaim}, p.cfg.Scopes...) {
@@ -275,7 +275,7 @@ func (p *Provider) Finish(ctx context.Context, now time.Time, f Flow, query url.
 	return p.person(now, id, func() (claims, error) { return e.userInfo(ctx, token, id.Subject) })
 }
 
-// person reads the claims of a verified ID token. more asks for those that it does not hold.
+// person reads the claims of a verified ID token. more asks for the claims that it does not hold.
 func (p *Provider) person(now time.Time, id *oidc.IDToken, more func() (claims, error)) (Person, error) {
 	refuse := func(format string, args ...any) (Person, error) {
 		return Person{}, fmt.Errorf("%w: "+format, append([]any{ErrRefused}, args...)...)
@@ -336,7 +336,7 @@ func (p *Provider) person(now time.Time, id *oidc.IDToken, more func() (claims, 
 	return who, nil
 }
 
-// claims are those of a token, in whatever types the provider has them.
+// claims are the claims of a token, in whatever types the provider has them.
 type claims struct{ all map[string]any }
 
 // registered are the claims on which the validity of a token depends (RFC 7519 §4.1, OpenID Connect Core 1.0 §2).
@@ -380,7 +380,7 @@ func (c claims) user(name string, more func() (claims, error)) string {
 	return user
 }
 
-// find returns a claim. If there is none of that name, one that begins with a slash is a JSON pointer (RFC 6901) through objects.
+// find returns a claim. If there is none of that name, a name that begins with a slash is a JSON pointer (RFC 6901) through objects.
 func (c claims) find(name string) (value any, there bool) {
 	value, there = c.all[name]
 	if there || !strings.HasPrefix(name, "/") {

@@ -141,7 +141,7 @@ func (i *Issuer) signedPayload(ctx context.Context, token string, now time.Time)
 		}
 	}
 
-	// While the issuer does not answer, a key that we do not know may be its new one.
+	// While the issuer does not answer, a key that we do not know may be its new key.
 	knowsID := slices.ContainsFunc(i.keys.Load().all, func(key jose.JSONWebKey) bool { return key.KeyID == id })
 	if failure := i.failure.Load(); failure != nil && id != "" && !knowsID {
 		return nil, fmt.Errorf("%w: %w", ErrAway, *failure)

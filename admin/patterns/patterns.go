@@ -1,4 +1,4 @@
-// Package patterns matches values against the patterns of policies, and finds those that can match nothing.
+// Package patterns matches values against the patterns of policies, and finds patterns that can match nothing.
 //
 // In every policy, a final "*" stands for any ending. Elsewhere it stands for any text only if the policy says "glob: true", as a
 // role of Vault must say bound_claims_type=glob. Earlier releases took such a star for a letter, and an upgrade must not let in
@@ -18,9 +18,9 @@ type Syntax int
 
 // The syntaxes.
 const (
-	Exact     Syntax = iota // it is a letter
+	Exact     Syntax = iota // the star is a literal character
 	FinalStar               // at the end it stands for any ending
-	Glob                    // anywhere it stands for any text, also for none
+	Glob                    // the star matches any text, even empty, at any position
 )
 
 // OrGlob returns the syntax of a list whose policy has the member glob.
@@ -79,7 +79,7 @@ func MatchHost(rule, host string) bool {
 	return host == rule
 }
 
-// Mistake is a pattern that nothing can match. It is refused before the vote, but not when a policy is read, because one that an
+// Mistake is a pattern that nothing can match. It is refused before the vote, but not when a policy is read, because a pattern that an
 // earlier release accepted must stay in force.
 type Mistake struct {
 	Member  string // where it is in the document, such as "roles.web.claims.sub"

@@ -12,14 +12,15 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Change is one thing that officers are asked to put into force.
+// Change is one policy change that officers are asked to put into force.
 type Change struct {
-	Kind     string         `json:"kind"`
-	Name     string         `json:"name"`
-	Document jsontext.Value `json:"document,omitempty"` // canonical; none: deactivate it, so that a built-in one of that name applies again
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+	// canonical; none: deactivate it, so that a built-in policy of that name applies again
+	Document jsontext.Value `json:"document,omitempty"`
 }
 
-// Parameters are those of the act [admin.ChangePolicy].
+// Parameters are the parameters of the act [admin.ChangePolicy].
 type Parameters struct {
 	admin.Why
 	Changes []Change `json:"changes"`
@@ -52,7 +53,7 @@ func ReadParameters(parameters []byte) (Parameters, error) {
 	return p, nil
 }
 
-// Acts returns what officers sign for the changes.
+// Acts returns the text that officers sign for the changes.
 func (p Parameters) Acts() (acts []string) {
 	for _, c := range p.Changes {
 		acts = append(acts, c.Act())
@@ -77,7 +78,7 @@ func (b *Book) Check(changes []Change) error {
 	return nil
 }
 
-// Act returns what officers sign for the change.
+// Act returns the text that officers sign for the change.
 func (c Change) Act() string {
 	digest, state := c.digest()
 	return quorum.ChangePolicyAct(c.Kind, c.Name, state, digest)

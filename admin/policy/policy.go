@@ -1,10 +1,9 @@
-// Package policy keeps what officers put into force besides keys and people: certificate
-// profiles, settings of issuers, ACME provisioners.
+// Package policy keeps what officers put into force besides keys and users: certificate profiles, settings of issuers, ACME provisioners.
 //
-// Each is a [Document]: JSON of a kind and a name, in versions that never change. Writing a draft puts nothing into force;
-// that is a sensitive act ([Activate]) whose text names the digest of the exact JSON, so that officers sign what they have
-// read. The entry of the ledger that puts a version into force names the same digest, and a document that differs from its
-// entry is refused: the database alone cannot change a policy.
+// Each is a [Document]: JSON of a kind and a name, in versions that never change. Writing a draft puts nothing into force; that is a
+// sensitive operation ([Activate]) whose text names the digest of the exact JSON, so that officers sign what they have read. The entry of
+// the audit log that puts a version into force names the same digest, and a document that differs from its entry is refused: the database
+// alone cannot change a policy.
 //
 // The [Book] knows versions, digests and drafts, but not what a document means. Each kind brings its own [Check]: profiles
 // and issuer settings from package ca, provisioners from package acme.
@@ -52,7 +51,7 @@ type Document struct {
 	JSON    []byte // canonical (RFC 8785)
 	Author  string // requester who wrote the draft
 	Made    time.Time
-	Leaf    uint64 // entry that put it into force; 0: none did
+	Leaf    uint64 // entry that put this version into force; 0: none did
 }
 
 // Digest is H("policy", kind ‖ 0 ‖ name ‖ 0 ‖ JSON): what officers sign.
@@ -63,7 +62,7 @@ func Digest(kind, name string, json []byte) [32]byte {
 	return audit.Digest("policy", slices.Concat([]byte(kind), []byte{0}, []byte(name), []byte{0}, json))
 }
 
-// Put writes a draft; its version is the next one. Errors: audit.ErrExists if someone else wrote that version concurrently.
+// Put writes a draft; its version is the next version. Errors: audit.ErrExists if someone else wrote that version concurrently.
 type Put struct{ Document }
 
 // Enforce commits with the OpPolicy entry that puts a version into force, or, with version 0, deactivates the current one.
@@ -82,16 +81,16 @@ func (Put) Projection()       {}
 func (Enforce) Projection()   {}
 func (Reinstate) Projection() {}
 
-// Storage reads what the projections have written.
+// Storage reads the rows that the row changes have written.
 type Storage interface {
 	// ActivePolicies returns the documents in force.
 	ActivePolicies(ctx context.Context) ([]Document, error)
-	// PolicyVersions lists the versions of one document, newest first, or, with name "", the
-	// newest version of each document of the kind and the one in force.
+	// PolicyVersions lists the versions of one document, newest first, or, with name "", the newest version of each document of the kind
+	// and the version in force.
 	PolicyVersions(ctx context.Context, kind, name string) ([]Document, error)
 }
 
-// Ledger is what the book needs of *audit.Ledger.
+// Ledger has the methods that the book needs from *audit.Ledger.
 type Ledger interface {
 	Leaf(ctx context.Context, index uint64) (audit.Leaf, error)
 	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
@@ -168,7 +167,7 @@ func (s *Set) Kind(kind string) (out []Document) {
 	return out
 }
 
-// NewBook reads what is in force and checks it against the ledger. kinds are those that documents may have.
+// NewBook reads the policies in force and checks them against the audit log. kinds are the kinds that documents may have.
 func NewBook(ctx context.Context, ledger Ledger, st Storage, kinds map[string]Check) (*Book, error) {
 	b := &Book{ledger: ledger, st: st, kinds: kinds, reloading: semaphore.NewWeighted(1)}
 
@@ -181,8 +180,8 @@ func NewBook(ctx context.Context, ledger Ledger, st Storage, kinds map[string]Ch
 	return b, b.read(ctx)
 }
 
-// InForce returns what is in force now, including other nodes' changes. Errors: those of the storage, and audit.ErrTampered
-// for a document that no entry put into force.
+// InForce returns the policies in force now, including other nodes' changes. Errors: any from the storage, and audit.ErrTampered for a
+// document that no entry put into force.
 func (b *Book) InForce(ctx context.Context) (*Set, error) {
 	if b.changes.Load() != b.loaded.Load() {
 		if err := b.read(ctx); err != nil {
@@ -219,7 +218,7 @@ func (b *Book) load(ctx context.Context) (*Set, error) {
 		return nil, fmt.Errorf("reading the policies in force: %w", err)
 	}
 
-	// A row counts only if the ledger entry that it names has its digest, so editing the row does not change a policy.
+	// A row counts only if the audit log entry that it names has its digest, so editing the row does not change a policy.
 	for _, d := range docs {
 		leaf, err := b.ledger.Leaf(ctx, d.Leaf)
 		if err != nil {
@@ -245,8 +244,8 @@ func (b *Book) Versions(ctx context.Context, kind, name string) ([]Document, err
 	return b.st.PolicyVersions(ctx, kind, name)
 }
 
-// Since returns the entry from which on a name has been in force, if it had been retired before; otherwise 0. What was made under
-// the name before that entry belongs to a policy that officers have ended.
+// Since returns the entry from which on a name has been in force, if it had been retired before; otherwise 0. What was made under the name
+// before that entry belongs to a policy that officers have retired.
 func (b *Book) Since(ctx context.Context, kind, name string) (entry uint64, err error) {
 	versions, err := b.Versions(ctx, kind, name)
 	for _, d := range versions {

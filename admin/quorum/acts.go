@@ -10,13 +10,12 @@ import (
 	"time"
 )
 
-// An act is one line of text that names one operation and all that matters about it. It is recorded in the ledger (entry 0,
-// TagActs; proposals), so the words below never change. Hashes are written as 64 hex digits.
+// An act is one line of text that names one operation and all that matters about it. It is recorded in the audit log (entry 0, TagActs;
+// proposals), so the words below never change. Hashes are written as 64 hex digits.
 
-// GenerateKeyAct allows the generation of one key, its copies and its proofs. purpose is the text of an audit.Purpose,
-// algorithm a name such as "P-256" or "RSA-3072". subject is the issuer Name (DER) that an issuer key is bound to forever,
-// else nil: it appears in the act as its SHA-256. members names the HSM members that are to hold the key, in any order; none
-// means every member.
+// GenerateKeyAct allows the generation of one key, its copies and its proofs. purpose is the text of an audit.Purpose, algorithm a name
+// such as "P-256" or "RSA-3072". subject is the issuer Name (DER) that an issuer key is bound to forever, else nil: it appears in the act
+// as its SHA-256. members names the HSMs that are to hold the key, in any order; none means every HSM.
 func GenerateKeyAct(name, purpose, algorithm string, subject []byte, members ...string) string {
 	words := append([]string{"generate-key", name, purpose, algorithm}, subjectHash(subject)...)
 	if len(members) > 0 {
@@ -25,9 +24,9 @@ func GenerateKeyAct(name, purpose, algorithm string, subject []byte, members ...
 	return Act(words...)
 }
 
-// AdoptKeyAct allows a key that a member already holds to be adopted into the cluster as it is. spkiHash is the SHA-256 of
-// its SPKI DER, weak names the attributes that are accepted although they are weaker than our own keys', such as
-// "DECRYPT=true", in any order; the rest is as for [GenerateKeyAct].
+// AdoptKeyAct allows a key that an HSM already holds to be adopted into the cluster as it is. spkiHash is the SHA-256 of its SPKI DER, weak
+// names the attributes that are accepted although they are weaker than our own keys', such as "DECRYPT=true", in any order; the rest is as
+// for [GenerateKeyAct].
 func AdoptKeyAct(name, purpose, algorithm string, subject []byte, spkiHash [32]byte, weak ...string) string {
 	words := append([]string{"adopt-key", name, purpose, algorithm, HexHash(spkiHash)}, subjectHash(subject)...)
 	if len(weak) > 0 {
@@ -36,8 +35,7 @@ func AdoptKeyAct(name, purpose, algorithm string, subject []byte, spkiHash [32]b
 	return Act(words...)
 }
 
-// ImportKeyAct allows a key that comes from outside the cluster to be unwrapped into
-// it. The arguments are those of [AdoptKeyAct].
+// ImportKeyAct allows a key that comes from outside the cluster to be unwrapped into it. The arguments are as for [AdoptKeyAct].
 func ImportKeyAct(name, purpose, algorithm string, subject []byte, spkiHash [32]byte) string {
 	return Act(append([]string{"import-key", name, purpose, algorithm, HexHash(spkiHash)}, subjectHash(subject)...)...)
 }
@@ -48,7 +46,7 @@ func DestroyKeyAct(name string, spkiHash [32]byte) string {
 	return Act("destroy-key", name, HexHash(spkiHash))
 }
 
-// RepairKeyAct allows a key to be copied again to a member that lost it.
+// RepairKeyAct allows a key to be copied again to an HSM that lost it.
 func RepairKeyAct(name, member string) string { return Act("repair-key", name, member) }
 
 // SignRootAct allows the self-signed certificate of one root.
@@ -68,19 +66,19 @@ func RevokeManyAct(number int, digest [32]byte, cause string) string {
 	return Act("revoke-certificates", strconv.Itoa(number), HexHash(digest), cause)
 }
 
-// AdoptIssuerAct allows an issuer of another CA to continue here, or one whose certificate another CA signed: by the SHA-256
-// of its SPKI and of its certificate, DER. Its CRLs continue above number.
+// AdoptIssuerAct allows an issuer of another CA to continue here, or an issuer whose certificate another CA signed: by the SHA-256 of its
+// SPKI and of its certificate, DER. Its CRLs continue above number.
 func AdoptIssuerAct(name string, spki, certificate [32]byte, number uint64) string {
 	return Act("adopt-issuer", name, HexHash(spki), HexHash(certificate), strconv.FormatUint(number, 10))
 }
 
-// RenewIssuerAct allows an issuer that another CA has signed to get a new certificate from elsewhere
-// for its key. The hashes are those of [AdoptIssuerAct].
+// RenewIssuerAct allows an issuer that another CA has signed to get a new certificate from elsewhere for its key. The hashes are as for
+// [AdoptIssuerAct].
 func RenewIssuerAct(name string, spki, certificate [32]byte) string {
 	return Act("renew-issuer", name, HexHash(spki), HexHash(certificate))
 }
 
-// RenewMachineAct extends the access of a machine until a time.
+// RenewMachineAct extends the access of a service account until a time.
 func RenewMachineAct(id, name string, until time.Time) string {
 	return Act("renew-machine", id, name, until.UTC().Format(time.RFC3339))
 }
@@ -91,8 +89,8 @@ func SignFileAct(key, format string, artefact, order [32]byte) string {
 	return Act("sign-file", key, format, HexHash(artefact), HexHash(order))
 }
 
-// AddMemberAct allows one HSM member to join the cluster with one token. serial is
-// the token's serial number (PKCS#11 CK_TOKEN_INFO), role is what the token is for, "" for all keys.
+// AddMemberAct allows one HSM to join the cluster with one token. serial is the token's serial number (PKCS#11 CK_TOKEN_INFO), role is what
+// the token is for, "" for all keys.
 func AddMemberAct(name, serial, role string) string {
 	if role == "" {
 		return Act("add-member", name, serial)
@@ -100,12 +98,10 @@ func AddMemberAct(name, serial, role string) string {
 	return Act("add-member", name, serial, role)
 }
 
-// RemoveMemberAct allows one HSM member to leave the cluster; name and serial are
-// those of [AddMemberAct].
+// RemoveMemberAct allows one HSM to leave the cluster; name and serial are as for [AddMemberAct].
 func RemoveMemberAct(name, serial string) string { return Act("remove-member", name, serial) }
 
-// RotateSOPINAct allows a member's SO PIN to be changed to one that threshold of the
-// officers hold in shares.
+// RotateSOPINAct allows an HSM's SO PIN to be changed to a PIN that threshold of the officers hold in shares.
 func RotateSOPINAct(member string, threshold int) string {
 	return Act("rotate-so-pin", member, strconv.Itoa(threshold))
 }
@@ -127,18 +123,18 @@ func BackupAct(recipient, serial string) string { return Act("backup", recipient
 // SHA-256 of the backup's manifest.
 func RestoreAct(manifestHash [32]byte) string { return Act("restore", HexHash(manifestHash)) }
 
-// RecoverAct lets the ledger continue from a database that lost its newest entries: size entries are left, whose tree has
-// this root; entries from common on and up to known had different content and are given up.
+// RecoverAct lets the audit log continue from a database that lost its newest entries: size entries are left, whose tree has this root;
+// entries from common on and up to known had different content and are given up.
 func RecoverAct(size uint64, root [32]byte, common, known uint64) string {
 	return Act(recoverAction, strconv.FormatUint(size, 10), HexHash(root), strconv.FormatUint(common, 10), strconv.FormatUint(known, 10))
 }
 
-// ReplaceAct lets a checkpoint key (SPKI DER) continue a ledger whose HSMs are lost, after size entries whose tree has this root.
+// ReplaceAct lets a checkpoint key (SPKI DER) continue an audit log whose HSMs are lost, after size entries whose tree has this root.
 func ReplaceAct(size uint64, root [32]byte, key []byte) string {
 	return Act("replace-hsms", strconv.FormatUint(size, 10), HexHash(root), HexHash(sha256.Sum256(key)))
 }
 
-// ChangeRosterAct lets a roster, identified by its version and [Roster.Digest], replace the roster whose digest is before.
+// ChangeRosterAct lets a user list, identified by its version and [Roster.Digest], replace the user list whose digest is before.
 func ChangeRosterAct(version uint64, before, after [32]byte) string {
 	return Act("change-roster", strconv.FormatUint(version, 10), HexHash(before), HexHash(after))
 }
@@ -149,14 +145,13 @@ func ChangePolicyAct(kind, name, state string, digest [32]byte) string {
 	return Act("policy", kind, name, state, HexHash(digest))
 }
 
-// RetireAct ends the use of every key of a cluster, because another one continues with
-// them.
+// RetireAct retires every key of a cluster, because another cluster continues with them.
 func RetireAct() string { return Act("retire-cluster") }
 
-// SetCeilingsAct brings the ceilings in the terms of its request into force.
+// SetCeilingsAct brings the signing limits in the terms of its request into force.
 func SetCeilingsAct() string { return Act("set-ceilings") }
 
-// FirstCeilingsAct is how entry 0 names the ceilings with which its ledger begins, by their digest.
+// FirstCeilingsAct is how entry 0 names the signing limits with which its audit log begins, by their digest.
 func FirstCeilingsAct(digest string) string { return Act("first-ceilings", digest) }
 
 // FirstCeilingsIn returns the digest in a [FirstCeilingsAct], and false for any other act.
@@ -187,7 +182,7 @@ func subjectHash(subject []byte) []string {
 	return []string{HexHash(sha256.Sum256(subject))}
 }
 
-// memberList is one word for a set of members; a comma inside a name is quoted.
+// memberList is one word for a set of HSMs; a comma inside a name is quoted.
 func memberList(members []string) string {
 	names := slices.Clone(members)
 	for i, m := range names {

@@ -8,17 +8,17 @@ import (
 // ChangeRoster is the action that changes the officers, their roles or keys, or the quorum.
 const ChangeRoster = "change-roster"
 
-// RosterChange is a roster that followed another one, with the officers' decision. Anyone who knows the previous roster can
+// RosterChange is a user list that followed another user list, with the officers' decision. Anyone who knows the previous user list can
 // verify it.
 type RosterChange struct {
 	Roster  Roster  `json:"roster"`
 	Warrant Warrant `json:"warrant"`       // from the previous officers
-	Leaf    uint64  `json:"leaf,omitzero"` // its OpRoster entry; 0: it belongs to an earlier ledger
+	Leaf    uint64  `json:"leaf,omitzero"` // its OpRoster entry; 0: it belongs to an earlier audit log
 }
 
-// Follows checks that the previous officers approved this roster as their successor. before is the digest of their roster, and
-// the warrant must grant exactly this change. The current time is not checked, because the decision may be years old. To follow a
-// chain of changes, use [Tenure.Verify].
+// Follows checks that the previous officers approved this user list as their successor. before is the digest of their user list, and the
+// signed approval must grant exactly this change. The current time is not checked, because the decision may be years old. To follow a chain
+// of changes, use [Tenure.Verify].
 func (c RosterChange) Follows(before [32]byte) error {
 	if err := c.Roster.Check(); err != nil {
 		return fmt.Errorf("list of users, version %d: %w", c.Roster.Version, err)
@@ -29,8 +29,8 @@ func (c RosterChange) Follows(before [32]byte) error {
 		return fmt.Errorf("list of users, version %d: %w", c.Roster.Version, err)
 	}
 
-	// The ledger and the time are the proposal's own: a restored CA keeps the rosters that were decided in its predecessor's
-	// ledger.
+	// The audit log and the time are the proposal's own: a restored CA keeps the user lists that were decided in its predecessor's audit
+	// log.
 	acts, _, err := c.Warrant.Check(p.Ledger, before, p.NotBefore)
 	if err != nil {
 		return fmt.Errorf("list of users, version %d: %w", c.Roster.Version, err)

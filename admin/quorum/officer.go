@@ -13,12 +13,12 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Officer is one person, as the roster knows them.
+// Officer is one person, as the user list knows them.
 type Officer struct {
 	Name     string            `json:"name"`
 	SPKI     []byte            `json:"spki,omitempty"` // of the CLI key: DER of a P-256 public key (RFC 5280 §4.1.2.7); nil: none
 	Passkeys []Passkey         `json:"passkeys,omitempty"`
-	Roles    []rbac.Assignment `json:"roles,omitempty"` // none on the roster of entry 0, whose officers are crypto officers
+	Roles    []rbac.Assignment `json:"roles,omitempty"` // none on the user list of entry 0, whose officers are crypto officers
 }
 
 // Passkey is a WebAuthn credential of an officer (W3C WebAuthn Level 3 §4).
@@ -46,8 +46,8 @@ func ParseOfficer(name string, spki []byte) (Officer, error) {
 	return Officer{Name: name, SPKI: spki}, nil
 }
 
-// RosterDigest returns H("roster", quorum u16 ‖ (name, SPKI)*) with the officers in the order of their SPKI and each text
-// prefixed with its u32 length, so that one roster has one digest in whatever order it is given.
+// RosterDigest returns H("roster", quorum u16 ‖ (name, SPKI)*) with the officers in the order of their SPKI and each text prefixed with its
+// u32 length, so that one user list has one digest in whatever order it is given.
 func RosterDigest(officers []Officer, quorum int) [32]byte {
 	sorted := append([]Officer(nil), officers...)
 	sort.Slice(sorted, func(i, j int) bool { return string(sorted[i].SPKI) < string(sorted[j].SPKI) })

@@ -19,7 +19,7 @@ type Panel struct {
 	Need int `json:"need"`
 }
 
-// Check validates the panel by itself. Whether its people are on the roster shows when a request is made.
+// Check validates the panel by itself. Whether its users are on the user list shows when a request is made.
 func (p *Panel) Check() error {
 	if len(p.People) == 0 || len(p.People) > MaxOfficers {
 		return fmt.Errorf("people must list 1 to %d names, as chancery people list shows them", MaxOfficers)
@@ -50,7 +50,7 @@ func (p *Panel) Equal(other *Panel) bool {
 
 func (p *Panel) String() string { return fmt.Sprintf("%d of %s", p.Need, strings.Join(p.People, ", ")) }
 
-// Deciding returns those who decide a request: the roster itself, or one in which only the people of a panel vote. The result is
+// Deciding returns the users who decide a request: the user list itself, or a list in which only the users of a panel vote. The result is
 // for counting votes, and its digest means nothing.
 func (r Roster) Deciding(p *Panel) Roster {
 	if p == nil {

@@ -94,7 +94,7 @@ func (a Assertion) Verify(spki []byte, rpID string, origins []string, challenge 
 	return verifyWith(spki, signed, a.Signature)
 }
 
-// Check checks that the passkey can be on a roster.
+// Check checks that the passkey can be on a user list.
 func (k Passkey) Check() error {
 	validID := len(k.ID) >= 1 && len(k.ID) <= 1023
 	if !validID || plaintext.Normalize(k.Label, 64) != k.Label {

@@ -15,15 +15,14 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Proposal is the request for a sensitive act, exactly as officers sign it. The
-// zero value is not valid.
+// Proposal is the request for a sensitive operation, exactly as officers sign it. The zero value is not valid.
 type Proposal struct {
 	Ledger     base.LedgerID
 	Action     string   // what is to be done, one word: "generate-key"
 	Parameters [32]byte // digest of all parameters, see [ParametersDigest]
 	Acts       []string // the targets: what the grant will allow, each once per line
 	Policy     [32]byte // digest of the rule by which the officers decide, see [Roster.Policy]
-	Roster     [32]byte // digest of the roster in force when it is made, see [RosterDigest]
+	Roster     [32]byte // digest of the user list in force when it is made, see [RosterDigest]
 	Requester  string   // [AdminToken] or [OfficerRequester]
 	Nonce      [32]byte
 	NotBefore  time.Time // whole seconds
@@ -62,7 +61,7 @@ const (
 	// latestSecond is some 68,000 years after 1970, far below what would overflow a time.
 	latestSecond = math.MaxInt32 * 1000
 
-	// MaxParameters bounds the JSON of a request's parameters, in bytes. Only their digest is signed and in the ledger.
+	// MaxParameters bounds the JSON of a request's parameters, in bytes. Only their digest is signed and in the audit log.
 	MaxParameters = 256 << 10
 )
 

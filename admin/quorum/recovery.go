@@ -5,7 +5,7 @@ import "fmt"
 // recoverAction is the action of a recovery's request, and the first word of its act.
 const recoverAction = "recover-ledger"
 
-// Recovery is what a [RecoverAct] says.
+// Recovery holds the fields of a [RecoverAct].
 type Recovery struct {
 	Size          uint64
 	Root          [32]byte

@@ -6,14 +6,14 @@ import (
 	"chancery/audit/base"
 )
 
-// Resolution is an approved request whose effect lasts, such as the adoption of a key. A signer records it once, and so knows what
-// the officers have decided without believing the database.
+// Resolution is an approved request whose effect lasts, such as the adoption of a key. A signer records it once, and so knows what the
+// officers have decided without trusting the database.
 type Resolution struct {
 	Warrant    Warrant `json:"warrant"`
 	Parameters []byte  `json:"parameters"` // canonical JSON
 }
 
-// Check verifies that the officers of a roster approved exactly these parameters in a ledger, and returns their proposal. The
+// Check verifies that the officers of a user list approved exactly these parameters in an audit log, and returns their proposal. The
 // current time is not checked, so that a node which was off can catch up. Every error wraps [ErrNotGranted].
 func (r Resolution) Check(ledger base.LedgerID, roster [32]byte) (Proposal, error) {
 	p, err := DecodeProposal(r.Warrant.Proposal)
@@ -21,7 +21,7 @@ func (r Resolution) Check(ledger base.LedgerID, roster [32]byte) (Proposal, erro
 		return Proposal{}, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
 
-	// The ledger keeps the warrant of a recovery without its parameters, and a signer needs only its act.
+	// The audit log keeps the signed approval of a recovery without its parameters, and a signer needs only its act.
 	bareRecovery := p.Action == recoverAction && len(r.Parameters) == 0
 	if !bareRecovery && ParametersDigest(r.Parameters) != p.Parameters {
 		return Proposal{}, fmt.Errorf("%w: the parameters are not those that were signed", ErrNotGranted)

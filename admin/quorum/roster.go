@@ -17,9 +17,9 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Roster lists the people of a CA, what each may do, and how many must approve a sensitive act. The first roster has version 0, in
-// which every officer has a CLI key and a vote. It has version 1 if it gives roles, since the digest of version 0 covers none. Each
-// later one is approved by the officers of the previous roster and has the next version; see [RosterChange].
+// Roster lists the users of a CA, what each may do, and how many must approve a sensitive operation. The first user list has version 0, in
+// which every officer has a CLI key and a vote. It has version 1 if it gives roles, since the digest of version 0 covers none. Each later
+// list is approved by the officers of the previous user list and has the next version; see [RosterChange].
 type Roster struct {
 	Officers []Officer `json:"officers"`
 	Quorum   int       `json:"quorum"` // M of all who vote
@@ -44,7 +44,7 @@ const (
 	MaxQuorum = 20
 )
 
-// The bounds of a roster; the whole of it appears in the parameters of a proposal.
+// The bounds of a user list; the whole of it appears in the parameters of a proposal.
 const (
 	MaxOfficers = 64
 	maxGroups   = 16
@@ -105,7 +105,7 @@ func (r Roster) Check() error {
 	return r.checkGroups()
 }
 
-// CheckOfficer validates one person as an entry of this roster.
+// CheckOfficer validates one person as an entry of this user list.
 func (r Roster) CheckOfficer(o Officer) error {
 	if o.Name == "" || plaintext.Normalize(o.Name, 64) != o.Name {
 		return fmt.Errorf("officer name %q: must be 1 to 64 bytes of plain text", o.Name)
@@ -151,11 +151,11 @@ func (r Roster) CheckOfficer(o Officer) error {
 	return nil
 }
 
-// ErrNoKey means that a person has all that a roster needs but a key.
+// ErrNoKey means that a person has all that a user list needs but a key.
 var ErrNoKey = errors.New("needs at least one key, a CLI key or a passkey")
 
-// checkRelyingParty requires a roster with passkeys to name their relying party, which is a host name, and origins at or below
-// that host (WebAuthn Level 3 §5.1.3).
+// checkRelyingParty requires a user list with passkeys to name their relying party, which is a host name, and origins at or below that host
+// (WebAuthn Level 3 §5.1.3).
 func (r Roster) checkRelyingParty() error {
 	named := r.RPID != "" || len(r.Origins) > 0
 	if !named && !r.Enrolled() {
@@ -197,7 +197,7 @@ func isOriginOf(rpID, origin string) bool {
 	return onlySchemeAndHost && withinHost && secure
 }
 
-// checkGroups requires that the further quorums can be reached: that of approvals by CLI keys, and that of each group.
+// checkGroups requires that the further quorums can be reached: the quorum of approvals by CLI keys, and the quorum of each group.
 func (r Roster) checkGroups() error {
 	cli := 0
 	for _, o := range r.voting() {
@@ -251,12 +251,12 @@ func (o Officer) Holds(spki []byte) bool {
 	return slices.ContainsFunc(o.Keys(), func(k []byte) bool { return bytes.Equal(k, spki) })
 }
 
-// votes reports whether an officer of a roster of the given version has a vote.
+// votes reports whether an officer of a user list of the given version has a vote.
 func (o Officer) votes(version uint64) bool {
 	return version == 0 || slices.Contains(o.Roles, rbac.Assignment{Role: rbac.CryptoOfficer})
 }
 
-// Votes reports whether an officer of this roster has a vote: crypto officers without a limit do.
+// Votes reports whether an officer of this user list has a vote: crypto officers without a limit do.
 func (r Roster) Votes(o Officer) bool { return o.votes(r.Version) }
 
 func (r Roster) voting() (out []Officer) {
@@ -268,7 +268,7 @@ func (r Roster) voting() (out []Officer) {
 	return out
 }
 
-// ShareHolders returns the officers who vote and have a CLI key, to which a share of a secret can be sealed.
+// ShareHolders returns the officers who vote and have a CLI key, to which a share of a secret can be encrypted.
 func (r Roster) ShareHolders() []Officer {
 	return slices.DeleteFunc(r.voting(), func(o Officer) bool { return o.SPKI == nil })
 }
@@ -393,9 +393,9 @@ func (r Roster) CanStillApprove(requester string, rejected []string) bool {
 	return r.checkQuorum(left, cli) == nil
 }
 
-// Digest returns the roster digest of entry 0 and of proposals. Version 0: see [RosterDigest]. Others: H("people", version u64
-// ‖ quorum u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), where a text is prefixed with its u32 length and a list with
-// the u16 number of its items; officers and groups are in the order of their names, everything else in the order given.
+// Digest returns the user list digest of entry 0 and of proposals. Version 0: see [RosterDigest]. Others: H("people", version u64 ‖ quorum
+// u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), where a text is prefixed with its u32 length and a list with the u16 number of its
+// items; officers and groups are in the order of their names, everything else in the order given.
 func (r Roster) Digest() [32]byte {
 	if r.Version == 0 {
 		return RosterDigest(r.Officers, r.Quorum)
@@ -415,7 +415,7 @@ func (r Roster) Digest() [32]byte {
 	count(len(r.Origins))
 	text(r.Origins...)
 
-	// Sorting gives a roster the same digest in whatever order its officers and groups are listed.
+	// Sorting gives a user list the same digest in whatever order its officers and groups are listed.
 	officers := slices.SortedFunc(slices.Values(r.Officers), func(a, b Officer) int { return strings.Compare(a.Name, b.Name) })
 	count(len(officers))
 	for _, o := range officers {
@@ -448,11 +448,11 @@ const (
 	MaxLifetime     = 7 * 24 * time.Hour
 )
 
-// Policy returns the rule by which a roster decides. Its text is hashed into every proposal: what officers signed under one
-// rule never counts under another. It has nothing to do with the policies for certificates.
+// Policy returns the rule by which a user list decides. Its text is hashed into every proposal: what officers signed under one rule never
+// counts under another. It has nothing to do with the policies for certificates.
 //
-// The roster's digest already covers the quorum. The text adds the rules that are fixed in the program: the requester has no vote,
-// a vote is final, and a proposal has a longest lifetime. So it differs for the same roster only if a release changes those.
+// The user list's digest already covers the quorum. The text adds the rules that are fixed in the program: the requester has no vote, a
+// vote is final, and a proposal has a longest lifetime. So it differs for the same user list only if a release changes those rules.
 func (r Roster) Policy() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "chancery/policy/v1\napprove %d of %d\n", r.Quorum, len(r.voting()))

@@ -9,9 +9,9 @@ import (
 	"fmt"
 )
 
-// SealTo encrypts with HPKE for the holder of a P-256 private key, who is an officer or a ceremony process. The suite is
-// DHKEM(P-256, HKDF-SHA256), HKDF-SHA256 and AES-256-GCM, in base mode (RFC 9180). info names the purpose, and the result opens
-// only with the same info.
+// SealTo encrypts with HPKE for the holder of a P-256 private key, who is an officer or a ceremony process. The suite is DHKEM(P-256,
+// HKDF-SHA256), HKDF-SHA256 and AES-256-GCM, in base mode (RFC 9180). info names the purpose, and the result can be decrypted only with the
+// same info.
 //
 // An officer's key thus serves both for votes and for key agreement. ECDSA and ECIES do not weaken each other when no message is
 // valid in both, which info and the prefix of votes ensure.

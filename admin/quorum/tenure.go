@@ -6,18 +6,18 @@ import (
 	"slices"
 )
 
-// Tenure is the roster in force, with the rosters before it to which people were only added since. A request that names any of them
-// can still be decided, by the people of the roster that it names. That is safe, because each of their votes would count under the
-// roster in force too, and the quorum is the same. Any other change begins a new tenure, and so ends all earlier requests.
+// Tenure is the user list in force, with the user lists before it to which users were only added since. A request that names any of them
+// can still be decided, by the users of the user list that it names. That is safe, because each of their votes would count under the user
+// list in force too, and the quorum is the same. Any other change begins a new tenure, and so cancels all earlier requests.
 type Tenure struct {
 	digests [][32]byte // oldest first
 	inForce *Roster    // nil if only its digest is known
 }
 
-// TenureOf returns the tenure of some rosters, oldest first, for a caller who has verified them. It takes at least one.
+// TenureOf returns the tenure of some user lists, oldest first, for a caller who has verified them. It takes at least one.
 func TenureOf(digests ...[32]byte) Tenure { return Tenure{digests: digests} }
 
-// First returns the digest of the roster with which the tenure began.
+// First returns the digest of the user list with which the tenure began.
 func (t Tenure) First() [32]byte {
 	if len(t.digests) == 0 {
 		return [32]byte{}
@@ -25,7 +25,7 @@ func (t Tenure) First() [32]byte {
 	return t.digests[0]
 }
 
-// InForce returns the digest of the roster in force. No proposal matches the zeros of an empty tenure.
+// InForce returns the digest of the user list in force. No proposal matches the zeros of an empty tenure.
 func (t Tenure) InForce() [32]byte {
 	if len(t.digests) == 0 {
 		return [32]byte{}
@@ -33,10 +33,11 @@ func (t Tenure) InForce() [32]byte {
 	return t.digests[len(t.digests)-1]
 }
 
-// Includes reports whether requests that name this roster still count.
+// Includes reports whether requests that name this user list still count.
 func (t Tenure) Includes(digest [32]byte) bool { return slices.Contains(t.digests, digest) }
 
-// Trusted returns the digest to check a warrant against: that of its own roster if the tenure includes it, or else the one in force.
+// Trusted returns the digest to check a signed approval against: the digest of its own user list if the tenure includes it, or else the
+// digest of the list in force.
 func (t Tenure) Trusted(w *Warrant) [32]byte {
 	if own := w.Roster.Digest(); t.Includes(own) {
 		return own
@@ -60,15 +61,16 @@ func (t Tenure) Then(c RosterChange) Tenure {
 	return next
 }
 
-// Verify checks that a change may follow the roster in force. Either its officers approved exactly this successor, or those of an
-// earlier roster of the tenure approved one that lacks only the people who were added since.
+// Verify checks that a change may follow the user list in force. Either its officers approved exactly this successor, or the officers of an
+// earlier user list of the tenure approved a list that lacks only the users who were added since.
 func (t Tenure) Verify(c RosterChange) error {
 	asked := t.Trusted(&c.Warrant)
 	if asked == t.InForce() || t.inForce == nil {
 		return c.Follows(t.InForce())
 	}
 
-	// The warrant has only the digest of what was approved. So that roster is derived from the result, and must lead to it again.
+	// The signed approval has only the digest of what was approved. So that user list is derived from the result, and must lead to it
+	// again.
 	approved := c.Roster.without(t.inForce.addedTo(c.Warrant.Roster))
 	approved.Version = c.Warrant.Roster.Version + 1
 	err := t.verifyMerged(c, approved)
@@ -76,7 +78,7 @@ func (t Tenure) Verify(c RosterChange) error {
 		return err
 	}
 
-	// The relying party may have come with those people too.
+	// The relying party may have come with those users too.
 	approved.RPID = ""
 	approved.Origins = nil
 	return t.verifyMerged(c, approved)
@@ -99,8 +101,8 @@ func (t Tenure) verifyMerged(c RosterChange, approved Roster) error {
 	return c.Roster.Check()
 }
 
-// Merge returns the successor of the roster in force for a change that was asked under an earlier roster of its tenure: the approved
-// roster, with the people who were added since. It fails if the two do not fit together, as when both add the same person.
+// Merge returns the successor of the user list in force for a change that was asked under an earlier user list of its tenure: the approved
+// user list, with the users who were added since. It fails if the two do not fit together, as when both add the same person.
 func Merge(asked, approved, inForce Roster) (Roster, error) {
 	merged := approved
 	merged.Version = inForce.Version + 1
@@ -121,10 +123,10 @@ func Merge(asked, approved, inForce Roster) (Roster, error) {
 	return merged, nil
 }
 
-// OnlyAddsTo reports whether r is the successor of a roster with further people, and no other change. If there was no relying party,
-// it may name one.
+// OnlyAddsTo reports whether r is the successor of a user list with further users, and no other change. If there was no relying party, it
+// may name one.
 func (r Roster) OnlyAddsTo(before Roster) bool {
-	// The digest of version 0 does not cover groups, so somebody could claim that it had those which came later.
+	// The digest of version 0 does not cover groups, so somebody could claim that it had the groups which came later.
 	if before.Version == 0 && before.Check() != nil {
 		return false
 	}
@@ -140,7 +142,7 @@ func (r Roster) OnlyAddsTo(before Roster) bool {
 	return len(added) > 0 && want.Digest() == r.Digest()
 }
 
-// addedTo returns the people whose names an earlier roster does not have.
+// addedTo returns the users whose names an earlier user list does not have.
 func (r Roster) addedTo(earlier Roster) []Officer { return r.without(earlier.Officers).Officers }
 
 func (r Roster) without(people []Officer) Roster {

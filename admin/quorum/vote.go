@@ -138,8 +138,8 @@ func (r Roster) checkApprovals(approvals []VoteRecord) error {
 	return r.checkQuorum(names, cli)
 }
 
-// Fingerprint returns what people compare before they sign: all of [ApprovalDigest] for an approval, in eight groups of eight
-// hex digits. Console and command line show the same.
+// Fingerprint returns what users compare before they sign: all of [ApprovalDigest] for an approval, in eight groups of eight hex digits.
+// Console and command line show the same.
 func Fingerprint(proposal []byte) string {
 	d := ApprovalDigest(Approve, proposal)
 	groups := make([]string, 8)

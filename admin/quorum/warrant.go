@@ -9,15 +9,15 @@ import (
 	"chancery/audit/base"
 )
 
-// Warrant is the evidence behind a grant of the officers. It is self-contained: anyone who knows the ledger and the roster
-// digest can check it without the server. Its JSON uses base64 for bytes.
+// Warrant is the evidence behind a grant of the officers. It is self-contained: anyone who knows the audit log and the user list digest can
+// check it without the server. Its JSON uses base64 for bytes.
 type Warrant struct {
 	Proposal []byte       `json:"proposal"`
 	Votes    []VoteRecord `json:"votes"` // the approvals that make the grant, by entry index
 	Roster   Roster       `json:"roster"`
 }
 
-// VoteRecord is one vote as the ledger has it.
+// VoteRecord is one vote as the audit log has it.
 type VoteRecord struct {
 	Officer   string   `json:"officer"`
 	SPKI      []byte   `json:"spki"` // of the key that signed, DER
@@ -26,7 +26,7 @@ type VoteRecord struct {
 	Leaf      uint64   `json:"leaf"`      // index of its OpVote entry
 }
 
-// Check verifies a warrant from its bytes alone. It requires that:
+// Check verifies a signed approval from its bytes alone. It requires that:
 //
 //   - the proposal belongs to this ledger, and is valid at the time now;
 //   - the roster has the digest rosterDigest, and the proposal was made for that roster and its rule of decision;
@@ -34,7 +34,7 @@ type VoteRecord struct {
 //
 // It returns the granted acts and the proposal's nonce. Every error wraps [ErrNotGranted].
 //
-// Check cannot know whether the warrant was used before. The caller prevents a replay by refusing nonces that it has seen.
+// Check cannot know whether the signed approval was used before. The caller prevents a replay by refusing nonces that it has seen.
 func (w *Warrant) Check(ledger base.LedgerID, rosterDigest [32]byte, now time.Time) (acts []string, nonce [32]byte, err error) {
 	p, err := w.CheckFor(nil, ledger, rosterDigest, now)
 	return p.Acts, p.Nonce, err
@@ -51,7 +51,7 @@ func (w *Warrant) CheckFor(panel *Panel, ledger base.LedgerID, rosterDigest [32]
 		return Proposal{}, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
 
-	// The warrant brings its own roster, which counts only because its digest is the one that the caller trusts.
+	// The signed approval brings its own user list, which counts only because its digest is the digest that the caller trusts.
 	roster := w.Roster
 	if err := roster.Check(); err != nil {
 		return Proposal{}, fmt.Errorf("%w: %w", ErrNotGranted, err)
@@ -64,7 +64,7 @@ func (w *Warrant) CheckFor(panel *Panel, ledger base.LedgerID, rosterDigest [32]
 	case digest != rosterDigest || p.Roster != rosterDigest:
 		err = fmt.Errorf("the officers or the quorum are not those in force")
 	case p.Policy != roster.PolicyDigest():
-		// This policy is the rule of the quorum. [Roster.Policy] says what it adds to the roster's digest.
+		// This policy is the rule of the quorum. [Roster.Policy] says what it adds to the user list's digest.
 		err = fmt.Errorf("the proposal was made under another policy")
 	case now.Before(p.NotBefore) || !now.Before(p.Expires):
 		err = fmt.Errorf("it is %s; the proposal is valid from %s until before %s",
@@ -109,7 +109,7 @@ func (w *Warrant) checkVotes(p Proposal, roster Roster) error {
 	return roster.checkApprovals(w.Votes)
 }
 
-// Grant returns the hash of the grant that the warrant supports, see [GrantHash].
+// Grant returns the hash of the grant that the signed approval supports, see [GrantHash].
 func (w *Warrant) Grant() [32]byte {
 	var leaves []uint64
 	for _, v := range w.Votes {
@@ -118,7 +118,7 @@ func (w *Warrant) Grant() [32]byte {
 	return GrantHash(ProposalHash(w.Proposal), leaves)
 }
 
-// Evidence returns the warrant as in TagWarrant: the proposal, then for each vote the SHA-256 of the officer's SPKI DER ‖
+// Evidence returns the signed approval as in TagWarrant: the proposal, then for each vote the SHA-256 of the officer's SPKI DER ‖
 // signature.
 func (w *Warrant) Evidence() [][]byte {
 	items := [][]byte{w.Proposal}

@@ -1,9 +1,9 @@
 // Package requesters checks the patterns by which policies name their callers.
 //
-// A pattern is a requester as the audit log names it, or the beginning of one followed by "*". One that no caller can match is
-// always a mistake. In a list of who may ask, it locks a program out. In a list of who is confined, it confines nobody.
+// A pattern is a requester as the audit log names it, or the beginning of one followed by "*". A pattern that no caller can match is always
+// a mistake. In a list of who may ask, it locks a program out. In a list of who is confined, it confines nobody.
 //
-// Each kind of policy only declares its lists, and which callers can reach them. Reading a policy does not check them, because one
+// Each kind of policy only declares its lists, and which callers can reach them. Reading a policy does not check them, because a policy
 // that an earlier release accepted must stay in force.
 package requesters
 
@@ -19,7 +19,7 @@ import (
 
 // Kind is a kind of caller.
 type Kind struct {
-	hint    string                // how people write it
+	hint    string                // how users write the requester
 	form    func() *regexp.Regexp // of a whole requester
 	samples []string              // requesters whose endings can complete every beginning of one; none: it takes no "*"
 }
@@ -30,7 +30,7 @@ func kind(hint, form string, samples ...string) Kind {
 	return Kind{hint: hint, form: sync.OnceValue(compile), samples: samples}
 }
 
-// The parts of requesters. Names are those that packages admin, policy and workload accept.
+// The parts of requesters. Names are the names that packages admin, policy and workload accept.
 const (
 	text        = `[^\pZ\pC](?:\PC*[^\pZ\pC])?`       // chosen by others: no spaces at its ends, and nothing invisible
 	officerName = `[^\pZ\pC/](?:[^\pC/]*[^\pZ\pC/])?` // likewise, without a slash
@@ -50,7 +50,7 @@ var (
 	EST          = device("est")
 	SCEP         = device("scep")
 
-	// ServiceAccount ends with its creator.
+	// ServiceAccount ends with the name of its creator.
 	ServiceAccount = kind("machine:NAME/*", `machine:`+accountName+`/(?:admin-token|officer:`+officerName+`)`,
 		"machine:a/admin-token", "machine:a/officer:a")
 
@@ -107,7 +107,7 @@ func (k Kind) fits(pattern string) bool {
 type List struct {
 	Member   string // where it is in the document, such as "roles.web.requesters"
 	Patterns []string
-	Callers  []Kind // that are ever compared with it
+	Callers  []Kind // the kinds of callers that are ever compared with the list
 }
 
 // Mistake is a pattern that matches nobody.

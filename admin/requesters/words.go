@@ -75,8 +75,8 @@ func serviceAccount(text string) phrase.Phrase {
 	return phrase.Of("%s (created by %s)", name, InWords(creator))
 }
 
-// The subjects of logins. A pod's is written by package workload. Those of jobs are the claim "sub" of their ID tokens, from GitHub's
-// "OpenID Connect reference" and GitLab's "OpenID Connect (OIDC) Authentication Using ID Tokens".
+// The subjects of logins. A pod's subject is written by package workload. The subjects of jobs are the claim "sub" of their ID tokens, from
+// GitHub's "OpenID Connect reference" and GitLab's "OpenID Connect (OIDC) Authentication Using ID Tokens".
 var (
 	podSubject    = regexp.MustCompile(`^([a-z0-9-]+)/([a-z0-9.-]+)$`)
 	githubSubject = regexp.MustCompile(`^repo:([^:]+):(?:ref:refs/(?:heads|tags)/|environment:)(.+)$`)

@@ -1,5 +1,5 @@
-// Package sessions defines a console session and how it is written. Both the console and the database import it, so that every
-// node of a cluster knows the sessions that another one opened.
+// Package sessions defines a console session and how it is written. Both the console and the database import it, so that every node of a
+// cluster knows the sessions that another node opened.
 package sessions
 
 import (
@@ -22,7 +22,7 @@ const (
 
 // The kinds of sessions: how the user signed in. These values are stored in the database.
 const (
-	Officer = "officer" // with a passkey of the roster
+	Officer = "officer" // with a passkey of the user list
 	OIDC    = "oidc"    // by an OpenID provider
 )
 
@@ -37,13 +37,13 @@ type Session struct {
 	Kind          string
 	Subject       string   // name of the officer, or subject of the provider
 	Credential    []byte   // ID of the passkey that signed in
-	Entry         [32]byte // digest of the officer's entry on the roster, or of the provider's settings: a change ends the session
-	Roles         string   // of an OIDC user, as JSON; "" for officers, whose roles are on the roster
+	Entry         [32]byte // digest of the officer's entry on the user list, or of the provider's settings: a change revokes the session
+	Roles         string   // of an OIDC user, as JSON; "" for officers, whose roles are on the user list
 	Created       time.Time
 	Seen          time.Time  // to the minute
 	Authenticated time.Time  // last authentication
 	Form          string     // token of its forms
-	Op            audit.OpID // of its entries in the ledger
+	Op            audit.OpID // of its entries in the audit log
 }
 
 // Ended reports whether the session has expired.
@@ -51,7 +51,7 @@ func (s Session) Ended(now time.Time) bool {
 	return now.Sub(s.Seen) >= IdleTimeout || now.Sub(s.Created) >= MaxAge
 }
 
-// EntryDigest covers an officer's entry on the roster and the relying party. A session ends when it changes.
+// EntryDigest covers an officer's entry on the user list and the relying party. A session is revoked when it changes.
 func EntryDigest(r quorum.Roster, o quorum.Officer) ([32]byte, error) {
 	b, err := json.Marshal(o, json.Deterministic(true))
 	if err != nil {
@@ -60,8 +60,8 @@ func EntryDigest(r quorum.Roster, o quorum.Officer) ([32]byte, error) {
 	return audit.Digest("console-entry", append([]byte(r.RPID+"\n"), b...)), nil
 }
 
-// Put stores a session in place of the browser's previous one (zero: none). Ended sessions are removed. If there are too many,
-// for this user or in total, the one idle longest is dropped.
+// Put stores a session in place of the browser's previous session (zero: none). Expired sessions are removed. If there are too many, for
+// this user or in total, the session idle longest is dropped.
 type Put struct {
 	ID       ID
 	Replaces ID
@@ -81,11 +81,10 @@ type Touch struct {
 	At time.Time
 }
 
-// Close ends a session; one that is not there is not an error.
+// Close ends a session; a missing session is not an error.
 type Close struct{ ID ID }
 
-// Spend notes that a challenge was answered. One that was answered before is audit.ErrExists. After Expires it is rejected
-// anyway.
+// Spend notes that a challenge was answered. A challenge that was answered before is audit.ErrExists. After Expires it is rejected anyway.
 type Spend struct {
 	Challenge [32]byte // SHA-256
 	Expires   time.Time
@@ -98,14 +97,13 @@ type View struct{ Name, Query string }
 // MaxViews is how many views one person has at most.
 const MaxViews = 50
 
-// PutView keeps a view of a person, in place of the one with its name. One too many is
-// audit.ErrConflict.
+// PutView keeps a view of a person, in place of the view with its name. A view beyond the limit is audit.ErrConflict.
 type PutView struct {
 	Kind, Subject string // as in [Session]
 	View
 }
 
-// DropView forgets a view; one that is not there is not an error.
+// DropView forgets a view; a missing view is not an error.
 type DropView struct{ Kind, Subject, Name string }
 
 // Projection marks the types as audit.Projection; dbstore applies them.

@@ -16,10 +16,10 @@ import (
 	"chancery/internal/pgptrailer"
 )
 
-// Signatures are those that a request approves. People approve files, but a worker sees signed attributes or a text. So the terms have
-// the root of a Merkle tree (RFC 6962 §2.1), with one leaf for each signature: the part of its message that the file determines.
+// Signatures are the signatures that a request approves. Users approve files, but a worker sees signed attributes or a text. So the terms
+// have the root of a Merkle tree (RFC 6962 §2.1), with one leaf for each signature: the part of its message that the file determines.
 type Signatures struct {
-	Ceiling string `json:"ceiling"` // the entry of the ceilings that lists the versions of the key
+	Ceiling string `json:"ceiling"` // the entry of the signing limits that lists the versions of the key
 	Count   int64  `json:"count"`
 	Root    string `json:"root"` // in hex
 }
@@ -36,7 +36,7 @@ func (s *Signatures) check() error {
 	return nil
 }
 
-// Tree is that of the messages of one request. The zero value is empty.
+// Tree is the Merkle tree of the messages of one request. The zero value is empty.
 type Tree struct {
 	count  int64
 	hashes storedHashes
@@ -70,7 +70,7 @@ func (t *Tree) Add(message []byte) (int64, error) {
 	return index, nil
 }
 
-// Signatures returns the terms for all messages, by the key with that entry of the ceilings.
+// Signatures returns the terms for all messages, by the key with that entry of the signing limits.
 func (t *Tree) Signatures(ceiling string) (*Signatures, error) {
 	root, err := tlog.TreeHash(t.count, t.hashes)
 	if err != nil {
@@ -79,7 +79,7 @@ func (t *Tree) Signatures(ceiling string) (*Signatures, error) {
 	return &Signatures{Ceiling: ceiling, Count: t.count, Root: quorum.HexHash(root)}, nil
 }
 
-// Prove returns the warrant of a request for the message with an index.
+// Prove returns the signed approval of a request for the message with an index.
 func (t *Tree) Prove(w Warrant, index int64) (*Warrant, error) {
 	proof, err := tlog.ProveRecord(t.count, index, t.hashes)
 	if err != nil {
@@ -122,7 +122,7 @@ var (
 	notOfFile = []asn1.ObjectIdentifier{oidSigningTime, {1, 2, 840, 113549, 1, 9, 16, 2, 47}, {1, 2, 840, 113549, 1, 9, 52}}
 )
 
-// splitAttributes returns the DER of those CMS signed attributes that a file determines, and the signing time if there is one.
+// splitAttributes returns the DER of the CMS signed attributes that a file determines, and the signing time if there is one.
 func splitAttributes(message cryptobyte.String) (kept []byte, claimed time.Time, err error) {
 	var set cryptobyte.String
 	if !message.ReadASN1(&set, tag.SET) || !message.Empty() {

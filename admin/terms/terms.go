@@ -1,13 +1,13 @@
-// Package terms has what a signer must know about a request beyond its acts.
+// Package terms holds what a signer must know about a request beyond its acts.
 //
 // The terms are the member "terms" of a request's parameters. Votes sign the digest of the parameters, so they sign the terms too, and
 // the acts stay as the verifiers know them. The server derives the terms, and the officers' own command shows all of them in words. It
 // refuses terms that it does not wholly understand, as commands from before the terms refuse the member itself.
 //
-// A request has terms only once the installation has ceilings, or if it asks for the first ones.
+// A request has terms only once the installation has signing limits, or if it asks for the first ones.
 //
-// Terms change the ceilings, or say which certificates and signatures a request approves. Such a request with its votes is a [Warrant],
-// and a [Judge] compares it with the message that a key is asked to sign.
+// Terms change the signing limits, or say which certificates and signatures a request approves. Such a request with its votes is a
+// [Warrant], and a [Judge] compares it with the message that a key is asked to sign.
 //
 // To add a kind of term, give it a member in [Terms], and a line each in [Terms.Check] and [Terms.Words].
 package terms
@@ -24,19 +24,19 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Terms are those of one request.
+// Terms are the terms of one request.
 type Terms struct {
 	// Ceilings are the entries that come into force with the grant.
 	Ceilings ceiling.Entries `json:"ceilings,omitempty"`
 
-	// Each of these may be signed once, under the request's warrant.
+	// Each of these may be signed once, under the request's signed approval.
 	Certificates []ceiling.Approved `json:"certificates,omitempty"`
 	Signatures   *Signatures        `json:"signatures,omitzero"`
 }
 
 const member = "terms"
 
-// changesCeilings lists the actions whose terms may have ceilings. Only a quorum of the officers decides on any of them.
+// changesCeilings lists the actions whose terms may have signing limits. Only a quorum of the officers decides on any of them.
 var changesCeilings = []string{
 	"set-ceilings", "change-policy", "connect-program", "generate-key", "adopt-key", "import-key", "rotate-key", "make-issuer",
 	"adopt-issuer", "rotate-issuer",
@@ -51,7 +51,7 @@ const (
 // mostCertificates says how many certificates the terms of an action may have.
 var mostCertificates = map[string]int{"make-issuer": 1, "rotate-issuer": 2, "cross-sign": 1, "sign-subordinate": 1, issueCertificate: 1}
 
-// MayChangeCeilings reports whether the terms of an action may have ceilings.
+// MayChangeCeilings reports whether the terms of an action may have signing limits.
 func MayChangeCeilings(action string) bool { return slices.Contains(changesCeilings, action) }
 
 // Check refuses terms that an action may not have, or that this version does not wholly understand.
@@ -151,7 +151,7 @@ func In(parameters []byte) bool {
 	return has
 }
 
-// Without returns parameters as their action reads them. Those that have no terms are returned as they are.
+// Without returns parameters as their action reads them. Parameters that have no terms are returned as they are.
 func Without(parameters []byte) []byte {
 	members := membersOf(parameters)
 	if _, has := members[member]; !has {
@@ -160,7 +160,7 @@ func Without(parameters []byte) []byte {
 
 	delete(members, member)
 	own, err := canonical(members)
-	if err != nil { // they are too long, and their action refuses them
+	if err != nil { // the parameters are too long, and their action refuses them
 		return parameters
 	}
 	return own

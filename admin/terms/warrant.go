@@ -16,8 +16,8 @@ import (
 	"chancery/internal/pgptrailer"
 )
 
-// Grace is how long a warrant outlasts the time for voting on its request. A ceremony may wait for shares, and a requester collects the
-// signatures of a release afterwards.
+// Grace is how long a signed approval outlasts the time for voting on its request. A ceremony may wait for shares, and a requester collects
+// the signatures of a release afterwards.
 const Grace = 24 * time.Hour
 
 // Warrant is the votes for a request with the parameters that they sign. It comes with a message that needs approval.
@@ -39,7 +39,7 @@ type Use struct {
 	Claimed time.Time // the time of signing that the message claims; zero: none
 }
 
-// Judge decides on the messages for which [ceiling.Set.Check] demands a warrant. It keeps nothing, so it cannot know of a replay.
+// Judge decides on the messages for which [ceiling.Set.Check] demands a signed approval. It keeps nothing, so it cannot know of a replay.
 type Judge struct {
 	Ceilings *ceiling.Set
 	Clock    ceiling.Clock
@@ -48,8 +48,8 @@ type Judge struct {
 	OwnKeys  ceiling.OwnKeys
 }
 
-// Check refuses a message that a key is asked to sign, unless the warrant, which may be nil, is for exactly that. The caller must spend
-// the use before the key signs. There is none for a message that turns out to need no warrant.
+// Check refuses a message that a key is asked to sign, unless the signed approval, which may be nil, is for exactly that. The caller must
+// spend the use before the key signs. There is none for a message that turns out to need no signed approval.
 func (j Judge) Check(key string, need ceiling.NeededWarrant, message []byte, w *Warrant) (*Use, error) {
 	why := j.whyNeeded(need, message)
 	if why == "" {
@@ -68,7 +68,7 @@ func (j Judge) Check(key string, need ceiling.NeededWarrant, message []byte, w *
 	return &use, nil
 }
 
-// whyNeeded describes a message that needs a warrant, and returns "" for the two kinds that the server gets for its own keys.
+// whyNeeded describes a message that needs a signed approval, and returns "" for the two kinds that the server gets for its own keys.
 func (j Judge) whyNeeded(need ceiling.NeededWarrant, message []byte) string {
 	switch {
 	case need.Because == ceiling.IsCA:
@@ -99,7 +99,7 @@ func isOfUserID(message []byte) bool {
 func (j Judge) check(key string, need ceiling.NeededWarrant, message []byte, w *Warrant) (Use, error) {
 	isSignature := need.Allowance != nil && need.Allowance.Use == ceiling.Signatures
 
-	// The approvers come from the ceiling, so a request cannot bring its own. They decide on no certificate.
+	// The approvers come from the signing limit, so a request cannot bring its own approvers. They decide on no certificate.
 	var approvers *quorum.Panel
 	if isSignature {
 		approvers = need.Allowance.Approvers
@@ -123,7 +123,7 @@ func (j Judge) check(key string, need ceiling.NeededWarrant, message []byte, w *
 	return j.findSignature(t.Signatures, key, message, w, p.NotBefore)
 }
 
-// verify returns the request of a warrant that is valid now, and that the approvers or else the officers in force have signed.
+// verify returns the request of a signed approval that is valid now, and that the approvers or else the officers in force have signed.
 func (j Judge) verify(w *Warrant, approvers *quorum.Panel) (quorum.Proposal, error) {
 	p, err := quorum.DecodeProposal(w.Votes.Proposal)
 	if err != nil {

@@ -53,7 +53,7 @@ func (b Build) check() error {
 	return rbac.CheckAssignments(b.Roles)
 }
 
-// Mistakes returns what no token can match. A server starts with such a rule all the same, as earlier releases did.
+// Mistakes returns the patterns that no token can match. A server starts with such a rule all the same, as earlier releases did.
 func (b Build) Mistakes() []patterns.Mistake {
 	return (&Role{Claims: b.Claims, Glob: b.Glob}).claimMistakes("claims", JWT)
 }
@@ -115,8 +115,8 @@ func (b Build) admits(t *oidc.Token) error {
 	return nil
 }
 
-// IssuerName returns the issuer in the name of a build. Many CI systems have an issuer for each customer, differing only
-// in the path. Slashes in it are escaped: what follows the first one is the subject, whatever it contains.
+// IssuerName returns the issuer in the name of a build. Many CI systems have an issuer for each customer, differing only in the path.
+// Slashes in it are escaped: what follows the first slash is the subject, whatever it contains.
 func IssuerName(issuer string) (string, error) {
 	u, err := url.Parse(issuer)
 	if err != nil {

@@ -17,8 +17,8 @@ func (c content) origin() *admin.ShortToken {
 
 // Creator returns the creator of an invitation or an external account key, of any kind, with the roles that it has now.
 //
-// What a short token created does not end when that token expires or revokes itself, as a job's token does within minutes. It ends when
-// administrators or officers withdraw the token. Errors: admin.ErrAccessEnded, and those of the storage.
+// What a short token created stays valid when that token expires or revokes itself, as a job's token does within minutes. It becomes
+// invalid when administrators or officers revoke the token. Errors: admin.ErrAccessEnded, and errors from the storage.
 func (s *Service) Creator(ctx context.Context, creator admin.Creator) (admin.Principal, error) {
 	who, err := s.creator(ctx, creator)
 	if _, denied := errors.AsType[*Denial](err); denied || errors.Is(err, admin.ErrUnknownMachine) {

@@ -19,9 +19,9 @@ import (
 // choice is LOGIN or LOGIN/ROLE. If it is empty, the setting signing.workloads comes first, so that a job which it admits keeps its name
 // in policies. Otherwise the job gets the one role of a login that admits it and may sign.
 //
-// Errors: *Denial, *oidc.TokenError, oidc.ErrAway, and those of the storage.
+// Errors: *Denial, *oidc.TokenError, oidc.ErrAway, and errors from the storage.
 func (s *Service) Exchange(ctx context.Context, token, choice string) (*Token, error) {
-	// The unverified issuer only chooses among those that are trusted, so a token cannot make the server fetch keys from elsewhere.
+	// The unverified issuer only chooses among the issuers that are trusted, so a token cannot make the server fetch keys from elsewhere.
 	issuer, err := oidc.IssuerOf(token)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ type loginRole struct {
 
 func (r loginRole) String() string { return r.login.Name + "/" + r.name }
 
-// signerRoles returns those of its grants that allow signing.
+// signerRoles returns the role's grants that allow signing.
 func (r loginRole) signerRoles() []rbac.Assignment {
 	return slices.DeleteFunc(r.login.Roles[r.name].Assignments(), func(a rbac.Assignment) bool { return a.Role != rbac.Signer })
 }

@@ -20,7 +20,7 @@ import (
 type Denial struct {
 	Told      string // to the program. It does not say what was expected, because anyone can try
 	Cause     string // for administrators; "": no more is known
-	Requester string // who it is, if that was proved
+	Requester string // who the caller is, if that was proved
 
 	unproved bool // what the token says about its holder may be forged
 }
@@ -42,7 +42,7 @@ type Proof struct {
 	Client func() (admin.Principal, *x509.Certificate, error)
 }
 
-// LogIn gives a token at the login with that path. Errors: *Denial, oidc.ErrAway, and those of the storage.
+// LogIn gives a token at the login with that path. Errors: *Denial, oidc.ErrAway, and errors from the storage.
 func (s *Service) LogIn(ctx context.Context, path string, p Proof) (*Token, error) {
 	all, err := s.Logins(ctx)
 	if err != nil {
@@ -139,7 +139,7 @@ func (s *Service) byJWT(ctx context.Context, l *Login, p Proof) (content, error)
 		return content{}, wrong
 	}
 
-	// The token records the role's digest, so that it ends when officers change the role.
+	// The token records the role's digest, so that it is revoked when officers change the role.
 	c.Terms = r.digest
 	c.Roles = roleTexts(r.assignments)
 	return c, nil
@@ -176,7 +176,7 @@ func (s *Service) verify(ctx context.Context, l *Login, token string) (*oidc.Tok
 
 const podPointer = "/kubernetes.io/"
 
-// podClaims says where below [podPointer] a service account's token has them (kubernetes.io, "Managing Service Accounts").
+// podClaims says where below [podPointer] a service account's token has the claims (kubernetes.io, "Managing Service Accounts").
 var podClaims = map[string]string{
 	"namespace": "namespace", "account": "serviceaccount/name", "pod": "pod/name", "pod_uid": "pod/uid", "node": "node/name",
 }

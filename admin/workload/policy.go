@@ -46,7 +46,7 @@ func (m Method) TakesJWT() bool { return m == Kubernetes || m == JWT }
 // Login lets programs exchange a credential, such as a Kubernetes or CI token, for a temporary token of Chancery.
 type Login struct {
 	Name  string `json:"-"`
-	Entry uint64 `json:"-"` // that put it into force; 0: it is built in
+	Entry uint64 `json:"-"` // the entry that put the login into force; 0: the login is built in
 
 	// Method is `kubernetes`, `jwt`, `approle` or `cert`. The last two take only `path`, `ttl` and `max_ttl`.
 	Method Method `json:"method"`
@@ -288,7 +288,7 @@ func (l *Login) readRole(name string, r *Role) error {
 		return fmt.Errorf("grants: %w", err)
 	}
 
-	// The digest covers everything by which a token got in and what it was given, so any change of these ends the role's tokens.
+	// The digest covers everything by which a token got in and what it was given, so any change of these revokes the role's tokens.
 	terms, err := json.Marshal([]any{l.Method, l.Issuer, l.Audiences, r}, json.Deterministic(true))
 	if err != nil {
 		return err
@@ -340,10 +340,10 @@ func checkClaims(claims map[string][]string, glob bool) error {
 	return nil
 }
 
-// Matches reports whether a value is one of the patterns, or begins as one that ends in * does.
+// Matches reports whether a value is one of the patterns, or begins like a pattern that ends in *.
 func Matches(list []string, value string) bool { return patterns.FinalStar.MatchAny(list, value) }
 
-// LoginsOf reads the logins of a set of policies, and adds those that are built in: they give a service account only what it has.
+// LoginsOf reads the logins of a set of policies, and adds the logins that are built in: they give a service account only what it has.
 func LoginsOf(set *policy.Set) (all []*Login) {
 	for _, d := range set.Kind(PolicyKind) {
 		l, err := ReadLogin(d.Name, d.JSON)
@@ -394,8 +394,8 @@ func (s *Service) Logins(ctx context.Context) ([]*Login, error) {
 	return all, nil
 }
 
-// Failures returns why logins refuse every program on this node, by their names. It asks issuers for keys that are due, so that a
-// mistake shows before the first program comes, and a cure without one.
+// Failures returns why logins refuse every program on this node, by their names. It asks issuers for keys that are due, so that a mistake
+// shows before the first program comes, and a fix shows without any program.
 func (s *Service) Failures(ctx context.Context) (map[string]error, error) {
 	all, err := s.Logins(ctx)
 	if err != nil {
@@ -427,8 +427,8 @@ func (l *Login) EndedBy(others []*Login) []string {
 	})
 }
 
-// Ended returns the rows that revoke the tokens which a change of policies has ended. Without them, those tokens would work again
-// if the officers undid the change.
+// Ended returns the rows that revoke the tokens which a change of policies has invalidated. Without them, those tokens would work again if
+// the officers undid the change.
 func Ended(before, after *policy.Set) (rows []audit.Projection) {
 	logins := LoginsOf(after)
 	for _, old := range LoginsOf(before) {

@@ -13,7 +13,7 @@ import (
 type Refusal struct {
 	ID        string    `json:"id"` // of the request, as in the answer and the log
 	At        time.Time `json:"at"`
-	Path      string    `json:"path"`      // after /v1/ for logins, tokens and PKI mounts; otherwise the whole
+	Path      string    `json:"path"`      // after /v1/ for logins, tokens and PKI mounts; otherwise the whole path
 	Requester string    `json:"requester"` // "": it proved nothing
 	Address   string    `json:"address"`
 	Told      string    `json:"told"`  // the program

@@ -11,7 +11,7 @@ import (
 	"chancery/admin/patterns"
 )
 
-// Mistakes returns what no token can match.
+// Mistakes returns the patterns that no token can match.
 func (l *Login) Mistakes() []patterns.Mistake {
 	const exactly = "it is compared letter by letter, so write it out"
 	mistakes := slices.Concat(
@@ -30,7 +30,7 @@ func (l *Login) Mistakes() []patterns.Mistake {
 	return mistakes
 }
 
-// The name of a namespace is one label, and that of a service account may have several (kubernetes.io, "Object Names and IDs").
+// The name of a namespace is one label, and the name of a service account may have several (kubernetes.io, "Object Names and IDs").
 var (
 	namespaceForm = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?$`)
 	accountForm   = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
@@ -70,7 +70,7 @@ func whyNoSuchClaim(name string, m Method) string {
 	return ""
 }
 
-// rotatingIssuers are those of EKS, GKE and AKS, where the provider holds the keys. EKS replaces its key every seven days (Amazon EKS
+// rotatingIssuers are the issuers of EKS, GKE and AKS, where the provider holds the keys. EKS replaces its key every seven days (Amazon EKS
 // User Guide, "Fetch signing keys to validate OIDC tokens").
 var rotatingIssuers = []string{
 	"https://oidc.eks.*", "https://oidc-eks.*", "https://container.googleapis.com/*", "https://*.oic.prod-aks.azure.com/*",
@@ -89,5 +89,5 @@ func (l *Login) Warnings() (all []string) {
 	return all
 }
 
-// ReplacesItsKeys reports whether an issuer is that of a managed cluster, whose keys must be fetched.
+// ReplacesItsKeys reports whether an issuer belongs to a managed cluster, whose keys must be fetched.
 func ReplacesItsKeys(issuer string) bool { return patterns.Glob.MatchAny(rotatingIssuers, issuer) }

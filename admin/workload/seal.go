@@ -30,13 +30,13 @@ type content struct {
 	Subject     string              `json:"s,omitzero"` // of a service account: its requester name
 	Credential  string              `json:"m,omitzero"` // of a service account
 	Certificate []byte              `json:"x,omitzero"` // with which it logged in
-	Roles       []string            `json:"r,omitzero"` // it never has more
+	Roles       []string            `json:"r,omitzero"` // the token never has more roles
 	Claims      map[string]string   `json:"c,omitzero"`
 	Marks       []byte              `json:"g"`          // digest of the marks of its scopes at the login
 	Chain       []link              `json:"p"`          // its ancestors, then the token itself
 	Nonce       string              `json:"u,omitzero"` // of a recorded token; it is in no row, so the token cannot be rebuilt from one
 
-	notAfter int64  // when its origin ends; 0: not known
+	notAfter int64  // when its origin expires; 0: not known
 	record   string // the mark that its row must have; "": the MAC suffices
 }
 
@@ -46,7 +46,7 @@ type link struct {
 	Issued  int64  `json:"a"`
 	TTL     int64  `json:"d"` // in seconds: how long it lasts without a renewal, and at most after one
 	EndsBy  int64  `json:"z"`
-	Extends bool   `json:"n,omitzero"` // it can be renewed
+	Extends bool   `json:"n,omitzero"` // the token can be renewed
 }
 
 // ownLink returns the link of the token itself.
@@ -138,7 +138,7 @@ func errForeign() *Denial {
 	return &Denial{Told: "the token was not issued by this CA, or the key that protects tokens has changed", unproved: true}
 }
 
-// open checks the MAC of a token, and returns its content. That is not yet a reason to believe it: see [Service.checkShortToken].
+// open checks the MAC of a token, and returns its content. That is not yet a reason to trust it: see [Service.checkShortToken].
 func (s *Service) open(ctx context.Context, token string) (content, error) {
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(strings.TrimPrefix(token, prefix))
 	hasMAC := err == nil && len(raw) >= sha256.Size

@@ -4,10 +4,10 @@
 // jobs get. The methods AppRole and client certificate authenticate a service account instead. A CI job that signs need not know its
 // login, which [Service.Exchange] finds; that also serves the older setting signing.workloads ([Build]).
 //
-// A token carries its holder and roles under a MAC. If the key of that MAC comes from the HSMs, a login writes nothing. Otherwise
-// the login records the token's hash, so that a copy of the database is not enough to forge a token (see [Secret]). A renewal or
-// a revocation is a row too (see [State]). Every use of a token reads those rows, and checks the token's origin again: the role
-// in force, the service account, the certificate. A withdrawal therefore takes effect on all nodes at once.
+// A token carries its holder and roles under a MAC. If the key of that MAC comes from the HSMs, a login writes nothing. Otherwise the login
+// records the token's hash, so that a copy of the database is not enough to forge a token (see [Secret]). A renewal or a revocation is a
+// row too (see [State]). Every use of a token reads those rows, and checks the token's origin again: the role in force, the service
+// account, the certificate. A revocation therefore takes effect on all nodes at once.
 //
 // Begin with login.go, where a token is issued, and token.go, where it is checked.
 package workload
@@ -26,29 +26,29 @@ import (
 	"chancery/internal/ratelimit"
 )
 
-// Ledger is what the service needs of *audit.Ledger.
+// Ledger has the methods that the service needs from *audit.Ledger.
 type Ledger interface {
 	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
 	Write(ctx context.Context, p ...audit.Projection) error
 }
 
-// Storage reads what the projections have written.
+// Storage reads the rows that the row changes have written.
 type Storage interface {
-	// States returns those of the rows that exist, by ID.
+	// States returns the rows that exist, by ID.
 	States(ctx context.Context, ids []string) (map[string]State, error)
-	// Refusals lists those that are kept, newest first.
+	// Refusals lists the refusals that are kept, newest first.
 	Refusals(ctx context.Context) ([]Refusal, error)
 }
 
-// Machines are the service accounts. Errors: admin.ErrUnknownMachine, or those of the storage.
+// Machines are the service accounts. Errors: admin.ErrUnknownMachine, or errors from the storage.
 type Machines interface {
 	ByToken(ctx context.Context, token string) (admin.Principal, error)
 	ByID(ctx context.Context, id string) (admin.Principal, error)
 	List(ctx context.Context) ([]admin.Machine, error)
-	admin.Creators // of those that did not present a short token
+	admin.Creators // of callers that did not present a short token
 }
 
-// Config is what a [Service] works with.
+// Config holds the dependencies of a [Service].
 type Config struct {
 	Ledger   Ledger
 	Storage  Storage

@@ -17,11 +17,11 @@ import (
 	"chancery/internal/refusal"
 )
 
-// State is what has happened to one token since it was issued, or to a scope. A scope is a set of tokens: all those of a login,
-// of a role, or of a requester.
+// State is what has happened to one token since it was issued, or to a scope. A scope is a set of tokens: all tokens of a login, of a role,
+// or of a requester.
 //
-// The mark of a scope is its generation, as a random value. A token records the marks of its scopes when it is issued, so a new
-// mark ends all tokens that exist. That needs neither a list of the tokens nor a clock.
+// The mark of a scope is its generation, as a random value. A token records the marks of its scopes when it is issued, so a new mark
+// revokes all tokens that exist. That needs neither a list of the tokens nor a clock.
 type State struct {
 	ID      string
 	Mark    string // of a token: [Revoked], its hash (see [Secret.InDatabase]) or ""; of a scope: random
@@ -44,7 +44,7 @@ func (PutState) Projection() {}
 // everything is the scope of all tokens.
 const everything = "*"
 
-// EndAll ends all short tokens.
+// EndAll revokes all short tokens.
 func EndAll() PutState { return endScope(everything) }
 
 func endScope(scope string) PutState {
@@ -71,8 +71,8 @@ func (c content) marksIn(states map[string]State) []byte {
 	return h.Sum(nil)[:12]
 }
 
-// Renew lets a token last for another increment, at most its TTL (0: that). client is the DER of the request's client certificate, or
-// nil. Errors: *refusal.Error, *Denial, and those of the storage.
+// Renew lets a token last for another increment, at most its TTL (0: the TTL). client is the DER of the request's client certificate, or
+// nil. Errors: *refusal.Error, *Denial, and errors from the storage.
 func (s *Service) Renew(ctx context.Context, t *Token, increment time.Duration, client []byte) (*Token, error) {
 	c := t.content
 	if !t.Renewable {
@@ -103,7 +103,7 @@ func (s *Service) Renew(ctx context.Context, t *Token, increment time.Duration, 
 	return s.checkShortToken(ctx, t.Text, c)
 }
 
-// Revoke ends a token and its children. Errors: *refusal.Error, and those of the storage.
+// Revoke revokes a token and its children. Errors: *refusal.Error, and errors from the storage.
 func (s *Service) Revoke(ctx context.Context, t *Token) error {
 	if !t.Short {
 		return refusal.New(refusal.Invalid, "", "only a short token revokes itself; use chancery service-account revoke")
@@ -118,14 +118,14 @@ func (s *Service) Revoke(ctx context.Context, t *Token) error {
 	return nil
 }
 
-// RevokeScope ends the tokens that exist of a login (login:NAME), one of its roles (login:NAME/ROLE), one requester, or all (*). Their
-// holders can log in again. Errors: *refusal.Error, and those of the ledger.
+// RevokeScope revokes the existing tokens of a login (login:NAME), one of its roles (login:NAME/ROLE), one requester, or all (*). Their
+// holders can log in again. Errors: *refusal.Error, and errors from the audit log.
 func (s *Service) RevokeScope(ctx context.Context, by admin.Principal, scope, reason string) error {
 	if audit.Text(reason, 256) != reason || reason == "" {
 		return refusal.New(refusal.BadProposal, "reason", "give a reason, in 1 to 256 bytes of plain text; it is recorded in the audit log")
 	}
 
-	// People copy a scope from a policy, where it ends in a wildcard.
+	// Users copy a scope from a policy, where it ends in a wildcard.
 	scope = strings.TrimSuffix(scope, "/*")
 	if err := s.checkScope(ctx, scope); err != nil {
 		return err

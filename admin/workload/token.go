@@ -23,12 +23,12 @@ type Token struct {
 	Path            string        // of its login, or ""
 	TTL             time.Duration // of a short token, without a renewal
 	Renewable       bool
-	Orphan          bool // it has no parent
+	Orphan          bool // the token has no parent
 
 	content content
 }
 
-// Authenticate finds the holder of a token of any kind. Errors: *Denial, and those of the storage.
+// Authenticate finds the holder of a token of any kind. Errors: *Denial, and errors from the storage.
 func (s *Service) Authenticate(ctx context.Context, text string) (*Token, error) {
 	if IsToken(text) {
 		c, err := s.open(ctx, text)
@@ -86,8 +86,8 @@ func (s *Service) issueFirst(ctx context.Context, c content, life Lifetimes) (*T
 	return s.issueLinked(ctx, c, first)
 }
 
-// issueLinked appends a link to a chain, and returns the token for it. A chain is a token with its ancestors; a child carries its
-// parent's links, so that it ends with any of them.
+// issueLinked appends a link to a chain, and returns the token for it. A chain is a token with its ancestors; a child carries its parent's
+// links, so that it expires or is revoked with any of them.
 func (s *Service) issueLinked(ctx context.Context, c content, next link) (*Token, error) {
 	// The first token records the present marks of its scopes, and its children inherit them. See [State].
 	if len(c.Chain) == 0 {
@@ -117,7 +117,7 @@ func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 // maxSkew is how far the clock of another node may be ahead, in seconds.
 const maxSkew = 300
 
-// checkShortToken returns the holder of a short token whose MAC is valid, unless something has ended the token since it was issued.
+// checkShortToken returns the holder of a short token whose MAC is valid, unless something has invalidated the token since it was issued.
 func (s *Service) checkShortToken(ctx context.Context, text string, c content) (*Token, error) {
 	own := c.ownLink()
 	t := &Token{
@@ -145,8 +145,8 @@ func (s *Service) checkShortToken(ctx context.Context, text string, c content) (
 	return t, nil
 }
 
-// checkState refuses a token that is revoked or expired. Otherwise it returns when the token ends, in seconds since 1970: that is
-// the earliest end of any link in its chain.
+// checkState refuses a token that is revoked or expired. Otherwise it returns when the token expires, in seconds since 1970: that is the
+// earliest expiry of any link in its chain.
 func (s *Service) checkState(ctx context.Context, c content) (ends int64, err error) {
 	ids := c.scopes()
 	for _, l := range c.Chain {
@@ -170,8 +170,8 @@ func (s *Service) checkState(ctx context.Context, c content) (ends int64, err er
 			return 0, deny("the token, or the one that it was made from, was revoked; log in again")
 		}
 
-		// A link lasts for its TTL, or as long as its last renewal says, but never beyond its maximum lifetime. An end more than
-		// one TTL away can only come from a wrong clock.
+		// A link lasts for its TTL, or as long as its last renewal says, but never beyond its maximum lifetime. An expiry more than one TTL
+		// away can only come from a wrong clock.
 		end := min(max(l.Issued+l.TTL, state.Expires), l.EndsBy)
 		if end > now+l.TTL+maxSkew {
 			return 0, deny("the token was issued or renewed while the server's clock was ahead; log in again")
@@ -182,15 +182,15 @@ func (s *Service) checkState(ctx context.Context, c content) (ends int64, err er
 		return 0, deny("the token expired at %s; log in again", time.Unix(ends, 0).UTC().Format(time.RFC3339))
 	}
 
-	// This comes last because the row of a token that has ended is removed, and its holder should learn that it has expired.
+	// This comes last because the row of a token that has expired is removed, and its holder should learn that it has expired.
 	if c.record != "" && states[c.ownLink().ID].Mark != c.record {
 		return 0, errForeign()
 	}
 	return ends, nil
 }
 
-// checkOrigin gives a token its holder, with those of its roles that the origin still gives. Only the kinds of tokens that are listed
-// here exist, and each only while the operator has configured its origin.
+// checkOrigin gives a token its holder, with the roles that the origin still gives. Only the kinds of tokens that are listed here exist,
+// and each only while the operator has configured its origin.
 func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 	c := t.content
 	if c.Login != "" {
@@ -224,7 +224,7 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 	return s.checkCertificate(ctx, c.Certificate)
 }
 
-// narrow returns those of a service account's roles that the token has.
+// narrow returns the roles of a service account that the token has.
 func (c content) narrow(roles []rbac.Assignment) []rbac.Assignment {
 	return slices.DeleteFunc(slices.Clone(roles), func(a rbac.Assignment) bool { return !slices.Contains(c.Roles, a.String()) })
 }
@@ -241,7 +241,7 @@ func (s *Service) checkLogin(ctx context.Context, c content) (path string, err e
 			continue
 		}
 
-		// The token of a pod or job needs its role to be unchanged, and that of a service account only a login for service accounts.
+		// The token of a pod or job needs its role to be unchanged, and the token of a service account only a login for service accounts.
 		roleUnchanged := c.Kind == admin.ByLogin && l.hasRole(c.Role, c.Terms)
 		byRole := roleUnchanged && s.gives(l.Roles[c.Role].assignments, c.Roles)
 		byAccount := c.Kind == admin.ByMachine && !l.Method.TakesJWT()
@@ -314,7 +314,7 @@ func (c content) requester() string {
 	return c.Subject
 }
 
-// Child is what is asked of a child token.
+// Child holds the options for a child token.
 type Child struct {
 	TTL, MaxTTL time.Duration // 0: the parent's
 	Renewable   bool
@@ -324,7 +324,8 @@ type Child struct {
 // maxChain bounds a token with its ancestors.
 const maxChain = 4
 
-// Child makes a token that has no more rights than its parent, and ends with it. Errors: *refusal.Error, and those of the storage.
+// Child makes a token that has no more rights than its parent, and expires or is revoked with it. Errors: *refusal.Error, and errors from
+// the storage.
 func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token, error) {
 	c := parent.content
 	if len(c.Chain) == maxChain {
