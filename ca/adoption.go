@@ -101,7 +101,7 @@ type PutRestoredIssuer struct {
 	CRLThis   time.Time
 	Shards    []uint64  // its shards other than 0
 	Until     time.Time // until when those shards may have unexpired certificates of the predecessor
-	Adoption  *Adoption // nil if it was created in the predecessor ledger
+	Adoption  *Adoption // nil if it was created in the predecessor audit log
 	Cross     []CrossCertificate
 
 	Subordinates []PutSubordinate
@@ -121,7 +121,7 @@ type PutRenewedIssuer struct {
 func (PutRestoredIssuer) Projection() {}
 func (PutRenewedIssuer) Projection()  {}
 
-// LoadedIssuer is what a node knows of an issuer in service. Nothing that it points to may be changed.
+// LoadedIssuer holds a node's view of an issuer in service. Nothing that it points to may be changed.
 type LoadedIssuer struct {
 	Name, KeyName string
 	Parent        string // its own name if no local issuer is above it

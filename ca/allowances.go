@@ -12,9 +12,9 @@ import (
 	"chancery/internal/period"
 )
 
-// This file derives the ceilings of CAs from their policies. A policy that cannot be read allows nothing.
+// This file derives the signing limits of CAs from their policies. A policy that cannot be read allows nothing.
 
-// IssuerFacts are what the ceiling of an issuer depends on, besides policies.
+// IssuerFacts are what the signing limit of an issuer depends on, besides policies.
 type IssuerFacts struct {
 	Name, Key string
 	Top       bool // no issuer here is above it
@@ -22,7 +22,7 @@ type IssuerFacts struct {
 	Offline   bool // its key is on an offline HSM
 }
 
-// Facts lists those of all issuers, by name.
+// Facts lists the facts of all issuers, by name.
 func (reg *Registry) Facts() (all []IssuerFacts) {
 	for _, i := range reg.All() {
 		member, _ := i.key.Offline()
@@ -41,8 +41,8 @@ func settingsIn(set *policy.Set, issuer string) *IssuerSettings {
 	return s
 }
 
-// Allowance returns that of the issuer's key. A closed issuer keeps its own: a rotation closes it only after the ceremony for its
-// successor, and it must work until then.
+// Allowance returns the allowance of the issuer's key. A closed issuer keeps its allowance: a rotation closes it only after the ceremony
+// for its successor, and it must work until then.
 func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
 	usual := issuingCRLValidity
 	switch {
@@ -62,7 +62,7 @@ func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
 	}
 }
 
-// ResponderAllowances returns those of the OCSP keys that issuers name, by these names. versions lists the versions of a key.
+// ResponderAllowances returns the allowances of the OCSP keys that issuers name, by these names. versions lists the versions of a key.
 func ResponderAllowances(set *policy.Set, versions func(key string) []string) map[string]ceiling.Allowance {
 	byKey := map[string]ceiling.Allowance{}
 	for _, d := range set.Kind(IssuerPolicy) {
@@ -92,13 +92,13 @@ func ProfileIn(set *policy.Set, name string) *certprofile.Profile {
 	return p
 }
 
-// ProfileAllowances returns those of every profile, by its name. A profile of CAs has none, because officers vote on each of those.
-// The built-in profiles of features that are off have theirs, because a feature is turned on without a vote.
+// ProfileAllowances returns the allowances of every profile, by its name. A profile of CAs has none, because officers vote on each of those
+// CAs. The built-in profiles of features that are off have allowances too, because a feature is turned on without a vote.
 func ProfileAllowances(set *policy.Set) map[string][]ceiling.Allowance {
 	own := set.Kind(ProfilePolicy)
 	byName := map[string][]ceiling.Allowance{}
 	for _, d := range WithBuiltinProfiles(own) {
-		// The built-in profiles are parsed already, except those to which BuiltinProfiles may have added an approval.
+		// The built-in profiles are parsed already, except the profiles to which BuiltinProfiles may have added an approval.
 		p := certprofile.Builtin()[d.Name]
 		if hasProfile(own, d.Name) || bypassesClientProfiles(d.Name) {
 			p, _ = certprofile.Read(d.Name, d.JSON)
@@ -129,8 +129,8 @@ func boundsOfOwnKeys(p *certprofile.Profile) *ceiling.Certificates {
 	c := p.Bounds()
 	c.OwnKeys = true
 
-	// The other attributes are the issuer's organization, or those that its name constraints demand. Mail programs would take an address
-	// there for a name.
+	// The other attributes are the issuer's organization, or the attributes that its name constraints demand. Mail programs would take an
+	// address there for a name.
 	c.Subject.Deny = []string{ceiling.EmailAttribute + "=*"}
 	title := dn.Name{{Type: dn.CN, Value: ceiling.CommonNameOfKey(p.Purpose, "*")}}
 	c.Subject.Permit = append(certprofile.SubjectRuleTexts(title), "*")
@@ -144,7 +144,7 @@ func boundsOfOwnKeys(p *certprofile.Profile) *ceiling.Certificates {
 }
 
 // withPredecessors adds the issuers whose successors are listed. The request for a rotation replaces an issuer in the profiles, and its
-// ceilings come into force before the successor exists.
+// signing limits come into force before the successor exists.
 func withPredecessors(set *policy.Set, issuers []string) []string {
 	all := slices.Clone(issuers)
 	for _, d := range set.Kind(IssuerPolicy) {
@@ -155,7 +155,8 @@ func withPredecessors(set *policy.Set, issuers []string) []string {
 	return all
 }
 
-// Allowance returns that of the short-lived CAs which the approval covers, for up to a lifetime. It reports false if none can be signed.
+// Allowance returns the allowance of the short-lived CAs which the approval covers, for up to a lifetime. It reports false if none can be
+// signed.
 func (a StandingApproval) Allowance(set *policy.Set, lifetime period.Duration) (ceiling.Allowance, bool) {
 	p := ProfileIn(set, BriefCAProfile)
 	if p == nil || len(a.Permit) == 0 {

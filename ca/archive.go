@@ -10,7 +10,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Archive keeps documents whose digest is in the ledger: drill reports, and lists of certificates to revoke.
+// Archive keeps documents whose digest is in the audit log: drill reports, and lists of certificates to revoke.
 type Archive struct {
 	cfg *Config
 }
@@ -26,9 +26,9 @@ func (PutReport) Projection() {}
 
 // ReportRecord is a stored report.
 type ReportRecord struct {
-	Entry  uint64 // of the ledger
+	Entry  uint64 // of the audit log
 	Issuer string // empty if the document is a list of certificates to revoke
-	Body   []byte // JSON, exactly the bytes whose hash the ledger has
+	Body   []byte // JSON, exactly the bytes whose hash the audit log has
 }
 
 // Keep stores a document, with an entry that has its hash and the fields f. issuer names the issuer that a report is about, and
@@ -45,7 +45,7 @@ func (arc *Archive) Keep(ctx context.Context, issuer string, f audit.Fields, bod
 	return &ReportRecord{Entry: at.Index, Issuer: issuer, Body: body}, nil
 }
 
-// Report finds the document that a ledger entry records, or refuses with [refusal.NotFound].
+// Report finds the document that an audit log entry records, or refuses with [refusal.NotFound].
 func (arc *Archive) Report(ctx context.Context, entry uint64) (*ReportRecord, error) {
 	r, err := arc.cfg.Storage.Issuers.Report(ctx, entry)
 	if errors.Is(err, audit.ErrNotFound) {
@@ -55,7 +55,7 @@ func (arc *Archive) Report(ctx context.Context, entry uint64) (*ReportRecord, er
 		return nil, fmt.Errorf("reading the report of entry %d: %w", entry, err)
 	}
 
-	// The document is an ordinary row, which could have been edited. It is trusted only if the ledger has its digest.
+	// The document is an ordinary row, which could have been edited. It is trusted only if the audit log has its digest.
 	leaf, err := arc.cfg.Ledger.Leaf(ctx, entry)
 	if err != nil {
 		return nil, fmt.Errorf("reading the entry of the report: %w", err)

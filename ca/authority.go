@@ -15,7 +15,7 @@ import (
 	"chancery/internal/gate"
 )
 
-// Keys finds keys of the cluster by name; [hsmstore.Store] is one.
+// Keys finds keys of the cluster by name; [hsmstore.Store] implements it.
 type Keys interface {
 	Key(name string) (*hsmstore.Key, error)
 	// KeyInAnyState also finds a key that cannot sign now.
@@ -26,7 +26,7 @@ type Keys interface {
 	Resume(ctx context.Context, intent uint64, message []byte) (*hsmstore.Operation, error)
 }
 
-// Config is what an [Authority] works with.
+// Config holds the dependencies of an [Authority].
 type Config struct {
 	Keys     Keys
 	Ledger   *audit.Ledger
@@ -45,8 +45,8 @@ type Config struct {
 	// HasCeilings reports whether the officers have approved any. It may be nil.
 	HasCeilings func(ctx context.Context) bool
 
-	// Predecessor is the origin of the ledger from which the issuers were restored, or "". The certificates of that ledger
-	// are not in this database, so they are revoked by presenting the certificate itself.
+	// Predecessor is the origin of the audit log from which the issuers were restored, or "". The certificates of that audit log are not in
+	// this database, so they are revoked by presenting the certificate itself.
 	Predecessor string
 	// Keyless are the CAs that such a restore could not bring back. Their last CRLs are still served.
 	Keyless keyless.Issuers
@@ -65,8 +65,8 @@ type Config struct {
 
 	Nodes admin.Nodes // may be nil
 
-	// CommitWith returns the projections that must commit in one transaction with a [PutCertificate] or [PutCRL], so that a
-	// crash cannot leave one without the other. It runs on the request path, and may be nil.
+	// CommitWith returns the row changes that must commit in one transaction with a [PutCertificate] or [PutCRL], so that a crash cannot
+	// leave one without the other. It runs on the request path, and may be nil.
 	CommitWith func(row audit.Projection) []audit.Projection
 }
 
@@ -82,7 +82,7 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// WithCompanions returns row and the projections that must commit with it.
+// WithCompanions returns row and the row changes that must commit with it.
 func (c *Config) WithCompanions(row audit.Projection) []audit.Projection {
 	if c.CommitWith == nil {
 		return []audit.Projection{row}

@@ -24,7 +24,7 @@ type BlockedKey struct {
 	Leaf   uint64 // the index of the entry that blocked it
 }
 
-// BlockKey commits with an entry that blocks a key; one that is already blocked is unchanged.
+// BlockKey commits with an entry that blocks a key; a key that is already blocked is unchanged.
 type BlockKey struct {
 	SPKI   [32]byte
 	Reason string

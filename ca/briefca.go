@@ -39,8 +39,8 @@ func (h *Hierarchy) PrepareBriefCA(ctx context.Context, approval StandingApprova
 			prof.Name, prof.Requesters)
 	}
 
-	// A key may belong to only one named CA. The random name is that of no other, so the key of a subordinate CA is refused.
-	// The path length is left at 0.
+	// A key may belong to only one named CA. The random name belongs to no other CA, so the key of a subordinate CA is refused. The path
+	// length is left at 0.
 	p, err := h.prepareOutside(ctx, admin.SubordinateParameters{
 		Name:    rand.Text(),
 		Issuer:  h.registry.inPlaceOf(approval.Issuer),

@@ -13,8 +13,8 @@ import (
 // client certificates.
 var clientProfiles = []string{"tls-client", "mtls"}
 
-// bypassesClientProfiles reports whether a built-in profile gives client certificates to anyone who may request certificates, as
-// the [clientProfiles] do. One that lists its requesters is reached only through a provisioner, on which officers vote.
+// bypassesClientProfiles reports whether a built-in profile gives client certificates to anyone who may request certificates, as the
+// [clientProfiles] do. A profile that lists its requesters is reached only through a provisioner, on which officers vote.
 func bypassesClientProfiles(name string) bool {
 	p := certprofile.Builtin()[name]
 	if p == nil || slices.Contains(clientProfiles, name) {

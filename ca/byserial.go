@@ -30,9 +30,9 @@ func ParseSerial(s string) ([]byte, error) {
 	return n.Octets, err
 }
 
-// Certificate finds a certificate of any issuer by its serial in any notation, including one that the issuer signed before it
-// was adopted. If the same digits are the serial of one certificate as a hexadecimal number and of another as a decimal one,
-// it refuses with BadSerial instead of guessing. A serial with the prefix 0x is never decimal.
+// Certificate finds a certificate of any issuer by its serial in any notation, including a certificate that the issuer signed before it was
+// adopted. If the same digits are the serial of one certificate as a hexadecimal number and of another as a decimal number, it refuses with
+// BadSerial instead of guessing. A serial with the prefix 0x is never decimal.
 func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificate, error) {
 	n, err := ReadSerial(text)
 	if err != nil {
@@ -87,8 +87,8 @@ func (inv *Inventory) findBySerial(ctx context.Context, octets []byte) (out []*S
 		foundFor[i] = true
 	}
 
-	// Certificates without a ledger entry are stored apart. Once one of ours has matched, only adopted issuers are searched
-	// for them: our serials are random, so only another CA can have used the same one.
+	// Certificates without an audit log entry are stored apart. Once one of our certificates has matched, only adopted issuers are searched
+	// for them: our serials are random, so only another CA can have used the same serial.
 	issuedHere := len(out) > 0
 	for _, i := range all {
 		worthSearching := !issuedHere || i.adoption != nil
@@ -140,7 +140,7 @@ func (inv *Inventory) Missing(text string) error {
 			"revoke it by sending the certificate itself (chancery cert revoke FILE.pem)", n)
 }
 
-// CertificateByDER finds a certificate by its exact bytes: one that this CA issued, or that an issuer's key signed without an
+// CertificateByDER finds a certificate by its exact bytes: a certificate that this CA issued, or that an issuer's key signed without an
 // entry here, as before a restore.
 func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certificate, error) {
 	notOurs := refusal.New(refusal.NotFound, "certificate", "this CA did not issue that certificate")
@@ -165,7 +165,7 @@ func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certif
 		case bytes.Equal(s.DER, der):
 			return inv.registry.Describe(s), nil
 		case bytes.Equal(c.RawIssuer, i.cert.RawSubject):
-			// It claims this issuer, which gave that serial to a different certificate.
+			// The certificate claims this issuer, which gave that serial to a different certificate.
 			return nil, notOurs
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// checkCovers refuses a certificate that clients would reject because of the issuer's chain (RFC 5280 §6.1): every CA in it must
-// be valid now and for the certificate's whole life, must allow its names and usages, and must not be revoked.
+// checkCovers refuses a certificate that clients would reject because of the issuer's chain (RFC 5280 §6.1): every CA in it must be valid
+// now and for the certificate's whole lifetime, must allow its names and usages, and must not be revoked.
 func (i *Issuer) checkCovers(tmpl *x509.Certificate, names []san.Name) error {
 	chain := i.withAncestors()
 	now := i.registry.cfg.Now()

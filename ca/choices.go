@@ -12,10 +12,10 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Choices are what a requester may ask for beside a CSR. Many appliances keep their key and write a CSR that has only a common
-// name, or names that are of no use. The profile judges chosen names as it judges those of a CSR: nobody has verified them.
+// Choices are what a requester may ask for beside a CSR. Many appliances keep their key and write a CSR that has only a common name, or
+// names that are of no use. The profile evaluates chosen names as it evaluates the names of a CSR: nobody has verified them.
 type Choices struct {
-	Names        []san.Name    // are added to those of the CSR
+	Names        []san.Name    // names that are added to the names of the CSR
 	ReplaceNames bool          // the names of the CSR are left out
 	Lifetime     time.Duration // from now, or from the requested start; 0: as long as the profile allows
 }
@@ -43,8 +43,8 @@ func (r Request) beside() certprofile.Beside {
 	return certprofile.Beside{Names: r.Choices.Names, ReplaceNames: r.Choices.ReplaceNames, Renews: r.Renews}
 }
 
-// Settled returns a request that lists all its names, as its preview has them, if it chose any. Which of a CSR's own are kept
-// beside chosen ones depends on the profile, and officers must not have to work that out.
+// Settled returns a request that lists all its names, as its preview has them, if it chose any. Which of a CSR's own names are kept beside
+// chosen names depends on the profile, and officers must not have to work that out.
 func (r Request) Settled(would *Preview) Request {
 	if len(r.Choices.Names) > 0 {
 		r.Choices.Names = would.Names
@@ -101,7 +101,7 @@ func RequestOf(p admin.IssueParameters) (Request, error) {
 func (r Request) Digest() [32]byte {
 	text := fmt.Sprintf("%s\n%s\n%d\n%d\n%v\n%s", r.Profile, r.Issuer, r.NotBefore.Unix(), r.NotAfter.Unix(), r.Names, r.CSR)
 
-	// Without choices the digest is that of earlier releases, so that a repetition is recognized across an upgrade.
+	// Without choices the digest is the same as in earlier releases, so that a repetition is recognized across an upgrade.
 	if c := r.Choices; c.Any() {
 		text = fmt.Sprintf("%q %t %d\n%s", c.Names, c.ReplaceNames, c.Lifetime, text)
 	}

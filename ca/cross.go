@@ -111,7 +111,7 @@ func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certp
 		return nil, err
 	}
 
-	// Clients build chains by subject and key identifier, so both must be exactly those of the target's own certificate.
+	// Clients build chains by subject and key identifier, so both must exactly match the target's own certificate.
 	p.tmpl.RawSubject = target.cert.RawSubject
 	p.tmpl.SubjectKeyId = target.cert.SubjectKeyId
 	p.givenSubject = target.adoption != nil

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Devices narrows a [Query] to one certificate for each device that has enrolled by EST or SCEP: the one that is neither renewed,
+// Devices narrows a [Query] to one certificate for each device that has enrolled by EST or SCEP: the certificate that is neither renewed,
 // revoked nor dismissed.
 type Devices struct {
 	Accounts []EnrollingAccounts

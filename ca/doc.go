@@ -2,17 +2,17 @@
 //
 // # What it guards
 //
-// Requesters are not trusted. A CSR may be malformed, carry a weak or stolen key, or ask for names and rights that its sender
-// must not have. This package sees to it that an issuer's key signs only what a profile allows and the issuer's chain covers,
-// and that no certificate leaves the server unless the ledger records it, even if the server crashes at any moment.
+// Requesters are not trusted. A CSR may be malformed, carry a weak or stolen key, or ask for names and rights that its sender must not
+// have. This package sees to it that an issuer's key signs only what a profile allows and the issuer's chain covers, and that no
+// certificate leaves the server unless the audit log records it, even if the server crashes at any moment.
 //
 // # Terms
 //
-// An issuer is a CA whose key is in the cluster. A profile says what a kind of certificate contains and who may ask for it.
-// Profiles and the settings of issuers are policies, which officers put into force by vote. A grant (admin.Grant) is the
-// outcome of a vote: it lists acts, each of which can be spent once. The ledger (package audit) is the append-only audit log,
-// and a projection is a change of rows that commits in one transaction with one of its entries. An intent is the write-ahead
-// entry before a signature. One more entry closes it: done, failed, or orphan if an HSM may have signed and nothing was released.
+// An issuer is a CA whose key is in the cluster. A profile says what a kind of certificate contains and who may ask for it. Profiles and
+// the settings of issuers are policies, which officers put into force by vote. A grant (admin.Grant) is the outcome of a vote: it lists
+// acts, each of which can be spent once. The audit log (package audit) is append-only, and a row change is a change of rows that commits in
+// one transaction with one of its entries. An intent is the write-ahead entry before a signature. One more entry closes it: done, failed,
+// or orphan if an HSM may have signed and nothing was released.
 //
 // # Prepare, then Issue
 //
@@ -47,7 +47,7 @@
 // serial. After step 11, a valid and recorded certificate, even if the client got no response. An error in place of a crash
 // closes the intent at once: as an orphan if an HSM may have signed, and otherwise as failed, which revokes nothing.
 //
-// With several nodes, an open intent does not have to wait for a restart: the other nodes close those of a dead node.
+// With several nodes, an open intent does not have to wait for a restart: the other nodes close the intents of a dead node.
 //
 // # Revocation and CRLs
 //
@@ -55,23 +55,23 @@
 // to 11, so a crash only delays it. An issuer's certificates are divided into shards, each with its own CRL. An end
 // entity's key that is revoked as compromised is blocked, which both step 2 and step 11 check. Package revocation tells the rest.
 //
-// # The life of an issuer
+// # The life cycle of an issuer
 //
 // [Hierarchy] prepares the certificates of CAs, and the same Issue signs them. Each needs a grant, which is spent after all
 // checks; short-lived CAs have a standing approval instead. A new issuer is the one exception to the rule of crashes: its TBS
 // bytes are stored with the intent, and the next start signs them under that intent ([Hierarchy.FinishIssuers]), so that
 // there is never a second root. Issuers can also be adopted from another CA, or restored (package adopt).
 //
-// Every node's [Registry] loads the issuers from their rows, and requires each certificate to be for the HSM key that its row
-// names. Officers can cross-certify an issuer, give it a new certificate, and close it in favour of a successor. One that is
-// closed or revoked accepts no requests, but still signs CRLs, which need no vote. One whose CRL is found to be wrong is
-// halted: it signs no certificates until that is replaced.
+// Every node's [Registry] loads the issuers from their rows, and requires each certificate to be for the HSM key that its row names.
+// Officers can cross-certify an issuer, give it a new certificate, and close it in favour of a successor. An issuer that is closed or
+// revoked accepts no requests, but still signs CRLs, which need no vote. An issuer whose CRL is found to be wrong is halted: it signs no
+// certificates until that CRL is replaced.
 //
 // # What it does not defend against
 //
-// Callers authenticate the requester, check roles and validate names: [Request] is believed. Anyone who controls the server's
-// process can bypass this package, and anyone who can write to an unprotected database can forge what callers rely on. See
-// docs/security/model.md. The promises that comments cite as P1 to P15 are listed in docs/security/model.md#the-promises.
+// Callers authenticate the requester, check roles and validate names: [Request] is trusted. Anyone who controls the server's process can
+// bypass this package, and anyone who can write to an unprotected database can forge what callers rely on. See docs/security/model.md. The
+// promises that comments cite as P1 to P15 are listed in docs/security/model.md#the-promises.
 //
 // # Where to begin
 //

@@ -29,8 +29,8 @@ func NewSerial() []byte {
 	return s
 }
 
-// encode runs steps 5 to 7: it generates the serial, encodes the TBSCertificate, and lints it. The bytes that it leaves in
-// p.tbs are those that are recorded, signed and delivered.
+// encode runs steps 5 to 7: it generates the serial, encodes the TBSCertificate, and lints it. The bytes that it leaves in p.tbs are the
+// bytes that are recorded, signed and delivered.
 func (p *Prepared) encode() error {
 	// Step 5: the serial.
 	p.serial = NewSerial()
@@ -69,7 +69,7 @@ func (p *Prepared) encode() error {
 		return err
 	}
 
-	// A recorded issuer is permanent, so its certificate must be one that every later start can load.
+	// A recorded issuer is permanent, so its certificate must be loadable at every later start.
 	if p.newIssuer != nil {
 		if err := CheckLoadable(der, nil); err != nil {
 			return err

@@ -12,8 +12,8 @@ import (
 	"chancery/audit/archive"
 )
 
-// evidence returns what the decision to issue is based on: the caller's facts, followed by those established here. The intent has
-// its digest, and the row that reserves the serial has its text.
+// evidence returns what the decision to issue is based on: the caller's facts, followed by the facts established here. The intent has its
+// digest, and the row that reserves the serial has its text.
 //
 // It leaves out the names, which may be personal data. They are in the certificate and, as they were asked for, in a commitment
 // of the intent.
@@ -54,7 +54,7 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 		return nil, fmt.Errorf("%w: certificate %s was issued elsewhere", audit.ErrNotFound, c.Serial)
 	}
 
-	// A serial without a record is judged below, once the intent has shown whether there should be one.
+	// A serial without a record is evaluated below, once the intent has shown whether there should be one.
 	record, err := inv.storedEvidence(ctx, c)
 	noneStored := errors.Is(err, audit.ErrNotFound) && !errors.Is(err, ErrEvidenceGone)
 	if err != nil && !noneStored {
@@ -107,7 +107,7 @@ func entryOfCertificate(ctx context.Context, read func(context.Context, uint64) 
 	return leaf, err
 }
 
-// storedEvidence returns the record of a certificate's evidence without a look at the ledger.
+// storedEvidence returns the record of a certificate's evidence without a look at the audit log.
 func (inv *Inventory) storedEvidence(ctx context.Context, c *Certificate) ([]byte, error) {
 	i, err := inv.registry.Issuer(c.Issuer)
 	if err != nil {
@@ -120,7 +120,7 @@ func (inv *Inventory) storedEvidence(ctx context.Context, c *Certificate) ([]byt
 	return inv.cfg.Storage.Certificates.Evidence(ctx, i.spki, serial)
 }
 
-// A renewal waits archiveWait for the archive. After it has waited in vain, those of the next archivePause do not ask.
+// A renewal waits archiveWait for the archive. After it has waited in vain, the renewals of the next archivePause do not ask.
 const (
 	archiveWait  = 3 * time.Second
 	archivePause = time.Minute
@@ -184,8 +184,8 @@ func (inv *Inventory) archivedEvidence(ctx context.Context, c *Certificate) (aud
 	}
 }
 
-// personalData returns the values that the intent commits to by a salted hash. They are stored outside the ledger, so that they
-// can be erased.
+// personalData returns the values that the intent commits to by a salted hash. They are stored outside the audit log, so that they can be
+// erased.
 func (p *Prepared) personalData() []audit.Private {
 	return []audit.Private{{Tag: audit.TagAddress, Value: p.req.Client}, {Tag: audit.TagAsked, Value: p.asked}}
 }

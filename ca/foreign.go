@@ -15,7 +15,7 @@ type ForeignCertificate struct {
 	Revoked  *Revocation // nil if it is not revoked
 }
 
-// PutForeign stores certificates that another CA issued. They have no entry in the ledger: only their revocations do.
+// PutForeign stores certificates that another CA issued. They have no entry in the audit log: only their revocations do.
 type PutForeign struct {
 	Issuer       [32]byte // SHA-256 of the issuer's SPKI
 	Certificates []ForeignCertificate
@@ -25,7 +25,7 @@ type PutForeign struct {
 // Projection marks the type as audit.Projection; dbstore applies it.
 func (PutForeign) Projection() {}
 
-// NewPutForeign returns the projection that stores certificates of an issuer, given as the SHA-256 of its SPKI.
+// NewPutForeign returns the row change that stores certificates of an issuer, given as the SHA-256 of its SPKI.
 func NewPutForeign(issuer [32]byte, certificates ...ForeignCertificate) (PutForeign, error) {
 	put := PutForeign{Issuer: issuer, Certificates: certificates}
 	for _, c := range certificates {
@@ -60,10 +60,10 @@ func (s *StoredCertificate) readDER() {
 	}
 }
 
-// CarryRevocation commits with the OpRevoke entry of a serial whose issuance this ledger does not record. It fails with
+// CarryRevocation commits with the OpRevoke entry of a serial whose issuance this audit log does not record. It fails with
 // [ErrAlreadyRevoked] as [RevokeSerial] does.
 //
-// NotAfter is the expiry of the certificate. If only the serial is known, it is that of the issuer's certificate, so that the
+// NotAfter is the expiry of the certificate. If only the serial is known, it is the expiry of the issuer's certificate, so that the
 // revocation cannot leave the CRLs too early.
 type CarryRevocation struct {
 	Issuer   [32]byte // SHA-256 of the issuer's SPKI

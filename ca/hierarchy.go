@@ -4,7 +4,7 @@ package ca
 // what [Authority.Prepare] is to requests, and [Authority.Issue] signs what it has prepared. Officers decide on each, by a grant
 // or by a standing approval.
 //
-// It is in this package because it makes a [Prepared]. If another package could make one, it could skip the checks.
+// It is in this package because it makes a [Prepared]. If another package could make a Prepared, it could skip the checks.
 type Hierarchy struct {
 	cfg       *Config
 	registry  *Registry

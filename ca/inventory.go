@@ -47,17 +47,17 @@ type InventoryRow struct {
 	SPKI      []byte    // SHA-256, of a certificate that another CA issued; otherwise nil
 }
 
-// PutInventory adds the certificates that follow the one with the done entry After, in their order. It is a compare-and-swap: if
+// PutInventory adds the certificates that follow the certificate with the done entry After, in their order. It is a compare-and-swap: if
 // the inventory has advanced in the meantime, it fails with audit.ErrConflict.
 type PutInventory struct {
 	After uint64
 	Rows  []InventoryRow
 }
 
-// Unlisted is what the inventory does not have yet.
+// Unlisted holds the certificates that the inventory does not have yet.
 type Unlisted struct {
 	After        uint64              // done entry of the newest certificate that it has
-	Certificates []StoredCertificate // the next ones, oldest first
+	Certificates []StoredCertificate // the next certificates, oldest first
 	Names        bool                // the substring index still lags behind the inventory
 }
 
@@ -118,8 +118,8 @@ func Lineage(profile string, names []san.Name, subject []byte) [16]byte {
 	return [16]byte(h[:])
 }
 
-// The inventory's writes share the ledger's queue with issuance. So they come in small batches, and while there is a backlog,
-// each is followed by a pause that is inventoryShare times as long as it took.
+// The inventory's writes share the audit log's queue with issuance. So they come in small batches, and while there is a backlog, each is
+// followed by a pause that is inventoryShare times as long as it took.
 const (
 	inventoryBatch = 200
 	inventoryPause = time.Second
@@ -193,7 +193,7 @@ func (inv *Inventory) RunInventory(ctx context.Context) error {
 // Readable returns the scope of the certificates that someone may read.
 func Readable(who admin.Principal) []Scope { return scopesOf(who, rbac.ReadCertificates) }
 
-// Revocable returns the scope of those that someone may revoke.
+// Revocable returns the scope of the certificates that someone may revoke.
 func Revocable(who admin.Principal) []Scope { return scopesOf(who, rbac.RevokeCertificates) }
 
 func scopesOf(who admin.Principal, p rbac.Permission) []Scope {
@@ -213,8 +213,8 @@ func scopesOf(who admin.Principal, p rbac.Permission) []Scope {
 // Page is a part of the certificates that a query finds.
 type Page struct {
 	Certificates []*Certificate // newest first
-	// Next is the Before of the next page, 0 after the last. A page can be short, or empty, and yet have a next one: no
-	// search examines more than it can in a few milliseconds.
+	// Next is the Before of the next page, 0 after the last. A page can be short, or empty, and yet have a next page: no search examines
+	// more than it can in a few milliseconds.
 	Next int64
 }
 
@@ -225,7 +225,7 @@ func ParseNext(s string) (int64, error) {
 		return n, err
 	}
 
-	// Our certificates have positive positions, and those of other CAs are far below 0. Nothing lies between.
+	// Our certificates have positive positions, and the certificates of other CAs are far below 0. Nothing lies between.
 	if n <= 0 && n > -1<<61 {
 		return n, fmt.Errorf("%d is not a valid position", n)
 	}
@@ -347,8 +347,8 @@ func (inv *Inventory) Describe(rows []StoredCertificate) []*Certificate {
 	return p.Certificates
 }
 
-// Renewal is a certificate's predecessor and successor: the nearest ones with the same names and profile. Serials in
-// lower-case hex, "" if there is none. One that was revoked before the certificate expired is not its successor.
+// Renewal is a certificate's predecessor and successor: the nearest certificates with the same names and profile. Serials in lower-case
+// hex, "" if there is none. A certificate that was revoked before the certificate expired is not its successor.
 type Renewal struct {
 	Renews    string
 	RenewedBy string

@@ -19,10 +19,10 @@ import (
 // ErrSpent means that a Prepared was already issued.
 var ErrSpent = errors.New("this prepared certificate was already issued")
 
-// Issue has a prepared certificate signed and recorded: steps 8 to 11 of the package comment. When it returns a certificate, its
-// row and its done entry are durable, together with the caller's projections. After an error nothing was released. If the intent
-// had been recorded, the serial is used up, and if an HSM may have signed it is revoked too. That includes a call that got no
-// answer, but not one that the worker refused, or that the HSM rejected as a fault of the key (hsmstore/sign.go).
+// Issue has a prepared certificate signed and recorded: steps 8 to 11 of the package comment. When it returns a certificate, its row and
+// its done entry are durable, together with the caller's row changes. After an error nothing was released. If the intent had been recorded,
+// the serial is used up, and if an HSM may have signed it is revoked too. That includes a call that got no answer, but not a call that the
+// worker refused, or that the HSM rejected as a fault of the key (hsmstore/sign.go).
 //
 // The errors are:
 //   - a [*refusal.Error] if the issuer expired or was revoked, or the key was blocked, since Prepare
@@ -53,8 +53,8 @@ func (a *Authority) Issue(ctx context.Context, p *Prepared, with Projections) (*
 	return a.signAndCommit(ctx, op, p, with.Done)
 }
 
-// signAndCommit runs steps 9 to 11 under an intent that is already recorded, and closes that intent whatever happens. If the
-// ledger cannot be written, package hsmstore closes it later.
+// signAndCommit runs steps 9 to 11 under an intent that is already recorded, and closes that intent whatever happens. If the audit log
+// cannot be written, package hsmstore closes it later.
 func (a *Authority) signAndCommit(
 	ctx context.Context, op *hsmstore.Operation, p *Prepared, with []audit.Projection,
 ) (*Certificate, error) {
@@ -98,8 +98,8 @@ func (a *Authority) signAndCommit(
 		return nil, fmt.Errorf("checking certificate %s against its issuer: %w", p.Serial(), err)
 	}
 
-	// Step 11: the done entry, the certificate's row and the caller's rows commit in one transaction, so the database has the
-	// certificate if and only if the ledger records it (P3).
+	// Step 11: the done entry, the certificate's row and the caller's rows commit in one transaction, so the database has the certificate
+	// if and only if the audit log records it (P3).
 	row := PutCertificate{
 		Issuer:    p.issuer.spki,
 		Serial:    p.serial,
@@ -161,7 +161,7 @@ func (a *Authority) signAndCommit(
 	return c, nil
 }
 
-// parent returns the certificate whose key verifies the new one: the issuer's, or self for a root.
+// parent returns the certificate whose key verifies the new certificate: the issuer's, or self for a root.
 func (p *Prepared) parent(self *x509.Certificate) *x509.Certificate {
 	if p.issuer.cert == nil {
 		return self
@@ -171,9 +171,8 @@ func (p *Prepared) parent(self *x509.Certificate) *x509.Certificate {
 
 // commitIntent records the intent of a certificate, and returns the operation that may sign it.
 //
-// If the serial is taken, the certificate is encoded and linted again with a new one. That is not possible if the caller brings
-// projections of its own, because they may name the discarded serial. The caller then gets [ErrSerialTaken], and must prepare
-// again.
+// If the serial is taken, the certificate is encoded and linted again with a new serial. That is not possible if the caller brings row
+// changes of its own, because they may name the discarded serial. The caller then gets [ErrSerialTaken], and must prepare again.
 func (a *Authority) commitIntent(ctx context.Context, p *Prepared, with Projections) (*hsmstore.Operation, error) {
 	for try := 1; ; try++ {
 		// The serial is reserved in the intent's transaction, so no two certificates of an issuer are ever signed with the same

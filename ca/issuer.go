@@ -22,7 +22,7 @@ type Issuer struct {
 	externalChain []*Issuer          // the CAs above it that have no key here, nearest first
 	limits        *certpath.CA       // the constraints of its certificate
 	unusable      error              // why its constraints, or those above it, cannot be applied; it then signs only CRLs
-	selfSigned    bool               // its certificate is that of a root, as opposed to one that an external CA signed
+	selfSigned    bool               // its certificate is a root certificate, and was not signed by an external CA
 	revoked       atomic.Bool        // its certificate is revoked; it then signs only CRLs
 	*issuerState
 }
@@ -33,7 +33,7 @@ type issuerState struct {
 	shard           openShard                      // where new certificates go
 	settingsInForce atomic.Pointer[IssuerSettings] // nil if the defaults apply
 
-	earlierCRLs bool // it had CRLs when this node started
+	earlierCRLs bool // the issuer had CRLs when this node started
 }
 
 // IsTop reports whether no local issuer is above it.
@@ -42,7 +42,7 @@ func (i *Issuer) IsTop() bool { return i.parent == i.name }
 // SignedElsewhere reports whether it is the top of a hierarchy here, and an intermediate of another CA.
 func (i *Issuer) SignedElsewhere() bool { return len(i.externalChain) > 0 && !i.selfSigned }
 
-// Name returns its name in the ledger and in URLs.
+// Name returns the issuer's name in the audit log and in URLs.
 func (i *Issuer) Name() string { return i.name }
 
 // Parent returns the name of the issuer that signed its certificate, or its own if no local issuer is above it.
@@ -85,9 +85,9 @@ func (i *Issuer) KeyAwayOnRecord() bool {
 		return false
 	}
 
-	// "Lost" follows from the rows that say which HSMs hold a key. Anyone who can write to the database could forge those, and
-	// so keep revocations off the CRL unnoticed (P4). The ledger must therefore confirm the loss: only a replacement of the
-	// HSMs loses a key, and it also stops that key.
+	// "Lost" follows from the rows that say which HSMs hold a key. Anyone who can write to the database could forge those, and so keep
+	// revocations off the CRL unnoticed (P4). The audit log must therefore confirm the loss: only a replacement of the HSMs loses a key,
+	// and it also stops that key.
 	stopped := i.key.State() != hsmstore.KeyUsable
 	return stopped && i.key.CreationEntry() < i.registry.cfg.Ledger.Replaced()
 }

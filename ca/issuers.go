@@ -16,15 +16,15 @@ type IssuerInfo struct {
 	ExternalParent    string   // the subject of the external CA that signed its certificate, if one did
 	Above             [][]byte // with ExternalParent, the certificates above it, nearest first
 	DER               []byte   // its certificate
-	Entry             uint64   // the done entry of its certificate, or 0 if this ledger did not issue that
-	Default           bool     // it signs requests that name no issuer
+	Entry             uint64   // the done entry of its certificate, or 0 if this audit log did not issue the certificate
+	Default           bool     // the issuer signs requests that name no issuer
 	Adopted           bool     // another CA program made its certificate; even as a root it signs requests
 	Revoked, Halted   bool
 	Lost              bool      // its key was lost with the HSMs
-	Closed            bool      // it issues no more certificates
-	LastEnds          time.Time // if it is closed, when its last certificate expires; zero if it issued none
+	Closed            bool      // the issuer issues no more certificates
+	LastEnds          time.Time // if the issuer is closed, when its last certificate expires; zero if it issued none
 	Ends              time.Time // when the first certificate of its chain expires
-	Profile           string    // the profile of its certificate, or "" if another CA or ledger issued that
+	Profile           string    // the profile of its certificate, or "" if another CA or audit log issued the certificate
 	Successor         string    // see [IssuerSettings]
 	Last              bool      // see [IssuerSettings]
 	Unusable          string    // why its constraints cannot be applied, so that it signs only CRLs; normally ""
@@ -88,7 +88,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 		info.Cross = i.cross
 		reg.mu.RUnlock()
 
-		// An issuer's certificate is stored among those of its parent. An adopted or restored issuer has no such row.
+		// An issuer's certificate is stored among the certificates of its parent. An adopted or restored issuer has no such row.
 		if up, err := reg.Issuer(i.parent); err == nil {
 			s, err := reg.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
 			if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -106,7 +106,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 	return out, nil
 }
 
-// lastExpiry returns when the last certificate of an issuer expires, excluding those of its OCSP responder.
+// lastExpiry returns when the last certificate of an issuer expires, excluding the certificates of its OCSP responder.
 func (i *Issuer) lastExpiry(ctx context.Context) (last time.Time, err error) {
 	shards, err := i.registry.cfg.Storage.CRLs.CRLs(ctx, i.spki)
 	if err != nil {
@@ -126,7 +126,7 @@ func (i *Issuer) lastExpiry(ctx context.Context) (last time.Time, err error) {
 	return last, nil
 }
 
-// defaultIssuer returns the issuer for requests that name none: the one that officers chose, or the configured one.
+// defaultIssuer returns the issuer for requests that name none: the issuer that officers chose, or the configured issuer.
 func (reg *Registry) defaultIssuer(ctx context.Context) (string, error) {
 	r, err := reg.rules(ctx)
 	if err != nil {

@@ -54,9 +54,9 @@ func (k *keyCerts) forget() {
 	k.cert = nil
 }
 
-// CertificateFor returns the current certificate of a key of the cluster, such as the document key's under the profile
-// "document-signing". If there is none, or it is revoked, or less than a third of its validity is left, it has a new one issued,
-// with the same checks and the same [Authority.Issue] as any other.
+// CertificateFor returns the current certificate of a key of the cluster, such as the document key's under the profile "document-signing".
+// If there is none, or it is revoked, or less than a third of its validity is left, it has a new certificate issued, with the same checks
+// and the same [Authority.Issue] as any other.
 func (a *Authority) CertificateFor(ctx context.Context, key, profile string) (*Certificate, error) {
 	return a.certificateFor(ctx, "", key, profile)
 }
@@ -83,7 +83,7 @@ func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile str
 	return a.CertificateOfOwnKey(ctx, issuer, k, profile)
 }
 
-// OwnKey is a key of the cluster, or one that the server has generated in software and keeps to itself.
+// OwnKey is a key of the cluster, or a key that the server has generated in software and keeps to itself.
 type OwnKey interface {
 	Name() string
 	Purpose() audit.Purpose
@@ -95,8 +95,8 @@ type OwnKey interface {
 
 // CertificateOfOwnKey is [Authority.CertificateFor] by a certain issuer, and also for a key in software.
 func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k OwnKey, profile string) (*Certificate, error) {
-	// A compromise blocks the key, but may leave it another certificate, such as the one before a renewal. It must not go on signing
-	// files with that.
+	// A compromise blocks the key, but may leave it another certificate, such as the one before a renewal. It must not go on signing files
+	// with that certificate.
 	if signsFiles(k.Purpose()) {
 		if err := a.checkBlocked(ctx, "key", k.SPKIHash(), nil); err != nil {
 			return nil, err
@@ -148,7 +148,7 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 	if err == nil {
 		c = a.Registry.Describe(stored)
 
-		// A certificate below a revoked CA is useless. Unless the caller insists on that issuer, another may sign a new one.
+		// A certificate below a revoked CA is useless. Unless the caller insists on that issuer, another issuer may sign a new certificate.
 		if c.Cut && issuer == "" {
 			c = nil
 		}
@@ -183,7 +183,7 @@ func (c *Certificate) usableAt(now time.Time) bool {
 	return valid && c.hasLoadedIssuer()
 }
 
-// hasLoadedIssuer reports whether the chain is known. That of a certificate from a root is empty.
+// hasLoadedIssuer reports whether the chain is known. The chain of a certificate from a root is empty.
 func (c *Certificate) hasLoadedIssuer() bool { return c.Issuer != "" }
 
 // CheckCertificateOfOwnKey returns the error that [Authority.CertificateOfOwnKey] would meet before it signs. It issues nothing.
@@ -252,8 +252,8 @@ func (a *Authority) certifyKey(ctx context.Context, issuer string, key OwnKey, p
 	return a.Issue(ctx, p, Projections{})
 }
 
-// CertifyLike gives the new version of a rotated key, which signs caller-supplied data, a certificate like that of the previous
-// version: with the same issuer (or its successor), profile, subject and names. It expires no later than that one, so that a
+// CertifyLike gives the new version of a rotated key, which signs caller-supplied data, a certificate like the certificate of the previous
+// version: with the same issuer (or its successor), profile, subject and names. It expires no later than that certificate, so that a
 // rotation is not a renewal. It returns audit.ErrNotFound if the key has ever had a certificate.
 func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certificate) (*Certificate, error) {
 	k, err := a.cfg.Keys.Key(key)
@@ -261,7 +261,7 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 		return nil, err
 	}
 
-	// A key gets such a certificate only once. Otherwise one that was revoked would come back.
+	// A key gets such a certificate only once. Otherwise a certificate that was revoked would come back.
 	had, err := a.cfg.Storage.Keys.KeyCertified(ctx, k.SPKIHash())
 	if err != nil {
 		return nil, fmt.Errorf("looking for certificates of key %s: %w", key, err)
@@ -284,14 +284,14 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 func (a *Authority) renewalIsDue(ctx context.Context, c *Certificate, issuer string, now time.Time) bool {
 	switch {
 	case now.Before(c.NotBefore) || now.After(c.NotAfter):
-		// One that is not valid yet was issued while the clock had run ahead.
+		// A certificate that is not valid yet was issued while the clock had run ahead.
 		return true
 	case !c.EndsWithIssuer:
 		return !now.Before(renewAt(c))
 	}
 
-	// It ends with its issuer, and a new one from the same issuer would end no later. So it is renewed as soon as there is an
-	// issuer that lasts longer, and not before.
+	// The certificate expires with its issuer, and a new certificate from the same issuer would expire no later. So it is renewed as soon
+	// as there is an issuer that lasts longer, and not before.
 	prof, err := a.Registry.profileFor(ctx, c.Profile, certprofile.ClusterKeys)
 	if err != nil {
 		return false

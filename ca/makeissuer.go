@@ -21,13 +21,13 @@ import (
 
 // IssuerSpec describes an issuer to be created.
 type IssuerSpec struct {
-	Name       string // its name in the ledger and in URLs
+	Name       string // its name in the audit log and in URLs
 	Profile    string // such as "root" or "issuing"
 	KeyName    string // a key of the cluster with the purpose issuer
 	Subject    pkix.Name
 	RawSubject []byte                   // DER, in place of Subject; see [certprofile.SubjectDER]
 	Parent     string                   // the name of the issuer that signs, which for a root is its own
-	Limits     *certprofile.Constraints // name constraints in addition to those of the profile, or nil
+	Limits     *certprofile.Constraints // name constraints in addition to the constraints of the profile, or nil
 }
 
 // PrepareIssuer is [Authority.Prepare] for the certificate of a new issuer. The grant must allow the act. It is spent last, so

@@ -15,8 +15,8 @@ import (
 // Soon is how long before expiry a certificate counts as expiring.
 const Soon = 14 * day
 
-// Matches reports whether a certificate matches the terms of a query and is within its scope. It must agree with the SQL of the
-// storage layer, which it replaces for the few certificates that are not in the inventory yet. Those are taken not to have been
+// Matches reports whether a certificate matches the terms of a query and is within its scope. It must agree with the SQL of the storage
+// layer, which it replaces for the few certificates that are not in the inventory yet. These certificates are taken not to have been
 // renewed.
 func (q *Query) Matches(c *Certificate) bool {
 	if !inScope(q.Within, c.Issuer, c.Profile) {

@@ -36,7 +36,7 @@ func readNameLimits(text []byte) (l NameLimits, err error) {
 	return l, nil
 }
 
-// NameLimitsIn returns those of a set of policies. If they cannot be read, they allow no name that a host has (RFC 2606 §2).
+// NameLimitsIn returns the name limits of a set of policies. If they cannot be read, they allow no name that a host has (RFC 2606 §2).
 func NameLimitsIn(set *policy.Set) NameLimits {
 	d, has := set.Find(ServerPolicy, NamesDocument)
 	if !has {
@@ -50,7 +50,7 @@ func NameLimitsIn(set *policy.Set) NameLimits {
 	return limits
 }
 
-// NameLimits returns those that were in force when the registry last read the policies.
+// NameLimits returns the name limits that were in force when the registry last read the policies.
 func (reg *Registry) NameLimits() NameLimits {
 	if r := reg.inForce.Load(); r != nil {
 		return r.nameLimits
@@ -69,7 +69,7 @@ func (l NameLimits) Outside(names []san.Name) (foreign san.Name, has bool) {
 	return san.Name{}, false
 }
 
-// checkNameLimits refuses a foreign name before the ceilings would, so that previews and requests for approval meet the limits too.
+// checkNameLimits refuses a foreign name before the signing limits would, so that previews and requests for approval meet the limits too.
 func (reg *Registry) checkNameLimits(ctx context.Context, p *Prepared) error {
 	r, err := reg.rules(ctx)
 	if err != nil {

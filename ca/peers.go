@@ -9,14 +9,14 @@ import (
 	"chancery/audit"
 )
 
-// peerIssuers watches the ledger for signs that another node has changed the issuers. It only wakes [Registry.Follow], which
-// reads the issuers from their rows.
+// peerIssuers watches the audit log for signs that another node has changed the issuers. It only wakes [Registry.Follow], which reads the
+// issuers from their rows.
 type peerIssuers struct {
 	begun   map[uint64]bool // the open intents of certificates that officers granted; used only by observe
 	changed chan struct{}   // signals that such an intent was closed, or that an issuer was adopted or renewed
 }
 
-// observe is called for each entry of another node, in order. The ledger's sequencer calls it, so it must not block.
+// observe is called for each entry of another node, in order. The audit log's sequencer calls it, so it must not block.
 func (f *peerIssuers) observe(index uint64, l audit.Leaf) {
 	if l.Op == audit.OpIssuerAdopt || l.Op == audit.OpIssuerRenew {
 		f.notify()

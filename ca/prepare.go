@@ -69,8 +69,8 @@ func (p *Prepared) NotBefore() time.Time { return p.tmpl.NotBefore }
 // NotAfter returns the last second of validity.
 func (p *Prepared) NotAfter() time.Time { return p.tmpl.NotAfter }
 
-// Identity returns the names and subject attributes by which the certificate would identify its holder. It leaves out those that
-// the profile puts into every certificate.
+// Identity returns the names and subject attributes by which the certificate would identify its holder. It leaves out the values that the
+// profile puts into every certificate.
 func (p *Prepared) Identity() ([]san.Name, dn.Name, error) {
 	names := slices.DeleteFunc(slices.Clone(p.names), func(n san.Name) bool { return slices.Contains(p.profile.FixedAccounts(), n) })
 	if p.tmpl.RawSubject == nil {
@@ -85,8 +85,8 @@ func (p *Prepared) Identity() ([]san.Name, dn.Name, error) {
 	return names, subject.Filter(chosen), nil
 }
 
-// Admit is the first step of [Authority.Prepare]: it finds the profile, and checks that the requester may ask for it. It needs no CSR,
-// so a protocol can ask it before a client has proved its names. Errors: a [*refusal.Error], or those of the database.
+// Admit is the first step of [Authority.Prepare]: it finds the profile, and checks that the requester may ask for it. It needs no CSR, so a
+// protocol can ask it before a client has proved its names. Errors: a [*refusal.Error], or errors from the database.
 func (a *Authority) Admit(ctx context.Context, r Request) (*certprofile.Profile, error) {
 	prof, err := a.Registry.profileFor(ctx, r.Profile, certprofile.Requests)
 	if err != nil {
@@ -136,7 +136,7 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 		return nil, err
 	}
 
-	// No CPU is spent on a certificate that the HSMs or the ledger have no room for.
+	// No CPU is spent on a certificate that the HSMs or the audit log have no room for.
 	if mayTryLater {
 		if err := is.key.CheckLoad(hsmstore.ClassAPI); err != nil {
 			return nil, err
@@ -358,7 +358,7 @@ func (p *Prepared) checkEntitled() error {
 		return nil
 	}
 
-	// Names that the caller verified are vouched for. Those that a registration officer merely typed in are not.
+	// Names that the caller verified are vouched for. Names that a registration officer merely typed in are not.
 	typedIn := r.OverrideNames && !r.Vouched
 	vouched := r.Names != nil && !typedIn
 
@@ -419,7 +419,7 @@ func (a *Authority) checkKeyUse(ctx context.Context, prof *certprofile.Profile, 
 // fillTemplate sets p.tmpl from the profile, the request and the issuer. The caller adds the subject.
 func (a *Authority) fillTemplate(p *Prepared, spki []byte) error {
 	prof := p.profile
-	parent := p.issuer.cert // nil if the certificate is that of a new root
+	parent := p.issuer.cert // nil if the certificate belongs to a new root
 
 	from, err := a.decideValidity(p)
 	if err != nil {
@@ -470,7 +470,7 @@ func (a *Authority) fillTemplate(p *Prepared, spki []byte) error {
 		return err
 	}
 
-	// The distribution point ties the certificate to one CRL shard for its whole life.
+	// The distribution point ties the certificate to one CRL shard for its whole lifetime.
 	if parent != nil {
 		t.AuthorityKeyId = parent.SubjectKeyId
 		t.IssuingCertificateURL = []string{a.issuerURL(p.issuer.name)}

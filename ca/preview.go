@@ -16,8 +16,8 @@ type Preview struct {
 	Notices []string // lints that would be in the evidence as notices
 }
 
-// Preview runs steps 2 to 7 of [Authority.Prepare], and neither signs nor stores anything. json is a draft of the profile, or nil
-// for the one in force under that name. A fault of the request or of the profile is a [*refusal.Error].
+// Preview runs steps 2 to 7 of [Authority.Prepare], and neither signs nor stores anything. json is a draft of the profile, or nil for the
+// profile in force under that name. A fault of the request or of the profile is a [*refusal.Error].
 func (a *Authority) Preview(ctx context.Context, name string, json []byte, r Request) (*Preview, error) {
 	prof, err := a.Registry.draftOrActive(ctx, name, json)
 	if err != nil {

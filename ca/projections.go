@@ -44,9 +44,9 @@ type PutIssuer struct {
 	DER     []byte
 }
 
-// RevokeSerial commits with the entry of a revocation. A serial without a certificate fails with audit.ErrNotFound. One that is
-// already revoked fails with [ErrAlreadyRevoked], unless the new revocation replaces the old: see [Revocation.Replaces]. At is then
-// kept, except that of a hold.
+// RevokeSerial commits with the entry of a revocation. A serial without a certificate fails with audit.ErrNotFound. A serial that is
+// already revoked fails with [ErrAlreadyRevoked], unless the new revocation replaces the old: see [Revocation.Replaces]. At is then kept,
+// except the time of a hold.
 type RevokeSerial struct {
 	Issuer [32]byte
 	Serial []byte
@@ -56,7 +56,7 @@ type RevokeSerial struct {
 	Since       time.Time `json:",omitzero"` // see [Revocation]
 	ListedUntil time.Time `json:",omitzero"` // CRLs list it until then; zero: until the certificate expires
 
-	// Known is the certificate, if the caller has just read it from the storage. It is not read again under the ledger's lock.
+	// Known is the certificate, if the caller has just read it from the storage. It is not read again under the audit log's lock.
 	Known *KnownCertificate `json:"-"`
 }
 
@@ -66,7 +66,7 @@ type KnownCertificate struct {
 	Parsed *x509.Certificate
 }
 
-// ReleaseSerial commits with the release entry: the hold of a certificate ends. One that is not on hold fails with
+// ReleaseSerial commits with the release entry: the hold of a certificate ends. A certificate that is not on hold fails with
 // audit.ErrConflict.
 type ReleaseSerial struct {
 	Issuer [32]byte
@@ -74,8 +74,8 @@ type ReleaseSerial struct {
 }
 
 // BeginCRL commits with the intent of a CRL, and is what keeps several nodes from issuing CRLs out of order. It fails with
-// audit.ErrConflict unless the number is above that of all the issuer's CRLs (RFC 5280 §5.2.3), and thisUpdate is after that of
-// the shard's last CRL. The second rule is waived if that CRL is dated ahead of the intent. A delta CRL has the number and
+// audit.ErrConflict unless the number is above the numbers of all the issuer's CRLs (RFC 5280 §5.2.3), and thisUpdate is after the
+// thisUpdate of the shard's last CRL. The second rule is waived if that CRL is dated ahead of the intent. A delta CRL has the number and
 // thisUpdate of the newest complete CRL.
 type BeginCRL struct {
 	Issuer [32]byte
@@ -89,10 +89,10 @@ type PutCRL struct {
 	Base       *audit.CRLBase // the base of a delta CRL; nil for a complete CRL
 	Delta      bool           // a delta CRL follows this complete one; otherwise the last delta CRL is deleted
 	Number     uint64
-	Covers     uint64 // it has every revocation in the ledger's entries below this index
+	Covers     uint64 // the CRL has every revocation in the audit log's entries below this index
 	ThisUpdate time.Time
 	NextUpdate time.Time
-	Renew      time.Time // when the next one is due even if nothing changes; [Never] once the shard's certificates have expired
+	Renew      time.Time // when the next CRL is due even if nothing changes; [Never] once the shard's certificates have expired
 	DER        []byte
 }
 
@@ -132,7 +132,7 @@ type IssuerRecord struct {
 	Adoption  *Adoption
 	Cross     []CrossCertificate
 
-	Subordinates []PutSubordinate // that it has signed, oldest first
+	Subordinates []PutSubordinate // the subordinate CAs that it has signed, oldest first
 }
 
 // CRLKey names a CRL.
@@ -145,7 +145,7 @@ type CRLRecord struct {
 	Number     uint64    // this and the following fields describe the last CRL that was committed; 0 if there is none yet
 	ThisUpdate time.Time
 	NextUpdate time.Time
-	Covers     uint64 // ledger size that it covers
+	Covers     uint64 // audit log size that it covers
 	Renew      time.Time
 	Base       audit.CRLBase // of a delta CRL
 	DER        []byte        // nil in lists
@@ -167,7 +167,7 @@ type RevokedSerial struct {
 	Reason Reason
 	At     time.Time
 	Since  time.Time // see [Revocation]
-	Leaf   uint64    // the index of the ledger entry that records it
+	Leaf   uint64    // the index of the audit log entry that records it
 }
 
 // Query selects certificates, newest first.

@@ -38,8 +38,8 @@ type unloadedIssuer struct {
 	err error
 }
 
-// loadRegistry reads the issuers at startup. One that does not load is set aside and raises an alarm, because no stored object
-// may keep the server from starting (P13).
+// loadRegistry reads the issuers at startup. An issuer that does not load is set aside and raises an alarm, because no stored object may
+// keep the server from starting (P13).
 func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry, error) {
 	reg := &Registry{cfg: cfg, onChange: onChange, issuers: map[string]*Issuer{}, crlWanted: make(chan struct{}, 1)}
 	reg.unloaded = map[string]unloadedIssuer{}
@@ -94,7 +94,7 @@ func (i *Issuer) LoadRevoked(ctx context.Context) error {
 		return fmt.Errorf("issuer %s: %w", i.name, err)
 	}
 
-	// An adopted issuer at the top has no parent here, and the serial of its certificate may equal one that it has issued itself.
+	// An adopted issuer at the top has no parent here, and the serial of its certificate may equal a serial that it has issued itself.
 	mayBeNamesake := i.IsTop() && i.adoption != nil
 	revoked := state.Revoked != nil && !mayBeNamesake
 	if revoked && i.revoked.CompareAndSwap(false, true) {
@@ -280,7 +280,7 @@ func (reg *Registry) Describe(s *StoredCertificate) *Certificate {
 		c.Adopted = found.adoption != nil
 	}
 
-	// Without an entry in this ledger, there is nothing that a receipt could prove.
+	// Without an entry in this audit log, there is nothing that a receipt could prove.
 	if c.Predecessor {
 		return c
 	}
@@ -309,9 +309,9 @@ func (i *Issuer) chainRevoked() bool {
 	return true
 }
 
-// IssuerOfUnrecorded finds, by the signature, the issuer of a certificate that has no row here. Such a certificate was issued
-// before a restore or an adoption, or in a period that was lost when the database was rolled back. It returns nil for CA
-// certificates and for those that have expired and that no CRL would list.
+// IssuerOfUnrecorded finds, by the signature, the issuer of a certificate that has no row here. Such a certificate was issued before a
+// restore or an adoption, or in a period that was lost when the database was rolled back. It returns nil for CA certificates and for
+// certificates that have expired and that no CRL would list.
 func (reg *Registry) IssuerOfUnrecorded(c *x509.Certificate) *Issuer {
 	if c.IsCA || crlentry.ListedUntil(c).Before(reg.cfg.Now()) {
 		return nil

@@ -28,11 +28,11 @@ type OCSPIssuer struct {
 	SPKI        [32]byte
 	Certificate *x509.Certificate
 	Settings    OCSPSettings // with the defaults filled in
-	Inherited   bool         // it signed before this ledger began, so an unknown serial may be one of its certificates
+	Inherited   bool         // the issuer signed before this audit log began, so an unknown serial may be one of its certificates
 }
 
-// OCSPIssuers lists the issuers that have OCSP enabled, as of the last [Registry.Refresh]. One that has expired can certify
-// no responder, and is left out.
+// OCSPIssuers lists the issuers that have OCSP enabled, as of the last [Registry.Refresh]. An issuer that has expired can certify no
+// responder, and is left out.
 func (reg *Registry) OCSPIssuers() (out []OCSPIssuer) {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
@@ -45,7 +45,7 @@ func (reg *Registry) OCSPIssuers() (out []OCSPIssuer) {
 	return out
 }
 
-// Refresh reads the settings in force. After an error, known reports whether earlier ones are at hand.
+// Refresh reads the settings in force. After an error, known reports whether earlier settings are at hand.
 func (reg *Registry) Refresh(ctx context.Context) (known bool, err error) {
 	_, err = reg.rules(ctx)
 	return reg.inForce.Load() != nil, err

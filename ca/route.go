@@ -58,7 +58,7 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 		return route, err
 	}
 
-	// A template may add certificate policies, so only the usages can be judged in advance.
+	// A template may add certificate policies, so only the usages can be evaluated in advance.
 	if p.Template != "" {
 		return route, path.AllowsUsages(always)
 	}
@@ -114,8 +114,8 @@ func (reg *Registry) ServingIssuer(ctx context.Context, name string) (string, er
 	return reg.inPlaceOf(name), nil
 }
 
-// ChainWithRoot returns the chain that comes with an issuer's certificates, and the root at its end. Each certificate is signed by
-// the next, and there is one root, as clients of Vault's API require. While a new root is being distributed, that is the old one.
+// ChainWithRoot returns the chain that comes with an issuer's certificates, and the root at its end. Each certificate is signed by the
+// next, and there is one root, as clients of Vault's API require. While a new root is being distributed, that is the old root.
 func (reg *Registry) ChainWithRoot(name string) ([][]byte, error) {
 	is, err := reg.Issuer(name)
 	if err != nil {

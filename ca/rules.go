@@ -136,19 +136,19 @@ func (reg *Registry) rules(ctx context.Context) (*rules, error) {
 	}
 }
 
-// readRules parses a set of policies. One that another version of the program wrote and this one cannot read does not affect
-// the others.
+// readRules parses a set of policies. A policy that another version of the program wrote and this version cannot read does not affect the
+// others.
 func (reg *Registry) readRules(set *policy.Set) *rules {
 	r := &rules{set: set, profiles: maps.Clone(certprofile.Builtin()), unread: map[string]error{}}
 	if set != nil {
 		for _, d := range WithBuiltinProfiles(set.Kind(ProfilePolicy)) {
-			// The built-in profiles are parsed already, except those to which BuiltinProfiles may have added an approval.
+			// The built-in profiles are parsed already, except the profiles to which BuiltinProfiles may have added an approval.
 			if d.Version == 0 && !bypassesClientProfiles(d.Name) {
 				continue
 			}
 
-			// If the officers' version cannot be read, the profile is unavailable. It must not fall back to a built-in one of the
-			// same name, which may allow more.
+			// If the officers' version cannot be read, the profile is unavailable. It must not fall back to a built-in profile of the same
+			// name, which may allow more.
 			p, err := certprofile.Read(d.Name, d.JSON)
 			if err != nil {
 				reg.cfg.Log.Error("a profile in force cannot be read by this version", "profile", d.Name, "version", d.Version, "err", err)
@@ -266,8 +266,8 @@ func (reg *Registry) Profiles(ctx context.Context) ([]*certprofile.Profile, erro
 	return all, nil
 }
 
-// IssuerFor returns the name of the issuer that would sign a request for a profile. Callers need it to check a role that is
-// limited to some issuers. If no issuer would sign, it returns the requested name, or else that of the configured issuer.
+// IssuerFor returns the name of the issuer that would sign a request for a profile. Callers need it to check a role that is limited to some
+// issuers. If no issuer would sign, it returns the requested name, or else the name of the configured issuer.
 func (reg *Registry) IssuerFor(ctx context.Context, profile, issuer string) string {
 	if p, err := reg.profileFor(ctx, profile, certprofile.Requests); err == nil {
 		if is, err := reg.issuerFor(p, reg.inPlaceOf(issuer)); err == nil {
@@ -277,7 +277,7 @@ func (reg *Registry) IssuerFor(ctx context.Context, profile, issuer string) stri
 	return cmp.Or(issuer, reg.cfg.Issuer)
 }
 
-// issuerFor chooses the signing issuer: the one asked for, or the profile's first, or the default.
+// issuerFor chooses the signing issuer: the issuer asked for, or the profile's first, or the default.
 func (reg *Registry) issuerFor(p *certprofile.Profile, name string) (*Issuer, error) {
 	if len(p.Issuers) == 0 {
 		if r := reg.inForce.Load(); name == "" && r != nil {

@@ -15,8 +15,8 @@ import (
 // MaxSameKey bounds the certificates that are listed for a compromised key. Revoking the key itself reaches all of them.
 const MaxSameKey = 1000
 
-// SameKey finds the other certificates that have the key of c and are valid or on hold: of all issuers, and those that were
-// imported from other CAs. Anyone who has stolen the key can use them all.
+// SameKey finds the other certificates that have the key of c and are valid or on hold: of all issuers, and certificates that were imported
+// from other CAs. Anyone who has stolen the key can use them all.
 func (inv *Inventory) SameKey(ctx context.Context, c *Certificate) (out []*Certificate, err error) {
 	cert, err := certfile.Parse(c.DER)
 	if err != nil {

@@ -56,7 +56,7 @@ type CRLSettings struct {
 const (
 	issuingCRLValidity = 24 * time.Hour
 	rootCRLValidity    = 30 * day
-	offlineCRLValidity = 180 * day // officers have half of this to activate the member
+	offlineCRLValidity = 180 * day // officers have half of this to activate the HSM
 	minCRLValidity     = 5 * time.Minute
 	maxCRLValidity     = 366 * day
 	defaultShardSize   = 10_000
@@ -136,7 +136,7 @@ const (
 	defaultOCSPValidity = 24 * time.Hour
 	minOCSPValidity     = time.Minute
 	maxOCSPValidity     = 10 * day
-	defaultLive         = 10 // each is two ledger entries: a day-long flood adds about 1.7 million
+	defaultLive         = 10 // each live response is two audit log entries: a day-long flood adds about 1.7 million
 	maxLive             = 10_000
 )
 

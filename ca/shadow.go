@@ -19,9 +19,9 @@ type Shadow struct {
 	Differs []certprofile.Difference // fields that would differ
 }
 
-// Shadow asks what a profile would make of a request for the key, names and subject of a certificate that another CA issued.
-// Nothing is signed or stored. json is a draft of the profile, or nil for the one in force under that name. If the certificate or
-// the profile cannot be read, the error is a [*refusal.Error].
+// Shadow asks what a profile would make of a request for the key, names and subject of a certificate that another CA issued. Nothing is
+// signed or stored. json is a draft of the profile, or nil for the profile in force under that name. If the certificate or the profile
+// cannot be read, the error is a [*refusal.Error].
 func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer string, der []byte) (Shadow, error) {
 	prof, err := a.Registry.draftOrActive(ctx, name, json)
 	if err != nil {
@@ -53,7 +53,7 @@ func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer
 	return Shadow{}, err
 }
 
-// draftOrActive finds the profile of a preview: json, or the one in force under that name.
+// draftOrActive finds the profile of a preview: json, or the profile in force under that name.
 func (reg *Registry) draftOrActive(ctx context.Context, name string, json []byte) (*certprofile.Profile, error) {
 	if json == nil {
 		return reg.profileFor(ctx, name, certprofile.Requests)

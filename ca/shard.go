@@ -18,8 +18,8 @@ type openShard struct {
 // OpenShard returns the shard that new certificates are put into.
 func (i *Issuer) OpenShard() uint64 { return i.shard.number.Load() }
 
-// nextShard returns the shard for the next certificate. When the shard is full the CRL loop opens another one, by issuing its
-// first CRL: until that exists, this one stays in use.
+// nextShard returns the shard for the next certificate. When the shard is full the CRL loop opens another shard, by issuing its first CRL:
+// until that exists, this shard stays in use.
 func (i *Issuer) nextShard() uint64 {
 	if i.shard.room.Add(-1) == 0 {
 		i.registry.RequestCRL()
@@ -62,8 +62,8 @@ type wrongCRLs struct {
 	shards map[uint64]bool
 }
 
-// MarkCRL notes whether the sweeper, which verifies the ledger and the CRLs in the background, has found the CRL of a shard
-// wrong. It reports whether the issuer was halted before, and whether it is now.
+// MarkCRL notes whether the sweeper, which verifies the audit log and the CRLs in the background, has found the CRL of a shard wrong. It
+// reports whether the issuer was halted before, and whether it is now.
 func (i *Issuer) MarkCRL(shard uint64, wrong bool) (before, now bool) {
 	w := &i.wrong
 	w.mu.Lock()
@@ -81,7 +81,7 @@ func (i *Issuer) MarkCRL(shard uint64, wrong bool) (before, now bool) {
 	return before, len(w.shards) > 0
 }
 
-// Halted reports whether one of its CRLs is wrong. It then signs no certificates.
+// Halted reports whether one of the issuer's CRLs is wrong. It then signs no certificates.
 func (i *Issuer) Halted() bool { return len(i.WrongCRLs()) > 0 }
 
 // WrongCRLs returns the shards whose CRLs the sweeper found wrong.

@@ -32,8 +32,8 @@ func (a *Authority) StandIn(ctx context.Context, name, successor string) (*Stand
 		cert = like.cert
 	}
 
-	// The stand-in has a state of its own, so its decisions take no room in the real issuer's CRL shard, and it is neither
-	// revoked nor halted if that one is.
+	// The stand-in has a state of its own, so its decisions take no room in the real issuer's CRL shard, and it is neither revoked nor
+	// halted if the real issuer is.
 	is := &Issuer{
 		registry:      a.Registry,
 		name:          cmp.Or(successor, name),

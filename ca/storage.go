@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Storage reads what the projections of this package have committed.
+// Storage reads the rows that the row changes of this package have committed.
 type Storage struct {
 	Issuers      IssuerRows
 	Certificates CertificateRows
@@ -19,7 +19,7 @@ type IssuerRows interface {
 	Issuers(ctx context.Context) ([]IssuerRecord, error)
 	// ForeignRevocations counts the revocations that were imported for an issuer that is about to be adopted.
 	ForeignRevocations(ctx context.Context, issuer [32]byte) (int, error)
-	// Report finds the report of a ledger entry, or returns audit.ErrNotFound.
+	// Report finds the report of an audit log entry, or returns audit.ErrNotFound.
 	Report(ctx context.Context, entry uint64) (*ReportRecord, error)
 	// Reports lists the entries that record reports on an issuer, newest first.
 	Reports(ctx context.Context, issuer string, limit int) ([]uint64, error)
@@ -38,7 +38,7 @@ type CertificateRows interface {
 	SerialState(ctx context.Context, issuer [32]byte, serial []byte) (SerialState, error)
 	// Evidence returns the record of what a certificate is based on, audit.ErrNotFound if none was kept, or [ErrEvidenceGone].
 	Evidence(ctx context.Context, issuer [32]byte, serial []byte) ([]byte, error)
-	// ArchivedEntries returns how many entries of the ledger are in the archive.
+	// ArchivedEntries returns how many entries of the audit log are in the archive.
 	ArchivedEntries(ctx context.Context) (uint64, error)
 	// Repeated finds the request that was made with an idempotency key since a time, or returns audit.ErrNotFound.
 	Repeated(ctx context.Context, key [32]byte, since time.Time) (*Repeated, error)
@@ -88,12 +88,12 @@ type InventoryRows interface {
 
 // CRLRows reads CRLs, their shards, and what belongs on them.
 type CRLRows interface {
-	// Revocations returns the revocations of a shard that CRLs must still list at the given time, and the size of
-	// the ledger. Both come from one snapshot, so the list is complete up to that size.
+	// Revocations returns the revocations of a shard that CRLs must still list at the given time, and the size of the audit log. Both come
+	// from one snapshot, so the list is complete up to that size.
 	Revocations(ctx context.Context, issuer [32]byte, shard uint64, at time.Time) (covers uint64, revoked []RevokedSerial, err error)
-	// Released returns the holds of a shard that were released between two ledger sizes.
+	// Released returns the holds of a shard that were released between two audit log sizes.
 	Released(ctx context.Context, issuer [32]byte, shard, from, to uint64) ([]RevokedSerial, error)
-	// LastCertificate returns when the last certificate of a shard expires, or zero if there is none. It ignores those of the
+	// LastCertificate returns when the last certificate of a shard expires, or zero if there is none. It ignores the certificates of the
 	// profile but.
 	LastCertificate(ctx context.Context, issuer [32]byte, shard uint64, but string) (time.Time, error)
 	// DueCRLs lists the complete CRLs that must be reissued: something was revoked or released since, the time to renew them
@@ -108,7 +108,7 @@ type CRLRows interface {
 	// OpenShard returns the newest shard of an issuer that has a CRL, and how many serials
 	// are in it, counted up to limit.
 	OpenShard(ctx context.Context, issuer [32]byte, limit int) (shard uint64, n int, err error)
-	// ShardEnds returns until when the CRL of a shard may have to list one of its serials, including those that were reserved and
-	// never issued.
+	// ShardEnds returns until when the CRL of a shard may have to list one of its serials, including serials that were reserved and never
+	// issued.
 	ShardEnds(ctx context.Context, issuer [32]byte, shard uint64) (time.Time, error)
 }

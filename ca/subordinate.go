@@ -29,12 +29,12 @@ type PutSubordinate struct {
 // Projection marks the type as audit.Projection; dbstore applies it.
 func (PutSubordinate) Projection() {}
 
-// Subordinate is a certificate of a CA whose key is elsewhere. What that CA signs is not in the ledger.
+// Subordinate is a certificate of a CA whose key is elsewhere. What that CA signs is not in the audit log.
 type Subordinate struct {
 	Name, Parent string
 	Cert         *x509.Certificate
 	Revoked      *Revocation
-	Renewed      bool // another certificate of that name is not revoked, and ends later
+	Renewed      bool // another certificate of that name is not revoked, and expires later
 }
 
 // Serial returns the serial in lower-case hex.
@@ -71,7 +71,7 @@ func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err e
 	return all, nil
 }
 
-// IsSubordinate reports whether a name is that of a CA whose key is elsewhere.
+// IsSubordinate reports whether a name belongs to a CA whose key is elsewhere.
 func IsSubordinate(ctx context.Context, rows IssuerRows, name string) (bool, error) {
 	recs, err := rows.Issuers(ctx)
 	if err != nil {
@@ -138,8 +138,8 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 		return nil, err
 	}
 
-	// Name constraints come from the approved parameters, never from the CSR. Dropping those of the CSR silently would make a
-	// CA that can do more than it asked for.
+	// Name constraints come from the approved parameters, never from the CSR. Dropping the constraints of the CSR silently would make a CA
+	// that can do more than it asked for.
 	if req.Constrained && prof.Constraints == nil {
 		return nil, refusal.New(refusal.BadCSR, "csr.nameConstraints",
 			"it asks for name constraints, which are not copied; give them as permit and deny, for the officers to see")

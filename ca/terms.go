@@ -26,8 +26,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// This file says before a vote what a certificate will have, for the terms of its request. The board asks again at the grant, and
-// cancels a request whose answer has changed. So the answers depend on the request and its profile, and not on the time.
+// This file says before a vote what a certificate will have, for the terms of its request. The approvals service asks again at the grant,
+// and cancels a request whose answer has changed. So the answers depend on the request and its profile, and not on the time.
 
 // IssuerTerms describes the certificate that [Hierarchy.PrepareIssuer] or [Hierarchy.PrepareRollover] will make for an issuer. If that
 // does not exist yet, its key will have the algorithm. The caller adds who signs.
@@ -173,8 +173,8 @@ func KeyInTerms(csr []byte) (string, error) {
 	return quorum.HexHash(sha256.Sum256(spki)), nil
 }
 
-// underCeilings returns a profile as it applies to requests. Once there are ceilings, each certificate with a sensitive usage needs a
-// warrant, and so the officers' approval.
+// underCeilings returns a profile as it applies to requests. Once there are signing limits, each certificate with a sensitive usage needs a
+// signed approval, and so the officers' approval.
 func (reg *Registry) underCeilings(ctx context.Context, p *certprofile.Profile) *certprofile.Profile {
 	mayChange := !p.Approval && p.For(certprofile.Requests) && p.HasSensitiveUsage()
 	if !mayChange || reg.cfg.HasCeilings == nil || !reg.cfg.HasCeilings(ctx) {

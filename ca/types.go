@@ -38,13 +38,13 @@ type Request struct {
 	// Renews is the certificate of this CA that its holder is renewing, or nil. Its names, subject and lifetime are kept.
 	Renews *x509.Certificate
 
-	// Requester is the pseudonym that the ledger records: "acme:<account>", "api:admin-token" or "machine:<name>/<owner>".
+	// Requester is the pseudonym that the audit log records: "acme:<account>", "api:admin-token" or "machine:<name>/<owner>".
 	Requester string
 	// Through is the provisioner that admitted the requester, if any. A profile may list it in place of the requester.
 	Through string
-	// Client is the address of the requester, if known. The ledger holds only a commitment to it.
+	// Client is the address of the requester, if known. The audit log holds only a commitment to it.
 	Client string
-	// AccountKeysChecked says that the caller has already compared the key with those of ACME accounts.
+	// AccountKeysChecked says that the caller has already compared the key with the keys of ACME accounts.
 	AccountKeysChecked bool
 	// Patient says that the request waits for its turn under overload, because it cannot simply be repeated.
 	Patient bool
@@ -65,7 +65,7 @@ type Projections struct {
 
 // Certificate is an issued certificate.
 type Certificate struct {
-	Serial    string // lower-case hex, no leading zeros stripped: as in the ledger
+	Serial    string // lower-case hex, no leading zeros stripped: as in the audit log
 	Issuer    string // name of the issuer
 	Profile   string
 	DER       []byte
@@ -74,7 +74,7 @@ type Certificate struct {
 	NotAfter  time.Time
 	Names     []san.Name
 	Requester string
-	Done      uint64 // the index of the ledger entry that records the issuance
+	Done      uint64 // the index of the audit log entry that records the issuance
 	Receipt   audit.Receipt
 	Revoked   *Revocation // nil unless it is revoked or on hold
 	Renewed   bool        // a later certificate has the same names and profile; set only in search results
@@ -84,15 +84,15 @@ type Certificate struct {
 	// profile says.
 	EndsWithIssuer bool
 
-	// Predecessor says that this ledger does not record its issuance: it comes from the ledger before a restore, or from
-	// another CA. Only what follows from DER is known, and of some that another CA revoked, only Serial and NotAfter.
+	// Predecessor says that this audit log does not record its issuance: it comes from the audit log before a restore, or from another CA.
+	// Only what follows from DER is known, and of some certificates that another CA revoked, only Serial and NotAfter.
 	Predecessor bool
 
 	// Adopted says that its issuer was adopted from another CA.
 	Adopted bool
 
-	// Unrecorded says that a key of this CA signed it although the ledger has no entry of that, as happens when the database
-	// is rolled back. It can be revoked, but is never reported as good.
+	// Unrecorded says that a key of this CA signed it although the audit log has no entry of that, as happens when the database is rolled
+	// back. It can be revoked, but is never reported as good.
 	Unrecorded bool
 
 	// Namesakes are other issuers that have a certificate with the same serial; set only for a lookup by serial.
@@ -203,8 +203,8 @@ var basicConstraintsOID = []byte{6, 3, 0x55, 0x1d, 0x13}
 // for an extension that is not critical, the second for a critical one.
 var notCAValues = [][]byte{{4, 2, 0x30, 0}, {1, 1, 0xff, 4, 2, 0x30, 0}}
 
-// EndEntity returns a refusal unless c is known to be an end-entity certificate, which can be revoked without the officers.
-// It refuses the certificates of CAs, and those of which only the serial is known.
+// EndEntity returns a refusal unless c is known to be an end-entity certificate, which can be revoked without the officers. It refuses the
+// certificates of CAs, and certificates of which only the serial is known.
 func (c *Certificate) EndEntity() error {
 	if len(c.DER) == 0 {
 		return refusal.New(refusal.NotFound, "serial",

@@ -19,7 +19,7 @@ const briefBackdate = 30 * time.Second
 // clientSkew is how far a client's clock may be ahead, when the client adds a lifetime to its own time and asks for that end.
 const clientSkew = time.Minute
 
-// decideValidity returns the certificate's notBefore, and sets p.life to the time from then to its end.
+// decideValidity returns the certificate's notBefore, and sets p.life to the time from then to its expiry.
 //
 // What a request asks for counts from now, or from the later start that it names. The backdating and the inclusive last second
 // are the CA's own doing, and are not taken from it.
@@ -92,7 +92,7 @@ func (p *Prepared) decideStart(now time.Time) (time.Time, error) {
 	return start, nil
 }
 
-// checkEnd refuses an exact end that has passed, or that is further away than the profile allows.
+// checkEnd refuses an exact expiry time that has passed, or that is further away than the profile allows.
 func (p *Prepared) checkEnd(end, countsFrom time.Time) error {
 	const field = "not_after"
 	if p.req.Choices.Lifetime != 0 {
@@ -178,7 +178,7 @@ const shortenedFact = "shortened-from"
 func (a *Authority) lifetimeToRenew(ctx context.Context, old *x509.Certificate) (time.Duration, error) {
 	life := old.NotAfter.Sub(old.NotBefore) + time.Second
 
-	// Only a certificate that ends together with a CA can have been shortened, so most renewals need not read the evidence.
+	// Only a certificate that expires together with a CA can have been shortened, so most renewals need not read the evidence.
 	if !a.Registry.mayBeChainEnd(old.NotAfter) {
 		return life, nil
 	}

@@ -57,8 +57,8 @@ func readWitnessed(text []byte) (WitnessedKeys, error) {
 	return keys, nil
 }
 
-// WitnessedKeysIn returns those that a set of policies lists. If the document cannot be read there are none. The ceilings then keep
-// their witnesses until officers approve a request that says otherwise.
+// WitnessedKeysIn returns the keys that a set of policies lists. If the document cannot be read there are none. The signing limits then
+// keep their witnesses until officers approve a request that says otherwise.
 func WitnessedKeysIn(set *policy.Set) WitnessedKeys {
 	d, _ := set.Find(ServerPolicy, WitnessedDocument)
 	keys, _ := readWitnessed(d.JSON)

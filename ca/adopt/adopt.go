@@ -1,7 +1,7 @@
-// Package adopt takes over issuers and their certificates from another CA, or from the ledger of a backup.
+// Package adopt takes over issuers and their certificates from another CA, or from the audit log of a backup.
 //
-// It signs nothing. It checks what is brought and appends entries to the ledger. Package ca then reads the rows that committed
-// with them, as it does for the entries of another node.
+// It signs nothing. It checks what is brought and appends entries to the audit log. Package ca then reads the rows that committed with
+// them, as it does for the entries of another node.
 //
 // # Adoption
 //
@@ -15,16 +15,14 @@
 //
 // So a crash can leave entries about an issuer that does not exist yet, but never an issuer with an incomplete CRL.
 //
-// The certificates above an adopted issuer have no key here and are not issuers. They are stored with it, and their digest is in
-// the entry. Its old certificates belong to shard 0, whose CRL also names their old URLs. A renewal under an external root is a
-// separate act (renew.go) that keeps shards, CRL numbers and settings; the previous certificate and its chain become a
-// cross-certificate.
+// The certificates above an adopted issuer have no key here and are not issuers. They are stored with it, and their digest is in the entry.
+// Its old certificates belong to shard 0, whose CRL also names their old URLs. A renewal under an external root is a separate operation
+// (renew.go) that keeps shards, CRL numbers and settings; the previous certificate and its chain become a cross-certificate.
 //
 // # Restore
 //
-// [RestoreIssuers] writes the issuers of a backup into a new ledger. They keep their certificates and revocations, and their CRL
-// numbers start from the clock. The certificates that they issued earlier have no rows, so one that is to be revoked must be
-// presented.
+// [RestoreIssuers] writes the issuers of a backup into a new audit log. They keep their certificates and revocations, and their CRL numbers
+// start from the clock. The certificates that they issued earlier have no rows, so a certificate that is to be revoked must be presented.
 package adopt
 
 import (
@@ -55,7 +53,7 @@ type Service struct {
 	renewing sync.Mutex // held while an issuer's certificate is replaced
 }
 
-// New returns the service for the registry of an authority. cfg is what that authority was made with.
+// New returns the service for the registry of an authority. cfg is the configuration of that authority.
 func New(registry *ca.Registry, cfg ca.Config) *Service {
 	s := &Service{
 		registry: registry, keys: cfg.Keys, ledger: cfg.Ledger, storage: cfg.Storage, keyless: cfg.Keyless, log: cfg.Log, now: cfg.Now,

@@ -20,12 +20,11 @@ import (
 	"chancery/internal/refusal"
 )
 
-// ImportRequest asks to import certificates that were signed elsewhere with the key of an issuer, or of one that is to be
-// adopted.
+// ImportRequest asks to import certificates that were signed elsewhere with the key of an issuer, or of an issuer that is to be adopted.
 type ImportRequest struct {
-	Issuer       string // its name, or that of its key
+	Issuer       string // the name of the issuer or of its key
 	Certificates []ca.ForeignCertificate
-	Evidence     [32]byte // SHA-256 of the record that lists them
+	Evidence     [32]byte // SHA-256 of the record that lists the certificates
 	DryRun       bool     // only check
 	Requester    string
 	Client       string
@@ -34,7 +33,7 @@ type ImportRequest struct {
 // ImportResult is the outcome of an [ImportRequest].
 type ImportResult struct {
 	Kept    int // certificates, including those already known
-	Revoked int // newly revoked; in a dry run, those that would be
+	Revoked int // newly revoked; in a dry run, the certificates that would be
 	Already int // were already revoked
 	Refused []ImportRefusal
 }
@@ -123,7 +122,7 @@ type signer struct {
 	public  crypto.PublicKey
 }
 
-// signerOf finds the key of an issuer, or of one that is to be adopted.
+// signerOf finds the key of an issuer, or of an issuer that is to be adopted.
 func (s *Service) signerOf(name string) (signer, error) {
 	if is, err := s.issuer(name); err == nil {
 		return signer{keyName: is.KeyName, spki: is.SPKI, subject: is.Certificate.RawSubject, public: is.Certificate.PublicKey}, nil
@@ -175,8 +174,8 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 		return bad("serial", "it must be positive and at most 20 bytes (RFC 5280 §4.1.2.2)")
 	}
 
-	// A bare serial must not replace a certificate that was imported earlier, nor shorten its life, which would take its
-	// revocation off the CRL too soon.
+	// A bare serial must not replace a certificate that was imported earlier, nor shorten its lifetime, which would take its revocation off
+	// the CRL too soon.
 	if c.DER == nil {
 		known, err := s.storage.Certificates.Foreign(ctx, key.spki, c.Serial)
 		switch {
@@ -228,7 +227,7 @@ func (s *Service) whyNotRevocable(key signer, c *ca.ForeignCertificate) string {
 	cert, err := certfile.Parse(c.DER)
 	isCA := err == nil && cert.IsCA
 
-	// A bare serial does not show that it belongs to a CA, so it is also compared with those of the issuers here.
+	// A bare serial does not show that it belongs to a CA, so it is also compared with the serials of the issuers here.
 	var inService, createdHere bool
 	for _, i := range s.registry.Loaded() {
 		if bytes.Equal(i.Certificate.RawIssuer, key.subject) && bytes.Equal(i.Certificate.SerialNumber.Bytes(), c.Serial) {
@@ -251,9 +250,9 @@ func (s *Service) whyNotRevocable(key signer, c *ca.ForeignCertificate) string {
 	return ""
 }
 
-// extendUnprovenExpiry moves the expiry of a revoked bare serial to that of its issuer, whatever the list says. A revocation
-// leaves the CRL when its certificate expires, so a misread date would make the certificate good again. For an issuer that is not
-// adopted yet, the expiry is not known here, and the client does this instead.
+// extendUnprovenExpiry moves the expiry of a revoked bare serial to the expiry of its issuer, whatever the list says. A revocation leaves
+// the CRL when its certificate expires, so a misread date would make the certificate good again. For an issuer that is not adopted yet, the
+// expiry is not known here, and the client does this instead.
 func (s *Service) extendUnprovenExpiry(key signer, c *ca.ForeignCertificate) {
 	if c.DER != nil || c.Revoked == nil {
 		return
@@ -265,7 +264,7 @@ func (s *Service) extendUnprovenExpiry(key signer, c *ca.ForeignCertificate) {
 	}
 }
 
-// revocationsAtOnce is how many revocations run concurrently: the ledger writes them together.
+// revocationsAtOnce is how many revocations run concurrently: the audit log writes them together.
 const revocationsAtOnce = 512
 
 // revokeAll writes the revocations of certificates that have been stored. After a failure it continues with the others.

@@ -26,15 +26,15 @@ import (
 type Issuer struct {
 	Name, KeyName string
 	DER           []byte    // its certificate, which is kept
-	Above         [][]byte  // those above it, DER, nearest first, with the root
+	Above         [][]byte  // the certificates above the issuer, DER, nearest first, with the root
 	Points        []string  // see [ca.Adoption]
-	CRLNumber     uint64    // the last one assigned there; 0: there was no CRL
+	CRLNumber     uint64    // the last number that the other CA assigned; 0: there was no CRL
 	CRLThis       time.Time // thisUpdate of that CRL; zero: there was none
 	Revoked       int       // entries of that CRL
 	Renews        bool      // the issuer already exists and gets a new certificate: the officers grant that
 }
 
-// Act returns what the officers grant for it.
+// Act returns the act that the officers grant for the adoption.
 func (in Issuer) Act() (string, error) {
 	cert, err := certfile.Parse(in.DER)
 	if err != nil {
@@ -46,9 +46,9 @@ func (in Issuer) Act() (string, error) {
 	return quorum.AdoptIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER), in.CRLNumber), nil
 }
 
-// Adopt takes over an issuer of another CA, or one whose certificate another CA has signed. Its first CRL here has a higher
-// number and a later thisUpdate than the last one there, and all of its entries: the caller must have imported them, and
-// adoption is refused if one is missing. An existing issuer gets a new certificate (Renews), and its CRLs continue.
+// Adopt takes over an issuer of another CA, or an issuer whose certificate another CA has signed. Its first CRL here has a higher number
+// and a later thisUpdate than the last CRL there, and all of its entries: the caller must have imported them, and adoption is refused if
+// one is missing. An existing issuer gets a new certificate (Renews), and its CRLs continue.
 func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 	act, err := in.Act()
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *Service) Adoptable(ctx context.Context, in Issuer) (*x509.Certificate, 
 		return nil, err
 	}
 
-	// The first CRL here must not call good what the last one there had revoked. This compares only the number of entries.
+	// The first CRL here must not call good what the last CRL there had revoked. This compares only the number of entries.
 	have, err := s.storage.Issuers.ForeignRevocations(ctx, hashOfSPKI(cert))
 	if err != nil {
 		return nil, fmt.Errorf("counting the revocations of issuer %s: %w", in.Name, err)

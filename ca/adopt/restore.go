@@ -18,7 +18,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Predecessor is the ledger whose issuers continue here.
+// Predecessor is the audit log whose issuers continue here.
 type Predecessor struct {
 	Origin   string
 	Manifest [32]byte // SHA-256 of the manifest of the backup
@@ -213,8 +213,8 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 		f.Hash(audit.TagGrant, from.Grant)
 		recordChain(&f, r.Adoption)
 
-		// The issuer commits first, and then each revocation with its own entry. A crash in between leaves an issuer that lacks
-		// some. The verifiers reject a ledger whose restore was never finished, and it must be repeated with an empty database.
+		// The issuer commits first, and then each revocation with its own entry. A crash in between leaves an issuer that lacks some
+		// revocations. The verifiers reject an audit log whose restore was never finished, and it must be repeated with an empty database.
 		if _, err := ledger.Append(ctx, audit.Event(audit.OpRestore, f), row); err != nil {
 			return carried, fmt.Errorf("recording the restored issuer %s: %w", r.Name, err)
 		}
@@ -251,7 +251,7 @@ func revocationsOn(crls map[uint64]*x509.RevocationList) (out []ca.CarryRevocati
 	return out
 }
 
-// carryOver records one revocation of the predecessor in this ledger.
+// carryOver records one revocation of the predecessor in this audit log.
 func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row ca.CarryRevocation) error {
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, row.Issuer)
@@ -281,7 +281,7 @@ func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row 
 	return nil
 }
 
-// CarryBlocked blocks the keys that were blocked in the predecessor ledger.
+// CarryBlocked blocks the keys that were blocked in the predecessor audit log.
 func CarryBlocked(ctx context.Context, ledger *audit.Ledger, from Predecessor, keys []ca.BlockedKey) error {
 	for _, k := range keys {
 		var f audit.Fields

@@ -29,7 +29,7 @@ const (
 	NotFound                 // the object does not exist
 )
 
-// classes has what all failures of a class have in common.
+// classes holds what all failures of a class have in common.
 var classes = map[Class]struct{ status, retryAfter int }{
 	Internal:    {status: http.StatusInternalServerError},
 	Unavailable: {status: http.StatusServiceUnavailable, retryAfter: 5},
@@ -66,7 +66,7 @@ func (c Class) SetRetryAfter(h http.Header) {
 	}
 }
 
-// Answer is what a caller is told.
+// Answer is the error response for a caller.
 type Answer struct {
 	Class
 	// Message names the cause and the remedy. Anyone may read it, also a caller who has not authenticated.

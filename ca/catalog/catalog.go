@@ -1,6 +1,6 @@
-// Package catalog is what administrators do with the certificates that package ca has recorded: sort and count the results
-// of a search, note who owns them, dismiss expired ones, and export them. None of it affects whether a certificate is valid, so
-// none of it is in the ledger; each row names its author.
+// Package catalog implements what administrators do with the certificates that package ca has recorded: sort and count the results of a
+// search, note who owns them, dismiss expired certificates, and export them. None of it affects whether a certificate is valid, so none of
+// it is in the audit log; each row names its author.
 package catalog
 
 import (
@@ -16,7 +16,7 @@ import (
 // Order is an order of search results other than newest first, which [ca.Inventory] has.
 type Order string
 
-// The orders. Those by expiry follow an index; the others need a search with at most [MaxSorted] results.
+// The orders. The orders by expiry follow an index; the others need a search with at most [MaxSorted] results.
 const (
 	EndsFirst Order = "expires"
 	EndsLast  Order = "-expires"
@@ -32,8 +32,8 @@ const MaxSorted = 1000
 // ErrTooMany means that a search must be narrowed before it can be sorted that way.
 var ErrTooMany = errors.New("too many results to sort")
 
-// NaturalOrder returns the order that suits a search: what ends soon begins with what ends first, and what has expired with
-// what ended last. "" is newest first.
+// NaturalOrder returns the order that suits a search: certificates that expire soon are sorted by earliest expiry, and expired certificates
+// by latest expiry. "" is newest first.
 func NaturalOrder(terms []certsearch.Term) (order Order) {
 	for _, t := range terms {
 		if t.Not {
@@ -64,8 +64,8 @@ type Count struct {
 
 // Storage is what a [Catalog] reads. Each call takes bounded time, and sees a new certificate about a second late.
 type Storage interface {
-	// Sorted finds a page that follows the position q.Before (0: the first). next is 0 after the last; as with [ca.Page], a
-	// short page can have a next one. Errors: [ErrTooMany].
+	// Sorted finds a page that follows the position q.Before (0: the first). next is 0 after the last; as with [ca.Page], a short page can
+	// have a next page. Errors: [ErrTooMany].
 	Sorted(ctx context.Context, q ca.Query, o Order) (found []ca.StoredCertificate, next int64, err error)
 	Count(ctx context.Context, q ca.Query) (Count, error)
 	// Notes returns all notes of some lineages.
@@ -80,7 +80,7 @@ type Storage interface {
 type Catalog struct {
 	Storage  Storage
 	Describe func([]ca.StoredCertificate) []*ca.Certificate
-	// Write makes projections durable, all or none.
+	// Write makes row changes durable, all or none.
 	Write func(ctx context.Context, p ...audit.Projection) error
 }
 

@@ -18,8 +18,8 @@ type Author struct {
 	At time.Time
 }
 
-// Note is what people wrote about a certificate. An issuer's certificates of one [Lineage] share it, so it outlives renewals.
-// It also follows the lineage to another issuer, but only between people whose roles are not limited by issuer.
+// Note is what users wrote about a certificate. An issuer's certificates of one [Lineage] share it, so it outlives renewals. It also
+// follows the lineage to another issuer, but only between users whose roles are not limited by issuer.
 type Note struct {
 	Owner string
 	Text  string

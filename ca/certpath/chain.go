@@ -1,4 +1,4 @@
-// Package certpath judges certification paths as verifiers do (RFC 5280 §6.1), and not by this CA's rules for new certificates.
+// Package certpath evaluates certification paths as verifiers do (RFC 5280 §6.1), and not by this CA's rules for new certificates.
 //
 // It answers two questions. [Check], in chain.go, says whether clients accept the chain of an issuer that another CA has signed; it
 // tolerates old practices that they tolerate. [Path.Allows], in path.go, refuses a new certificate that would not verify under its
@@ -166,9 +166,9 @@ func signedBy(c, up *x509.Certificate) bool {
 	return err == nil
 }
 
-// Above builds the chain of a certificate, nearest first, from others that may be in any order and include unrelated ones. Of
-// several that fit, it takes the one that expires last. If none has signed a link, it takes one with the right name, so that
-// [Check] can say what is wrong.
+// Above builds the chain of a certificate, nearest first, from others that may be in any order and include unrelated certificates. Of
+// several that fit, it takes the certificate that expires last. If none has signed a link, it takes a certificate with the right name, so
+// that [Check] can say what is wrong.
 func Above(cert *x509.Certificate, others []*x509.Certificate) (above []*x509.Certificate) {
 	left := slices.Clone(others)
 	slices.SortStableFunc(left, func(a, b *x509.Certificate) int { return b.NotAfter.Compare(a.NotAfter) })

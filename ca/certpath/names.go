@@ -244,7 +244,7 @@ func (p Path) SubjectFor(cn string) ([]byte, error) {
 	return b.Bytes()
 }
 
-// Rules lists the name constraints of a certificate for people: as a ceremony writes them, and subjects after "subject:".
+// Rules lists the name constraints of a certificate for users: as a ceremony writes them, and subjects after "subject:".
 func Rules(cert *x509.Certificate) (permitted, excluded []string) {
 	c, _ := Read("", cert) // what could be read is still worth showing
 	list := func(rules []certprofile.NameRule, subjects []directoryName) (out []string) {

@@ -34,7 +34,8 @@ func Read(name string, cert *x509.Certificate) (*CA, error) {
 		c.Names = certprofile.ConstraintsOf(cert)
 		c.Own = slices.ContainsFunc(c.Names.Permit, func(r certprofile.NameRule) bool { return r.Value == certprofile.Nowhere })
 
-		// When Go excludes the mailboxes or URIs of a host, it excludes those of the hosts below it too. The stricter reading decides.
+		// When Go excludes the mailboxes or URIs of a host, it excludes the mailboxes or URIs of the hosts below it too. The stricter
+		// reading decides.
 		for _, r := range c.Names.Deny {
 			mailboxOrURI := r.Kind == san.Email || r.Kind == san.URI
 			namesOneHost := !strings.HasPrefix(r.Value, ".") && !strings.Contains(r.Value, "@")
@@ -137,7 +138,7 @@ func (p Path) checkNesting() error {
 	return err
 }
 
-// allowsUsages requires that a CA which lists extended key usages lists those of a certificate. Clients do, though RFC 5280 does not.
+// allowsUsages requires that a CA which lists extended key usages lists the usages of a certificate. Clients do, though RFC 5280 does not.
 func (c *CA) allowsUsages(cert *x509.Certificate) error {
 	if len(c.Cert.ExtKeyUsage)+len(c.Cert.UnknownExtKeyUsage) == 0 || slices.Contains(c.Cert.ExtKeyUsage, x509.ExtKeyUsageAny) {
 		return nil
@@ -157,7 +158,7 @@ func (c *CA) allowsUsages(cert *x509.Certificate) error {
 		}
 	}
 
-	// A CA without the extension claims every usage, which is more than this one has.
+	// A CA without the extension claims every usage, which is more than this CA has.
 	if cert.IsCA && len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0 {
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the certificate of issuer %s is restricted to some extended key usages; a CA below it must list its own", c.Name)

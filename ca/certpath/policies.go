@@ -60,7 +60,7 @@ func (p Path) allowsPolicies(cert *x509.Certificate) error {
 		cas[strict].Name, strings.Join(s.expected, ", "))
 }
 
-// validPolicies returns those of a certificate's own policies that hold along the path down to it (RFC 5280 §6.1.3 d).
+// validPolicies returns the certificate's own policies that hold along the path down to it (RFC 5280 §6.1.3 d).
 func (s *policyState) validPolicies(own []string) (out []string) {
 	for _, id := range own {
 		expected := slices.Contains(s.expected, id) || slices.Contains(s.expected, anyPolicy)

@@ -77,14 +77,14 @@ func (p *Profile) Bounds() *ceiling.Certificates {
 	return c
 }
 
-// HasSensitiveUsage reports whether every certificate of the profile has a usage for which a signer demands a warrant. A template may
-// write other usages for each.
+// HasSensitiveUsage reports whether every certificate of the profile has a usage for which a signer demands a signed approval. A template
+// may write other usages for each.
 func (p *Profile) HasSensitiveUsage() bool {
 	anyUsage := len(p.ExtKeyUsage) == 0
 	return p.Template == "" && (anyUsage || slices.ContainsFunc(usageIDs(p.ExtKeyUsage), ceiling.IsSensitiveUsage))
 }
 
-// usageIDs returns the OIDs of extended key usages. One that is not known is left out, as no certificate gets it.
+// usageIDs returns the OIDs of extended key usages. A usage that is not known is left out, as no certificate gets it.
 func usageIDs(names []string) (ids []string) {
 	for _, name := range names {
 		if id, err := usageID(name); err == nil {
@@ -108,7 +108,7 @@ func (p *Profile) BoundsOfRequests() *ceiling.Certificates {
 	return c
 }
 
-// RuleTexts returns rules as people write them.
+// RuleTexts returns rules as users write them.
 func RuleTexts(rules []NameRule) (texts []string) {
 	for _, r := range rules {
 		texts = append(texts, r.String())
@@ -136,7 +136,7 @@ func (p *Profile) permittedNames() []string {
 func (p *Profile) subjectBounds() (rules ceiling.Rules) {
 	chosen := p.subject.take
 	fixed := p.Subject.Fixed
-	if p.Template != "" { // it writes the whole subject
+	if p.Template != "" { // the template writes the whole subject
 		chosen = nil
 		fixed = nil
 		for _, attribute := range templateAttributes {
@@ -182,7 +182,7 @@ func (p *Profile) commonNameBound() ceiling.CommonNameRule {
 
 // addTemplateBounds widens bounds by what the template writes for a sample, and by what the profile says that it may write.
 func (p *Profile) addTemplateBounds(c *ceiling.Certificates) {
-	sample, _ := p.render("a.example", []san.Name{{Kind: san.DNS, Value: "a.example"}}) // it may refuse that name
+	sample, _ := p.render("a.example", []san.Name{{Kind: san.DNS, Value: "a.example"}}) // the template may refuse that name
 	stated := TemplateBounds{}
 	if p.Ceiling != nil {
 		stated = *p.Ceiling

@@ -10,9 +10,9 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Beside is what accompanies a CSR, and changes how it is read.
+// Beside holds the values that accompany a CSR and change how it is read.
 type Beside struct {
-	Names        []san.Name        // are added to those of the CSR
+	Names        []san.Name        // names that are added to the names of the CSR
 	ReplaceNames bool              // the names of the CSR are not read, so they may even be invalid
 	Renews       *x509.Certificate // the certificate that the CSR renews, or nil
 }

@@ -21,7 +21,7 @@ import (
 type CARequest struct {
 	*CSR
 	KeyID       []byte // the subject key identifier that it asks for, or nil; the CA may look for its own certificate by that
-	Constrained bool   // it asks for name constraints
+	Constrained bool   // the request asks for name constraints
 }
 
 // ParseCARequest is [ParseCSR] for the request of a CA. The profile's rules for subjects do not apply: the CA has chosen its
@@ -113,7 +113,7 @@ func NameForCA(csr []byte) string {
 	return name[:min(len(name), 64)]
 }
 
-// SplitRules reads name constraints as people type them, with spaces or commas between. Domains and networks need no kind.
+// SplitRules reads name constraints as users type them, with spaces or commas between. Domains and networks need no kind.
 func SplitRules(text string) []string {
 	rules := strings.Fields(strings.ReplaceAll(text, ",", " "))
 	for i, rule := range rules {
@@ -144,14 +144,14 @@ func ParseConstraints(permit, deny []string) (*Constraints, error) {
 		return nil, nil
 	}
 
-	// Appending leaves an empty list nil. An empty one that is not nil would be encoded, and change the digest of the profile.
+	// Appending leaves an empty list nil. An empty list that is not nil would be encoded, and change the digest of the profile.
 	c := &Constraints{}
 	c.Permit = append(c.Permit, rules[:len(permit)]...)
 	c.Deny = append(c.Deny, rules[len(permit):]...)
 	return c, nil
 }
 
-// WithoutImplied returns the rules of a certificate as the officers gave them, without those that [Constraints.Constrain] adds to
+// WithoutImplied returns the rules of a certificate as the officers gave them, without the rules that [Constraints.Constrain] adds to
 // forbid the other kinds of names.
 func WithoutImplied(permit, deny []string) ([]string, []string) {
 	given := slices.DeleteFunc(slices.Clone(permit), func(rule string) bool { return strings.HasSuffix(rule, ":"+Nowhere) })
@@ -179,7 +179,7 @@ func (c *CARequest) CheckWithin(limits *Constraints) error {
 		}
 	}
 
-	// To permit the common name would let the CA certify all hosts below it, so that is not offered as a cure.
+	// To permit the common name would let the CA certify all hosts below it, so that is not offered as a remedy.
 	for _, n := range c.hostsInSubject() {
 		if why := limits.refusesOwn(n); why != "" {
 			return refusal.New(refusal.BadName, "csr", "clients could take the CA's common name %s for a host, "+

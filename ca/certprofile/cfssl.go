@@ -44,7 +44,7 @@ func (p *cfsslProfile) UnmarshalJSON(text []byte) error {
 	return jsonv1.Unmarshal(text, &p.SigningProfile)
 }
 
-// Members of cfssl's profiles: those that are imported, and those that are irrelevant here because the server controls them.
+// Members of cfssl's profiles: the members that are imported, and the members that are irrelevant here because the server controls them.
 var (
 	cfsslImported   = []string{"usages", "expiry", "backdate", "ca_constraint", "name_whitelist", "policies"}
 	cfsslIrrelevant = []string{

@@ -41,7 +41,7 @@ type CSR struct {
 	SPKI  [32]byte   // the SHA-256 of the SubjectPublicKeyInfo
 }
 
-// maxSubject bounds a subject that people decide on: they must see all of it.
+// maxSubject bounds a subject that users decide on: they must see all of it.
 const maxSubject = 1024
 
 // RequestedNames lists in words what a request asks for: its subject, if it has one, then its names, as kind:value. Anyone
@@ -63,7 +63,7 @@ func RequestedWith(der []byte, b Beside) ([]string, error) {
 		c.Add(n)
 	}
 
-	// pkix.Name shows only the last CN and the last serialNumber. People must see all of them.
+	// pkix.Name shows only the last CN and the last serialNumber. Users must see all of them.
 	subject := r.Subject.String()
 	if asked := c.AskedSubject(); len(asked.Values(dn.CN)) > 1 || len(asked.Values("serialNumber")) > 1 {
 		subject = asked.String()
@@ -141,8 +141,8 @@ func ParseCSRWith(der []byte, p *Profile, b Beside) (*CSR, error) {
 	return c, c.ReadCommonName()
 }
 
-// AskedSubject returns the subject of the request. Its CN is the one in c.Subject, which [CSR.ReadCommonName] may have rewritten
-// to the spelling of the name that it repeats.
+// AskedSubject returns the subject of the request. Its CN is the CN in c.Subject, which [CSR.ReadCommonName] may have rewritten to the
+// spelling of the name that it repeats.
 func (c *CSR) AskedSubject() dn.Name {
 	asked, _ := dn.FromDER(c.RawSubject) // crypto/x509 has read it
 	if c.Subject.CommonName == "" {
@@ -193,7 +193,8 @@ func provenCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 		return nil, err
 	}
 
-	// A key is known by the hash of its encoding, so it must have only one. With another, a blocked key would pass for a new one.
+	// A key is known by the hash of its encoding, so it must have only one encoding. With another encoding, a blocked key would pass for a
+	// new key.
 	spki, err := x509.MarshalPKIXPublicKey(r.PublicKey)
 	canonical := err == nil && bytes.Equal(spki, r.RawSubjectPublicKeyInfo)
 	if !canonical {
@@ -332,8 +333,8 @@ func (c *CSR) ReadCommonName() error {
 	return nil
 }
 
-// Rename replaces the names of the request. A CN that gets into the certificate must be one of them; under
-// [MatchingName] another is left out.
+// Rename replaces the names of the request. A CN that gets into the certificate must be one of them; under [MatchingName] any other CN is
+// left out.
 func (c *CSR) Rename(names []san.Name, p *Profile) error {
 	if err := CheckNameCount(len(names)); err != nil {
 		return err
@@ -375,7 +376,7 @@ func (c *CSR) Add(n san.Name) {
 	}
 }
 
-// asCSRRefusal turns the refusal of a name into one of the request's subjectAltName.
+// asCSRRefusal turns the refusal of a name into a refusal of the request's subjectAltName.
 func asCSRRefusal(err error) error {
 	if r, ok := err.(*refusal.Error); ok {
 		return &refusal.Error{Code: refusal.BadCSR, Field: "csr.subjectAltName", Detail: r.Detail}
@@ -473,8 +474,8 @@ func isNetscapeExtension(id asn1.ObjectIdentifier) bool {
 // FALSE that some clients write although it is the default.
 var endEntityConstraints = []string{"\x30\x00", "\x30\x03\x01\x01\x00"}
 
-// checkStructure refuses a request that two parsers could read differently: one with fields that RFC 2986 §4 does not define,
-// which crypto/x509 ignores, and one with two extension requests. It returns the SubjectPublicKeyInfo.
+// checkStructure refuses a request that two parsers could read differently: a request with fields that RFC 2986 §4 does not define, which
+// crypto/x509 ignores, and a request with two extension requests. It returns the SubjectPublicKeyInfo.
 func checkStructure(der []byte) (spki []byte, err error) {
 	bad := refusal.New(refusal.BadCSR, "csr", "it is DER, but its fields are not those of a PKCS #10 request (RFC 2986 §4)")
 	in := cryptobyte.String(der)

@@ -124,7 +124,7 @@ func derValue(tag byte, v []byte) (wrong string) {
 			return "a NULL that is not empty"
 		}
 	case 6: // OBJECT IDENTIFIER
-		// Each number is in base 128, with the top bit set in all its bytes but the last. One that starts with 0x80 has a leading
+		// Each number is in base 128, with the top bit set in all its bytes but the last. A number that starts with 0x80 has a leading
 		// zero.
 		start := true
 		for _, o := range v {

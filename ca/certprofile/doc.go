@@ -10,6 +10,6 @@
 //  3. The profile supplies the usages, extensions and name constraints.
 //  4. [LintCertificate] runs zlint over the result, before anything is signed.
 //
-// Begin with profile.go and csr.go. namerule.go has the rules for names, subject.go those for subjects, and key.go the checks for
-// weak keys. carequest.go reads the request of a subordinate CA, and template.go applies a profile's template.
+// Begin with profile.go and csr.go. namerule.go has the rules for names, subject.go the rules for subjects, and key.go the checks for weak
+// keys. carequest.go reads the request of a subordinate CA, and template.go applies a profile's template.
 package certprofile

@@ -59,8 +59,8 @@ func LeftOutOf(r *x509.CertificateRequest, c *x509.Certificate) Omissions {
 	return out[:min(len(out), maxOmissions)]
 }
 
-// attributesLeftOut lists the attributes of the requested subject that the issued one lacks, and "order" if it has them in
-// another order.
+// attributesLeftOut lists the attributes of the requested subject that the issued subject lacks, and "order" if it has them in another
+// order.
 func attributesLeftOut(requested, issued []byte) (out Omissions) {
 	asked, _ := dn.FromDER(requested) // crypto/x509 has read both
 	got, _ := dn.FromDER(issued)

@@ -18,8 +18,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// The lints are those of RFC 5280 and related RFCs, and three of the CA/Browser Forum's that apply to a private PKI too. Four are
-// left out:
+// The lints come from RFC 5280 and related RFCs, with three lints of the CA/Browser Forum that apply to a private PKI too. Four are left
+// out:
 //   - One checks each certificate against the signature of a compromised public CA. That costs 87 % of all lint time, and cannot be
 //     true of a certificate from here.
 //   - One rejects an A-label as the host of a URI. Package san checks those hosts.
@@ -118,7 +118,7 @@ var lintSets sync.Map // *LintSet, keyed by what it skips and adds
 
 // LintReport is the lint result for a certificate that passed.
 type LintReport struct {
-	Ran           int      // lints that apply to it
+	Ran           int      // lints that apply to the certificate
 	NotApplicable int      // of the same set
 	Notices       []string // names; anything worse is not signed
 }
@@ -145,7 +145,7 @@ func LintCertificate(der []byte, set *LintSet) (LintReport, error) {
 // Linter names the program that has the lints, with its version.
 func Linter() string { return "zlint " + zlintVersion() }
 
-// LintAgain runs today's lints over an issued certificate. It skips and adds those that the [LintSet] of its issuance did, whose Name
+// LintAgain runs today's lints over an issued certificate. It skips and adds the lints that the [LintSet] of its issuance did, whose Name
 // is issuedUnder, or "" if that is not known. The error is [*Findings].
 func LintAgain(der []byte, issuedUnder string) error {
 	set, err := lintsAsNamed(issuedUnder)
@@ -156,7 +156,7 @@ func LintAgain(der []byte, issuedUnder string) error {
 	return err
 }
 
-var lintSetsByName sync.Map // *LintSet, keyed by the name of an earlier one
+var lintSetsByName sync.Map // *LintSet, keyed by the name of an earlier lint set
 
 func lintsAsNamed(name string) (*LintSet, error) {
 	if set, ok := lintSetsByName.Load(name); ok {

@@ -13,7 +13,7 @@ func (p *Profile) Mistakes() []patterns.Mistake {
 	return slices.Concat(p.Names.MistakesIn("names"), p.Constraints.MistakesIn("name_constraints"))
 }
 
-// MistakesIn returns the rules that are written like those of a mount, with a star. A mailbox and a URI may contain one, so such a
+// MistakesIn returns the rules that are written like the rules of a mount, with a star. A mailbox and a URI may contain a star, so such a
 // rule can be read, and in deny it denies nothing. member is where the rules are in their document. c may be nil.
 func (c *Constraints) MistakesIn(member string) []patterns.Mistake {
 	if c == nil {

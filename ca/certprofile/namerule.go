@@ -155,8 +155,8 @@ func (r NameRule) Holds(n san.Name) bool {
 		return n.Value == r.Value
 	}
 
-	// What remains is a URI. One without a host is compared without regard to case, so that another spelling avoids no rule, and by
-	// whole components, so that urn:line4 does not hold urn:line42.
+	// What remains is a URI. A URI without a host is compared without regard to case, so that another spelling avoids no rule, and by whole
+	// components, so that urn:line4 does not hold urn:line42.
 	if n.IsHostless() {
 		return strings.Contains(r.Value, ":") &&
 			strings.HasPrefix(strings.ToLower(n.Value)+":", strings.ToLower(strings.TrimSuffix(r.Value, ":"))+":")
@@ -173,8 +173,8 @@ func (r NameRule) Holds(n san.Name) bool {
 	return err == nil && patterns.MatchHost(r.Value, u.Hostname())
 }
 
-// overlaps reports whether a certificate with the name would be good for any name in the set. It is the test for a rule that
-// denies, as [NameRule.Holds] is for one that permits.
+// overlaps reports whether a certificate with the name would be good for any name in the set. It is the test for a rule that denies, as
+// [NameRule.Holds] is for a rule that permits.
 func (r NameRule) overlaps(n san.Name) bool {
 	switch {
 	case r.Kind != n.Kind:
@@ -191,8 +191,8 @@ func (r NameRule) overlaps(n san.Name) bool {
 	return n.Wildcard() && inDomain(r.Value, strings.TrimPrefix(n.Value, "*."))
 }
 
-// inDomain reports whether a host is a domain or below it. A domain with a leading dot has only the hosts below it, and the empty
-// one has all.
+// inDomain reports whether a host is a domain or below it. A domain with a leading dot has only the hosts below it, and the empty domain
+// has all hosts.
 func inDomain(name, domain string) bool {
 	return domain == "" || name == domain || strings.HasSuffix(name, "."+strings.TrimPrefix(domain, "."))
 }

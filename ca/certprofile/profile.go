@@ -147,8 +147,8 @@ type Pointers string
 // The kinds of pointers.
 const (
 	ByCRL    Pointers = "crl"      // CRL distribution point, and OCSP if its issuer answers
-	ByNone   Pointers = "none"     // it declares that none is available (noRevAvail, RFC 9608): at most 7 days
-	Unstated Pointers = "unstated" // it says nothing, like an OCSP responder's (RFC 6960 §4.2.2.2.1)
+	ByNone   Pointers = "none"     // the certificate declares that none is available (noRevAvail, RFC 9608): at most 7 days
+	Unstated Pointers = "unstated" // the certificate says nothing, like an OCSP responder's (RFC 6960 §4.2.2.2.1)
 )
 
 // maxUnrevocable is the maximum lifetime of a certificate that cannot be revoked.
@@ -213,7 +213,7 @@ func Read(name string, text []byte) (*Profile, error) {
 func New(name string, s Spec) (*Profile, error) {
 	p := &Profile{Name: name, Spec: s}
 
-	// Each check also fills in the defaults and the parsed forms of its members, on which later ones rely.
+	// Each check also fills in the defaults and the parsed forms of its members, on which later checks rely.
 	for _, check := range []func() error{
 		p.checkWhoGetsIt, p.checkKeys, p.checkTimes, p.checkUsage, p.checkSubject, p.checkNames, p.checkExtensions, p.checkCA,
 		p.checkTemplate, p.checkTemplateBounds, p.checkLints,
@@ -471,7 +471,7 @@ func (p *Profile) checkLints() (err error) {
 
 // lintsOverruled names the lints that forbid what other members of the profile allow.
 func (p *Profile) lintsOverruled() (out []string) {
-	// The lint of the common name accepts only one that repeats a host or an address.
+	// The lint of the common name accepts only a CN that repeats a host or an address.
 	hasOtherKinds := slices.ContainsFunc(p.Names.Kinds, func(k san.Kind) bool { return k != san.DNS && k != san.IP })
 	repeatsName := p.Subject.CommonName == MatchingName && p.Template == ""
 	repeatsOtherKind := repeatsName && hasOtherKinds
@@ -508,8 +508,8 @@ func (p *Profile) MaxPathLen() int {
 	return *p.PathLen
 }
 
-// Builtin are the profiles that are available by default, by name; one that officers put into force under the same name takes
-// its place.
+// Builtin are the profiles that are available by default, by name; a profile that officers put into force under the same name takes its
+// place.
 var Builtin = sync.OnceValue(func() map[string]*Profile {
 	out := map[string]*Profile{}
 	for name, text := range ShippedProfiles() {
@@ -555,10 +555,10 @@ func ShippedProfiles() map[string][]byte {
 	return out
 }
 
-// Digest returns the hash by which the ledger identifies this very content of the profile.
+// Digest returns the hash by which the audit log identifies this very content of the profile.
 func (p *Profile) Digest() [32]byte { return p.digest }
 
-// MayAsk reports whether the profile admits a requester. One without a list of requesters admits all.
+// MayAsk reports whether the profile admits a requester. A profile without a list of requesters admits all.
 func (p *Profile) MayAsk(requester string) bool {
 	return len(p.Requesters) == 0 || patterns.FinalStar.MatchAny(p.Requesters, requester)
 }
@@ -591,7 +591,7 @@ func (p *Profile) WithLimits(more *Constraints) (*Profile, error) {
 	s := p.Spec
 	both := *more
 
-	// Joining two permit lists would permit more than either. So the new one replaces the profile's, and must lie within it.
+	// Joining two permit lists would permit more than either. So the new list replaces the profile's list, and must lie within it.
 	if s.Constraints != nil {
 		own := s.Constraints.Permit
 		if len(own) > 0 && slices.ContainsFunc(more.Permit, func(r NameRule) bool { return !r.withinAny(own) }) {

@@ -18,9 +18,8 @@ import (
 	"chancery/internal/dn"
 )
 
-// Samples returns typical requests under the profile, without signatures, with which a new profile is tried before the vote.
-// There are two for each kind of key and of name: one with all attributes that the profile takes, and one with only the required
-// ones and the CN.
+// Samples returns typical requests under the profile, without signatures, with which a new profile is tried before the vote. There are two
+// for each kind of key and of name: one with all attributes that the profile takes, and one with only the required attributes and the CN.
 func (p *Profile) Samples() (out []*CSR, err error) {
 	names := [][]san.Name{nil}
 	for _, kind := range p.Names.Kinds {

@@ -44,13 +44,13 @@ type SubjectSpec struct {
 	Deny []string `json:"deny,omitzero"`
 }
 
-// CommonNameRule says which CN a request may have. Either value takes it from the request. Without one, a CN must repeat a
-// name if the profile allows hosts, and is any text otherwise.
+// CommonNameRule says which CN a request may have. Either value takes it from the request. Without a rule, a CN must repeat a name if the
+// profile allows hosts, and is any text otherwise.
 type CommonNameRule string
 
 // The rules for a CN.
 const (
-	MatchingName CommonNameRule = "name" // it repeats one of the certificate's names
+	MatchingName CommonNameRule = "name" // the CN repeats one of the certificate's names
 	AnyText      CommonNameRule = "any"
 )
 
@@ -154,8 +154,8 @@ func (p *Profile) Taken() []string { return p.subject.take }
 // Takes reports whether attributes of a type come from requests.
 func (p *Profile) Takes(typ string) bool { return slices.Contains(p.subject.take, typ) }
 
-// FreeCommonName reports whether the CN of requests may be any text. Unless the profile says so, one that names hosts can only
-// repeat a name there (CA/Browser Forum BR §7.1.4.2.2 a).
+// FreeCommonName reports whether the CN of requests may be any text. Unless the profile says so, a profile that names hosts can only repeat
+// a name there (CA/Browser Forum BR §7.1.4.2.2 a).
 func (p *Profile) FreeCommonName() bool {
 	if p.Subject.CommonName != "" {
 		return p.Subject.CommonName == AnyText
@@ -190,7 +190,7 @@ func (p *Profile) SubjectOf(asked dn.Name, names []san.Name) ([]byte, error) {
 		}
 	}
 
-	// A profile that takes only the CN takes it as the holder's identity. Of several, servers would disagree on which one counts.
+	// A profile that takes only the CN takes it as the holder's identity. With several CNs, servers would disagree on which one counts.
 	if len(taken) > 1 && slices.Equal(p.subject.take, []string{dn.CN}) {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject."+dn.CN,
 			"there are %d of them, and profile %s takes one; give only the holder's, or use a profile for directory names, such as person",
@@ -248,8 +248,8 @@ func (p *Profile) withCommonName(taken dn.Name, names []san.Name) dn.Name {
 	return taken
 }
 
-// keepsOrder reports whether attributes stay in the order of the request. They do, except in a subject that release 0.2.0, which
-// sorted them, would have issued too: servers that know a client by its whole subject must see the same one after an upgrade.
+// keepsOrder reports whether attributes stay in the order of the request. They do, except in a subject that release 0.2.0, which sorted
+// them, would have issued too: servers that know a client by its whole subject must see the same subject after an upgrade.
 func (p *Profile) keepsOrder(taken dn.Name) bool {
 	if p.Subject.Order == orderOfRequest || slices.ContainsFunc(p.subject.take, func(name string) bool { return !dn.Classic(name) }) {
 		return true

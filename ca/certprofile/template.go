@@ -20,10 +20,9 @@ import (
 	"chancery/internal/refusal"
 )
 
-// A profile may have a template for what its other members cannot express: text in the language of step-ca's certificate
-// templates, with the same data (.Subject, .SANs) and functions, that renders to JSON. Its output is only a proposal: only
-// the members of [rendered] may appear there, each is checked like what people write into a profile, and it has no control
-// over names, key, validity or issuer.
+// A profile may have a template for what its other members cannot express: text in the language of step-ca's certificate templates, with
+// the same data (.Subject, .SANs) and functions, that renders to JSON. Its output is only a proposal: only the members of [rendered] may
+// appear there, each is checked like what users write into a profile, and it has no control over names, key, validity or issuer.
 //
 // Text from the requester goes through the template, which invites an injection into the JSON around it (a 2020 CVE in a
 // similar product). So a request whose texts have a quote, a backslash or a bracket is refused, and the output must parse to
@@ -135,8 +134,8 @@ func (p *Profile) render(cn string, names []san.Name) (out rendered, err error) 
 	return out, nil
 }
 
-// ApplyTemplate returns the profile as its template changes it for one request: another profile, validated like any other,
-// whose subject is that of the template.
+// ApplyTemplate returns the profile as its template changes it for one request: another profile, validated like any other, whose subject
+// comes from the template.
 func (p *Profile) ApplyTemplate(cn string, names []san.Name) (*Profile, []byte, error) {
 	q, subject, err := p.applyTemplate(cn, names)
 	if err != nil && refusal.As(err) == nil {
@@ -173,8 +172,7 @@ func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 
 	s.Extensions = append(slices.Clip(s.Extensions), r.Extensions...)
 
-	// The changed profile passes all checks of one that people wrote. It keeps the digest of the profile that the officers
-	// approved.
+	// The changed profile passes all checks of a profile that users wrote. It keeps the digest of the profile that the officers approved.
 	q, err := New(p.Name, s)
 	if err != nil {
 		return nil, nil, fmt.Errorf("template: its output: %w", err)

@@ -132,7 +132,7 @@ func usageID(name string) (asn1.ObjectIdentifier, error) {
 	return id, nil
 }
 
-// goEKU are those that crypto/x509 has constants for.
+// goEKU are the usages that crypto/x509 has constants for.
 var goEKU = map[string]x509.ExtKeyUsage{
 	"any":             x509.ExtKeyUsageAny,
 	"serverAuth":      x509.ExtKeyUsageServerAuth,

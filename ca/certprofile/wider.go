@@ -49,15 +49,14 @@ type Limits struct {
 	Permit, Deny []string
 }
 
-// Widening is what a CA's next certificate allows beyond the previous one.
+// Widening is what a CA's next certificate allows beyond the previous certificate.
 type Widening struct {
 	Levels  bool     // more levels of CAs below it
-	AnyName bool     // it no longer has permitted names
+	AnyName bool     // the certificate no longer has permitted names
 	Names   []string // rules that are newly permitted, or no longer denied
 }
 
-// Beyond returns what the limits allow that earlier ones did not. Rules that cannot be read count as absent: they are refused
-// elsewhere.
+// Beyond returns what the limits allow that earlier limits did not. Rules that cannot be read count as absent: they are refused elsewhere.
 func (l Limits) Beyond(was Limits) Widening {
 	permit := readRules(l.Permit)
 	deny := readRules(l.Deny)

@@ -43,7 +43,7 @@ const (
 	ByAccount Key = "acct"    // the requester, with or without its kind
 	ByProfile Key = "profile"
 	ByKey     Key = "key"   // SHA-256 of the SPKI
-	ByOwner   Key = "owner" // as noted by people, in any case
+	ByOwner   Key = "owner" // as noted by users, in any case
 )
 
 // Keys lists the keys that can be written before a colon.
@@ -52,15 +52,16 @@ var Keys = []Key{ByCN, BySAN, BySerial, ByIssuer, ByState, ByExpiry, ByAccount, 
 // State is the status of a certificate at a given time.
 type State string
 
-// The states. A certificate can have several: an overdue one is also good.
+// The states. A certificate can have several: an overdue certificate is also good.
 const (
 	Good     State = "good"
 	Revoked  State = "revoked"
 	Held     State = "held" // temporarily revoked (RFC 5280 §5.3.1, certificateHold)
 	Expired  State = "expired"
-	Expiring State = "expiring" // past two thirds of its life, and two weeks at most are left
-	Overdue  State = "overdue"  // past two thirds of its life, and no later certificate has its names and profile; never one of another CA
-	Lapsed   State = "lapsed"   // expired while overdue; searches leave it out once it has been dismissed
+	Expiring State = "expiring" // past two thirds of its lifetime, and two weeks at most are left
+	// past two thirds of its lifetime, and no later certificate has its names and profile; never a certificate of another CA
+	Overdue State = "overdue"
+	Lapsed  State = "lapsed" // expired while overdue; searches leave it out once it has been dismissed
 )
 
 // States lists all states.
@@ -517,7 +518,7 @@ func searchFile(text string) ([]Term, error) {
 	return nil, unsearchable("pem", "")
 }
 
-// requesterKinds are what a requester begins with, see ca.Request.
+// requesterKinds are the prefixes of requester names, see ca.Request.
 var requesterKinds = []string{"acme:", "api:", "officer:", "machine:", "oidc:", "login:", "server:", "est:", "scep:"}
 
 // Requesters returns the requesters that a term of [ByAccount] can mean: its text as it is, and with each kind before it.

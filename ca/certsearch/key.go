@@ -37,8 +37,8 @@ func KeyOf(text string) (key [32]byte, err error) {
 	return key, bad("a PEM block " + refusal.Clip(all[0].Kind) + " is not one of these, or cannot be read")
 }
 
-// spkiIn returns the SubjectPublicKeyInfo of a public key, certificate or request; nil for anything else. Of several
-// certificates in a file the first is that of the end entity (RFC 8446 §4.4.2).
+// spkiIn returns the SubjectPublicKeyInfo of a public key, certificate or request; nil for anything else. Of several certificates in a file
+// the first is the certificate of the end entity (RFC 8446 §4.4.2).
 func spkiIn(one certfile.DER) []byte {
 	kind := func(names ...string) bool { return one.Kind == "" || slices.Contains(names, one.Kind) }
 	if kind(certfile.Certificate) {

@@ -6,9 +6,9 @@
 // controls the certificate's names. A revocation for keyCompromise blocks the key and revokes its SSH certificates, and any revocation
 // of a client certificate stops the service account that is bound to its key.
 //
-// Begin with [Checker.Check], which is for certificates of this CA. It works from an allow-list, [allowed]: a certificate that
-// came through a new door is good for no renewal until that door is added there. [Checker.CheckKey] is the part of it that also
-// applies to keys which this CA did not certify, such as those of ACME accounts and of manufacturers' certificates.
+// Begin with [Checker.Check], which is for certificates of this CA. It works from an allow-list, [allowed]: a certificate that came through
+// a new protocol is good for no renewal until that protocol is added there. [Checker.CheckKey] is the part of it that also applies to keys
+// which this CA did not certify, such as the keys of ACME accounts and of manufacturers' certificates.
 //
 // A certificate and its renewals form a line. Each passes on the line's [Origin], so that all that descends from a leaked
 // credential can be found.
@@ -43,8 +43,8 @@ const (
 
 // rule says which certificates are good for a use.
 type rule struct {
-	usages []x509.ExtKeyUsage // it must have one of these; if nil, any will do
-	doors  []Door             // its line must have begun at one of these; if nil, any will do
+	usages []x509.ExtKeyUsage // the certificate must have one of these; if nil, any will do
+	doors  []Door             // its renewal chain must have begun at one of these protocols; if nil, any will do
 	misuse string             // what the holder is told if it has none of the usages
 }
 
@@ -56,7 +56,7 @@ var allowed = map[Use]rule{
 		misuse: "it is not a TLS client certificate",
 	},
 
-	// A key for signing or mail must not outlive the decision to certify it. Other doors have rules of their own, such as ACME's
+	// A key for signing or mail must not outlive the decision to certify it. Other protocols have rules of their own, such as ACME's
 	// challenges or a mount's roles, which a renewal here would evade.
 	RenewByAPI: {
 		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
@@ -67,7 +67,7 @@ var allowed = map[Use]rule{
 	RenewDevice: {doors: []Door{Device}},
 }
 
-// Inventory is what the checks read; *ca.Inventory is one.
+// Inventory is the store that the checks read; *ca.Inventory implements it.
 type Inventory interface {
 	// Certificate and CertificateByDER refuse with a *refusal.Error if there is none.
 	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
@@ -84,10 +84,11 @@ type Withdrawal struct {
 	Reason ca.Reason
 }
 
-// Checker judges credentials. A node must have only one, because it counts renewals in memory.
+// Checker evaluates credentials. A node must have only one, because it counts renewals in memory.
 type Checker struct {
 	Inventory Inventory
-	// Withdrawals lists the client certificates of a key (SHA-256 of its SPKI) that were withdrawn since a time, including expired ones.
+	// Withdrawals lists the client certificates of a key (SHA-256 of its SPKI) that were revoked since a time, including expired
+	// certificates.
 	Withdrawals func(ctx context.Context, spki [32]byte, since time.Time) ([]Withdrawal, error)
 	Now         func() time.Time
 
@@ -109,7 +110,7 @@ type Denial struct {
 	Why     string // a clause about the credential, such as "it is not valid now"
 	Serial  string // of the certificate, if this CA issued it
 	Foreign bool   // this CA did not issue the certificate
-	Door    Door   // the door through which it came, if that is the reason
+	Door    Door   // the protocol through which the certificate came, if that is the reason
 }
 
 func (d *Denial) Error() string { return d.Why }
@@ -155,7 +156,7 @@ func (c *Checker) findRecord(ctx context.Context, der []byte) (*Proof, error) {
 	return &Proof{Record: record, Certificate: cert}, nil
 }
 
-// checkRule checks a certificate's status, validity, usages and key, and then the door through which it came.
+// checkRule checks a certificate's status, validity, usages and key, and then the protocol through which it came.
 func (c *Checker) checkRule(ctx context.Context, rule rule, proof *Proof, issuers [][]byte) error {
 	cert := proof.Certificate
 	if err := checkStatus(proof.Record); err != nil {
@@ -182,7 +183,7 @@ func (c *Checker) checkRule(ctx context.Context, rule rule, proof *Proof, issuer
 		return err
 	}
 
-	// The door comes last, because only a renewal needs it, and finding it means reading evidence and ledger entries.
+	// The protocol comes last, because only a renewal needs it, and finding it means reading evidence and audit log entries.
 	if rule.doors == nil {
 		return nil
 	}
@@ -221,10 +222,10 @@ func (c *Checker) checkIssuers(ctx context.Context, issuers [][]byte) error {
 	return nil
 }
 
-// checkDoor completes a proof with its evidence and origin, and refuses it unless it came through one of the given doors.
+// checkDoor completes a proof with its evidence and origin, and refuses it unless it came through one of the given protocols.
 func (c *Checker) checkDoor(ctx context.Context, doors []Door, proof *Proof) (err error) {
-	// A certificate that never had evidence counts as a direct request. So one whose evidence was removed must be refused, or
-	// deleting a row would change its door.
+	// A certificate that never had evidence counts as a direct request. So a certificate whose evidence was removed must be refused, or
+	// deleting a row would change its protocol.
 	proof.Evidence, err = c.evidenceOf(ctx, proof.Record)
 	if errors.Is(err, ca.ErrEvidenceGone) {
 		return &Denial{Why: "its evidence is gone from the database; request a new one"}
@@ -267,9 +268,9 @@ func (c *Checker) CheckKey(ctx context.Context, spki [32]byte, key crypto.Public
 	return &Denial{Why: fmt.Sprintf("its key has been blocked since %s (%s)", blocked.At.UTC().Format(time.RFC3339), blocked.Reason)}
 }
 
-// CheckAccountKey decides whether the key of a service account, created at a time, still gives access. The account is bound to the key,
-// and its holder can have any number of certificates for that. So withdrawing one client certificate ends the access of all, unless it
-// was only superseded. Errors: as for [Checker.Check].
+// CheckAccountKey decides whether the key of a service account, created at a time, still gives access. The account is bound to the key, and
+// its holder can have any number of certificates for that key. So revoking one client certificate ends the access of all, unless it was
+// only superseded. Errors: as for [Checker.Check].
 func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created time.Time) error {
 	if err := c.CheckKey(ctx, spki, nil); err != nil {
 		return err
@@ -293,7 +294,7 @@ func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created ti
 
 // Confirm checks the status of a renewed certificate again, once its successor is recorded. A renewal can wait for an HSM while an
 // administrator revokes the certificate and searches for its successors. If this fails, the successor must not be delivered; if it
-// succeeds, a search after the revocation finds the successor. Errors: *refusal.Error, and those of the storage.
+// succeeds, a search after the revocation finds the successor. Errors: *refusal.Error, and errors from the storage.
 func (c *Checker) Confirm(ctx context.Context, proof *Proof) error {
 	record, err := c.Inventory.CertificateByDER(ctx, proof.Certificate.Raw)
 	if err != nil {

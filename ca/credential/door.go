@@ -7,10 +7,10 @@ import (
 	"chancery/audit"
 )
 
-// Door is the way by which a certificate was issued. Its text tells the holder where to ask for the next one.
+// Door is the way by which a certificate was issued. Its text tells the holder where to ask for the next certificate.
 type Door string
 
-// The doors.
+// The protocols.
 const (
 	Direct        Door = "it was issued to a registration officer; renew it at POST /api/v1/renew"
 	ACME          Door = "it was issued through ACME; renew it with its ACME client"
@@ -24,22 +24,22 @@ const (
 // ProvisionerFact names the fact, in a certificate's evidence, that says which provisioner of devices admitted it.
 const ProvisionerFact = "enrolment"
 
-// MountFact names the fact, in a certificate's evidence, that says which ledger entry put its PKI mount into force.
+// MountFact names the fact, in a certificate's evidence, that says which audit log entry put its PKI mount into force.
 const MountFact = "mount-entry"
 
 // RenewalPrefix begins the requester of a certificate that renewed itself at the API. The serial of the previous one follows.
 const RenewalPrefix = "renewal:"
 
-// directRequests are the prefixes of the fact "request" at the doors that a registration officer uses. Certificates of all
-// releases have them in their evidence, so they cannot change.
+// directRequests are the prefixes of the fact "request" at the protocols that a registration officer uses. Certificates of all releases
+// have them in their evidence, so they cannot change.
 var directRequests = []string{"POST /api/v1/certificates by ", "cfssl sign by ", "the console, by ", "by the officers' grant, "}
 
-// directRequesters are the kinds of requesters whose certificates may outlast their access: people and service accounts. A pod or job is
-// not among them, since it can log in again.
+// directRequesters are the kinds of requesters whose certificates may outlast their access: users and service accounts. A pod or job is not
+// among them, since it can log in again.
 var directRequesters = []string{"api", "admin-token", "officer", "oidc", "machine"}
 
-// doorOf returns the door of a certificate. For a renewal at the API, that is the door of the first certificate of its line.
-// Whatever is not recognized is [Unknown], which no rule allows.
+// doorOf returns the protocol of a certificate. For a renewal at the API, that is the protocol of the first certificate of its renewal
+// chain. Whatever is not recognized is [Unknown], which no rule allows.
 func doorOf(requester string, evidence audit.Evidence, origin Origin) Door {
 	renewed := strings.HasPrefix(requester, RenewalPrefix)
 	if renewed {
@@ -71,8 +71,8 @@ func doorOf(requester string, evidence audit.Evidence, origin Origin) Door {
 	return Unknown
 }
 
-// isDirectRequest reports whether evidence is that of a registration officer's request. A certificate without evidence counts as
-// one, because every other door has always kept some.
+// isDirectRequest reports whether evidence comes from a registration officer's request. A certificate without evidence counts as such a
+// request, because every other protocol has always kept some.
 func isDirectRequest(evidence audit.Evidence) bool {
 	request := strings.Join(evidence.All("request"), "")
 	begins := func(prefix string) bool { return strings.HasPrefix(request, prefix) }

@@ -21,7 +21,7 @@ type Origin struct {
 	Serial     string // the serial of the first certificate, or of the oldest that is known
 	Inviter    string // who created the invitation that was used for it, or "" if there was none
 	Invitation string // the ID of that invitation
-	Entry      uint64 // the ledger entry of the invitation, or else of the first certificate
+	Entry      uint64 // the audit log entry of the invitation, or else of the first certificate
 }
 
 // UnknownRequester stands for the requester of a line that began before release 0.4.0, and whose early certificates are archived.
@@ -36,7 +36,7 @@ const (
 	invitationFact = "invitation"
 )
 
-// Facts returns what the evidence of a renewal must have.
+// Facts returns the facts that the evidence of a renewal must have.
 func (o Origin) Facts() audit.Evidence {
 	facts := audit.Evidence{
 		{Name: requesterFact, Value: o.Requester},
@@ -59,7 +59,7 @@ var invitationProof = regexp.MustCompile(`^password of invitation (\w+) \(create
 // RenewalProof returns the fact "proof" of a certificate that its holder got for its previous one.
 func RenewalProof(serial string) string { return fmt.Sprintf("key of certificate %s", serial) }
 
-// Link is one certificate of a line, of whatever kind.
+// Link is one certificate of a renewal chain, of whatever kind.
 type Link struct {
 	Serial    string
 	Requester string
@@ -86,7 +86,7 @@ func (l Link) ownOrigin() (origin Origin, ok bool) {
 	if serial := l.fact(serialFact); serial != "" {
 		origin = Origin{Requester: l.fact(requesterFact), Serial: serial, Inviter: l.fact(inviterFact), Invitation: l.fact(invitationFact)}
 
-		// The number parses, because this package wrote it and the ledger commits to it.
+		// The number parses, because this package wrote it and the audit log commits to it.
 		origin.Entry, _ = strconv.ParseUint(l.fact(entryFact), 10, 64)
 		return origin, true
 	}
@@ -106,7 +106,8 @@ func (l Link) ownOrigin() (origin Origin, ok bool) {
 // maxLinks bounds the walk along the renewals of earlier releases. It is made once for a line, as its next renewal states the result.
 const maxLinks = 2000
 
-// Follow returns the origin of a certificate. find reads an earlier one of its line, and returns audit.ErrNotFound if that is gone.
+// Follow returns the origin of a certificate. find reads an earlier certificate of its renewal chain, and returns audit.ErrNotFound if that
+// certificate is gone.
 func (l Link) Follow(ctx context.Context, find func(ctx context.Context, serial string) (Link, error)) (Origin, error) {
 	for range maxLinks {
 		if origin, ok := l.ownOrigin(); ok {
@@ -132,7 +133,7 @@ func (l Link) Follow(ctx context.Context, find func(ctx context.Context, serial 
 	return origin, nil
 }
 
-// OriginOf returns the origin of any certificate of this CA. Errors: ca.ErrEvidenceGone, and those of the storage.
+// OriginOf returns the origin of any certificate of this CA. Errors: ca.ErrEvidenceGone, and errors from the storage.
 func (c *Checker) OriginOf(ctx context.Context, record *ca.Certificate) (Origin, error) {
 	evidence, err := c.evidenceOf(ctx, record)
 	if err != nil {

@@ -24,7 +24,7 @@ type Source interface {
 	Read(ctx context.Context, k Key) (*CRL, error)
 }
 
-// Config is what a [Cache] works with.
+// Config holds the dependencies of a [Cache].
 type Config struct {
 	Source Source
 	Bytes  int // the limit on the total size of the CRLs in memory
@@ -51,7 +51,7 @@ func New(cfg Config) *Cache {
 // Add takes a CRL that this node has just committed.
 func (c *Cache) Add(k Key, crl *CRL) { c.memory.put(k, crl) }
 
-// Current returns the newest CRL, as confirmed by the database. Errors: those of the [Source], and audit.ErrTampered.
+// Current returns the newest CRL, as confirmed by the database. Errors: any from the [Source], and audit.ErrTampered.
 func (c *Cache) Current(ctx context.Context, k Key) (*CRL, error) {
 	// A CRL that this node has seen and the database now lacks is not answered with "not found". The copy in memory is
 	// served, or else reading it reports tampering.

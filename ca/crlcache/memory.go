@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// memory is a least-recently-used cache of CRLs, bounded in bytes. It keeps the number of a CRL that it has evicted, so that an
-// older one is never accepted in its place.
+// memory is a least-recently-used cache of CRLs, bounded in bytes. It keeps the number of a CRL that it has evicted, so that an older CRL
+// is never accepted in its place.
 type memory struct {
 	limit int
 
@@ -48,8 +48,8 @@ func (m *memory) noteRequest(k Key) {
 	m.entries[k] = e
 }
 
-// shouldPreload reports whether to load a CRL that nobody is waiting for. One that is held must stay current, as it would be
-// served in an outage. Others may fill half of the memory.
+// shouldPreload reports whether to load a CRL that nobody is waiting for. A CRL that is held must stay current, as it would be served in an
+// outage. Others may fill half of the memory.
 func (m *memory) shouldPreload(k Key) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,7 +57,7 @@ func (m *memory) shouldPreload(k Key) bool {
 	return e.crl != nil || m.size+e.size <= m.limit/2
 }
 
-// put replaces a CRL, unless a newer one is known. If there is no room for it, the previous one is dropped all the same.
+// put replaces a CRL, unless a newer CRL is known. If there is no room for it, the previous CRL is dropped all the same.
 func (m *memory) put(k Key, crl *CRL) {
 	crl.Hash = sha256.Sum256(crl.DER)
 	m.mu.Lock()
@@ -132,8 +132,8 @@ func (m *memory) forget(k Key) {
 	m.drop(k)
 }
 
-// noteShards records which shards an issuer has, and returns them. They are opened in ascending order and the last is never closed,
-// so a known one above all of these stays: it was opened after they were listed, or the database was rolled back.
+// noteShards records which shards an issuer has, and returns them. They are opened in ascending order and the last is never closed, so a
+// known shard above all of these stays: it was opened after they were listed, or the database was rolled back.
 func (m *memory) noteShards(issuer [32]byte, numbers map[uint64]uint64) []uint64 {
 	shards := slices.Sorted(maps.Keys(numbers))
 	m.mu.Lock()

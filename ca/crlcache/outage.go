@@ -24,9 +24,9 @@ func (c *Cache) Serve(ctx context.Context, k Key) (*CRL, error) {
 	return crl, err
 }
 
-// ServeAll returns the complete CRLs of a chain of issuers, in their order and then by shard. If the database does not answer it
-// returns those in memory, provided that none is missing. It then does not ask again for a moment: requests for a chain take turns,
-// and each would wait for the database.
+// ServeAll returns the complete CRLs of a chain of issuers, in their order and then by shard. If the database does not answer it returns
+// the CRLs in memory, provided that none is missing. It then does not ask again for a moment: requests for a chain take turns, and each
+// would wait for the database.
 func (c *Cache) ServeAll(ctx context.Context, chain [][32]byte) ([]*CRL, error) {
 	inMemory := func() ([]*CRL, bool) { return c.memory.allValid(chain, c.cfg.Now()) }
 	if at, ok := c.lastFallback.Load(chain[0]); ok && time.Since(at.(time.Time)) < LookupTimeout {

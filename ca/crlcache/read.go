@@ -11,7 +11,7 @@ import (
 // Limits of reads of whole CRLs. The largest shards are about 40 MB, and anyone may ask for them.
 const (
 	maxReads    = 2                // concurrent reads of CRLs that are not in memory, so that connections are left for other queries
-	readOverdue = 5 * time.Second  // after this, new callers begin another read, as the first one's connection may have died
+	readOverdue = 5 * time.Second  // after this, new callers begin another read, as the first read's connection may have died
 	readTimeout = 30 * time.Second // for one read, including the wait for its turn
 )
 
@@ -24,8 +24,8 @@ func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error)
 	}
 	number = max(number, known.number)
 
-	// A read of a CRL that is not in memory waits for its turn, and one that replaces a copy in memory must not (see read).
-	// They have different names, so that the second kind never shares the wait of the first.
+	// A read of a CRL that is not in memory waits for its turn, and a read that replaces a copy in memory must not (see read). They have
+	// different names, so that the second kind never shares the wait of the first.
 	name := fmt.Sprint(k, number, known.crl == nil)
 	read := c.reads.DoChan(name, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)

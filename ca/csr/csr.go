@@ -49,8 +49,8 @@ func Names(text string) (out []san.Name, err error) {
 	return out, nil
 }
 
-// Template returns the request for names as [Names] reads them. subject may be empty.
-// The CN defaults to the first name, for profiles that take one.
+// Template returns the request for names as [Names] reads them. subject may be empty. The CN defaults to the first name, for profiles that
+// take a CN.
 func Template(names string, subject dn.Name) (*x509.CertificateRequest, error) {
 	all, err := Names(names)
 	if err != nil {

@@ -4,10 +4,10 @@
 // all checks and lints. A [ca.StandIn] decides, so nothing is signed and nothing changes. The result is a [Toll]: what would renew
 // automatically, what waits for somebody, and what the rules would refuse.
 //
-// A [Report] adds the steps of the replacement and how long it would take. Its hash is recorded in the ledger, so that a signed
-// checkpoint covers it. Package ops/cas knows the steps, and runs drills for the console and the API. The renewal
-// waves that a [Pace] proposes are one row of package acme: the serial determines the wave, so the cost is independent of the
-// number of certificates, and nothing has to keep running until the last wave.
+// A [Report] adds the steps of the replacement and how long it would take. Its hash is recorded in the audit log, so that a signed
+// checkpoint covers it. Package ops/cas knows the steps, and runs drills for the console and the API. The renewal waves that a [Pace]
+// proposes are one row of package acme: the serial determines the wave, so the cost is independent of the number of certificates, and
+// nothing has to keep running until the last wave.
 package drill
 
 import (
@@ -31,13 +31,13 @@ type Service struct {
 	cfg       ca.Config
 }
 
-// New returns the service for an authority. cfg is what that authority was made with.
+// New returns the service for an authority. cfg is the configuration of that authority.
 func New(a *ca.Authority, cfg ca.Config) *Service {
 	return &Service{authority: a, cfg: cfg.WithDefaults()}
 }
 
-// Toll is the result of a drill. Certificates that a later one has replaced do not count, nor do those of the issuer's OCSP
-// responder, which its successor does not need.
+// Toll is the result of a drill. Certificates that a later certificate has replaced do not count, nor do the certificates of the issuer's
+// OCSP responder, which its successor does not need.
 type Toll struct {
 	Certificates int `json:"certificates"` // the issuer's certificates that are good and in use
 	Renewing     int `json:"renewing"`     // their ACME clients renew when they are told to (RFC 9773)
@@ -146,8 +146,8 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, progress 
 	return d.toll, nil
 }
 
-// InUse counts the certificates of an issuer that are good and have no later one of the same names and profile; 0 if there is
-// no such issuer. It sums a few hundred rows and lags by a second.
+// InUse counts the certificates of an issuer that are good and have no later certificate of the same names and profile; 0 if there is no
+// such issuer. It sums a few hundred rows and lags by a second.
 func (s *Service) InUse(ctx context.Context, issuer string) (n int, err error) {
 	now := s.cfg.Now()
 	ends, err := s.authority.Inventory.Expiry(ctx, now, now.AddDate(100, 0, 0), []ca.Scope{{Issuer: issuer}})
@@ -262,8 +262,8 @@ func (d *drill) addCase(c *ca.Certificate, rule, why string) {
 	d.toll.Cases = append(d.toll.Cases, one)
 }
 
-// addToGroup increments a group's count. There are few rules, but there may be as many people as certificates. To bound the
-// memory, those after the first 100,000 share one group.
+// addToGroup increments a group's count. There are few rules, but there may be as many users as certificates. To bound the memory, users
+// after the first 100,000 share one group.
 func addToGroup(in map[string]*TollCount, what, example string) {
 	c, ok := in[what]
 	if !ok && len(in) >= 100_000 {

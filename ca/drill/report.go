@@ -14,11 +14,11 @@ import (
 	"chancery/ca"
 )
 
-// Report is the record of a fire drill or of a real issuer replacement: a document for people and auditors. Its hash is
-// recorded in the ledger, so that a signed checkpoint covers it.
+// Report is the record of a fire drill or of a real issuer replacement: a document for users and auditors. Its hash is recorded in the
+// audit log, so that a signed checkpoint covers it.
 type Report struct {
 	Version   int    `json:"version"` // 1
-	ID        string `json:"id"`      // a random salt, so that the content cannot be guessed from its hash in the ledger
+	ID        string `json:"id"`      // a random salt, so that the content cannot be guessed from its hash in the audit log
 	Ledger    string `json:"ledger"`  // origin of its checkpoints
 	Issuer    string `json:"issuer"`
 	SHA256    string `json:"issuer_sha256"` // of its certificate
@@ -32,7 +32,7 @@ type Report struct {
 	Steps     []Step    `json:"steps"`
 	Toll      Toll      `json:"toll"`
 	Pace      Pace      `json:"pace"`
-	Entries   []Entry   `json:"entries"` // of the ledger, oldest first
+	Entries   []Entry   `json:"entries"` // of the audit log, oldest first
 }
 
 // Step is a step from an issuer to its successor.
@@ -41,7 +41,7 @@ type Step struct {
 	State string `json:"state"` // done, next, later
 }
 
-// Entry is what the ledger says of the replacement.
+// Entry is an audit log entry about the replacement.
 type Entry struct {
 	Index uint64    `json:"index"`
 	Time  time.Time `json:"time"`
@@ -52,8 +52,7 @@ type Entry struct {
 
 // Pace is how quickly certificates could be replaced.
 type Pace struct {
-	// PerSecond is the recent rate of the HSM members that hold the key, signing one at a time; they can do more. 0 means
-	// unknown.
+	// PerSecond is the recent rate of the HSMs that hold the key, signing one at a time; they can do more. 0 means unknown.
 	PerSecond float64 `json:"signatures_per_second"`
 	Signing   int     `json:"signing_seconds"` // for all certificates at that rate
 	Waves     int     `json:"waves"`           // signing takes at most half of each wave

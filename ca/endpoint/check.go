@@ -19,16 +19,16 @@ import (
 	"chancery/internal/certfile"
 )
 
-// Result is what an endpoint presented.
+// Result holds the certificates that an endpoint presented.
 type Result struct {
 	Endpoint
 	At      time.Time
 	DER     []byte // its own certificate; nil: see Problem
-	Chain   []byte // all that it sent, its own first, DER after DER; nil: not known
+	Chain   []byte // all certificates that the endpoint sent, its own first, DER after DER; nil: not known
 	Problem string
 }
 
-// Put stores results. With NewList they replace the list; otherwise those that are no longer listed are ignored.
+// Put stores results. With NewList they replace the list; otherwise results that are no longer listed are ignored.
 type Put struct {
 	Results []Result
 	NewList bool
@@ -98,7 +98,7 @@ func fetchChain(ctx context.Context, dial Dial, e Endpoint) (chain []*x509.Certi
 	return chain, err
 }
 
-// Status is the most urgent thing to say about an endpoint.
+// Status is the most urgent finding about an endpoint.
 type Status string
 
 // The statuses, most urgent first.
@@ -108,14 +108,14 @@ const (
 	Expired      Status = "expired"
 	NotYetValid  Status = "not-yet-valid"
 	WrongName    Status = "wrong-name"
-	WrongPurpose Status = "wrong-purpose"    // it is not for TLS servers
+	WrongPurpose Status = "wrong-purpose"    // the certificate is not for TLS servers
 	Incomplete   Status = "incomplete-chain" // ours, without the CA certificates that clients need
 	Outdated     Status = "outdated"         // a renewal exists but has not been installed
 	Expiring     Status = "expiring"
 	Good         Status = "good"
 )
 
-// Statuses lists them all.
+// Statuses lists all statuses.
 var Statuses = []Status{Unreachable, Revoked, Expired, NotYetValid, WrongName, WrongPurpose, Incomplete, Outdated, Expiring, Good}
 
 // Broken reports whether clients fail now.
@@ -137,7 +137,7 @@ type Finding struct {
 	Missing     *x509.Certificate // the CA that an incomplete chain lacks
 }
 
-// Assess judges results, and sorts them: unreachable endpoints first, then by expiry.
+// Assess evaluates results, and sorts them: unreachable endpoints first, then by expiry.
 func Assess(results []Result, now time.Time, roots *x509.CertPool, find func(*x509.Certificate) (Record, error)) ([]Finding, error) {
 	out := make([]Finding, len(results))
 	for i, r := range results {
@@ -175,7 +175,7 @@ func (f Finding) status(now time.Time) Status {
 	case f.Missing != nil:
 		return Incomplete
 	case f.Renewed && !strings.HasPrefix(f.Requester, "server:"):
-		// The CA's own nodes are exempt. Each has its own certificate for the same name, so a newer one is not its renewal.
+		// The CA's own nodes are exempt. Each has its own certificate for the same name, so a newer certificate is not its renewal.
 		return Outdated
 	case (&ca.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}).Is(certsearch.Expiring, now):
 		return Expiring

@@ -2,8 +2,7 @@
 // asks each for its certificate. It connects to nothing else. It accepts no ranges, follows no URL in a certificate, and sends no
 // data after the handshake.
 //
-// list.go parses the list, check.go connects and judges what was presented, and the [Watcher] in watch.go repeats that in a
-// server.
+// list.go parses the list, check.go connects and evaluates what was presented, and the [Watcher] in watch.go repeats that in a server.
 package endpoint
 
 import (
@@ -113,8 +112,8 @@ func hostName(s string) (string, bool) {
 // unchecked is the problem of an endpoint that was just listed.
 const unchecked = "not checked yet"
 
-// Replace returns the ledger entry and the projection with which someone replaces the list. The entry has only a commitment to
-// the list, as for the names in a certificate request.
+// Replace returns the audit log entry and the row change with which someone replaces the list. The entry has only a commitment to the list,
+// as for the names in a certificate request.
 func Replace(list []Endpoint, by string, now time.Time) (audit.Entry, Put) {
 	put := Put{NewList: true}
 	lines := make([]string, len(list))

@@ -37,7 +37,7 @@ type Watcher struct {
 	latest   atomic.Pointer[[]Finding]
 }
 
-// Findings judges the last results. It connects to nothing.
+// Findings evaluates the last results. It connects to nothing.
 func (w *Watcher) Findings(ctx context.Context, now time.Time) ([]Finding, error) {
 	results, err := w.Results(ctx)
 	if err != nil {
@@ -96,7 +96,7 @@ func (w *Watcher) Check(ctx context.Context) error {
 	return w.Write(ctx, Put{Results: results})
 }
 
-// Run judges the results every minute, so that a revocation shows without a new connection, until ctx is done.
+// Run evaluates the results every minute, so that a revocation shows without a new connection, until ctx is done.
 func (w *Watcher) Run(ctx context.Context, log *slog.Logger) error {
 	tick := time.NewTicker(time.Minute)
 	defer tick.Stop()

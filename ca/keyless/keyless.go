@@ -1,5 +1,5 @@
-// Package keyless holds the CAs that a restore could not bring back, such as an offline root. They sign nothing any more, but
-// existing certificates name the URLs of their certificates and CRLs, so the server continues to serve the last ones.
+// Package keyless holds the CAs that a restore could not recover, such as an offline root. They sign nothing any more, but existing
+// certificates name the URLs of their certificates and CRLs, so the server continues to serve the last certificates and CRLs.
 package keyless
 
 import (
@@ -18,7 +18,7 @@ import (
 type Record struct {
 	Name        string            `json:"name"`
 	Certificate []byte            `json:"certificate"`
-	CRLs        map[uint64][]byte `json:"crls,omitempty"` // the last ones, by shard
+	CRLs        map[uint64][]byte `json:"crls,omitempty"` // the last CRLs, by shard
 }
 
 // Issuer is a checked [Record].

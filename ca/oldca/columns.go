@@ -9,8 +9,8 @@ import (
 	"chancery/internal/table"
 )
 
-// The columns that are read, each with the names that databases, exports and spreadsheets give it, as [table.Column] writes
-// them. The first non-empty one is used.
+// The columns that are read, each with the names that databases, exports and spreadsheets give it, as [table.Column] writes them. The first
+// non-empty column is used.
 var (
 	certificateColumns = []string{
 		"pem", "certificate", "base64cert", "raw", "crt", "cert", "binarycertificate", "rawcertificate", "pemcertificate", "certificatepem",
@@ -103,7 +103,7 @@ const (
 	heldNow
 )
 
-// statusWords are the words and numbers for states, as [table.Column] writes them. 20 to 60 are those of EJBCA's CertificateData.
+// statusWords are the words and numbers for states, as [table.Column] writes them. 20 to 60 are the codes of EJBCA's CertificateData.
 // "20issued" and "21revoked" are Microsoft's Request.Disposition, which certutil writes like "20 -- Issued".
 var statusWords = map[string]certStatus{
 	"good":             good,

@@ -23,7 +23,7 @@ func isDump(head []byte) bool {
 // readDump reads the rows of some tables from what pg_dump wrote: blocks that begin with COPY and end with a line of \.
 // (COPY, text format, in the PostgreSQL documentation). All else is skipped.
 func readDump(name string, r *bufio.Reader, tables []string, handle func(string, row) error) error {
-	var columns []string // of the block that is being read; nil: none, or one that does not matter
+	var columns []string // the columns of the block that is being read; nil: none, or a block that does not matter
 	for n := 1; ; n++ {
 		line, err := readLine(r)
 		if errors.Is(err, io.EOF) {

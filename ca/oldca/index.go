@@ -103,7 +103,7 @@ const (
 	removeFromCRL   = 8
 )
 
-// reasons are the names of CRLReason (RFC 5280 §5.3.1), in lower case, and those of openssl.
+// reasons are the names of CRLReason (RFC 5280 §5.3.1), in lower case, and the names of openssl.
 var reasons = map[string]int{
 	"":                               0,
 	"unspecified":                    0,

@@ -44,7 +44,7 @@ func readJSON(kind, name string, r io.Reader, list bool, handle func(string, row
 	return nil
 }
 
-// flatten turns the members of an object into columns, including those of objects nested up to two levels deep.
+// flatten turns the members of an object into columns, including the members of objects nested up to two levels deep.
 func flatten(kind string, o map[string]any) row {
 	out := row{}
 	var add func(o map[string]any, depth int)

@@ -22,13 +22,13 @@ import (
 
 // Certificate is what a record says about a certificate. It has either the DER or, at least, the serial.
 type Certificate struct {
-	Where        string // file and line, for people
+	Where        string // file and line, for users
 	DER          []byte
 	Serial       []byte    // big-endian, no leading zero
 	NotAfter     time.Time // zero: the record does not say
 	RevokedAt    time.Time // zero: it is not revoked
 	Reason       int       // CRLReason (RFC 5280 §5.3.1)
-	Undated      bool      // it is revoked, but the record does not say since when: RevokedAt is an hour ago
+	Undated      bool      // the certificate is revoked, but the record does not say since when: RevokedAt is an hour ago
 	MayBeDecimal bool      // Serial was read as hexadecimal, although nothing in the table shows that
 	CA           string    // SHA-1 of the certificate of the CA that issued it, hex; "": the record does not say
 }
@@ -49,7 +49,7 @@ const (
 	EJBCA   = "ejbca"   // rows of the table CertificateData, as JSON or CSV; or the database as pg_dump writes it
 )
 
-// Kinds lists them.
+// Kinds lists the kinds.
 func Kinds() []string { return []string{PEM, CSV, OpenSSL, CFSSL, StepCA, EJBCA} }
 
 // Yield receives the records one by one: either a certificate or a mistake. If it returns an error, reading stops with that

@@ -151,7 +151,7 @@ func readCSV(kind, name string, r io.Reader, handle func(string, row) error) err
 		return true, nil
 	}
 
-	// An error of handle is returned as it is. One of the reader gets the name of the file.
+	// An error of handle is returned as it is. An error of the reader gets the name of the file.
 	var handleErr error
 	err := table.Read(r, heading, func(line int, one map[string]string) error {
 		handleErr = handle(fmt.Sprintf("%s:%d", name, line), one)

@@ -59,7 +59,7 @@ func tidy(text string) string {
 
 func isPlaceholder(text string) bool { return placeholders[tidy(text)] }
 
-// layouts are how databases, openssl and people write times that cannot be mistaken.
+// layouts are how databases, openssl and users write times that cannot be mistaken.
 var layouts = []string{
 	time.RFC3339Nano, "2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999-07", "2006-01-02 15:04:05.999999999 -0700 MST",
 	"2006-01-02 15:04:05.999999999 MST", "2006-01-02 15:04:05.999999999", "2006-01-02T15:04:05.999999999",
@@ -79,7 +79,7 @@ var (
 
 func isPlausible(t time.Time) bool { return !t.Before(earliest) && t.Before(latest) }
 
-// placeholders are the values that mean "there is none": those of spreadsheets, certutil, EJBCA (-1), Vault (0) and pg_dump.
+// placeholders are the values that mean "there is none": the values of spreadsheets, certutil, EJBCA (-1), Vault (0) and pg_dump.
 var placeholders = map[string]bool{
 	"":      true,
 	"-":     true,

@@ -1,7 +1,7 @@
-// Package recall shows what the compromise of a key would take back, before it is recorded: the certificates of the key, and what it
-// has signed since. It changes nothing.
+// Package recall shows the impact of a key compromise, before the compromise is recorded: the certificates of the key, and what it has
+// signed since. It changes nothing.
 //
-// The signatures come from the ledger's intents, which name the key by its hash and have every kind of use. A thief who has the key
+// The signatures come from the audit log's intents, which name the key by its hash and have every kind of use. A thief who has the key
 // itself, and not just a credential that may use it, leaves no entry there.
 package recall
 
@@ -26,7 +26,7 @@ const (
 	MaxCertificates = 1000
 	MaxListed       = 1000             // signatures that are listed one by one; all are counted
 	MaxRequesters   = 1000             // further ones are counted together, under the name ""
-	searchTime      = 10 * time.Second // a stolen key cannot wait for the search of a long ledger
+	searchTime      = 10 * time.Second // a stolen key cannot wait for the search of a long audit log
 	findPage        = 4096
 )
 
@@ -64,11 +64,11 @@ type Request struct {
 	Except     []string                   // with KeyName: versions to leave alone
 	Since      time.Time                  // zero: the date is not known
 	MaySee     func(*ca.Certificate) bool // the others are left out
-	Signatures bool                       // the caller may read the ledger
+	Signatures bool                       // the caller may read the audit log
 	Limit      int                        // signatures to list, at most MaxListed
 }
 
-// Preview is what a compromise would take back.
+// Preview is the impact of a compromise.
 type Preview struct {
 	Certificates     []*ca.Certificate
 	MoreCertificates bool
@@ -80,7 +80,7 @@ type Preview struct {
 // Signed is what keys of the cluster have signed.
 type Signed struct {
 	Total      int
-	Requesters []Requester // those with the most signatures first
+	Requesters []Requester // the requesters with the most signatures first
 	Newest     []Signature
 	Unsearched uint64 // the time ran out before the entries below this one were read; 0: all were
 }
@@ -182,7 +182,7 @@ func (s *Service) addCertificates(ctx context.Context, out *Preview, r Request, 
 	return nil
 }
 
-// signed reads the ledger backwards for a limited time. It returns what r.Keys have signed, and counts for each of the versions.
+// signed reads the audit log backwards for a limited time. It returns what r.Keys have signed, and counts for each of the versions.
 func (s *Service) signed(ctx context.Context, r Request, all []Version, within time.Duration) (*Signed, error) {
 	filter := audit.Filter{Keys: slices.Clone(r.Keys), Since: r.Since}
 	for _, v := range all {
@@ -245,7 +245,7 @@ func count(counts map[string]int, requester string) {
 	counts[requester]++
 }
 
-// requestersOf returns who asked for each signature of an operation. One that failed or became an orphan released none.
+// requestersOf returns who asked for each signature of an operation. An operation that failed or became an orphan released none.
 func requestersOf(found audit.Found) []string {
 	intent := found.Leaf
 	releasedNothing := found.Ended == audit.KindFailed || found.Ended == audit.KindOrphan

@@ -13,7 +13,7 @@ import (
 	"chancery/hsmstore/versions"
 )
 
-// ErrName means that a request has a name that is not that of a signing key, or of one of its versions.
+// ErrName means that a request has a name that does not belong to a signing key, or of one of its versions.
 var ErrName = errors.New("nothing can be recalled by this name")
 
 // pageSearchTime bounds a search for which a page waits.
@@ -22,15 +22,15 @@ const pageSearchTime = 2 * time.Second
 // recallable are the purposes of keys whose signatures stand and fall with an end-entity certificate.
 var recallable = []audit.Purpose{audit.PurposeCode, audit.PurposeDocument, audit.PurposeDigest, audit.PurposeTimestamp}
 
-// Version is one version of a signing key. Each is a key pair with certificates of its own, so that revoking those of one does not
-// touch what the others have signed. But a credential that may use the key has used whichever version was current.
+// Version is one version of a signing key. Each is a key pair with certificates of its own, so that revoking the certificates of one
+// version does not touch what the others have signed. But a credential that may use the key has used whichever version was current.
 type Version struct {
 	KeyName    string
 	Name       string   // in the cluster: release, release.v2
 	Key        [32]byte // SHA-256 of its SPKI
 	Signatures int      // since the date
 	Last       time.Time
-	Unsearched bool     // no signature was found, but the time ran out before all of its life was searched
+	Unsearched bool     // no signature was found, but the time ran out before all of its lifetime was searched
 	Covered    bool     // the compromise is to be recorded for it
 	Serials    []string // of the certificates that it could use, at most MaxCertificates; only for a request by name
 
@@ -57,7 +57,7 @@ func (s *Service) OtherVersions(ctx context.Context, key [32]byte) ([]Version, e
 	return slices.DeleteFunc(all, func(v Version) bool { return !v.IsLeftOut() }), nil
 }
 
-// versionsOf returns all versions of the keys of a request, oldest first, in any state. Those that it asks for are Covered.
+// versionsOf returns all versions of the keys of a request, oldest first, in any state. The versions that it asks for are Covered.
 func (s *Service) versionsOf(ctx context.Context, r Request) ([]Version, error) {
 	set, err := s.Policies.InForce(ctx)
 	if err != nil {
@@ -98,9 +98,9 @@ func (s *Service) versionsOf(ctx context.Context, r Request) ([]Version, error) 
 	return all, nil
 }
 
-// settle finds the certificates of a version, and uncovers it if it has signed nothing since the date, like the one that a rotation has
+// settle finds the certificates of a version, and uncovers it if it has signed nothing since the date, like the version that a rotation has
 // just made. A version that was revoked as compromised after the date stays covered: the date is what makes its earlier signatures valid
-// again. One that was revoked before it belongs to an earlier incident, and the date would make that thief's signatures valid.
+// again. A version that was revoked before it belongs to an earlier incident, and the date would make that thief's signatures valid.
 func (s *Service) settle(ctx context.Context, v *Version, r Request) error {
 	compromised := false
 	for c, err := range s.Revoker.Exposed(ctx, v.Key, r.Since) {

@@ -107,7 +107,7 @@ func (r *Responder) Presign(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// presignBatch makes one batch; more reports that there may be another one.
+// presignBatch makes one batch; more reports that there may be another batch.
 func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, err error) {
 	now := r.cfg.Now().UTC().Truncate(time.Second)
 	due, err := r.cfg.Storage.OCSPDue(ctx, is.SPKI, is.presigned.Load(), now, ocspBatch)
@@ -185,7 +185,7 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 	return true, nil
 }
 
-// certID returns the CertID that most clients send for a serial: the one that names the issuer by SHA-1.
+// certID returns the CertID that most clients send for a serial: the CertID that names the issuer by SHA-1.
 func (i *issuer) certID(serial []byte) certID {
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
@@ -208,7 +208,7 @@ func (i *issuer) certID(serial []byte) certID {
 }
 
 // presignedOCSP finds the response that was signed in advance, if there is one that a client can use. Otherwise the error is
-// audit.ErrNotFound, or that of the storage.
+// audit.ErrNotFound, or an error from the storage.
 func (r *Responder) presignedOCSP(ctx context.Context, is *issuer, certs []certID, states []ca.SerialState) (*Answer, error) {
 	set := is.Settings
 	if !set.Presign || len(certs) != 1 {

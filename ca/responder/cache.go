@@ -145,7 +145,7 @@ type turn struct {
 	err  error // set before done is closed
 }
 
-// takeTurn returns a new turn, which the caller must end, or the one in progress, with mine false.
+// takeTurn returns a new turn, which the caller must end, or the turn in progress, with mine false.
 func (c *ocspCache) takeTurn(key string) (t *turn, mine bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

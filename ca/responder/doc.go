@@ -8,8 +8,8 @@
 // a node that cannot reach the database stops saying "good". While a node has a cached response that says "revoked", other than
 // for a hold, it refuses to replace that with "good": the database must have been rolled back.
 //
-// Every signature is made under an intent, the ledger's write-ahead entry (package hsmstore), and every response is parsed back
-// before it is sent.
+// Every signature is made under an intent, the audit log's write-ahead entry (package hsmstore), and every response is parsed back before
+// it is sent.
 //
 // # Pre-signed responses
 //

@@ -26,7 +26,7 @@ type issuerState struct {
 	proven    atomic.Pointer[x509.Certificate] // see checkAssembled
 }
 
-// issuers returns those that answer OCSP requests.
+// issuers returns the issuers that answer OCSP requests.
 func (r *Responder) issuers() (out []*issuer) {
 	for _, i := range r.cfg.CA.Registry.OCSPIssuers() {
 		state, ok := r.byName.Load(i.Name)

@@ -24,7 +24,7 @@ type ocspRequest struct {
 	nonce []byte // the Extension, for the response to repeat; nil: none
 }
 
-// certID names a certificate. Its bytes are those of the request, as clients look for them in the response.
+// certID names a certificate. Its bytes are copied from the request, as clients look for them in the response.
 type certID struct {
 	raw    []byte
 	issuer hashedIssuer
@@ -140,7 +140,7 @@ func readCertID(in *cryptobyte.String) (id certID, err error) {
 	return id, nil
 }
 
-// readOCSPExtensions reads the optional extensions with a tag, and refuses an unknown critical one. From those of the whole
+// readOCSPExtensions reads the optional extensions with a tag, and refuses an unknown critical extension. From the extensions of the whole
 // request it returns the nonce's Extension, or nil.
 func readOCSPExtensions(in *cryptobyte.String, tag cbasn1.Tag) (nonce []byte, err error) {
 	var outer, list cryptobyte.String

@@ -25,7 +25,7 @@ import (
 	"chancery/internal/certfile"
 )
 
-// Config is what a [Responder] works with.
+// Config holds the dependencies of a [Responder].
 type Config struct {
 	CA      *ca.Authority
 	Keys    ca.Keys
@@ -39,7 +39,7 @@ type Config struct {
 type Storage interface {
 	// SerialState returns what is committed about a serial of an issuer.
 	SerialState(ctx context.Context, issuer [32]byte, serial []byte) (ca.SerialState, error)
-	// OCSPDue finds certificates of an issuer that need a response: first those whose response is due for renewal, then those
+	// OCSPDue finds certificates of an issuer that need a response: first certificates whose response is due for renewal, then certificates
 	// issued since the last batch, or above after.
 	OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now time.Time, limit int) (Due, error)
 	// PresignedOCSP finds the response that was signed in advance, or audit.ErrNotFound.
@@ -79,7 +79,7 @@ type Answer struct {
 	Hash       [32]byte  // SHA-256 of the DER
 	ThisUpdate time.Time // zero if the response is not signed: then it must not be cached
 	NextUpdate time.Time
-	Own        bool // it was signed for this request alone, to repeat its nonce
+	Own        bool // the response was signed for this request alone, to repeat its nonce
 }
 
 func unsigned(der []byte, status ocsp.ResponseStatus) *Answer {
@@ -104,7 +104,7 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 		return ocspMalformed
 	}
 
-	// The settings of issuers may have changed. If the database is away, those that were read earlier will do.
+	// The settings of issuers may have changed. If the database is unavailable, the settings that were read earlier will do.
 	lookup, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout)
 	known, err := r.cfg.CA.Registry.Refresh(lookup)
 	cancel()
@@ -144,7 +144,8 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 func (r *Responder) currentOCSP(ctx context.Context, is *issuer, q ocspRequest, from netip.Addr) (*Answer, error) {
 	takeBudget := func() bool { return is.live.Take(from, r.cfg.Now(), is.Settings.Live) }
 
-	// If the budget or the HSM does not allow a response with the nonce, the client gets the cached one without, as RFC 5019 allows.
+	// If the budget or the HSM does not allow a response with the nonce, the client gets the cached response without a nonce, as RFC 5019
+	// allows.
 	if q.nonce != nil && takeBudget() {
 		answer, err := r.liveOCSP(ctx, is, q)
 		if err == nil || errors.Is(err, errNoDatabase) {
@@ -176,11 +177,11 @@ var errNotOurs = errors.New("the serial predates this audit log, or was never is
 // errNoDatabase means that the status of a certificate could not be read in time.
 var errNoDatabase = errors.New("the database is unavailable")
 
-// readStates reads what is committed about certificates. The error is errNotOurs, or wraps errNoDatabase if the database is away.
+// readStates reads what is committed about certificates. The error is errNotOurs, or wraps errNoDatabase if the database is unavailable.
 func (r *Responder) readStates(ctx context.Context, is *issuer, certs []certID) ([]ca.SerialState, error) {
 	out := make([]ca.SerialState, len(certs))
 
-	// A database that hangs is treated like one that is away.
+	// A database that hangs is treated like one that is unavailable.
 	lookup, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout)
 	defer cancel()
 
@@ -195,7 +196,7 @@ func (r *Responder) readStates(ctx context.Context, is *issuer, certs []certID) 
 			return nil, fmt.Errorf("looking for serial %x: %w", c.serial, err)
 		}
 
-		// An adopted or restored issuer has certificates that this ledger does not record. It must not call them "unknown".
+		// An adopted or restored issuer has certificates that this audit log does not record. It must not call them "unknown".
 		if isUnrecorded(s) && is.Inherited {
 			return nil, errNotOurs
 		}
@@ -205,7 +206,7 @@ func (r *Responder) readStates(ctx context.Context, is *issuer, certs []certID) 
 	return out, nil
 }
 
-// isUnrecorded reports whether the ledger has neither an issuance nor a revocation of a serial.
+// isUnrecorded reports whether the audit log has neither an issuance nor a revocation of a serial.
 func isUnrecorded(s ca.SerialState) bool { return !s.Issued && s.Revoked == nil }
 
 func sameStates(a, b []ca.SerialState) bool {
@@ -265,7 +266,7 @@ func (r *Responder) cachedOCSP(ctx context.Context, is *issuer, certs []certID, 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ocspTime)
 	defer cancel()
 
-	// One request at a time checks or signs a response. The others wait, unless the cached one cannot have become wrong.
+	// One request at a time checks or signs a response. The others wait, unless the cached response cannot have become wrong.
 	t, mine := r.answers.takeTurn(key)
 	for ; !mine; t, mine = r.answers.takeTurn(key) {
 		if cached := r.answers.get(key); cached.staysTrue(r.cfg.Now()) && cached.key == is.Settings.Key {
@@ -295,7 +296,7 @@ func (r *Responder) cachedOCSP(ctx context.Context, is *issuer, certs []certID, 
 func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID, takeBudget func() bool) (*Answer, error) {
 	key := cacheKey(certs)
 	for range maxAttempts {
-		// A signed response is returned only from here. Each round below caches one with the time at which the rows were read, so
+		// A signed response is returned only from here. Each round below caches a response with the time at which the rows were read, so
 		// after a slow signature it is not fresh, and the rows are read again.
 		cached := r.answers.get(key)
 		if cached.isFresh(r.cfg.Now()) {
@@ -325,8 +326,8 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 			continue
 		}
 
-		// Anyone can make up endless serials and combinations of certificates. A new response for those must fit the budget, so that
-		// they cannot flood the HSMs and the ledger.
+		// Anyone can make up endless serials and combinations of certificates. A new response for these requests must fit the budget, so
+		// that they cannot flood the HSMs and the audit log.
 		forOneClient := len(certs) > 1 || certs[0].hasRareHash()
 		madeUp := forOneClient || isUnrecorded(states[0])
 		needsBudget := madeUp && !accurate
@@ -347,7 +348,7 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 			cached = newCachedAnswer(answer, states, is.Settings.Key)
 		case !accurate:
 			return nil, err
-		default: // the previous one is still accurate, which gives the HSM time to recover
+		default: // the previous response is still accurate, which gives the HSM time to recover
 			r.warn("OCSP responses cannot be renewed; serving the previous ones",
 				"issuer", is.Name, "until", cached.answer.NextUpdate, "err", err)
 		}
@@ -427,9 +428,9 @@ func (d ocspData) answer(is *issuer, key *hsmstore.Key, tbs, sig []byte) (*Answe
 	return signedOCSP(der, d), nil
 }
 
-// checkAssembled reads a response back. Given the responder's certificate, the parser verifies the signature, which package
-// hsmstore has already done with the key. So once a whole response with that certificate has passed, later ones are read without
-// it, which saves the second verification.
+// checkAssembled reads a response back. Given the responder's certificate, the parser verifies the signature, which package hsmstore has
+// already done with the key. So once a whole response with that certificate has passed, later responses are read without it, which saves
+// the second verification.
 func (d ocspData) checkAssembled(is *issuer, key *hsmstore.Key, der, tbs, sig []byte) error {
 	passedBefore := is.proven.Load() == d.responder
 	certifiesKey := bytes.Equal(d.responder.RawSubjectPublicKeyInfo, key.SPKI())

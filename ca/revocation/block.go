@@ -14,7 +14,7 @@ import (
 // KeyChange asks for a public key to be blocked or unblocked.
 type KeyChange struct {
 	Key       [32]byte // SHA-256 of its SPKI, see [ca.KeyOf]
-	Reason    string   // human-readable, recorded in the ledger
+	Reason    string   // human-readable, recorded in the audit log
 	Requester string
 	Client    string
 }

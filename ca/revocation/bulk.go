@@ -40,8 +40,8 @@ type BulkResult struct {
 	OtherKinds int
 	// Unpublished says, for each issuer whose key is lost, that no CRL carries its revocations. They count as Revoked or Already.
 	Unpublished []string
-	// SameKey are certificates that are still valid although their key was compromised: those that have the key of
-	// one that was revoked for that reason. After an error it has those that could still be found.
+	// SameKey are certificates that are still valid although their key was compromised: the certificates that have the key of a certificate
+	// that was revoked for that reason. After an error it has the certificates that could still be found.
 	SameKey []*ca.Certificate
 }
 
@@ -79,14 +79,14 @@ type BulkFailure struct {
 
 // Bounds of bulk revocation.
 const (
-	bulkAtOnce   = 512 // concurrent revocations: the ledger writes them together, and a batch costs as much as one
+	bulkAtOnce   = 512 // concurrent revocations: the audit log writes them together, and a batch costs as much as one
 	bulkPage     = 256 // certificates that are read at once
 	bulkFailures = 1000
 )
 
-// RevokeMany revokes certificates by their serials, each with an entry of its own. It streams them, so there can be any
-// number. An error means that it stopped, e.g. because the ledger is unavailable; completed revocations remain, and the same
-// serials may be given again. After [bulkFailures] failures it stops, too.
+// RevokeMany revokes certificates by their serials, each with an entry of its own. It streams them, so there can be any number. An error
+// means that it stopped, e.g. because the audit log is unavailable; completed revocations remain, and the same serials may be given again.
+// After [bulkFailures] failures it stops, too.
 func (rev *Revoker) RevokeMany(ctx context.Context, r BulkRequest, serials iter.Seq2[string, error]) (BulkResult, error) {
 	r, err := rev.checkBulk(ctx, r)
 	if err != nil {
@@ -212,8 +212,8 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q ca.Query) 
 	})
 }
 
-// RevokeKey blocks a key and revokes every certificate that has it and is valid, also those of other kinds. A compromise reaches
-// all that are [Revoker.Exposed].
+// RevokeKey blocks a key and revokes every certificate that has it and is valid, including certificates of other kinds. A compromise
+// reaches all that are [Revoker.Exposed].
 func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) (BulkResult, error) {
 	r, err := rev.checkBulk(ctx, r)
 	if err != nil {
@@ -273,7 +273,7 @@ type candidate struct {
 	serial   string                // as it was given
 	cert     *ca.Certificate       // nil if it must still be looked up
 	stored   *ca.StoredCertificate // its row, if that was read just now
-	bySerial bool                  // it was found by its serial, and not by a search
+	bySerial bool                  // the certificate was found by its serial, and not by a search
 }
 
 // bulk collects the outcomes of concurrent revocations.
@@ -283,8 +283,8 @@ type bulk struct {
 	stop error             // the first error that ends the whole operation
 	keys map[[32]byte]bool // the keys of the certificates that were revoked for keyCompromise
 
-	// signers are those of the keys whose expired and revoked certificates matter too. Looking at those of every key would
-	// double the work of a mass revocation.
+	// signers are the keys whose expired and revoked certificates matter too. Looking at the certificates of every key would double the
+	// work of a mass revocation.
 	signers map[[32]byte]bool
 }
 
@@ -319,8 +319,8 @@ func (b *bulk) countOutcome(serial string, refused bool, err error) {
 	}
 }
 
-// revokeAll revokes candidates as they come, up to [bulkAtOnce] at a time. Each has an entry of its own, so the operation is not
-// atomic: after an error or a crash, those that were recorded stay revoked, and it can be repeated.
+// revokeAll revokes candidates as they come, up to [bulkAtOnce] at a time. Each has an entry of its own, so the operation is not atomic:
+// after an error or a crash, the certificates that were recorded stay revoked, and it can be repeated.
 func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[candidate, error]) (BulkResult, error) {
 	b := bulk{keys: map[[32]byte]bool{}, signers: map[[32]byte]bool{}}
 	var running sync.WaitGroup
@@ -422,8 +422,8 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 		return err
 	}
 
-	// The database would refuse a second revocation too. But one entry that fails makes the ledger write its whole batch again,
-	// entry by entry, so those that are known to fail are not submitted.
+	// The database would refuse a second revocation too. But one entry that fails makes the audit log write its whole batch again, entry by
+	// entry, so the revocations that are known to fail are not submitted.
 	if next := (ca.Revocation{Reason: r.Reason, Since: r.Since}); !next.Replaces(c.cert.Revoked) {
 		return rev.alreadyRevoked(is, c.cert.Serial)
 	}

@@ -37,7 +37,7 @@ const firstChosen = 10
 // listItemOf returns how a [ChosenList] names a certificate. A serial alone is not unique among issuers.
 func listItemOf(c *ca.Certificate) string { return c.Issuer + "/" + c.Serial }
 
-// Has reports whether a certificate is one of them.
+// Has reports whether a certificate is in the set.
 func (c *Chosen) Has(x *ca.Certificate) bool { return c.listed[listItemOf(x)] }
 
 // revocableNow reports whether a certificate could be revoked: it is good or on hold.
@@ -119,7 +119,7 @@ func digestOf(list []string) [32]byte {
 // holder of any one of them block the whole revocation, by revoking or renewing it in the meantime.
 type ChosenList struct {
 	Version      int      `json:"version"` // 1
-	ID           string   `json:"id"`      // a random salt, so that the content cannot be guessed from its hash in the ledger
+	ID           string   `json:"id"`      // a random salt, so that the content cannot be guessed from its hash in the audit log
 	Search       string   `json:"search"`
 	By           string   `json:"by"`
 	Certificates []string `json:"certificates"` // ISSUER/SERIAL of each, in the order found
@@ -178,8 +178,8 @@ func MayRevokeFor(cause string) error {
 	return err
 }
 
-// RevokeChosen revokes what officers decided on: exactly the certificates of the list that p names. The act is
-// quorum.RevokeManyAct. Those revoked in the meantime are unchanged.
+// RevokeChosen revokes what officers decided on: exactly the certificates of the list that p names. The act is quorum.RevokeManyAct.
+// Certificates revoked in the meantime are unchanged.
 func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.RevokeManyParameters) (BulkResult, error) {
 	reason, err := reasonForEndEntity(p.Cause)
 	if err != nil {

@@ -58,8 +58,8 @@ func CompromisedSince(e x509.RevocationListEntry) time.Time {
 	return since
 }
 
-// RetentionOfUnknown returns until when CRLs list a serial whose certificate is not known, if that is after its issuer's end. A
-// stolen key may have been one for signatures.
+// RetentionOfUnknown returns until when CRLs list a serial whose certificate is not known, if that is after its issuer's expiry. A stolen
+// key may have been a key for signatures.
 func RetentionOfUnknown(reason ca.Reason, issuerEnds time.Time) time.Time {
 	if reason != ca.KeyCompromise && reason != ca.CACompromise {
 		return time.Time{}
@@ -77,10 +77,10 @@ func AddTerms(f *audit.Fields, since, listedUntil time.Time) {
 	}
 }
 
-// Exposed yields the certificates that the thief of a key can use, if the key is compromised since a time; zero means always. These are
-// the valid ones, and those for signatures that had not expired by then, even if they have since or are revoked: a signature names
-// whichever certificate of the key its maker chose, and a time-stamp keeps it valid. Older ones follow if they were revoked for this
-// compromise before its date was known, since only the date makes their signatures valid again.
+// Exposed yields the certificates that the thief of a key can use, if the key is compromised since a time; zero means always. These are the
+// valid certificates, and certificates for signatures that had not expired by then, even if they have since or are revoked: a signature
+// names whichever certificate of the key its maker chose, and a time-stamp keeps it valid. Older certificates follow if they were revoked
+// for this compromise before its date was known, since only the date makes their signatures valid again.
 func (rev *Revoker) Exposed(ctx context.Context, key [32]byte, since time.Time) iter.Seq2[*ca.Certificate, error] {
 	return func(yield func(*ca.Certificate, error) bool) {
 		now := rev.cfg.Now()
@@ -134,8 +134,8 @@ func (r *BulkResult) joinedTo(outcome error) error {
 	return unpublished
 }
 
-// revokeExposed records a compromise for those of the [Revoker.Exposed] certificates that do not show it yet. It leaves out the ones
-// that r.May refuses, as the caller did not name them.
+// revokeExposed records a compromise for the [Revoker.Exposed] certificates that do not show it yet. It leaves out the certificates that
+// r.May refuses, as the caller did not name them.
 func (rev *Revoker) revokeExposed(ctx context.Context, r BulkRequest, key [32]byte) (BulkResult, error) {
 	r.SameKey = false
 	compromise := ca.Revocation{Reason: ca.KeyCompromise, Since: r.Since}

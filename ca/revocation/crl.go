@@ -128,7 +128,7 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	for _, r := range recs {
 		is, err := pub.registry.Issuer(r.Name)
 		if refusal.Is(err, refusal.IssuerUnavailable) {
-			continue // it did not load, which has raised an alarm of its own
+			continue // the issuer did not load, which has raised an alarm of its own
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("issuer %s: %w", r.Name, err))
@@ -201,7 +201,7 @@ func (pub *Publisher) isUrgent(is *ca.Issuer, r ca.CRLRecord) bool {
 	return !pub.cfg.Now().Before(r.Renew) || is.Halted()
 }
 
-// wrongCRLsOf returns the CRLs that the sweeper found wrong, besides those that are due.
+// wrongCRLsOf returns the CRLs that the sweeper found wrong, besides the CRLs that are due.
 func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *ca.Issuer, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
 	for _, shard := range is.WrongCRLs() {
 		k := ca.CRLKey{Issuer: is.SPKI(), Shard: shard}
@@ -218,8 +218,8 @@ func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *ca.Issuer, due []ca.C
 	return out, nil
 }
 
-// openNextShard opens another shard if the issuer's last one is full. It does so by issuing the shard's first CRL, so that no
-// certificate ever names a CRL that does not exist.
+// openNextShard opens another shard if the issuer's last shard is full. It does so by issuing the shard's first CRL, so that no certificate
+// ever names a CRL that does not exist.
 func (pub *Publisher) openNextShard(ctx context.Context, is *ca.Issuer) error {
 	full, err := is.LoadShard(ctx)
 	if err != nil {
@@ -243,8 +243,8 @@ func (pub *Publisher) openNextShard(ctx context.Context, is *ca.Issuer) error {
 		}
 	}
 
-	// The new CRL is dated after that of shard 0. For an adopted or restored issuer, every CRL must be newer than the old CA's
-	// last one, and a backdated thisUpdate would not be if that was issued a moment ago.
+	// The new CRL is dated after the CRL of shard 0. For an adopted or restored issuer, every CRL must be newer than the old CA's last CRL,
+	// and a backdated thisUpdate would not be if that CRL was issued a moment ago.
 	r := ca.CRLRecord{CRLKey: ca.CRLKey{Issuer: is.SPKI(), Shard: last + 1}, Begun: first.Begun}
 	if err := pub.makeCRL(ctx, is, r, true); err != nil {
 		return fmt.Errorf("opening shard %d: %w", r.Shard, err)
@@ -291,9 +291,9 @@ func (pub *Publisher) makeCRLAt(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 
 	// The revocations are read after thisUpdate was chosen, so the CRL has everything that was revoked before that time.
 	//
-	// A serial stays listed until it has appeared on a CRL issued after its certificate expired (RFC 5280 §3.3). So expiry is
-	// judged by the thisUpdate of the last published CRL, and not by that of an intent that failed. If that CRL is dated in the
-	// future, the new date is used, or certificates would seem to have expired that have not. Those for signatures stay ten years more.
+	// A serial stays listed until it has appeared on a CRL issued after its certificate expired (RFC 5280 §3.3). So expiry is evaluated by
+	// the thisUpdate of the last published CRL, and not by the thisUpdate of an intent that failed. If that CRL is dated in the future, the
+	// new date is used, or certificates would seem to have expired that have not. Certificates for signatures stay ten years more.
 	covers, revoked, err := pub.cfg.Storage.CRLs.Revocations(ctx, is.SPKI(), r.Shard, earlier(r.ThisUpdate, this))
 	if err != nil {
 		return fmt.Errorf("reading revocations: %w", err)
@@ -374,8 +374,8 @@ func (pub *Publisher) makeDelta(ctx context.Context, is *ca.Issuer, plan crlPlan
 		return fmt.Errorf("reading the delta CRL of shard %d: %w", plan.scope.Shard, err)
 	}
 
-	// A base is kept for one validity period of a CRL, and then the newest complete CRL takes its place. That of a delta CRL
-	// from the future is not kept.
+	// A base is kept for one validity period of a CRL, and then the newest complete CRL takes its place. The base of a delta CRL from the
+	// future is not kept.
 	plan.renew = plan.next
 	if err == nil && last.Number > 0 {
 		baseStillServes := plan.scope.ThisUpdate.Before(last.Renew)
@@ -402,7 +402,7 @@ func (pub *Publisher) makeDelta(ctx context.Context, is *ca.Issuer, plan crlPlan
 		changed[i].At = plan.scope.ThisUpdate
 	}
 
-	// The base has the revocations below its ledger size. The others are new, or have a new reason.
+	// The base has the revocations below its audit log size. The others are new, or have a new reason.
 	for _, r := range plan.revoked {
 		if r.Leaf >= base.Covers {
 			changed = append(changed, r)
@@ -444,10 +444,10 @@ type crlPlan struct {
 	scope   audit.CRLScope
 	made    time.Time // when it is really made, as opposed to the backdated thisUpdate in scope
 	next    time.Time // nextUpdate
-	renew   time.Time // when the next one is due; for a delta CRL, when its base is replaced
+	renew   time.Time // when the next CRL is due; for a delta CRL, when its base is replaced
 	revoked []ca.RevokedSerial
 	turn    uint64 // a complete CRL's place in the queue for recording intents, see [crlNumbers]
-	sharded bool   // it names its distribution point, because the issuer has other shards
+	sharded bool   // the CRL names its distribution point, because the issuer has other shards
 	delta   bool   // the shard has a delta CRL
 }
 

@@ -26,7 +26,7 @@ type replacedCRL struct {
 // aheadAlarmLife is how long an alarm lasts after a CRL from the future was replaced.
 const aheadAlarmLife = time.Hour
 
-// futureCRLs returns the CRLs that must be replaced because of their time, besides those that are due.
+// futureCRLs returns the CRLs that must be replaced because of their time, besides the CRLs that are due.
 func (pub *Publisher) futureCRLs(ctx context.Context, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
 	now := pub.cfg.Now()
 	list, err := pub.cfg.Storage.CRLs.CRLsAhead(ctx, now.Add(MaxClockSkew))
@@ -92,8 +92,8 @@ func (f *aheadCRLs) forget(still []ca.CRLRecord) {
 	}
 }
 
-// FromFuture reports on CRLs that were dated in the future. replaced describes those that were replaced within the last hour. err
-// is not nil while one cannot be replaced.
+// FromFuture reports on CRLs that were dated in the future. replaced describes the CRLs that were replaced within the last hour. err is not
+// nil while such a CRL cannot be replaced.
 func (pub *Publisher) FromFuture() (replaced []string, err error) {
 	f := &pub.future
 	f.mu.Lock()

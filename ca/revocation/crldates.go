@@ -18,9 +18,9 @@ const maxLookups = 1000
 
 // revocationDates returns the date of each entry of a CRL.
 //
-// A revocation of the last minutes is later than the backdated thisUpdate, which linters take for an error. So this CRL lists it
-// at thisUpdate, and later ones have the exact date. The exception is a certificate for signatures: one that was made and
-// time-stamped just before the revocation would seem to come after it. The date of a compromise is exact too.
+// A revocation of the last minutes is later than the backdated thisUpdate, which linters take for an error. So this CRL lists it at
+// thisUpdate, and later CRLs have the exact date. The exception is a certificate for signatures: a signature that was made and time-stamped
+// just before the revocation would seem to come after it. The date of a compromise is exact too.
 //
 // No date is in the future. NSS ignores a revocation until its date, so one from a node with a fast clock would not take effect.
 func (pub *Publisher) revocationDates(ctx context.Context, is *ca.Issuer, plan crlPlan) []time.Time {
@@ -60,7 +60,7 @@ var (
 	oidDocumentSigning = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 36}
 )
 
-// needsExactDate reports whether a serial may be that of a certificate for such signatures. der is nil unless it is at hand.
+// needsExactDate reports whether a serial may belong to a certificate for such signatures. der is nil unless it is at hand.
 func (pub *Publisher) needsExactDate(ctx context.Context, is *ca.Issuer, serial, der []byte) bool {
 	if der == nil {
 		rows := pub.cfg.Storage.Certificates
@@ -87,8 +87,8 @@ func (pub *Publisher) needsExactDate(ctx context.Context, is *ca.Issuer, serial,
 	forDocuments := slices.ContainsFunc(cert.UnknownExtKeyUsage, oidDocumentSigning.Equal)
 	commits := cert.KeyUsage&x509.KeyUsageContentCommitment != 0
 
-	// A certificate without extended key usages is good for any. That of a CA has none either, but is dated like a server's: the
-	// CRL of a root stands for months, and is the one that auditors lint.
+	// A certificate without extended key usages is good for any. A CA certificate has none either, but is dated like a server's: the CRL of
+	// a root stands for months, and is the one that auditors lint.
 	noUsages := len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0
 	unrestricted := noUsages && !cert.IsCA
 	return lasting || forDocuments || commits || unrestricted

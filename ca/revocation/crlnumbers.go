@@ -13,16 +13,16 @@ import (
 
 // crlNumbers assigns numbers to the CRLs of one issuer that are issued concurrently.
 //
-// The number is part of the signed data, so it is assigned before the costly encoding. But numbers must increase in the order
-// of the ledger (RFC 5280 §5.2.3). So this works like a ticket lock: each number comes with a turn, and a CRL records its intent
-// only when all earlier turns have ended.
+// The number is part of the signed data, so it is assigned before the costly encoding. But numbers must increase in the order of the audit
+// log (RFC 5280 §5.2.3). So this works like a ticket lock: each number comes with a turn, and a CRL records its intent only when all
+// earlier turns have ended.
 type crlNumbers struct {
 	mu         sync.Mutex
 	turnEnded  *sync.Cond
 	last       uint64          // the last number that was assigned
 	turnsGiven uint64          // how many turns were handed out
 	turnsEnded uint64          // all turns up to this one have ended
-	endedEarly map[uint64]bool // turns that ended before an earlier one did
+	endedEarly map[uint64]bool // turns that ended before an earlier turn did
 	floor      uint64          // a number that was published in a period that the database has lost
 
 	// These two are guarded by Publisher.mu.
@@ -51,8 +51,8 @@ func (n *crlNumbers) floorAtStart(last uint64) uint64 {
 	return n.start * 100 % (1 << numberRange)
 }
 
-// crlsOfEarlierStarts returns the CRLs from before this server start, besides those that are due. They are reissued, because a
-// database that was rolled back would otherwise keep serving a CRL that is older than one already published.
+// crlsOfEarlierStarts returns the CRLs from before this server start, besides the CRLs that are due. They are reissued, because a database
+// that was rolled back would otherwise keep serving a CRL that is older than a CRL already published.
 func (pub *Publisher) crlsOfEarlierStarts(ctx context.Context, is *ca.Issuer, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
 	numbers := &pub.stateOf(is).numbers
 	if !numbers.hasOlderCRLs || is.KeyAway() {
@@ -162,12 +162,12 @@ func (s *parallel) wait(report func(*ca.Issuer, error)) {
 	}
 }
 
-// numberRange is how many bits of a CRL number count within one ledger. After a restore or a recovery, the numbers continue in a
-// higher range, so that they are above any that were used in the meantime (RFC 5280 §5.2.3).
+// numberRange is how many bits of a CRL number count within one audit log. After a restore or a recovery, the numbers continue in a higher
+// range, so that they are above any that were used in the meantime (RFC 5280 §5.2.3).
 const numberRange = 40
 
-// NumbersBegin returns where an issuer's CRL numbers continue after a restore or a recovery. That is the range after that of last
-// or, if it is higher, a number derived from the clock, so that a second restore from the same backup is above the first.
+// NumbersBegin returns where an issuer's CRL numbers continue after a restore or a recovery. That is the range after the range of last or,
+// if it is higher, a number derived from the clock, so that a second restore from the same backup is above the first.
 func NumbersBegin(last uint64, now time.Time) uint64 {
 	return max((last>>numberRange+1)<<numberRange, uint64(now.Unix())<<24)
 }

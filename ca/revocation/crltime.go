@@ -52,9 +52,9 @@ func (pub *Publisher) batchDelay(is *ca.Issuer, r ca.CRLRecord, now time.Time) t
 	return min(wait, within-time.Since(g.since))
 }
 
-// thisUpdate chooses the thisUpdate of a shard's next CRL, and may sleep for a few seconds to do so. It increases with each
-// CRL, because of two CRLs GnuTLS and NSS keep the one with the later time. The one exception is the replacement of a CRL that
-// was made while the clock had run ahead.
+// thisUpdate chooses the thisUpdate of a shard's next CRL, and may sleep for a few seconds to do so. It increases with each CRL, because of
+// two CRLs GnuTLS and NSS keep the CRL with the later time. The one exception is the replacement of a CRL that was made while the clock had
+// run ahead.
 func (pub *Publisher) thisUpdate(ctx context.Context, r ca.CRLRecord, validity time.Duration) (time.Time, error) {
 	last := r.Begun
 	afterLast := last.Add(time.Second)

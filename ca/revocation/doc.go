@@ -1,9 +1,9 @@
 // Package revocation revokes certificates, and publishes the revocations in CRLs (RFC 5280 §5).
 //
-// Its two halves meet in the database. The [Revoker] records a revocation as one ledger entry with its rows, and wakes the
-// [Publisher]. That signs what the rows say, so a CRL also carries what other nodes revoked, and the serials of issuances that
-// a crash interrupted. Neither issues certificates: they read issuers through [ca.Issuer], and cannot make a [ca.Prepared].
-// Begin with [Revoker.Revoke] in revoke.go, and [Publisher.Run] in crl.go.
+// Its two halves meet in the database. The [Revoker] records a revocation as one audit log entry with its rows, and wakes the [Publisher].
+// The publisher signs what the rows say, so a CRL also carries what other nodes revoked, and the serials of issuances that a crash
+// interrupted. Neither issues certificates: they read issuers through [ca.Issuer], and cannot make a [ca.Prepared]. Begin with
+// [Revoker.Revoke] in revoke.go, and [Publisher.Run] in crl.go.
 //
 // # Revoking
 //
@@ -11,7 +11,7 @@
 // short-lived CA is blocked in the same entry, unless only the certificate's serial is known. The row names the last entry that
 // changed it, so verifiers can compare rows and entries page by page.
 //
-// A compromise can have a date, which CRLs and OCSP state in place of that of the revocation. It is a fact about the key, so it goes to
+// A compromise can have a date, which CRLs and OCSP state in place of the date of the revocation. It is a fact about the key, so it goes to
 // every certificate that the thief could use (compromise.go).
 //
 // Many certificates are revoked concurrently, each with an entry of its own. If officers decide on them, they decide on a stored
@@ -20,11 +20,11 @@
 //
 // # Publishing
 //
-// The certificates of an issuer are divided into shards, each with a CRL of its own. A shard is open once its first CRL exists,
-// and the publisher opens the next when the last is full. A CRL is due when the ledger has a revocation beyond the size that it
-// covers, or half of its validity has passed. An index finds those, so no history is read. The exception is a closed shard, one
-// that gets no new certificates. Once all its certificates have been expired for a CRL's validity period, and those for
-// signatures for ten years (package crlentry), its next CRL is the last: that is never due again (Publisher.renewalTime).
+// The certificates of an issuer are divided into shards, each with a CRL of its own. A shard is open once its first CRL exists, and the
+// publisher opens the next when the last is full. A CRL is due when the audit log has a revocation beyond the size that it covers, or half
+// of its validity has passed. An index finds these CRLs, so no history is read. The exception is a closed shard, one that gets no new
+// certificates. Once all its certificates have been expired for a CRL's validity period, and the certificates for signatures for ten years
+// (package crlentry), its next CRL is the last: that is never due again (Publisher.renewalTime).
 //
 // A CRL that is due is issued like a certificate:
 //

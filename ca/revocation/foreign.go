@@ -84,9 +84,9 @@ func (rev *Revoker) storeRevoked(ctx context.Context, by ForeignSource, c ca.For
 	return err
 }
 
-// revokeUnrecorded revokes a certificate that an issuer's key signed but this ledger has no entry for, either before the
-// issuer was adopted, or in a period that was lost with a database. The certificate itself is the proof, and is stored, so
-// that it is found by its serial from now on.
+// revokeUnrecorded revokes a certificate that an issuer's key signed but this audit log has no entry for, either before the issuer was
+// adopted, or in a period that was lost with a database. The certificate itself is the proof, and is stored, so that it is found by its
+// serial from now on.
 func (rev *Revoker) revokeUnrecorded(ctx context.Context, r pendingRevocation, cert *x509.Certificate) error {
 	c := ca.ForeignCertificate{
 		Serial:   r.serial,

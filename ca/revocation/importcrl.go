@@ -60,7 +60,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 		Issuer: is.SPKI(), Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, mayBeOwnSerial: true,
 	}
 
-	// The entries are imported concurrently, so that the ledger can write them in batches.
+	// The entries are imported concurrently, so that the audit log can write them in batches.
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	slots := make(chan struct{}, bulkAtOnce)
@@ -96,7 +96,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 		rev.registry.RequestCRL()
 	}
 
-	// The number is raised last, so that a CRL which supersedes the imported one has all of its revocations.
+	// The number is raised last, so that a CRL which supersedes the imported CRL has all of its revocations.
 	return res, rev.publisher.raiseCRLs(ctx, is, res.Number)
 }
 
@@ -124,7 +124,7 @@ func ReadImportable(der []byte, issuer *x509.Certificate, now time.Time) (*x509.
 		return bad("it is dated %s, which is in the future: correct the clock", l.ThisUpdate.Format(time.RFC3339))
 	}
 
-	// Our numbers will continue above this one and can never come down again, so it must leave room.
+	// Our numbers will continue above this number and can never come down again, so it must leave room.
 	if l.Number != nil {
 		leavesRoom := l.Number.IsUint64() && l.Number.Uint64() < 1<<62
 		if !leavesRoom {
@@ -182,8 +182,8 @@ func (rev *Revoker) importStored(ctx context.Context, is *ca.Issuer, by ForeignS
 	return rev.writeRevocation(ctx, w, c, why.At)
 }
 
-// importLost revokes a serial whose issuance this ledger does not record. Unless its certificate is stored, its expiry is
-// unknown, so it stays on the CRLs until the issuer expires.
+// importLost revokes a serial whose issuance this audit log does not record. Unless its certificate is stored, its expiry is unknown, so it
+// stays on the CRLs until the issuer expires.
 func (rev *Revoker) importLost(ctx context.Context, is *ca.Issuer, by ForeignSource, octets []byte, why ca.Revocation) error {
 	c := ca.ForeignCertificate{Serial: octets, NotAfter: is.Certificate().NotAfter, Revoked: &why}
 	by.listedUntil = RetentionOfUnknown(why.Reason, c.NotAfter)

@@ -18,15 +18,14 @@ type Published = crlcache.CRL
 // The cache holds about 1.6 million revocations, at about 40 bytes each.
 const crlCacheSize = 64 << 20
 
-// NewPublisher returns the publisher for the issuers of a registry, which must have no other. cfg is what its authority was made
-// with.
+// NewPublisher returns the publisher for the issuers of a registry, which must have no other. cfg is the configuration of its authority.
 func NewPublisher(reg *ca.Registry, cfg ca.Config) *Publisher {
 	cfg = cfg.WithDefaults()
 	cache := crlcache.New(crlcache.Config{Source: storedCRLs{cfg.Storage.CRLs}, Bytes: crlCacheSize, Log: cfg.Log, Now: cfg.Now})
 	return &Publisher{cfg: &cfg, registry: reg, cache: cache, states: map[string]*crlState{}}
 }
 
-// CRL returns the newest CRL of a shard, or its delta CRL, for a relying party. While the database is away, that is the newest one
+// CRL returns the newest CRL of a shard, or its delta CRL, for a relying party. While the database is unavailable, that is the newest CRL
 // that this node knows.
 func (pub *Publisher) CRL(ctx context.Context, issuer string, shard uint64, delta bool) (*Published, error) {
 	// A CA that a restore could not bring back still has its last complete CRLs, unless an issuer has taken its place.
@@ -39,8 +38,8 @@ func (pub *Publisher) CRL(ctx context.Context, issuer string, shard uint64, delt
 	return pub.findCRL(ctx, issuer, ca.CRLKey{Shard: shard, Delta: delta}, pub.cache.Serve)
 }
 
-// CurrentCRL is [Publisher.CRL] for copies that outlive the request, such as mirrors and the validation data of signatures. These
-// must not be stale, so it fails while the database is away.
+// CurrentCRL is [Publisher.CRL] for copies that outlive the request, such as mirrors and the validation data of signatures. These must not
+// be stale, so it fails while the database is unavailable.
 func (pub *Publisher) CurrentCRL(ctx context.Context, issuer string, shard uint64, delta bool) (*Published, error) {
 	return pub.findCRL(ctx, issuer, ca.CRLKey{Shard: shard, Delta: delta}, pub.cache.Current)
 }
@@ -60,8 +59,8 @@ func (pub *Publisher) findCRL(
 	return p, err
 }
 
-// CRLs calls fn for every complete CRL that a server needs to check certificates of an issuer with their chain: of all its
-// shards that have valid certificates, and of the issuers above. It behaves like [Publisher.CRL] while the database is away.
+// CRLs calls fn for every complete CRL that a server needs to check certificates of an issuer with their chain: of all its shards that have
+// valid certificates, and of the issuers above. It behaves like [Publisher.CRL] while the database is unavailable.
 func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Published) error) error {
 	var chain [][32]byte
 	var above [][]byte // the certificates above the last of chain
@@ -99,7 +98,7 @@ func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Publishe
 	return nil
 }
 
-// OwnCRLs is [Publisher.CRLs] without those of the issuers above.
+// OwnCRLs is [Publisher.CRLs] without the CRLs of the issuers above.
 func (pub *Publisher) OwnCRLs(ctx context.Context, issuer string) ([]*Published, error) {
 	is, err := pub.registry.Issuer(issuer)
 	if err != nil {

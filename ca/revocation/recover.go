@@ -13,9 +13,9 @@ import (
 	"chancery/internal/crlentry"
 )
 
-// Recover does the CA's part of a recovery, after the database has lost its newest entries. It raises the CRL numbers above all
-// that may have been used meanwhile. It then revokes the serials of the lost entries, whether these issued or revoked them,
-// except for certificates that the recovery has put back.
+// Recover does the CA's part of a recovery, after the database has lost its newest entries. It raises the CRL numbers above all that may
+// have been used meanwhile. It then revokes the serials of the lost entries, whether these issued or revoked them, except for certificates
+// that the recovery has restored.
 //
 // grant is the hash of the officers' grant. ofLostIssuers counts the serials that cannot be revoked, because their issuers were
 // lost too. After a failure or a crash, Recover may be called again.
@@ -112,7 +112,7 @@ func revokeLost(
 	case err != nil:
 		return err
 	case l.IfUnknown:
-		// The lost entry only assigned the serial, and its certificate has been put back.
+		// The lost entry only assigned the serial, and its certificate has been restored.
 		return errStaysValid
 	default:
 		l.Shard = known.Shard

@@ -28,7 +28,7 @@ type Revoker struct {
 	archive   *ca.Archive
 }
 
-// NewRevoker returns the revoker for the certificates of an authority. cfg is what that authority was made with.
+// NewRevoker returns the revoker for the certificates of an authority. cfg is the configuration of that authority.
 func NewRevoker(a *ca.Authority, publisher *Publisher, cfg ca.Config) *Revoker {
 	cfg = cfg.WithDefaults()
 	return &Revoker{cfg: &cfg, registry: a.Registry, inventory: a.Inventory, publisher: publisher, archive: a.Archive}
@@ -39,8 +39,8 @@ type Request struct {
 	Issuer    string // name of the issuer; "": the default issuer
 	Serial    string // lower-case hex
 	Reason    ca.Reason
-	Requester string // pseudonym, appears in the ledger
-	Client    string // address of the requester, or ""; the ledger commits to it
+	Requester string // pseudonym, appears in the audit log
+	Client    string // address of the requester, or ""; the audit log commits to it
 
 	// Since is when the key was compromised, or zero if that is not known. It needs the reason KeyCompromise.
 	Since time.Time
@@ -84,8 +84,8 @@ func checkReason(r ca.Reason, isCA bool) error {
 // Revoke records a revocation (RFC 5280 §5.3.1). When it returns nil the revocation is durable, and a CRL will carry it within
 // seconds. The caller has checked that the requester may revoke this certificate.
 //
-// A certificate that is already revoked keeps its date and reason, and is refused with [refusal.AlreadyRevoked]. The
-// exceptions are those of [ca.Revocation.Replaces]. keyCompromise also blocks the key, and revokes its certificates of other kinds.
+// A certificate that is already revoked keeps its date and reason, and is refused with [refusal.AlreadyRevoked]. The exceptions are listed
+// at [ca.Revocation.Replaces]. keyCompromise also blocks the key, and revokes its certificates of other kinds.
 //
 // The refusal [refusal.Unpublished] means that the revocation is recorded, now or before, but that no CRL can carry it.
 func (rev *Revoker) Revoke(ctx context.Context, r Request) error {
@@ -178,8 +178,8 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 		err = rev.revokeStored(ctx, w, stored)
 
 	case errors.Is(err, audit.ErrNotFound):
-		// This ledger did not issue it. It can still be revoked if the certificate itself is at hand, from the caller or from
-		// an import, since its signature shows the issuer.
+		// This audit log did not issue it. It can still be revoked if the certificate itself is at hand, from the caller or from an import,
+		// since its signature shows the issuer.
 		if r.Certificate == nil {
 			var known *ca.StoredCertificate
 			if known, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial); err != nil {
@@ -278,7 +278,7 @@ type pendingRevocation struct {
 	grant             [32]byte // the hash of the officers' grant, or zero
 }
 
-// event returns the ledger entry of the revocation. more adds fields to it.
+// event returns the audit log entry of the revocation. more adds fields to it.
 func (r pendingRevocation) event(at time.Time, more func(*audit.Fields)) audit.Entry {
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, r.is.SPKI())
@@ -373,8 +373,8 @@ func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pendingRevocation, c
 
 	at := wholeSecond(rev.cfg.Now())
 
-	// After a restore, the entry names the predecessor ledger as the certificate's source. The certificate is stored too, so that
-	// it can be found by its serial from now on.
+	// After a restore, the entry names the predecessor audit log as the certificate's source. The certificate is stored too, so that it can
+	// be found by its serial from now on.
 	put, err := ca.NewPutForeign(r.is.SPKI(), ca.ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: cert.Raw})
 	if err != nil {
 		return err
@@ -443,7 +443,7 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 
 	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	if errors.Is(err, audit.ErrNotFound) {
-		// If this ledger did not issue it, only the row of its hold says which shard it is in.
+		// If this audit log did not issue it, only the row of its hold says which shard it is in.
 		if c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial); err == nil {
 			var state ca.SerialState
 			state, err = rev.cfg.Storage.Certificates.SerialState(ctx, is.SPKI(), serial)

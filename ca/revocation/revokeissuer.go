@@ -104,7 +104,7 @@ func (rev *Revoker) revokeCACertificate(ctx context.Context, g *admin.Grant, by 
 		return fmt.Errorf("reading certificate %x: %w", w.serial, err)
 	}
 
-	// It was issued before a restore or an adoption.
+	// The certificate was issued before a restore or an adoption.
 	if err := rev.revokeWithoutRow(ctx, w, cert); err != nil {
 		return err
 	}

@@ -44,8 +44,8 @@ func (b *bulk) noteCompromisedKey(r BulkRequest, c *candidate, outcome error) {
 	}
 }
 
-// validWithKeys finds up to [ca.MaxSameKey] certificates that are valid or on hold, and have any of the given keys. With an error
-// it returns those found so far.
+// validWithKeys finds up to [ca.MaxSameKey] certificates that are valid or on hold, and have any of the given keys. With an error it
+// returns the certificates found so far.
 func (rev *Revoker) validWithKeys(ctx context.Context, keys map[[32]byte]bool) (out []*ca.Certificate, err error) {
 	now := rev.cfg.Now()
 	for some := range slices.Chunk(slices.Collect(maps.Keys(keys)), bulkPage) {

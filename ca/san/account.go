@@ -26,7 +26,7 @@ var (
 	oidSID          = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 25, 2, 1}
 )
 
-// SIDInURI precedes a SID where a request has it as a URI, as those of Intune do.
+// SIDInURI precedes a SID where a request has it as a URI, as Intune's requests do.
 const SIDInURI = "tag:microsoft.com,2022-09-14:sid:"
 
 // Tags of general names (RFC 5280 §4.2.1.6). The value in an otherName has the same tag as the otherName.
@@ -99,7 +99,7 @@ func OtherNames(extensions []pkix.Extension) (out []Name, err error) {
 			continue
 		}
 
-		// Both extensions are lists of general names. That of a SID must not be empty, and must have nothing but otherNames.
+		// Both extensions are lists of general names. The list of a SID must not be empty, and must have nothing but otherNames.
 		in := cryptobyte.String(e.Value)
 		var names cryptobyte.String
 		if !in.ReadASN1(&names, cbasn1.SEQUENCE) {
@@ -166,8 +166,8 @@ func readText(value cryptobyte.String, tag cbasn1.Tag, kind Kind) (Name, error) 
 	return Parse(kind, string(text))
 }
 
-// AccountExtensions returns what crypto/x509 cannot write: the extension of a SID and, if there is a UPN or a device, a
-// subjectAltName with all other names. That is critical if the subject is empty (RFC 5280 §4.2.1.6).
+// AccountExtensions returns what crypto/x509 cannot write: the extension of a SID and, if there is a UPN or a device, a subjectAltName with
+// all other names. The subjectAltName is critical if the subject is empty (RFC 5280 §4.2.1.6).
 func AccountExtensions(names []Name, emptySubject bool) (out []pkix.Extension) {
 	isSID := func(n Name) bool { return n.Kind == SID }
 	if slices.ContainsFunc(names, func(n Name) bool { return n.Kind == UPN || n.Kind == Device }) {

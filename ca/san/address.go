@@ -9,8 +9,8 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// AddressIn returns the address that clients can read into a text such as a common name, in any spelling: in brackets, with a
-// zone or a trailing dot, IPv4 in IPv6 form, or as inet_aton(3) reads it (127.1, 0x7f.0.0.01). A small number alone is not one.
+// AddressIn returns the address that clients can read into a text such as a common name, in any spelling: in brackets, with a zone or a
+// trailing dot, IPv4 in IPv6 form, or as inet_aton(3) reads it (127.1, 0x7f.0.0.01). A small number alone is not an address.
 func AddressIn(text string) (Name, bool) {
 	text = strings.TrimSuffix(strings.ToLower(text), ".")
 	if a, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {

@@ -42,7 +42,7 @@ func isOID(s string) bool {
 	return err == nil && id.String() == s
 }
 
-// readDevice reads a PermanentIdentifier. One without a value, which RFC 4043 takes from the subject, is refused.
+// readDevice reads a PermanentIdentifier. An identifier without a value, which RFC 4043 takes from the subject, is refused.
 func readDevice(der cryptobyte.String) (Name, error) {
 	bad := refusal.New(refusal.BadName, "name", "it has a permanent identifier that is malformed or has no value (RFC 4043 §2)")
 	var fields, value, assigner cryptobyte.String

@@ -1,6 +1,6 @@
-// Package san parses subject alternative names (RFC 5280 §4.2.1.6) into one canonical form, so that two spellings of a name can
-// never be judged differently. Requests, profiles, ACME orders and searches all use it. A name that programs could read in
-// different ways is refused.
+// Package san parses subject alternative names (RFC 5280 §4.2.1.6) into one canonical form, so that two spellings of a name can never be
+// evaluated differently. Requests, profiles, ACME orders and searches all use it. A name that programs could read in different ways is
+// refused.
 //
 // Begin with [Name] and [Parse]. parse.go has hosts, mailbox.go mailboxes and URIs, and account.go and device.go the kinds that
 // crypto/x509 cannot read or write. address.go finds the addresses and hosts that clients read into a common name, and spelling.go
@@ -27,7 +27,7 @@ const (
 	Device Kind = "device" // permanentIdentifier of RFC 4043, an otherName
 )
 
-// Kinds lists them all.
+// Kinds lists all kinds.
 var Kinds = []Kind{DNS, IP, Email, URI, UPN, SID, Device}
 
 // Name is one subject alternative name in canonical form: lower-case A-labels without a trailing dot, the shortest text of an

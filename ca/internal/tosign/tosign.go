@@ -78,7 +78,7 @@ func algorithmIn(tbs []byte) ([]byte, error) {
 
 // Assemble joins the captured TBS bytes and a signature; nothing is encoded again.
 func Assemble(tbs, sig []byte) ([]byte, error) {
-	// The outer signatureAlgorithm is a copy of the one that was signed, so the two cannot differ.
+	// The outer signatureAlgorithm is a copy of the algorithm that was signed, so the two cannot differ.
 	alg, err := algorithmIn(tbs)
 	if err != nil {
 		return nil, fmt.Errorf("assembling: %w", err)
@@ -103,8 +103,8 @@ func AssembleUnsigned(tbs []byte, pub crypto.PublicKey) ([]byte, error) {
 	return Assemble(tbs, sig)
 }
 
-// ParseSigned reads a certificate, and fails unless it differs from the linted one in its signature alone. That also saves
-// parsing the TBS a second time. If linted is nil, it only parses.
+// ParseSigned reads a certificate, and fails unless it differs from the linted certificate in its signature alone. That also saves parsing
+// the TBS a second time. If linted is nil, it only parses.
 func ParseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error) {
 	if linted == nil {
 		return certfile.Parse(der)
@@ -136,8 +136,8 @@ func ParseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error
 	return &signed, nil
 }
 
-// placeholderSignature returns a signature that has the shape of those of pub and never verifies, so that what is linted differs from the
-// final certificate in the signature bits alone and is unusable.
+// placeholderSignature returns a signature that has the shape of the signatures of pub and never verifies, so that what is linted differs
+// from the final certificate in the signature bits alone and is unusable.
 func placeholderSignature(pub crypto.PublicKey) ([]byte, error) {
 	switch k := pub.(type) {
 	case *ecdsa.PublicKey:
