@@ -119,7 +119,7 @@ func (s *Server) newAccount(ctx context.Context, req *request) (*reply, error) {
 		return s.existingAccount(ctx, req)
 	}
 	if errors.Is(err, audit.ErrConflict) {
-		if same, err := s.existingAccount(ctx, req); err == nil { // it was that registration which used the external account key
+		if same, err := s.existingAccount(ctx, req); err == nil { // that registration used the external account key
 			return same, nil
 		}
 		return nil, problem(http.StatusUnauthorized, Unauthorized,
@@ -164,8 +164,7 @@ func (s *Server) account(ctx context.Context, req *request) (*reply, error) {
 		return nil, err
 	}
 
-	// A deactivation withdraws access, so it gets an entry in the ledger, and a recovery repeats it. A contact changes only a
-	// row.
+	// A deactivation revokes access, so it gets an entry in the audit log, and a recovery repeats it. A contact changes only a row.
 	a := req.account
 	var err error
 	switch {

@@ -42,7 +42,7 @@ func plainHost(host string) string {
 // isRequestURL reports whether the signed URL text is the URL of the request (RFC 8555 §6.4). It may always begin with the
 // current address, even if a proxy has rewritten Host.
 //
-// It may begin with an earlier address, because clients keep their account's URL, but only if the request was sent to that host.
+// The URL may begin with an earlier address, because clients keep their account's URL, but only if the request was sent to that host.
 // Otherwise a request that was signed for a host that someone else may own by now would be valid here.
 func (ds *directories) isRequestURL(r *http.Request, text string) bool {
 	rest := strings.TrimPrefix(r.URL.EscapedPath(), "/acme")

@@ -26,7 +26,7 @@ func (s *Server) admitNewAccount(ctx context.Context, profiles []string) error {
 			return err
 		}
 
-		// The account has no ID yet. Ask in the name of one that the profile lists, if it lists any.
+		// The account has no ID yet. Ask in the name of an account that the profile lists, if it lists any accounts.
 		anAccount := requester("")
 		if listed := slices.IndexFunc(profile.Requesters, matchesAnAccount); listed >= 0 {
 			anAccount = strings.TrimSuffix(profile.Requesters[listed], "*")
@@ -45,7 +45,7 @@ func (s *Server) anyAdmits(profiles []string, admits func(profile string) error)
 	var first error
 	for _, name := range profiles {
 		err := admits(name)
-		if refusal.As(err) == nil { // it admits, or the policies cannot be read
+		if refusal.As(err) == nil { // the profile admits, or the policies cannot be read
 			return err
 		}
 		if first == nil {

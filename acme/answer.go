@@ -104,13 +104,13 @@ var countedProblems = map[ProblemType]bool{
 	UserActionRequired: true,
 }
 
-// countRefusal has the ledger count a refusal, by its type and the requested resource.
+// countRefusal has the audit log count a refusal, by its type and the requested resource.
 func (s *Server) countRefusal(r *http.Request, p *Problem) {
 	if !countedProblems[p.Type] {
 		return
 	}
 
-	// The client chooses the path, so only the pattern of a known route is passed on to the ledger.
+	// The client chooses the path, so only the pattern of a known route is passed on to the audit log.
 	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), "/acme/"), "/")
 	if namesProvisioner := !resourceNames[parts[0]]; namesProvisioner {
 		parts = parts[1:]
@@ -131,14 +131,13 @@ func seconds(d time.Duration) string {
 	return strconv.Itoa(max(1, int((d+time.Second-1)/time.Second)))
 }
 
-// newID generates an unguessable id: 128 bits. It does not begin with "-", as people pass it to programs that would take it
-// for a flag.
+// newID generates an unguessable id: 128 bits. It does not begin with "-", as users pass it to programs that would take it for a flag.
 func newID() string { return randomWord(16) }
 
 // newTimedID is newID for the objects of an order: 36 bits of time and 92 random ones. Ids of the same moment are neighbours in
 // the database's indexes, so a commit writes one page of each instead of one per row. Nodes of earlier versions refuse a longer id.
 func newTimedID() string {
-	const digits = "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz" // those of base64url, sorted
+	const digits = "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz" // the digits of base64url, sorted
 	id := []byte(randomText(16))
 
 	// The first six characters count ticks of 4 ms, and wrap around every eight years. The very first is never "-".

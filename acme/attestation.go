@@ -63,7 +63,7 @@ func (s *Server) answerAttestation(ctx context.Context, req *request, a Authz, c
 		return nil, err
 	}
 
-	// verify shows that the device is genuine, and checkDevice that it is the one that was ordered. If either fails, so does the
+	// verify shows that the device is genuine, and checkDevice that it is the device that was ordered. If either fails, so does the
 	// challenge.
 	now := s.cfg.Now()
 	attested, err := in.verify(req, c, now)

@@ -34,7 +34,7 @@ func (s *Server) authzReply(dir directory, a Authz) *reply {
 
 	slices.SortFunc(a.Challenges, func(b, c Challenge) int { return challengeRank(b) - challengeRank(c) })
 
-	// Once a challenge has decided the authorization, only that one is shown (RFC 8555 §7.1.4).
+	// Once a challenge has decided the authorization, only that challenge is shown (RFC 8555 §7.1.4).
 	decided := a.Status != Pending && a.Status != Deactivated
 	for _, c := range a.Challenges {
 		if decided && c.Status == Pending {
@@ -84,7 +84,7 @@ func (s *Server) authz(ctx context.Context, req *request) (*reply, error) {
 	why := problem(http.StatusForbidden, Unauthorized, "the authorization for a name of the order was deactivated; make a new order")
 	why.Subproblems = []*Problem{{Type: Unauthorized, Detail: "the authorization was deactivated", Identifier: &id}}
 
-	// The expiry that was read is no bound: it may be that of an older copy of the row, or a validation may be about to extend it.
+	// The expiry that was read is no bound: it may come from an older copy of the row, or a validation may be about to extend it.
 	now := s.cfg.Now()
 	until := now.Add(s.cfg.OrderLife + s.cfg.AuthzLife)
 	if err := s.cfg.Ledger.Write(ctx, DeactivateAuthz{ID: a.ID, Account: a.Account, Error: why, Now: now, Until: until}); err != nil {
@@ -97,7 +97,7 @@ func (s *Server) authz(ctx context.Context, req *request) (*reply, error) {
 	return s.authzReply(req.dir, a), nil
 }
 
-// ownAuthz reads the authorization in the URL. One of another account is treated as if it did not exist.
+// ownAuthz reads the authorization in the URL. An authorization of another account is treated as if it did not exist.
 func (s *Server) ownAuthz(ctx context.Context, req *request) (Authz, error) {
 	list, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, req.id)
 	if errors.Is(err, audit.ErrNotFound) {

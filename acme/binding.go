@@ -174,8 +174,8 @@ func (s *Server) checkBinding(ctx context.Context, req *request, text []byte) (B
 	return b, nil
 }
 
-// IsOrphaned reports whether the creator of an external account key has lost the access with which it was created. It then creates no
-// more accounts; those that exist are unaffected.
+// IsOrphaned reports whether the creator of an external account key has lost the access with which it was created. The key then creates no
+// more accounts; accounts that exist are unaffected.
 func (off *Office) IsOrphaned(ctx context.Context, b Binding) (bool, error) {
 	creator, err := off.cfg.Creators.Creator(ctx, admin.Creator{Requester: b.Creator, Origin: b.Origin, At: b.Created})
 	if errors.Is(err, admin.ErrAccessEnded) {

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// certificate implements RFC 8555 §7.4.2. The certificate's id is that of its order; alternate chains, through
-// cross-certificates or with the root, have the query chain=1, 2 …
+// certificate implements RFC 8555 §7.4.2. The certificate's id is the id of its order; alternate chains, through cross-certificates or with
+// the root, have the query chain=1, 2 …
 func (s *Server) certificate(ctx context.Context, req *request) (*reply, error) {
 	if err := requirePostAsGet(req); err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (s *Server) certificate(ctx context.Context, req *request) (*reply, error) 
 		return nil, noSuch("certificate")
 	}
 
-	// For an issuer that the CA no longer has, the only chain is the one that came with the certificate.
+	// For an issuer that the CA no longer has, the only chain is the chain that came with the certificate.
 	chains, err := s.cfg.Authority.Chains(c.Issuer)
 	issuerKnown := err == nil && len(chains) > 0
 	if !issuerKnown {

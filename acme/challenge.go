@@ -12,8 +12,8 @@ import (
 	"chancery/ca/san"
 )
 
-// challengeObject is the object of RFC 8555 §7.1.5 and §8. Every one has a token: some clients abandon an order at the first
-// challenge without one.
+// challengeObject is the object of RFC 8555 §7.1.5 and §8. Every challenge has a token: some clients abandon an order at the first
+// challenge without a token.
 type challengeObject struct {
 	Type      string   `json:"type"`
 	URL       string   `json:"url"`
@@ -65,7 +65,7 @@ func (s *Server) challenge(ctx context.Context, req *request) (*reply, error) {
 		return nil, malformed("the authorization is %s; create a new order", now)
 	}
 
-	// The first challenge that is answered decides the authorization. Answering another one starts nothing.
+	// The first challenge that is answered decides the authorization. Answering another challenge starts nothing.
 	if !a.isDecidableBy(c.ID) {
 		return challengeReply(req.dir, c), nil
 	}
@@ -81,7 +81,7 @@ func (s *Server) challenge(ctx context.Context, req *request) (*reply, error) {
 		return nil, p
 	}
 
-	// The validation starts before the challenge is stored as processing, so that a quick one needs only one commit.
+	// The validation starts before the challenge is stored as processing, so that a quick validation needs only one commit.
 	deferred := &deferredStart{change: ChallengeProcessing{ID: c.ID, Authz: a.ID, Now: s.cfg.Now()}}
 	finished, taken := s.validations.start(PendingValidation{
 		Challenge:   c,
@@ -115,7 +115,7 @@ func (s *Server) challenge(ctx context.Context, req *request) (*reply, error) {
 	return challengeReply(req.dir, c), nil
 }
 
-// ownChallenge reads the challenge in the URL, with its authorization. One of another account is treated as if it did not exist.
+// ownChallenge reads the challenge in the URL, with its authorization. A challenge of another account is treated as if it did not exist.
 func (s *Server) ownChallenge(ctx context.Context, req *request) (Authz, Challenge, error) {
 	a, err := s.cfg.Storage.Orders.ACMEAuthzByChallenge(ctx, req.id)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -132,7 +132,8 @@ func (s *Server) ownChallenge(ctx context.Context, req *request) (Authz, Challen
 	return Authz{}, Challenge{}, noSuch("challenge")
 }
 
-// isDecidableBy reports whether a challenge can still decide the authorization: that is pending, and no other one was answered.
+// isDecidableBy reports whether a challenge can still decide the authorization: the authorization is pending, and no other challenge was
+// answered.
 func (a Authz) isDecidableBy(challenge string) bool {
 	return a.Status == Pending &&
 		!slices.ContainsFunc(a.Challenges, func(c Challenge) bool { return c.ID != challenge && c.Status != Pending })

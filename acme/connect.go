@@ -108,7 +108,8 @@ func (off *Office) planConnection(ctx context.Context, p *connect.Plan) error {
 	return p.CheckPolicy(ctx, "domains")
 }
 
-// planExclusion adds the domains to those that the default provisioner denies. Its first policy takes over the limits of the settings.
+// planExclusion adds the domains to the list that the default provisioner denies. Its first policy takes over the limits of the
+// configuration file.
 func (off *Office) planExclusion(p *connect.Plan) error {
 	next := Provisioner{Names: off.cfg.Names}
 	if now, defined := p.InForce.Find(PolicyKind, DefaultProvisioner); defined {
@@ -167,7 +168,7 @@ func (off *Office) collectAccountKey(
 }
 
 // BindingLines returns the lines with which each ACME client registers with an external account key, gets a certificate and renews it.
-// domains are those that the provisioner permits.
+// domains are the domains that the provisioner permits.
 func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe {
 	host := exampleHost(s, domains)
 	if b.Reusable && s.DevDir == "" && !strings.Contains(host, "hostname") {
@@ -194,7 +195,7 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 
 // exampleHost returns a name that a provisioner permits, quoted. A domain includes itself.
 func exampleHost(s connect.Site, domains []string) string {
-	first := slices.IndexFunc(domains, func(d string) bool { // that is not a network
+	first := slices.IndexFunc(domains, func(d string) bool { // the first entry that is not a network
 		_, err := netip.ParsePrefix(d)
 		return err != nil
 	})

@@ -17,7 +17,7 @@ type deferredStart struct {
 	stored bool
 }
 
-// write stores the start, unless that has happened, and the result, if there is one. With a nil l it stores only the result.
+// write stores the start, unless it is already stored, and the result, if there is one. With a nil l it stores only the result.
 func (l *deferredStart) write(ctx context.Context, to Ledger, result ...audit.Projection) error {
 	if l == nil {
 		return to.Write(ctx, result...)

@@ -40,7 +40,7 @@ type Attestation struct {
 	AllowSHA1 bool `json:"allow_sha1,omitzero"`
 }
 
-// Devices is a list of identifiers. An entry that ends in * matches all that begin like it. An entry may have the prefix device:,
+// Devices is a list of identifiers. An entry that ends in * matches all identifiers with that prefix. An entry may have the prefix device:,
 // with which lists print an identifier.
 type Devices []string
 
@@ -173,7 +173,7 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 
 	isDevice := func(r certprofile.NameRule) bool { return r.Kind == san.Device }
 	for _, c := range append(slices.Clip(limits), &profile.Names.Constraints) {
-		// The constraints of a certificate say nothing about other kinds; those of a profile refuse them.
+		// The constraints of a certificate say nothing about other kinds; the constraints of a profile refuse them.
 		onlyOthers := len(c.Permit) > 0 && !slices.ContainsFunc(c.Permit, isDevice)
 		if onlyOthers && c.Refuses(san.Name{Kind: san.Device, Value: "SAMPLE"}) != "" {
 			return fmt.Errorf("profile %s or its issuer permits only names of other kinds than device", profile.Name)
@@ -183,8 +183,8 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 	return nil
 }
 
-// Warnings tells the officers, before a vote, which devices a provisioner lets in besides those that are listed one by one, and
-// which roots it newly trusts. earlier is its previous setting, or nil.
+// Warnings tells the officers, before a vote, which devices a provisioner lets in besides the devices that are listed one by one, and which
+// roots it newly trusts. earlier is its previous setting, or nil.
 func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now time.Time) (out []string) {
 	if a.AnyDevice {
 		out = append(out, fmt.Sprintf("provisioner %s lets any device enrol that its roots vouch for, no matter who owns it; "+

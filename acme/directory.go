@@ -18,8 +18,7 @@ type directories struct {
 	earlier []address
 }
 
-// DefaultProvisioner is the one behind /acme/directory. All others have URLs of their
-// own, below /acme/NAME/.
+// DefaultProvisioner is the provisioner behind /acme/directory. All others have URLs of their own, below /acme/NAME/.
 const DefaultProvisioner = feature.DefaultProvisioner
 
 // directory is one provisioner as its clients see it.

@@ -17,9 +17,8 @@ const (
 	maxWaitingSource = 8192
 )
 
-// dispatcher is the queue of validations in this process. It runs at most one for an authorization at a time, and serves the
-// accounts round-robin. What one source (see sourceOf) has running and waiting is bounded too; validations that Run resumes have
-// no source.
+// dispatcher is the queue of validations in this process. It runs at most one validation for an authorization at a time, and serves the
+// accounts round-robin. What one source (see sourceOf) has running and waiting is bounded too; validations that Run resumes have no source.
 type dispatcher struct {
 	run     func(context.Context, PendingValidation) bool // reports false if the validation must be repeated
 	onRetry func()                                        // called after run has reported false, once the validation can be started again
@@ -28,7 +27,7 @@ type dispatcher struct {
 	ctx        context.Context          // nil before open and after drain; validations then wait
 	accounts   map[string]*accountQueue // by account
 	sources    map[string]*sourceLoad
-	roundRobin []string                 // accounts that have a validation to start, the next one first
+	roundRobin []string                 // accounts that have a validation to start, in the order in which they are served
 	inProgress map[string]chan struct{} // by authorization; closed when its waiting or running validation has finished
 	running    int
 	waiting    int // including reserved slots
@@ -124,8 +123,8 @@ func (d *dispatcher) forgetIfIdle(account string) {
 	}
 }
 
-// start puts a validation into a reserved slot, and returns a channel that is closed when it has finished. If its authorization
-// already has a validation, v is dropped, taken is false, and the channel is that of the other one.
+// start puts a validation into a reserved slot, and returns a channel that is closed when it has finished. If its authorization already has
+// a validation, v is dropped, taken is false, and the channel belongs to the other validation.
 func (d *dispatcher) start(v PendingValidation) (finished <-chan struct{}, taken bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -216,7 +215,7 @@ func (d *dispatcher) open(ctx context.Context) {
 	d.startWaiting()
 }
 
-// drain waits for running validations. Those not yet started remain "processing" in the database.
+// drain waits for running validations. Validations not yet started remain "processing" in the database.
 func (d *dispatcher) drain() {
 	d.mu.Lock()
 	d.ctx = nil

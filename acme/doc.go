@@ -17,9 +17,9 @@
 // put an account into a [Group]. A group's pre-approved names need no challenge. A provisioner with an [Attestation] certifies
 // devices instead of hosts.
 //
-// The package knows neither SQL nor HSMs. It reads through a [Storage], asks an [Authority] for certificates, and writes by
-// handing projections to a [Ledger]. A projection is a change of rows. Each change of state is a compare-and-swap
-// (projections.go, lifecycle.go), so the database settles races between requests and between nodes, not a lock in this process.
+// The package knows neither SQL nor HSMs. It reads through a [Storage], asks an [Authority] for certificates, and writes by handing row
+// changes to a [Ledger]. A row change is a write to database rows. Each change of state is a compare-and-swap (projections.go,
+// lifecycle.go), so the database settles races between requests and between nodes, not a lock in this process.
 //
 // # From an account to a certificate
 //
@@ -42,8 +42,8 @@
 // CAA applies only if the provisioner names this CA's issuer domains ([Provisioner].CAA), and then only to DNS names that are not
 // pre-approved. Otherwise neither step 4 nor step 5 looks it up.
 //
-// Steps 1 to 4 write rows but no ledger entries. The authorizations and challenges go into the certificate's evidence, whose digest
-// is in the intent.
+// Steps 1 to 4 write rows but no audit log entries. The authorizations and challenges go into the certificate's evidence, whose digest is
+// in the intent.
 //
 // # What a crash leaves
 //
@@ -55,16 +55,16 @@
 // steps 5 and 6 with the stored CSR and a new serial. If the CA now refuses, the order becomes invalid. After step 6, a valid
 // order, whose certificate the client finds by polling.
 //
-// With several nodes, an open intent does not have to wait for a restart: the other nodes close those of a dead node.
+// With several nodes, an open intent does not have to wait for a restart: the other nodes close the intents of a dead node.
 //
-// What the loss of the whole database leaves is declared in records.go.
+// records.go declares what survives the loss of the whole database.
 //
 // # What it does not defend against
 //
-// A validation believes the configured resolvers and the network, and looks from one place only. Anyone who can answer for a name
-// there gets its certificate. A request that was recorded in the last minutes can be replayed once at each other process (nonce.go).
-// Anyone who can write to the database can mark an authorization as valid, and anyone who can read it has the external account keys.
-// See docs/security/model.md.
+// A validation trusts the configured resolvers and the network, and looks from one place only. Anyone who can answer for a name there gets
+// its certificate. A request that was recorded in the last minutes can be replayed once at each other process (nonce.go). Anyone who can
+// write to the database can mark an authorization as valid, and anyone who can read it has the external account keys. See
+// docs/security/model.md.
 //
 // # Where to begin
 //

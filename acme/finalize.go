@@ -20,7 +20,7 @@ import (
 // issueTime bounds one issuance. It continues if the client disconnects.
 const issueTime = 60 * time.Second
 
-// resumeTime is how long after the longest life of an order an interrupted issuance is still resumed.
+// resumeTime is how long after the longest lifetime of an order an interrupted issuance is still resumed.
 const resumeTime = 24 * time.Hour
 
 // issuanceLocks has a lock for each order that this process is issuing, so that a second finalize waits for the first instead of
@@ -147,8 +147,8 @@ func (s *Server) finalize(ctx context.Context, req *request) (*reply, error) {
 		}
 		return s.orderReply(req.dir, 0, after), nil
 	case errors.Is(failed, audit.ErrConflict):
-		// The order is ready, yet the compare-and-swap failed. Either it has just expired, or its account or an authorization has
-		// ended.
+		// The order is ready, yet the compare-and-swap failed. Either it has just expired, or its account or an authorization is no longer
+		// valid.
 		if err := s.checkReady(after); err != nil {
 			return nil, err
 		}
@@ -156,8 +156,8 @@ func (s *Server) finalize(ctx context.Context, req *request) (*reply, error) {
 			"the account or an authorization of the order is no longer valid; create a new order")
 	}
 
-	// Nothing was signed. The order stays ready for another try, unless no CSR could succeed. A refusal by the policy, by CAA or by
-	// the CA is charged to the account, but a failure of the server is not. Those of checkCSR have returned above, uncharged.
+	// Nothing was signed. The order stays ready for another try, unless no CSR could succeed. A refusal by the policy, by CAA or by the CA
+	// is charged to the account, but a failure of the server is not. Refusals by checkCSR have returned above, uncharged.
 	p, internal := problemFor(failed)
 	refusedRequest := !internal && p.Status < http.StatusInternalServerError
 	if refusedRequest {
@@ -236,8 +236,8 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalize
 	var p Prepared
 	var c *ca.Certificate
 	for try := 0; ; try++ {
-		// Prepare makes the CA's own checks, picks a serial and fixes the bytes to be signed. It writes nothing. The CA believes
-		// that the account is entitled to Names; checkCSR has compared the key with those of all accounts.
+		// Prepare makes the CA's own checks, picks a serial and fixes the bytes to be signed. It writes nothing. The CA trusts that the
+		// account is entitled to Names; checkCSR has compared the key with the keys of all accounts.
 		p, err = s.cfg.Authority.Prepare(ctx, ca.Request{
 			Profile:            dir.profile(o.Profile),
 			Issuer:             dir.Issuer,
@@ -298,14 +298,14 @@ func firstCreated(authzs []Authz) (first time.Time) {
 	return first
 }
 
-// requester returns the name under which the CA and the ledger know an account.
+// requester returns the name under which the CA and the audit log know an account.
 func requester(account string) string { return "acme:" + account }
 
 // authorizeIssuance is the last check of the provisioner's policy and of CAA before the CA is asked. It refuses an order unless
 // the account is still entitled to all its names.
 //
-// It returns the evidence: the order and, for each name, the authorization and the challenge that proved it. That refers to a
-// name by its position, because the ledger has commitments to the names (audit.TagAsked) in the same order.
+// It returns the evidence: the order and, for each name, the authorization and the challenge that proved it. The evidence refers to a name
+// by its position, because the audit log has commitments to the names (audit.TagAsked) in the same order.
 func (s *Server) authorizeIssuance(ctx context.Context, dir directory, o Order, authzs []Authz) (audit.Evidence, error) {
 	e := audit.Evidence{{Name: "request", Value: "ACME finalize (RFC 8555)"}, {Name: "order", Value: o.ID},
 		{Name: "account", Value: o.Account}}
@@ -372,7 +372,7 @@ func (s *Server) checkCSR(ctx context.Context, account *accountKey, o Order, der
 	if err := s.refuseAccountKey(ctx, account, r); err != nil {
 		return err
 	}
-	if o.Names[0].Kind == san.Device { // it is the only name
+	if o.Names[0].Kind == san.Device { // the device is the only name
 		return s.checkDeviceCSR(ctx, o, r)
 	}
 
@@ -411,8 +411,8 @@ func (s *Server) refuseAccountKey(ctx context.Context, account *accountKey, r *x
 	return nil
 }
 
-// csrNames returns the names that a CSR asks for, each once: subjectAltName, and the common name, which must be one of the
-// order's if present.
+// csrNames returns the names that a CSR asks for, each once: subjectAltName, and the common name, which must be one of the order's names if
+// present.
 func csrNames(r *x509.CertificateRequest) ([]san.Name, error) {
 	if len(r.EmailAddresses) > 0 || len(r.URIs) > 0 {
 		return nil, badCSR("the CSR asks for e-mail addresses or URIs; only the order's identifiers are allowed")

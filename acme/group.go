@@ -44,8 +44,8 @@ func (p *Provisioner) checkGroups() error {
 	return nil
 }
 
-// permits reports whether an account may order a name. One whose group has been removed may order none, because the group's
-// limits are gone too.
+// permits reports whether an account may order a name. An account whose group has been removed may order none, because the group's limits
+// are gone too.
 func (p *Provisioner) permits(a Account, n san.Name) bool {
 	g, ok := p.Groups[a.Group]
 	if !ok && a.Group != "" {
@@ -54,7 +54,7 @@ func (p *Provisioner) permits(a Account, n san.Name) bool {
 	if n.Kind == san.Device {
 		return p.permitsDevice(g, n.Value)
 	}
-	if p.Attestation != nil { // it certifies only devices
+	if p.Attestation != nil { // the provisioner certifies only devices
 		return false
 	}
 	return p.Names.permits(n) && g.Names.permits(n)

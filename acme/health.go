@@ -59,7 +59,7 @@ func (h health) routesOf(ctx context.Context, setup *checkup.Setup, d policy.Doc
 		return []checkup.Route{{Policy: name, Err: err}}, nil
 	}
 
-	// An operator who lists names in the settings has set the built-in provisioner up.
+	// An operator who lists names in the configuration file has set the built-in provisioner up.
 	shipped := builtIn && len(h.names.Permit) == 0
 	if builtIn {
 		p.Names = h.names

@@ -20,7 +20,7 @@ type Incident struct {
 	ID      string
 	At      time.Time
 	Account string // "" if the request was not authenticated
-	Order   string // that the request was about, or ""
+	Order   string // the order that the request was about, or ""
 	Path    string // of the URL below /acme/
 	Client  string // address
 	Agent   string // the client's User-Agent, escaped
@@ -36,11 +36,11 @@ type PutIncident struct {
 // Projection marks the change as one that package audit commits.
 func (PutIncident) Projection() {}
 
-// routineProblems are those from which clients recover automatically. They are not stored.
+// routineProblems are the problems from which clients recover automatically. They are not stored.
 var routineProblems = map[ProblemType]bool{BadNonce: true, RateLimited: true}
 
-// recordIncident stores a refused request, and sets the problem's instance to the console's page about it. Not every refusal is
-// stored; the page of one that was not says so.
+// recordIncident stores a refused request, and sets the problem's instance to the console's page about it. Not every refusal is stored; the
+// page of a refusal that was not stored says so.
 func (s *Server) recordIncident(r *http.Request, req *request, p *Problem) {
 	i := Incident{
 		ID:      newID(),
@@ -96,11 +96,11 @@ type Timeline struct {
 	Remedy    Remedy // the zero value if nothing is wrong
 }
 
-// Inspector reads what an inspection shows. Package dbstore implements it.
+// Inspector reads the records that an inspection shows. Package dbstore implements it.
 type Inspector interface {
 	// ACMEIncident finds one, or returns audit.ErrNotFound.
 	ACMEIncident(ctx context.Context, id string) (Incident, error)
-	// ACMEIncidents lists those of an order or, if order is "", of an account, newest first.
+	// ACMEIncidents lists the incidents of an order or, if order is "", of an account, newest first.
 	ACMEIncidents(ctx context.Context, account, order string, limit int) ([]Incident, error)
 	// ACMERefusals lists the newest refused requests that belong to no order; account and name may be "".
 	ACMERefusals(ctx context.Context, account, name string, limit int) ([]Incident, error)
@@ -137,7 +137,7 @@ func (off *Office) Inspect(ctx context.Context, id string) (*Timeline, error) {
 		return nil, fmt.Errorf("reading authorizations: %w", err)
 	}
 
-	// The challenge that the client answered is the one with steps, and is shown first.
+	// The challenge that the client answered is the challenge with steps, and is shown first.
 	for _, a := range t.Authzs {
 		slices.SortStableFunc(a.Challenges, func(a, b Challenge) int { return cmp.Compare(len(b.Steps), len(a.Steps)) })
 	}

@@ -21,8 +21,8 @@ type envelope struct {
 	content            []byte // payload, decoded; empty: POST-as-GET (RFC 8555 §6.3)
 }
 
-// header is what RFC 8555 §6.2 requires in the protected header. Other members are ignored (RFC 7515 §4), except those that would
-// change the meaning of the JWS. These are read only in order to refuse them.
+// header holds the fields that RFC 8555 §6.2 requires in the protected header. Other members are ignored (RFC 7515 §4), except members that
+// would change the meaning of the JWS. These are read only in order to refuse them.
 type header struct {
 	Alg   string         `json:"alg"`
 	Nonce string         `json:"nonce"`

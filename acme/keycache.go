@@ -4,7 +4,7 @@ import lru "github.com/hashicorp/golang-lru/v2"
 
 // newLRU makes a cache that keeps its most recently used values.
 func newLRU[V any](most int) *lru.Cache[string, V] {
-	c, _ := lru.New[string, V](max(most, 1)) // it refuses only sizes below 1
+	c, _ := lru.New[string, V](max(most, 1)) // lru.New refuses only sizes below 1
 	return c
 }
 

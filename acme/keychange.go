@@ -63,8 +63,8 @@ func (s *Server) keyChange(ctx context.Context, req *request) (*reply, error) {
 		return nil, err
 	}
 
-	// The entry stays in the ledger forever, so a change of key is rate-limited like a new account. The change is a
-	// compare-and-swap on the old key: of two concurrent ones, one fails.
+	// The entry stays in the audit log forever, so a change of key is rate-limited like a new account. The change is a compare-and-swap on
+	// the old key: of two concurrent changes, one fails.
 	id := req.account.ID
 	_, err = s.cfg.Ledger.Append(ctx, ledgerEntry("account key changed", requester(id), id, nil), Spend{Cost: s.limits.newAccountCost(req)},
 		ChangeAccountKey{ID: id, Old: old.thumbprint, Thumbprint: next.thumbprint, JWK: next.jwk()})

@@ -6,8 +6,8 @@ type Arrow struct {
 	To   Status
 }
 
-// Event is what happens to a challenge, to its authorization and to the orders that need it. If the event's subject is not in
-// From, nothing changes and the result is audit.ErrConflict.
+// Event is a state change of a challenge, to its authorization and to the orders that need it. If the event's subject is not in From,
+// nothing changes and the result is audit.ErrConflict.
 type Event struct{ Account, Challenge, Authz, Order Arrow }
 
 func from(s ...Status) []Status { return s }

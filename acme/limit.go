@@ -117,7 +117,7 @@ func (l *limiter) newAccountCost(req *request) []Charge {
 	return l.charge(req.dir.Limits.Accounts, 1000, time.Hour, "new accounts from one address", "accounts", req.dir.name, source)
 }
 
-// orderCost returns what an order costs. The first that replaces a certificate costs nothing (RFC 9773 §5). An account with too many
+// orderCost returns what an order costs. The first order that replaces a certificate costs nothing (RFC 9773 §5). An account with too many
 // failures may not start a validation.
 func (l *limiter) orderCost(req *request, create CreateOrder) []Charge {
 	o := create.Order

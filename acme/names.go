@@ -135,10 +135,10 @@ func (p Names) isPublicSuffix(domain string) bool {
 	return icann && suffix == domain
 }
 
-// plainCharacters are those that an identifier can have and still be echoed as it is.
+// plainCharacters are the characters that an identifier can have and still be echoed as it is.
 const plainCharacters = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-.:*_"
 
-// safeIdentifier returns an identifier in a form that is safe to echo; a harmless one is unchanged.
+// safeIdentifier returns an identifier in a form that is safe to echo; a harmless identifier is unchanged.
 func safeIdentifier(s string) string {
 	plain := strings.TrimLeft(s, plainCharacters) == ""
 	if plain && len(s) <= 253 {
@@ -306,7 +306,7 @@ func (p Names) check() error {
 			continue
 		}
 
-		// Entries are compared as text, so one in another spelling would never match. Nor would "*.corp" match a.corp.
+		// Entries are compared as text, so an entry in another spelling would never match. Nor would "*.corp" match a.corp.
 		if _, canonical := parseCanonicalDomain(e); !canonical {
 			return errors.New("acme: names: " + quote(e) +
 				" is neither a lower-case domain like corp.example nor a network like 10.0.0.0/8")

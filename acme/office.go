@@ -14,14 +14,14 @@ import (
 	"chancery/ca/renewal"
 )
 
-// Office is what administrators can do and see: external account keys, accounts, renewal windows and failed orders.
+// Office provides what administrators can do and see: external account keys, accounts, renewal windows and failed orders.
 type Office struct {
 	cfg    *Config
 	dirs   *directories
 	prover *prover
 }
 
-// AccountDeactivated is the audit.TagState of the entry that ends an account.
+// AccountDeactivated is the audit.TagState of the entry that deactivates an account.
 const AccountDeactivated = "account deactivated"
 
 // ledgerEntry returns the entry for a change by an administrator, or for the end of an account or of its key. It says what was
@@ -51,9 +51,9 @@ func DirectoryURL(publicURL, provisioner string) string {
 	return base + "/directory"
 }
 
-// NewBinding creates an external account key, with Provisioner ("": the default one), Label, Group, Reusable, Creator, Origin and
-// Expires as given. Verifying an HMAC needs the secret itself, so it is not hashed; a protected database has it only encrypted.
-// Errors: *Problem, and those of the ledger.
+// NewBinding creates an external account key, with Provisioner ("": the default one), Label, Group, Reusable, Creator, Origin and Expires
+// as given. Verifying an HMAC needs the secret itself, so it is not hashed; a protected database has it only encrypted. Errors: *Problem,
+// and errors from the audit log.
 func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	if b.Provisioner == "" {
 		b.Provisioner = DefaultProvisioner
@@ -81,7 +81,7 @@ func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 		return Binding{}, malformed("expires must be in the future")
 	}
 
-	// People pass both values on command lines, in base64url, so neither may begin with "-".
+	// Users pass both values on command lines, in base64url, so neither may begin with "-".
 	b.ID = newID()
 	if b.Key, err = base64.RawURLEncoding.DecodeString(randomWord(32)); err != nil {
 		return Binding{}, fmt.Errorf("generating the external account key: %w", err)
@@ -120,8 +120,8 @@ func ClientLines(directory, kid, key string) []string {
 	}
 }
 
-// RevokeBinding revokes an external account key; its accounts are unaffected. Errors: *Problem if there is none that could be
-// revoked, and those of the ledger.
+// RevokeBinding revokes an external account key; its accounts are unaffected. Errors: *Problem if there is none that could be revoked, and
+// errors from the audit log.
 func (off *Office) RevokeBinding(ctx context.Context, id, by string) error {
 	if _, err := off.cfg.Storage.Accounts.ACMEBinding(ctx, id); err != nil {
 		return fmt.Errorf("reading the external account key: %w", err)
@@ -208,7 +208,7 @@ func (off *Office) RenewEarly(
 			part := serials[:min(len(serials), windowBatch)]
 			set := SetWindow{Serials: part, Window: w, Now: now}
 
-			// The whole call gets one entry in the ledger, with its first batch.
+			// The whole call gets one entry in the audit log, with its first batch.
 			if n == 0 {
 				_, err = off.cfg.Ledger.Append(ctx, ledgerEntry(what, by, part[0], nil), set)
 			} else {

@@ -188,8 +188,8 @@ func (s *Server) checkOrderOptions(
 	return from, until, s.cfg.Authority.CheckValidity(ctx, dir.profile(profile), from, until)
 }
 
-// composeOrder completes an order with an authorization for each name, and returns the projection that stores it. It writes
-// nothing. The order is ready unless a name needs a challenge.
+// composeOrder completes an order with an authorization for each name, and returns the row change that stores it. It writes nothing. The
+// order is ready unless a name needs a challenge.
 func (s *Server) composeOrder(
 	ctx context.Context, req *request, o Order, names []san.Name, ancestors map[san.Name]string,
 ) (CreateOrder, error) {
@@ -239,7 +239,7 @@ func (s *Server) composeOrder(
 				n = san.Name{Kind: san.DNS, Value: ancestors[n]}
 			}
 			if i := slices.IndexFunc(fresh, func(a Authz) bool { return a.Name == n && a.Subdomains == subdomains }); i >= 0 {
-				a = fresh[i] // it proves several names of the order
+				a = fresh[i] // the authorization proves several names of the order
 				break
 			}
 			a = req.dir.newAuthz(req.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
@@ -281,7 +281,7 @@ func (s *Server) validAuthz(ctx context.Context, req *request, n san.Name, until
 	return s.cfg.Storage.Orders.ACMEValidAuthz(ctx, req.account.ID, n, above, req.dir.acceptedChallenges(), until)
 }
 
-// ownOrder reads the order in the URL. One of another account is treated as if it did not exist.
+// ownOrder reads the order in the URL. An order of another account is treated as if it did not exist.
 func (s *Server) ownOrder(ctx context.Context, req *request) (Order, error) {
 	o, err := s.cfg.Storage.Orders.ACMEOrder(ctx, req.id)
 	if errors.Is(err, audit.ErrNotFound) {

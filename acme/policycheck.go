@@ -289,7 +289,7 @@ func (r review) provisioner(set *policy.Set, name string) *Provisioner {
 // checkOrders returns why orders would fail under a set of policies, which have been checked one by one.
 func (r review) checkOrders(set *policy.Set, p *Provisioner) error {
 	for _, name := range p.Offered() {
-		// An issuer that is not found is not a fault: a profile may list one that has yet to be created.
+		// An issuer that is not found is not a fault: a profile may list an issuer that has yet to be created.
 		if err := r.checkProfile(set, p, name); err != nil && !refusal.Is(err, refusal.NotFound) {
 			return err
 		}
@@ -358,7 +358,7 @@ func (r review) escapedConstraints() (warnings []string) {
 	return warnings
 }
 
-// keepsConstraints reports whether route has all the name constraints that of has.
+// keepsConstraints reports whether route has all the name constraints that the route named of has.
 func keepsConstraints(route, of ca.Route) bool {
 	for _, wanted := range of.Constraints {
 		if !slices.ContainsFunc(route.Constraints, func(c *certprofile.Constraints) bool { return reflect.DeepEqual(c, wanted) }) {

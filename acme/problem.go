@@ -185,7 +185,7 @@ func problemOfRefusal(r *refusal.Error) *Problem {
 		refusal.NotFound:          {Malformed, http.StatusNotFound},
 		refusal.IssuerUnavailable: {ServerInternal, http.StatusServiceUnavailable},
 
-		// Clients repeat a request after a 5xx. These two do not go away with time, so they get a 409.
+		// Clients repeat a request after a 5xx. These two errors do not clear with time, so they get a 409.
 		refusal.Unpublished: {ServerInternal, http.StatusConflict},
 		refusal.WrongState:  {ServerInternal, http.StatusConflict},
 	}

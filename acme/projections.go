@@ -11,9 +11,9 @@ import (
 // that it starts from, nothing changes and the error is audit.ErrConflict. The conditions that a comment names are checked in the
 // same transaction, so what a handler has read earlier need not be current.
 //
-// A field Cost lists what the change takes from rate limits. If one is exhausted, the error is a [*Limited].
+// A field Cost lists what the change takes from rate limits. If a limit is exhausted, the error is a [*Limited].
 
-// CreateAccount stores an account. The error is audit.ErrExists if its key already has one, and audit.ErrConflict if its external
+// CreateAccount stores an account. The error is audit.ErrExists if its key already has an account, and audit.ErrConflict if its external
 // account key is no longer valid, or is for one account and already used.
 type CreateAccount struct {
 	Account Account
@@ -29,8 +29,7 @@ type UpdateContact struct {
 // DeactivateAccount deactivates an account: valid → deactivated.
 type DeactivateAccount struct{ ID string }
 
-// ChangeAccountKey gives a valid account another key. It expects the old one, and
-// returns audit.ErrExists if the new one has an account.
+// ChangeAccountKey gives a valid account another key. It expects the old key, and returns audit.ErrExists if the new key has an account.
 type ChangeAccountKey struct {
 	ID         string
 	Old        string // thumbprint
@@ -61,12 +60,11 @@ type TooManyOrders struct{ Until time.Time } // when the first of the open order
 
 func (e *TooManyOrders) Error() string { return "the account has too many open orders" }
 
-// PurgeOrders deletes those of the orders that never got a certificate and expired before Before, with the authorizations
-// that only they need and that expired before Now. What entitled an account to a certificate is kept, because the ledger has
-// its digest.
+// PurgeOrders deletes the listed orders that never got a certificate and expired before Before, with the authorizations that only they need
+// and that expired before Now. What entitled an account to a certificate is kept, because the audit log has its digest.
 type PurgeOrders struct {
 	IDs         []string
-	Authzs      []string // that no order asked for, expired before Before
+	Authzs      []string // authorizations that no order asked for, expired before Before
 	Before, Now time.Time
 }
 
@@ -121,9 +119,9 @@ type OrderProcessing struct {
 	Serial   string
 	Old      string
 	Now      time.Time
-	Deadline time.Time // after it, the server never issues for this order
+	Deadline time.Time // after this time, the server never issues for this order
 
-	// The storage checks that none of these has been withdrawn since it was read.
+	// The storage checks that none of these has been revoked since it was read.
 	Authzs      []string
 	OldestAuthz time.Time // when the first of them was created
 	Signer      string    // thumbprint of the account key that has signed the request; "" for a resumed order
@@ -136,7 +134,7 @@ type OrderValid struct {
 	Deadline time.Time // as in OrderProcessing
 }
 
-// OrderInvalid fails an order that is processing with this serial or, if Serial is "", one that is ready.
+// OrderInvalid fails an order that is processing with this serial or, if Serial is "", an order that is ready.
 type OrderInvalid struct {
 	ID     string
 	Serial string

@@ -149,9 +149,8 @@ func problemOfFailure(f *validation.Failure) *Problem {
 	return problem(status, errorNS+ProblemType(f.Kind), "%s", f.Detail)
 }
 
-// recheckOrder checks, just before issuance, that the policy and CAA still let this CA issue every name of an order to the
-// account. Both may have changed since the order was created, and an authorization can be weeks old. authzs has one for each
-// name.
+// recheckOrder checks, just before issuance, that the policy and CAA still let this CA issue every name of an order to the account. Both
+// may have changed since the order was created, and an authorization can be weeks old. authzs has one authorization for each name.
 //
 // It does not check that the account and the authorizations are still valid. Its caller does.
 func (pr *prover) recheckOrder(ctx context.Context, dir directory, account Account, o Order, authzs []Authz) error {

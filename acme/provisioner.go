@@ -60,8 +60,8 @@ type Provisioner struct {
 	Attestation *Attestation `json:"attestation,omitzero"`
 }
 
-// resourceNames are the first path segments below a directory. No provisioner can have one of these names, because its URLs would
-// be those of the default provisioner.
+// resourceNames are the first path segments below a directory. No provisioner can have one of these names, because its URLs would collide
+// with the URLs of the default provisioner.
 var resourceNames = map[string]bool{
 	"directory":    true,
 	"new-nonce":    true,

@@ -8,7 +8,7 @@ import (
 	"chancery/feature/fate"
 )
 
-// StoredRows reads what a backup and an export hold of ACME. Lists have the newest first.
+// StoredRows reads the ACME rows that a backup and an export hold. Lists have the newest first.
 type StoredRows interface {
 	ACMEAccounts(ctx context.Context, after Cursor, limit int) ([]Account, error)
 	ACMEBindings(ctx context.Context, after Cursor, limit int) ([]Binding, error)
@@ -75,8 +75,8 @@ func replayWithdrawal(_ context.Context, e *fate.Entry, report fate.Report) (fat
 		return repeat(row, fmt.Sprintf("ACME account %s is deactivated", row.ID))
 	}
 
-	// After a change of key the old key must not work again, and only the unsigned journal vouches for the new one. So the
-	// account ends.
+	// After a change of key the old key must not work again, and only the unsigned journal vouches for the new key. So the account is
+	// deactivated.
 	if row, ok := fate.First[ChangeAccountKey](e.Rows); ok {
 		e.Set(audit.TagState, []byte(AccountDeactivated))
 		return repeat(DeactivateAccount{ID: row.ID},

@@ -18,8 +18,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// revokeCert implements RFC 8555 §7.6. It may be requested by the account that ordered the certificate, by one that holds
-// valid authorizations for all its names, and by anyone who holds the certificate's key.
+// revokeCert implements RFC 8555 §7.6. It may be requested by the account that ordered the certificate, by an account that holds valid
+// authorizations for all its names, and by anyone who holds the certificate's key.
 func (s *Server) revokeCert(ctx context.Context, req *request) (*reply, error) {
 	var in struct {
 		Certificate string         `json:"certificate"`
@@ -82,7 +82,7 @@ func (s *Server) revokeCert(ctx context.Context, req *request) (*reply, error) {
 	return &reply{}, nil
 }
 
-// mayRevoke checks that the request's signer may revoke a certificate, and returns the requester that the ledger is to record.
+// mayRevoke checks that the request's signer may revoke a certificate, and returns the requester that the audit log is to record.
 func (s *Server) mayRevoke(ctx context.Context, req *request, c *ca.Certificate) (who string, err error) {
 	// A request without an account must be signed with the certificate's own key.
 	if req.byJWK {
@@ -101,7 +101,7 @@ func (s *Server) mayRevoke(ctx context.Context, req *request, c *ca.Certificate)
 		return who, nil
 	}
 
-	// Another account must have proved all the names, in the same view of DNS as the one that ordered them.
+	// Another account must have proved all the names, in the same view of DNS as the account that ordered them.
 	resolvers, err := s.resolversOf(ctx, c)
 	if err != nil {
 		return "", err

@@ -120,7 +120,7 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 		return true, fmt.Errorf("listing challenges in processing: %w", err)
 	}
 
-	// Some of these are still being validated. The dispatcher drops those that run here; if one runs on another node, the result
+	// Some of these are still being validated. The dispatcher drops the validations that run here; if one runs on another node, the result
 	// that is stored first counts.
 	more = len(challenges) == resumePage
 	for _, v := range challenges {
@@ -169,8 +169,8 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 	return more || ordersRemain, err
 }
 
-// resumeOrder issues the stored CSR of an order under a new serial, or fails the order if that can never succeed. serial is that
-// of the attempt that ended, or "". It is never used again: its intent ends as failed or as an orphan.
+// resumeOrder issues the stored CSR of an order under a new serial, or fails the order if that can never succeed. serial is the serial of
+// the attempt that ended, or "". It is never used again: its intent ends as failed or as an orphan.
 //
 // It returns nil if nothing is left for this node to do, and an error if the order must be tried again.
 func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
@@ -211,7 +211,7 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	case errors.As(failed, &why): // e.g. CAA records that were changed meanwhile
 	case errors.As(failed, &denial) && denial.Code != refusal.IssuerUnavailable:
 		why = problemOfRefusal(denial)
-	case errors.Is(failed, errPanic): // it would fail in the same way forever
+	case errors.Is(failed, errPanic): // the order would fail in the same way forever
 		why = problem(http.StatusInternalServerError, ServerInternal,
 			"the server failed to issue the certificate; its log says why; create a new order")
 	case errors.Is(failed, audit.ErrConflict):
@@ -221,13 +221,12 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 			return fmt.Errorf("reading order: %w", err)
 		}
 		if after.Status != Processing || after.Serial != o.Serial {
-			return nil // another node has it
+			return nil // another node has the order
 		}
 		why = problem(http.StatusForbidden, Unauthorized,
 			"the account or an authorization of the order is no longer valid; create a new order")
 	default:
-		// If this attempt committed its intent, the order has the new serial. The next round must not take that for another
-		// node's.
+		// If this attempt committed its intent, the order has the new serial. The next round must not take that serial for another node's.
 		if after, err := s.cfg.Storage.Orders.ACMEOrder(ctx, id); err == nil && after.Serial == tried {
 			s.leftovers.add(id, tried)
 		}
@@ -299,7 +298,7 @@ func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 	if a.At(s.cfg.Now()) == Pending {
 		err = s.recoverPanic("validation", func() (err error) { r, err = s.prover.validate(ctx, v); return err })
 	} else {
-		// Otherwise old rows that are put back would turn a forgotten DNS record into a new proof.
+		// Otherwise old rows that are restored would turn a forgotten DNS record into a new proof.
 		r.Failure = &validation.Failure{Kind: validation.Unauthorized, Detail: "the authorization has expired; create a new order"}
 	}
 

@@ -155,7 +155,7 @@ type request struct {
 	dir     directory   // of the provisioner in the URL
 	id      string      // of the object in the URL
 	account Account     // the requester, if signed with kid
-	key     *accountKey // that signed the request
+	key     *accountKey // the key that signed the request
 	byJWK   bool        // the request carries its key instead of an account's URL, so account is empty
 	env     *envelope
 }
@@ -163,7 +163,7 @@ type request struct {
 // isPostAsGet reports whether this is a POST-as-GET (RFC 8555 §6.3), an authenticated read.
 func (req *request) isPostAsGet() bool { return len(req.env.content) == 0 }
 
-// reply is what a handler returns.
+// reply is a handler's response.
 type reply struct {
 	status      int // 0: 200
 	location    string

@@ -62,7 +62,7 @@ type Order struct {
 
 	CSR    []byte   // DER, in processing only: its personal data should not outlive its use
 	Serial string   // of the attempt in progress (processing) or the certificate (valid)
-	Error  *Problem // why it is invalid
+	Error  *Problem // why the order is invalid
 }
 
 // At returns the status at a moment: an order not finalized in time is invalid.
@@ -80,7 +80,7 @@ type Authz struct {
 	ID         string
 	Account    string
 	Name       san.Name
-	Subdomains bool   // it also covers subdomains (RFC 9444)
+	Subdomains bool   // the authorization also covers subdomains (RFC 9444)
 	Granted    bool   // no challenge: the name is pre-approved for the account
 	Status     Status // pending, valid, invalid, deactivated, revoked
 	Created    time.Time
@@ -137,9 +137,9 @@ type Authority interface {
 	// Prepare checks everything that can be checked without the key. It changes
 	// nothing. Errors: *refusal.Error if the requester must change something.
 	Prepare(ctx context.Context, r ca.Request) (Prepared, error)
-	// Issue signs what was prepared. with.Intent is durable before the key is used; with.Done commits with the certificate.
-	// When Issue returns a certificate, it is in the ledger permanently. When it returns an error, with.Intent may have been
-	// committed (then the serial is spent) and with.Done was not.
+	// Issue signs what was prepared. with.Intent is durable before the key is used; with.Done commits with the certificate. When Issue
+	// returns a certificate, it is in the audit log permanently. When it returns an error, with.Intent may have been committed (then the
+	// serial is spent) and with.Done was not.
 	Issue(ctx context.Context, p Prepared, with ca.Projections) (*ca.Certificate, error)
 	// Revoke returns when the revocation is durable. Errors: *refusal.Error.
 	Revoke(ctx context.Context, r revocation.Request) error
@@ -158,10 +158,10 @@ type Authority interface {
 	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
 }
 
-// Ledger makes projections durable. *audit.Ledger implements it.
+// Ledger makes row changes durable. *audit.Ledger implements it.
 type Ledger interface {
-	// Write commits all of p or nothing. When it returns nil, p survives a crash or power loss. Errors: audit.ErrConflict if
-	// a projection found an unexpected state, audit.ErrExists, audit.ErrUnavailable, audit.ErrBusy.
+	// Write commits all of p or nothing. When it returns nil, p survives a crash or power loss. Errors: audit.ErrConflict if a row change
+	// found an unexpected state, audit.ErrExists, audit.ErrUnavailable, audit.ErrBusy.
 	Write(ctx context.Context, p ...audit.Projection) error
 	// Append is Write with an entry of its own.
 	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
@@ -218,8 +218,8 @@ type BacklogRows interface {
 	// ACMEStaleAuthzs lists authorizations that no order asked for or uses and that expired
 	// before the given time.
 	ACMEStaleAuthzs(ctx context.Context, before time.Time, limit int) ([]string, error)
-	// ACMEProcessingOrders lists orders that a crash or a fault left in processing. It leaves out those whose intent is still
-	// open, because some node may be issuing them.
+	// ACMEProcessingOrders lists orders that a crash or a fault left in processing. It leaves out orders whose intent is still open,
+	// because some node may be issuing them.
 	ACMEProcessingOrders(ctx context.Context, limit int) ([]Order, error)
 	// ACMEProcessingChallenges lists challenges whose validation has no result yet.
 	ACMEProcessingChallenges(ctx context.Context, limit int) ([]PendingValidation, error)

@@ -26,8 +26,8 @@ func endings() []tracing.Ending {
 	}
 }
 
-// descent traces what a leaked credential has led to. It finds external account keys by their creator, and accounts by the key
-// with which they were registered.
+// descent traces the lineage of a leaked credential. It finds external account keys by their creator, and accounts by the key with which
+// they were registered.
 type descent struct{ rows Storage }
 
 func (d descent) tracer() tracing.Tracer {
@@ -128,7 +128,7 @@ func (d descent) findAccounts(ctx context.Context, s tracing.Search, keys map[st
 
 			found := tracing.Finding{Sure: keys[a.Binding]}
 
-			// Certificates outlast their account, so those of a deactivated one are traced too.
+			// Certificates outlast their account, so the certificates of a deactivated account are traced too.
 			if found.Sure == tracing.Certain {
 				s.AddRequester("acme:" + a.ID)
 			}

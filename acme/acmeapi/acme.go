@@ -62,7 +62,7 @@ type Timeline struct {
 type Authorization struct {
 	ID         string      `json:"id"`
 	Name       api.Name    `json:"name"`
-	Subdomains bool        `json:"subdomains"` // it also covers subdomains
+	Subdomains bool        `json:"subdomains"` // the authorization also covers subdomains
 	Approved   bool        `json:"approved"`   // pre-approved: it needs no challenge
 	Status     acme.Status `json:"status"`
 	Expires    time.Time   `json:"expires"`
@@ -136,7 +136,7 @@ type Binding struct {
 	Expires     time.Time  `json:"expires"`
 	Revoked     *time.Time `json:"revoked"`           // null: not
 	Accounts    int        `json:"accounts"`          // number created with it
-	Orphaned    bool       `json:"orphaned,omitzero"` // its creator's access has ended, so it creates no more accounts
+	Orphaned    bool       `json:"orphaned,omitzero"` // its creator's access has ended, so the key creates no more accounts
 	Key         string     `json:"hmac_key,omitempty"`
 	Directory   string     `json:"directory"`
 }

@@ -51,12 +51,12 @@ func verifyApple(statement []byte, roots Roots, c Challenge, now time.Time) (*Re
 		return nil, errors.New("the attestation has neither a serial number nor a UDID, as under User Enrollment; use Device Enrollment")
 	}
 
-	// The version goes into the evidence and is shown to people, so it is kept only if it is short and plain.
+	// The version goes into the evidence and is shown to users, so it is kept only if it is short and plain.
 	if version := extension(leaf, oidAppleOS); osVersion.Match(version) {
 		r.OS = string(version)
 	}
 
-	// The attested key is that of the certificate itself.
+	// The attested key is the key of the certificate itself.
 	if r.Key, err = KeyHash(leaf.PublicKey); err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func checkFreshness(leaf *x509.Certificate, token string) error {
 	return nil
 }
 
-// extension returns the value of an extension, or nil. crypto/x509 refuses a certificate that has one twice.
+// extension returns the value of an extension, or nil. crypto/x509 refuses a certificate that has an extension twice.
 func extension(c *x509.Certificate, id asn1.ObjectIdentifier) []byte {
 	for _, e := range c.Extensions {
 		if e.Id.Equal(id) {

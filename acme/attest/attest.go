@@ -35,14 +35,14 @@ const (
 // Formats are all that can be checked.
 var Formats = []Format{Apple, TPM}
 
-// Challenge is what an attestation must answer.
+// Challenge holds the values that an attestation must match.
 type Challenge struct {
 	Token            string
 	KeyAuthorization string // RFC 8555 §8.1
 	AllowSHA1        bool   // a TPM may sign its answer with SHA-1
 }
 
-// Result is what was attested. It is stored as JSON.
+// Result holds the attested values. It is stored as JSON.
 type Result struct {
 	Format      Format   `json:"format"`
 	Root        string   `json:"root"`        // see [Fingerprint]
@@ -51,7 +51,7 @@ type Result struct {
 	OS          string   `json:"os,omitzero"` // its version, if the format says it
 }
 
-// maxObject bounds an attestation object in bytes. One with a chain of three RSA-4096 certificates has about 7,000.
+// maxObject bounds an attestation object in bytes. An object with a chain of three RSA-4096 certificates has about 7,000.
 const maxObject = 16 << 10
 
 // object is the attestation object of WebAuthn §6.5, of which the draft does not use authData.

@@ -129,7 +129,7 @@ var nameHashes = map[tpm2.TPMAlgID]crypto.Hash{
 	tpm2.TPMAlgSHA512: crypto.SHA512,
 }
 
-// hasName reports whether a name is that of a public area: the ID of a hash, then the digest (TPM 2.0 Part 1 §16).
+// hasName reports whether a name belongs to a public area: the ID of a hash, then the digest (TPM 2.0 Part 1 §16).
 func hasName(pubArea, name []byte) bool {
 	if len(name) < 2 {
 		return false

@@ -18,8 +18,8 @@ var akAlgorithms = map[int64]x509.SignatureAlgorithm{
 	algRS1: x509.SHA1WithRSA,
 }
 
-// algRS1 is RSA with SHA-1, with which the AKs of many Windows machines sign. Officers must allow it: an AK also signs data of its
-// holder, who could make that collide with a certInfo.
+// algRS1 is RSA with SHA-1, with which the AKs of many Windows machines sign. Officers must allow it: an AK also signs data of its holder,
+// who could make that data collide with a certInfo.
 const algRS1 = -65535
 
 // maxSHA1CertInfo is the size of a result of TPM2_Certify whose names and qualifying data all have SHA-512 (TPMS_ATTEST in TPM

@@ -18,8 +18,8 @@ type CAAQuery struct {
 	Method   Method
 }
 
-// CheckCAA climbs from the domain towards the root, and lets the first one with CAA records decide. If none has any, every CA may
-// issue. It fails closed: a query that fails forbids the issuance.
+// CheckCAA climbs from the domain towards the root, and lets the first domain with CAA records decide. If none has any, every CA may issue.
+// It fails closed: a query that fails forbids the issuance.
 func (v *Validator) CheckCAA(ctx context.Context, q CAAQuery) Report {
 	ctx, a, end := v.beginAttempt(ctx, Task{Host: q.Domain})
 	defer end()

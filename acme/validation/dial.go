@@ -23,7 +23,7 @@ func (a *attempt) checkedAddresses(ctx context.Context, host string, port uint16
 
 	var out []netip.AddrPort
 	for _, addr := range list {
-		// An AAAA record can hold an IPv4-mapped address, which must be judged as the IPv4 address that it reaches.
+		// An AAAA record can hold an IPv4-mapped address, which must be evaluated as the IPv4 address that it reaches.
 		ap := netip.AddrPortFrom(addr.Unmap(), port)
 		if why := a.Forbidden(ap); why != "" {
 			a.addStep("connect", ap.String(), "not allowed: "+why)
@@ -49,7 +49,7 @@ func (a *attempt) connect(ctx context.Context, host string, port uint16) (net.Co
 	}
 
 	for i, ap := range targets {
-		// An address that does not answer must leave time for the next. The last one gets all that remains.
+		// An address that does not answer must leave time for the next. The last address gets all that remains.
 		try := ctx
 		cancel := context.CancelFunc(func() {})
 		if i < len(targets)-1 {

@@ -19,8 +19,8 @@ func (a *attempt) dns01(ctx context.Context) *Failure {
 func (a *attempt) dnsAccount01(ctx context.Context) *Failure {
 	result := failure(Unauthorized, "the account has no URL to derive a label from")
 
-	// A client derives the label from the account URL that it once got, which may be at an earlier address of the server. The
-	// failure that is reported is that of the current URL.
+	// A client derives the label from the account URL that it once got, which may be at an earlier address of the server. The failure that
+	// is reported is the failure for the current URL.
 	for i, url := range a.Accounts {
 		f := a.checkTXT(ctx, accountLabel(url)+"._acme-challenge."+a.Host)
 		if f == nil {

@@ -118,8 +118,7 @@ func (a *attempt) checkRedirect(u *url.URL) (uint16, *Failure) {
 	return port, nil
 }
 
-// hostName returns a name as it is looked up. One that ends in a number is rejected: elsewhere it would be read as an
-// address.
+// hostName returns a name as it is looked up. A name that ends in a number is rejected: elsewhere it would be read as an address.
 func hostName(s string) (string, bool) {
 	host, err := idna.Lookup.ToASCII(s)
 	if err != nil {
@@ -177,7 +176,7 @@ func noAnswer(host string) *Failure {
 	return failure(Connection, "%s closed the connection or did not answer in HTTP/1", host)
 }
 
-// readAnswer reads a response of at most maxHeader bytes, and returns what fetch does.
+// readAnswer reads a response of at most maxHeader bytes, and returns the same results as fetch.
 func (a *attempt) readAnswer(conn net.Conn, u *url.URL) (redirect *url.URL, body []byte, f *Failure) {
 	in := bufio.NewReader(io.LimitReader(conn, maxHeader))
 	var resp *http.Response
@@ -235,8 +234,7 @@ func (a *attempt) readAnswer(conn net.Conn, u *url.URL) (redirect *url.URL, body
 	return nil, body, nil
 }
 
-// handshake does not check the certificate: the name may be about to get its first
-// one (RFC 8555 §8.3).
+// handshake does not check the certificate: the name may be about to get its first certificate (RFC 8555 §8.3).
 func handshake(ctx context.Context, conn net.Conn, host string) (net.Conn, error) {
 	cfg := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}
 	if _, err := netip.ParseAddr(host); err != nil {

@@ -20,9 +20,9 @@ type reply struct {
 	alias  string // the target of a CNAME, if the reply is about that name
 }
 
-// query returns the first answer that has records, or says that there are none. The queries are hedged: when a server fails or
-// takes long, it asks the next one, or the same one again, and still listens to all that it has asked. A resolver whose first
-// forwarder is down answers only after seconds.
+// query returns the first answer that has records, or says that there are none. The queries are hedged: when a server fails or takes long,
+// it asks the next server, or the same server again, and still listens to all that it has asked. A resolver whose first forwarder is down
+// answers only after seconds.
 func (r *resolver) query(ctx context.Context, host string, qtype uint16) reply {
 	ctx, cancel := context.WithTimeout(ctx, r.queryTimeout)
 	defer cancel()
@@ -31,7 +31,7 @@ func (r *resolver) query(ctx context.Context, host string, qtype uint16) reply {
 	m.SetQuestion(dns.Fqdn(host), qtype)
 	m.SetEdns0(1232, false)
 
-	// The channel has room for every reply, so no goroutine is left blocked when the first good one is returned.
+	// The channel has room for every reply, so no goroutine is left blocked when the first good reply is returned.
 	const rounds = 2 // as in resolv.conf(5)
 	replies := make(chan reply, rounds*len(r.servers))
 	again := time.NewTicker(r.queryTimeout / 5)

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Step is one thing that a validation did, for the administrator who asks why it failed. It may show what hosts inside the
-// network answer, so it is not for the requester.
+// Step is one action of a validation, for the administrator who asks why it failed. It may show what hosts inside the network answer, so it
+// is not for the requester.
 type Step struct {
 	After  int64  `json:"after_us"`        // microseconds since the validation began
 	What   string `json:"what"`            // dns, connect, tls, request, answer, again; of an attestation: root, key, os, device

@@ -6,7 +6,7 @@
 // with package egress before a packet is sent, dials exactly what was checked, and limits bytes, time and redirects. The client
 // learns nothing of what was read; an administrator can see the [Step]s.
 //
-// It believes its resolvers, and does not verify DNSSEC itself.
+// The package trusts its resolvers, and does not verify DNSSEC itself.
 //
 // Begin with [Validator.Validate]. dial.go has the check of addresses, resolve.go and query.go have DNS, and each challenge has
 // its file.
@@ -43,11 +43,11 @@ const (
 type Config struct {
 	HTTPPort uint16 // of http-01; 0: 80. RFC 8555 §8.3 allows 80 only; others are for tests
 	TLSPort  uint16 // of tls-alpn-01; 0: 443, likewise
-	// Resolvers are recursive name servers, host:port; empty: those of /etc/resolv.conf.
+	// Resolvers are recursive name servers, host:port; empty: the name servers of /etc/resolv.conf.
 	Resolvers []string
 	// AllowNetworks may be reached although package egress forbids them by default, such as 127.0.0.0/8 in development.
 	AllowNetworks []netip.Prefix
-	// DenyNetworks must not be reached, such as those of HSMs and databases.
+	// DenyNetworks must not be reached, such as the networks of HSMs and databases.
 	DenyNetworks []netip.Prefix
 	// DenyAddrs are this server's own listeners, host:port; never reached.
 	DenyAddrs []string
