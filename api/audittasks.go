@@ -19,7 +19,7 @@ var (
 	DiscardAuditTask = Post[Empty, Empty]("/api/v1/ledger/tasks/{id}/discard", rbac.ReadLedger)
 )
 
-// AuditTaskKind is what a task does with the audit log.
+// AuditTaskKind is the kind of work that a task does on the audit log.
 type AuditTaskKind string
 
 // The kinds of tasks.
@@ -66,7 +66,7 @@ type AuditTask struct {
 	ID      string         `json:"id"`
 	Order   AuditOrder     `json:"order"`
 	State   AuditTaskState `json:"state"`
-	Step    string         `json:"step,omitempty"` // while it runs
+	Step    string         `json:"step,omitempty"` // while the task runs
 	Percent int            `json:"percent"`        // of that step
 	Error   string         `json:"error,omitempty"`
 	Bytes   int64          `json:"bytes,omitzero"` // of its file
@@ -75,7 +75,7 @@ type AuditTask struct {
 	AuditResult
 }
 
-// AuditResult is what a task has found. Each kind has one of these.
+// AuditResult holds the findings of a task. Each kind has one of these fields.
 type AuditResult struct {
 	Export       *ExportSummary   `json:"export,omitempty"` // also of evidence, which contains an export
 	Evidence     *EvidenceSummary `json:"evidence,omitempty"`
@@ -93,7 +93,7 @@ type ExportSummary struct {
 	LacksCosignatures int `json:"lacks_cosignatures,omitzero"`
 }
 
-// EvidenceSummary is what the evidence of a period says in short.
+// EvidenceSummary summarizes the evidence of a period.
 type EvidenceSummary struct {
 	Verdict string `json:"verdict"` // a sentence in English
 	// Until is set if the log ends before the period does. The figures hold up to that time.
@@ -113,7 +113,7 @@ type EvidenceSummary struct {
 type KeyEvidence struct {
 	Name        string        `json:"name"`
 	Uses        uint64        `json:"uses"`
-	OnlyCounted bool          `json:"only_counted,omitzero"` // it signs checkpoints or tests, which have no entries
+	OnlyCounted bool          `json:"only_counted,omitzero"` // the key signs checkpoints or tests, which have no entries
 	Gaps        []EvidenceGap `json:"gaps,omitempty"`
 }
 

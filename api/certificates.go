@@ -61,13 +61,13 @@ type IssueRequest struct {
 	Reason    string    `json:"reason"`     // for the officers, if the profile needs approval
 
 	Lifetime     period.Duration `json:"lifetime,omitzero"`      // from now or from NotBefore, in place of NotAfter
-	Names        []string        `json:"names,omitzero"`         // are added to those of the CSR
+	Names        []string        `json:"names,omitzero"`         // names that are added to the names of the CSR
 	ReplaceNames bool            `json:"replace_names,omitzero"` // the names of the CSR are left out
 }
 
 // RenewRequest is the body of POST /api/v1/renew.
 type RenewRequest struct {
-	CSR string `json:"csr"` // PEM, for the same names; the key may be a new one
+	CSR string `json:"csr"` // PEM, for the same names; the key may be a new key
 }
 
 // CertificateRequest is a request for a certificate that officers decide on.

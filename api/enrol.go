@@ -24,7 +24,7 @@ type DeviceProvisioner struct {
 	Profile    string   `json:"profile"`
 	Issuer     string   `json:"issuer"`
 	Names      []string `json:"names"`
-	Requesters []string `json:"requesters"` // as its certificates have them, one for each protocol and way
+	Requesters []string `json:"requesters"` // the requesters as its certificates have them, one for each protocol and way
 	ESTURL     string   `json:"est_url,omitzero"`
 	SCEPURL    string   `json:"scep_url,omitzero"`
 	BuiltIn    bool     `json:"built_in"`

@@ -33,7 +33,7 @@ type Issuer struct {
 	NotBefore   time.Time          `json:"not_before"`
 	NotAfter    time.Time          `json:"not_after"`
 	ChainEnds   time.Time          `json:"chain_ends,omitzero"` // when the first certificate of its chain expires
-	Entry       uint64             `json:"entry,omitempty"`     // of the ledger, with its certificate
+	Entry       uint64             `json:"entry,omitempty"`     // the entry of the audit log, with the issuer's certificate
 	Default     bool               `json:"default"`
 	Revoked     bool               `json:"revoked"`
 	Halted      bool               `json:"halted"`             // signs nothing until its CRL is correct again
@@ -42,8 +42,8 @@ type Issuer struct {
 	LastEnds    time.Time          `json:"last_ends,omitzero"` // if closed: when its last certificate expires
 	Profile     string             `json:"profile,omitempty"`  // of its certificate
 	Successor   string             `json:"successor,omitempty"`
-	Last        bool               `json:"last,omitempty"`     // it is meant to end
-	Unusable    string             `json:"unusable,omitempty"` // why it signs only CRLs
+	Last        bool               `json:"last,omitempty"`     // the issuer is meant to expire without a successor
+	Unusable    string             `json:"unusable,omitempty"` // why the issuer signs only CRLs
 	OCSPKey     string             `json:"ocsp_key,omitempty"` // answers OCSP requests
 	Certificate string             `json:"certificate"`        // PEM
 	Cross       []CrossCertificate `json:"cross_certificates"`
@@ -51,7 +51,7 @@ type Issuer struct {
 	ExternalParent string `json:"external_parent,omitempty"` // subject of the CA elsewhere that signed its certificate
 	ExternalChain  string `json:"external_chain,omitempty"`  // the certificates above it then, PEM, with the root
 
-	Subordinates []Subordinate `json:"subordinates,omitempty"` // that it has signed
+	Subordinates []Subordinate `json:"subordinates,omitempty"` // the subordinate CAs that it has signed
 }
 
 // Subordinate is a certificate of a CA whose key is elsewhere.
@@ -65,7 +65,7 @@ type Subordinate struct {
 	Permit      []string  `json:"permit,omitempty"`
 	Deny        []string  `json:"deny,omitempty"`
 	Revoked     bool      `json:"revoked"`
-	Renewed     bool      `json:"renewed"`     // another certificate of that name is not revoked, and ends later
+	Renewed     bool      `json:"renewed"`     // another certificate of that name is not revoked, and expires later
 	Certificate string    `json:"certificate"` // PEM
 }
 
@@ -124,7 +124,7 @@ type DrillResult struct {
 // ForeignRequest is the body of POST /api/v1/issuers/{name}/foreign-certificates.
 type ForeignRequest struct {
 	Certificates []ForeignCertificate `json:"certificates"`
-	Source       string               `json:"source_sha256"` // of the record that lists them, hex
+	Source       string               `json:"source_sha256"` // of the record that lists the certificates, hex
 	DryRun       bool                 `json:"dry_run"`
 }
 

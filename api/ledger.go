@@ -32,7 +32,7 @@ var (
 	LedgerAuthorities = Get[Raw]("/ledger/authorities", rbac.ReadLedger)
 )
 
-// Entry is an operation of the ledger in responses: an intent with its closing entry, or an event.
+// Entry is an operation of the audit log in responses: an intent with its closing entry, or an event.
 type Entry struct {
 	Index    uint64         `json:"index"`
 	Time     time.Time      `json:"time"`
@@ -50,7 +50,7 @@ type EntryEnd struct {
 	Kind  string `json:"kind"`
 }
 
-// EntryList is one page of a search in the ledger.
+// EntryList is one page of a search in the audit log.
 type EntryList struct {
 	Entries []Entry `json:"entries"`
 	Looked  uint64  `json:"looked"`
@@ -61,7 +61,7 @@ type EntryList struct {
 type EraseRequest struct {
 	Entry  *uint64 `json:"entry,omitzero"` // all personal values of one entry
 	Value  string  `json:"value,omitzero"` // the personal values of all entries that hold it
-	Reason string  `json:"reason"`         // appears in the ledger forever
+	Reason string  `json:"reason"`         // appears in the audit log forever
 }
 
 // Erased is the response to POST /api/v1/ledger/erase.

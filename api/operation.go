@@ -19,7 +19,7 @@ const (
 type Operation struct {
 	Method     string
 	Path       string          // as in OpenAPI: /api/v1/keys/{name}
-	Permission rbac.Permission // that the caller needs on at least one resource
+	Permission rbac.Permission // the permission that the caller needs on at least one resource
 	Options    Option
 	MaxBody    int64 // of the request, in bytes; 0: the server's default
 
@@ -41,7 +41,8 @@ const (
 	Cancellable
 	// ReadOnly is for a POST that only checks something. It is cancellable, and a dry run sends it too.
 	ReadOnly
-	// Unscoped is for resources that belong to no issuer, profile or key. A role that is limited to one of those does not suffice.
+	// Unscoped is for resources that belong to no issuer, profile or key. A role that is limited to an issuer, profile or key does not
+	// suffice.
 	Unscoped
 	// IgnoresBody is for a POST that accepts any body, or none.
 	IgnoresBody

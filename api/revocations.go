@@ -14,7 +14,7 @@ type Revocation struct {
 // RevokeRequest is the body of POST /api/v1/certificates/{serial}/revoke.
 type RevokeRequest struct {
 	Reason      string `json:"reason"`            // as RFC 5280 §5.3.1 writes it
-	Certificate string `json:"certificate"`       // PEM or DER in base64; for one that has no entry in this ledger
+	Certificate string `json:"certificate"`       // PEM or DER in base64; for a certificate that has no entry in this audit log
 	SameKey     bool   `json:"same_key,omitzero"` // with keyCompromise: revoke all others that have the key
 
 	Since *time.Time `json:"since,omitempty"` // with keyCompromise: when the key was compromised; implies SameKey
@@ -24,7 +24,7 @@ type RevokeRequest struct {
 type RevokeResult struct {
 	CertificateDetail
 	SameKey []Summary `json:"same_key,omitempty"`
-	Already bool      `json:"already,omitzero"` // it was revoked before
+	Already bool      `json:"already,omitzero"` // the certificate was revoked before
 }
 
 // BulkRequest is the body of POST /api/v1/revocations.
@@ -48,7 +48,7 @@ type RecallRequest struct {
 	Limit   int        `json:"limit,omitzero"` // signatures to list
 }
 
-// Recall is what the compromise of some keys would take back.
+// Recall is the impact of a compromise of some keys.
 type Recall struct {
 	Since            time.Time  `json:"since,omitzero"`
 	Certificates     []Summary  `json:"certificates"`
@@ -58,7 +58,7 @@ type Recall struct {
 	SignedHidden     bool       `json:"signed_hidden,omitzero"`
 
 	Versions      []RecallVersion `json:"versions,omitempty"`       // of the key that was asked for by name
-	OtherVersions []RecallVersion `json:"other_versions,omitempty"` // otherwise: those that have signed too, and are not covered
+	OtherVersions []RecallVersion `json:"other_versions,omitempty"` // otherwise: the versions that have signed too, and are not covered
 }
 
 // RecallVersion is one version of a signing key, and what it has signed since the date of a compromise.
@@ -68,12 +68,12 @@ type RecallVersion struct {
 	Key        string `json:"key"` // SHA-256 of its SPKI, hex
 	Signatures int    `json:"signatures"`
 	Unsearched bool   `json:"unsearched,omitzero"` // none was found before the time ran out
-	Covered    bool   `json:"covered"`             // it is to be revoked
+	Covered    bool   `json:"covered"`             // the version is to be revoked
 
 	Serials []string `json:"serials,omitempty"` // if the key was asked for by name: of the certificates that it could use
 }
 
-// KeySigned is what keys in the HSMs have signed.
+// KeySigned lists the signatures that keys in the HSMs have made.
 type KeySigned struct {
 	Total      int              `json:"total"`
 	Requesters []RequesterCount `json:"requesters"`
@@ -102,7 +102,7 @@ type BulkResult struct {
 	Revoked int           `json:"revoked"`
 	Already int           `json:"already"`
 	Failed  []BulkFailure `json:"failed"`
-	SameKey []Summary     `json:"same_key,omitempty"` // still valid, with the key of one that was revoked for key compromise
+	SameKey []Summary     `json:"same_key,omitempty"` // still valid, with the key of a certificate that was revoked for key compromise
 
 	OtherKinds int `json:"revoked_ssh,omitzero"` // SSH certificates that had one of the keys
 
@@ -134,7 +134,7 @@ type BlockedPage struct {
 	Keys []BlockedKey `json:"keys"`
 	Next string       `json:"next,omitempty"` // URL of the next page
 
-	OfOtherKinds []BlockedKey `json:"ssh_keys,omitempty"` // on the last page: those that were revoked by their SSH fingerprint
+	OfOtherKinds []BlockedKey `json:"ssh_keys,omitempty"` // on the last page: the keys that were revoked by their SSH fingerprint
 }
 
 // ChangedKey names the key that was blocked or unblocked.

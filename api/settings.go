@@ -36,7 +36,7 @@ type Setting struct {
 	Source string `json:"source"` // file and line; "default"
 }
 
-// Delivery is the outcome of a test notice. Rejection by the target does not make the request fail.
+// Delivery is the outcome of a test notification. Rejection by the target does not make the request fail.
 type Delivery struct {
 	Delivered bool   `json:"delivered"`
 	Problem   string `json:"problem,omitempty"`

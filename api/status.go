@@ -20,7 +20,7 @@ type Job struct {
 	Summary string `json:"summary"`
 }
 
-// Finding is one thing that is wrong, or will be.
+// Finding is one current or upcoming problem.
 type Finding struct {
 	Job      string    `json:"job"`
 	Check    string    `json:"check"`

@@ -17,7 +17,7 @@ var (
 type Whoami struct {
 	Kind        string            `json:"kind"`
 	Name        string            `json:"name"`
-	Requester   string            `json:"requester"` // as the ledger names it
+	Requester   string            `json:"requester"` // as the audit log names the caller
 	Roles       []string          `json:"roles"`
 	Permissions []rbac.Permission `json:"permissions"`      // on at least one resource
 	Expires     time.Time         `json:"expires,omitzero"` // of the credential
@@ -29,7 +29,7 @@ type TokenRequest struct {
 	GrantType        string `json:"grant_type"`
 	SubjectToken     string `json:"subject_token"`
 	SubjectTokenType string `json:"subject_token_type"`
-	Login            string `json:"login,omitzero"` // LOGIN or LOGIN/ROLE; "": the one that admits the job
+	Login            string `json:"login,omitzero"` // LOGIN or LOGIN/ROLE; "": the login that admits the job
 }
 
 // Token is the response to POST /api/v1/token.

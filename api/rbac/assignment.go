@@ -8,7 +8,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Resource is what a permission is used on. A field that does not apply is "".
+// Resource is the object to which a permission applies. A field that does not apply is "".
 type Resource struct {
 	Issuer, Profile, Key string // names
 }
@@ -97,8 +97,7 @@ func (a Assignment) Check() error {
 	return nil
 }
 
-// CheckAssignments checks the roles of one person or machine, and the separation of
-// duties: an auditor holds no other role.
+// CheckAssignments checks the roles of one person or service account, and the separation of duties: an auditor holds no other role.
 func CheckAssignments(as []Assignment) error {
 	seen := map[Assignment]bool{}
 	for _, a := range as {

@@ -9,8 +9,8 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Permission is one thing that someone may do. Each route of the API and the console and each command that calls a server has
-// exactly one.
+// Permission is one operation that someone may perform. Each route of the API and the console and each command that calls a server has
+// exactly one permission.
 type Permission string
 
 // The permissions.
@@ -37,7 +37,7 @@ const (
 	EraseLedger        Permission = "ledger.erase"
 	TestNotices        Permission = "notices.test"
 	ReadOfficers       Permission = "officers.read"
-	ManageOfficers     Permission = "officers.manage" // enrolment links; who is on the roster is the officers' decision
+	ManageOfficers     Permission = "officers.manage" // enrolment links; who is on the user list is the officers' decision
 	ReadMachines       Permission = "machines.read"
 	ManageMachines     Permission = "machines.manage" // API tokens and client certificates
 	ReadPolicies       Permission = "policies.read"
@@ -50,8 +50,8 @@ type Role string
 
 // The roles.
 const (
-	Administrator       Role = "administrator"        // people, machines, settings
-	CryptoOfficer       Role = "crypto-officer"       // keys and HSM members; votes
+	Administrator       Role = "administrator"        // users, service accounts, settings
+	CryptoOfficer       Role = "crypto-officer"       // keys and HSMs; votes
 	RegistrationOfficer Role = "registration-officer" // issues and revokes certificates
 	Enroller            Role = "enroller"             // gets certificates from the PKI mounts that name it
 	Signer              Role = "signer"               // signs documents and code
@@ -64,7 +64,7 @@ const (
 // Roles lists all roles.
 var Roles = []Role{Administrator, CryptoOfficer, RegistrationOfficer, Enroller, Signer, Approver, Sealer, Opener, Auditor}
 
-// RoleWords lists all roles for people.
+// RoleWords lists all roles for users.
 func RoleWords() string {
 	var words []string
 	for _, r := range Roles {

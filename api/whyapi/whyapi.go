@@ -1,7 +1,7 @@
 // Package whyapi has the types of the routes behind chancery audit why.
 //
 // An answer consists of records and draws no conclusion from them: it has the entries as they are hashed, what they commit to, and their
-// inclusion proofs. So the client can check them against the thing that it asked about, and need not take the server's word.
+// inclusion proofs. So the client can check them against the object that it asked about, and need not take the server's word.
 package whyapi
 
 import (
@@ -26,26 +26,26 @@ var (
 	ListKeys = api.Get[KeyList]("/api/v1/ledger/why/keys", rbac.ReadLedger)
 )
 
-// Question names one thing that a key may have made. Exactly one member is set.
+// Question names one object that a key may have made. Exactly one member is set.
 type Question struct {
 	Certificate    []byte      `json:"certificate,omitzero"`     // X.509, DER
 	SSHCertificate []byte      `json:"ssh_certificate,omitzero"` // in the wire format of OpenSSH's PROTOCOL.certkeys
 	Signature      *Signature  `json:"signature,omitzero"`
 	Ciphertext     *Ciphertext `json:"ciphertext,omitzero"`
-	// Serial is that of an X.509 or SSH certificate, or the ID of a ciphertext, which can look the same.
+	// Serial is the serial of an X.509 or SSH certificate, or the ID of a ciphertext, which can look the same.
 	Serial string `json:"serial,omitzero"`
 }
 
 // Signature is one signature of a file, without the file.
 type Signature struct {
 	Value []byte `json:"value,omitzero"` // as the signing service returned it
-	// Key is the name of the key with which the client has verified it. If Value is not known, the log is searched for a signature by
-	// that key with one of Hashes, each the SHA-256 of a plain signature as an HSM returns it.
+	// Key is the name of the key with which the client has verified the signature. If Value is not known, the log is searched for a
+	// signature by that key with one of Hashes, each the SHA-256 of a plain signature as an HSM returns it.
 	Key    string   `json:"key,omitzero"`
 	Hashes [][]byte `json:"hashes,omitzero"`
 }
 
-// Ciphertext is what the header of a ciphertext says.
+// Ciphertext holds the fields of a ciphertext's header.
 type Ciphertext struct {
 	ID    string `json:"id"`              // in hex
 	KeyID string `json:"key_id,omitzero"` // a UUID
@@ -73,7 +73,7 @@ const (
 	Damaged    Verdict = "damaged"    // the database or the archive contradicts the log
 )
 
-// Answer has the records of one thing. With any verdict but [Recorded] it has only Detail.
+// Answer has the records of one object. With any verdict but [Recorded] it has only Detail.
 type Answer struct {
 	Verdict Verdict `json:"verdict"`
 	Detail  string  `json:"detail,omitzero"`
@@ -85,19 +85,19 @@ type Answer struct {
 	Tree *Tree `json:"tree,omitzero"`
 }
 
-// Certificate is what the database has on an X.509 certificate.
+// Certificate is the database's record of an X.509 certificate.
 type Certificate struct {
 	DER     []byte      `json:"der"`
 	Issuer  string      `json:"issuer"`
 	Profile string      `json:"profile"`
 	Names   []string    `json:"names,omitzero"`
 	Revoked *Revocation `json:"revoked,omitzero"`
-	// Order and CSR are those of an ACME order from the time before evidence was kept.
+	// Order and CSR belong to an ACME order from the time before evidence was kept.
 	Order string `json:"order,omitzero"`
 	CSR   string `json:"csr_sha256,omitzero"`
 }
 
-// SSHCertificate is what the database has on an SSH certificate.
+// SSHCertificate is the database's record of an SSH certificate.
 type SSHCertificate struct {
 	Wire    []byte      `json:"wire"`
 	Revoked *Revocation `json:"revoked,omitzero"`
@@ -113,7 +113,7 @@ type Revocation struct {
 type Use struct {
 	Key       string    `json:"key"`               // its name
 	Tenant    string    `json:"tenant,omitzero"`   // the tenant key that was derived from it
-	Intent    Entry     `json:"intent"`            // it needs no proof, because Done has its hash
+	Intent    Entry     `json:"intent"`            // the intent needs no proof, because Done has its hash
 	Done      Entry     `json:"done"`              // closes Intent
 	Position  int       `json:"position,omitzero"` // among the uses that Intent lists
 	Evidence  []byte    `json:"evidence,omitzero"` // the record whose digest is in Intent
@@ -140,7 +140,7 @@ type Opening struct {
 
 // Policy is the policy that was in force for a use.
 type Policy struct {
-	Entry     Entry    `json:"entry"` // put it into force
+	Entry     Entry    `json:"entry"` // the entry that put the policy into force
 	Document  []byte   `json:"document,omitzero"`
 	Approvals []string `json:"approvals,omitzero"`
 }
