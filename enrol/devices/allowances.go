@@ -7,8 +7,8 @@ import (
 	"chancery/feature"
 )
 
-// allowances derives the ceiling of each provisioner whose RA has its key in software. The signer cannot tell that key from any other,
-// so the RA's certificate needs an allowance that is not only for the signer's own keys.
+// allowances derives the signing limit of each provisioner whose RA has its key in software. The signer cannot tell that key from any
+// other, so the RA's certificate needs an allowance that is not only for the signer's own keys.
 func allowances(s feature.Stock) ceiling.Needs {
 	needs := ceiling.Needs{}
 	for _, p := range ProvisionersOf(s.Policies, s.Dev) {

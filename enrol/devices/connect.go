@@ -18,7 +18,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Use is that of the request for a provisioner of devices with its SCEP key.
+// Use identifies the request for a provisioner of devices with its SCEP key.
 const Use connect.Use = "devices"
 
 func offer() connect.Offer {
@@ -142,7 +142,7 @@ func planConnection(ctx context.Context, p *connect.Plan) error {
 	return p.CheckPolicy(ctx, "provisioner")
 }
 
-// planSCEPKey sets key, purpose and algorithm: those of the key that scep.key names, or of the one to generate.
+// planSCEPKey sets key, purpose and algorithm: the values of the key that scep.key names, or of the key to generate.
 func planSCEPKey(ctx context.Context, provisioner *Provisioner, p *connect.Plan) error {
 	if !provisioner.Serves(SCEP) {
 		if p.Key+p.Purpose+p.Algorithm != "" {
@@ -191,7 +191,7 @@ func useSCEPKey(provisioner *Provisioner, key hsmstore.KeyInfo, p *connect.Plan)
 	return nil
 }
 
-// ProtocolNames lists the protocols of a provisioner as people write them.
+// ProtocolNames lists the protocols of a provisioner as users write them.
 func (p *Provisioner) ProtocolNames(separator string) string {
 	return strings.Join(p.protocolNames(), separator)
 }

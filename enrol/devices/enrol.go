@@ -19,7 +19,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Request is what a device has sent.
+// Request is a device's enrolment request.
 type Request struct {
 	Provisioner *Provisioner
 	Protocol    Protocol

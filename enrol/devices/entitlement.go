@@ -16,7 +16,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Entitlement is what a device has shown.
+// Entitlement is the proof that a device has presented.
 type Entitlement struct {
 	way     Way
 	account *admin.Principal  // in place of a way
@@ -49,7 +49,7 @@ func (s *Service) ByAccount(ctx context.Context, p *Provisioner, token string) (
 	return &Entitlement{account: &who, proof: "API token " + who.Credential}, nil
 }
 
-// account returns the holder of an API token, if its role allows it and a part of the provisioner lists it.
+// account returns the holder of an API token, if its role allows it and a part of the provisioner lists the holder.
 func (s *Service) account(ctx context.Context, p *Provisioner, token, part string, requesters []string) (admin.Principal, error) {
 	who, err := s.cfg.Accounts.ByToken(ctx, strings.TrimSpace(token))
 	if errors.Is(err, admin.ErrUnknownMachine) {

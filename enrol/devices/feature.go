@@ -21,7 +21,7 @@ func Feature() feature.Declaration {
 	}
 }
 
-// Stored returns what the feature does with its rows.
+// Stored returns the feature's operations on its database rows.
 func Stored(invitations Storage) feature.Stored {
 	s := stored{invitations}
 	return feature.Stored{
@@ -30,7 +30,8 @@ func Stored(invitations Storage) feature.Stored {
 	}
 }
 
-// Running returns what the feature does in a server. The two protocols are packages above this one, so it is given their handlers.
+// Running returns the feature's behaviour in a running server. The two protocols are packages above this one, so it is given their
+// handlers.
 func (s *Service) Running(est, scep http.Handler, node Node) feature.Running {
 	return feature.Running{
 		Name: feature.Devices,

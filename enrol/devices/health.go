@@ -23,9 +23,9 @@ var NoESTListener = &checkup.Kind{Name: "no-est-listener", Job: checkup.Certific
 // docs/certificates/devices.md.
 var Lapsed = &checkup.Kind{Name: "device-lapsed", Job: checkup.Certificates, Event: event.Expiring}
 
-// Node is what the health check must know of the server that it runs in.
+// Node holds what the health check must know of the server that it runs in.
 type Node struct {
-	ESTListener bool // it has one that asks for client certificates
+	ESTListener bool // the server has a listener that asks for client certificates
 
 	// Key finds a key of the cluster in any state.
 	Key func(name string) (*hsmstore.Key, error)
@@ -164,7 +164,7 @@ func (h health) checkRA(ctx context.Context, p *Provisioner, issuer string) erro
 const intuneWait = 2 * time.Second
 
 func (h health) checkSCEP(ctx context.Context, setup *checkup.Setup, p *Provisioner, issuer string) error {
-	key, err := h.node.Key(p.SCEP.Key) // its state is judged with those of all keys
+	key, err := h.node.Key(p.SCEP.Key) // its state is evaluated with the states of all keys
 	if err != nil {
 		return fmt.Errorf("there is no key %s; ask for it: chancery key create %[1]s --purpose envelope", p.SCEP.Key)
 	}

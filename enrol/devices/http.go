@@ -24,7 +24,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Failure is what a device may be told of an error.
+// Failure is the part of an error that may be shown to a device.
 type Failure struct {
 	Status     int // of HTTP
 	Text       string
@@ -93,7 +93,7 @@ func AboutRequest(err error, csr *x509.CertificateRequest) error {
 		asked = append(asked, plaintext.Clip(subject, 150))
 	}
 	read := certprofile.CSR{CertificateRequest: csr}
-	_ = read.ReadNames() // those before a malformed one still help
+	_ = read.ReadNames() // the names before a malformed name still help
 	for _, n := range read.Names {
 		asked = append(asked, n.String())
 	}
@@ -125,7 +125,8 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 	return f
 }
 
-// RefusalsFor picks those of devices and of SSH. Anyone who invites devices needs them, but not the causes of the server's own failures.
+// RefusalsFor picks the refusals of devices and of SSH. Anyone who invites devices needs them, but not the causes of the server's own
+// failures.
 func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload.Refusal) {
 	for _, r := range all {
 		if !reader.MaySome(rbac.ReadMachines) {

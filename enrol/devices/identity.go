@@ -24,7 +24,7 @@ const (
 	maxNames      = 100
 )
 
-// ReadIdentity reads names as people type them, and attributes written like subject:CN=Jane Doe. Errors: *refusal.Error.
+// ReadIdentity reads names as users type them, and attributes written like subject:CN=Jane Doe. Errors: *refusal.Error.
 func ReadIdentity(texts []string) (id Identity, err error) {
 	if len(texts) == 0 || len(texts) > maxNames {
 		return id, refusal.New(refusal.BadName, "names", "give 1 to %d names", maxNames)
@@ -74,7 +74,7 @@ func (id *Identity) add(text string) error {
 	return nil
 }
 
-// Texts returns what [ReadIdentity] reads.
+// Texts returns the texts that [ReadIdentity] reads.
 func (id Identity) Texts() (texts []string) {
 	for _, n := range id.Names {
 		texts = append(texts, n.String())

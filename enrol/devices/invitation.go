@@ -36,7 +36,7 @@ type Invitation struct {
 	Created     time.Time `json:"created"`
 	Expires     time.Time `json:"expires"`
 	Entry       uint64    `json:"entry"`
-	Ended       time.Time `json:"ended,omitzero"`  // it was used or revoked
+	Ended       time.Time `json:"ended,omitzero"`  // when the invitation was used or revoked
 	Serial      string    `json:"serial,omitzero"` // of the certificate that it gave
 
 	Origin   admin.Origin `json:"origin,omitzero"` // the credential with which Inviter created it
@@ -62,7 +62,7 @@ func (i Invitation) State(now time.Time) string {
 // SSHPrefix begins the provisioner of an invitation for an SSH host, which package sshca serves.
 const SSHPrefix = "ssh:"
 
-// IsForSSH reports whether an invitation is that of an SSH host. Its names are then principals, and its serial is in decimal.
+// IsForSSH reports whether an invitation is for an SSH host. Its names are then principals, and its serial is in decimal.
 func (i Invitation) IsForSSH() bool { return strings.HasPrefix(i.Provisioner, SSHPrefix) }
 
 // Proof says for the evidence of a certificate that the invitation was used.
@@ -101,7 +101,7 @@ func (i Invitation) event(state, by string) audit.Entry {
 	return audit.Event(audit.OpInvitation, f)
 }
 
-// PutInvitation commits with the entry of a new invitation, and removes those that expired more than [KeptAfterExpiry] ago.
+// PutInvitation commits with the entry of a new invitation, and removes invitations that expired more than [KeptAfterExpiry] ago.
 type PutInvitation struct{ Invitation }
 
 // EndInvitation commits with the certificate of an invitation, or with its revocation. audit.ErrConflict if it has ended.
@@ -115,11 +115,11 @@ type EndInvitation struct {
 func (PutInvitation) Projection() {}
 func (EndInvitation) Projection() {}
 
-// Storage reads invitations. One that does not exist is audit.ErrNotFound.
+// Storage reads invitations. An invitation that does not exist is audit.ErrNotFound.
 type Storage interface {
 	ByPassword(ctx context.Context, digest [32]byte) (Invitation, error)
 	ByID(ctx context.Context, id string) (Invitation, error)
-	// Before lists those that were created before an entry, newest first.
+	// Before lists the invitations that were created before an entry, newest first.
 	Before(ctx context.Context, entry uint64, limit int) ([]Invitation, error)
 }
 
@@ -150,9 +150,9 @@ func passwordDigest(password string) [32]byte {
 	return audit.Digest("password", []byte(cleaned(password)))
 }
 
-// Wish asks for an invitation.
+// Wish holds the options for an invitation.
 type Wish struct {
-	Provisioner string // "": the default one, or the only one
+	Provisioner string // "": the default provisioner, or the only provisioner
 	Names       []string
 	Lifetime    time.Duration // 0: [DefaultLifetime]
 }
@@ -262,7 +262,7 @@ func (s *Service) invite(ctx context.Context, p *Provisioner, id Identity, by ad
 	return invited, nil
 }
 
-// Create records an invitation whose creator and names the caller has judged. A lifetime of 0 is [DefaultLifetime].
+// Create records an invitation whose creator and names the caller has evaluated. A lifetime of 0 is [DefaultLifetime].
 func (s *Service) Create(
 	ctx context.Context, provisioner string, names []string, by admin.Principal, lifetime time.Duration,
 ) (Invited, error) {
@@ -333,7 +333,7 @@ func (s *Service) tryNames(ctx context.Context, p *Provisioner, id Identity) err
 	return err
 }
 
-// Invitations lists up to limit invitations before an entry (0: from the newest), leaving out those that a principal may not see.
+// Invitations lists up to limit invitations before an entry (0: from the newest), leaving out invitations that a principal may not see.
 // next continues the list, and is 0 at its end.
 func (s *Service) Invitations(
 	ctx context.Context, by admin.Principal, before uint64, limit int,
@@ -399,7 +399,7 @@ func (s *Service) resourceOf(ctx context.Context, all []*Provisioner, i Invitati
 	return s.Resource(ctx, all[at])
 }
 
-// Revoke ends an open invitation.
+// Revoke cancels an open invitation.
 func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) error {
 	unknown := refusal.New(refusal.NotFound, "id", "there is no invitation %q; chancery enrol invitations lists the IDs", refusal.Clip(id))
 	id = strings.ToLower(id)

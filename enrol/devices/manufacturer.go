@@ -84,7 +84,7 @@ func (m *Manufacturer) check() error {
 	return m.Names.check([]string{"serial"})
 }
 
-// Roots returns those of all manufacturers.
+// Roots returns the roots of all manufacturers.
 func (p *Provisioner) Roots() (all []*x509.Certificate) {
 	for _, m := range p.Manufacturers {
 		all = append(all, m.rootList...)
@@ -102,8 +102,7 @@ func (p *Provisioner) RootsEnd() (end time.Time) {
 	return end
 }
 
-// ByManufacturer entitles the device that has proved the key of the first certificate. Errors: *refusal.Error, and those of the
-// storage.
+// ByManufacturer entitles the device that has proved the key of the first certificate. Errors: *refusal.Error, and errors from the storage.
 func (s *Service) ByManufacturer(ctx context.Context, p *Provisioner, sent []*x509.Certificate) (*Entitlement, error) {
 	err := s.cfg.Credentials.CheckKey(ctx, sha256.Sum256(sent[0].RawSubjectPublicKeyInfo), sent[0].PublicKey)
 	if denied, ok := errors.AsType[*credential.Denial](err); ok {

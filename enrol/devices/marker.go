@@ -18,8 +18,8 @@ func isMarkerOU(a dn.Attribute) bool { return a.Type == "OU" && renewalMarker.Ma
 // withoutMarker returns what a device asks for without its renewal marker, which the manager does not tell the webhook, and which
 // so cannot be in the invitation. The profile and the rules of the provisioner still see it.
 //
-// The marker is one OU, or follows the invited CN after a space. A CN that is only a UUID is never taken for one, because devices
-// are known by such CNs, and a server may go by either of two.
+// The marker is one OU, or follows the invited CN after a space. A CN that is only a UUID is never taken for a marker, because devices are
+// known by such CNs, and a server may go by either of two CNs.
 func (id Identity) withoutMarker(invited Identity) Identity {
 	// Officers who have written the marker into jamf.names allow that one alone.
 	if slices.ContainsFunc(invited.Subject, isMarkerOU) || len(id.Subject.Values(dn.CN)) > 1 {

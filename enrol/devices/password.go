@@ -9,7 +9,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Lookup returns the open invitation that has a password. Errors: *refusal.Error with the code Denied, and those of the storage.
+// Lookup returns the open invitation that has a password. Errors: *refusal.Error with the code Denied, and errors from the storage.
 func (s *Service) Lookup(ctx context.Context, password string) (Invitation, error) {
 	i, err := s.cfg.Storage.ByPassword(ctx, passwordDigest(password))
 	if errors.Is(err, audit.ErrNotFound) {
@@ -87,7 +87,7 @@ func (s *Service) Reserve(id string) (done func(), err error) {
 	}, nil
 }
 
-// ByPassword entitles the holder of an invitation's password. Errors: those of [Service.Lookup].
+// ByPassword entitles the holder of an invitation's password. Errors: any from [Service.Lookup].
 func (s *Service) ByPassword(ctx context.Context, p *Provisioner, password string) (*Entitlement, error) {
 	i, err := s.Lookup(ctx, password)
 	if err != nil {

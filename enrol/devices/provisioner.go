@@ -22,7 +22,7 @@ import (
 // PolicyKind is the kind of a [Provisioner].
 const PolicyKind = "enrolment"
 
-// Protocol is one by which devices enrol.
+// Protocol is a protocol by which devices enrol.
 type Protocol string
 
 // The protocols.
@@ -46,7 +46,7 @@ const RAProfile = "scep-ra"
 // Provisioner specifies which devices get which certificates by EST and SCEP. Only protocols and names are required.
 type Provisioner struct {
 	Name   string `json:"-"`
-	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
+	Entry  uint64 `json:"-"` // the entry that put the provisioner into force; 0: the provisioner is built in
 	Broken error  `json:"-"` // this node cannot read it, so it serves nothing
 
 	// Protocols lists est, scep or both.
@@ -105,7 +105,7 @@ type Jamf struct {
 	Names Templates `json:"names"`
 }
 
-// JamfValues are what the names of [Jamf] can use. They leave out what a device's user can change, such as its name.
+// JamfValues are the values that the names of [Jamf] can use. They leave out what a device's user can change, such as its name.
 var JamfValues = []string{"serial", "udid", "username", "email"}
 
 // SCEPSettings adapt a provisioner to its clients.
@@ -332,7 +332,7 @@ const (
 	ByIntune       Way = "intune"
 )
 
-// Requester returns how the ledger names the devices that come one way.
+// Requester returns how the audit log names the devices that come one way.
 func (p *Provisioner) Requester(protocol Protocol, way Way) string {
 	return string(protocol) + ":" + p.Name + "/" + string(way)
 }
@@ -361,7 +361,7 @@ func (p *Provisioner) has(protocol Protocol, way Way) bool {
 	return p.Intune == nil
 }
 
-// Cluster finds usable keys; *hsmstore.Store is one.
+// Cluster finds usable keys; *hsmstore.Store implements it.
 type Cluster interface {
 	Key(name string) (*hsmstore.Key, error)
 }
@@ -385,7 +385,8 @@ func (p *Provisioner) CheckKeyPurpose(purpose audit.Purpose) error {
 	return nil
 }
 
-// devProvisioner is what a development CA has, until officers define one of that name. Debian's scepclient knows only DES.
+// devProvisioner is the provisioner of a development CA, until officers define a provisioner of that name. Debian's scepclient knows only
+// DES.
 const devProvisioner = `{"protocols": ["est", "scep"], "names": ["*"], "service_accounts": {"requesters": ["machine:*"]},
 	"scep": {"allow_des": true}}`
 

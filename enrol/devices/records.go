@@ -20,7 +20,7 @@ func records() []fate.Kind {
 	}}
 }
 
-// stored is what a database has of devices.
+// stored gives access to the database rows of devices.
 type stored struct{ invitations Storage }
 
 func (s stored) export(ctx context.Context, w io.Writer, _ time.Time) error {

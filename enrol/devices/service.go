@@ -33,7 +33,7 @@ type Policies interface {
 	Since(ctx context.Context, kind, name string) (uint64, error)
 }
 
-// Config is what a [Service] works with.
+// Config holds the dependencies of a [Service].
 type Config struct {
 	CA          *ca.Authority
 	Revoker     *revocation.Revoker
@@ -59,7 +59,7 @@ type Config struct {
 	Log               *slog.Logger
 }
 
-// Service serves the provisioners in force. Errors are *[refusal.Error] for the caller's mistakes, else those of the CA.
+// Service serves the provisioners in force. Errors are *[refusal.Error] for the caller's mistakes, else errors from the CA.
 type Service struct {
 	cfg     Config
 	current atomic.Pointer[provisioners]
@@ -74,7 +74,7 @@ type provisioners struct {
 // New returns a service.
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
-// Provisioners lists those in force. Callers do not change them.
+// Provisioners lists the provisioners in force. Callers do not change them.
 func (s *Service) Provisioners(ctx context.Context) ([]*Provisioner, error) {
 	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {

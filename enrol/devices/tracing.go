@@ -42,7 +42,8 @@ func (s stored) startAtInvitation(_ context.Context, name string) (from tracing.
 	return tracing.Start{Invitation: id, CheckExists: checkListed}, isInvitationID(id), nil
 }
 
-// findInvitations adds the open ones. Those that have ended with their creator's access are among them, as a role can be given back.
+// findInvitations adds the open invitations. Invitations that became invalid with their creator's access are among them, as a role can be
+// given back.
 func (s stored) findInvitations(ctx context.Context, search tracing.Search) error {
 	const pageSize = 500
 	for before := uint64(math.MaxInt64); ; {

@@ -41,7 +41,7 @@ func ecdsaWith(hash int) asn1.ObjectIdentifier {
 	return asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, hash}
 }
 
-// attributes names the profile's first key, unless it allows those that devices choose when they are told nothing.
+// attributes names the profile's first key, unless it allows the keys that devices choose when they are told nothing.
 func (s *Server) attributes(w http.ResponseWriter, r *http.Request, p *devices.Provisioner) error {
 	profile, err := s.Registry.Profile(r.Context(), p.Profile)
 	if err != nil {

@@ -1,6 +1,7 @@
 // Package est serves Enrollment over Secure Transport (RFC 7030, RFC 8951). Package devices decides everything.
 //
-// It has cacerts, csrattrs, simpleenroll and simplereenroll. It does not have serverkeygen, fullcmc, Digest authentication or TLS-SRP.
+// The package has cacerts, csrattrs, simpleenroll and simplereenroll. It does not have serverkeygen, fullcmc, Digest authentication or
+// TLS-SRP.
 package est
 
 import (

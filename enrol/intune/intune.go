@@ -86,7 +86,7 @@ var ErrUnavailable = answer.NewError("Intune cannot be asked", answer.Unavailabl
 var (
 	ErrSecret = errors.New("reading the client secret")
 	ErrLogin  = errors.New("logging in")
-	ErrOutage = errors.New("the service is unreachable") // it can come with ErrLogin
+	ErrOutage = errors.New("the service is unreachable") // the error can come with ErrLogin
 )
 
 // Client talks to any number of tenants.

@@ -5,7 +5,7 @@ import (
 	"chancery/feature"
 )
 
-// allowances derives the ceiling of each mount that signs short-lived CAs. Roles need none, because they only narrow their profiles.
+// allowances derives the signing limit of each mount that signs short-lived CAs. Roles need none, because they only narrow their profiles.
 func allowances(s feature.Stock) ceiling.Needs {
 	needs := ceiling.Needs{}
 	for _, m := range MountsOf(s.Policies, s.Dev) {

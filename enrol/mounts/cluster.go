@@ -11,8 +11,8 @@ import (
 	"chancery/admin/workload"
 )
 
-// cluster is what a Kubernetes cluster says of its tokens, at /.well-known/openid-configuration and at /openid/v1/jwks (Kubernetes
-// documentation, "Service account issuer discovery").
+// cluster is the metadata that a Kubernetes cluster publishes about its tokens, at /.well-known/openid-configuration and at /openid/v1/jwks
+// (Kubernetes documentation, "Service account issuer discovery").
 type cluster struct {
 	Issuer string         `json:"issuer,omitzero"`
 	Keys   jsontext.Value `json:"keys,omitzero"` // the member of a JWK set

@@ -159,7 +159,7 @@ func planLogin(p *connect.Plan) error {
 	return nil
 }
 
-// takeCluster gives a new login the issuer and the keys of the wish, and compares those of a login that exists.
+// takeCluster gives a new login the issuer and the keys of the options, and compares them with the issuer and keys of a login that exists.
 func takeCluster(p *connect.Plan, login *workload.Login, exists bool) error {
 	described, err := readCluster(p.Cluster)
 	if err != nil {

@@ -17,7 +17,7 @@ func Feature() feature.Declaration {
 	}
 }
 
-// Running returns what the feature does in a server.
+// Running returns the feature's behaviour in a running server.
 func (s *Service) Running(api API) feature.Running {
 	return feature.Running{
 		Name:     feature.Vault,

@@ -16,11 +16,11 @@ import (
 // docs/operating/service-accounts.md.
 var LoginFails = &checkup.Kind{Name: "login-fails", Job: checkup.Certificates, Event: event.IssuanceStopped}
 
-// API is what Vault's API serves besides the mounts, as far as the health check must know it.
+// API describes what Vault's API serves besides the mounts, as far as the health check must know it.
 type API struct {
 	// LoginFailures is [workload.Service.Failures].
 	LoginFailures func(context.Context) (map[string]error, error)
-	// Purposes are those of the keys of other features that programs can use through it.
+	// Purposes are the purposes of the keys of other features that programs can use through the API.
 	Purposes []audit.Purpose
 	// LoginsOn says whether [feature.Logins] is on, which it can be without the rest of the API.
 	LoginsOn bool

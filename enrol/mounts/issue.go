@@ -24,7 +24,7 @@ import (
 // Order asks for a certificate.
 type Order struct {
 	Role          string
-	Issuer        string // that the requester expects; "": any
+	Issuer        string // the issuer that the requester expects; "": any
 	CSR           []byte // DER; nil: the server generates the key
 	CommonName    string // stands in if the CSR has none
 	OnlyInSubject bool   // the common name does not become a name too
@@ -143,7 +143,7 @@ func (s *Service) keyFor(ctx context.Context, request *ca.Request, r *Role, o Or
 	return key, err
 }
 
-// prepare judges what the certificate would say, whatever part of the request it came from.
+// prepare evaluates what the certificate would say, whatever part of the request it came from.
 func (s *Service) prepare(ctx context.Context, request ca.Request, judge func([]san.Name, dn.Name) error) (*ca.Prepared, error) {
 	p, err := s.cfg.CA.Prepare(ctx, request)
 	if err != nil {

@@ -41,7 +41,7 @@ const (
 // Mount is a path of Vault's API, with the rules for who gets which certificates there.
 type Mount struct {
 	Name   string `json:"-"`
-	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
+	Entry  uint64 `json:"-"` // the entry that put the mount into force; 0: the mount is built in
 	Broken error  `json:"-"` // this node cannot read it, so it serves nothing
 
 	// Type is "pki" (the default) or "transit". A transit mount is another path for the transit engine, with the same keys.
@@ -286,7 +286,7 @@ func (m *Mount) RequesterLists() (lists []requesters.List) {
 	return lists
 }
 
-// devMount is what a development CA has, until officers define a mount at that path.
+// devMount is the mount of a development CA, until officers define a mount at that path.
 const devMount = `{"roles": {"default": {"requesters": ["*"], "names": ["*"], "generate_key": "RSA-2048"}}}`
 
 // MountsOf reads the mounts of a set of policies.

@@ -30,7 +30,7 @@ func policyKinds() []feature.PolicyKind {
 		Read:          feature.Reads(workload.ReadLogin),
 		Mistakes:      feature.MistakesOf(workload.ReadLogin),
 		Activated:     workload.Ended, // short tokens end for good when their roles change
-		ForeignIssuer: true,           // it signs tokens
+		ForeignIssuer: true,           // the member issuer names the issuer that signs tokens
 		Example: `{"method": "kubernetes", "issuer": "https://cluster.example", "roles": {"web": ` +
 			`{"namespaces": ["shop"], "service_accounts": ["*"], "grants": ["enroller"], "ttl": "1h"}}}`,
 		Form: []feature.Field{

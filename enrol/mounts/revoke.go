@@ -15,8 +15,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Certificate finds a certificate by its serial in hex. Anyone may read those that the mount's roles could have issued; the CA's
-// others may name people, and need the permission to read them.
+// Certificate finds a certificate by its serial in hex. Anyone may read the certificates that the mount's roles could have issued; the CA's
+// other certificates may name users, and need the permission to read them.
 func (s *Service) Certificate(ctx context.Context, c Caller, m *Mount, serial string) (*ca.Certificate, error) {
 	found, err := s.cfg.CA.Inventory.Certificate(ctx, "0x"+serial)
 	if err != nil && !refusal.Is(err, refusal.NotFound) {
@@ -51,7 +51,7 @@ func (s *Service) covers(ctx context.Context, m *Mount, c *ca.Certificate) bool 
 		return false
 	}
 
-	issuer, _ := registry.ServingIssuer(ctx, m.Intermediate.Issuer) // it fails only without a name
+	issuer, _ := registry.ServingIssuer(ctx, m.Intermediate.Issuer) // the call fails only without a name
 	return by(issuer)
 }
 
@@ -100,8 +100,8 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 	return found.Revoked, nil
 }
 
-// checkEndsNoOtherAccount refuses a requester's revocation of its own certificate if that would end another's access. Revoking a client
-// certificate ends the service account that is bound to its key, and anyone who has seen a CSR can have that key certified.
+// checkEndsNoOtherAccount refuses a requester's revocation of its own certificate if that would revoke another requester's access. Revoking
+// a client certificate disables the service account that is bound to its key, and anyone who has seen a CSR can have that key certified.
 func (s *Service) checkEndsNoOtherAccount(ctx context.Context, c Caller, found *ca.Certificate) error {
 	cert, err := certfile.Parse(found.DER)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Config is what a [Service] works with.
+// Config holds the dependencies of a [Service].
 type Config struct {
 	CA        *ca.Authority
 	Revoker   *revocation.Revoker
@@ -33,7 +33,7 @@ type Config struct {
 	Now   func() time.Time
 }
 
-// Service serves the mounts in force. Errors are *[refusal.Error] for the caller's mistakes, else those of the CA.
+// Service serves the mounts in force. Errors are *[refusal.Error] for the caller's mistakes, else errors from the CA.
 type Service struct {
 	cfg        Config
 	current    atomic.Pointer[mounts]
@@ -84,7 +84,7 @@ type Caller struct {
 	Address string
 }
 
-// adminRequester is the admin token in the ledger's entries of certificates.
+// adminRequester is the admin token in the audit log's entries of certificates.
 const adminRequester = "api:" + quorum.AdminToken
 
 func (c Caller) requester() string {
@@ -98,7 +98,7 @@ func (c Caller) among(requesters []string) bool {
 	return workload.Matches(requesters, c.requester()) || workload.Matches(requesters, c.Requester())
 }
 
-// values are what name rules can use. A service account has only its name.
+// values returns the values that name rules can use. A service account has only its name.
 func (c Caller) values() map[string]string {
 	if c.Kind == admin.ByMachine {
 		return map[string]string{"account": c.Name}

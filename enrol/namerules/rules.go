@@ -1,4 +1,4 @@
-// Package namerules judges the names of a certificate by rules that officers wrote, which can depend on the requester.
+// Package namerules evaluates the names of a certificate by rules that officers wrote, which can depend on the requester.
 package namerules
 
 import (
@@ -76,7 +76,7 @@ func readRule(text string) (r rule, err error) {
 		}
 		return r, nil
 	case san.URI:
-		// Names are judged with their scheme in lower case, also where certificates spell it as in IntuneDeviceId://.
+		// Names are evaluated with their scheme in lower case, also where certificates spell it as in IntuneDeviceId://.
 		scheme := schemeStart.FindString(pattern)
 		pattern = strings.ToLower(scheme) + pattern[len(scheme):]
 	case san.DNS, san.Email, san.UPN, san.SID:
@@ -305,7 +305,7 @@ func (all Rules) Refused(names []san.Name, subject dn.Name, values map[string]st
 	return ""
 }
 
-// For returns the rules as they apply to one requester, for people.
+// For returns the rules as they apply to one requester, for users.
 func (all Rules) For(values map[string]string) string {
 	return signs.ReplaceAllStringFunc(strings.Join(all.texts, ", "), func(part string) string {
 		if !variable.MatchString(part) {

@@ -7,7 +7,7 @@ import (
 	"chancery/ca/san"
 )
 
-// Typed reads lists of rules as people type them: a domain stands for all hosts below it, and networks and mailboxes need no kind.
+// Typed reads lists of rules as users type them: a domain stands for all hosts below it, and networks and mailboxes need no kind.
 func Typed(lists ...string) []string {
 	rules := Split(lists...)
 	for i, text := range rules {

@@ -12,7 +12,8 @@ import (
 // JamfPath follows the path of a provisioner in the URL of its webhook.
 const JamfPath = "jamf"
 
-// jamfEvent is what is used of the webhook SCEPChallenge (developer.jamf.com, "Webhooks"). Fleet sends the same, with device.
+// jamfEvent holds the fields that are used from the webhook SCEPChallenge (developer.jamf.com, "Webhooks"). Fleet sends the same, with
+// device.
 type jamfEvent struct {
 	Webhook struct {
 		Event string `json:"webhookEvent"`

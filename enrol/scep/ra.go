@@ -98,7 +98,7 @@ type clusterKey struct {
 
 func (k clusterKey) open(ctx context.Context, p *devices.Provisioner, e keyuse.Envelope) ([]byte, error) {
 	// A request begins here. If only its certificate were refused, devices that try again would keep the HSMs busy with decrypting.
-	// Those of Intune are not refused at either step.
+	// Requests from Intune are not refused at either step.
 	if p.Intune == nil {
 		if err := k.CheckLoad(hsmstore.ClassAPI); err != nil {
 			return nil, err

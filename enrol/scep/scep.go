@@ -135,7 +135,7 @@ func (s *Server) certificates(w http.ResponseWriter, r *http.Request, p *devices
 	return nil
 }
 
-// toStandard mends base64 that a proxy has unescaped, and takes the URL-safe form of MicroMDM's client.
+// toStandard fixes base64 that a proxy has unescaped, and takes the URL-safe form of MicroMDM's client.
 var toStandard = strings.NewReplacer(" ", "+", "-", "+", "_", "/")
 
 // messageOf returns the message of a PKIOperation. Cisco sends it by GET whatever the capabilities say.

@@ -52,8 +52,8 @@ var ErrAlgorithm = errors.New("it must be encrypted with AES or Triple DES in CB
 
 var errEnvelope = errors.New("its content is not CMS EnvelopedData (RFC 8894 §3.2.2)")
 
-// Envelope reads the content of a request. Of several recipients it takes the one with a serial number. A single one may have any,
-// as devices keep the certificate of a key that has a newer one by now.
+// Envelope reads the content of a request. Of several recipients it takes the recipient with a serial number. A single recipient may have
+// any serial number, as devices keep the certificate of a key that has a newer certificate by now.
 func (r *Request) Envelope(serial *big.Int) (*Envelope, error) {
 	body, ok := contentOf(r.content, oidEnvelopedData)
 	var recipients, info cryptobyte.String
@@ -90,7 +90,7 @@ func (e *Envelope) readContent(info cryptobyte.String) error {
 		e.content = content
 	}
 
-	for form == context0 && !content.Empty() { // BER has it in pieces
+	for form == context0 && !content.Empty() { // BER has the content in pieces
 		var piece []byte
 		if !content.ReadASN1Bytes(&piece, tag.OCTET_STRING) {
 			return errEnvelope

@@ -19,7 +19,7 @@ import (
 // FailInfo is why a request failed (RFC 8894 §3.2.1.4).
 type FailInfo string
 
-// Those that are used.
+// The values that are used.
 const (
 	BadAlgorithm FailInfo = "0"
 	BadRequest   FailInfo = "2"

@@ -40,7 +40,7 @@ var (
 	oidFailInfoText   = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 24, 1}
 )
 
-// hashes are by their own identifiers, and by those of signatures, which some clients write in their place.
+// hashes are by their own identifiers, and by the identifiers of signatures, which some clients write in their place.
 var hashes = map[string]crypto.Hash{
 	"1.3.14.3.2.26": crypto.SHA1, "1.2.840.113549.1.1.5": crypto.SHA1,
 	"2.16.840.1.101.3.4.2.1": crypto.SHA256, "1.2.840.113549.1.1.11": crypto.SHA256,
@@ -205,8 +205,8 @@ func (r *Request) readAttributes(in cryptobyte.String, digest []byte) error {
 	return nil
 }
 
-// signersIn returns the certificates with RSA keys, first those with a serial number. The issuer's name is not compared, as clients
-// encode it again: the signature shows whose key it was.
+// signersIn returns the certificates with RSA keys, first the certificates with a serial number. The issuer's name is not compared, as
+// clients encode it again: the signature shows whose key it was.
 func signersIn(certificates cryptobyte.String, serial []byte) (all []Signer) {
 	for range maxCertificates {
 		var der cryptobyte.String
