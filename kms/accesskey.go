@@ -16,7 +16,7 @@ import (
 // PepperKey is the name of the key of purpose secret that the pepper comes from.
 const PepperKey = connect.AWSKey
 
-// Pepper returns what the secrets of AWS access keys depend on. A development server does without the key until it has one.
+// Pepper returns the value on which the secrets of AWS access keys depend. A development server does without the key until it has one.
 func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
 	c, err := s.catalogue(ctx)
 	switch {
@@ -73,7 +73,7 @@ type AccessKey struct {
 	Secret string `json:"secret_access_key"`
 }
 
-// AccessKey returns the access key that stands for a machine's token.
+// AccessKey returns the access key that stands for a service account's token.
 func (s *Service) AccessKey(ctx context.Context, token string) (AccessKey, error) {
 	pepper, err := s.Pepper(ctx)
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"chancery/feature"
 )
 
-// allowances derives the ceiling of each key that encrypts or decrypts. Its tenant keys are derived from it, and have none of their own.
+// allowances derives the signing limit of each key that encrypts or decrypts. Its tenant keys are derived from it, and have no limits of
+// their own.
 func allowances(s feature.Stock) ceiling.Needs {
 	needs := ceiling.Needs{}
 	for key, versions := range s.KeysFor(audit.PurposeSealing, audit.PurposeDecrypt) {

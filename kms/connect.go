@@ -39,10 +39,10 @@ func offers() []connect.Offer {
 	}
 }
 
-// people are the requesters that their roles alone let use a key without a policy. Naming a program must not lock them out.
+// people are the requesters whose roles alone allow them to use a key without a policy. Naming a program must not lock them out.
 var people = []string{quorum.OfficerRequester("*"), "oidc:*", quorum.AdminToken}
 
-// planConnection adds the program to the lists that would keep it out, and takes nobody's access away.
+// planConnection adds the program to the lists that would keep it out, and removes nobody's access.
 func (s *Service) planConnection(ctx context.Context, p *connect.Plan) (err error) {
 	var rules Policy
 	if now, ok := p.InForce.Find(PolicyKind, p.Key); ok {
@@ -81,7 +81,7 @@ func (s *Service) planConnection(ctx context.Context, p *connect.Plan) (err erro
 	return p.SetPolicy(rules)
 }
 
-// openersWithoutList returns who decrypts with a key whose policy has no openers. The machines of a key store do so only through
+// openersWithoutList returns who decrypts with a key whose policy has no openers. The service accounts of a key store do so only through
 // that store, which a list cannot express.
 func (s *Service) openersWithoutList(ctx context.Context, key string) (Patterns, error) {
 	stores, err := s.Stores(ctx)

@@ -19,10 +19,10 @@ import (
 // ActionContentKey records that the caller got the key of a piece of media.
 const ActionContentKey = "content-key"
 
-// contentKeySize is that of AES-128, the only cipher of Common Encryption.
+// contentKeySize is the key size of AES-128, the only cipher of Common Encryption.
 const contentKeySize = 16
 
-// ContentKey names a key that encrypts media. Policies and the ledger see it as the contexts "content", "kid" and "period".
+// ContentKey names a key that encrypts media. Policies and the audit log see it as the contexts "content", "kid" and "period".
 type ContentKey struct {
 	Content string
 	ID      uuid.UUID
@@ -46,8 +46,8 @@ type Media struct{ Service *Service }
 
 // ContentKeys derives 1 to [gather.MaxTogether] keys under one intent, for a caller who has what [Service.DeriveKey] needs.
 //
-// The key NAME stands for version 1, and NAME.v2 for version 2. It never stands for the current version: after a rotation, a licence
-// server would get other keys than those that the media was encrypted with.
+// The key NAME stands for version 1, and NAME.v2 for version 2. It never stands for the current version: after a rotation, a licence server
+// would get other keys than the keys that the media was encrypted with.
 func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []ContentKey) ([][]byte, error) {
 	name, version := versions.Split(key)
 	if version == 1 {

@@ -47,7 +47,7 @@ func (d Description) LastUse() (last Usage, found bool) {
 	return last, !last.Last.IsZero()
 }
 
-// Descriptions is a list of keys, in which the versions of sealing keys are found by their names in the cluster.
+// Descriptions is a list of keys, in which the versions of encryption keys are found by their names in the cluster.
 type Descriptions []Description
 
 // Find returns the key of which a key of the cluster is a version.
@@ -62,7 +62,7 @@ func (all Descriptions) Find(clusterKey string) (Description, VersionDescription
 	return Description{}, VersionDescription{}, false
 }
 
-// Standings returns those of all versions, by their names in the cluster.
+// Standings returns the standings of all versions, by their names in the cluster.
 func (all Descriptions) Standings() map[string]feature.Standing {
 	standings := map[string]feature.Standing{}
 	for _, d := range all {
@@ -88,7 +88,7 @@ const Prepared = "prepared"
 type VersionDescription struct {
 	Number      int       `json:"version"`
 	ClusterKey  string    `json:"cluster_key"`
-	State       string    `json:"state"` // that of the cluster key, or "retired", "prepared" or "needs-backup"
+	State       string    `json:"state"` // the state of the cluster key, or "retired", "prepared" or "needs-backup"
 	Retired     bool      `json:"-"`     // whatever its state is
 	Entry       uint64    `json:"entry"` // of its generation
 	Created     time.Time `json:"created,omitzero"`
@@ -104,7 +104,7 @@ type Usage struct {
 	Last      time.Time `json:"last"`
 }
 
-// List describes the sealing and decryption keys that a principal may use or read.
+// List describes the encryption and decryption keys that a principal may use or read.
 func (s *Service) List(ctx context.Context, p admin.Principal) ([]Description, error) {
 	keys, err := s.Keys(ctx, p)
 	if err != nil {

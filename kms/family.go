@@ -117,7 +117,7 @@ func (k *Key) tenantKey(t tenant.Key) *Key {
 // governing returns the key whose roles and policy apply.
 func (k *Key) governing() *Key { return cmp.Or(k.family, k) }
 
-// Reference returns what finds exactly this key again, even if its name is given to another meanwhile.
+// Reference returns a reference that finds exactly this key again, even if its name is given to another key meanwhile.
 func (k *Key) Reference() string {
 	if k.Tenant != nil {
 		return k.ID.String()

@@ -102,7 +102,7 @@ func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []stri
 // maxKnownUses bounds the pairs of requester and action that are read for each version of a family's key, newest first.
 const maxKnownUses = 200
 
-// knownRequesters lists those who have used a family's key, or have created one of its tenant keys.
+// knownRequesters lists the requesters who have used a family's key, or have created one of its tenant keys.
 func (ts Tenants) knownRequesters(ctx context.Context, family *Key, records []tenant.Key) ([]string, error) {
 	known := map[string]bool{}
 	for _, t := range records {

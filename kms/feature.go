@@ -19,7 +19,7 @@ func Feature() feature.Declaration {
 	}
 }
 
-// Stored returns what the feature does with its rows.
+// Stored returns the feature's operations on its database rows.
 func Stored(rows tenant.Reader) feature.Stored {
 	s := storedTenants{rows}
 	return feature.Stored{
@@ -30,7 +30,7 @@ func Stored(rows tenant.Reader) feature.Stored {
 	}
 }
 
-// Running returns what the feature does in a server.
+// Running returns the feature's behaviour in a running server.
 func (s *Service) Running() feature.Running {
 	return feature.Running{
 		Name:     feature.Encryption,

@@ -43,7 +43,7 @@ func storesDataObject(l audit.Leaf) bool {
 	return l.Op == audit.OpTenantKey && tenant.Event(state) == tenant.Stored
 }
 
-// KeyHealth is what the health check has gathered about a sealing key with all its versions.
+// KeyHealth holds the facts that the health check has collected about an encryption key with all its versions.
 type KeyHealth struct {
 	Name     string
 	Versions []string // keys of the cluster that are not retired
@@ -51,7 +51,7 @@ type KeyHealth struct {
 	Encrypts bool     // some version does
 }
 
-// HealthFacts are those of all sealing keys.
+// HealthFacts are the facts of all encryption keys.
 type HealthFacts []KeyHealth
 
 func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
@@ -70,7 +70,7 @@ func (h health) guard(ctx context.Context, setup *checkup.Setup) (checkup.Facts,
 	return checkup.Facts{Judge: sealing.JudgeData}, nil
 }
 
-// searchTime bounds the searches of the ledger in one reading. Their answers are remembered, so the next reading gets further.
+// searchTime bounds the searches of the audit log in one reading. Their answers are remembered, so the next reading gets further.
 const searchTime = 500 * time.Millisecond
 
 func (h health) read(ctx context.Context, setup *checkup.Setup) (sealing HealthFacts, quotas []checkup.Quota, err error) {
@@ -95,7 +95,7 @@ func (h health) read(ctx context.Context, setup *checkup.Setup) (sealing HealthF
 			}
 		}
 
-		// The exact answer may take a search of the ledger. The finding about the backup covers the keys that are not asked.
+		// The exact answer may take a search of the audit log. The finding about the backup covers the keys that are not asked.
 		backedUp := k.Policy.VendorBackup || setup.BackedUp(newest.Name(), newest.CreationEntry())
 		shown := waiting < checkup.MaxShown || slices.ContainsFunc(k.Versions(), Version.Lost)
 		if !backedUp && shown && time.Since(begun) < searchTime {

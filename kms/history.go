@@ -18,7 +18,7 @@ import (
 	"chancery/kms/tenant"
 )
 
-// Storage reads the index of uses. It only points into the ledger; what a history says comes from the entries.
+// Storage reads the index of uses. It only points into the audit log; what a history says comes from the entries.
 type Storage interface {
 	tenant.Reader
 	// TenantActivity sums the requests to use a tenant key, by requester and action.
@@ -36,7 +36,7 @@ type Storage interface {
 	KeyUsable(ctx context.Context, name string) (bool, error)
 }
 
-// CreatingActions are those after which data depends on a version.
+// CreatingActions are the actions after which data depends on a version.
 var CreatingActions = []string{
 	ActionSeal, ActionDataKey, ActionWrappedKey, ActionResealTo, ActionKeyExport, ActionMAC, ActionAESEncrypt, ActionContentKey,
 }
@@ -64,7 +64,7 @@ type Event struct {
 type Page struct {
 	Events []Event `json:"events"`
 	Before uint64  `json:"before,omitzero"` // where the next page begins; 0: there is none
-	// UnknownBefore is set on lists of pending ciphertexts that may lack what was sealed earlier; see [Service.Pending].
+	// UnknownBefore is set on lists of pending ciphertexts that may lack what was encrypted earlier; see [Service.Pending].
 	UnknownBefore time.Time `json:"unknown_before,omitzero"`
 }
 
@@ -130,7 +130,7 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 	return out, nil
 }
 
-// History lists the uses of a ciphertext below an entry (0: all). The caller checks the permission to read the ledger.
+// History lists the uses of a ciphertext below an entry (0: all). The caller checks the permission to read the audit log.
 //
 // The result relies on an index, which the sweeper and "audit verify" check. Run "audit verify" before relying on a trace.
 func (s *Service) History(ctx context.Context, id string, before uint64) (Page, error) {
@@ -227,12 +227,12 @@ func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string
 	}
 }
 
-// Pending lists what a version has sealed or derived below an entry (0: all), except what was resealed since. A page can be
-// empty and still have a next one. The caller checks the permission to read the ledger.
+// Pending lists what a version has encrypted or derived below an entry (0: all), except what was re-encrypted since. A page can be empty
+// and still have a next one. The caller checks the permission to read the audit log.
 //
-// The ledger does not know what a key sealed before it was restored, imported or adopted, nor in the time that a recovery gave up.
+// The audit log does not know what a key encrypted before it was restored, imported or adopted, nor in the time that a recovery gave up.
 //
-// A ciphertext leaves this list once the server has re-encrypted it. The server cannot know whether the program stored the new one.
+// A ciphertext leaves this list once the server has re-encrypted it. The server cannot know whether the program stored the new ciphertext.
 func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (Page, error) {
 	k, err := s.Key(ctx, p, key)
 	if err != nil {
@@ -287,7 +287,7 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 	return page, nil
 }
 
-// unknownBefore returns the time since which the ledger has every use of a version; zero if it has all.
+// unknownBefore returns the time since which the audit log has every use of a version; zero if it has all.
 func (s *Service) unknownBefore(ctx context.Context, v Version) (time.Time, error) {
 	recoveries, err := s.cfg.Recoveries(ctx)
 	if err != nil {

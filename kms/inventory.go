@@ -72,7 +72,7 @@ func (inv Inventory) keyByID(ctx context.Context, id blob.KeyID) (*Key, error) {
 	return nil, errNoKey
 }
 
-// keyOfRecord turns the result of reading a tenant key's record into that of looking for a key.
+// keyOfRecord turns the result of reading a tenant key's record into the result of looking for a key.
 func (c *catalogue) keyOfRecord(t tenant.Key, err error) (*Key, error) {
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, errNoKey

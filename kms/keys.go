@@ -49,7 +49,7 @@ type Version struct {
 	*hsmstore.Key
 }
 
-// isKeyOf reports whether an entry of the ledger is about the version.
+// isKeyOf reports whether an entry of the audit log is about the version.
 func (v Version) isKeyOf(l audit.Leaf) bool {
 	key, _ := l.Hash(audit.TagKey) // zero if it names none
 	return key == v.SPKIHash()
@@ -68,8 +68,8 @@ func (k *Key) waits(v Version) bool {
 	return k.schedule.Next > 0 && v.Number > k.Policy.OldestVersion && k.schedule.Waits(v.Number, k.now())
 }
 
-// InService returns the versions that verify or decrypt, in the order in which to try them: the newest first, prepared ones last.
-// Those may have been used while the clock was ahead.
+// InService returns the versions that verify or decrypt, in the order in which to try them: the newest first, prepared versions last.
+// Prepared versions may have been used while the clock was ahead.
 func (k *Key) InService() []Version {
 	var started, prepared []Version
 	for _, v := range slices.Backward(k.versions) {
@@ -85,7 +85,7 @@ func (k *Key) InService() []Version {
 	return append(started, prepared...)
 }
 
-// Newest returns the newest version that was ever usable, except those that wait for their turn.
+// Newest returns the newest version that was ever usable, except versions that wait for their turn.
 func (k *Key) Newest() Version {
 	for _, v := range slices.Backward(k.versions) {
 		if v.State() != hsmstore.KeyUnproved && !k.waits(v) {
@@ -110,7 +110,7 @@ func (k *Key) retired(v Version) bool { return v.Number < k.Oldest() }
 // Oldest returns the number of the oldest version that is not retired.
 func (k *Key) Oldest() int { return max(1, k.Policy.OldestVersion, k.schedule.Oldest) }
 
-// RotationPeriod returns that of the key's schedule, or 0.
+// RotationPeriod returns the period of the key's schedule, or 0.
 func (k *Key) RotationPeriod() time.Duration {
 	return time.Duration(k.schedule.EveryDays) * 24 * time.Hour
 }
@@ -170,7 +170,7 @@ type catalogue struct {
 	policies    *policy.Set
 	keys        map[blob.KeyID]*Key
 	aliases     map[string]*Key
-	all         []*Key // also those that a sealing key hides
+	all         []*Key // including keys that an encryption key hides
 	stores      []*Store
 	pepper      *hsmstore.Key // may be nil
 	now         func() time.Time
@@ -209,7 +209,7 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 	}
 
 	for _, d := range policies.Kind(StoreKind) {
-		if store, err := ReadStore(d.Name, d.JSON); err == nil { // one from a newer version serves nothing here
+		if store, err := ReadStore(d.Name, d.JSON); err == nil { // a key store from a newer version serves nothing here
 			c.stores = append(c.stores, store)
 		}
 	}
@@ -218,8 +218,8 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 	return c, nil
 }
 
-// add is called in the order of names. If a key of another purpose has the name of a sealing key, the sealing key wins: hiding
-// it would lock data away.
+// add is called in the order of names. If a key of another purpose has the name of an encryption key, the encryption key wins: hiding it
+// would lock data away.
 func (c *catalogue) add(name string, v Version) {
 	id := blob.IDOf(name)
 	k := c.keys[id]
@@ -284,7 +284,7 @@ func keyNamed(ctx context.Context, s *Service, p admin.Principal, name string) (
 var errNoKey = Refuse(refusal.NoSuchItem,
 	"there is no such key of the purpose encryption, decrypt or digest, or you have no role for it; chancery encryption list shows yours")
 
-// KeyByID finds a key. The error does not tell a missing key from one that is not the principal's.
+// KeyByID finds a key. The error does not tell a missing key from a key that is not the principal's.
 func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID) (*Key, error) {
 	k, err := s.Inventory().keyByID(ctx, id)
 	if err != nil {
@@ -293,7 +293,7 @@ func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID)
 	return onlyIfVisible(p, k)
 }
 
-// Created returns when a version came into this ledger.
+// Created returns when a version came into this audit log.
 func (s *Service) Created(ctx context.Context, v Version) (time.Time, error) {
 	l, err := s.cfg.Ledger.Leaf(ctx, v.CreationEntry())
 	if err != nil {

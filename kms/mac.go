@@ -24,7 +24,7 @@ type MAC struct {
 	Message []byte
 }
 
-// prepare needs the permission to seal also for a verification, which reveals whether an HMAC would be made.
+// prepare needs the permission to encrypt also for a verification, which reveals whether an HMAC would be made.
 func (ms MACs) prepare(ctx context.Context, c Caller, in MAC) (*use, error) {
 	k, err := ms.service.Key(ctx, c.Principal, in.Key)
 	if err != nil {
@@ -98,7 +98,7 @@ func (ms MACs) Generate(ctx context.Context, c Caller, in MAC) (mac []byte, vers
 	return mac, int(u.header.Version), err
 }
 
-// Verify reports whether an HMAC is that of a message.
+// Verify reports whether an HMAC matches a message.
 func (ms MACs) Verify(ctx context.Context, c Caller, in MAC, mac []byte) (bool, error) {
 	u, err := ms.prepare(ctx, c, in)
 	if err != nil {

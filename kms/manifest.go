@@ -44,8 +44,8 @@ func (m manifestTenants) Check() error {
 	return nil
 }
 
-// dropDestroyedValues keeps manifests from growing with the data objects that programs have destroyed, whose records stay for good.
-// It waits for two years, as a clock that is one ahead must not drop a value that could still come back.
+// dropDestroyedValues keeps manifests from growing with the data objects that programs have destroyed, whose records stay for good. It
+// waits for two years, as a clock that is one year ahead must not drop a value that could still come back.
 func dropDestroyedValues(keys []tenant.Key, now time.Time) {
 	for _, k := range keys {
 		if k.Object != nil && k.State(now.AddDate(-2, 0, 0)) == tenant.Destroyed {
@@ -54,8 +54,8 @@ func dropDestroyedValues(keys []tenant.Key, now time.Time) {
 	}
 }
 
-// restored returns the records for a new ledger. The destroyed ones are among them, so that they stay so. A destruction may
-// have been cancelled since the manifest, so there is time to cancel it again.
+// restored returns the records for a new audit log. The destroyed keys are among them, so that they stay destroyed. A destruction may have
+// been cancelled since the manifest, so there is time to cancel it again.
 func (m manifestTenants) restored(made, now time.Time) []tenant.Key {
 	holder := map[string]tenant.Key{} // a key that is destroyed, or was while the clock was ahead, can list another's name
 	for _, k := range m {
@@ -89,7 +89,7 @@ func (m manifestTenants) restored(made, now time.Time) []tenant.Key {
 // Restore gives the predecessor's tenant keys their records again, each with an entry.
 func (m manifestTenants) Restore(ctx context.Context, to feature.Restoration) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(audit.MaxUses) // they share commits
+	g.SetLimit(audit.MaxUses) // the records share commits
 
 	for _, k := range m.restored(to.Made, to.Now) {
 		g.Go(func() error {
@@ -107,7 +107,7 @@ func (m manifestTenants) Restore(ctx context.Context, to feature.Restoration) er
 // lackingTenants says what the age of the manifest means for tenant keys, if there can be any.
 func lackingTenants(made time.Time, policies []policy.Document) []string {
 	isFamily := func(p policy.Document) bool {
-		rules, _ := ReadPolicy(p.JSON) // one that cannot be read has no family
+		rules, _ := ReadPolicy(p.JSON) // a policy that cannot be read has no family
 		return p.Kind == PolicyKind && rules.Family != nil
 	}
 	if !slices.ContainsFunc(policies, isFamily) {

@@ -17,8 +17,8 @@ import (
 	"chancery/kms/tenant"
 )
 
-// Objects keeps what programs create through PKCS #11. Each object is a tenant key, and so is stopped, journalled, restored and
-// exported like one. A data object's value is in its record, sealed under that tenant key.
+// Objects keeps what programs create through PKCS #11. Each object is a tenant key, and so is stopped, journalled, restored and exported
+// like any other. A data object's value is in its record, encrypted under that tenant key.
 //
 // An object's key follows from its label, type and length, and from the version of the family's key that was current. Generating it
 // again after a restore therefore also revives a key that had been disabled or destroyed: an operator must generate and stop such a key
@@ -59,8 +59,8 @@ func (o Objects) family(ctx context.Context, p admin.Principal, name string) (*K
 	return k, nil
 }
 
-// List returns the objects of a family that a principal reaches: all, or that of one label. Disabled ones are among them, so that
-// a program fails at using its key, and does not go on without it.
+// List returns the objects of a family that a principal reaches: all, or the object with one label. Disabled objects are among them, so
+// that a program fails at using its key, and does not go on without it.
 func (o Objects) List(ctx context.Context, p admin.Principal, name, label string) (p11object.List, error) {
 	family, err := o.family(ctx, p, name)
 	if err != nil {
@@ -189,7 +189,7 @@ func (o Objects) checkNew(ctx context.Context, c Caller, family *Key, in p11obje
 	return o.service.Tenants.checkNodes(ctx, "lose the attributes of an object")
 }
 
-// fill makes a record that of an object.
+// fill turns a record into the record of an object.
 func (o Objects) fill(ctx context.Context, c Caller, family *Key, t *tenant.Key, in p11object.New) (err error) {
 	t.Object = &tenant.Object{Attributes: in.Attributes}
 	if in.Kind != p11object.Data {

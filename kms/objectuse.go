@@ -19,7 +19,7 @@ import (
 	"chancery/kms/blob"
 )
 
-// objectActions are the ledger's words for the uses of objects.
+// objectActions are the audit log's words for the uses of objects.
 var objectActions = map[p11object.Flag]string{
 	p11object.Encrypt: ActionAESEncrypt, p11object.Decrypt: ActionAESDecrypt, p11object.Sign: ActionMAC, p11object.Verify: ActionVerifyMAC,
 }
@@ -31,7 +31,7 @@ type objectKey struct {
 	size    int
 }
 
-// errNotAuthentic is a wrong tag of GCM or a wrong HMAC. The ledger records that the use released nothing.
+// errNotAuthentic is a wrong tag of GCM or a wrong HMAC. The audit log records that the use released nothing.
 var errNotAuthentic = Refuse(refusal.BadCiphertext, "the tag or HMAC is wrong: the data was changed, or the key or a parameter differs")
 
 // Use computes AES or an HMAC with a key that the HSM derives for this use.

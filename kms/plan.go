@@ -39,8 +39,8 @@ func (s *Service) changed(ctx context.Context, change policy.Change) (now, then 
 	return now, &next, nil
 }
 
-// CheckChange refuses a sealing policy that cannot do what its author means: one that retires the version that seals, or has names
-// that cannot work. Policies that are in force are never judged by this.
+// CheckChange refuses an encryption policy that cannot do what its author means: a policy that retires the version that encrypts, or has
+// names that cannot work. Policies that are in force are never evaluated by this.
 func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 	if change.Kind != PolicyKind {
 		return nil
@@ -69,7 +69,7 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 	return nil
 }
 
-// Warnings says in words whom a change of a sealing policy or key store affects, as far as the principal may read the keys.
+// Warnings says in words whom a change of an encryption policy or key store affects, as far as the principal may read the keys.
 func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy.Change) ([]string, error) {
 	if change.Kind == StoreKind && change.Document != nil {
 		return s.storeWarnings(ctx, p, change)
@@ -161,7 +161,7 @@ func (s *Service) storeWarnings(ctx context.Context, p admin.Principal, change p
 	return warnings, nil
 }
 
-// Lists reports whether the policy lets a requester do what the ledger records as an action.
+// Lists reports whether the policy lets a requester do what the audit log records as an action.
 func (p Policy) Lists(requester, action string, dev bool) bool {
 	seals := p.Sealers.matchRequester(requester)
 	opens := p.Openers.matchRequester(requester)

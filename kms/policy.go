@@ -20,7 +20,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// The kinds of policy documents. One of PolicyKind has the name of its key.
+// The kinds of policy documents. A document of PolicyKind has the name of its key.
 const (
 	PolicyKind = "sealing"
 	StoreKind  = "xks"
@@ -169,7 +169,7 @@ func (k *Key) checkRequester(c Caller, permission rbac.Permission) error {
 		return Refuse(refusal.Denied, "this node cannot read the policy of key %s: %v", k.Name, k.policyErr)
 	case !allowed.matchRequester(c.Requester()):
 		return Refuse(refusal.Denied, "the policy of key %s does not list %s among its %ss", k.Name, c.Requester(), role)
-	// An administrator creates machines alone, and unlike a signature a disclosure cannot be revoked.
+	// An administrator creates service accounts alone, and unlike a signature a disclosure cannot be revoked.
 	case permission == rbac.OpenData && allowed == nil && c.Kind == admin.ByMachine && !k.dev && !c.InStore:
 		return Refuse(refusal.Denied,
 			"a service account decrypts only after a vote: list %s under openers in sealing/%s.json, and run chancery apply -f DIR",

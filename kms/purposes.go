@@ -10,7 +10,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// purposes declares the keys on which data depends: those that encrypt and decrypt, and RSA keys that only decrypt.
+// purposes declares the keys on which data depends: the keys that encrypt and decrypt, and RSA keys that only decrypt.
 func purposes() []feature.Purpose {
 	decryptsAll := func(key string, version int) []string {
 		return []string{fmt.Sprintf("The recipient can decrypt all that version %d of %s has encrypted or will encrypt", version, key)}

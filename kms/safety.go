@@ -14,10 +14,10 @@ import (
 	"chancery/internal/refusal"
 )
 
-// A lost signing key is replaced; a lost sealing key takes data with it. So a version seals only once it is backed up, and is
+// A lost signing key is replaced; a lost encryption key takes data with it. So a version encrypts only once it is backed up, and is
 // destroyed only after it has been out of use for a while.
 
-// Current returns the version that seals: the newest one that is backed up. A rotation therefore causes no outage.
+// Current returns the version that encrypts: the newest version that is backed up. A rotation therefore causes no outage.
 func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 	for _, v := range slices.Backward(k.versions) {
 		if v.State() == hsmstore.KeyUnproved || k.waits(v) {
@@ -42,8 +42,8 @@ func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 			"its encryption policy needs vendor_backup: true", k.governing().Name)
 }
 
-// backupState caches the search for a version's backup. Once one is found, the ledger is not searched again. If none was found,
-// the search is repeated only after the ledger has gained an event.
+// backupState caches the search for a version's backup. Once a backup is found, the audit log is not searched again. If none was found, the
+// search is repeated only after the audit log has gained an event.
 type backupState struct {
 	found     bool
 	lastEvent uint64 // the newest event at the time of the search
@@ -85,7 +85,7 @@ func (s *Service) findBackup(ctx context.Context, v Version) (bool, error) {
 		}
 	}
 
-	// A version that has sealed was backed up then. This spares a search through years of events after each start.
+	// A version that has encrypted was backed up then. This spares a search through years of events after each start.
 	_, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), audit.AllEntries)
 	if err == nil {
 		return true, nil
@@ -218,9 +218,9 @@ func (s *Service) disabling(ctx context.Context, v Version) (audit.Leaf, error) 
 	return s.newestEvent(ctx, v, eventQuery{[]audit.Op{audit.OpKeyState, audit.OpRestore}, setsState})
 }
 
-// stoppedByAnother returns since when a version is out of use because another one is disabled (see [Key.Enabled]); zero if it is not.
-// That one may have been retired for a while, during which the key worked, so the time is never before the version's last use,
-// nor before the last change of the policy.
+// stoppedByAnother returns since when a version is out of use because another version is disabled (see [Key.Enabled]); zero if it is not.
+// That version may have been retired for a while, during which the key worked, so the time is never before the version's last use, nor
+// before the last change of the policy.
 func (s *Service) stoppedByAnother(ctx context.Context, k *Key, v Version) (time.Time, error) {
 	at := slices.IndexFunc(k.versions, func(other Version) bool {
 		return other.Number != v.Number && other.State() == hsmstore.KeyDisabled && !k.retired(other)
@@ -285,8 +285,8 @@ func (s *Service) CheckDestroy(ctx context.Context, clusterKey string) error {
 	return nil
 }
 
-// checkSucceeded lets a lost version be destroyed at once, as it protects no data. A newer one must seal by then, since no version
-// before a destroyed one does.
+// checkSucceeded lets a lost version be destroyed at once, as it protects no data. A newer version must encrypt by then, since no version
+// before a destroyed version does.
 func (s *Service) checkSucceeded(ctx context.Context, k *Key, v Version) error {
 	if !slices.ContainsFunc(k.Versions(), func(other Version) bool { return len(other.Members()) > 0 }) {
 		return nil // nothing is left that could stop
@@ -304,8 +304,8 @@ func (s *Service) checkSucceeded(ctx context.Context, k *Key, v Version) error {
 	return nil
 }
 
-// lostOnRecord reports whether the ledger bears out the loss of a version, which is only a row: the HSMs were replaced, and no token
-// has received it since.
+// lostOnRecord reports whether the audit log confirms the loss of a version, which is only a row: the HSMs were replaced, and no HSM has
+// received it since.
 func (s *Service) lostOnRecord(ctx context.Context, v Version) (bool, error) {
 	if !v.Lost() || v.CreationEntry() >= s.cfg.Ledger.Replaced() {
 		return false, nil

@@ -26,13 +26,13 @@ import (
 	"chancery/kms/tenant"
 )
 
-// The actions that the ledger records.
+// The actions that the audit log records.
 const (
 	ActionSeal       = "seal"
 	ActionOpen       = "open"
 	ActionDataKey    = "data-key"    // the caller got a new key, and its ciphertext
 	ActionWrappedKey = "wrapped-key" // the caller got only the ciphertext of a new key
-	ActionResealFrom = "reseal-from" // opened inside the server, to be sealed again
+	ActionResealFrom = "reseal-from" // decrypted inside the server, to be encrypted again
 	ActionResealTo   = "reseal-to"
 	ActionKeyExport  = "key-export" // the caller got a derived key; what it does with that is not recorded
 	ActionDecrypt    = "decrypt"
@@ -52,7 +52,7 @@ type Result struct {
 	Key        string
 	KeyID      blob.KeyID
 	Version    int
-	Material   [32]byte // SHA-256 of the version's SPKI, its name in the ledger
+	Material   [32]byte // SHA-256 of the version's SPKI, its name in the audit log
 	Generated  uint64   // entry of the version's generation
 	Done       uint64   // entry and position of the use
 	Position   int
@@ -85,7 +85,7 @@ func (u *use) checkState() error {
 	return u.key.checkTenantState(int(u.header.Version))
 }
 
-// note returns what the ledger records beside the use.
+// note returns what the audit log records beside the use.
 func (u *use) note() audit.Note {
 	note := u.caller.Note
 	if u.key.Tenant != nil {
@@ -97,7 +97,7 @@ func (u *use) note() audit.Note {
 	return note
 }
 
-// run takes a use through the door. finish turns the HSM's answer into the value that is returned.
+// run takes a use through the signing path. finish turns the HSM's answer into the value that is returned.
 func (s *Service) run(
 	ctx context.Context, u *use, action string, message []byte, finish func([]byte) ([]byte, error),
 ) (gather.Result, error) {
@@ -122,7 +122,7 @@ func (s *Service) run(
 	return done, nil
 }
 
-// explain turns an error of the door into a refusal, if it is one.
+// explain turns an error of the signing path into a refusal, if it is one.
 func (u *use) explain(err error, lane gather.Lane, message []byte) error {
 	switch {
 	case errors.Is(err, gather.ErrQuota):
@@ -151,7 +151,7 @@ func (u *use) result(done gather.Result, plaintext, ciphertext []byte) Result {
 	return r
 }
 
-// TenantMaterial returns what names a version of a tenant key, as the hash of its SPKI names a version in the HSM.
+// TenantMaterial returns the value that names a version of a tenant key, as the hash of its SPKI names a version in the HSM.
 func (k *Key) TenantMaterial(version int) [32]byte {
 	return audit.Digest("tenant-version", fmt.Append(k.ID[:], version))
 }
@@ -178,7 +178,7 @@ func (s *Service) prepareSeal(ctx context.Context, c Caller, key string, b blob.
 	return s.sealingUse(ctx, c, k, b)
 }
 
-// sealingUse chooses the version and the header for a caller who may seal.
+// sealingUse chooses the version and the header for a caller who may encrypt.
 func (s *Service) sealingUse(ctx context.Context, c Caller, k *Key, b blob.Binding) (*use, error) {
 	v, err := s.Current(ctx, k)
 	if err != nil {
@@ -262,7 +262,7 @@ func RandomKey(size int) Generator {
 	}
 }
 
-// DataKey generates a key and seals it. With reveal, the result also has the key itself.
+// DataKey generates a key and encrypts it. With reveal, the result also has the key itself.
 func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Generator, reveal bool, b blob.Binding) (Result, error) {
 	u, err := s.prepareSeal(ctx, c, key, b)
 	if err != nil {
@@ -285,9 +285,9 @@ func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Ge
 	return r, nil
 }
 
-// Sealed is a ciphertext to be opened.
+// Sealed is a ciphertext to be decrypted.
 type Sealed struct {
-	Key  string // that it must belong to; "": whichever it names
+	Key  string // the key that the ciphertext must belong to; "": whichever key it names
 	Blob []byte
 	blob.Binding
 }
@@ -354,7 +354,7 @@ func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permissi
 	return u, nil
 }
 
-// missingVersion tells a damaged ciphertext from one that another node sealed with a version that this one has yet to load.
+// missingVersion tells a damaged ciphertext from a ciphertext that another node encrypted with a version that this node has yet to load.
 func (s *Service) missingVersion(ctx context.Context, k *Key, number int) error {
 	exists, err := s.cfg.Storage.KeyUsable(ctx, VersionName(k.Name, number))
 	if err != nil {
@@ -376,7 +376,7 @@ func (s *Service) open(ctx context.Context, u *use, action string, sealed []byte
 	return u.result(done, done.Value, nil), nil
 }
 
-// Open decrypts. An attempt with a changed ciphertext or another context is recorded too, as one that released nothing.
+// Open decrypts. An attempt with a changed ciphertext or another context is recorded too, as a use that released nothing.
 func (s *Service) Open(ctx context.Context, c Caller, in Sealed) (Result, error) {
 	u, err := s.prepareOpen(ctx, c, in, rbac.OpenData)
 	if err != nil {
@@ -385,8 +385,8 @@ func (s *Service) Open(ctx context.Context, c Caller, in Sealed) (Result, error)
 	return s.open(ctx, u, ActionOpen, in.Blob)
 }
 
-// Reseal seals the content of a ciphertext again without revealing it. The permission to seal is enough to move it to the
-// current version of its key. Another key or binding changes who can read it, and needs the permission to open.
+// Reseal encrypts the content of a ciphertext again without revealing it. The permission to encrypt is enough to move it to the current
+// version of its key. Another key or binding changes who can read it, and needs the permission to decrypt.
 func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b blob.Binding) (Result, error) {
 	to, err := s.prepareSeal(ctx, c, key, b)
 	if err != nil {
@@ -418,8 +418,8 @@ func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b
 	return r, nil
 }
 
-// DeriveKey derives 32 bytes from a version (0: the current one) and a name, and gives them to the caller, who needs both
-// permissions. No table holds them, and they open no blob. Policies see the name as the context "name".
+// DeriveKey derives 32 bytes from a version (0: the current version) and a name, and gives them to the caller, who needs both permissions.
+// No table holds them, and they decrypt no blob. Policies see the name as the context "name".
 func (s *Service) DeriveKey(ctx context.Context, c Caller, key string, version int, name string) (Result, error) {
 	u, err := prepareRelease(ctx, s, c, key, version, map[string]string{"name": name})
 	if err != nil {

@@ -1,17 +1,17 @@
-// Package kms encrypts and decrypts with keys of the cluster. It decides everything that its faces (the API, AWS KMS, Vault
-// and XKS) have in common: permissions, policies, versions, and what the ledger says.
+// Package kms encrypts and decrypts with keys of the cluster. It decides everything that its handlers (the API, AWS KMS, Vault and XKS)
+// have in common: permissions, policies, versions, and what the audit log says.
 //
-// One HMAC in the HSM derives a key for each message, and AES-GCM runs here, where the plaintext is anyway. So every use needs the
-// HSM and an intent, nothing is cached, no vendor's handling of IVs matters, and a bad ciphertext is no error of the module. The
-// derivation is the same for sealing and opening, which is why the ledger can name everybody who opened a ciphertext. It also
-// means that the worker cannot tell the two apart: only the server vouches for the action that the ledger records.
+// One HMAC in the HSM derives a key for each message, and AES-GCM runs here, where the plaintext is anyway. So every use needs the HSM and
+// an intent, nothing is cached, no vendor's handling of IVs matters, and a bad ciphertext is no error of the module. The derivation is the
+// same for encryption and decryption, which is why the audit log can name everybody who decrypted a ciphertext. It also means that the
+// worker cannot tell the two apart: only the server vouches for the action that the audit log records.
 //
 // Each version of a key is a key of the cluster: NAME, NAME.v2, NAME.v3; see package versions. So copies, backups and restores need
 // to know nothing of versions.
 //
 // Below a key whose policy has a [Family], programs create tenant keys, which are records and not keys of the cluster; see package tenant.
 //
-// Errors are *[refusal.Error] for the caller's mistakes, else those of the door. None contains a plaintext or a context.
+// Errors are *[refusal.Error] for the caller's mistakes, else errors from the signing path. None contains a plaintext or a context.
 package kms
 
 import (
@@ -37,26 +37,26 @@ type Cluster interface {
 	KeysVersion() uint64
 }
 
-// Config is what a [Service] works with.
+// Config holds the dependencies of a [Service].
 type Config struct {
 	Cluster  Cluster
 	Ledger   *audit.Ledger
 	Entries  audit.FindStorage
-	Events   tenant.Events // unlike those of Entries, it does not wait its turn among searches
+	Events   tenant.Events // unlike the reads of Entries, it does not wait its turn among searches
 	Storage  Storage
 	Policies policy.Source
 	// Decisions shows whether Entries has withheld a change of a key.
 	Decisions audit.DecisionReader
-	// Recipients lists the backup tokens. A development server without any seals without a backup.
+	// Recipients lists the backup HSMs. A development server without any backup HSM encrypts without a backup.
 	Recipients func(context.Context) ([]hsmstore.RecipientRecord, error)
-	// Recoveries lists the entries at which the ledger went on from an older database, oldest first.
+	// Recoveries lists the entries at which the audit log went on from an older database, oldest first.
 	Recoveries func(context.Context) ([]uint64, error)
 	Dev        bool
 	Nodes      admin.Nodes // may be nil
 	Now        func() time.Time
 }
 
-// Service seals and opens.
+// Service encrypts and decrypts.
 type Service struct {
 	Tenants Tenants
 	MACs    MACs
@@ -84,14 +84,14 @@ func New(cfg Config) *Service {
 // Caller is who asks.
 type Caller struct {
 	admin.Principal
-	Note    audit.Note // recorded with each use: the address, and what else the face knows
+	Note    audit.Note // recorded with each use: the address, and what else the handler knows
 	DryRun  bool       // check everything that needs no key, then fail with [ErrDryRun]
-	InStore bool       // it comes through a key store whose policy names the machine and the key
-	// CheckVersion, if set, may refuse the version that would seal, before any key is used or anything is recorded.
+	InStore bool       // the request comes through a key store whose policy names the service account and the key
+	// CheckVersion, if set, may refuse the version that would encrypt, before any key is used or anything is recorded.
 	CheckVersion func(number int) error
 }
 
-// Refuse formats a refusal that names no field, because each face has its own names for them.
+// Refuse formats a refusal that names no field, because each handler has its own names for them.
 func Refuse(code refusal.Code, format string, args ...any) error {
 	return refusal.New(code, "", format, args...)
 }

@@ -12,8 +12,8 @@ import (
 	"chancery/kms/blob"
 )
 
-// Switch disables and enables keys of the cluster as people name them. The name of a key is also that of its first version,
-// but anyone who disables it means the key that programs use.
+// Switch disables and enables keys of the cluster as users name them. The name of a key is also the name of its first version, but anyone
+// who disables it means the key that programs use.
 type Switch struct {
 	*hsmstore.Lifecycle
 	service *Service
@@ -41,7 +41,7 @@ func (sw Switch) versionsInService(ctx context.Context, name string, state hsmst
 		return nil, err
 	}
 
-	schedule, _ := versions.InForce(c.policies, name) // if it cannot be read, none is retired
+	schedule, _ := versions.InForce(c.policies, name) // if the schedule cannot be read, no version is retired
 	oldest := schedule.Oldest
 	if k := c.keys[blob.IDOf(name)]; k != nil {
 		oldest = k.Oldest()

@@ -60,7 +60,7 @@ func mentions(t *tenant.Key, text string) bool {
 	return text == "" || strings.Contains(strings.Join(slices.Concat(t.Names, []string{t.Former, t.ID.String()}), " "), text)
 }
 
-// Keys lists the tenant keys that a principal may use or read, by name: those of one family, or for "" of all.
+// Keys lists the tenant keys that a principal may use or read, by name: the keys of one family, or for "" of all.
 func (ts Tenants) Keys(ctx context.Context, p admin.Principal, family string) ([]*Key, error) {
 	l, err := ts.listing(ctx, p, family)
 	if err != nil {
@@ -115,8 +115,8 @@ type NamePage struct {
 	Wanted func(name string) bool
 }
 
-// Names returns a page of the names of the keys that [Tenants.WithOfficersKeys] lists, in order. It leaves out those that
-// [Family.Only] does not leave to the principal.
+// Names returns a page of the names of the keys that [Tenants.WithOfficersKeys] lists, in order. It leaves out the names that [Family.Only]
+// does not leave to the principal.
 func (ts Tenants) Names(ctx context.Context, p admin.Principal, page NamePage) ([]string, error) {
 	l, err := ts.listing(ctx, p, "")
 	if err != nil {
@@ -152,7 +152,7 @@ func (ts Tenants) Names(ctx context.Context, p admin.Principal, page NamePage) (
 	return names, nil
 }
 
-// listing is what one principal sees of the tenant keys.
+// listing is one principal's view of the tenant keys.
 type listing struct {
 	service   *Service
 	catalogue *catalogue

@@ -31,12 +31,12 @@ type Tenants struct{ service *Service }
 
 // NewTenant is a request for a tenant key.
 type NewTenant struct {
-	Family  string // "": the one in which the caller may create this key
+	Family  string // "": the family in which the caller may create this key
 	Name    string // may be ""
 	MACOnly bool
 	tenant.Settings
 
-	complete func(family *Key, t *tenant.Key) error // makes the record that of an object
+	complete func(family *Key, t *tenant.Key) error // turns the record into the record of an object
 }
 
 // ErrNoCreator refuses a key that no family lets the caller create.
@@ -87,7 +87,7 @@ func (c *catalogue) familyFor(p admin.Principal, in NewTenant) (*Key, error) {
 	return found, nil
 }
 
-// checkFree refuses a name that is malformed, or that the officers use. The database refuses those of other tenant keys.
+// checkFree refuses a name that is malformed, or that the officers use. The database refuses the names of other tenant keys.
 func (ts Tenants) checkFree(c *catalogue, name string) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -220,7 +220,7 @@ type change struct {
 	event      tenant.Event
 	reason     string
 	byOfficer  bool // a crypto officer may make it too
-	whenDoomed bool // it can be made while the key waits for its destruction
+	whenDoomed bool // the change can be made while the key waits for its destruction
 	edit       func(k *Key, t *tenant.Key) error
 }
 
@@ -275,7 +275,7 @@ func (ts Tenants) dropLostNames(ctx context.Context, t *tenant.Key) error {
 	return nil
 }
 
-// apply reads, edits and writes a record until no other change comes between. One that changes nothing is not recorded.
+// apply reads, edits and writes a record until no other change comes between. An edit that changes nothing is not recorded.
 func (ts Tenants) apply(ctx context.Context, c Caller, key string, ch change) (*Key, error) {
 	for {
 		k, t, err := ts.editable(ctx, c, key, ch)
@@ -560,9 +560,9 @@ type LostTenant struct {
 // Recover writes a record for the key that a ciphertext names, as after a restore from a manifest that is older than the key.
 // It refuses a key that has a record, so it brings back none that this database knows as destroyed.
 //
-// Tags and settings are not recovered, and neither is a key that only computed HMACs. Other HMACs verify again if the ciphertext is of
-// the key's newest version and the family's key was not rotated during the key's life. A ciphertext does not show its family, and the
-// key cannot be moved to another family afterwards.
+// Tags and settings are not recovered, and neither is a key that only computed HMACs. Other HMACs verify again if the ciphertext is of the
+// key's newest version and the family's key was not rotated during the key's lifetime. A ciphertext does not show its family, and the key
+// cannot be moved to another family afterwards.
 func (ts Tenants) Recover(ctx context.Context, c Caller, in LostTenant) (*Key, error) {
 	family, err := ts.service.Key(ctx, c.Principal, in.Family)
 	if err != nil {

@@ -55,7 +55,7 @@ func (k *Key) describeTenant() TenantDescription {
 	return d
 }
 
-// withoutAlias returns the name that AWS writes as alias/NAME, unless a key has the whole as its name.
+// withoutAlias returns the name that AWS writes as alias/NAME, unless a key has the whole string as its name.
 func (ts Tenants) withoutAlias(ctx context.Context, p admin.Principal, key string) string {
 	name, isAlias := strings.CutPrefix(key, "alias/")
 	if !isAlias {
@@ -90,10 +90,10 @@ func (ts Tenants) Show(ctx context.Context, p admin.Principal, key string, perio
 	return d, nil
 }
 
-// TenantAct is something that people do to a tenant key.
+// TenantAct is an operation that users perform on a tenant key.
 type TenantAct string
 
-// The acts.
+// The operations.
 const (
 	CreateAct  TenantAct = "create"
 	RotateAct  TenantAct = "rotate"
@@ -103,7 +103,8 @@ const (
 	RecoverAct TenantAct = "recover"
 )
 
-// Permission returns what the API and the console ask for. The family's policy must also list those who need only the role encrypt.
+// Permission returns the permission that the API and the console require. The family's policy must also list the requesters who need only
+// the role encrypt.
 func (a TenantAct) Permission() rbac.Permission {
 	if a == CreateAct || a == RotateAct || a == DestroyAct {
 		return rbac.SealData
@@ -111,7 +112,7 @@ func (a TenantAct) Permission() rbac.Permission {
 	return rbac.ManageKeys
 }
 
-// TenantRequest has the parameters of an act.
+// TenantRequest has the parameters of an operation.
 type TenantRequest struct {
 	Key        string `json:"key"`                 // a name; or an ID, if the key exists
 	Family     string `json:"family,omitzero"`     // to create or recover
@@ -120,7 +121,7 @@ type TenantRequest struct {
 	Reason     string `json:"reason,omitzero"`
 }
 
-// Do does an act, and describes the key afterwards.
+// Do performs an operation, and describes the key afterwards.
 func (ts Tenants) Do(ctx context.Context, c Caller, act TenantAct, in TenantRequest) (TenantDescription, error) {
 	if err := ts.requireOfficer(ctx, c.Principal, act, in); err != nil {
 		return TenantDescription{}, err
@@ -133,7 +134,7 @@ func (ts Tenants) Do(ctx context.Context, c Caller, act TenantAct, in TenantRequ
 	return k.describeTenant(), nil
 }
 
-// requireOfficer checks the permission for a crypto officer's act on the family that it concerns. The protocols of other products do
+// requireOfficer checks the permission for a crypto officer's operation on the family that it concerns. The protocols of other products do
 // not come this way: there the creators of a family may disable and enable its keys too.
 func (ts Tenants) requireOfficer(ctx context.Context, by admin.Principal, act TenantAct, in TenantRequest) error {
 	if act.Permission() != rbac.ManageKeys {

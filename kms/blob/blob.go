@@ -1,4 +1,4 @@
-// Package blob is the format of a sealed message. Blobs are kept by others indefinitely, so it can never change; the vectors in
+// Package blob implements the format of an encrypted message. Blobs are kept by others indefinitely, so it can never change; the vectors in
 // testdata pin it, and docs/reference/encodings.md specifies it.
 //
 //	blob   = header ‖ AES-256-GCM(plaintext)
@@ -59,7 +59,7 @@ func (id *KeyID) UnmarshalText(text []byte) error { return (*uuid.UUID)(id).Unma
 // NewTenantID returns the ID of a new tenant key, a UUID of version 4. A later key of the same name has another.
 func NewTenantID() KeyID { return KeyID(uuid.NewV4()) }
 
-// OfTenant reports whether the ID is that of a tenant key.
+// OfTenant reports whether the ID belongs to a tenant key.
 func (id KeyID) OfTenant() bool { return id[6]>>4 == 4 }
 
 // Header says which key opens a blob.
@@ -109,17 +109,17 @@ func (h Header) Message() []byte {
 	nonce := h.Nonce
 	if h.Key.OfTenant() {
 		sum := audit.Digest("tenant-message", h.Bytes())
-		copy(nonce[4:], sum[:]) // the time stays, by which the ledger indexes uses
+		copy(nonce[4:], sum[:]) // the time stays, by which the audit log indexes uses
 	}
 	return keyuse.SealMessage(keyuse.DomainMessage, nonce)
 }
 
-// ID returns the name of the blob in the ledger, in hex. It is the same when the blob is sealed and whenever it is opened.
+// ID returns the name of the blob in the audit log, in hex. It is the same when the blob is encrypted and whenever it is decrypted.
 func (h Header) ID() string {
 	return hex.EncodeToString(keyuse.Subject(audit.PurposeSealing, h.Message()))
 }
 
-// Binding is what must be presented again to open a blob.
+// Binding holds the values that must be presented again to decrypt a blob.
 type Binding struct {
 	Context map[string]string // recorded, and subject to policy
 	AAD     []byte            // opaque

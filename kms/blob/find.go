@@ -21,9 +21,9 @@ const maxFound = 100
 
 var base64Run = regexp.MustCompile(`[A-Za-z0-9+/]{56,}`)
 
-// Find returns the IDs of up to 100 blobs in data. It knows no container formats. It looks for headers, also under three layers of
-// base64, which finds them in sealed files, Vault ciphertexts, AWS Encryption SDK messages, OpenTofu states and etcd values. An
-// ID stands for itself.
+// Find returns the IDs of up to 100 blobs in data. It knows no container formats. It looks for headers, also under three layers of base64,
+// which finds them in encrypted files, Vault ciphertexts, AWS Encryption SDK messages, OpenTofu states and etcd values. An ID stands for
+// itself.
 func Find(data []byte) (ids []string) {
 	if id := strings.ToLower(string(bytes.TrimSpace(data))); IsID(id) {
 		return []string{id}
@@ -35,7 +35,7 @@ func Find(data []byte) (ids []string) {
 		}
 	}
 
-	if len(ids) == 0 && slices.Contains([]int{256, 384, 512}, len(data)) { // it may be a bare RSA ciphertext
+	if len(ids) == 0 && slices.Contains([]int{256, 384, 512}, len(data)) { // the data may be a bare RSA ciphertext
 		return []string{hex.EncodeToString(keyuse.Subject(audit.PurposeDecrypt, keyuse.DecryptMessage(data)))}
 	}
 

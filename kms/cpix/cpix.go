@@ -213,7 +213,7 @@ func (r *Request) readPeriods() error {
 		if named[k] {
 			continue
 		}
-		for _, index := range indexes { // the only period of a document without rules is that of all its keys
+		for _, index := range indexes { // the only period of a document without rules applies to all its keys
 			if len(indexes) > 1 || len(rules) > 0 && index != 0 {
 				return refuse("the period of key %s is unclear; give it a ContentKeyUsageRule with a KeyPeriodFilter", k.ID)
 			}

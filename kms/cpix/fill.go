@@ -87,7 +87,7 @@ func (v envelope) authenticated(name, algorithm string, ciphertext []byte) *elem
 	return parent(name, cipherData("pskc:EncryptedValue", algorithm, ciphertext), withValue("pskc:ValueMAC", mac.Sum(nil)))
 }
 
-// secret encrypts a content key: the IV comes first, and the padding is that of PKCS #7.
+// secret encrypts a content key: the IV comes first, and the padding follows PKCS #7.
 func (v envelope) secret(key []byte) *element {
 	padding := aes.BlockSize - len(key)%aes.BlockSize
 	out := slices.Concat(random(aes.BlockSize), key, bytes.Repeat([]byte{byte(padding)}, padding))

@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// allSchemes are those of Common Encryption (ISO/IEC 23001-7).
+// allSchemes are the schemes of Common Encryption (ISO/IEC 23001-7).
 const allSchemes = "cenc cbcs cens cbc1"
 
-// The IDs are those of DASH-IF's registry of content protection systems.
+// The IDs come from DASH-IF's registry of content protection systems.
 var (
 	commonID    = uuid.MustParse("1077efec-c0b2-4d02-ace3-3c1e52e2fb4b")
 	clearKeyID  = uuid.MustParse("e2719d58-a985-b3c9-781a-b030af78d30e")
@@ -122,8 +122,8 @@ func playReady(content string, k *Key) signalling {
 	return s
 }
 
-// fairPlay needs only a key tag. What follows skd:// is left to the key provider, and reaches the licence server through the player.
-// AWS MediaPackage asks for a box too (awslabs/speke-reference-server, pull request 68), so there is one that lists the key's ID.
+// fairPlay needs only a key tag. What follows skd:// is left to the key provider, and reaches the licence server through the player. AWS
+// MediaPackage asks for a box too (awslabs/speke-reference-server, pull request 68), so there is a box that lists the key's ID.
 func fairPlay(content string, k *Key) signalling {
 	uri := fmt.Sprintf("skd://%s?content=%s&period=%d", k.ID, url.QueryEscape(content), k.Period)
 	s := listingKey(fairPlayID, k)

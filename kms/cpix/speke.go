@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// The rules and texts here are those of two pages of AWS's SPEKE API v2: "Customizations and constraints to the DASH-IF
-// specification", and "Encryption contract".
+// The rules and texts here come from two pages of AWS's SPEKE API v2: "Customizations and constraints to the DASH-IF specification", and
+// "Encryption contract".
 
 // SPEKEError is an error whose text SPEKE prescribes.
 type SPEKEError struct {
@@ -16,7 +16,7 @@ type SPEKEError struct {
 
 func (e *SPEKEError) Error() string { return e.Text + ": " + e.Cause }
 
-// standardError is for a fault that SPEKE has a text for, and that is one without SPEKE too.
+// standardError is for a fault that SPEKE has a text for, and that is a fault without SPEKE too.
 func (r *Request) standardError(text, cause string) error {
 	if r.speke {
 		return &SPEKEError{text, cause}
@@ -77,7 +77,7 @@ func (r *Request) checkContract() error {
 			use.period = filter.get("periodId")
 		}
 
-		// SPEKE's text asks for a filter for each part of a type like SD+HD1. AWS's own verification suite sends one for both, as
+		// SPEKE's text asks for a filter for each part of a type like SD+HD1. AWS's own verification suite sends one filter for both, as
 		// MediaPackage's video preset 8 (awslabs/speke-reference-server, spekev2_verification_testsuite, test case 4).
 		parts := 1 + strings.Count(use.tracks, "+")
 		filtersFit := len(trackFilters(rule)) >= 1 && len(trackFilters(rule)) <= parts

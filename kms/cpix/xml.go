@@ -25,7 +25,7 @@ var prefixes = map[string]string{
 const declarations = ` xmlns:cpix="urn:dashif:org:cpix" xmlns:pskc="urn:ietf:params:xml:ns:keyprov:pskc"` +
 	` xmlns:ds="http://www.w3.org/2000/09/xmldsig#" xmlns:enc="http://www.w3.org/2001/04/xmlenc#"`
 
-// shape is what an element may have, as lists of words. A child that ends in * may be repeated. Any element may have an id.
+// shape lists what an element may have, as lists of words. A child that ends in * may be repeated. Any element may have an id.
 type shape struct {
 	attributes string
 	children   string

@@ -27,7 +27,7 @@ var (
 	ErrDamaged = errors.New("the file was changed or is incomplete")
 )
 
-// Header is what the server needs to give the data key back. The sealed key authenticates the context.
+// Header holds what the server needs to return the data key. The encrypted key authenticates the context.
 type Header struct {
 	Key     []byte            `json:"key"`
 	Context map[string]string `json:"context,omitempty"`
@@ -73,7 +73,7 @@ func readLine(in *bufio.Reader, noLine error) ([]byte, error) {
 	return line, err
 }
 
-// Begins reports whether data is the start of a sealed file.
+// Begins reports whether data is the start of an encrypted file.
 func Begins(data []byte) bool { return bytes.HasPrefix(data, []byte(firstLine)) }
 
 // Seal writes the header and the encrypted content.
@@ -86,7 +86,7 @@ func Seal(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
 	})
 }
 
-// Reseal copies a sealed file with a new ciphertext of its data key. The content is neither decrypted nor checked.
+// Reseal copies an encrypted file with a new ciphertext of its data key. The content is neither decrypted nor checked.
 func Reseal(to io.Writer, from io.Reader, reseal func(Header) (key []byte, err error)) error {
 	in := bufio.NewReaderSize(from, chunkSize)
 	h, err := readHeader(in)
@@ -104,7 +104,7 @@ func Reseal(to io.Writer, from io.Reader, reseal func(Header) (key []byte, err e
 	return err
 }
 
-// Open writes the content of a sealed file. What it wrote before an error is authentic, but not all.
+// Open writes the content of an encrypted file. What it wrote before an error is authentic, but not all.
 func Open(to io.Writer, from io.Reader, unseal func(Header) (dataKey []byte, err error)) error {
 	in := bufio.NewReaderSize(from, chunkSize)
 	h, err := readHeader(in)
@@ -122,7 +122,7 @@ func Open(to io.Writer, from io.Reader, unseal func(Header) (dataKey []byte, err
 	})
 }
 
-// eachChunk transforms a stream. The last chunk is the first one that is not full; it may have no content.
+// eachChunk transforms a stream. The last chunk is the first chunk that is not full; it may have no content.
 func eachChunk(to io.Writer, from io.Reader, key []byte, size int, transform func(cipher.AEAD, []byte, []byte) ([]byte, error)) error {
 	gcm, err := blob.GCM(key)
 	if err != nil {

@@ -2,7 +2,7 @@ package kmsapi
 
 import "chancery/kms"
 
-// SealRequest is the body of the routes that seal, open and reseal, and of that for data keys.
+// SealRequest is the body of the routes that encrypt, decrypt and re-encrypt, and of the route for data keys.
 type SealRequest struct {
 	Key        string            `json:"key,omitempty"`
 	Plaintext  []byte            `json:"plaintext,omitzero"`

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Keys is the sealing key behind the plugin. A key ID changes with each rotation.
+// Keys is the encryption key behind the plugin. A key ID changes with each rotation.
 type Keys interface {
 	Status(ctx context.Context) (keyID string, err error)
 	Encrypt(ctx context.Context, plaintext []byte) (ciphertext []byte, keyID string, err error)

@@ -43,10 +43,10 @@ type Span struct {
 	NamelessOf string // if set, only this creator's keys that have neither a name nor a former one
 }
 
-// Index has the labels of tenant keys in order, so that a page of them is found without reading the others. It reads a family when
-// that is first listed. Before each scan it follows the ledger's events, so it has the changes of all nodes.
+// Index has the labels of tenant keys in order, so that a page of them is found without reading the others. It reads a family when the
+// family is first listed. Before each scan it follows the audit log's events, so it has the changes of all nodes.
 //
-// It only finds keys. What may be done with one is decided by its record.
+// The index only finds keys. What may be done with a key is decided by its record.
 type Index struct {
 	records Reader
 	events  Events
@@ -58,7 +58,7 @@ type Index struct {
 	families map[string]*familyIndex
 }
 
-// Events reads the ledger's events below an index, newest first: at most limit.
+// Events reads the audit log's events below an index, newest first: at most limit.
 type Events func(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error)
 
 // NewIndex returns an index that has read nothing yet.

@@ -11,7 +11,7 @@ type familyIndex struct {
 	keys     map[blob.KeyID]*Key
 	labels   labelList
 	nameless map[string]labelList // by creator
-	outdated bool                 // it must be read again; guarded by Index.following
+	outdated bool                 // the family must be read again; guarded by Index.following
 }
 
 func newFamilyIndex(records []Key) *familyIndex {

@@ -30,16 +30,16 @@ type Key struct {
 	ID       blob.KeyID `json:"id"`
 	Family   string     `json:"family"`
 	Revision uint64     `json:"revision"` // from 1; each change adds one
-	Creator  string     `json:"creator"`  // as the ledger names requesters
+	Creator  string     `json:"creator"`  // as the audit log names requesters
 	Names    []string   `json:"names"`
 	// Former is a name under which the key made ciphertexts, and which it has given up. Under it the key still decrypts.
 	Former  string `json:"former_name,omitzero"`
-	MACOnly bool   `json:"mac_only,omitzero"` // it does not encrypt
+	MACOnly bool   `json:"mac_only,omitzero"` // the key does not encrypt
 
 	Object *Object `json:"object,omitzero"` // nil: it was not created through PKCS #11
 
 	Versions []Version `json:"versions"`                // version 1 first
-	Oldest   int       `json:"oldest_version,omitzero"` // earlier ones are retired
+	Oldest   int       `json:"oldest_version,omitzero"` // earlier versions are retired
 
 	Disabled  bool      `json:"disabled,omitzero"`
 	Held      bool      `json:"held,omitzero"`       // disabled by a crypto officer, so no program enables it
@@ -48,7 +48,7 @@ type Key struct {
 	Settings
 }
 
-// Object is what a PKCS #11 program sees of a tenant key.
+// Object is a PKCS #11 program's view of a tenant key.
 type Object struct {
 	p11object.Attributes
 	Sealed []byte `json:"sealed,omitempty"` // the value of a data object, as a blob of this key
@@ -61,7 +61,7 @@ type Version struct {
 	Family int `json:"family_version"`
 }
 
-// Settings are what programs set and read back.
+// Settings are the values that programs set and read back.
 type Settings struct {
 	Description string            `json:"description,omitzero"`
 	Tags        map[string]string `json:"tags,omitempty"`
@@ -83,7 +83,7 @@ const (
 	Destroyed State = "destroyed"
 )
 
-// State returns the key's own state at a time. That of its family can stop it too.
+// State returns the key's own state at a time. The state of its family can stop it too.
 func (k Key) State(now time.Time) State {
 	switch {
 	case k.DestroyAt.IsZero() && k.Disabled:
@@ -96,7 +96,7 @@ func (k Key) State(now time.Time) State {
 	return Destroyed
 }
 
-// Name returns what people call the key: its first name, or else its ID.
+// Name returns the name by which users know the key: its first name, or else its ID.
 func (k Key) Name() string {
 	if len(k.Names) == 0 {
 		return k.ID.String()
@@ -104,7 +104,7 @@ func (k Key) Name() string {
 	return k.Names[0]
 }
 
-// GiveUp makes one of the key's names its former one.
+// GiveUp makes one of the key's names its former name.
 func (k *Key) GiveUp(name string) {
 	k.Names = slices.DeleteFunc(slices.Clone(k.Names), func(other string) bool { return other == name })
 	k.Former = name
@@ -129,7 +129,7 @@ func (k Key) Sound() bool {
 	return k.ID.OfTenant() && k.Family != "" && k.Revision > 0 && len(k.Versions) > 0
 }
 
-// Put stores a revision of a key with its entry. Errors: audit.ErrConflict unless the previous revision is the stored one;
+// Put stores a revision of a key with its entry. Errors: audit.ErrConflict unless the previous revision is the stored revision;
 // audit.ErrExists if a key that is not destroyed has one of its names; audit.ErrConflict if the family is full.
 type Put struct {
 	Key   Key
@@ -140,7 +140,7 @@ type Put struct {
 // Projection implements [audit.Projection].
 func (Put) Projection() {}
 
-// Event is what an entry says has happened.
+// Event is the kind of change that an entry records.
 type Event string
 
 // The events.
@@ -163,17 +163,17 @@ func (e Event) SuitsObjects() bool {
 	return slices.Contains([]Event{Stored, Stopped, Started, Scheduled, Cancelled}, e)
 }
 
-// Digest is what an entry says of the records that commit with it.
+// Digest returns an entry's digest of the records that commit with it.
 func Digest(puts []Put) [32]byte {
 	var text []byte
 	for _, p := range puts {
-		one, _ := json.Marshal(p.Key, json.Deterministic(true)) // it was read from JSON
+		one, _ := json.Marshal(p.Key, json.Deterministic(true)) // the key was read from JSON
 		text = append(text, one...)
 	}
 	return audit.Digest("tenant-keys", text)
 }
 
-// Entry returns the entry for one or more records, with their projections. It names the last of them.
+// Entry returns the entry for one or more records, with their row changes. It names the last of them.
 func Entry(event Event, requester, reason string, puts ...Put) (audit.Entry, []audit.Projection) {
 	k := puts[len(puts)-1].Key
 	var f audit.Fields
@@ -207,6 +207,6 @@ type Reader interface {
 	TenantKeyNamed(ctx context.Context, name string) (Key, error)
 	// TenantKeys lists the keys of a family, or for "" of all, by ID.
 	TenantKeys(ctx context.Context, family string) ([]Key, error)
-	// TenantKeysByID returns those of the keys that exist, in the order of their IDs in the list.
+	// TenantKeysByID returns the requested keys that exist, in the order of their IDs in the list.
 	TenantKeysByID(ctx context.Context, ids []blob.KeyID) ([]Key, error)
 }
