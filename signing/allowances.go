@@ -12,7 +12,7 @@ import (
 // stampDistance covers the time that a timestamp waits for its batch.
 const stampDistance = period.Duration(time.Minute)
 
-// allowances derives the ceiling of each key that signs. A key whose policy cannot be read gets none.
+// allowances derives the signing limit of each key that signs. A key whose policy cannot be read gets none.
 func allowances(s feature.Stock) ceiling.Needs {
 	needs := ceiling.Needs{}
 	for key, versions := range s.KeysFor(audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP, audit.PurposeDigest) {

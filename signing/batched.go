@@ -15,9 +15,9 @@ import (
 	"chancery/internal/refusal"
 )
 
-// SignBatched signs a bare digest under an intent that it shares with concurrent callers, as TLS handshakes need. The policy
-// applies as in [Signer.Sign]. The ledger records the use and the signature's hash, but the signature is not stored, so a
-// repeated request signs again. Errors: as for Sign.
+// SignBatched signs a bare digest under an intent that it shares with concurrent callers, as TLS handshakes need. The policy applies as in
+// [Signer.Sign]. The audit log records the use and the signature's hash, but the signature is not stored, so a repeated request signs
+// again. Errors: as for Sign.
 func (s *Signer) SignBatched(ctx context.Context, o Order) (gather.Result, error) {
 	results, err := s.SignTogether(ctx, o, nil)
 	if err != nil {
@@ -26,8 +26,8 @@ func (s *Signer) SignBatched(ctx context.Context, o Order) (gather.Result, error
 	return results[0], nil
 }
 
-// SignTogether is SignBatched for the order's digest and for more by the same hash. If the key's quota or rate runs out
-// among them, only the first ones get a result.
+// SignTogether is SignBatched for the order's digest and for more by the same hash. If the key's quota or rate runs out among them, only
+// the first digests get a result.
 func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]gather.Result, error) {
 	if o.Statement.Format != Digest {
 		return nil, refusal.New(refusal.BadStatement, "/statement/format", "only bare digests are signed in batches")
@@ -62,7 +62,7 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 		Quota: gather.Quota{Counter: p.versions.Counter, PerHour: p.policy.PerHour, Total: p.policy.Total}}
 	results, err := s.batches.DoTogether(ctx, lane, uses)
 	if len(results) > 0 {
-		return results, nil // the ledger has them as done; the next request learns of the limit
+		return results, nil // the audit log has the signatures as done; the next request learns of the limit
 	}
 	if errors.Is(err, gather.ErrQuota) {
 		return nil, p.quotaSpent()

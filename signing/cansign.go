@@ -15,9 +15,9 @@ import (
 	"chancery/internal/refusal"
 )
 
-// algorithms are those that the signatures of a purpose can be made with, as package hsmstore names them. CMS as
-// package cms writes it has no RSASSA-PSS and no Ed25519; OpenPGP keys have no curve for P-521 that all programs know
-// (RFC 9580 §9.2 leaves it optional). Purposes that are not here sign with every algorithm that their tokens have.
+// algorithms are the algorithms that the signatures of a purpose can be made with, as package hsmstore names them. CMS as package cms
+// writes it has no RSASSA-PSS and no Ed25519; OpenPGP keys have no curve for P-521 that all programs know (RFC 9580 §9.2 leaves it
+// optional). Purposes that are not here sign with every algorithm that their tokens have.
 var algorithms = map[audit.Purpose][]string{
 	audit.PurposeDocument:  cmsAlgorithms,
 	audit.PurposeCode:      cmsAlgorithms,
@@ -28,7 +28,7 @@ var algorithms = map[audit.Purpose][]string{
 	},
 }
 
-// cmsAlgorithms are those of RFC 5754 and RFC 9882. [registry.CheckKey] limits the formats of ML-DSA keys.
+// cmsAlgorithms are the algorithms of RFC 5754 and RFC 9882. [registry.CheckKey] limits the formats of ML-DSA keys.
 var cmsAlgorithms = append([]string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"}, keyalg.MLDSA...)
 
 // CanSign reports why a key of a purpose could never sign with an algorithm; nil: it can. Officers should not be asked

@@ -51,7 +51,7 @@ func (r *Releases) RecordUploads(ctx context.Context, a *admin.Approval, approve
 	return r.signer.checks.note(ctx, reviewer(approver), subjects...)
 }
 
-// PutMismatches stores the files that differ from an approver's copies, and forgets those that now match.
+// PutMismatches stores the files that differ from an approver's copies, and forgets the files that now match.
 type PutMismatches struct {
 	Subject  [32]byte // names the request
 	Approver string

@@ -97,7 +97,7 @@ func (s *Signer) planConnection(ctx context.Context, p *connect.Plan) error {
 	return p.SetPolicy(rules)
 }
 
-// nameApprovers lets one of some people approve. It does not replace those who approve now, as they decide for others too.
+// nameApprovers lets one of some users approve. It does not replace the users who approve now, as they decide for others too.
 func nameApprovers(p *connect.Plan, rules *Policy) error {
 	wished := &quorum.Panel{People: p.Approvers, Need: 1}
 	if err := wished.Check(); err != nil {

@@ -25,7 +25,7 @@ import (
 type ciSystem struct {
 	use  connect.Use
 	host string // of its public service
-	// issuer returns that of the tokens of an installation.
+	// issuer returns the issuer of the tokens of an installation.
 	issuer     func(host string) string
 	repository *regexp.Regexp
 	// claims returns what the token of a job must say, if it runs for one of some Git references.
@@ -33,9 +33,9 @@ type ciSystem struct {
 	workflow func(connect.Site, connect.Wish) connect.Recipe
 }
 
-// githubEvents start a job for the code of its own reference, and only at the wish of somebody who may write to the repository. Others,
-// such as pull_request_target, workflow_run and issue_comment, can be caused by strangers, and yet have a branch of the repository as
-// their ref (GitHub Docs, "Events that trigger workflows").
+// githubEvents start a job for the code of its own reference, and only at the request of somebody who may write to the repository. Others,
+// such as pull_request_target, workflow_run and issue_comment, can be caused by strangers, and yet have a branch of the repository as their
+// ref (GitHub Docs, "Events that trigger workflows").
 var githubEvents = []string{"push", "release", "schedule", "workflow_dispatch"}
 
 // ciSystems has the claims of GitHub Docs, "OpenID Connect reference", and of GitLab Docs, "OpenID Connect (OIDC) authentication using

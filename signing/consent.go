@@ -11,7 +11,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// consent is who, besides the requester, stands behind a signature. [Signer.consent] is the one place that decides whether that is
+// consent records who, besides the requester, stands behind a signature. [Signer.consent] is the one place that decides whether that is
 // enough for the key's policy.
 type consent struct {
 	checked audit.CheckedBy

@@ -43,7 +43,7 @@ func describeOrder(o Order) request.Description {
 	return d
 }
 
-// describeRelease says what is known about the files. Whatever shows the request lists them beside it.
+// describeRelease says what is known about the files. Whatever shows the request lists them beside this text.
 func describeRelease(p admin.ReleaseParameters) request.Description {
 	d := request.Reversible(phrase.Of("sign a release with the key %s", p.Key),
 		phrase.Count(p.Signatures, "That allows %s signature.", "That allows %s signatures."), signatureIsTrusted(p.Key))
@@ -97,7 +97,7 @@ func claimRows(claims map[string]string) (rows []request.Row) {
 	return rows
 }
 
-// RequestSource has the keys and files to which requests refer; *Signer is one.
+// RequestSource has the keys and files to which requests refer; *Signer implements it.
 type RequestSource interface {
 	List(ctx context.Context) ([]KeyView, error)
 	ReleaseFiles(ctx context.Context, listHash string) (*release.List, error)

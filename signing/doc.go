@@ -4,9 +4,9 @@
 // is built here, from the statement, and the worker process refuses what is not in the frame of the key's purpose: a caller's
 // bytes are never signed as they are.
 //
-// [Signer.Sign] proceeds in numbered steps: the key's policy, the frame, the door, the time-stamp. What a key may sign, for
-// whom and how often is a [Policy], which officers put into force. The time-stamping authority ([Authority]) is here too: its
-// keys go through the same door.
+// [Signer.Sign] proceeds in numbered steps: the key's policy, the frame, the signing path, the time-stamp. What a key may sign, for whom
+// and how often is a [Policy], which officers put into force. The time-stamping authority ([Authority]) is here too: its keys go through
+// the same signing path.
 //
 // OpenPGP hashes its trailer after the data, so the server accepts the hash state and appends the trailer
 // itself. The client could have hashed anything, even the start of another structure, so these keys have
@@ -19,8 +19,8 @@
 // exclusive form drops the meaning of prefixes inside values. Our canonicalizer (formats/text/c14n, tested
 // against libxml2) rejects ambiguous input that other parsers repair.
 //
-// Time-stamps never go backwards: none is earlier than this node's previous one or the newest entry of the
-// shared ledger. A clock that was stepped by more than a second is not trusted.
+// Time-stamps never go backwards: none is earlier than this node's previous time-stamp or the newest entry of the shared audit log. A clock
+// that was stepped by more than a second is not trusted.
 //
 // Requests are idempotent. A request's row commits with the intent, together with the count that the key's policy limits; a
 // retry finds the row and gets the same signature, or has to wait. Officers who approve a signature sign an act that names the

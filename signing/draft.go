@@ -19,7 +19,7 @@ import (
 // draft is a signature that awaits its value.
 type draft interface {
 	message() []byte // what the key signs
-	// finish takes the value from the door and returns the finished signature, read back once.
+	// finish takes the value from the signing path and returns the finished signature, read back once.
 	finish(value []byte) ([]byte, error)
 	// stamped is the same with a time-stamp over it.
 	stamped(ctx context.Context, from Stamps, url, requester string) ([]byte, error)
@@ -75,7 +75,7 @@ func ProfileFor(p audit.Purpose) string { return keyProfiles[p] }
 // cmsDraft becomes a SignedData.
 type cmsDraft struct {
 	draft        *cms.Draft
-	key          crypto.PublicKey // with which the door verifies
+	key          crypto.PublicKey // with which the signing path verifies
 	signed       *cms.Signature
 	certificates []*x509.Certificate
 }

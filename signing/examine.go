@@ -19,8 +19,8 @@ import (
 // Keep spools an upload. Errors: as for [Spool.Keep].
 func (s *Signer) Keep(u Upload) (*Spooled, error) { return s.cfg.Spool.Keep(u) }
 
-// Entry finds the entry of the ledger that has a signature, as verifiers find it in a file. Errors:
-// audit.ErrNotFound, if it was not made here.
+// Entry finds the entry of the audit log that has a signature, as verifiers find it in a file. Errors: audit.ErrNotFound, if it was not
+// made here.
 func (s *Signer) Entry(ctx context.Context, value []byte) (index uint64, proofURL string, err error) {
 	index, err = s.cfg.Storage.SignatureEntry(ctx, value)
 	return index, s.proofURL(index), err
@@ -38,7 +38,7 @@ func (s *Signer) Keyring(ctx context.Context, requester string) (all []byte, err
 	for _, k := range working {
 		key, failed := s.unarmoredKey(ctx, k.name, requester)
 		switch {
-		case errors.Is(failed, ErrInProgress): // it has signed nothing yet
+		case errors.Is(failed, ErrInProgress): // the key has signed nothing yet
 		case isTransient(ctx, failed):
 			err = errors.Join(err, failed)
 		case failed != nil:

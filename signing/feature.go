@@ -21,7 +21,7 @@ func Feature() feature.Declaration {
 	}
 }
 
-// Running returns what the feature does in a server.
+// Running returns the feature's behaviour in a running server.
 func (s *Signer) Running() feature.Running {
 	return feature.Running{
 		Name:   feature.Signing,

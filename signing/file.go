@@ -26,7 +26,7 @@ type FileOrder struct {
 	Format string // "": detect it
 	Fields map[string]string
 	Level  pdf.Level // of the signature in a PDF; "": as Stamp says
-	// Attachments and Replace are those of [formats.Options].
+	// Attachments and Replace are as in [formats.Options].
 	Attachments map[string][]byte
 	Replace     bool
 }
@@ -146,8 +146,8 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 	return out, nil
 }
 
-// formatOf returns the format that was asked for, or the one that the file shows by its name and content. Someone who sends a
-// script without its name expects a signed script, so it is not signed as a generic file.
+// formatOf returns the format that was asked for, or the format that the file shows by its name and content. Someone who sends a script
+// without its name expects a signed script, so it is not signed as a generic file.
 func (s *Signer) formatOf(ctx context.Context, o FileOrder, name string, file *Spooled) (formats.Format, error) {
 	if format := registry.ByName(o.Format); format != nil {
 		return format, nil
@@ -211,7 +211,7 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (forma
 	}
 
 	key := all.Current
-	if err := checkFormat(o.Key, key, format, "format"); err != nil { // it may be known only from the content
+	if err := checkFormat(o.Key, key, format, "format"); err != nil { // the format may be known only from the content
 		return formats.Options{}, err
 	}
 
@@ -245,7 +245,7 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (forma
 // fileLine begins the name of an upload in the opening of [audit.TagAsked].
 const fileLine = "file:"
 
-// private returns what the ledger only commits to, so that it can be erased. The name of a file may be about a person.
+// private returns what the audit log only commits to, so that it can be erased. The name of a file may be about a person.
 func (o Order) private() []audit.Private {
 	list := []audit.Private{{Tag: audit.TagAddress, Value: o.Client}}
 	if o.FileName != "" {

@@ -34,7 +34,7 @@ var (
 	}
 )
 
-// The certificates of keys, as the report lists their ends.
+// The certificates of keys, as the report lists their expiry dates.
 const (
 	endOfSigning    checkup.EndKind = "signing-certificate"
 	endOfTimestamps checkup.EndKind = "timestamp-certificate"
@@ -56,7 +56,7 @@ func (s *Signer) healthCheck() checkup.Check {
 	}
 }
 
-// hasSigned reports whether there is a signature. The key that every CA is created with makes one without any setup.
+// hasSigned reports whether there is a signature. The key that every CA is created with makes a signature without any setup.
 func (h health) hasSigned(ctx context.Context, _ *checkup.Setup) (bool, error) {
 	newest, err := h.storage.Signatures(ctx, 0, 1)
 	if err != nil {
@@ -65,9 +65,9 @@ func (h health) hasSigned(ctx context.Context, _ *checkup.Setup) (bool, error) {
 	return len(newest) > 0, nil
 }
 
-// HealthFacts are what the health check has gathered.
+// HealthFacts are the facts that the health check has collected.
 type HealthFacts struct {
-	Supplied     map[string]time.Time // by key: when the certificate in its signing policy ends
+	Supplied     map[string]time.Time // by key: when the certificate in its signing policy expires
 	Profiles     map[string]string    // by key: the profile that its signing policy names, or ""
 	Blocked      map[string]bool      // by key
 	Unapprovable []string             // the keys of which too few approvers are left
@@ -121,7 +121,7 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 	return facts, nil
 }
 
-// lacksApprovers reports whether too few people of a panel can still vote. The panel may be nil.
+// lacksApprovers reports whether too few users of a panel can still vote. The panel may be nil.
 func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, error) {
 	if panel == nil {
 		return false, nil
@@ -134,8 +134,8 @@ func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, 
 	return !rosters.Current().Deciding(panel).CanStillApprove("", nil), nil
 }
 
-// Judge finds the keys whose certificates end or whose approvers have left, and a clock that stops timestamps. Certificates from this
-// CA are issued and renewed when they are needed, so their end is a finding only while that would fail.
+// Judge finds the keys whose certificates expire or whose approvers have left, and a clock that stops timestamps. Certificates from this CA
+// are issued and renewed when they are needed, so their expiry is a finding only while that would fail.
 func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 	fromAnotherCA := &checkup.Obstacle{
 		Why:  checkup.Say("it comes from another CA"),
@@ -196,7 +196,8 @@ func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 	return v
 }
 
-// judgeCertificate judges the certificate of one key. ends is zero if it never had one, and renewal is nil if nothing prevents that.
+// judgeCertificate evaluates the certificate of one key. ends is zero if it never had a certificate, and renewal is nil if nothing prevents
+// a renewal.
 func judgeCertificate(v *checkup.Verdict, now *checkup.Present, k hsmstore.KeyInfo, ends time.Time, renewal *checkup.Obstacle) {
 	valid := now.Now.Before(ends)
 	if valid {
@@ -213,7 +214,7 @@ func judgeCertificate(v *checkup.Verdict, now *checkup.Present, k hsmstore.KeyIn
 	f := checkup.Finding{Kind: KeyCertificate, Severity: checkup.Warning, Subject: k.Name, Cure: renewal.Cure, Ends: ends}
 	f.Text = checkup.Say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
 	switch {
-	case ends.IsZero(): // it has never been used
+	case ends.IsZero(): // the key has never been used
 	case valid:
 		f.Text = checkup.Say("The key %s signs nothing from %s, because its certificate cannot be renewed: %s",
 			k.Name, checkup.Date(ends), renewal.Why)

@@ -15,22 +15,23 @@ import (
 	"chancery/internal/refusal"
 )
 
-// KeyView is what a signer needs to know about a key.
+// KeyView holds what a signer needs to know about a key.
 type KeyView struct {
 	Name      string
 	Purpose   audit.Purpose
 	Algorithm string
 	SPKI      []byte   // its public key, DER
 	Hash      string   // by which files are hashed for it
-	Formats   []string // that it signs, as its algorithm and its policy allow
+	Formats   []string // the formats that the key signs, as its algorithm and its policy allow
 	Policy    *Policy
-	Chain     [][]byte // DER, its own certificate first; none for OpenPGP. For digests the one to sign programs with, if there is one
+	// DER, its own certificate first; none for OpenPGP. For digests the certificate to sign programs with, if there is one
+	Chain [][]byte
 
 	versions versions.Signing
 }
 
-// List describes all keys that sign files, without their certificates. One whose policy cannot be read signs nothing, and
-// is left out and logged.
+// List describes all keys that sign files, without their certificates. A key whose policy cannot be read signs nothing, and is left out and
+// logged.
 func (s *Signer) List(ctx context.Context) ([]KeyView, error) {
 	var out []KeyView
 	working, err := s.cfg.Schedules.working(ctx, s.cfg.Keys, s.cfg.Now(), func(p audit.Purpose) bool { return signs[p] != nil })
@@ -53,8 +54,8 @@ func (s *Signer) List(ctx context.Context) ([]KeyView, error) {
 	return out, nil
 }
 
-// Newest lists signatures of the keys for which may is true, newest first, below a done leaf (0: all).
-// next is where the next page begins, 0 after the last. A page can be empty and yet have a next one.
+// Newest lists signatures of the keys for which may is true, newest first, below a done leaf (0: all). next is where the next page begins,
+// 0 after the last. A page can be empty and yet have a next page.
 func (s *Signer) Newest(ctx context.Context, before uint64, limit int, may func(key string) bool) (out []Made, next uint64, err error) {
 	found, err := s.cfg.Storage.Signatures(ctx, before, limit)
 	if err != nil {

@@ -43,7 +43,7 @@ func releaseParameters(a *admin.Approval) (admin.ReleaseParameters, error) {
 	return admin.DecodeParameters[admin.ReleaseParameters](a.Parameters)
 }
 
-// loadList reads a list by its hash, in hex. The database is not believed: the text must have that hash.
+// loadList reads a list by its hash, in hex. The database is not trusted: the text must have that hash.
 func (s *Signer) loadList(ctx context.Context, hash string) (*indexedList, error) {
 	if list := s.lists.get(hash); list != nil {
 		return list, nil

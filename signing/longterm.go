@@ -50,7 +50,7 @@ func (s *Signer) StampDocument(ctx context.Context, o Order, over timestamp.Impr
 			"a sha256, sha384 or sha512 digest of the correct length is expected")
 	}
 
-	// Only someone who may sign documents with the key gets one in its name.
+	// Only someone who may sign documents with the key gets a timestamp in its name.
 	if !slices.Contains(v.Formats, "pdf") {
 		return nil, refusal.New(refusal.AgainstPolicy, "/key", "key %s signs %v, but no documents that could be time-stamped",
 			o.Key, v.Formats)

@@ -48,8 +48,7 @@ func (s *Signer) draftPGP(ctx context.Context, p *plan, f *formats.OpenPGP) (dra
 	return &pgpDraft{key, text}, nil
 }
 
-// pgpKey returns a key of the cluster as OpenPGP sees it. Its creation time comes from the ledger, so its fingerprint never
-// changes.
+// pgpKey returns a key of the cluster as OpenPGP sees it. Its creation time comes from the audit log, so its fingerprint never changes.
 func (s *Signer) pgpKey(ctx context.Context, key *hsmstore.Key) (*openpgp.Key, error) {
 	birth, err := s.cfg.Ledger.Leaf(ctx, key.CreationEntry())
 	if err != nil {
@@ -71,8 +70,8 @@ func (s *Signer) openPGPKeyIDs(ctx context.Context, all versions.Signing) (ids [
 	return ids, nil
 }
 
-// OpenPGPKey returns a key for OpenPGP as people import it, armored: the current version, then the others that are not retired.
-// Prepared ones are among them, so that one import serves for their time too. Errors: ErrNoKey, and those of [Signer.Sign].
+// OpenPGPKey returns a key for OpenPGP as users import it, armored: the current version, then the others that are not retired. Prepared
+// versions are among them, so that one import serves for their time too. Errors: ErrNoKey, and errors from [Signer.Sign].
 func (s *Signer) OpenPGPKey(ctx context.Context, name, requester string) ([]byte, error) {
 	all, err := s.find(ctx, name, time.Time{})
 	if err != nil && !errors.Is(err, hsmstore.ErrNoKey) {

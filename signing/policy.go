@@ -139,7 +139,7 @@ func ReadPolicy(text []byte) (*Policy, error) {
 	return p, p.Hours.check()
 }
 
-// maxPanelPolicy bounds the JSON of a policy with approvers, in bytes, because the ledger entry of each release holds it.
+// maxPanelPolicy bounds the JSON of a policy with approvers, in bytes, because the audit log entry of each release holds it.
 const maxPanelPolicy = 40_000
 
 // checkDeciders checks the approvers or the builders.
@@ -206,7 +206,7 @@ func (h *Hours) check() error {
 		}
 	}
 
-	endsWell := clockTime.MatchString(h.To) || h.To == "24:00" // or no policy could allow a whole day
+	endsWell := clockTime.MatchString(h.To) || h.To == "24:00" // otherwise no policy could allow a whole day
 	if !clockTime.MatchString(h.From) || !endsWell || h.From == h.To {
 		return errors.New(`hours: from and to must be two times of day in UTC, like "08:00" and "18:00"`)
 	}
@@ -226,7 +226,7 @@ func (p *Policy) chain() (chain []*x509.Certificate, err error) {
 	}
 
 	for _, one := range all {
-		if one.Kind != certfile.Certificate { // a private key would be in the ledger permanently
+		if one.Kind != certfile.Certificate { // a private key would be in the audit log permanently
 			return nil, errors.New("certificates: PEM blocks of certificates are expected, the key's own first")
 		}
 

@@ -17,7 +17,7 @@ import (
 	"chancery/signing/release"
 )
 
-// Board is where releases are decided; *admin.Board is one.
+// Board is the approvals service, which decides on releases; *admin.Board implements it.
 type Board interface {
 	Check(ctx context.Context, a admin.Ask) error
 	Room(ctx context.Context, requester string) error
@@ -43,11 +43,11 @@ type ReleaseOrder struct {
 	List     *release.List
 	Reason   string
 	Proposer string // the requester, as proposals name it
-	// Continues is an earlier request of the same requester, or "". If it still stands and has all the files, no new one is made.
+	// Continues is an earlier request of the same requester, or "". If it still stands and has all the files, no new request is made.
 	Continues string
 }
 
-// Ask returns the request in which the files of a list are decided. Errors: ErrNoKey, *refusal.Error, and those of the ledger.
+// Ask returns the request in which the files of a list are decided. Errors: ErrNoKey, *refusal.Error, and errors from the audit log.
 func (r *Releases) Ask(ctx context.Context, o ReleaseOrder) (*admin.Approval, error) {
 	// 1. Nobody is asked for what the policy would refuse.
 	key, err := r.signer.Show(ctx, o.Key)
@@ -96,7 +96,7 @@ func (r *Releases) Ask(ctx context.Context, o ReleaseOrder) (*admin.Approval, er
 		return nil, err
 	}
 
-	// The policy is read last, because the ledger must record the one that is in force now.
+	// The policy is read last, because the audit log must record the policy that is in force now.
 	policy, err := r.signer.policy(ctx, o.Key)
 	if err != nil {
 		return nil, err
@@ -152,7 +152,7 @@ func (s *Signer) checkFile(ctx context.Context, key *KeyView, o Order, f release
 	return nil
 }
 
-// complete puts what follows from the key and the caller into a requester's recipe.
+// complete puts the values that follow from the key and the caller into a requester's recipe.
 func (v *KeyView) complete(r release.Recipe, o Order) release.Recipe {
 	r.Hash = v.Hash
 	r.Stamped = o.Stamp || v.Policy.Stamp == "always"
@@ -231,8 +231,8 @@ func (r *Releases) pendingTwin(ctx context.Context, key *KeyView, o ReleaseOrder
 	return nil, nil
 }
 
-// continued returns the request under which the files of an order can be signed, or nil. One that is approved comes before the one that
-// the order names, because a run with other files may have made that one in between.
+// continued returns the request under which the files of an order can be signed, or nil. An approved request comes before the request that
+// the order names, because a run with other files may have made that request in between.
 func (r *Releases) continued(ctx context.Context, key *KeyView, o ReleaseOrder) (*admin.Approval, error) {
 	candidates, err := r.board.List(ctx, admin.Done)
 	if err != nil {
@@ -243,7 +243,7 @@ func (r *Releases) continued(ctx context.Context, key *KeyView, o ReleaseOrder) 
 	if o.Continues != "" {
 		named, err := r.board.Show(ctx, o.Continues)
 		switch {
-		case refusal.As(err) != nil: // it no longer exists
+		case refusal.As(err) != nil: // the request no longer exists
 		case err != nil:
 			return nil, err
 		case named.State == admin.Done:
@@ -307,7 +307,7 @@ type Release struct {
 	list *indexedList
 }
 
-// Open verifies the approval of a release, for its requester. Errors: *refusal.Error, and those of the ledger.
+// Open verifies the approval of a release, for its requester. Errors: *refusal.Error, and errors from the audit log.
 func (r *Releases) Open(ctx context.Context, id string, by Order) (*Release, error) {
 	permit, err := r.board.Permit(ctx, id)
 	if err != nil {

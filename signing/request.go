@@ -77,7 +77,7 @@ func (s *Signer) recheckRelease(ctx context.Context, p admin.ReleaseParameters) 
 	return nil
 }
 
-// acceptRelease ends the request. Its requester collects the signatures, under an [admin.Permit].
+// acceptRelease closes the request. Its requester collects the signatures, under an [admin.Permit].
 func acceptRelease(_ context.Context, g *admin.Grant, p admin.ReleaseParameters) (any, error) {
 	if err := g.Spend(admin.SignReleaseAct(p)); err != nil {
 		return nil, err

@@ -76,7 +76,7 @@ type Outcome struct {
 	Signature *Signature      // nil until the request is done, and for a release
 }
 
-// Find returns the caller's own request. id is that of a signature, or that of a request to the officers. Errors: [ErrNoRequest].
+// Find returns the caller's own request. id identifies a signature, or a request to the officers. Errors: [ErrNoRequest].
 func (r Requests) Find(ctx context.Context, by admin.Principal, id string) (Outcome, error) {
 	if raw, err := hex.DecodeString(id); err == nil && len(raw) == 32 {
 		return r.findSignature(ctx, by, [32]byte(raw))

@@ -23,7 +23,7 @@ import (
 	"chancery/hsmstore/versions"
 )
 
-// policyIn returns the policy of a key. One that is missing, or that a newer version wrote, is returned as empty.
+// policyIn returns the policy of a key. A policy that is missing, or that a newer version wrote, is returned as empty.
 func policyIn(set *policy.Set, key string) *Policy {
 	d, _ := set.Find(PolicyKind, key)
 	if p, err := ReadPolicy(d.JSON); err == nil {
@@ -153,7 +153,7 @@ func (s *Signer) checkApprovers(ctx context.Context, r *feature.Review) error {
 	return nil
 }
 
-// checkStamps refuses a policy that demands timestamps which no key makes. One that demands them already may be changed, so that an
+// checkStamps refuses a policy that demands timestamps which no key makes. A policy that demands them already may be changed, so that an
 // urgent change is not held up.
 func (s *Signer) checkStamps(r *feature.Review) error {
 	for _, c := range r.Changes {

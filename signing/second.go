@@ -11,8 +11,8 @@ import (
 	"chancery/hsmstore"
 )
 
-// withSecond adds to a signature that of its frame's second text, if there is one, as for an Android package. That is a further use
-// of the key, so it has an intent of its own, under the same consent as the first. It is neither counted nor stored by itself.
+// withSecond adds to a signature the signature of its frame's second text, if there is one, as for an Android package. That is a further
+// use of the key, so it has an intent of its own, under the same consent as the first. It is neither counted nor stored by itself.
 func (p *plan) withSecond(ctx context.Context, request hsmstore.SignRequest, first []byte) ([]byte, error) {
 	text, ok := p.frame.(*formats.Text)
 	if !ok || text.Second == nil {

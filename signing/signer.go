@@ -50,26 +50,26 @@ type Keys interface {
 type Certifier interface {
 	// CertificateFor returns the current certificate, and issues one if there is none.
 	CertificateFor(ctx context.Context, key, profile string) (*ca.Certificate, error)
-	// Requested returns the newest one that someone has asked for. Errors: audit.ErrNotFound.
+	// Requested returns the newest certificate that someone has asked for. Errors: audit.ErrNotFound.
 	Requested(ctx context.Context, key, profile string) (*ca.Certificate, error)
-	// CertifyLike issues to a key a certificate with the profile, subject and names of another one. Errors:
-	// audit.ErrNotFound if the key ever had one.
+	// CertifyLike issues to a key a certificate with the profile, subject and names of another certificate. Errors: audit.ErrNotFound if
+	// the key ever had a certificate.
 	CertifyLike(ctx context.Context, key string, like *ca.Certificate) (*ca.Certificate, error)
 }
 
-// Validator provides the data for long-term validation; the CA's publisher of CRLs is one.
+// Validator provides the data for long-term validation; the CA's publisher of CRLs implements it.
 type Validator interface {
 	// Validation returns the CAs above certificates, and CRLs (DER) for them, as far as they belong to this CA.
 	Validation(ctx context.Context, of []*x509.Certificate) (above []*x509.Certificate, lists [][]byte, err error)
 }
 
-// Storage reads what the projections have written.
+// Storage reads the rows that the row changes have written.
 type Storage interface {
 	// Signature finds one by its id. Errors: audit.ErrNotFound.
 	Signature(ctx context.Context, id [32]byte) (*Stored, error)
 	// SignatureEntry finds the done leaf of a signature by its value. Errors: audit.ErrNotFound.
 	SignatureEntry(ctx context.Context, value []byte) (uint64, error)
-	// Signatures lists those below a done leaf (0: all), newest first.
+	// Signatures lists the signatures below a done leaf (0: all), newest first.
 	Signatures(ctx context.Context, before uint64, limit int) ([]Made, error)
 	// Checks lists who has checked a subject, oldest first.
 	Checks(ctx context.Context, subject [32]byte) ([]Check, error)
@@ -79,7 +79,7 @@ type Storage interface {
 	ReleaseList(ctx context.Context, hash [32]byte) ([]byte, error)
 }
 
-// Config is what a [Signer] works with.
+// Config holds the dependencies of a [Signer].
 type Config struct {
 	Keys      Keys
 	CA        Certifier
@@ -146,20 +146,20 @@ type Order struct {
 	Key       string // name
 	Statement formats.Statement
 	Stamp     bool              // with a time-stamp
-	Requester string            // pseudonym, is recorded in the ledger
+	Requester string            // pseudonym, is recorded in the audit log
 	Name      string            // of the requester, as a visible signature shows it; see [NameOf]
-	Client    string            // address of the requester, or ""; the ledger commits to it
+	Client    string            // address of the requester, or ""; the audit log commits to it
 	FileName  string            // of an upload, or ""; likewise
 	Claims    map[string]string // of a workload's token
 	// Expect is the SHA-256 of the public key that the caller takes for the current version, in hex; "": any.
 	Expect string
-	// ID names the request: anyone who asks again with it gets the same signature. Zero: a new one.
+	// ID names the request: anyone who asks again with it gets the same signature. Zero: a new ID.
 	ID [32]byte
 	// Grant is the officers' approval of this order, where the policy requires it.
 	Grant *admin.Grant
 	// Release is the approved list that has this order, in place of a grant.
 	Release *Release
-	// Checked says that [Signer.CheckUpload] has seen the file, which the ledger is to record even if the policy does not ask for it.
+	// Checked says that [Signer.CheckUpload] has seen the file, which the audit log is to record even if the policy does not ask for it.
 	Checked bool
 
 	// For an uploaded file: the digest of what was sent, and the time that appears in it.
@@ -173,7 +173,7 @@ type Order struct {
 type Signature struct {
 	ID  [32]byte
 	Key string // name
-	// Requester is who asked for it, as the ledger names them; [Signer.Find] alone sets it.
+	// Requester is who asked for the signature, as the audit log names them; [Signer.Find] alone sets it.
 	Requester string
 	Value     []byte // as [formats.Prepared.Embed] takes it
 	Time      time.Time
@@ -197,7 +197,7 @@ type Stored struct {
 	PutSignature
 	Done uint64
 	Leaf []byte
-	Open bool // it is being made
+	Open bool // the signature is being made
 }
 
 // Begin commits with the intent of a signature. audit.ErrConflict if the request has its signature or is in progress, or if
@@ -207,7 +207,7 @@ type Begin struct {
 	Order [32]byte // digest of what was asked for
 	Key   [32]byte // SHA-256 of the key's SPKI
 	At    time.Time
-	// PerHour and Total bound the signatures of the key in this hour, and in its life; 0: no bound.
+	// PerHour and Total bound the signatures of the key in this hour, and in its lifetime; 0: no bound.
 	PerHour, Total uint64
 }
 
@@ -228,7 +228,7 @@ type PutSignature struct {
 func (Begin) Projection()        {}
 func (PutSignature) Projection() {}
 
-// NameOf returns the [Order].Name of a caller. Only people and service accounts have one.
+// NameOf returns the [Order].Name of a caller. Only users and service accounts have a name.
 func NameOf(p admin.Principal) string {
 	switch p.Kind {
 	case admin.ByOfficer, admin.ByMachine:
@@ -256,7 +256,7 @@ func (o Order) digest() ([32]byte, error) {
 	return audit.Digest("signing-order", text), err
 }
 
-// Act returns what officers sign to allow an order.
+// Act returns the text that officers sign to allow an order.
 func (o Order) Act() (string, error) {
 	d, err := o.digest()
 	return quorum.SignFileAct(o.Key, o.Statement.Format, [32]byte(o.Statement.Artefact), d), err
@@ -303,14 +303,14 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 		}
 	}
 
-	// What people have approved waits for its turn under any load, since a failure would spend their votes in vain.
+	// An approved signature waits for its turn under any load, since a failure would spend their votes in vain.
 	if consent.grant == ([32]byte{}) {
 		if err := plan.key.CheckLoad(hsmstore.ClassBulk); err != nil {
 			return nil, err
 		}
 	}
 
-	// 3. What exactly the key must sign. A second attempt under a warrant has the time of the first, but counts now.
+	// 3. What exactly the key must sign. A second attempt under a signed approval has the time of the first, but counts now.
 	now := plan.at
 	if err := plan.takeWarrants(); err != nil {
 		return nil, err
@@ -320,7 +320,7 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 		return nil, err
 	}
 
-	// 4. Through the door. The signature is counted and the request stored before the HSM is called.
+	// 4. Through the signing path. The signature is counted and the request stored before the HSM is called.
 	quota := gather.Quota{Counter: plan.versions.Counter, PerHour: plan.policy.PerHour, Total: plan.policy.Total}
 	var counted audit.Projection = gather.Spend{Quota: quota, Uses: 1, At: now}
 	if repeatable {
@@ -396,7 +396,7 @@ func (s *Signer) earlierSignature(ctx context.Context, id, order [32]byte) (*Sig
 	case was.Open:
 		return nil, ErrInProgress
 	case was.Value == nil:
-		return nil, nil // it failed
+		return nil, nil // the earlier attempt failed
 	}
 
 	return s.signature(was.PutSignature, was.Done, was.Leaf), nil
@@ -539,7 +539,7 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 		return nil, err
 	}
 
-	// Found out any later, this would waste the votes, and leave a signature in the ledger that nobody got.
+	// Found out any later, this would waste the votes, and leave a signature in the audit log that nobody got.
 	return p, s.checkOwnStamps(ctx, p)
 }
 
@@ -603,8 +603,8 @@ func (p *Policy) quota() string {
 	return fmt.Sprintf(": %d in all; officers can change that", p.Total)
 }
 
-// certificate returns the current certificate of a key, with its chain: this CA's own, or one that officers supplied from
-// another. Errors: *refusal.Error if that has expired.
+// certificate returns the current certificate of a key, with its chain: this CA's own certificate, or a certificate that officers supplied
+// from another CA. Errors: *refusal.Error if the certificate has expired.
 func (s *Signer) certificate(ctx context.Context, p *plan) ([]*x509.Certificate, error) {
 	if foreign, err := p.policy.chain(); err != nil {
 		return nil, err

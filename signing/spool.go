@@ -25,8 +25,8 @@ var (
 		"the file upload was incomplete; nothing was signed; send it again")
 )
 
-// Spool holds files while they are signed or examined here. They are unlinked, so that none stays behind, whatever ends the
-// process. The doors limit how many there are, by refusing to read an upload.
+// Spool holds files while they are signed or examined here. They are unlinked, so that none stays behind, whatever ends the process. The
+// handlers limit how many there are, by refusing to read an upload.
 type Spool struct {
 	dir  string
 	most int64 // bytes of one file
@@ -74,7 +74,7 @@ func (s *Spool) workspace() release.Workspace { return release.Workspace{Dir: s.
 // Upload is a file that comes in.
 type Upload struct {
 	Body io.Reader
-	Size int64  // as it was announced; -1: it was not
+	Size int64  // the announced size; -1: not announced
 	Name string // as its owner calls it; never used as a path
 	Most int64  // size limit for this file, in bytes; 0: the spool's
 }

@@ -37,7 +37,7 @@ type Authority struct {
 	start time.Time
 }
 
-// AuthorityConfig is what an [Authority] works with.
+// AuthorityConfig holds the dependencies of an [Authority].
 type AuthorityConfig struct {
 	Keys      Keys // any available time-stamping key signs
 	Schedules Schedules
@@ -73,9 +73,9 @@ func NewAuthority(cfg AuthorityConfig) *Authority {
 // Policy returns the policy under which it stamps.
 func (a *Authority) Policy() x509.OID { return a.cfg.Policy }
 
-// time returns the time of the next stamp: never before that of an earlier one, or of the ledger, which all nodes write to. A
-// clock that was stepped by more than the accuracy while the server ran is not trusted until it is right again, or someone
-// who inspected it restarts the server.
+// time returns the time of the next stamp: never before the time of an earlier stamp, or of the audit log, which all nodes write to. A
+// clock that was stepped by more than the accuracy while the server ran is not trusted until it is right again, or someone who inspected it
+// restarts the server.
 func (a *Authority) time(ctx context.Context) (time.Time, error) {
 	if a.cfg.Synchronized != nil {
 		if err := a.cfg.Synchronized(); err != nil {
@@ -126,13 +126,13 @@ func (a *Authority) CheckClock(ctx context.Context) error {
 	return err
 }
 
-// datedHead is the time of the last entry of a ledger of some size.
+// datedHead is the time of the last entry of an audit log of some size.
 type datedHead struct {
 	size uint64
 	at   time.Time
 }
 
-// newestEntry returns the time of the ledger's last entry.
+// newestEntry returns the time of the audit log's last entry.
 func (a *Authority) newestEntry(ctx context.Context) (time.Time, error) {
 	size := a.cfg.Ledger.Head().Size
 	if known := a.newest.Load(); known != nil && known.size == size {
@@ -145,8 +145,8 @@ func (a *Authority) newestEntry(ctx context.Context) (time.Time, error) {
 	return leaf.Time, err
 }
 
-// Stamp makes a token (RFC 3161 §2.4.2); client is the address of the requester, or "". When it returns nil, the token is in
-// the ledger. Errors: ErrClock, ErrNoStamps, and those of the door.
+// Stamp makes a token (RFC 3161 §2.4.2); client is the address of the requester, or "". When it returns nil, the token is in the audit log.
+// Errors: ErrClock, ErrNoStamps, and errors from the signing path.
 func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, client string) ([]byte, error) {
 	now, _ := a.cfg.Clock()
 	working, err := a.cfg.Schedules.working(ctx, a.cfg.Keys, now, func(p audit.Purpose) bool { return p == audit.PurposeTimestamp })

@@ -5,9 +5,9 @@ import (
 	"math/big"
 )
 
-// TimestampPolicy returns the configured policy, or else the ledger's UUID below the arc that Microsoft keeps for self-made
-// identifiers (learn.microsoft.com, "Obtaining an Object Identifier from Microsoft"). It is cut into small numbers, as
-// readers need not take an arc above 2^28 (RFC 5280 appendix B), and Go's take none above 2^31.
+// TimestampPolicy returns the configured policy, or else the audit log's UUID below the arc that Microsoft keeps for self-made identifiers
+// (learn.microsoft.com, "Obtaining an Object Identifier from Microsoft"). It is cut into small numbers, as readers need not take an arc
+// above 2^28 (RFC 5280 appendix B), and Go's take none above 2^31.
 func TimestampPolicy(configured string, ledger [32]byte) (x509.OID, error) {
 	if configured != "" {
 		return x509.ParseOID(configured)

@@ -69,7 +69,7 @@ func refusalOfFile(name string, err error) error {
 	return full(err)
 }
 
-// deriveFile checks a file, and returns the subjects that it confirms: itself in a list with this recipe, and each of its orders.
+// deriveFile checks a file, and returns the subjects that it confirms: the file itself in a list with this recipe, and each of its orders.
 func (s *Signer) deriveFile(key *KeyView, o CheckOrder, content *os.File) ([][32]byte, error) {
 	recipe := key.complete(o.Recipe, o.Order)
 	if err := recipe.Check(o.File, content, s.cfg.Spool.workspace()); err != nil {
@@ -140,7 +140,7 @@ func (s *Signer) madeInRelease(ctx context.Context, o Order, statement formats.S
 		return nil, refusal.New(refusal.WrongState, "/file", "collect the signatures of a package's content before its own")
 	}
 
-	// Whatever the row holds becomes part of a signed package, so it must be what the ledger has recorded.
+	// Whatever the row holds becomes part of a signed package, so it must be what the audit log has recorded.
 	done, err := audit.DecodeLeaf(sig.Receipt.Leaf)
 	if err != nil {
 		return nil, err

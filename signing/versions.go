@@ -54,7 +54,7 @@ func (read Schedules) working(ctx context.Context, keys Keys, now time.Time, wan
 	return out, nil
 }
 
-// find returns the versions of a key that signs files, as of a time; zero: now. Errors: those of [versions.Find].
+// find returns the versions of a key that signs files, as of a time; zero: now. Errors: any from [versions.Find].
 func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.Signing, error) {
 	set, err := s.cfg.Schedules.inForce(ctx)
 	if err != nil {
@@ -77,7 +77,7 @@ func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.
 	return all, nil
 }
 
-// StoppedError is [ErrNoKey] for a signing key that exists. It names cause and cure, for those who may use the key.
+// StoppedError is [ErrNoKey] for a signing key that exists. It names cause and remedy, for the users who may use the key.
 type StoppedError string
 
 func (e StoppedError) Error() string { return string(e) }
@@ -105,8 +105,8 @@ func (s *Signer) noKey(name string, cause error) error {
 	return fmt.Errorf("%w: %.64q", ErrNoKey, name)
 }
 
-// requested returns the certificate that someone has asked for, for a key that signs digests. A version that never had one gets one
-// like that of an earlier version, while that is valid. Errors: audit.ErrNotFound.
+// requested returns the certificate that someone has asked for, for a key that signs digests. A version that never had a certificate gets
+// one modelled on the certificate of an earlier version, while that certificate is valid. Errors: audit.ErrNotFound.
 func (s *Signer) requested(ctx context.Context, p *plan) (*ca.Certificate, error) {
 	profile := keyProfiles[audit.PurposeCode]
 	own, err := s.cfg.CA.Requested(ctx, p.key.Name(), profile)
@@ -131,7 +131,7 @@ func (s *Signer) requested(ctx context.Context, p *plan) (*ca.Certificate, error
 			return own, err
 		}
 
-		s.cfg.Log.Warn("a new version of a key gets no certificate", "key", p.key.Name(), "err", err) // it still signs digests
+		s.cfg.Log.Warn("a new version of a key gets no certificate", "key", p.key.Name(), "err", err) // the version still signs digests
 		break
 	}
 

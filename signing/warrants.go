@@ -92,7 +92,7 @@ func messagesOf(s formats.Statement) ([][]byte, error) {
 	return nil, refusal.New(refusal.AgainstPolicy, "/statement/format", "under signing limits, the format %s cannot be approved", s.Format)
 }
 
-// termsFor returns those of a request that has these messages signed by a key.
+// termsFor returns the terms of a request that has these messages signed by a key.
 func (l *leaves) termsFor(key string) (terms.Terms, error) {
 	signatures, err := l.tree.Signatures(PolicyKind + " " + key)
 	return terms.Terms{Signatures: signatures}, err
@@ -110,7 +110,7 @@ func (l *leaves) check(key string, t terms.Terms) error {
 	return nil
 }
 
-// warrantsFor returns a request's warrant for each message of a statement.
+// warrantsFor returns a request's signed approval for each message of a statement.
 func (l *leaves) warrantsFor(w terms.Warrant, s formats.Statement) (all []*terms.Warrant, err error) {
 	for _, index := range l.indexes[release.StatementIdentity(s)] {
 		one, err := l.tree.Prove(w, index)
@@ -159,7 +159,7 @@ func (s *Signer) releaseTerms(ctx context.Context, p admin.ReleaseParameters) (t
 	return l.termsFor(p.Key)
 }
 
-// CheckReleaseTerms refuses the terms of a release if they approve any other signatures than those of its list.
+// CheckReleaseTerms refuses the terms of a release if they approve any other signatures than the signatures of its list.
 func CheckReleaseTerms(key string, list *release.List, t terms.Terms) error {
 	if t.Signatures == nil {
 		return nil
@@ -172,7 +172,7 @@ func CheckReleaseTerms(key string, list *release.List, t terms.Terms) error {
 	return l.check(key, t)
 }
 
-// warrantsOf returns the warrants for the messages of an order that has its consent. There are none unless its request has terms.
+// warrantsOf returns the signed approvals for the messages of an order that has its consent. There are none unless its request has terms.
 func warrantsOf(o Order) ([]*terms.Warrant, error) {
 	w := o.Grant.ForSigner()
 	approved := func() (*leaves, error) { return leavesOf(o.Statement) }
@@ -191,7 +191,8 @@ func warrantsOf(o Order) ([]*terms.Warrant, error) {
 	return l.warrantsFor(*w, o.Statement)
 }
 
-// takeWarrants gives a plan its warrants. If an earlier attempt has spent the first, the plan gets that attempt's time, and so its bytes.
+// takeWarrants gives a plan its signed approvals. If an earlier attempt has spent the first, the plan gets that attempt's time, and so its
+// bytes.
 func (p *plan) takeWarrants() error {
 	all, err := warrantsOf(p.order)
 	if err != nil {

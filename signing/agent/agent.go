@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxClients bounds the connections of one user: each process that uses a key has one.
+// maxClients bounds the connections of one user: each process that uses a key has one connection.
 const maxClients = 256
 
 // Agent serves programs of this machine.

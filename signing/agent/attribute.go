@@ -91,7 +91,7 @@ func encodingOf(attribute uint32) encoding {
 	return octets
 }
 
-// object is what programs see: attributes by type, in wire encoding without the length prefix.
+// object is an object as programs see it: attributes by type, in wire encoding without the length prefix.
 type object struct {
 	handle uint64
 	values map[uint32][]byte
@@ -162,7 +162,7 @@ func (r *reader) value(f encoding, depth int) []byte {
 		return r.consume(8)
 	case numbers:
 		return r.consume(8 * uint64(r.number32()))
-	case attributes: // no object here has one
+	case attributes: // no object here has such an attribute
 		if r.short = r.short || depth == maxDepth; !r.short {
 			r.attributes(depth + 1)
 		}

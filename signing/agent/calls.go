@@ -13,8 +13,7 @@ import (
 	"chancery/internal/p11object"
 )
 
-// function answers one call. An error of type ckr or *failure is what the program gets; any other one ends
-// the connection.
+// function answers one call. An error of type ckr or *failure is what the program gets; any other error ends the connection.
 type function struct {
 	takes, gives string // signatures of the fields
 	do           handler
@@ -144,7 +143,7 @@ func ignoreEnd(err error) error {
 	return err
 }
 
-// handshake is what p11-kit's client sends first.
+// handshake is the greeting that p11-kit's client sends first.
 const handshake = "PRIVATE-GNOME-KEYRING-PKCS11-PROTOCOL-V-1"
 
 func (c *client) initialize(in *reader, _ *answer) error {
@@ -180,7 +179,7 @@ func (c *client) info(_ *reader, a *answer) error {
 }
 
 func (c *client) slots(in *reader, a *answer) error {
-	in.readByte() // only those with a token, or all
+	in.readByte() // only slots with a token, or all
 	a.numbers([]uint64{slotID}, in.number32())
 	return nil
 }

@@ -9,12 +9,12 @@ import (
 
 // Decrypter decrypts with a key of the cluster.
 type Decrypter interface {
-	// Decrypt removes OAEP padding, or that of PKCS #1 v1.5 if oaep is nil. Errors wrap ErrRefused or ErrCiphertext if retrying
-	// would not help.
+	// Decrypt removes OAEP padding, or PKCS #1 v1.5 padding if oaep is nil. Errors wrap ErrRefused or ErrCiphertext if retrying would not
+	// help.
 	Decrypt(ctx context.Context, key string, ciphertext []byte, oaep *rsa.OAEPOptions) ([]byte, error)
 }
 
-// ErrCiphertext is what a [Decrypter] wraps when the ciphertext is invalid.
+// ErrCiphertext is the error that a [Decrypter] wraps when the ciphertext is invalid.
 var ErrCiphertext = errors.New("invalid ciphertext")
 
 // Mechanisms that decrypt (PKCS #11 v2.40, pkcs11t.h).
@@ -23,7 +23,7 @@ const (
 	ckmRSAOAEP = 0x9
 )
 
-// decryption is one in progress. It keeps a result that did not fit, so that asking again is not another use of the key.
+// decryption is a decryption in progress. It keeps a result that did not fit, so that asking again is not another use of the key.
 type decryption struct {
 	key                   *Key
 	oaep                  *rsa.OAEPOptions

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// ckr is what a PKCS #11 function returns (PKCS #11 v2.40 §5.1).
+// ckr is the return value of a PKCS #11 function (PKCS #11 v2.40 §5.1).
 type ckr uint64
 
 const (

@@ -14,7 +14,7 @@ import (
 	"chancery/internal/p11object"
 )
 
-// FamilyServer keeps the objects of one family, and computes with its keys. It waits for a server that is away until the context
+// FamilyServer keeps the objects of one family, and computes with its keys. It waits for a server that is unavailable until the context
 // ends, or for a limited time. Errors wrap ErrRefused or ErrCiphertext if retrying would not help.
 type FamilyServer interface {
 	List(ctx context.Context, label string) ([]p11object.Object, error) // "": all
@@ -84,8 +84,8 @@ func (f *Family) ask(ctx context.Context, label string) (found []*object, err er
 	return found, nil
 }
 
-// learn gives an object its handle, which follows from its ID: all processes of a database share handles, and they outlast the
-// agent. It has 32 bits with the highest set, unlike those of cluster keys. The later of two objects that would share one gets 63.
+// learn gives an object its handle, which follows from its ID: all processes of a database share handles, and they outlast the agent. It
+// has 32 bits with the highest set, unlike the handles of cluster keys. The later of two objects that would share a handle gets 63 bits.
 func (f *Family) learn(kept p11object.Object) *object {
 	sum := sha256.Sum256([]byte(kept.Key))
 	long := binary.BigEndian.Uint64(sum[:])>>1 | 1<<62

@@ -13,10 +13,10 @@ const (
 	overtakeAfter = 25 * time.Millisecond
 )
 
-// Groups sends concurrent digests of one key in one request, because a request costs more than a P-256 signature. Digests that
-// arrive during a request form the next one, so a caller who is alone never waits.
+// Groups sends concurrent digests of one key in one request, because a request costs more than a P-256 signature. Digests that arrive
+// during a request form the next request, so a caller who is alone never waits.
 type Groups struct {
-	// Send returns the signatures of the digests in order, or of the first ones.
+	// Send returns the signatures of the digests in order, or of the first digests.
 	Send func(ctx context.Context, digests [][]byte) ([][]byte, error)
 
 	mu     sync.Mutex
@@ -51,7 +51,7 @@ func (g *Groups) Sign(ctx context.Context, digest []byte) ([]byte, error) {
 	}
 }
 
-// join adds a digest to the group that is forming. If that takes a new group, it also returns the one before.
+// join adds a digest to the group that is forming. If that takes a new group, it also returns the previous group.
 func (g *Groups) join(digest []byte) (ours *group, position int, before *group) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

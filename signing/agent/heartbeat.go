@@ -20,7 +20,7 @@ const (
 	recordEvery      = time.Hour
 )
 
-// heartbeats answers an encryption that repeats an earlier one: the same key, IV and plaintext. Oracle encrypts every few seconds to
+// heartbeats answers an encryption that repeats an earlier encryption: the same key, IV and plaintext. Oracle encrypts every few seconds to
 // see that its HSM is there, and closes its keystore at the first failure.
 //
 // A repeat needs no key, and tells the program nothing new. So the server is only asked whether it would allow it, which is not
@@ -83,7 +83,7 @@ func (h *heartbeats) recall(id [32]byte) (heartbeat, bool) {
 	return beat, known
 }
 
-// remember makes room by forgetting what was asked longest ago.
+// remember makes room by evicting the least recently requested entry.
 func (h *heartbeats) remember(id [32]byte, beat heartbeat) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -27,7 +27,7 @@ type Server interface {
 	Sign(ctx context.Context, key string, hash crypto.Hash, digest []byte) ([]byte, error)
 }
 
-// ErrRefused is what a [Server] wraps when it will not sign.
+// ErrRefused is the error that a [Server] wraps when it will not sign.
 var ErrRefused = errors.New("refused")
 
 // SameKey reports whether a certificate is for a public key.

@@ -112,7 +112,7 @@ func keep(c *client, s *session, d draft) (*object, error) {
 	return o, nil
 }
 
-// addToSession draws the handle, so that one which a program has from an earlier agent does not come to mean another key.
+// addToSession draws the handle, so that a handle that a program has from an earlier agent does not come to mean another key.
 func addToSession(c *client, s *session, d draft) (*object, error) {
 	if len(c.temporary) >= maxSessionObjects {
 		return nil, &failure{ckrDeviceMemory, fmt.Errorf("the sessions of this process have %d objects", maxSessionObjects)}
@@ -161,7 +161,7 @@ func (c *client) checkMemory(more int) error {
 	return nil
 }
 
-// dropObjects ends the objects of sessions that are closed.
+// dropObjects destroys the objects of sessions that are closed.
 func (c *client) dropObjects() {
 	maps.DeleteFunc(c.temporary, func(_ uint64, o *object) bool { return c.sessions[o.member.owner.handle] == nil })
 }

@@ -12,7 +12,7 @@ import (
 
 // member is an object of the family, or an object of a session, which the server does not keep.
 type member struct {
-	p11object.Object // Key is "" for that of a session, until it is copied to the token
+	p11object.Object // Key is "" for a session object, until it is copied to the token
 
 	owner   *session              // nil: it is on the token
 	session *p11object.SessionKey // of a session's key
@@ -103,7 +103,7 @@ func (d *draft) apply(template []attributeValue) error {
 
 func isTrue(value []byte) bool { return len(value) == 1 && value[0] != 0 }
 
-// choose takes an attribute that programs can choose, and reports whether it is one.
+// choose takes an attribute that programs can choose, and reports whether it is such an attribute.
 func (d *draft) choose(a attributeValue) bool {
 	isData := d.Kind == p11object.Data
 	_, isFlag := d.Flag(flagOf[a.attribute])

@@ -143,7 +143,7 @@ func curveOf(spki []byte) ([]byte, error) {
 	return info.Algorithm.Curve.FullBytes, err
 }
 
-// certificate returns an X.509 certificate (PKCS #11 v2.40 §4.6.3). Its CKA_ID is that of the key.
+// certificate returns an X.509 certificate (PKCS #11 v2.40 §4.6.3). Its CKA_ID is the same as the key's.
 func certificate(handle uint64, label string, c *x509.Certificate) (object, error) {
 	serial, err := asn1.Marshal(c.SerialNumber)
 	if err != nil {

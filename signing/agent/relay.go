@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// p11-kit's client never connects again once its socket has closed, so a program loses its keys with the agent. But the client
-// can also start a command and talk to that. The relay is such a command: it lives as long as the program, passes its calls to
-// the agent, and after a restart brings the new agent to the state of the old one by repeating the calls that built it. It holds
-// no credentials, and runs as the program's user, so the agent's access rules apply unchanged.
+// p11-kit's client never connects again once its socket has closed, so a program loses its keys with the agent. But the client can also
+// start a command and talk to that. The relay is such a command: it lives as long as the program, passes its calls to the agent, and after
+// a restart brings the new agent to the state of the old agent by repeating the calls that built it. It holds no credentials, and runs as
+// the program's user, so the agent's access rules apply unchanged.
 
 // Calls that the relay has to understand (rpc-message.h).
 const (
@@ -46,7 +46,7 @@ const maxReplay = 64 << 10
 // Relay connects one program to an agent that may restart.
 type Relay struct {
 	Dial    func() (io.ReadWriteCloser, error)
-	Timeout time.Duration // how long calls wait for an agent that is away; after that they fail at once until it is back
+	Timeout time.Duration // how long calls wait for an agent that is unavailable; after that they fail at once until it is back
 	Report  func(error)   // may be nil; gets the cause of the first call that fails so
 
 	version   byte

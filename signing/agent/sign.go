@@ -23,15 +23,15 @@ const (
 	ecdsaPlain
 )
 
-// mechanism is a PKCS #11 v2.40 mechanism (pkcs11t.h). Those with a hash leave the hashing to us. They are needed because
-// without them pkcs11-provider 1.0 passes CKM_RSA_PKCS a bare digest instead of a DigestInfo.
+// mechanism is a PKCS #11 v2.40 mechanism (pkcs11t.h). Mechanisms with a hash leave the hashing to us. They are needed because without them
+// pkcs11-provider 1.0 passes CKM_RSA_PKCS a bare digest instead of a DigestInfo.
 type mechanism struct {
 	number  uint32
 	padding padding
 	hash    crypto.Hash // 0: the input is a digest, wrapped in a DigestInfo for PKCS #1 v1.5
 }
 
-// mechanisms are those that the keys here support. Each key signs with one hash, which was chosen when it was generated.
+// mechanisms lists the mechanisms that the keys here support. Each key signs with one hash, which was chosen when it was generated.
 var mechanisms = []mechanism{
 	{0x1, pkcs1, 0}, {0x40, pkcs1, crypto.SHA256}, // CKM_RSA_PKCS, CKM_SHA256_RSA_PKCS
 	{0xD, pss, 0}, {0x43, pss, crypto.SHA256}, // CKM_RSA_PKCS_PSS, CKM_SHA256_RSA_PKCS_PSS
@@ -81,7 +81,7 @@ func (op *operation) write(part []byte) error {
 // pssParameters is CK_RSA_PKCS_PSS_PARAMS.
 type pssParameters struct{ hash, mgf, salt uint64 }
 
-// hashes are those that a program can name for PSS, with the numbers of their MGF1.
+// hashes are the hashes that a program can name for PSS, with the numbers of their MGF1.
 var hashes = map[pssParameters]crypto.Hash{{hash: 0x220, mgf: 1}: crypto.SHA1, {hash: 0x255, mgf: 5}: crypto.SHA224,
 	{hash: 0x250, mgf: 2}: crypto.SHA256, {hash: 0x260, mgf: 3}: crypto.SHA384, {hash: 0x270, mgf: 4}: crypto.SHA512}
 
@@ -207,8 +207,8 @@ func (c *client) signFinal(in *reader, a *answer) error {
 	return c.finish(s, a)
 }
 
-// tooSmall answers a program that asks for the size first, or has too small a buffer: that uses no key, and the ledger must
-// not record a use. The operation continues.
+// tooSmall answers a program that asks for the size first, or has too small a buffer: that uses no key, and the audit log must not record a
+// use. The operation continues.
 func (op *operation) tooSmall(room uint32, a *answer) bool {
 	size := op.key.size()
 	if uint64(room) >= uint64(size) {
@@ -317,7 +317,7 @@ func (op *operation) digest() ([]byte, error) {
 	return digest, nil
 }
 
-// digestAlgorithms are those of RFC 8017 §9.2, note 1.
+// digestAlgorithms are the algorithms of RFC 8017 §9.2, note 1.
 var digestAlgorithms = map[string]crypto.Hash{
 	"1.3.14.3.2.26":          crypto.SHA1,
 	"2.16.840.1.101.3.4.2.4": crypto.SHA224,

@@ -36,13 +36,13 @@ type symmetric struct {
 	key     *member
 	next    p11object.Use // its Data is the input that is held back; for CBC, its IV is the last block of ciphertext
 	padded  bool
-	inParts bool // it has taken a part
+	inParts bool // the operation has taken a part
 }
 
 // handler serves a call.
 type handler = func(*client, *reader, *answer) error
 
-// unsupported looks at the session first, because programs open a new one only after CKR_SESSION_HANDLE_INVALID.
+// unsupported looks at the session first, because programs open a new session only after CKR_SESSION_HANDLE_INVALID.
 func unsupported(c *client, in *reader, _ *answer) error {
 	if _, err := c.session(in); err != nil {
 		return err
@@ -165,7 +165,7 @@ func continuing(action p11object.Flag, has fields, other handler) handler {
 	}
 }
 
-// step serves one call. One that asks for the size, or has too small a buffer, changes nothing (PKCS #11 v2.40 §5.2).
+// step serves one call. A call that asks for the size, or has too small a buffer, changes nothing (PKCS #11 v2.40 §5.2).
 func (op *symmetric) step(c *client, has fields, in *reader, a *answer) (goesOn bool, err error) {
 	var part []byte
 	if has&input != 0 {
@@ -309,7 +309,7 @@ func unpad(padded []byte) ([]byte, error) {
 func (op *symmetric) advance(sent, result, held []byte) {
 	op.inParts = true
 	op.next.Data = held
-	if len(sent) > 0 { // or the few bytes would keep the whole part in memory
+	if len(sent) > 0 { // otherwise the few bytes would keep the whole part in memory
 		op.next.Data = bytes.Clone(held)
 	}
 
@@ -354,7 +354,7 @@ func cancelOperations(c *client, in *reader, _ *answer) error {
 // ckfOf has the flags by which mechanisms and C_SessionCancel name operations.
 var ckfOf = map[p11object.Flag]uint64{p11object.Encrypt: 0x100, p11object.Decrypt: 0x200, p11object.Sign: 0x800, p11object.Verify: 0x2000}
 
-// secretMechanismInfo writes CK_MECHANISM_INFO, and reports whether the mechanism is one of secret keys. It does not claim hardware.
+// secretMechanismInfo writes CK_MECHANISM_INFO, and reports whether the mechanism is for secret keys. It does not claim hardware.
 func secretMechanismInfo(number uint32, a *answer) bool {
 	const ckfGenerate = 0x8000
 	mode, uses := modes[number]
@@ -372,7 +372,7 @@ func secretMechanismInfo(number uint32, a *answer) bool {
 	if makes {
 		flags = ckfGenerate
 	}
-	if kind == p11object.HMAC { // this one counts bits (PKCS #11 v2.40 curr §2.7.3)
+	if kind == p11object.HMAC { // this mechanism counts bits (PKCS #11 v2.40 curr §2.7.3)
 		smallest, largest = 8*smallest, 8*largest
 	}
 

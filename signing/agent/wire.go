@@ -10,16 +10,16 @@ import (
 	"chancery/internal/p11object"
 )
 
-// The protocol of p11-kit's client module, as implemented in rpc-message.c, rpc-client.c and rpc-server.c of its versions
-// 0.24.1 to 0.26.5. The client greets with the newest version of the protocol that it knows, one byte, and the server answers
-// with the one that both speak. Then come requests and answers:
+// The protocol of p11-kit's client module, as implemented in rpc-message.c, rpc-client.c and rpc-server.c of its versions 0.24.1 to 0.26.5.
+// The client greets with the newest version of the protocol that it knows, one byte, and the server answers with the version that both
+// speak. Then come requests and answers:
 //
 //	number ‖ length of the options ‖ length of the body ‖ options ‖ body
 //	body: call ‖ signature ‖ fields
 //
-// Numbers are big endian, of 4 bytes here and of 8 in fields of type u; byte strings are length-prefixed. The signature names
-// the types of the fields: y byte, u number, ay bytes, au numbers, fy and fu buffer sizes for them, aA attributes, fA those
-// that are asked for, M a mechanism, s text padded with spaces, v a version.
+// Numbers are big endian, of 4 bytes here and of 8 in fields of type u; byte strings are length-prefixed. The signature names the types of
+// the fields: y byte, u number, ay bytes, au numbers, fy and fu buffer sizes for them, aA attributes, fA the attributes that are asked for,
+// M a mechanism, s text padded with spaces, v a version.
 
 // protocol is the newest version of the protocol. No call that is served here differs between them.
 const protocol = 2
@@ -36,7 +36,7 @@ type request struct {
 	call      uint32
 	signature string
 	fields    reader
-	tooLong   bool // the call was skipped, and this one ends the operations of its session instead
+	tooLong   bool // the call was skipped, and this request ends the operations of its session instead
 }
 
 // readRequest reads a whole request, with bounded allocation. It returns io.EOF when the client has disconnected.
@@ -135,7 +135,7 @@ func (r *reader) array() []byte {
 	return r.readBytes()
 }
 
-// buffer reads a field of type fy. 0 stands for no buffer, and the absent length for one of no bytes.
+// buffer reads a field of type fy. 0 stands for no buffer, and the absent length for a buffer of zero bytes.
 func (r *reader) buffer() (room uint32, asksSize bool) {
 	room = r.number32()
 	if room == absentLength {

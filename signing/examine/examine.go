@@ -1,5 +1,5 @@
-// Package examine reports on a file's signatures: whether they are valid under this CA's trust anchors, and where the ledger
-// records them. The API and the console use it.
+// Package examine reports on a file's signatures: whether they are valid under this CA's trust anchors, and where the audit log records
+// them. The API and the console use it.
 package examine
 
 import (
@@ -19,7 +19,7 @@ import (
 	"chancery/signing"
 )
 
-// Authority is what this package needs from the CA; *ca.Authority is one.
+// Authority has the methods that this package needs from the CA; *ca.Authority implements it.
 type Authority interface {
 	// Roots returns the certificates of all roots, DER.
 	Roots() [][]byte
@@ -28,9 +28,9 @@ type Authority interface {
 	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
 }
 
-// Signatures are those that were made here; *signing.Signer knows them.
+// Signatures finds the signatures that were made here; *signing.Signer implements it.
 type Signatures interface {
-	// Entry finds where the ledger has a signature, by its value. Errors: audit.ErrNotFound.
+	// Entry finds where the audit log has a signature, by its value. Errors: audit.ErrNotFound.
 	Entry(ctx context.Context, value []byte) (index uint64, proofURL string, err error)
 	// Keyring has the public OpenPGP keys of the cluster. An error means that the keyring is temporarily incomplete.
 	Keyring(ctx context.Context, requester string) ([]byte, error)
@@ -44,13 +44,13 @@ type Report struct {
 	Signatures []Judgment `json:"signatures"`
 }
 
-// Judgment is about one signature.
+// Judgment is the verdict on one signature.
 type Judgment struct {
 	trust.Verdict
 	Ledger *Entry `json:"ledger,omitempty"` // none: the signature was not made here
 }
 
-// Entry is where the ledger has a signature.
+// Entry is where the audit log has a signature.
 type Entry struct {
 	Index    uint64 `json:"index"`
 	ProofURL string `json:"proof_url"`
@@ -101,7 +101,7 @@ func (e *Examiner) File(ctx context.Context, requester string, file *os.File, fo
 	return out, nil
 }
 
-// anchors returns what this CA trusts: its roots, and what it knows of its certificates.
+// anchors returns the trust anchors of this CA: its roots, and what it knows of its certificates.
 func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 	a.Roots = x509.NewCertPool()
 	for _, der := range e.CA.Roots() {

@@ -25,8 +25,8 @@ func IsFaultOfFile(err error) bool {
 	return slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
 }
 
-// Check derives the statements of a file again, and compares them with its description.
-// Errors: ErrOtherFile, and those of [formats.Format.Prepare].
+// Check derives the statements of a file again, and compares them with its description. Errors: ErrOtherFile, and errors from
+// [formats.Format.Prepare].
 func (r Recipe) Check(claim File, content *os.File, work Workspace) error {
 	if claim.Package == nil {
 		_, err := r.prepareAsClaimed(*claim.Statement, content)
@@ -55,7 +55,7 @@ func (r Recipe) Check(claim File, content *os.File, work Workspace) error {
 	return r.checkOwnSignature(claim.Package, content)
 }
 
-// checkOwnSignature refuses a package that cannot take this key's signature, as when it has that of another and Replace is not set.
+// checkOwnSignature refuses a package that cannot take this key's signature, as when it has another key's signature and Replace is not set.
 func (r Recipe) checkOwnSignature(p *Package, content *os.File) error {
 	if p.Format == "" {
 		return nil
@@ -98,8 +98,8 @@ func openAsClaimed(claim *Package, content *os.File) (*container.Package, error)
 	return container.Open(content)
 }
 
-// Match returns the positions of the files that claim the SHA-256 of content: those that follow from it, and those that do not.
-// If there are only the latter, the error says why.
+// Match returns the positions of the files that claim the SHA-256 of content: the files that follow from it, and the files that do not. If
+// there are only the latter, the error says why.
 func (l *List) Match(content *os.File, work Workspace) (confirmed, refuted []int, err error) {
 	sum, _, err := formats.Identify(content)
 	if err != nil {

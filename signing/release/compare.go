@@ -42,7 +42,7 @@ func baseName(name string) string {
 	return strings.ToLower(path.Base(strings.ReplaceAll(name, `\`, "/")))
 }
 
-// Add compares one copy. Its errors are those of [List.Match]. A copy that cannot be read changes nothing.
+// Add compares one copy. Its errors come from [List.Match]. A copy that cannot be read changes nothing.
 func (c *Comparison) Add(name string, content *os.File, work Workspace) error {
 	positions, refuted, err := c.list.Match(content, work)
 	if err != nil && !IsFaultOfFile(err) {
@@ -66,7 +66,7 @@ func (c *Comparison) Add(name string, content *os.File, work Workspace) error {
 	return err
 }
 
-// Result returns the outcome so far. A file differs if no copy confirms it, although one has its name or its SHA-256.
+// Result returns the outcome so far. A file differs if no copy confirms it, although a copy has its name or its SHA-256.
 func (c *Comparison) Result() (r Result) {
 	for i, f := range c.list.Files {
 		switch {

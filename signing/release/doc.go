@@ -1,9 +1,9 @@
 // Package release describes files that are signed under one approval, and lets anybody who has the files check that description.
 //
-// A signature is made from a statement (package formats), which the requester writes. Most formats cannot tie a statement's digest to
-// the SHA-256 of the file, so a dishonest requester could show one file and have another signed. The cure is that somebody else
-// derives the statement again. A [Recipe] holds all that this needs besides the file, and [Recipe.Check] does it. The client, the
-// server and an approver's command line run the same code, and none of it reaches a key, a database or the network.
+// A signature is made from a statement (package formats), which the requester writes. Most formats cannot tie a statement's digest to the
+// SHA-256 of the file, so a dishonest requester could show one file and have another signed. The remedy is that somebody else derives the
+// statement again. A [Recipe] holds all that this needs besides the file, and [Recipe.Check] does it. The client, the server and an
+// approver's command line run the same code, and none of it reaches a key, a database or the network.
 //
 // A package whose content is signed first has no statement until those signatures exist. A [List] therefore has the SHA-256 of the
 // unsigned package, and [Recipe.Rebuild] makes the same signed content from it on the client and on the server.

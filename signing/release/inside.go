@@ -17,7 +17,7 @@ import (
 	"chancery/formats/registry"
 )
 
-// EmbeddedFormat returns the format of a file that is expected to embed its signature, if that is one of signs; otherwise nil.
+// EmbeddedFormat returns the format of a file that is expected to embed its signature, if that format is one of signs; otherwise nil.
 func EmbeddedFormat(f *os.File, signs []string) (formats.Format, error) {
 	if !registry.Embeds(f) {
 		return nil, nil
@@ -33,7 +33,7 @@ func EmbeddedFormat(f *os.File, signs []string) (formats.Format, error) {
 	return format, nil
 }
 
-// DescribePackage describes a package with those of its files that have an [EmbeddedFormat]. Its Files are empty if it has none.
+// DescribePackage describes a package with the files in it that have an [EmbeddedFormat]. Its Files are empty if it has none.
 func (r Recipe) DescribePackage(content *os.File, signs []string, work Workspace) (*Package, error) {
 	archive, err := container.Open(content)
 	if err != nil {
@@ -90,7 +90,7 @@ func (r Recipe) DescribePackage(content *os.File, signs []string, work Workspace
 	return p, archive.Rewrite(io.Discard, nil, r.dropsSignatureOf(p))
 }
 
-// dropsSignatureOf reports whether a package's earlier signature may go. If it gets a new one, checkOwnSignature has refused the
+// dropsSignatureOf reports whether a package's earlier signature may go. If it gets a new signature, checkOwnSignature has refused the
 // signatures of others.
 func (r Recipe) dropsSignatureOf(p *Package) bool { return r.Replace || p.Format != "" }
 

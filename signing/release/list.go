@@ -42,7 +42,7 @@ type Package struct {
 	SHA256 []byte `json:"sha256"` // of the unsigned package
 	Size   int64  `json:"size"`
 	Format string `json:"format,omitzero"` // of its own signature; a plain ZIP archive has none
-	Files  []File `json:"files"`           // those that are signed, by their names in the archive
+	Files  []File `json:"files"`           // the files that are signed, by their names in the archive
 	// Unsigned names the files that a requester may expect to be signed too. They are no part of a request.
 	Unsigned []string `json:"-"`
 }
@@ -107,7 +107,7 @@ func (l *List) Formats() map[string]int {
 	return counts
 }
 
-// packageFormats are those in which a package can be signed after its content. Their statements follow from the bytes alone.
+// packageFormats are the formats in which a package can be signed after its content. Their statements follow from the bytes alone.
 var packageFormats = []string{"", "nuget", "msix"}
 
 // Check checks the shape of a file's description.
@@ -184,7 +184,7 @@ func (f File) Signatures() int {
 	return len(f.Inside()) + 1
 }
 
-// Statements yields what can be signed at once: the file's own statement, or those of a package's content.
+// Statements yields what can be signed at once: the file's own statement, or the statements of a package's content.
 func (f File) Statements() iter.Seq[formats.Statement] {
 	return func(yield func(formats.Statement) bool) {
 		for _, one := range slices.Concat([]File{f}, f.Inside()) {

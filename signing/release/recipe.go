@@ -34,7 +34,7 @@ type Recipe struct {
 	OpenPGPKeyIDs []uint64 `json:"-"`
 }
 
-// Prepare reads a file as a format requires. Errors: those of [formats.Format.Prepare].
+// Prepare reads a file as a format requires. Errors: any from [formats.Format.Prepare].
 func (r Recipe) Prepare(f *os.File, format formats.Format) (formats.Prepared, error) {
 	o := formats.Options{
 		Now: r.Time.UTC(), Fields: r.fieldsOf(format.Name()), Detached: r.Detached, Replace: r.Replace,
@@ -64,7 +64,7 @@ func (r Recipe) Prepare(f *os.File, format formats.Format) (formats.Prepared, er
 	return format.Prepare(f, o)
 }
 
-// fieldsOf returns the fields for a format, or nil. One that names the format takes precedence over one for all.
+// fieldsOf returns the fields for a format, or nil. A field that names the format takes precedence over a field for all formats.
 func (r Recipe) fieldsOf(format string) map[string]string {
 	fields := map[string]string{}
 	for name, value := range r.Fields {
@@ -89,7 +89,7 @@ func namesFormat(field string) bool {
 	return found && registry.ByName(format) != nil
 }
 
-// ForPackage returns the recipe for the signature of a package whose content was signed. The fields for all are the content's.
+// ForPackage returns the recipe for the signature of a package whose content was signed. The fields for all formats apply to the content.
 func (r Recipe) ForPackage() Recipe {
 	r.Fields = maps.Clone(r.Fields)
 	maps.DeleteFunc(r.Fields, func(name, _ string) bool { return !namesFormat(name) })

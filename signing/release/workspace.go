@@ -36,7 +36,7 @@ func (w Workspace) newFolder() (*folder, error) {
 	return &folder{path: path, room: w.Room}, nil
 }
 
-func (d *folder) remove() { _ = os.RemoveAll(d.path) } // it holds only copies
+func (d *folder) remove() { _ = os.RemoveAll(d.path) } // the folder holds only copies
 
 // withExtracted unpacks one file of a package for as long as use runs.
 func (w Workspace) withExtracted(archive *container.Package, name string, use func(*os.File) error) error {
@@ -83,7 +83,7 @@ func (d *folder) create(name string, fill func(io.Writer) error) (*os.File, erro
 	return f, nil
 }
 
-// counted charges what is written to the room of a folder.
+// counted charges what is written to the space limit of a folder.
 type counted struct {
 	file   *os.File
 	folder *folder

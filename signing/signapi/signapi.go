@@ -17,13 +17,13 @@ type Key struct {
 	Purpose   string         `json:"purpose"`
 	Algorithm string         `json:"algorithm"`
 	PublicKey string         `json:"public_key"`            // PEM, SubjectPublicKeyInfo
-	SPKI      string         `json:"spki_sha256,omitempty"` // of that, in hex
+	SPKI      string         `json:"spki_sha256,omitempty"` // of the SubjectPublicKeyInfo, in hex
 	Hash      string         `json:"hash"`                  // by which files are hashed for it
 	Formats   []string       `json:"formats"`
 	Policy    jsontext.Value `json:"policy"`
 	Chain     string         `json:"chain,omitempty"`   // PEM, its certificate first
 	OpenPGP   string         `json:"openpgp,omitempty"` // public key, armored
-	Caller    string         `json:"caller,omitempty"`  // the name that a visible signature shows for the one who asks
+	Caller    string         `json:"caller,omitempty"`  // the name that a visible signature shows for the requester
 }
 
 // KeyList is the response to GET /api/v1/sign/keys.
@@ -60,12 +60,12 @@ type CheckRequest struct {
 	File      release.File   `json:"file"`
 }
 
-// Verdict is what a dry run returns.
+// Verdict is the result of a dry run.
 type Verdict struct {
 	Approval bool `json:"approval"` // officers would have to approve it
 }
 
-// Signature is a signature with its ledger receipt.
+// Signature is a signature with its audit log receipt.
 type Signature struct {
 	ID          string      `json:"id"`        // of the request
 	Signature   []byte      `json:"signature"` // as the format needs it: CMS in DER, an OpenPGP packet, or the plain signature
@@ -78,16 +78,16 @@ type Signature struct {
 // AwaitsBuilder is the [Pending].WaitsFor of a file that no second builder has sent yet. It has no ID: the request is repeated.
 const AwaitsBuilder = "builder"
 
-// Pending is a request for a signature, or for those of a release, that others decide on.
+// Pending is a request for a signature, or for the signatures of a release, that others decide on.
 type Pending struct {
 	ID        string     `json:"id"`
 	State     string     `json:"state"` // an admin.State
 	Expires   time.Time  `json:"expires"`
 	Reason    string     `json:"reason,omitempty"`    // why there is none
 	Signature *Signature `json:"signature,omitempty"` // once available
-	Release   bool       `json:"release,omitzero"`    // it is for a list of files, whose signatures are collected one by one
+	Release   bool       `json:"release,omitzero"`    // the request is for a list of files, whose signatures are collected one by one
 	WaitsFor  string     `json:"waits_for,omitempty"`
-	Obsolete  string     `json:"obsolete,omitempty"` // why it can no longer work, though it is pending
+	Obsolete  string     `json:"obsolete,omitempty"` // why the request can no longer work, though it is pending
 }
 
 // DigestRequest is the body of POST /api/v1/sign/digest and POST /api/v1/sign/timestamp.
@@ -130,7 +130,7 @@ type Timestamp struct {
 
 // Summary is a signature in a list.
 type Summary struct {
-	Entry       uint64    `json:"entry"` // of the ledger
+	Entry       uint64    `json:"entry"` // the entry of the audit log
 	Key         string    `json:"key"`
 	Format      string    `json:"format"`
 	SHA256      string    `json:"sha256"` // of the file

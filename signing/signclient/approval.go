@@ -130,7 +130,7 @@ func (s *session) asksForRelease() bool {
 
 // obtainRelease has the files approved, and returns the ID of that request.
 func (s *session) obtainRelease(ctx context.Context, files []*outcome) (string, error) {
-	// Each stage has a request of its own. That of --request is for the stage that has made it, or else for the first.
+	// Each stage has a request of its own. The request given by --request is for the stage that has made it, or else for the first.
 	p := &pending{}
 	madeAt := slices.Index(s.journal.requests[:], s.options.request)
 	if madeAt < 0 || madeAt == s.stage {
@@ -158,8 +158,8 @@ func (s *session) obtainRelease(ctx context.Context, files []*outcome) (string, 
 	return p.ID, s.awaitApproval(ctx, p)
 }
 
-// askForRelease makes the request for a list of files, or finds the one that a run has made before it was cut off. It returns nil if
-// no file has anything to sign.
+// askForRelease makes the request for a list of files, or finds the request that a run has made before it was cut off. It returns nil if no
+// file has anything to sign.
 func (s *session) askForRelease(ctx context.Context, files []*outcome) (*pending, error) {
 	s.forEach(ctx, "Reading", files, s.describeForRelease)
 	if err := ctx.Err(); err != nil {
@@ -288,7 +288,7 @@ func (s *session) reportPending(p *pending, deciders string) error {
 	waits := exit.Errorf(exit.Pending, "%s waits for %s; once they have approved it, run the same command with --request %s",
 		visible(p.ID), deciders, visible(again))
 
-	// A later stage has the summary of the earlier ones there.
+	// A later stage has the summary of the earlier stages there.
 	if !s.options.asJSON || !p.Release || s.stage > 0 {
 		return waits
 	}

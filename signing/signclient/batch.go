@@ -30,7 +30,7 @@ func (o *outcome) awaitsBuilder() (*awaitsBuilder, bool) { return errors.AsType[
 // concurrentFiles is how many files are in progress at a time. It is enough to let the server commit their entries together.
 const concurrentFiles = 12
 
-// maxServerErrors ends a run whose server is away or refuses everything.
+// maxServerErrors ends a run whose server is unavailable or refuses everything.
 const maxServerErrors = 10
 
 // runMany signs files and folders, and prints a summary.
@@ -68,7 +68,7 @@ func (s *session) runMany(ctx context.Context) error {
 		}
 	}
 
-	// A run that has done nothing yet, such as one that waits for approval, has only its error to say.
+	// A run that has done nothing yet, such as a run that waits for approval, has only its error to say.
 	if err != nil && !slices.ContainsFunc(files, func(f *outcome) bool { return f.signed }) {
 		return err
 	}

@@ -12,14 +12,14 @@ import (
 	"chancery/internal/safefile"
 )
 
-// The files of a Debian upload list each other's checksums, which a signature changes: the .buildinfo those of the .dsc, and the
-// .changes those of both. So they are signed in this order, and each is brought up to date first, as debsign does.
+// The files of a Debian upload list each other's checksums, which a signature changes: the .buildinfo lists the checksums of the .dsc, and
+// the .changes lists the checksums of both. So they are signed in this order, and each is brought up to date first, as debsign does.
 
 func hasExtension(path string, extensions ...string) bool {
 	return slices.Contains(extensions, strings.ToLower(filepath.Ext(path)))
 }
 
-// stageOf returns how many stages come before that of a file.
+// stageOf returns how many stages come before the stage of a file.
 func stageOf(path string) int {
 	return 1 + slices.Index([]string{".buildinfo", ".changes"}, strings.ToLower(filepath.Ext(path)))
 }
@@ -27,7 +27,7 @@ func stageOf(path string) int {
 // stageCount is how many stages a run can have.
 const stageCount = 3
 
-// stagesOf groups the files so that each stage depends only on earlier ones. Detached signatures change no file.
+// stagesOf groups the files so that each stage depends only on earlier stages. Detached signatures change no file.
 func (s *session) stagesOf(files []*outcome) (stages [stageCount][]*outcome) {
 	for _, f := range files {
 		n := 0

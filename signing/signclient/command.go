@@ -17,7 +17,7 @@ import (
 // options are the arguments and flags of the sign command.
 type options struct {
 	paths []string
-	many  bool // it may be more than one signature, so a summary is printed, and --out is a folder
+	many  bool // there may be more than one signature, so a summary is printed, and --out is a folder
 
 	key, format, reason string
 	fields              map[string]string
@@ -129,7 +129,7 @@ func (w *options) setLevel(text string) (err error) {
 	return nil
 }
 
-// setRequest reads --request. The request's time is that of the signature, because some formats have it in what is signed.
+// setRequest reads --request. The request's time is the time of the signature, because some formats have it in what is signed.
 func (w *options) setRequest(text string) error {
 	w.at = time.Now().UTC().Truncate(time.Second)
 	if text == "" {

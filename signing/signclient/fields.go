@@ -48,5 +48,5 @@ func (f fieldFlag) String() string {
 	return "[" + strings.Join(pairs, ",") + "]"
 }
 
-// Type is that of pflag's own flag of pairs.
+// Type returns the same type as pflag's own flag of pairs.
 func (fieldFlag) Type() string { return "stringToString" }

@@ -65,7 +65,7 @@ func (s *session) findFiles() (jobs []job, passedOver int, err error) {
 
 // addFolder follows no link, because one may lead out of the release.
 func (f *finder) addFolder(folder string) error {
-	out, _ := os.Stat(f.options.out) // it need not exist
+	out, _ := os.Stat(f.options.out) // the output need not exist
 
 	return fs.WalkDir(os.DirFS(folder), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -174,7 +174,7 @@ func removeLeftovers(jobs []job) {
 	}
 
 	for folder := range folders {
-		entries, _ := os.ReadDir(folder) // one that cannot be read fails when its files are signed
+		entries, _ := os.ReadDir(folder) // a folder that cannot be read fails when its files are signed
 		for _, entry := range entries {
 			match := leftover.FindStringSubmatch(entry.Name())
 			if match == nil {

@@ -33,7 +33,7 @@ func open(path string) (*os.File, error) {
 // detachedFormats lists the detached formats that any file can be signed in, without a change to it.
 var detachedFormats = []string{"cms", "openpgp"}
 
-// chooseFormat finds the format: the one that the user names, or the file's own if the key signs that, or a detached one.
+// chooseFormat finds the format: the format that the user names, or the file's own format if the key signs that, or a detached format.
 func chooseFormat(f *os.File, k *key, w options) (formats.Format, error) {
 	if w.format != "auto" {
 		if of := registry.ByName(w.format); of != nil {
@@ -62,8 +62,8 @@ func chooseFormat(f *os.File, k *key, w options) (formats.Format, error) {
 	return nil, fmt.Errorf("%s has the format %s; key %s signs %v", w.path, of.Name(), w.key, k.Formats)
 }
 
-// checkOutputName refuses to write a detached signature where a signed file is expected: programs that publish what --out names
-// would publish that in place of the file.
+// checkOutputName refuses to write a detached signature where a signed file is expected: programs that publish what --out names would
+// publish the signature in place of the file.
 func checkOutputName(p formats.Prepared, format formats.Format, w options) error {
 	usual, alone := p.Detached()
 	if !alone || w.out == "" {

@@ -70,7 +70,7 @@ func (s *session) openJournal(keep bool) {
 // commandIdentity names what a command does, whenever it is run and whether or not it waits.
 func (s *session) commandIdentity() string {
 	w := s.options
-	folder, _ := os.Getwd() // without it, the paths alone count
+	folder, _ := os.Getwd() // without the folder, the paths alone count
 	recipe := s.recipe.Identity()
 
 	command := fmt.Sprintf("%q %q %q %q %q %q %q %x", folder, w.paths, w.key, s.key.SPKI, w.format, w.out, w.level, recipe)
@@ -195,7 +195,7 @@ func (j *journal) noteRequest(stage int, id string) {
 	_ = j.append(journalLine{Request: id, Stage: stage})
 }
 
-// noteSigned records a signed file before it takes its place. A resumed run believes that only if it finds this content there.
+// noteSigned records a signed file before it takes its place. A resumed run trusts that only if it finds this content there.
 func (j *journal) noteSigned(path string, signed *os.File, r result) error {
 	if j.log == nil {
 		return nil
@@ -244,6 +244,6 @@ func (j *journal) close() {
 func (j *journal) finish() {
 	if j.log != nil {
 		j.close()
-		_ = os.Remove(j.log.File().Name()) // one that stays would only spare a later run its work
+		_ = os.Remove(j.log.File().Name()) // a journal that stays would only spare a later run its work
 	}
 }

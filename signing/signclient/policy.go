@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// policy is what officers have decided about a key (web/openapi.yaml, SigningPolicy).
+// policy holds what officers have decided about a key (web/openapi.yaml, SigningPolicy).
 type policy struct {
 	Hashes     []string            `json:"hashes"`
 	Requesters []string            `json:"requesters"`

@@ -23,7 +23,7 @@ type crlCache struct {
 	statuses map[string]certificateStatus // by the DER of a certificate and its issuer
 }
 
-// fetchedCRL is what a URL gave. The signature is not checked yet.
+// fetchedCRL is a CRL that was fetched from a URL. The signature is not checked yet.
 type fetchedCRL struct {
 	list *x509.RevocationList
 	err  error

@@ -33,7 +33,7 @@ type Server interface {
 // maxAnswer bounds an answer of the server, in bytes.
 const maxAnswer = 16 << 20
 
-// callAPI sends v as JSON, if there is one, and reads the answer into out.
+// callAPI sends v as JSON, if v is given, and reads the answer into out.
 func callAPI(ctx context.Context, s Server, op api.Operation, id string, v, out any) (status int, err error) {
 	var body []byte
 	if v != nil {

@@ -40,15 +40,15 @@ type job struct {
 	out  string // as --out has it for one file; "": the format decides
 }
 
-// result is what sign prints about a file with --json.
+// result is the output that sign prints about a file with --json.
 type result struct {
-	File        string    `json:"file"` // that was written
+	File        string    `json:"file"` // the file that was written
 	Format      string    `json:"format"`
 	Key         string    `json:"key"`
 	Request     string    `json:"request"`
 	SignedAt    time.Time `json:"signed_at"`
 	Timestamped bool      `json:"timestamped"`
-	Entry       uint64    `json:"entry"` // of the ledger
+	Entry       uint64    `json:"entry"` // the entry of the audit log
 	ProofURL    string    `json:"proof_url"`
 	Inside      []result  `json:"inside,omitempty"` // the signed files of a package
 }

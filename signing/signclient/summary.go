@@ -13,13 +13,13 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// summary is what sign prints about many files with --json.
+// summary is the output that sign prints about many files with --json.
 type summary struct {
 	Key      string       `json:"key"`
 	Request  string       `json:"request,omitempty"` // the approval, if the key needs one; a Debian upload has several
 	DryRun   bool         `json:"dry_run,omitempty"`
 	Signed   int          `json:"signed"`
-	Resumed  int          `json:"resumed"` // of those, by a run that was cut off
+	Resumed  int          `json:"resumed"` // of those files, the number signed by a run that was cut off
 	Inside   int          `json:"signed_inside"`
 	Failed   int          `json:"failed"`
 	NotTried int          `json:"not_tried"`

@@ -25,8 +25,8 @@ type verifyOptions struct {
 	offline, asJSON                           bool
 }
 
-// VerifyCommand is `verify FILE|FOLDER…`, which needs no server. roots names the file of trusted roots that is used without --trust;
-// "": those of the system.
+// VerifyCommand is `verify FILE|FOLDER…`, which needs no server. roots names the file of trusted roots that is used without --trust; "":
+// the roots of the system.
 func VerifyCommand(roots func() (string, error)) *cobra.Command {
 	var v verifyOptions
 	c := &cobra.Command{

@@ -31,7 +31,7 @@ type verifySummary struct {
 	Files      []verifiedFile `json:"files"`
 }
 
-// verifiedFile is the report on one of them.
+// verifiedFile is the report on one file.
 type verifiedFile struct {
 	File       string          `json:"file"`
 	Valid      bool            `json:"valid"`

@@ -82,7 +82,7 @@ func (t *target) write(ctx context.Context, out string, level pdf.Level, standar
 	}
 
 	beside := out
-	if out == stdout { // it gets only what has been read back and verified
+	if out == stdout { // standard output gets only what has been read back and verified
 		beside = filepath.Join(os.TempDir(), "chancery-sign")
 	}
 
@@ -97,7 +97,7 @@ func (t *target) write(ctx context.Context, out string, level pdf.Level, standar
 
 	defer func() {
 		for _, f := range open[1:] {
-			_, _ = f.Close(), os.Remove(f.Name()) // both fail for the one that was committed
+			_, _ = f.Close(), os.Remove(f.Name()) // both fail for the file that was committed
 		}
 	}()
 
@@ -134,7 +134,7 @@ func (t *target) write(ctx context.Context, out string, level pdf.Level, standar
 		return err
 	}
 
-	// Root often signs the files of another user, as in a build container. Other users may not give a file away, so they keep it.
+	// Root often signs the files of another user, as in a build container. Other users may not change a file's owner, so they keep it.
 	if replaced, err := os.Stat(out); err == nil {
 		_ = safefile.CopyOwner(f, replaced)
 	}
@@ -190,7 +190,7 @@ func hasStamp(frame formats.Frame, value []byte) error {
 	return nil
 }
 
-// verifyWritten reads a signed file as a verifier does, before it replaces the one that it was made from.
+// verifyWritten reads a signed file as a verifier does, before it replaces the file that it was made from.
 func (t *target) verifyWritten(written *os.File, alone bool) error {
 	if alone {
 		return nil
