@@ -9,7 +9,7 @@ import (
 	"chancery/internal/period"
 )
 
-// allowances derives the ceiling of each SSH CA, with one allowance for each role.
+// allowances derives the signing limit of each SSH CA, with one allowance for each role.
 func allowances(stock feature.Stock) ceiling.Needs {
 	needs := ceiling.Needs{}
 	for _, c := range CAsOf(stock.Policies, stock.Dev) {

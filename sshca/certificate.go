@@ -38,7 +38,7 @@ func ParseSerial(text string) (Serial, error) {
 	return Serial(n), nil
 }
 
-// Certificate is one that this CA issued.
+// Certificate is an SSH certificate that this CA issued.
 type Certificate struct {
 	*ssh.Certificate
 	CA, Role  string
@@ -60,7 +60,8 @@ func TypeOf(cert *ssh.Certificate) Type {
 	return User
 }
 
-// Validity returns when a certificate begins and ends. One of another CA can be valid forever, which here is until the year 9999.
+// Validity returns when a certificate becomes valid and when it expires. A certificate of another CA can be valid forever, which here is
+// until the year 9999.
 func Validity(cert *ssh.Certificate) (from, until time.Time) {
 	const last = 253402300799
 	return time.Unix(int64(min(cert.ValidAfter, last)), 0).UTC(), time.Unix(int64(min(cert.ValidBefore, last)), 0).UTC()
@@ -92,7 +93,7 @@ func (c Certificate) State(now time.Time) string {
 	return Good
 }
 
-// Resource returns what a role of Chancery must cover to see or revoke it.
+// Resource returns what a role of Chancery must cover to see or revoke the certificate.
 func (c Certificate) Resource() rbac.Resource {
 	return rbac.Resource{Issuer: c.Issuer, Profile: c.Role}
 }
@@ -125,7 +126,7 @@ func (r Revocation) Shown() *sshapi.Revocation {
 // a clock that is wrong by that much drops nothing that matters.
 const KeptAfterEnd = 400 * 24 * time.Hour
 
-// PutCertificate commits with the signature, and removes those that ended more than [KeptAfterEnd] ago.
+// PutCertificate commits with the signature, and removes certificates that expired more than [KeptAfterEnd] ago.
 type PutCertificate struct{ Certificate }
 
 // Projection marks the type as audit.Projection; dbstore applies it.
@@ -137,7 +138,7 @@ type Query struct {
 	Type       Type
 	EndsAfter  time.Time
 	EndsBefore time.Time // and no later certificate of a host has the same principals
-	OverdueAt  time.Time // likewise, and it is one that should be renewed; see [Certificate.OverdueAt]
+	OverdueAt  time.Time // likewise, and the certificate should be renewed; see [Certificate.OverdueAt]
 	Serials    []Serial
 	Before     uint64 // an entry
 	Limit      int
@@ -153,7 +154,7 @@ type Storage interface {
 	Find(ctx context.Context, q Query) ([]Certificate, error)
 }
 
-// List returns a page of certificates, without those that a principal may not see. next is [Query.Before] of the next page, or 0.
+// List returns a page of certificates, without certificates that a principal may not see. next is [Query.Before] of the next page, or 0.
 func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list []Certificate, next uint64, err error) {
 	var everything bool
 	if q.Within, everything = by.Reach(rbac.ReadCertificates); q.Within == nil && !everything {
@@ -229,8 +230,8 @@ func (s *Service) Get(ctx context.Context, by admin.Principal, needs rbac.Permis
 	return list[0], nil
 }
 
-// OverdueAt returns when a host should long have renewed, which it does halfway: in the last quarter of the certificate's life, and
-// within 30 days of its end. It is the end for users, and for hosts that come and go within a day.
+// OverdueAt returns when a host should long have renewed, which it does halfway: in the last quarter of the certificate's lifetime, and
+// within 30 days of its expiry. It is the expiry for users, and for hosts that come and go within a day.
 func (c Certificate) OverdueAt() time.Time {
 	from, until := Validity(c.Certificate)
 	life := until.Sub(from) - backdate

@@ -17,7 +17,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Use is that of the request for an SSH CA with its keys.
+// Use identifies the request for an SSH CA with its keys.
 const Use connect.Use = "ssh"
 
 func offer() connect.Offer {
@@ -120,7 +120,7 @@ func keyToGenerate(p connect.Parameters, name string) (admin.KeyParameters, erro
 	return key, nil
 }
 
-// Outline is an SSH CA as a form or flags give it: people log in under their own names, and hosts are invited.
+// Outline is an SSH CA as a form or flags give it: users log in under their own names, and hosts are invited.
 type Outline struct {
 	Users  []string // lists of requesters
 	Domain string   // see [Role]

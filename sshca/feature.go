@@ -22,7 +22,7 @@ func Feature() feature.Declaration {
 	}
 }
 
-// Stored returns what the feature does with its rows.
+// Stored returns the feature's operations on its database rows.
 func Stored(certificates Storage, revocations *Revocations) feature.Stored {
 	s := stored{certificates, revocations}
 	return feature.Stored{
@@ -34,7 +34,7 @@ func Stored(certificates Storage, revocations *Revocations) feature.Stored {
 	}
 }
 
-// Running returns what the feature does in a server.
+// Running returns the feature's behaviour in a running server.
 func (s *Service) Running() feature.Running {
 	return feature.Running{
 		Name:     feature.SSH,
@@ -45,7 +45,7 @@ func (s *Service) Running() feature.Running {
 	}
 }
 
-// AnyKey reports whether one of the keys, in any state, is that of an SSH CA.
+// AnyKey reports whether one of the keys, in any state, belongs to an SSH CA.
 func AnyKey(keys []hsmstore.KeyInfo) bool {
 	return slices.ContainsFunc(keys, func(k hsmstore.KeyInfo) bool { return k.Purpose == User.Purpose() || k.Purpose == Host.Purpose() })
 }

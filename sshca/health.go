@@ -49,7 +49,7 @@ func (s *Service) gatherHealth(ctx context.Context, _ *checkup.Setup) (checkup.F
 	}
 	var hosts overdueHosts
 	for _, c := range overdue {
-		// Retiring a CA ends its hosts on purpose.
+		// Retiring a CA cuts off its hosts on purpose.
 		if !slices.ContainsFunc(all, func(inForce *CA) bool { return inForce.Name == c.CA }) {
 			continue
 		}
@@ -62,17 +62,17 @@ func (s *Service) gatherHealth(ctx context.Context, _ *checkup.Setup) (checkup.F
 	return checkup.Facts{Routes: routes, Judge: hosts.judge}, nil
 }
 
-// overdueHost is one that should have renewed its certificate.
+// overdueHost is a host that should have renewed its certificate.
 type overdueHost struct {
 	name string
 	ends time.Time
 }
 
-// overdueHosts are sorted by their ends.
+// overdueHosts are sorted by expiry.
 type overdueHosts []overdueHost
 
-// judge makes one finding of them all, as one cause often stops many. A host whose certificate has expired stays in it until it has
-// enrolled again or is revoked.
+// judge makes one finding for all overdue hosts, as one cause often stops many. A host whose certificate has expired stays in the finding
+// until it has enrolled again or is revoked.
 func (hosts overdueHosts) judge(now *checkup.Present) (v checkup.Verdict) {
 	if len(hosts) == 0 {
 		return v

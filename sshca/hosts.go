@@ -49,7 +49,7 @@ func (s *Service) hostRole(ctx context.Context, text string) (*Role, error) {
 	return nil, refusal.New(refusal.Denied, "", "the SSH CA or role of this host is no longer in force; enrol it with a new invitation")
 }
 
-// InvitationResource returns what a role of Chancery must cover for the invitations of a provisioner. If that is gone, only an
+// InvitationResource returns what a role of Chancery must cover for the invitations of a provisioner. If the provisioner is gone, only an
 // unlimited role does.
 func (s *Service) InvitationResource(ctx context.Context, provisioner string) rbac.Resource {
 	r, err := s.hostRole(ctx, provisioner)

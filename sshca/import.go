@@ -15,10 +15,11 @@ import (
 	"chancery/sshca/krl"
 )
 
-// After a restore, the lists on the hosts may be the only record of the last revocations. This file takes them back.
+// After a restore, the lists on the hosts may be the only record of the last revocations. This file imports them again.
 
 // Missing returns the revocations of a list that are not recorded, without their At, By and Reason. A list does not say when its
-// certificates end, so these never expire. Errors: *refusal.Error for an entry that cannot be recorded, and those of the ledger.
+// certificates expire, so these revocations never expire. Errors: *refusal.Error for an entry that cannot be recorded, and errors from the
+// audit log.
 func (v *Revocations) Missing(ctx context.Context, list *krl.List) ([]Revocation, error) {
 	if err := v.read(ctx); err != nil {
 		return nil, err
@@ -53,7 +54,7 @@ func (v *Revocations) Missing(ctx context.Context, list *krl.List) ([]Revocation
 	return missing, nil
 }
 
-// maxKeyID is what a text field of the ledger holds, in bytes.
+// maxKeyID is how much a text field of the audit log holds, in bytes.
 const maxKeyID = 1024
 
 func revocationOf(e krl.Entry) (Revocation, error) {
@@ -86,7 +87,8 @@ func CheckImportable(list *krl.List) error {
 	return nil
 }
 
-// spkiOfWire converts a public key from SSH's format. It refuses a key that would not be written back the same, as that of a FIDO token.
+// spkiOfWire converts a public key from SSH's format. It refuses a key that would not be written back the same, such as the key of a FIDO
+// token.
 func spkiOfWire(wire []byte) (spki []byte, ok bool) {
 	key, _ := ssh.ParsePublicKey(wire) // nil is of no type
 	plain, ok := key.(ssh.CryptoPublicKey)
@@ -102,7 +104,7 @@ func spkiOfWire(wire []byte) (spki []byte, ok bool) {
 	return spki, err == nil && slices.Equal(again.Marshal(), wire)
 }
 
-// AddAll records the result of [Revocations.Missing], and returns those that it has recorded.
+// AddAll records the result of [Revocations.Missing], and returns the revocations that it has recorded.
 func (v *Revocations) AddAll(ctx context.Context, missing []Revocation, now time.Time, by, reason string) ([]Revocation, error) {
 	for i := range missing {
 		r := &missing[i]
@@ -119,8 +121,8 @@ func (v *Revocations) AddAll(ctx context.Context, missing []Revocation, now time
 // maxImported bounds the entries that one request writes.
 const maxImported = 1000
 
-// Import revokes what a host's list has and this CA lacks, and returns that. Nobody signs a list, so it takes the same role, and has
-// the same limits, as revoking a key by hand.
+// Import revokes what a host's list has and this CA lacks, and returns those revocations. Nobody signs a list, so it takes the same role,
+// and has the same limits, as revoking a key by hand.
 func (s *Service) Import(ctx context.Context, by admin.Principal, list *krl.List, reason string) ([]Revocation, error) {
 	if err := mayRevokeAnything(by); err != nil {
 		return nil, err
@@ -134,7 +136,7 @@ func (s *Service) Import(ctx context.Context, by admin.Principal, list *krl.List
 		return nil, err
 	}
 
-	// A range of a few bytes could otherwise fill the ledger.
+	// A range of a few bytes could otherwise fill the audit log.
 	if len(missing) > maxImported {
 		return nil, refusal.New(refusal.Invalid, "krl", "the list has %d new revocations; send at most %d at once",
 			len(missing), maxImported)

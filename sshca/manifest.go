@@ -27,7 +27,7 @@ func (m manifestRevocations) Len() int { return len(m) }
 // Check implements [feature.ManifestItems]. Each revocation is checked when it is restored.
 func (m manifestRevocations) Check() error { return nil }
 
-// Restore records the predecessor's revocations again. It refuses one that no KRL could list, which would stop all later lists.
+// Restore records the predecessor's revocations again. It refuses a revocation that no KRL could list, which would stop all later lists.
 func (m manifestRevocations) Restore(ctx context.Context, to feature.Restoration) error {
 	for _, r := range m {
 		if err := r.addTo(new(krl.List)); err != nil {

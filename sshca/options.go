@@ -16,11 +16,11 @@ import (
 	"chancery/internal/refusal"
 )
 
-// The extensions and critical options of a role are written as ssh-keygen -O takes them: NAME, or NAME=VALUE. Those of OpenSSH have
-// no value, and sshd refuses a certificate that gives them one (auth-options.c). Those of others are named NAME@DOMAIN, such as the
-// extension login@github.com, by which GitHub finds the account.
+// The extensions and critical options of a role are written as ssh-keygen -O takes them: NAME, or NAME=VALUE. OpenSSH's extensions have no
+// value, and sshd refuses a certificate that gives them a value (auth-options.c). Other vendors' extensions are named NAME@DOMAIN, such as
+// the extension login@github.com, by which GitHub finds the account.
 var (
-	// usualExtensions are those that ssh-keygen gives.
+	// usualExtensions are the extensions that ssh-keygen gives.
 	usualExtensions   = slices.Sorted(maps.Keys(sshutil.DefaultExtensions(sshutil.UserCert)))
 	opensshExtensions = append(slices.Clone(usualExtensions), "no-touch-required")
 	opensshCritical   = []string{verifyRequired} // the other two are members of a role
@@ -141,8 +141,8 @@ func (r *Role) HasExtension(asked string) bool {
 	return slices.ContainsFunc(r.Extensions, func(own string) bool { return optionName(own) == optionName(asked) })
 }
 
-// permissions returns the extensions and critical options that an order gets. The order can leave extensions out, and can repeat the
-// role's values, but never chooses one: a server takes it as the CA's word on who this is.
+// permissions returns the extensions and critical options that an order gets. The order can leave extensions out, and can repeat the role's
+// values, but never chooses a value: a server takes it as the CA's word on who this is.
 func (r *Role) permissions(o Order, values map[string]string) (none ssh.Permissions, err error) {
 	wanted := slices.DeleteFunc(slices.Clone(r.Extensions), func(own string) bool {
 		isAsked := slices.ContainsFunc(o.Extensions, func(asked string) bool { return optionName(asked) == optionName(own) })
@@ -174,8 +174,8 @@ func (r *Role) permissions(o Order, values map[string]string) (none ssh.Permissi
 	return p, nil
 }
 
-// fillOptions puts the requester's values into options. One without such a value is refused, since leaving the option out could
-// lift a limit.
+// fillOptions puts the requester's values into options. An option for which there is no such value is refused, since leaving the option out
+// could lift a limit.
 func (r *Role) fillOptions(options []string, values map[string]string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, option := range options {

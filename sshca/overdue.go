@@ -12,12 +12,12 @@ import (
 // were renewed, so it reads each of them only once, and remembers the few that were not.
 type overdueWatch struct {
 	mu       sync.Mutex
-	readTo   time.Time // the certificates that had ended by then have been read; zero: none
-	suspects []Serial  // those of them that were neither renewed nor revoked at the last look
+	readTo   time.Time // the certificates that had expired by then have been read; zero: none
+	suspects []Serial  // the expired certificates that were neither renewed nor revoked at the last check
 }
 
 const (
-	// readAtOnce is the span of ends in one query. A search that runs out of time continues after the last such span.
+	// readAtOnce is the span of expiry times in one query. A search that runs out of time continues after the last such span.
 	readAtOnce = 30 * 24 * time.Hour
 
 	serialsAtOnce = 500
@@ -38,7 +38,7 @@ func (s *Service) Overdue(ctx context.Context) ([]Certificate, error) {
 		return slices.DeleteFunc(list, func(c Certificate) bool { return c.Revoked != nil }), err
 	}
 
-	// After the clock was set back, what seemed to have ended is valid again.
+	// After the clock was set back, certificates that seemed to have expired are valid again.
 	if w.readTo.IsZero() || w.readTo.After(now) {
 		w.readTo = now.Add(-KeptAfterEnd)
 		w.suspects = nil

@@ -1,8 +1,8 @@
 // Package sshca issues and revokes OpenSSH certificates.
 //
-// Officers put a [CA] into force. It has a key for users and one for hosts, each with roles that say who gets which principals.
-// People and programs ask as themselves ([Service.Sign]). A host spends an invitation once, and then renews with its own key.
-// Renewal needs only the old certificate, and [Revocations] only the ledger, so both outlast the loss of the database.
+// Officers put a [CA] into force. It has a key for users and one for hosts, each with roles that say who gets which principals. Users and
+// programs ask as themselves ([Service.Sign]). A host spends an invitation once, and then renews with its own key. Renewal needs only the
+// old certificate, and [Revocations] only the audit log, so both outlast the loss of the database.
 package sshca
 
 import (
@@ -51,7 +51,7 @@ const (
 	Host Type = "host"
 )
 
-// Purpose returns that of the keys which sign certificates of the type.
+// Purpose returns the purpose of the keys which sign certificates of the type.
 func (t Type) Purpose() audit.Purpose {
 	if t == Host {
 		return audit.PurposeSSHHost
@@ -62,7 +62,7 @@ func (t Type) Purpose() audit.Purpose {
 // CA is an SSH certificate authority, with one signing key for users and another for hosts.
 type CA struct {
 	Name   string `json:"-"`
-	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
+	Entry  uint64 `json:"-"` // the entry that put the CA into force; 0: the CA is built in
 	Broken error  `json:"-"` // this node cannot read it, so it signs nothing
 
 	// Users holds the key and the roles for user certificates.
@@ -255,7 +255,7 @@ func (r *Role) checkRequesters() error {
 	if len(r.Requesters) == 0 && r.Signer.Type == User {
 		return errors.New("requesters is empty; name who may ask, like officer:*, group:staff or machine:deploy/*")
 	}
-	// Officers read a role's limits after a semicolon, so one in a requester could pass for a limit.
+	// Officers read a role's limits after a semicolon, so a semicolon in a requester could pass for a limit.
 	if slices.ContainsFunc(r.Requesters, func(pattern string) bool { return strings.Contains(pattern, ";") }) {
 		return errors.New("requesters cannot contain a semicolon")
 	}
@@ -305,7 +305,7 @@ func (r *Role) checkLifetimes() error {
 	return nil
 }
 
-// devCA is what a development CA has, until officers define one of that name.
+// devCA is the SSH CA of a development CA, until officers define an SSH CA of that name.
 const devCA = `{"users": {"roles": {"default": {"requesters": ["*"], "principals": ["*", "{user}"], "max_ttl": "1y"}}},
 	"hosts": {"roles": {"default": {"requesters": ["*"], "principals": ["*"], "max_ttl": "1y"}}}}`
 
@@ -352,7 +352,7 @@ func (r *Role) Limits() (all []string) {
 	return all
 }
 
-// Lacks says whom a CA does not serve, which matters if it replaces one that did.
+// Lacks says whom a CA does not serve, which matters if it replaces a CA that did.
 func (c *CA) Lacks() (all []string) {
 	if c.Users == nil {
 		all = append(all, fmt.Sprintf("no user gets a certificate of SSH CA %s, and machines stop trusting those that exist", c.Name))

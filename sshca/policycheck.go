@@ -34,8 +34,8 @@ func policyKind() feature.PolicyKind {
 	}
 }
 
-// checkPolicies refuses an SSH CA that could never sign, and two things at one path of Vault's API. Keys may come later, or with the
-// same vote.
+// checkPolicies refuses an SSH CA that could never sign, and two policies at one path of Vault's API. Keys may come later, or with the same
+// vote.
 func (s *Service) checkPolicies(_ context.Context, r *feature.Review) error {
 	type place struct {
 		path, owner string

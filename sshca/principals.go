@@ -24,7 +24,7 @@ type Caller struct {
 	Address string
 }
 
-// values are what rules can use: {user} of a person, {account} of a service account, and the claims of a pod or job.
+// values returns the values that rules can use: {user} of a person, {account} of a service account, and the claims of a pod or job.
 func (r *Role) values(c Caller) map[string]string {
 	values := map[string]string{}
 	switch c.Kind {
@@ -34,7 +34,7 @@ func (r *Role) values(c Caller) map[string]string {
 		values[userVariable] = c.Name
 	case admin.ByOIDC:
 		user, domain, _ := strings.Cut(c.User, "@")
-		// Two people must not get one name in lower case: the Kelvin sign would be a k.
+		// Two users must not get one name in lower case: the Kelvin sign would be a k.
 		isDistinct := isUserName(c.User) && !strings.ContainsFunc(c.User, sharesLowerCase)
 		inDomain := strings.EqualFold(domain, r.Domain) && len(domain) == len(r.Domain) // EqualFold alone takes ſ for s
 		if isDistinct && inDomain {
@@ -200,7 +200,7 @@ func (r *Role) judge(asked []string, values map[string]string) (names []string, 
 	return names, nil
 }
 
-// rulesFor returns the rules as they apply to one requester, for people.
+// rulesFor returns the rules as they apply to one requester, for users.
 func (r *Role) rulesFor(values map[string]string) string {
 	text := r.hosts.For(values)
 	if r.Signer.Type == User {
@@ -246,7 +246,7 @@ func (s *Signer) HostPatterns() (patterns []string) {
 	return slices.Compact(patterns)
 }
 
-// networkPattern covers a network of IPv4 with the next larger one that ends at a dot, and one of IPv6 with all addresses.
+// networkPattern covers a network of IPv4 with the next larger network that ends at a dot, and a network of IPv6 with all addresses.
 func networkPattern(text string) string {
 	network, err := netip.ParsePrefix(text)
 	if err != nil { // the rule has been read, so it is one address

@@ -29,7 +29,7 @@ func purposes() []feature.Purpose {
 	return []feature.Purpose{users, hosts}
 }
 
-// algorithms are those of RFC 5656, RFC 8332 (rsa-sha2-256) and RFC 8709.
+// algorithms are the algorithms of RFC 5656, RFC 8332 (rsa-sha2-256) and RFC 8709.
 var algorithms = []string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", keyalg.Ed25519}
 
 func checkAlgorithm(t Type, algorithm string) error {

@@ -7,7 +7,7 @@ import (
 	"chancery/feature/fate"
 )
 
-// stored is what a database has of SSH.
+// stored gives access to the database rows of SSH.
 type stored struct {
 	certificates Storage
 	revocations  *Revocations

@@ -20,7 +20,7 @@ import (
 	"chancery/sshca/krl"
 )
 
-// Revocation withdraws one of three things: a certificate, the certificates of an invited host, or a public key.
+// Revocation covers one of three things: a certificate, the certificates of an invited host, or a public key.
 type Revocation struct {
 	Serial Serial    `json:"serial,string,omitzero"`
 	KeyID  string    `json:"key_id,omitzero"` // of a host; see [Role.lineage]
@@ -39,7 +39,7 @@ type PutRevocation struct{}
 // Projection marks the type as audit.Projection; dbstore applies it.
 func (PutRevocation) Projection() {}
 
-// Entry returns the record of a revocation in the ledger. It is appended with [PutRevocation].
+// Entry returns the record of a revocation in the audit log. It is appended with [PutRevocation].
 func (r Revocation) Entry() audit.Entry {
 	var f audit.Fields
 	if r.Serial != 0 {
@@ -86,7 +86,7 @@ func ReadRevocation(l audit.Leaf) (r Revocation, err error) {
 	return r, r.addTo(new(krl.List))
 }
 
-// What says what is revoked, for people.
+// What says what is revoked, for users.
 func (r Revocation) What() string {
 	switch {
 	case r.Key != "":
@@ -131,7 +131,7 @@ func (r Revocation) addTo(list *krl.List) error {
 	return nil
 }
 
-// revoked is what a revocation is found by.
+// revoked is the key by which a revocation is found.
 type revoked struct {
 	serial     Serial
 	ca         string // with a serial, which an earlier CA of an imported key may have counted from 1
@@ -142,14 +142,14 @@ func (r Revocation) index() revoked {
 	if r.Serial == 0 {
 		return revoked{keyID: r.KeyID, key: r.Key}
 	}
-	key, _ := keyOfSPKI(r.CAs[0]) // it has been read before
+	key, _ := keyOfSPKI(r.CAs[0]) // the SPKI has been read before
 	return revoked{serial: r.Serial, ca: ssh.FingerprintSHA256(key)}
 }
 
 // Events reads the entries of all revocations below an index, newest first. Other events may be among them.
 type Events func(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error)
 
-// Revocations are those of all SSH CAs, also of retired ones. Their entries are read at the first use, and the ledger is
+// Revocations are the revocations of all SSH CAs, also of retired CAs. Their entries are read at the first use, and the audit log is
 // followed from then on.
 type Revocations struct {
 	ledger  *audit.Ledger
@@ -161,16 +161,16 @@ type Revocations struct {
 	doubts uint64 // how often unread was raised
 	known  map[revoked]Revocation
 	list   []byte    // the KRL of known, or nil
-	listed time.Time // when it was made
-	ever   []byte    // the same with those that have expired, or nil
+	listed time.Time // when the list was made
+	ever   []byte    // the same list with the revocations that have expired, or nil
 }
 
-// RevocationsIn only reads, from a ledger that does not grow.
+// RevocationsIn only reads, from an audit log that does not grow.
 func RevocationsIn(events Events) *Revocations {
 	return &Revocations{events: events, reading: semaphore.NewWeighted(1), unread: math.MaxInt64, known: map[revoked]Revocation{}}
 }
 
-// NewRevocations follows a ledger.
+// NewRevocations follows an audit log.
 func NewRevocations(ledger *audit.Ledger, events Events) *Revocations {
 	v := RevocationsIn(events)
 	v.ledger = ledger
@@ -267,7 +267,7 @@ func (v *Revocations) Add(ctx context.Context, r Revocation) error {
 	}
 	entry, err := v.ledger.Append(ctx, r.Entry(), PutRevocation{})
 	if err != nil {
-		v.readAgain() // it may be committed all the same
+		v.readAgain() // the entry may be committed all the same
 		return fmt.Errorf("revoking %s: %w", r.What(), err)
 	}
 	return v.note(entry.Leaf)
@@ -297,7 +297,7 @@ func (v *Revocations) first(ctx context.Context, candidates ...revoked) (*Revoca
 	return nil, nil
 }
 
-// All lists those that still matter at a time, oldest first.
+// All lists the revocations that still matter at a time, oldest first.
 func (v *Revocations) All(ctx context.Context, now time.Time) ([]Revocation, error) {
 	if err := v.read(ctx); err != nil {
 		return nil, err
@@ -344,8 +344,8 @@ func (v *Revocations) KRL(ctx context.Context, now time.Time) ([]byte, error) {
 	return v.list, nil
 }
 
-// KRLWithExpired is [Revocations.KRL] with all that were ever recorded. By it a machine tells a revocation that has expired from one
-// that this CA has lost.
+// KRLWithExpired is [Revocations.KRL] with all revocations that were ever recorded. With this list a machine tells a revocation that has
+// expired from a revocation that this CA has lost.
 func (v *Revocations) KRLWithExpired(ctx context.Context) ([]byte, error) {
 	if err := v.read(ctx); err != nil {
 		return nil, err

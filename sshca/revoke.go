@@ -16,7 +16,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// RevokeSerial revokes a certificate of the list. That of an invited host takes all its renewals with it, earlier and later ones.
+// RevokeSerial revokes a certificate of the list. Revoking an invited host's certificate also revokes all its renewals, earlier and later.
 func (s *Service) RevokeSerial(ctx context.Context, by admin.Principal, serial Serial, reason string) (Revocation, error) {
 	c, err := s.Get(ctx, by, rbac.RevokeCertificates, serial)
 	if err != nil {
@@ -56,7 +56,7 @@ func (s *Service) ownKey(fingerprint string) (hsmstore.KeyInfo, bool) {
 	return KeyWith(s.cfg.Keys.Keys(), fingerprint)
 }
 
-// KeyWith returns the one among keys that is of an SSH CA and has a fingerprint.
+// KeyWith returns the key in keys that belongs to an SSH CA and has a fingerprint.
 func KeyWith(keys []hsmstore.KeyInfo, fingerprint string) (hsmstore.KeyInfo, bool) {
 	for _, k := range keys {
 		if !isOfSSH(k) {
@@ -142,7 +142,7 @@ func (s *Service) checkNodesKnowSSH(ctx context.Context) error {
 // maxReason is in bytes: the 400 characters that the console takes, in any script.
 const maxReason = 1600
 
-// revoke records a revocation, or returns the earlier one of the same thing.
+// revoke records a revocation, or returns the earlier revocation of the same object.
 func (s *Service) revoke(ctx context.Context, by string, r Revocation, reason string) (Revocation, error) {
 	earlier, err := s.cfg.Revocations.first(ctx, r.index())
 	if err != nil {
@@ -162,7 +162,7 @@ func (s *Service) revoke(ctx context.Context, by string, r Revocation, reason st
 	return r, s.cfg.Revocations.Add(ctx, r)
 }
 
-// KRL returns the list of all revocations for OpenSSH. A ledger that is closed gives none, so that machines keep theirs.
+// KRL returns the list of all revocations for OpenSSH. An audit log that is closed gives no list, so that machines keep their lists.
 func (s *Service) KRL(ctx context.Context, withExpired bool) ([]byte, error) {
 	if err := s.cfg.Ledger.Broken(); err != nil {
 		return nil, fmt.Errorf("%w: %w", audit.ErrUnavailable, err)

@@ -27,13 +27,13 @@ import (
 	"chancery/sshca/sshapi"
 )
 
-// Cluster has the keys; *hsmstore.Store is one.
+// Cluster has the keys; *hsmstore.Store implements it.
 type Cluster interface {
 	versions.Cluster
 	Keys() []hsmstore.KeyInfo
 }
 
-// Config is what a [Service] works with.
+// Config holds the dependencies of a [Service].
 type Config struct {
 	Keys        Cluster
 	Ledger      *audit.Ledger
@@ -52,7 +52,7 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// Service serves the CAs in force. Errors are *[refusal.Error] for the caller's mistakes, else those of the HSMs and the ledger.
+// Service serves the CAs in force. Errors are *[refusal.Error] for the caller's mistakes, else errors from the HSMs and the audit log.
 type Service struct {
 	cfg      Config
 	current  atomic.Pointer[inForce]
@@ -68,7 +68,7 @@ type inForce struct {
 // New returns a service.
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
-// CAs lists those in force. Callers do not change them.
+// CAs lists the CAs in force. Callers do not change them.
 func (s *Service) CAs(ctx context.Context) ([]*CA, error) {
 	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *Service) CAs(ctx context.Context) ([]*CA, error) {
 	return known.all, nil
 }
 
-// Find returns the CA of a name. "" stands for the default one, or the only one.
+// Find returns the CA of a name. "" stands for the default CA, or the only CA.
 func (s *Service) Find(ctx context.Context, name string) (*CA, error) {
 	all, err := s.CAs(ctx)
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *Signer) CurrentKey(keys versions.Cluster, set *policy.Set, now time.Tim
 	return found.Current, s.CheckKeyPurpose(found.Current.Purpose())
 }
 
-// Check returns the name of the key with which a signer signs now, or of the one whose state stops it. err is any other obstacle.
+// Check returns the name of the key with which a signer signs now, or of the key whose state stops it. err is any other obstacle.
 func (s *Service) Check(ctx context.Context, signer *Signer) (key string, err error) {
 	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
@@ -186,7 +186,7 @@ func (s *Service) Check(ctx context.Context, signer *Signer) (key string, err er
 
 var errCARevoked = refusal.New(refusal.KeyDisabled, "", "the key of the SSH CA is revoked; replace it with chancery key rotate")
 
-// policiesFor returns what is in force, once the built-in CA of development has its key.
+// policiesFor returns the policies in force, once the built-in CA of development has its key.
 func (s *Service) policiesFor(ctx context.Context, signer *Signer) (*policy.Set, error) {
 	if signer.CA.Entry == 0 && s.cfg.Generate != nil {
 		key := admin.KeyParameters{Name: signer.Key, Purpose: signer.Type.Purpose().String(), Algorithm: KeyAlgorithm}
@@ -250,7 +250,7 @@ func (s *Service) Trusted(ctx context.Context, signer *Signer) (keys []ssh.Publi
 // isInUse returns the key of which a key of the cluster is a version, and reports whether that version is to be trusted.
 func isInUse(set *policy.Set, k hsmstore.KeyInfo) (owner string, inUse bool) {
 	owner, version := versions.Owner(set, k.Name, k.Purpose, k.Algorithm)
-	schedule, _ := versions.InForce(set, owner) // one that cannot be read retires nothing
+	schedule, _ := versions.InForce(set, owner) // a schedule that cannot be read retires nothing
 	return owner, version >= schedule.Oldest && (k.State == hsmstore.KeyUsable || k.State == hsmstore.KeyDisabled)
 }
 

@@ -25,15 +25,15 @@ import (
 
 // Order asks for a certificate.
 type Order struct {
-	Role       string // "": the default one, or the only one that fits
+	Role       string // "": the default role, or the only role that fits
 	Key        ssh.PublicKey
 	Principals []string      // none: for users, what the role gives the caller by name
 	Otherwise  string        // the principal if the role gives none by name
 	Lifetime   time.Duration // 0: the role's ttl
 
 	// Each of these is NAME, or NAME=VALUE with the value that the role gives.
-	Extensions      []string // nil: the role's; otherwise those of the role's that are listed
-	CriticalOptions []string // that the role must have; the certificate gets all of the role's
+	Extensions      []string // nil: the role's extensions; otherwise the role's extensions that are listed
+	CriticalOptions []string // options that the role must have; the certificate gets all of the role's options
 }
 
 // Sign certifies a key for a caller whom a role lists. Such a certificate does not renew itself: it would outlast the caller's access.
@@ -89,8 +89,8 @@ func (s *Service) Sign(ctx context.Context, c Caller, signer *Signer, o Order) (
 	})
 }
 
-// choose returns the role of a name with the principals that it gives. Without a name it takes the default one if that fits, or else
-// the only one that does: among several, the choice of a stronger one should be the caller's.
+// choose returns the role of a name with the principals that it gives. Without a name it takes the default role if that fits, or else the
+// only role that does: among several, the choice of a stronger role should be the caller's.
 func (s *Signer) choose(name string, admit func(*Role) error, principals func(*Role) ([]string, error)) (*Role, []string, error) {
 	candidates := s.SortedRoles()
 	if name != "" {
@@ -144,7 +144,7 @@ type entitlement struct {
 // backdate allows for servers whose clocks are behind.
 const backdate = 5 * time.Minute
 
-// issue signs what has been judged, but for the key.
+// issue signs what has been evaluated, but for the key.
 func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (Certificate, error) {
 	if err := s.checkKey(ctx, o.Key); err != nil {
 		return Certificate{}, err
@@ -238,14 +238,14 @@ func (t Type) op() audit.Op {
 	return audit.OpSSHUser
 }
 
-// certificate returns one without its options, CA and signature.
+// certificate returns a certificate without its options, CA and signature.
 func (r *Role) certificate(o Order, keyID string, now time.Time) *ssh.Certificate {
 	random := make([]byte, 40)
 	rand.Read(random)
 
 	cert := &ssh.Certificate{
 		Nonce: random[:32], Key: o.Key, CertType: ssh.HostCert, KeyId: keyID, ValidPrincipals: o.Principals,
-		Serial:      binary.BigEndian.Uint64(random[32:])>>2 | 1<<62, // it fits a BIGINT, and always has 19 digits
+		Serial:      binary.BigEndian.Uint64(random[32:])>>2 | 1<<62, // the serial fits a BIGINT, and always has 19 digits
 		ValidAfter:  uint64(now.Add(-backdate).Unix()),
 		ValidBefore: uint64(now.Add(cmp.Or(o.Lifetime, r.TTL.Std())).Unix()),
 	}
@@ -278,7 +278,7 @@ func (s *Service) checkKey(ctx context.Context, key ssh.PublicKey) error {
 		return refusal.New(refusal.BadPublicKey, field, "a key of the type %s is not certified; create one with ssh-keygen -t ed25519",
 			key.Type())
 	}
-	if len(key.Marshal()) > maxKeySize { // that of a FIDO token has a text of any length
+	if len(key.Marshal()) > maxKeySize { // the key of a FIDO token has a text of any length
 		return refusal.New(refusal.BadPublicKey, field, "the key has more than %d bytes", maxKeySize)
 	}
 

@@ -75,7 +75,7 @@ func (s *Service) RevokeWithKeys(ctx context.Context, keys map[[32]byte]bool, re
 	return revoked, err
 }
 
-// eachValid calls fn for every certificate that has neither ended nor been revoked, newest first.
+// eachValid calls fn for every certificate that has neither expired nor been revoked, newest first.
 func (s *Service) eachValid(ctx context.Context, fn func(Certificate) error) error {
 	q := Query{EndsAfter: s.cfg.Now(), Before: math.MaxInt64, Limit: 1024}
 	for {

@@ -47,7 +47,7 @@ func (s *Service) startAtLine(ctx context.Context, text string) (from tracing.St
 	return tracing.Start{Line: origin.Serial, Names: c.ValidPrincipals, Only: CertificateKind}, true, nil
 }
 
-// findCertificates adds those that are valid.
+// findCertificates adds the certificates that are valid.
 func (s *Service) findCertificates(ctx context.Context, search tracing.Search) error {
 	if !search.CanLeadTo(CertificateKind) {
 		return nil

@@ -42,7 +42,7 @@ func isIgnorable(r rune) bool {
 	return unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
 }
 
-// sharesLowerCase reports whether a capital has the lower case of another one, as the Turkish İ has that of I.
+// sharesLowerCase reports whether a capital has the lower case of another capital, as the Turkish İ has the lower case of I.
 func sharesLowerCase(r rune) bool {
 	lower := unicode.ToLower(r)
 	return r != lower && r != unicode.ToUpper(lower)
@@ -145,7 +145,7 @@ func (r *Role) allowsUser(name string, values map[string]string) bool {
 	return isUserName(name) && given && !denied
 }
 
-// usualPrincipals returns those of a user who names none: what the rules without * give.
+// usualPrincipals returns the principals of a user who names none: what the rules without * give.
 func (r *Role) usualPrincipals(values map[string]string) (names []string) {
 	for _, rule := range r.Principals {
 		if name := filled(rule, values); r.allowsUser(name, values) {

@@ -164,7 +164,7 @@ func readRange(s cryptobyte.String, add func(uint64) error) error {
 		return ErrMalformed
 	}
 
-	// The last one comes apart, as it may be the largest number.
+	// The last serial is handled separately, as it may be the largest number.
 	for serial := first; serial < last; serial++ {
 		if err := add(serial); err != nil {
 			return err

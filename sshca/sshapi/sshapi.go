@@ -1,4 +1,4 @@
-// Package sshapi has what the server and its clients share about SSH certificates. It needs no cgo.
+// Package sshapi holds what the server and its clients share about SSH certificates. It needs no cgo.
 package sshapi
 
 import (
@@ -16,7 +16,7 @@ type SignRequest struct {
 	Principals []string `json:"principals,omitempty"`
 	Otherwise  string   `json:"default_principal,omitzero"` // if principals is empty and the role gives the caller none by name
 	Lifetime   int64    `json:"lifetime,omitzero"`          // seconds
-	Extensions []string `json:"extensions,omitzero"`        // those of the role's that are wanted; nil: all
+	Extensions []string `json:"extensions,omitzero"`        // the role's extensions that are wanted; nil: all
 	CA         string   `json:"ca,omitzero"`
 	Role       string   `json:"role,omitzero"`
 }
@@ -94,7 +94,7 @@ type Revocation struct {
 	Unknown bool `json:"unknown_key,omitzero"`
 }
 
-// WithExpired is the parameter of [DownloadKRL] that adds the revocations of certificates that have long ended.
+// WithExpired is the parameter of [DownloadKRL] that adds the revocations of certificates that have long expired.
 const WithExpired = "expired"
 
 // ImportRequest is the body of [ImportKRL].
@@ -105,7 +105,7 @@ type ImportRequest struct {
 
 // Imported is its answer.
 type Imported struct {
-	Revocations []Revocation `json:"revocations"` // those that were not recorded before
+	Revocations []Revocation `json:"revocations"` // the revocations that were not recorded before
 }
 
 // InvitationRequest is the body of [InviteHost].
