@@ -13,7 +13,7 @@ import (
 	"chancery/feature/tracing"
 )
 
-// Declaration is what a feature says of itself without a server.
+// Declaration describes a feature without a server.
 type Declaration struct {
 	Name Name
 
@@ -21,15 +21,15 @@ type Declaration struct {
 	Profiles []string
 	// PolicyKinds are the kinds of documents with which officers govern it.
 	PolicyKinds []PolicyKind
-	// Purposes are those of the keys that only this feature uses.
+	// Purposes are the purposes of the keys that only this feature uses.
 	Purposes []Purpose
-	// Allowances derives the ceilings of all that it has keys sign, apart from certificates under profiles. It may be nil.
+	// Allowances derives the signing limits of all that it has keys sign, apart from certificates under profiles. It may be nil.
 	Allowances func(Stock) ceiling.Needs
-	// Requests are what it asks officers for, besides policies and keys.
+	// Requests are the requests that the feature makes to officers, besides policies and keys.
 	Requests request.List
-	// Offers are its uses of the request that connects a program.
+	// Offers are the templates for its uses of the request that connects a program.
 	Offers []connect.Offer
-	// Records are its ledger operations and rows, with what becomes of them when the database is lost.
+	// Records are its audit log operations and rows, with what becomes of them when the database is lost.
 	Records []fate.Kind
 	// Manifest is its part of a backup, or nil.
 	Manifest *ManifestMember
@@ -56,14 +56,14 @@ func (l List) WithheldProfiles(on Set) map[string]error {
 	return withheld
 }
 
-// Running is what a feature does in a server.
+// Running is a feature's behaviour in a running server.
 type Running struct {
 	Name Name
 
 	Routes []Route
 	Loops  []Loop
 
-	// Policies judges changes of policies before the vote.
+	// Policies evaluates changes of policies before the vote.
 	Policies Reviewer
 	// Actions carry out the requests of its declaration, by their names.
 	Actions map[string]admin.Action
@@ -82,7 +82,7 @@ type Running struct {
 type Route struct {
 	Prefix  string // with both slashes, such as "/acme/"
 	Handler http.Handler
-	Plain   bool // it is served on the HTTP listener too
+	Plain   bool // the route is served on the HTTP listener too
 }
 
 // Loop is background work. It returns nil when its context is done; an error ends the server.
@@ -91,6 +91,6 @@ type Loop func(ctx context.Context) error
 // Objection is an error in the form of a feature's own protocol, which an administrator can get too.
 type Objection interface {
 	error
-	// Objection returns the words for a person, and whether the request conflicts with the state of things or is wrong in itself.
+	// Objection returns the words for a person, and whether the request conflicts with the current state or is wrong in itself.
 	Objection() (detail string, conflict bool)
 }

@@ -96,5 +96,5 @@ func (s Set) String() string {
 // The names of ACME's policies are shared, because ceremony files, the rotation of issuers and the console's lists spell them too.
 const (
 	ProvisionerPolicy  = "provisioner"
-	DefaultProvisioner = "default" // it exists without a document
+	DefaultProvisioner = "default" // the provisioner exists without a document
 )

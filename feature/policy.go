@@ -14,12 +14,12 @@ import (
 
 // PolicyKind is one kind of document that officers put into force.
 type PolicyKind struct {
-	Name    string // as requests, the API and the ledger spell it
+	Name    string // as requests, the API and the audit log spell it
 	Shown   string // what the command line calls it, if that differs
 	Folder  string // in which chancery apply finds its files; "": no file sets it
 	Feature Name   // by default, [List.PolicyKinds] fills in the feature that declares it
 
-	// Called names one in a sentence, as "the certificate profile %s" does.
+	// Called names such a document in a sentence, as "the certificate profile %s" does.
 	Called phrase.Form
 
 	// Read refuses a document that could not be used. What depends on other policies or on keys is for a [Reviewer] to refuse.
@@ -40,12 +40,12 @@ type PolicyKind struct {
 	RetiresVersions bool
 	// OfKey is set if a document is named after the key that it governs.
 	OfKey bool
-	// Implied reports whether the thing of a name exists without a document. If it is nil, none does but a key.
+	// Implied reports whether the named object exists without a document. If it is nil, only keys do.
 	Implied func(name string) bool
 	// ForeignIssuer is set if the member issuer does not name a CA, as it does in all other kinds.
 	ForeignIssuer bool
 
-	// Example is what a new document begins with in the console. A kind without one has no pages there.
+	// Example is the initial text of a new document in the console. A kind without an example has no pages there.
 	Example string
 	// Form lists the members that the console has fields for. Without any, a document is edited as text.
 	Form []Field
@@ -55,7 +55,7 @@ type PolicyKind struct {
 type Issuance struct {
 	Issuer   string            // that signs all of them, or ""
 	Default  string            // the profile of a client that names none
-	Profiles map[string]string // those that the document lists by name, with their descriptions
+	Profiles map[string]string // the profiles that the document lists by name, with their descriptions
 }
 
 // Reads makes [PolicyKind.Read] of the parser of a kind.
@@ -155,7 +155,7 @@ type Field struct {
 	Values    string // the options, separated by spaces; or else an example. If that is a duration, the field also takes "7 days"
 	Offers    Source
 	AllIfNone bool // no tick means all options, so the form shows them ticked
-	Folded    bool // few people change it, so the form shows it only on request
+	Folded    bool // few users change the field, so the form shows it only on request
 }
 
 // Control is how a member is entered.
@@ -172,7 +172,7 @@ const (
 	Menu    Control = "menu"  // one of the options
 )
 
-// Source is a kind of thing that a field names, so that the form can offer those that exist.
+// Source is a kind of object that a field names, so that the form can offer the objects that exist.
 type Source int
 
 // The sources.
@@ -183,7 +183,7 @@ const (
 	OCSPKeys
 	EncryptionKeys
 	AccountNames
-	RequesterNames // those that the list can match
+	RequesterNames // the requesters that the list can match
 	ApproverNames
-	GrantedRoles // that a login can give to a program
+	GrantedRoles // the roles that a login can give to a program
 )

@@ -9,7 +9,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Purpose is what the faces and package ops/keys know of the keys of one purpose. None of it decides what a key signs: the worker has
+// Purpose holds what the handlers and package ops/keys know of the keys of one purpose. None of it decides what a key signs: the worker has
 // its own checks.
 type Purpose struct {
 	ID      audit.Purpose
@@ -23,7 +23,7 @@ type Purpose struct {
 	// CheckAlgorithm refuses an algorithm that such a key could never sign with; it may be nil.
 	CheckAlgorithm func(algorithm string) error
 
-	// Profile is that under which this CA certifies such keys. Without its certificate the key signs nothing.
+	// Profile is the profile under which this CA certifies such keys. Without its certificate the key signs nothing.
 	Profile string
 	// OwnProfile returns the profile that a key's policy names in its place, or ""; it may be nil.
 	OwnProfile func(inForce *policy.Set, key string) string
@@ -39,7 +39,7 @@ type Purpose struct {
 	// schedule retires their versions.
 	Retire func(key string, inForce []byte, oldest int) (policy.Change, error)
 
-	// These are the sentences that officers are told besides those for every key. IfExported may be nil.
+	// These are the sentences that officers are told besides the sentences for every key. IfExported may be nil.
 	IfRotated, IfRetired, IfDestroyed []string
 	IfExported                        func(key string, version int) []string
 }
@@ -52,14 +52,14 @@ func (p Purpose) ProfileOf(inForce *policy.Set, key string) string {
 	return cmp.Or(p.OwnProfile(inForce, key), p.Profile)
 }
 
-// Standing is what a feature knows of a version of its key, and the cluster does not.
+// Standing holds what a feature knows of a version of its key, and the cluster does not.
 type Standing struct {
 	Usable      bool
 	Retired     bool
-	NeedsBackup bool // it is not used until a backup manifest has it
+	NeedsBackup bool // the version is not used until a backup manifest has it
 }
 
-// UsualAlgorithms returns those that forms offer for most keys that sign.
+// UsualAlgorithms returns the algorithms that forms offer for most keys that sign.
 func UsualAlgorithms() []string { return []string{"P-256", "P-384", "RSA-3072", "RSA-4096"} }
 
 // PublicKeyChanges is [Purpose.IfRotated] of keys that are trusted by their public key, and not by a certificate.
@@ -68,7 +68,7 @@ const PublicKeyChanges = "Each version has its own public key, which everyone wh
 // Purposes is a table of purposes.
 type Purposes []Purpose
 
-// Purposes returns those of all features.
+// Purposes returns the purposes of all features.
 func (l List) Purposes() (all Purposes) {
 	for _, d := range l {
 		for _, purpose := range d.Purposes {
@@ -79,7 +79,7 @@ func (l List) Purposes() (all Purposes) {
 	return all
 }
 
-// Named returns the purpose of a name. An unknown one has no traits.
+// Named returns the purpose of a name. An unknown purpose has no traits.
 func (ps Purposes) Named(name string) Purpose {
 	at := slices.IndexFunc(ps, func(p Purpose) bool { return p.ID.String() == name })
 	if at < 0 {
@@ -88,12 +88,12 @@ func (ps Purposes) Named(name string) Purpose {
 	return ps[at]
 }
 
-// On returns those that belong to no feature that is off.
+// On returns the purposes that belong to no feature that is off.
 func (ps Purposes) On(on Set) Purposes {
 	return slices.DeleteFunc(slices.Clone(ps), func(p Purpose) bool { return !on.Has(p.Feature) })
 }
 
-// Listed returns the names of those for which officers can request a key.
+// Listed returns the names of the purposes for which officers can request a key.
 func (ps Purposes) Listed() (names []string) {
 	for _, p := range ps.ordered(func(p Purpose) int { return p.Listed }) {
 		names = append(names, p.ID.String())
@@ -101,7 +101,7 @@ func (ps Purposes) Listed() (names []string) {
 	return names
 }
 
-// InForm returns those that the console's forms offer.
+// InForm returns the purposes that the console's forms offer.
 func (ps Purposes) InForm() Purposes { return ps.ordered(func(p Purpose) int { return p.InForm }) }
 
 func (ps Purposes) ordered(place func(Purpose) int) Purposes {

@@ -18,7 +18,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Reviewer is a feature's say on a change of policies, before officers vote on it. It is asked about every change, because one of a
+// Reviewer is a feature's review of a change of policies, before officers vote on it. It is asked about every change, because a change of a
 // profile or an issuer can stop what its own policies allow. Either function may be nil.
 type Reviewer struct {
 	// Check refuses a change under which one of the feature's policies could never work.
@@ -27,7 +27,7 @@ type Reviewer struct {
 	Warn func(ctx context.Context, r *Review, by admin.Principal) (Warnings, error)
 }
 
-// Warnings are sentences for the officers, who are shown those of all features in the order of these fields.
+// Warnings are sentences for the officers, who are shown the warnings of all features in the order of these fields.
 type Warnings struct {
 	Data    []string // who can no longer read or write protected data
 	Access  []string // whom the changed policies let in or leave out
@@ -71,7 +71,7 @@ func findProfile(set *policy.Set, name string) (policy.Document, bool) {
 	return policy.NewSet(ca.WithBuiltinProfiles(set.Kind(ca.ProfilePolicy))...).Find(ca.ProfilePolicy, name)
 }
 
-// Profile reads a profile as a set of policies has it. It refuses a built-in one whose feature is off.
+// Profile reads a profile as a set of policies has it. It refuses a built-in profile whose feature is off.
 func (r *Review) Profile(set *policy.Set, name string) (*certprofile.Profile, error) {
 	if err := r.CheckOffered(set, name); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (r *Review) Profile(set *policy.Set, name string) (*certprofile.Profile, er
 	return certprofile.Read(name, d.JSON)
 }
 
-// CheckOffered refuses a built-in profile whose feature is off, unless officers have defined one of that name themselves.
+// CheckOffered refuses a built-in profile whose feature is off, unless officers have defined a profile of that name themselves.
 func (r *Review) CheckOffered(set *policy.Set, profile string) error {
 	if _, defined := set.Find(ca.ProfilePolicy, profile); defined {
 		return nil
@@ -165,7 +165,7 @@ func UnusableRoots(provisioner string, roots []*x509.Certificate, now time.Time)
 	return warnings
 }
 
-// References are what a policy names by the members that all kinds spell alike.
+// References are the objects that a policy names by the members that all kinds spell alike.
 type References struct {
 	Issuers, Profiles []string
 }

@@ -13,7 +13,7 @@ import (
 	"chancery/hsmstore/versions"
 )
 
-// Stock is all that ceilings are derived from: the policies, keys and issuers of a CA, as they are or as a request would leave them.
+// Stock is all that signing limits are derived from: the policies, keys and issuers of a CA, as they are or as a request would leave them.
 type Stock struct {
 	Policies *policy.Set
 	Keys     map[string]request.Key    // by name, each version by itself
@@ -23,7 +23,7 @@ type Stock struct {
 	Dev         bool
 }
 
-// NewStock returns one with some policies, and no keys or issuers.
+// NewStock returns a Stock with some policies, and no keys or issuers.
 func NewStock(policies *policy.Set) Stock {
 	return Stock{Policies: policies, Keys: map[string]request.Key{}, Issuers: map[string]ca.IssuerFacts{}}
 }

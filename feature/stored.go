@@ -10,13 +10,13 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Stored is what a feature does with its rows. It is bound to a database and needs no server, and it does not depend on whether the
-// feature is on. It leaves out the fields that it has no use for.
+// Stored holds a feature's operations on its database rows. It is bound to a database and needs no server, and it does not depend on
+// whether the feature is on. It leaves out the fields that it has no use for.
 type Stored struct {
 	Name Name
 
-	// Replayers returns one for each operation of its [Declaration].Records that returns in a recovery. A recovery goes through the
-	// journal several times and calls it for each pass, so they can remember what that pass has written.
+	// Replayers returns a replayer for each operation of its [Declaration].Records that returns in a recovery. A recovery goes through the
+	// journal several times and calls it for each pass, so the replayers can remember what that pass has written.
 	Replayers func() map[audit.Op]fate.Replayer
 	// Backup returns the items of its [Declaration].Manifest, for a manifest that is made at a time.
 	Backup func(ctx context.Context, made time.Time) (ManifestItems, error)

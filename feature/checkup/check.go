@@ -1,9 +1,9 @@
-// Package checkup is the vocabulary of health: what a [Finding] is, and how a feature declares its [Check]. Package ops/health asks
+// Package checkup defines the types for health checks: what a [Finding] is, and how a feature declares its [Check]. Package ops/health asks
 // each feature, adds what every CA has, and makes the report.
 //
-// A check has two steps. Gathering reads the policies and the database and returns [Facts]; it signs nothing. Judging turns those
-// facts into findings at the [Present] time, and reads nothing. So while the database is away, the facts that it gave last are
-// judged again, and what ends meanwhile is still reported.
+// A check has two steps. Collection reads the policies and the database and returns [Facts]; it signs nothing. Evaluation turns those facts
+// into findings at the [Present] time, and reads nothing. So while the database is unavailable, the facts that it gave last are evaluated
+// again, and what expires meanwhile is still reported.
 //
 // Most of what can go wrong is the same for all features, and they only name it: a [Route] whose issuer or key has stopped, or a
 // [Quota] that is used up.
@@ -32,23 +32,23 @@ type Check struct {
 	// Used reports whether the feature was ever used in a way that takes no policy or key of its own. It makes at most one bounded query.
 	Used func(context.Context, *Setup) (bool, error)
 
-	// NeedsManifest reports whether an entry of the ledger stores data that nothing but a backup manifest brings back.
+	// NeedsManifest reports whether an entry of the audit log stores data that nothing but a backup manifest restores.
 	NeedsManifest func(audit.Leaf) bool
 }
 
-// Setup is how the CA is set up at the time of gathering.
+// Setup is how the CA is set up at the time of collection.
 type Setup struct {
 	Policies *policy.Set
 	Registry *ca.Registry
 	Profiles map[string]*certprofile.Profile // by name
 	Keys     []hsmstore.KeyInfo
 
-	// BackedUp reports whether a key, which was created in an entry of the ledger, is on a backup token and older than that token's
-	// last manifest.
+	// BackedUp reports whether a key, which was created in an entry of the audit log, is on a backup HSM and older than that HSM's last
+	// manifest.
 	BackedUp func(key string, entry uint64) bool
 }
 
-// Facts are what a feature has gathered.
+// Facts are the values that a feature has collected.
 type Facts struct {
 	Routes []Route
 	Quotas []Quota
@@ -67,7 +67,7 @@ type Quota struct {
 	gather.Quota
 }
 
-// Present is the state of the CA at the time of judging.
+// Present is the state of the CA at the time of evaluation.
 type Present struct {
 	Now            time.Time
 	Keys           []hsmstore.KeyInfo
@@ -85,14 +85,14 @@ type Present struct {
 	// ProfileObstacle returns why the keys of the cluster get no certificates of a profile, or nil.
 	ProfileObstacle func(profile string) *Obstacle
 
-	// CertificateEnds returns when a key's last unrevoked certificate of a profile ends, or zero if it has none.
+	// CertificateEnds returns when a key's last unrevoked certificate of a profile expires, or zero if it has none.
 	CertificateEnds func(key [32]byte, profile string) time.Time
 }
 
 // Within reports whether a time is past, or nearer than d.
 func (p *Present) Within(d time.Duration, at time.Time) bool { return at.Sub(p.Now) <= d }
 
-// Verdict is what a feature makes of its facts.
+// Verdict is a feature's evaluation of its facts.
 type Verdict struct {
 	Findings []Finding
 	Ends     []End

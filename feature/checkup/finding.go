@@ -10,7 +10,7 @@ import (
 // Horizon is how long before an end it is announced, at the latest.
 const Horizon = 30 * 24 * time.Hour
 
-// MaxShown is how many findings or ends of one kind a view lists.
+// MaxShown is how many findings or expiry dates of one kind a view lists.
 const MaxShown = 20
 
 // Job is something that users rely on the CA for.
@@ -23,7 +23,7 @@ const (
 	Keys         Job = "keys"         // each key can sign or decrypt
 	Restore      Job = "restore"      // the keys could be restored today
 	Access       Job = "access"       // programs can connect and authenticate
-	Server       Job = "server"       // ledger, database, HSMs, clock and disks are sound
+	Server       Job = "server"       // audit log, database, HSMs, clock and disks are sound
 )
 
 // Jobs lists all jobs.
@@ -35,32 +35,32 @@ type Severity int
 // The severities. Metrics have these numbers.
 const (
 	OK      Severity = iota
-	Warning          // it works, but will stop or is at risk
-	Broken           // it does not work now
+	Warning          // the job works, but will stop or is at risk
+	Broken           // the job does not work now
 )
 
 func (s Severity) String() string { return [...]string{"ok", "warning", "broken"}[s] }
 
-// Kind is what findings of one check have in common.
+// Kind holds what findings of one check have in common.
 type Kind struct {
 	Name  string
 	Job   Job
-	Event event.Type // "": it sends no notice
-	// NoticeSubject is the subject of its notices, with {subject} and {node}; "": that of the finding. What differs between
+	Event event.Type // "": the kind sends no notification
+	// NoticeSubject is the subject of its notifications, with {subject} and {node}; "": the subject of the finding. What differs between
 	// nodes must name the node.
 	NoticeSubject string
 }
 
-// Finding is one thing that is wrong, or will be.
+// Finding is one current or upcoming problem.
 type Finding struct {
 	Kind     *Kind
 	Severity Severity
 	Subject  string    // name of an issuer, key, HSM and so on; it stays the same while the finding lasts
-	Text     string    // what it means for users, and why
+	Text     string    // what the finding means for users, and why
 	Cure     string    // the command, where there is one
 	Affects  []string  // profiles and provisioners
 	Ends     time.Time // the deadline, if there is one
-	// Public is what anonymous callers read instead of Text; "": nothing. It may say what certificates, CRLs and failing requests
+	// Public is the text that anonymous callers read instead of Text; "": nothing. It may say what certificates, CRLs and failing requests
 	// show anyway. It must not help an attacker: no names of programs or HSMs, and nothing about backups.
 	Public string
 
@@ -69,7 +69,7 @@ type Finding struct {
 	Err  error // the cause, for those who translate errors
 }
 
-// EndKind says what ends.
+// EndKind says what expires.
 type EndKind string
 
 // End is the date of something in use.
@@ -80,12 +80,12 @@ type End struct {
 	Renews bool // the server renews it, and nothing prevents that now
 }
 
-// Obstacle is why something cannot sign, with the cure.
+// Obstacle is why something cannot sign, with the remedy.
 type Obstacle struct {
 	Why, Cure string
 	Offline   bool // its key waits for officers, as it is meant to
 
-	// Until is when it passes by itself. It is zero if somebody must act.
+	// Until is when the obstacle clears by itself. It is zero if somebody must act.
 	Until time.Time
 }
 
@@ -104,7 +104,7 @@ var KeyStopped = &Kind{Name: "key-stopped", Job: Keys, Event: event.KeyStopped}
 // SomeKey is all that anonymous callers learn about a key that cannot be used.
 const SomeKey = "a key cannot be used"
 
-// Say formats a text for people. The console translates these, and a test finds them by this name.
+// Say formats a text for users. The console translates these, and a test finds them by this name.
 func Say(format string, args ...any) string { return fmt.Sprintf(format, args...) }
 
 // Date formats a time for the text of a finding.

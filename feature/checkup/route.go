@@ -16,13 +16,13 @@ type Route struct {
 	Profile  string
 	Purpose  audit.Purpose // of the keys of the cluster that the profile is for, if any
 	Issuer   string
-	Key      string // that it needs besides the issuer's, or ""
+	Key      string // the key that the route needs besides the issuer's key, or ""
 	KeyAlone bool   // that key signs, and there is no issuer
 	Validity time.Duration
-	RootsEnd time.Time // of those that vouch for its devices; zero: it has none
+	RootsEnd time.Time // expiry of the roots that vouch for the route's devices; zero: it has none
 	Requests bool      // the profile itself certifies CSRs
 	Shipped  bool      // the profile or policy is as it came with the program
-	InUse    bool      // it is shipped and fails, and certificates that it gave are still valid
+	InUse    bool      // the route is shipped and fails, and certificates that it issued are still valid
 
 	Err  error  // why policy, profile and issuer do not fit together
 	Cure string // for Err; "": the policy must be corrected
@@ -43,7 +43,7 @@ func (s *Setup) Route(ctx context.Context, issuer, profileName string, fits func
 	}
 
 	if issuer != "" {
-		issuer, _ = s.Registry.ServingIssuer(ctx, issuer) // it fails only without a name
+		issuer, _ = s.Registry.ServingIssuer(ctx, issuer) // the call fails only without a name
 	}
 	route, err := s.FindRoute(profile, issuer)
 	r.Issuer = route.Issuer

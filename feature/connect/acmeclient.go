@@ -36,7 +36,7 @@ const trustSystemWide = `if [ -d /usr/local/share/ca-certificates ]; then
 fi
 `
 
-// Certbot returns the commands for certbot. They add a timer, because certbot from pip has none, and that from snap ignores the system's
+// Certbot returns the commands for certbot. They add a timer, because certbot from pip has none, and certbot from snap ignores the system's
 // trust store.
 func (c ACMEClient) Certbot() string {
 	request := "certbot certonly --non-interactive --agree-tos --register-unsafely-without-email --standalone --server " +

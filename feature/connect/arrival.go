@@ -12,7 +12,7 @@ const (
 	Arrived Progress = "arrived"
 )
 
-// Arrival is the first sign of life of what a request has connected. The REST API returns it as it is.
+// Arrival is the first sign of life of what a request has connected. The REST API returns it unchanged.
 type Arrival struct {
 	Progress  Progress  `json:"progress"`
 	At        time.Time `json:"at,omitzero"`
@@ -35,5 +35,5 @@ type Since struct {
 // Traces says by what the requests of a connection are recognized.
 type Traces struct {
 	Requesters []string // beginnings of its requesters
-	Paths      []string // parts of the paths of its refusals, for those that name no requester
+	Paths      []string // parts of the paths of its refusals, for refusals that name no requester
 }

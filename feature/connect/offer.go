@@ -10,32 +10,32 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Offer is a use as its feature declares it.
+// Offer is the template of a use, as its feature declares it.
 type Offer struct {
 	Use   Use
 	Place int // in lists, from 1; the first is the default
 	Gives Gift
 
-	// PolicyKind is that of the policy that the request puts into force.
+	// PolicyKind is the kind of the policy that the request puts into force.
 	PolicyKind string
 	// Example is a name that the console's form suggests.
 	Example string
-	// DefaultName returns the name for a wish without one. If it is nil, a name is needed.
+	// DefaultName returns the name to use when the options have no name. If it is nil, a name is needed.
 	DefaultName func(Wish) string
-	// VariantOf is the use on whose form this one is a choice; "": it has a form of its own.
+	// VariantOf is the use on whose form this use is a choice; "": it has a form of its own.
 	VariantOf Use
 
 	// TakesApproval is set if the policy of the key can make each use wait for approval.
 	TakesApproval bool
 
 	// These are for a use that gives a [Token] or a [Login].
-	Roles       []rbac.Role // that the service account gets for the key
-	Purposes    []string    // that the key may have; the first is the default
+	Roles       []rbac.Role // the roles that the service account gets for the key
+	Purposes    []string    // the purposes that the key may have; the first is the default
 	Algorithm   string      // of a new key, by default
 	Encrypts    bool        // a new key works only once a manifest has it
 	ExistingKey bool        // a new key would be of no use, as it has encrypted nothing
 
-	// Lines returns what to paste, unless that has a [Secret].
+	// Lines returns the snippet to paste, unless it has a [Secret].
 	Lines func(Site, Wish, Credential) []Recipe
 	// Traces is for a use that is not for one key. It may be nil if its [Handler] finds the arrival.
 	Traces func(Parameters) Traces
@@ -43,27 +43,27 @@ type Offer struct {
 	// Describe puts the request into words, for a use that is not for one key.
 	Describe func(Parameters) request.Description
 
-	// SecretAct is what officers sign for the credential of a use that gives a [Secret].
+	// SecretAct returns the act that officers sign for the credential of a use that gives a [Secret].
 	SecretAct func(Parameters) string
 
 	// These are for a use that gives [NoCredential]. A command of its own has all options for what Title names.
 	Title, Command string
-	// Outline returns the provisioner for a wish that has only domains or users.
+	// Outline returns the provisioner for options that have only domains or users.
 	Outline func(Wish) ([]byte, error)
-	// NewKey returns a key of Generate. If it is nil, that has the purpose and the algorithm of the wish.
+	// NewKey returns a key of Generate. If it is nil, the key has the purpose and the algorithm of the options.
 	NewKey func(p Parameters, name string) (admin.KeyParameters, error)
 }
 
-// Gift is the kind of credential that a request ends with.
+// Gift is the kind of credential that a request results in.
 type Gift int
 
 // The kinds.
 const (
-	Token        Gift = iota // a service account with an API token, which the requester has made; the policy is that of its key
-	Secret                   // one that the feature makes for a new provisioner, and that the requester collects
+	Token        Gift = iota // a service account with an API token, which the requester has made; the policy is the policy of its key
+	Secret                   // a credential that the feature makes for a new provisioner, and that the requester collects
 	NoCredential             // the request is for a provisioner and its keys alone
-	Login                    // one at which the jobs of a CI system log in by their ID tokens; the policy is that of their key
-	PodLogin                 // one at which the pods of a namespace log in; the policy is that of the mount which they ask
+	Login                    // a login at which the jobs of a CI system log in by their ID tokens; the policy is the policy of their key
+	PodLogin                 // a login at which the pods of a namespace log in; the policy is the policy of the mount which they ask
 )
 
 // GivesToken is for templates.
@@ -91,7 +91,7 @@ func (o Offer) TracesOf(p Parameters) Traces {
 	return Traces{}
 }
 
-// IsForKey reports whether the credential is for using one key, which the wish names.
+// IsForKey reports whether the credential is for using one key, which the options name.
 func (o Offer) IsForKey() bool { return o.Gives == Token || o.Gives == Login }
 
 // Assignments returns the roles that a program needs for a key.
@@ -107,7 +107,7 @@ func (o Offer) Machine(p Parameters) admin.PlannedMachine {
 	return admin.PlannedMachine{Name: p.Name, Owner: p.Owner, Token: p.TokenDigest, Roles: o.Assignments(p.Key), Lifetime: p.Lifetime()}
 }
 
-// Changes returns the policies to put into force. That of a key comes before the login, so that no job is let in without it.
+// Changes returns the policies to put into force. The policy of a key comes before the login, so that no job is let in without it.
 func (o Offer) Changes(p Parameters) []policy.Change {
 	changes := o.ownChange(p)
 	if o.Gives == Login || o.Gives == PodLogin {
@@ -154,7 +154,7 @@ func (o Offer) NewKeys(p Parameters) (list []admin.KeyParameters, err error) {
 	return list, nil
 }
 
-// wishedKey returns the key that the wish describes. Any other name is that of [AWSKey].
+// wishedKey returns the key that the options describe. Any other name is the name of [AWSKey].
 func wishedKey(p Parameters, name string) (admin.KeyParameters, error) {
 	if name != p.Key {
 		return admin.KeyParameters{Name: name, Purpose: audit.PurposeSecret.String(), Algorithm: keyalg.HMAC256}, nil
@@ -162,10 +162,10 @@ func wishedKey(p Parameters, name string) (admin.KeyParameters, error) {
 	return admin.KeyParameters{Name: name, Purpose: p.Purpose, Algorithm: p.Algorithm}, nil
 }
 
-// Offers is a list of offers, by their places.
+// Offers is a list of templates, ordered by their places.
 type Offers []Offer
 
-// Find returns the offer of a use; "" stands for the first. Errors: *refusal.Error.
+// Find returns the template of a use; "" stands for the first. Errors: *refusal.Error.
 func (all Offers) Find(use Use) (Offer, error) {
 	var uses []Use
 	for _, o := range all {

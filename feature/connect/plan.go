@@ -12,10 +12,10 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Handler is what a feature does about its uses in a server.
+// Handler implements a feature's uses in a server.
 type Handler struct {
-	// Plan fills in what a wish takes. For a use that gives a [Token], key and service account are planned already, and the policy of
-	// the key is left. For one that gives a [Login], that is left too.
+	// Plan fills in what the options require. For a use that gives a [Token], key and service account are planned already, and the policy
+	// of the key is left to plan. For a use that gives a [Login], the login is left to plan too.
 	Plan func(ctx context.Context, p *Plan) error
 
 	// Give makes the credential of a use that gives a [Secret], and spends its act.
@@ -35,7 +35,7 @@ type Plan struct {
 	Server  Server
 }
 
-// Server is what a plan may ask of the CA.
+// Server holds the services of the CA that a plan may use.
 type Server struct {
 	Canonical func(kind, name string, document []byte) ([]byte, error) // see [policy.Book.Canonical]
 	// Key finds a key whose ceremony was finished.
@@ -46,7 +46,7 @@ type Server struct {
 	CheckPolicy func(context.Context, policy.Parameters) error
 }
 
-// Refuse returns the refusal of a wish; field is one of its members.
+// Refuse returns the refusal of the options; field is one of their members.
 func Refuse(field, format string, args ...any) error {
 	return refusal.New(refusal.BadProposal, field, format, args...)
 }
@@ -69,7 +69,7 @@ func (p *Plan) SetPolicy(rules any) error {
 	return err
 }
 
-// TakeProvisioner checks the policy of the wish, and compares it with the one in force.
+// TakeProvisioner checks the policy of the options, and compares it with the policy in force.
 func (p *Plan) TakeProvisioner() error {
 	document, err := p.Server.Canonical(p.Offer.PolicyKind, p.Name, p.Provisioner)
 	switch refused := refusal.As(err); {
@@ -103,7 +103,7 @@ func (p *Plan) CheckNewKeys(ctx context.Context) error {
 	return nil
 }
 
-// CheckPolicy refuses what a request for the policy alone would be refused for, and blames a member of the wish.
+// CheckPolicy refuses what a request for the policy alone would be refused for, and blames a member of the options.
 func (p *Plan) CheckPolicy(ctx context.Context, field string) error {
 	changes := p.Offer.Changes(p.Parameters)
 	if changes == nil {

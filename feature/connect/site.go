@@ -7,14 +7,14 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Recipe is lines to paste into a shell, which connect one kind of program.
+// Recipe is a snippet to paste into a shell, which connects one kind of program.
 type Recipe struct {
 	Client string `json:"client"`
 	Title  string `json:"title"`
 	Lines  string `json:"lines"`
 }
 
-// IsForACME reports whether the lines are those of an [ACMEClient].
+// IsForACME reports whether the lines are for an [ACMEClient].
 func (r Recipe) IsForACME() bool { return r.Client == "certbot" || strings.HasPrefix(r.Client, "lego") }
 
 // Site is how programs reach the server.
@@ -50,7 +50,7 @@ func (s Site) AsAdministrator(arguments string) string {
 	return s.Program("chancery") + " " + arguments
 }
 
-// Login returns the line with which one of them logs in as a service account.
+// Login returns the line with which one of Chancery's programs logs in as a service account.
 func (s Site) Login(program, account string, c Credential) string {
 	line := s.Program(program) + " login " + quote(s.URL) + " --fingerprint " + s.RootSHA256 + " --context " + quote(account)
 	if c.File != "" {

@@ -2,7 +2,7 @@
 // and credential, or a provisioner with its keys.
 //
 // The request is one action with one set of [Parameters]. What they mean depends on their [Use], which a feature declares as an [Offer]
-// without a server, and for which it binds a [Handler] to one. Package ops/setup drives both, and names no use.
+// without a server, and for which it binds a [Handler] to a server. Package ops/setup drives both, and names no use.
 package connect
 
 import (
@@ -17,13 +17,13 @@ import (
 // Use is what a program is connected for.
 type Use string
 
-// Wish is what somebody wants for a program. A [Plan] fills in what is left out.
+// Wish holds the options for connecting a program. A [Plan] fills in what is left out.
 type Wish struct {
 	Name string `json:"name"` // of the service account, the login, the cluster or the provisioner
 	Use  Use    `json:"use,omitzero"`
-	Days int    `json:"days,omitzero"` // that the credential is valid
+	Days int    `json:"days,omitzero"` // the number of days that the credential is valid
 
-	Key          string `json:"key,omitzero"` // it is generated if there is none of that name
+	Key          string `json:"key,omitzero"` // the key is generated if there is no key of that name
 	Purpose      string `json:"purpose,omitzero"`
 	Algorithm    string `json:"algorithm,omitzero"`
 	TokenDigest  string `json:"token_digest,omitzero"` // see [admin.TokenDigest]
@@ -31,7 +31,7 @@ type Wish struct {
 	VendorBackup bool   `json:"vendor_backup,omitzero"`
 
 	Approval  bool     `json:"approval,omitzero"`   // each use of the key waits for approvers, who check the files
-	Approvers []string `json:"approvers,omitempty"` // one of these people approves, in place of the officers
+	Approvers []string `json:"approvers,omitempty"` // one of these users approves, in place of the officers
 	Jobs
 
 	Domains   []string `json:"domains,omitempty"` // and networks, for which the provisioner issues
@@ -47,7 +47,7 @@ type Wish struct {
 	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for a use that gives [NoCredential]: the whole policy
 }
 
-// Parameters are those of [admin.ConnectProgram]: a wish, and what it takes on this server.
+// Parameters are the parameters of [admin.ConnectProgram]: the options, and what they require on this server.
 type Parameters struct {
 	admin.Why
 	Wish
@@ -57,8 +57,8 @@ type Parameters struct {
 	Login    jsontext.Value `json:"login,omitzero"`     // the policy of the login that the request gives
 	Default  jsontext.Value `json:"default,omitzero"`   // with Exclusive: the policy of the default provisioner
 
-	Replaces  uint64 `json:"replaces,omitzero"`  // with a Provisioner: the entry that put the one of that name into force
-	Unchanged bool   `json:"unchanged,omitzero"` // that one is as wished
+	Replaces  uint64 `json:"replaces,omitzero"`  // with a Provisioner: the entry that put the provisioner of that name into force
+	Unchanged bool   `json:"unchanged,omitzero"` // that provisioner already matches the options
 }
 
 // IsFulfilled reports whether there is nothing to ask for.
@@ -67,10 +67,10 @@ func (p Parameters) IsFulfilled() bool { return p.Unchanged && len(p.Generate) =
 // Lifetime returns how long the credential is valid.
 func (p Parameters) Lifetime() time.Duration { return time.Duration(p.Days) * 24 * time.Hour }
 
-// ReplacesProvisioner reports whether the request puts another document in the place of one that is in force.
+// ReplacesProvisioner reports whether the request puts another document in the place of a document that is in force.
 func (p Parameters) ReplacesProvisioner() bool { return p.Replaces != 0 && !p.Unchanged }
 
-// Result is what the act made.
+// Result describes what the operation created.
 type Result struct {
 	Key         string `json:"key,omitzero"`
 	Account     string `json:"service_account,omitzero"`
@@ -86,7 +86,7 @@ const DescribeCluster = "kubectl get --raw /.well-known/openid-configuration; ku
 // AWSKey is the name of the key from which all AWS access keys are derived.
 const AWSKey = "aws-access"
 
-// Items splits lists as people type them.
+// Items splits lists as users type them.
 func Items(lists ...string) []string {
 	return strings.Fields(strings.NewReplacer(",", " ", ";", " ", "、", " ").Replace(strings.Join(lists, " ")))
 }

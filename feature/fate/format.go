@@ -7,7 +7,7 @@ import (
 	"chancery/audit"
 )
 
-// Format is how one projection appears in the decision journal. Secrets and personal data stay out.
+// Format is how one row change appears in the decision journal. Secrets and personal data stay out.
 type Format struct {
 	Name string // never changes
 	Of   reflect.Type

@@ -11,8 +11,8 @@ import (
 
 // Replayer turns a lost event into the change that repeats it. It writes nothing, and may correct the entry's fields.
 //
-// [ErrNothing] passes over the entry, and audit.ErrUnavailable or audit.ErrTampered ends the recovery. Any other error is reported to
-// the officers as the reason why the entry does not come back.
+// [ErrNothing] passes over the entry, and audit.ErrUnavailable or audit.ErrTampered ends the recovery. Any other error is reported to the
+// officers as the reason why the entry is not recovered.
 type Replayer func(ctx context.Context, e *Entry, report Report) (Change, error)
 
 // ErrNothing ends the replay of an entry that needs no repeating.
@@ -21,7 +21,7 @@ var ErrNothing = errors.New("there is nothing to repeat")
 // ErrMismatch refuses a line of the journal that contradicts itself or the request that it claims.
 var ErrMismatch = errors.New("it is not what the officers approved, or the journal was changed")
 
-// Change is what repeats a lost entry, besides the entry itself.
+// Change holds what is needed to repeat a lost entry, besides the entry itself.
 type Change struct {
 	Rows     []audit.Projection
 	Says     string             // to the officers
@@ -35,7 +35,7 @@ type Report struct {
 	NotBack func(format string, args ...any)
 	// Unsigned notes a credential that an administrator gave in the lost time. No officer signed for it, so it must be created again.
 	Unsigned func(id, what string)
-	// Ended takes such a note back, because the credential was also withdrawn in the lost time.
+	// Ended retracts such a note, because the credential was also revoked in the lost time.
 	Ended func(id string)
 }
 
@@ -70,7 +70,7 @@ func (e *Entry) Set(t audit.Tag, value []byte) {
 	e.Fields = f.Sorted()
 }
 
-// RowTime returns the entry's time for a row that withdraws access. It is never stored as 0, which means that nothing was withdrawn.
+// RowTime returns the entry's time for a row that revokes access. It is never stored as 0, which means that nothing was revoked.
 func (e *Entry) RowTime() time.Time { return time.Unix(max(e.Time.Unix(), 1), 0) }
 
 // First returns the first of the rows that has a type.

@@ -7,7 +7,7 @@ import (
 	"chancery/internal/phrase"
 )
 
-// Assessment is what only a server can say about a request. Officers do not sign it.
+// Assessment holds what only a server can say about a request. Officers do not sign it.
 type Assessment struct {
 	// Title replaces the title of the description in the console, if it is not zero.
 	Title phrase.Phrase
@@ -15,7 +15,7 @@ type Assessment struct {
 	Figures []phrase.Phrase
 	// Warnings say what and whom a pending request would stop or change.
 	Warnings []phrase.Phrase
-	// Rows continue those of the description. They are never printed into a pipe.
+	// Rows continue the rows of the description. They are never printed into a pipe.
 	Rows []Row
 }
 

@@ -23,7 +23,7 @@ type Description struct {
 
 	// Heading introduces Rows and Notes.
 	Heading phrase.Phrase
-	// Rows explain parameters that people cannot read, such as a certificate.
+	// Rows explain parameters that users cannot read, such as a certificate.
 	Rows []Row
 	// Notes are further rows, which the command line prints last, and only while the request is pending.
 	Notes []Row
@@ -55,7 +55,7 @@ type Row struct {
 	Label     phrase.Phrase
 	Value     phrase.Phrase
 	IsWarning bool
-	// PipedLabel is the label that scripts read. A row without one is not printed into a pipe, which gets the parameters anyway.
+	// PipedLabel is the label that scripts read. A row without this label is not printed into a pipe, which gets the parameters anyway.
 	PipedLabel string
 }
 
@@ -86,7 +86,7 @@ func (r Row) Piped(label string) Row {
 	return r
 }
 
-// Stated marks the value of a row as one that nobody has checked.
+// Stated marks the value of a row as unchecked.
 func (r Row) Stated() Row {
 	r.Label = phrase.Of("%s, as stated by the requester", r.Label)
 	return r

@@ -5,7 +5,7 @@ import (
 	"chancery/audit"
 )
 
-// Effect is what a request adds to, or changes in, the things that ceilings are derived from.
+// Effect is what a request adds to, or changes in, the data that signing limits are derived from.
 type Effect struct {
 	Policies []policy.Change
 	Keys     []Key
@@ -23,10 +23,10 @@ type Key struct {
 type Issuer struct {
 	Name, Key     string
 	Root, Adopted bool
-	HSMs          []string // that hold its key, if the request names them
+	HSMs          []string // the HSMs that hold its key, if the request names them
 }
 
-// Effect returns that of an action. It reports false for one that has none, and for parameters that the action refuses.
+// Effect returns the effect of an action. It reports false for an action that has no effect, and for parameters that the action refuses.
 func (l List) Effect(action string, parameters []byte) (Effect, bool) {
 	if r := l.find(action); r != nil {
 		return r.effect(parameters)

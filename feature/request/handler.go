@@ -8,11 +8,11 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Handler is what a server does about a request. All but Execute may be nil. [admin.Action] says when the board calls each.
+// Handler implements a request in a server. All but Execute may be nil. [admin.Action] says when the approvals service calls each.
 type Handler[P any] struct {
 	MayAsk func(requester string, p P) error
-	// Permit refuses what the settings of this server rule out. They may change while a request waits, so it is asked when the request
-	// is made, whenever it is checked again, and before it runs.
+	// Permit refuses what the configuration file of this server rules out. The configuration may change while a request waits, so Permit is
+	// called when the request is made, whenever it is checked again, and before it runs.
 	Permit func(ctx context.Context, p P) error
 	// Check refuses a request that is bound to fail, before any officer is asked.
 	Check     func(ctx context.Context, p P) error
@@ -23,7 +23,7 @@ type Handler[P any] struct {
 	Execute   func(ctx context.Context, g *admin.Grant, p P) (result any, err error)
 }
 
-// Bind returns the action that a board takes.
+// Bind returns the action that the approvals service takes.
 func (r Request[P]) Bind(h Handler[P]) admin.Action {
 	b := bound[P]{r, h}
 	action := admin.Action{Acts: b.acts, Read: b.read, Execute: b.execute}

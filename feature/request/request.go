@@ -1,4 +1,4 @@
-// Package request is the one shape of all that officers can decide.
+// Package request defines the common form of all requests that officers can decide.
 //
 // A [Request] needs no server. It turns typed parameters into acts, the exact sentences that officers sign, and says in words what they
 // mean. The command line runs it too, so an officer never has to trust what the server says a request means. A server binds a [Handler]
@@ -18,11 +18,11 @@ type Request[P any] struct {
 	Name string
 	// Read decodes the parameters. If it is nil, they are the JSON of a P, without other members.
 	Read func(parameters []byte) (P, error)
-	// Acts returns what officers sign.
+	// Acts returns the text that officers sign.
 	Acts func(P) ([]string, error)
 	// Describe says what the request is for, and what follows from it. A test fails for a request without a description.
 	Describe func(P) Description
-	// Effect is needed by a request that changes policies, or brings keys or CAs, so that it changes their ceilings too.
+	// Effect is needed by a request that changes policies, or brings keys or CAs, so that it changes their signing limits too.
 	Effect func(P) (Effect, error)
 	// CheckTerms refuses terms that approve something else than the parameters ask for. It may be nil.
 	CheckTerms func(P, terms.Terms) error
@@ -57,7 +57,7 @@ func (r Request[P]) derive(parameters []byte) ([]string, error) {
 		return nil, err
 	}
 
-	// Officers sign the terms too, so those that cannot be shown make the request unreadable.
+	// Officers sign the terms too, so terms that cannot be shown make the request unreadable.
 	t, err := terms.Of(r.Name, parameters)
 	if err != nil {
 		return nil, err

@@ -1,8 +1,8 @@
-// Package tracing is the vocabulary in which a feature says how its things descend from a credential.
+// Package tracing defines the types for credential lineage, with which a feature says how its objects descend from a credential.
 //
-// Package ops/descent leads the search for all that a leaked credential has obtained. It knows people, service accounts and X.509
-// certificates, and decides whether a requester descends from the credential. A feature's [Tracer] goes through its own things, asks
-// the [Search] about each, and adds those that still work. Its [Ending] tells the command line how each is revoked.
+// Package ops/descent leads the search for all that a leaked credential has obtained. It knows users, service accounts and X.509
+// certificates, and decides whether a requester descends from the credential. A feature's [Tracer] goes through its own objects, asks the
+// [Search] about each, and adds the objects that still work. Its [Ending] tells the command line how each is revoked.
 package tracing
 
 import (
@@ -13,13 +13,13 @@ import (
 	"chancery/ca/credential"
 )
 
-// Kind is a kind of thing that a credential can obtain, and that gives access or an identity of its own.
+// Kind is a kind of object that a credential can obtain, and that gives access or an identity of its own.
 type Kind string
 
 // The kinds that every CA has.
 const (
 	ServiceAccountKind Kind = "service-account"
-	RequestKind        Kind = "request" // that waits for the officers
+	RequestKind        Kind = "request" // a request that waits for the officers
 	CertificateKind    Kind = "certificate"
 )
 
@@ -27,13 +27,13 @@ const (
 // returns it as it is.
 type Descendant struct {
 	Kind    Kind      `json:"kind"`
-	ID      string    `json:"id"`      // as the route that revokes it takes it
-	Names   []string  `json:"names"`   // what it is for
+	ID      string    `json:"id"`      // in the form that the revocation route takes
+	Names   []string  `json:"names"`   // what the descendant is for
 	Through string    `json:"through"` // the requester, invitation, key or certificate with which it was obtained
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// Through says how the first certificate of a line was obtained, or which one a later certificate renews.
+// Through says how the first certificate of a renewal chain was obtained, or which certificate a later certificate renews.
 func Through(serial string, origin credential.Origin) string {
 	switch {
 	case origin.Invitation != "":
@@ -77,7 +77,7 @@ const (
 type Form struct {
 	Prefix      string // before the colon
 	Placeholder string // what follows it, for the message that lists all forms
-	// Read finds the credential. exists is false if there never was one of that name.
+	// Read finds the credential. exists is false if there never was a credential of that name.
 	Read func(ctx context.Context, name string) (from Start, exists bool, err error)
 }
 
@@ -89,7 +89,7 @@ type Start struct {
 	Line       string // the serial of the first certificate of a line of renewals, whose kind is Only
 
 	Names []string // of a line, which all its certificates share
-	Only  Kind     // the one kind of certificate that can descend from it; "": any
+	Only  Kind     // the one kind of certificate that can descend from the credential; "": any
 
 	// CheckExists is called if nothing was found, and may refuse the name then. It is for a credential whose record is removed while
 	// its descendants still work, and nil for others.
@@ -114,7 +114,7 @@ type Finding struct {
 	Doubt string // for the person who decides on what is only possible; it may be ""
 }
 
-// Search is what a tracer sees of a search in progress.
+// Search is a tracer's view of a search in progress.
 type Search struct {
 	Start
 	Since time.Time // what the credential had obtained before is left out; it may be zero
@@ -122,7 +122,7 @@ type Search struct {
 
 	// ObtainedBy says whether what a requester obtained at a time descends from the credential. It does not apply Since.
 	ObtainedBy func(requester string, at time.Time) Finding
-	// Judge says whether the line of a certificate began with the credential or one of its descendants.
+	// Judge says whether the renewal chain of a certificate began with the credential or one of its descendants.
 	Judge func(ctx context.Context, d Descendant, origin credential.Origin) (Finding, error)
 	// Add lists a candidate for revocation, apart, or not at all.
 	Add func(Finding, Descendant)
