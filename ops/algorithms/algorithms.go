@@ -51,7 +51,7 @@ func resistance(algorithms ...string) Resistance {
 // quantumLevels are NIST's security categories: FIPS 204 §4, and key search on 256 bits. All other algorithms have 0.
 var quantumLevels = map[string]int{keyalg.MLDSA44: 2, keyalg.MLDSA65: 3, keyalg.MLDSA87: 5, keyalg.AES256: 5, keyalg.HMAC256: 5}
 
-// Report is the answer of GET /api/v1/algorithms. Its certificates are the valid ones that are not those of CAs.
+// Report is the answer of GET /api/v1/algorithms. Its certificates are the valid certificates, excluding CA certificates.
 type Report struct {
 	CountedAt    time.Time `json:"counted_at"`
 	Certificates int       `json:"certificates"`
@@ -75,7 +75,7 @@ type Use struct {
 	Keys         int        `json:"keys"`
 }
 
-// Kind is what the certificates of a [Group] have in common.
+// Kind holds what the certificates of a [Group] have in common.
 type Kind struct {
 	Issuer    string `json:"issuer"`
 	Profile   string `json:"profile"` // "": imported
@@ -104,7 +104,7 @@ type CA struct {
 	cert *x509.Certificate
 }
 
-// KeyGroup lists the keys in the HSMs that have one algorithm and purpose. Each version of a key is one.
+// KeyGroup lists the keys in the HSMs that have one algorithm and purpose. Each version of a key counts as one key.
 type KeyGroup struct {
 	Algorithm string     `json:"algorithm"`
 	Purpose   string     `json:"purpose"`

@@ -38,12 +38,12 @@ func (c *count) outdated() bool {
 	}
 }
 
-// counted returns a recent count. Only one runs at a time, and all callers share it.
+// counted returns a recent count. Only one count runs at a time, and all callers share it.
 func (s *Service) counted(ctx context.Context) (*count, error) {
 	s.mu.Lock()
 	if s.last == nil || s.last.outdated() {
 		s.last = &count{done: make(chan struct{}), at: s.Now(), groups: map[Kind]Group{}}
-		go s.last.run(context.WithoutCancel(ctx), s.Certificates) // it fails when the database closes
+		go s.last.run(context.WithoutCancel(ctx), s.Certificates) // the count fails when the database closes
 	}
 
 	c := s.last

@@ -1,14 +1,14 @@
 // Package archiver moves old history from the database and the journals to the archive, and watches over the archive. Package archive
 // has the format and the design.
 //
-// Every step can be interrupted and repeated. One node at a time writes stretches and deletes rows. Every node checks each stretch
-// once, and trims its own journals only as far as it has checked.
+// Every step can be interrupted and repeated. One node at a time writes archive segments and deletes rows. Every node checks each archive
+// segment once, and trims its own journals only as far as it has checked.
 //
 // # Verification and loss
 //
 // Each node reads every segment once, and records its progress in intents.archived beside the journal. After that it reads one random
-// segment an hour. Until a node has read a segment, it cannot tell it from one that was invented to hide the removal of entries. A failed
-// first reading is therefore an alarm: immediately for a missing or altered file, and after 15 minutes for an unreachable archive.
+// segment an hour. Until a node has read a segment, it cannot tell it from a segment that was invented to hide the removal of entries. A
+// failed first reading is therefore an alarm: immediately for a missing or altered file, and after 15 minutes for an unreachable archive.
 //
 // Nothing is archived to a location that lacks the newest segment, because that may be an empty mount point. An operator who has
 // deliberately emptied the location before the first segment deletes intents.archived and restarts.
@@ -38,16 +38,16 @@ type Storage interface {
 	// StretchAt and Newest return an error that wraps audit.ErrNotFound if there is none.
 	StretchAt(ctx context.Context, index uint64) (archive.Stretch, error)
 	Newest(ctx context.Context) (archive.Stretch, error)
-	// Unfinished returns the first stretches of which something has yet to leave the database.
+	// Unfinished returns the first archive segments that still have data in the database.
 	Unfinished(ctx context.Context) ([]archive.Stretch, error)
-	// Collect adds to the entries of a stretch what belongs to them, and the orders that had ended by a time.
+	// Collect adds to the entries of an archive segment what belongs to them, and the orders that had ended by a time.
 	Collect(ctx context.Context, c *archive.Contents, ended time.Time) error
 	// Expired returns the next certificates of the archived entries that expired before a time and may leave.
 	Expired(ctx context.Context, archived uint64, before time.Time, after archive.Expired, limit int) ([]archive.Expired, error)
 	Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error
 }
 
-// Config is what an [Archiver] needs.
+// Config holds the dependencies of an [Archiver].
 type Config struct {
 	After       time.Duration // how long history stays in the database; 0: nothing more is archived
 	Files       *archive.Archive
@@ -62,14 +62,14 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// State is what health and metrics show.
+// State holds the values that health and metrics show.
 type State struct {
 	Entries uint64    // in the archive
 	Until   time.Time // the date of the last of them
-	Horizon time.Time // certificates that expire before it may have left the database
+	Horizon time.Time // certificates that expire before this time may have left the database
 	Stopped error     // why the last pass did not finish
-	Damaged []error   // for each stretch that is known to be incomplete, the first file that is missing or altered
-	// Unverified says why this node could not check the first stretch that it has never checked, and that may thus be invented.
+	Damaged []error   // for each archive segment that is known to be incomplete, the first file that is missing or altered
+	// Unverified says why this node could not check the first archive segment that it has never checked, and that may thus be invented.
 	Unverified error
 }
 
@@ -81,15 +81,15 @@ type Archiver struct {
 	claimed  time.Time // when the claim was last renewed
 	labelled bool
 	pruned   prunedTo
-	checked  uint64    // entries below it are in stretches that this node has checked
+	checked  uint64    // entries below this index are in archive segments that this node has checked
 	tried    uint64    // … or has found damaged
-	reread   time.Time // when a stretch was last read again
+	reread   time.Time // when an archive segment was last read again
 
 	storedParts map[string]bool // closed parts of journals that are in the archive, and that the signer still keeps
 
 	mu         sync.Mutex
 	state      State
-	damaged    map[uint64]error   // by the first entry of the stretch
+	damaged    map[uint64]error   // by the first entry of the archive segment
 	unverified map[uint64]failure // likewise
 }
 
@@ -186,7 +186,7 @@ func (a *Archiver) Pass(ctx context.Context) error {
 	return err
 }
 
-// advance finishes what was begun, and archives the next stretch. It reports whether there was one.
+// advance finishes what was begun, and archives the next archive segment. It reports whether there was one.
 func (a *Archiver) advance(ctx context.Context) (more bool, err error) {
 	unfinished, err := a.Storage.Unfinished(ctx)
 	if err != nil {
@@ -221,10 +221,10 @@ func (a *Archiver) report(ctx context.Context, stopped error) {
 	}
 }
 
-// claimFor is how long other nodes leave the work to one that has stopped doing it.
+// claimFor is how long other nodes leave the work to a node that has stopped doing it.
 const claimFor = 5 * time.Minute
 
-// claim makes this node the one that archives, or returns audit.ErrConflict. It only saves work: every change checks for itself.
+// claim makes this node the node that archives, or returns audit.ErrConflict. It only saves work: every change checks for itself.
 func (a *Archiver) claim(ctx context.Context) error {
 	if time.Since(a.claimed) < claimFor/5 {
 		return nil

@@ -18,11 +18,11 @@ import (
 	"chancery/internal/safefile"
 )
 
-// rereadEvery is how often one stretch is read again, to notice damage before somebody needs it.
+// rereadEvery is how often one archive segment is read again, to detect damage before somebody needs it.
 const rereadEvery = time.Hour
 
-// check reads the stretches that this node has not checked yet. The sweeper believes their summaries, and anyone who can write to
-// the database could have invented one.
+// check reads the archive segments that this node has not checked yet. The sweeper trusts their summaries, and anyone who can write to the
+// database could have invented a segment.
 func (a *Archiver) check(ctx context.Context) error {
 	for next := a.checked; ; {
 		s, err := a.Storage.StretchAt(ctx, next)
@@ -51,7 +51,7 @@ func (a *Archiver) check(ctx context.Context) error {
 	}
 }
 
-// watch checks that the store can be used, and reads the stretches again that are or may be damaged.
+// watch checks that the store can be used, and reads the archive segments again that are or may be damaged.
 func (a *Archiver) watch(ctx context.Context) error {
 	newest, err := a.Storage.Newest(ctx)
 	if errors.Is(err, audit.ErrNotFound) {
@@ -82,7 +82,8 @@ func (a *Archiver) watch(ctx context.Context) error {
 	return a.retryDamaged(ctx)
 }
 
-// label names the ledger in the store, once for each place. Before the first stretch, only that tells the store from its mount point.
+// label names the audit log in the store, once for each place. Before the first archive segment, only that tells the store from its mount
+// point.
 func (a *Archiver) label(ctx context.Context) error {
 	if a.After == 0 || a.labelled {
 		return nil
@@ -101,14 +102,14 @@ func (a *Archiver) label(ctx context.Context) error {
 	return nil
 }
 
-// labelledLine is the last line of [Config.Checked], and the only one before the first stretch.
+// labelledLine is the last line of [Config.Checked], and the only one before the first archive segment.
 func (a *Archiver) labelledLine() []byte {
 	ledger := a.Ledger.ID()
 	return fmt.Appendf(nil, checkedLine, 0, audit.Digest("archive", append(ledger[:], a.Place...)))
 }
 
-// store runs what writes to the store. One that lacks the label or the newest stretch is the wrong one, or is not mounted. That
-// is asked afterwards too, because the caller is about to delete the original.
+// store runs what writes to the store. A store that lacks the label or the newest archive segment is the wrong store, or is not mounted.
+// That is asked afterwards too, because the caller is about to delete the original.
 func (a *Archiver) store(ctx context.Context, write func() error) error {
 	if err := a.checkStore(ctx); err != nil {
 		return err
@@ -138,8 +139,8 @@ func (a *Archiver) checkStore(ctx context.Context) error {
 	return a.Files.Present(ctx, newest.Record)
 }
 
-// checkStretch reads a stretch. A missing or altered file is noted. A copy that is as it was announced, and yet is not what the
-// ledger or its summary say, closes the ledger.
+// checkStretch reads an archive segment. A missing or altered file is noted. A copy that is as it was announced, and yet is not what the
+// audit log or its summary say, closes the audit log.
 func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
 	err := a.verifyCopy(ctx, s.Record)
 	if s.To > a.checked {
@@ -154,7 +155,7 @@ func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
 	case err == nil || archive.IsDamage(err):
 		a.noteDamage(s.From, err)
 		return nil
-	case errors.Is(err, archive.ErrNoStore): // it does not close the ledger, because nodes get the setting one at a time
+	case errors.Is(err, archive.ErrNoStore): // this error does not close the audit log, because nodes get the setting one at a time
 		a.noteDamage(s.From, err)
 	case errors.As(err, &violation), errors.Is(err, audit.ErrTampered):
 		a.Ledger.Halt(fmt.Errorf("%w: %w", audit.ErrTampered, err))
@@ -163,21 +164,21 @@ func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
 	return err
 }
 
-// failure is why a stretch could not be read, and since when.
+// failure is why an archive segment could not be read, and since when.
 type failure struct {
 	err   error
 	since time.Time
 }
 
-// awayFor is how long a store may be out of reach before a stretch that was never checked raises an alarm. It cannot be excused for
-// ever: some buckets refuse a request for a missing file, rather than say that it is missing.
+// awayFor is how long a store may be out of reach before an archive segment that was never checked raises an alarm. It cannot be excused
+// for ever: some buckets refuse a request for a missing file, rather than say that it is missing.
 const awayFor = 15 * time.Minute
 
 func (f failure) isAlarming(now time.Time) bool {
 	return archive.IsDamage(f.err) || errors.Is(f.err, archive.ErrNoStore) || now.Sub(f.since).Abs() >= awayFor
 }
 
-// noteUnverified records why the first check of a stretch has failed, or with nil that it has passed.
+// noteUnverified records why the first check of an archive segment has failed, or with nil that it has passed.
 func (a *Archiver) noteUnverified(s archive.Stretch, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -194,7 +195,7 @@ func (a *Archiver) isUnverified(s archive.Stretch) bool {
 	return a.unverified[s.From].err != nil
 }
 
-// noteDamage records what is wrong with a stretch, or with nil that nothing is.
+// noteDamage records what is wrong with an archive segment, or with nil that nothing is.
 func (a *Archiver) noteDamage(from uint64, damage error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -214,7 +215,7 @@ func (a *Archiver) isDamaged(s archive.Stretch) bool {
 	return a.damaged[s.From] != nil
 }
 
-// retryDamaged reads damaged stretches again, up to the first that still is.
+// retryDamaged reads damaged archive segments again, up to the first that still is.
 func (a *Archiver) retryDamaged(ctx context.Context) error {
 	a.mu.Lock()
 	damaged := slices.Sorted(maps.Keys(a.damaged))
@@ -236,7 +237,7 @@ func (a *Archiver) retryDamaged(ctx context.Context) error {
 	return nil
 }
 
-// rereadOne checks a stretch again. It is drawn by lot, so that restarts do not keep any from its turn.
+// rereadOne checks an archive segment again. It is chosen at random, so that restarts do not keep any segment from its turn.
 //
 // The server finds damage only in the segments that it happens to read. The verifiers read all segments.
 func (a *Archiver) rereadOne(ctx context.Context) error {
@@ -256,7 +257,7 @@ func (a *Archiver) rereadOne(ctx context.Context) error {
 	return nil
 }
 
-// checkedLine is the first line of [Config.Checked]: the end of a stretch, and the digest of its record.
+// checkedLine is the first line of [Config.Checked]: the end of an archive segment, and the digest of its record.
 const checkedLine = "%d %x\n"
 
 func (a *Archiver) noteChecked(s archive.Stretch) error {
@@ -268,8 +269,8 @@ func (a *Archiver) noteChecked(s archive.Stretch) error {
 	return nil
 }
 
-// loadChecked continues after the stretch that the file names. If the database has another one there, as after a recovery, all are
-// checked again.
+// loadChecked continues after the archive segment that the file names. If the database has another segment there, as after a recovery, all
+// are checked again.
 func (a *Archiver) loadChecked(ctx context.Context) error {
 	text, err := os.ReadFile(a.Checked)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -292,7 +293,7 @@ func (a *Archiver) loadChecked(ctx context.Context) error {
 	}
 
 	s, err := a.Storage.StretchAt(ctx, to-1)
-	if errors.Is(err, audit.ErrNotFound) { // the database was put back, perhaps to before the first stretch
+	if errors.Is(err, audit.ErrNotFound) { // the database was restored, perhaps to before the first archive segment
 		a.labelled = labelled
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore/journal"
 )
 
-// trimJournals archives what this node's journals say about the entries whose stretches it has checked.
+// trimJournals archives what this node's journals say about the entries whose archive segments it has checked.
 func (a *Archiver) trimJournals(ctx context.Context) error {
 	if a.checked == 0 {
 		return nil

@@ -21,7 +21,7 @@ const (
 	certificatesAtOnce = 25
 )
 
-// finish removes what is left of a stretch in the database.
+// finish removes what is left of an archive segment in the database.
 func (a *Archiver) finish(ctx context.Context, s archive.Stretch) error {
 	if err := a.claimStore(ctx); err != nil {
 		return err
@@ -40,7 +40,7 @@ func (a *Archiver) finish(ctx context.Context, s archive.Stretch) error {
 	return a.movePersonal(ctx, s)
 }
 
-// clear deletes the entries of a stretch whose copy was just verified, and what belongs to them.
+// clear deletes the entries of an archive segment whose copy was just verified, and what belongs to them.
 func (a *Archiver) clear(ctx context.Context, s archive.Stretch, c *archive.Contents) error {
 	var steps [][]audit.Projection
 	add := func(p audit.Projection) { steps = append(steps, []audit.Projection{p}) }
@@ -103,7 +103,7 @@ func failedSerials(s archive.Stretch, c *archive.Contents) (out []audit.Projecti
 	return out
 }
 
-// movePersonal archives the openings of a stretch: at first, and again after each erasure in it.
+// movePersonal archives the openings of an archive segment: at first, and again after each erasure in it.
 func (a *Archiver) movePersonal(ctx context.Context, s archive.Stretch) (err error) {
 	switch s.Personal.Place {
 	case archive.InArchive:
@@ -155,8 +155,8 @@ type prunedTo struct {
 	at       time.Time
 }
 
-// prune deletes the certificates that expired before the horizon, after comparing each with its copy. The horizon is a date from
-// the ledger, so a clock that jumps ahead takes no valid certificate away.
+// prune deletes the certificates that expired before the horizon, after comparing each with its copy. The horizon is a date from the audit
+// log, so a clock that jumps ahead takes no valid certificate away.
 func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
 	const page = 4096
 	before := archive.DayBegins(a.notAfterRetention(newest.Horizon))
@@ -186,7 +186,7 @@ func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
 	}
 }
 
-// pruneStretch deletes those of the certificates that are in the stretch of the first one, and returns the others.
+// pruneStretch deletes the certificates that are in the archive segment of the first certificate, and returns the others.
 func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired, before time.Time) (rest []archive.Expired, err error) {
 	if err := a.claimStore(ctx); err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired, 
 
 	end, _ := slices.BinarySearchFunc(expired, s.To, func(e archive.Expired, to uint64) int { return cmp.Compare(e.Done, to) })
 	copies, err := a.certificateCopies(ctx, s)
-	if archive.IsDamage(err) { // they stay, and others can go
+	if archive.IsDamage(err) { // these certificates stay, and others can go
 		a.noteDamage(s.From, err)
 		return expired[end:], nil
 	}
@@ -224,7 +224,7 @@ func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired, 
 	return expired[end:], nil
 }
 
-// certificateCopies reads the certificates of a stretch and their evidence from the store, and returns their hashes by done entry.
+// certificateCopies reads the certificates of an archive segment and their evidence from the store, and returns their hashes by done entry.
 func (a *Archiver) certificateCopies(ctx context.Context, s archive.Stretch) (map[uint64]archive.Hash, error) {
 	files := a.Files.Fresh()
 	certs, err := files.Certificates(ctx, s.Record)

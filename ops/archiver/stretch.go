@@ -12,13 +12,13 @@ import (
 	"chancery/audit/verify"
 )
 
-// A stretch is held in memory, so it ends at one of these limits.
+// An archive segment is held in memory, so it ends at one of these limits.
 const (
 	maxEntries = 16384
 	maxBytes   = 16 << 20 // of entries
 )
 
-// addStretch archives the entries after the newest stretch, if enough of them are old, and reports whether it did.
+// addStretch archives the entries after the newest archive segment, if enough of them are old, and reports whether it did.
 func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (added bool, err error) {
 	c, err := a.oldEntries(ctx, newest.To)
 	if err != nil {
@@ -89,7 +89,7 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 	return true, a.clear(ctx, s, c)
 }
 
-// verifyCopy reads a stretch from the store, and checks it.
+// verifyCopy reads an archive segment from the store, and checks it.
 func (a *Archiver) verifyCopy(ctx context.Context, r archive.Record) error {
 	_, err := a.readVerified(ctx, r)
 	return err
@@ -107,8 +107,8 @@ func (a *Archiver) readVerified(ctx context.Context, r archive.Record) (*archive
 	return c, verify.CheckCopy(ctx, a.Tree, head.Size, r, c)
 }
 
-// oldEntries returns the entries of the next stretch, or nil if it is not due. A stretch that is not full waits for another
-// quarter of the retention, so that an idle CA makes few.
+// oldEntries returns the entries of the next archive segment, or nil if it is not due. An archive segment that is not full waits for
+// another quarter of the retention, so that an idle CA makes few.
 func (a *Archiver) oldEntries(ctx context.Context, from uint64) (*archive.Contents, error) {
 	signed, err := a.signedSize(ctx)
 	if err != nil {
@@ -164,7 +164,7 @@ func (a *Archiver) dateOf(ctx context.Context, index, end uint64) (time.Time, er
 	}
 }
 
-// notAfterRetention limits a date from the ledger, which may be that of a clock that had run ahead.
+// notAfterRetention limits a date from the audit log, which may come from a clock that had run ahead.
 func (a *Archiver) notAfterRetention(date time.Time) time.Time {
 	if old := a.now().Add(-a.After); old.Before(date) {
 		return old

@@ -72,7 +72,7 @@ func (s *Service) bundleWith(ctx context.Context, index uint64, use *audit.UsePr
 	return b.Encode()
 }
 
-// PublicBundle returns the proof of a certificate with entry 0, which has the ledger's keys and only a digest of the roster. A
+// PublicBundle returns the proof of a certificate with entry 0, which has the audit log's keys and only a digest of the user list. A
 // replacement of HSMs names the officers, so it is left out.
 func (s *Service) PublicBundle(ctx context.Context, serial string) ([]byte, error) {
 	proof, err := s.Proof(ctx, serial)
@@ -119,7 +119,7 @@ func (s *Service) Replacement(ctx context.Context) ([]byte, error) {
 	return json.Marshal(r)
 }
 
-// Proof returns the inclusion proof of a certificate's done entry (C2SP tlog-proof). Errors: those of LeafProof, *refusal.Error.
+// Proof returns the inclusion proof of a certificate's done entry (C2SP tlog-proof). Errors: any from LeafProof, *refusal.Error.
 func (s *Service) Proof(ctx context.Context, serial string) ([]byte, error) {
 	c, err := s.Inventory.Certificate(ctx, serial)
 	if err != nil {

@@ -20,7 +20,7 @@ type Record struct {
 	Value []byte `json:"value"`
 }
 
-// Authorities are the CAs and the people whose signatures the ledger records.
+// Authorities are the CAs and the users whose signatures the audit log records.
 type Authorities struct {
 	Issuers [][]byte      `json:"issuers,omitempty"` // their certificates
 	Rosters admin.History `json:"rosters"`

@@ -97,7 +97,7 @@ func (q *Queue) Start(requester string, order api.AuditOrder) (api.AuditTask, er
 	return t.AuditTask, nil
 }
 
-// makeRoom lets a requester's new task take the place of their oldest one that has ended. Nobody displaces another's.
+// makeRoom lets a requester's new task take the place of their oldest task that has ended. Nobody displaces another requester's task.
 func (q *Queue) makeRoom(requester string) error {
 	var own []*task
 	for _, t := range q.tasks {
@@ -295,14 +295,14 @@ func (q *Queue) end(t *task, out outcome, err error) {
 	defer q.mu.Unlock()
 
 	t.file = out.file
-	if !slices.Contains(q.tasks, t) { // It was discarded meanwhile.
+	if !slices.Contains(q.tasks, t) { // The task was discarded meanwhile.
 		q.drop(t)
 		return
 	}
 
 	t.Step = ""
 	t.Expires = time.Now().Add(Keep).UTC().Truncate(time.Second)
-	time.AfterFunc(Keep, func() { _ = q.Discard(t.requester, t.ID) }) // It may be gone by then.
+	time.AfterFunc(Keep, func() { _ = q.Discard(t.requester, t.ID) }) // The task may be gone by then.
 
 	_, violated := errors.AsType[Violation](err)
 	switch {

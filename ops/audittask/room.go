@@ -23,8 +23,8 @@ func namelessFile() (*os.File, error) {
 	return f, nil
 }
 
-// whileThereIsRoom returns a context that ends with [errNoRoom] before the temporary files fill their disk. The database may be on the
-// same one, and a CA that cannot write its log signs nothing.
+// whileThereIsRoom returns a context that ends with [errNoRoom] before the temporary files fill their disk. The database may be on the same
+// disk, and a CA that cannot write its log signs nothing.
 func whileThereIsRoom(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {

@@ -120,7 +120,7 @@ func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachi
 	return out, nil
 }
 
-// cipher returns what encrypts the hashes of tokens, or nil if there is no pepper.
+// cipher returns the cipher that encrypts the hashes of tokens, or nil if there is no pepper.
 func (p Pepper) cipher(ctx context.Context) (cipher.AEAD, error) {
 	if p == nil {
 		return nil, nil
@@ -218,7 +218,7 @@ func (m manifestMachine) restored(seal cipher.AEAD) admin.Machine {
 	return one
 }
 
-// Lacks says what a restore cannot bring back from this manifest, besides the kinds of things that no manifest holds.
+// Lacks says what a restore cannot recover from this manifest, besides the kinds of records that no manifest holds.
 func (m *Manifest) Lacks() []string {
 	out := []string{"whatever changed after " + m.Made.UTC().Format(time.RFC3339) + "; repeat later revocations and withdrawals of access"}
 	if m.Version == keysOnlyVersion {

@@ -28,7 +28,7 @@ type Copies struct {
 	states map[[2]string]CopyState // by recipient and site
 }
 
-// CopyState is what one site has for one recipient, as far as this process knows.
+// CopyState describes the copies that one site has for one recipient, as far as this process knows.
 type CopyState struct {
 	Recipient, Site string
 	Made            time.Time // of the newest manifest that was read back; zero: none yet

@@ -38,7 +38,7 @@ type dailyJob struct {
 	proved map[string]time.Time // when all keys of a recipient were last verified
 }
 
-// backupKeys is what the job needs from an hsmstore.Store.
+// backupKeys has the methods that the job needs from an hsmstore.Store.
 type backupKeys interface {
 	Recipients(ctx context.Context) ([]hsmstore.RecipientRecord, error)
 	MissingBackups(ctx context.Context, name string) ([]string, error)
@@ -70,7 +70,7 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 				j.proved[r.Name] = now
 			}
 		}
-		if err == nil && fresh { // while anything is wrong the old ones are kept
+		if err == nil && fresh { // while anything is wrong the old manifests are kept
 			err = j.prune(r.Name)
 		}
 		if err != nil {
@@ -107,7 +107,7 @@ func (j *dailyJob) prune(name string) error {
 	}
 
 	for _, path := range old[:max(0, len(old)-backupsKept)] {
-		// The proof is deleted last, so that every existing manifest has one.
+		// The proof is deleted last, so that every existing manifest has a proof.
 		if err := errors.Join(os.Remove(path), os.Remove(ProofOf(path))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("removing old manifests: %w", err)
 		}

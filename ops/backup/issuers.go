@@ -26,9 +26,9 @@ func (m *Manifest) MissingIssuerKeys() (out []string) {
 	return out
 }
 
-// RestorableIssuers returns the issuers whose keys the backup holds, parents first, and the names of the others, such as an
-// offline root. An issuer below one of those continues as if an external CA had signed it, unless it or a CA above it
-// is revoked: nothing would remember that.
+// RestorableIssuers returns the issuers whose keys the backup holds, parents first, and the names of the others, such as an offline root.
+// An issuer below one of the others continues as if an external CA had signed it, unless it or a CA above it is revoked: nothing would
+// remember that.
 func (m *Manifest) RestorableIssuers() (issuers []adopt.RestoredIssuer, lost []string) {
 	chains := map[string][][]byte{} // by name: its certificate and all above
 	all, revoked := map[string]adopt.RestoredIssuer{}, map[string]bool{}
@@ -69,7 +69,7 @@ func (m *Manifest) RestorableIssuers() (issuers []adopt.RestoredIssuer, lost []s
 	return issuers, lost
 }
 
-// Stock returns the policies, keys and issuers that a restore brings back, from which its first ceilings are derived.
+// Stock returns the policies, keys and issuers that a restore recovers, from which its first signing limits are derived.
 func (m *Manifest) Stock() feature.Stock {
 	var documents []policy.Document
 	for _, p := range m.Policies {
@@ -88,7 +88,7 @@ func (m *Manifest) Stock() feature.Stock {
 	return s
 }
 
-// KeylessAfterRestore returns the CAs that this restore cannot bring back, then those of earlier ones.
+// KeylessAfterRestore returns the CAs that this restore cannot recover, then the CAs that earlier restores could not recover.
 func (m *Manifest) KeylessAfterRestore() (out []keyless.Record) {
 	_, lost := m.RestorableIssuers()
 	for _, i := range m.RestoredIssuers {

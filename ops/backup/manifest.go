@@ -31,18 +31,18 @@ const (
 	manifestVersion = 2
 )
 
-// Document is all that a restore needs besides the recipient's token and the officers: a JSON file, bytes in base64. Apart
-// from names and policies it holds nothing confidential: its blobs can be unwrapped only in the recipient's token. Its SHA-256 is
-// recorded in the ledger (OpBackup), and the proof of that entry, signed by the ledger's checkpoint key, is stored beside it.
+// Document is all that a restore needs besides the recipient's token and the officers: a JSON file, bytes in base64. Apart from names and
+// policies it holds nothing confidential: its blobs can be unwrapped only in the recipient's token. Its SHA-256 is recorded in the audit
+// log (OpBackup), and the proof of that entry, signed by the audit log's checkpoint key, is stored beside it.
 type Document struct {
 	Version    int               `json:"version"`
 	Made       time.Time         `json:"made"`
-	Ledger     string            `json:"ledger"` // hex of the ledger id
+	Ledger     string            `json:"ledger"` // hex of the audit log id
 	Origin     string            `json:"origin"`
 	Genesis    []byte            `json:"genesis"`    // leaf 0
 	Checkpoint string            `json:"checkpoint"` // the newest signed one
 	Rosters    admin.History     `json:"rosters"`
-	Roster     *quorum.Roster    `json:"roster,omitempty"` // of a manifest from before rosters could change
+	Roster     *quorum.Roster    `json:"roster,omitempty"` // of a manifest from before user lists could change
 	Recipient  ManifestRecipient `json:"recipient"`
 	Keys       []manifestKey     `json:"keys"`
 	LeftOut    map[string]string `json:"left_out"` // keys that no backup holds, and why
@@ -50,7 +50,7 @@ type Document struct {
 
 	Replacement []byte `json:"replacement,omitempty"` // the newest OpReplace leaf, whose key signs the checkpoints
 
-	Keyless []keyless.Record  `json:"keyless_issuers,omitempty"` // that an earlier restore could not bring back
+	Keyless []keyless.Record  `json:"keyless_issuers,omitempty"` // the CAs that an earlier restore could not recover
 	Blocked []manifestBlocked `json:"blocked_keys,omitempty"`
 
 	Policies []manifestPolicy  `json:"policies,omitempty"`         // in force
@@ -75,7 +75,7 @@ type manifestKey struct {
 	SPKI          []byte             `json:"spki"` // DER
 	Subject       []byte             `json:"subject,omitempty"`
 	State         hsmstore.KeyState  `json:"state"`
-	CreationEntry uint64             `json:"birth"` // ledger entry
+	CreationEntry uint64             `json:"birth"` // audit log entry
 	Description   string             `json:"description,omitempty"`
 	Way           int                `json:"way"`
 	Mechanism     string             `json:"mechanism"` // wrapping mechanism, human-readable
@@ -89,9 +89,9 @@ type manifestIssuer struct {
 	Parent      string `json:"parent"` // its own name for a root
 	Certificate []byte `json:"certificate"`
 	CRL         []byte `json:"crl,omitempty"` // the newest
-	CRLNumber   uint64 `json:"crl_number"`    // the last one assigned
+	CRLNumber   uint64 `json:"crl_number"`    // the last number assigned
 
-	Adopted bool     `json:"adopted,omitzero"` // it came from another CA; the rest is as in ca.Adoption
+	Adopted bool     `json:"adopted,omitzero"` // the issuer came from another CA; the rest is as in ca.Adoption
 	Above   [][]byte `json:"above,omitempty"`
 	Points  []string `json:"points,omitempty"`
 
@@ -101,7 +101,7 @@ type manifestIssuer struct {
 
 	Cross []manifestCross `json:"cross_certificates,omitempty"`
 
-	Subordinates []manifestSubordinate `json:"subordinates,omitempty"` // that it has signed
+	Subordinates []manifestSubordinate `json:"subordinates,omitempty"` // the subordinate CAs that it has signed
 }
 
 // manifestSubordinate is a certificate of a CA whose key is elsewhere.
@@ -163,7 +163,7 @@ type Manifest struct {
 	leaf0           audit.Leaf
 	LedgerID        audit.LedgerID
 	LastCheckpoint  string // newest checkpoint by a key of leaf 0, which a successor names
-	Size            uint64 // of the ledger, from the proof
+	Size            uint64 // of the audit log, from the proof
 	Revoked         int    // certificates on the CRLs
 	WrappedKeys     []hsmstore.BackupKey
 	RestoredIssuers []adopt.RestoredIssuer
@@ -173,7 +173,7 @@ type Manifest struct {
 	parts []featurePart
 }
 
-// encode returns the bytes of a manifest, whose hash the ledger records.
+// encode returns the bytes of a manifest, whose hash the audit log records.
 func (m *Document) encode() ([]byte, error) {
 	return json.Marshal(m, json.Deterministic(true), jsontext.WithIndent("  "))
 }
@@ -231,7 +231,7 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 		spkis, lastOfFirstKeys, m.Replaced = [][]byte{named.SPKI}, named.Checkpoint, named.String()
 	}
 
-	// 2. The ledger's key attests that the ledger holds the manifest's hash.
+	// 2. The audit log's key attests that the audit log holds the manifest's hash.
 	p, err := audit.OpenProof(proof, origin, spkis)
 	if err != nil {
 		return nil, err
@@ -372,8 +372,8 @@ func (m *Manifest) decodeContents() error {
 	return m.checkMachines()
 }
 
-// CheckLedger checks a manifest against a separately kept ledger id: anyone who has the files could have made another ledger
-// with their own officers around the keys.
+// CheckLedger checks a manifest against a separately kept audit log id: anyone who has the files could have made another audit log with
+// their own officers around the keys.
 func (m *Manifest) CheckLedger(ledger string) error {
 	id, err := hex.DecodeString(ledger)
 	if err != nil || len(id) != len(m.LedgerID) {
@@ -392,7 +392,7 @@ func (m *Manifest) RecipientRecord() hsmstore.RecipientRecord {
 	return hsmstore.RecipientRecord{Name: m.Recipient.Name, Serial: m.Recipient.Serial, Label: m.Recipient.Label}
 }
 
-// Dev reports whether the ledger was started by chancery dev.
+// Dev reports whether the audit log was started by chancery dev.
 func (m *Manifest) Dev() bool {
 	mode, _ := m.leaf0.Uint(audit.TagMode)
 	return mode == audit.ModeDev

@@ -29,7 +29,7 @@ type rehearsal struct {
 	Lacking   []string               `json:"lacking"` // keys of issuers that the backup does not hold
 	LeftOut   map[string]string      `json:"left_out"`
 	Issuers   []string               `json:"issuers"`
-	Quorum    int                    `json:"quorum"` // officers that a restore needs
+	Quorum    int                    `json:"quorum"` // the number of officers that a restore needs
 	Officers  []string               `json:"officers"`
 }
 

@@ -117,7 +117,7 @@ type Storage interface {
 	ListedRevocations(ctx context.Context, size uint64, at time.Time, fn func(verify.RevocationRow) error) error
 }
 
-// Manifest writes a manifest's hash into the ledger and returns the manifest with its proof.
+// Manifest writes a manifest's hash into the audit log and returns the manifest with its proof.
 func (s *Service) Manifest(ctx context.Context, name string) (out hsmapi.BackupManifest, err error) {
 	// The CRLs should list every revocation so far. But an issuer whose key is disabled, or lacks its witnesses, must not stop a backup.
 	err = s.Publisher.FreshCRLs(ctx)
@@ -303,7 +303,7 @@ func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
 	return out, nil
 }
 
-// writeRevocations lists the revocations of the entries below size, for when no HSM could put the last ones on a CRL.
+// writeRevocations lists the revocations of the entries below size, for when no HSM could put the last revocations on a CRL.
 func (s Rows) writeRevocations(ctx context.Context, m *Document, size uint64) error {
 	byIssuer := map[[32]byte][]manifestRevocation{}
 	err := s.Storage.ListedRevocations(ctx, size, m.Made, func(r verify.RevocationRow) error {

@@ -17,8 +17,8 @@ import (
 	"chancery/feature"
 )
 
-// acmeProfileStep lets ACME clients choose an issuer: it copies a profile for that issuer, and adds the copy to what a provisioner
-// offers. All other rules of both stay, so its documents follow from those in force.
+// acmeProfileStep lets ACME clients choose an issuer: it copies a profile for that issuer, and adds the copy to what a provisioner offers.
+// All other rules of both stay, so its documents follow from the documents in force.
 type acmeProfileStep struct {
 	Name        string   `yaml:"name"`
 	Issuer      string   `yaml:"issuer"`
@@ -57,7 +57,7 @@ func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 	return nil
 }
 
-// changes returns what is left to do.
+// changes returns the policy changes that are still needed.
 func (r acmeProfileStep) changes(all adminapi.PolicyList) (out []policy.Change, err error) {
 	text := documentIn(all, feature.ProvisionerPolicy, r.Provisioner)
 	if text == nil && r.Provisioner == feature.DefaultProvisioner {
@@ -97,7 +97,7 @@ func (r acmeProfileStep) changes(all adminapi.PolicyList) (out []policy.Change, 
 	return append(out, policy.Change{Kind: feature.ProvisionerPolicy, Name: r.Provisioner, Document: text}), nil
 }
 
-// profile returns the profile as it is to be, or nil if it is in force. Of one that exists, only the keys are changed.
+// profile returns the profile as it is to be, or nil if it is in force. In an existing profile, only the keys are changed.
 func (r acmeProfileStep) profile(all adminapi.PolicyList, like string) (jsontext.Value, error) {
 	members := map[string]any{}
 	if r.Keys != nil {

@@ -79,7 +79,7 @@ type (
 		Algorithm string   `yaml:"algorithm"`
 		Members   []string `yaml:"members"`
 	}
-	responderStep struct { // for an issuer without other settings: they are one document
+	responderStep struct { // for an issuer without other settings: the settings are one document
 		Issuer  string `yaml:"issuer"`
 		Key     string `yaml:"key"`
 		Presign bool   `yaml:"presign"`
@@ -102,7 +102,7 @@ func ReadCeremony(path string, kinds feature.PolicyKinds) (*Ceremony, error) {
 	return c, nil
 }
 
-// maxSteps bounds a ceremony: people have to read it.
+// maxSteps bounds a ceremony: users have to read it.
 const maxSteps = 50
 
 func parseCeremony(text []byte, kinds feature.PolicyKinds) (*Ceremony, error) {
@@ -157,7 +157,7 @@ func parseCeremony(text []byte, kinds feature.PolicyKinds) (*Ceremony, error) {
 	return c, nil
 }
 
-// algorithmOf returns that of an issuer which a step creates, or "".
+// algorithmOf returns the algorithm of an issuer which a step creates, or "".
 func (c *Ceremony) algorithmOf(issuer string) string {
 	for _, s := range c.Steps {
 		if p, ok := s.Parameters.(admin.IssuerParameters); ok && p.Name == issuer {
@@ -325,7 +325,7 @@ func (c *Ceremony) Digest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Reason returns what officers sign beside the act: which step of which file it is.
+// Reason returns the text that officers sign beside the act: which step of which file it is.
 func (c *Ceremony) Reason(step int) string {
 	return audit.Text(fmt.Sprintf("Ceremony %q, file %s, step %d of %d: %s", c.Title, c.Digest(), step+1, len(c.Steps), c.Steps[step].What),
 		500)
@@ -350,7 +350,7 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 		if err != nil {
 			return err
 		}
-		if r := s.acmeProfile; r != nil && (done || r.likeComes) { // its acts follow from other policies than those in force
+		if r := s.acmeProfile; r != nil && (done || r.likeComes) { // its acts follow from other policies than the policies in force
 			list = nil
 		}
 
@@ -370,7 +370,7 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 	return t.Flush()
 }
 
-// ParametersFor returns the parameters of the step as things stand: a key that an interrupted step left is used.
+// ParametersFor returns the parameters of the step in the current state: a key that an interrupted step left is used.
 func (s *Step) ParametersFor(h *Snapshot) any {
 	if p, ok := s.Parameters.(admin.IssuerParameters); ok {
 		p.KeyThere = h.hasUsableKey(p.Name, audit.PurposeIssuer)

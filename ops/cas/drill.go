@@ -40,7 +40,7 @@ type drillState struct {
 	failed string
 }
 
-// Records is where a drill reads what has happened so far.
+// Records is the store from which a drill reads what has happened so far.
 type Records struct {
 	Ledger  *audit.Ledger
 	Search  audit.FindStorage
@@ -95,7 +95,7 @@ func (d *Drills) update(issuer string, change func(*drillState)) {
 	}
 }
 
-// BeginDrill runs a drill in the background, unless one for that issuer is in progress.
+// BeginDrill runs a drill in the background, unless a drill for that issuer is in progress.
 func (d *Drills) BeginDrill(r DrillRequest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -239,7 +239,7 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 	return d.examiner.KeepReport(ctx, report, r.Client)
 }
 
-// rate returns how many signatures per second the members that hold a key have achieved, each signing one at a time.
+// rate returns how many signatures per second the HSMs that hold a key have achieved, each signing one at a time.
 func (d *Drills) rate(key string) (perSecond float64) {
 	keys := d.planner.HSM.Keys()
 	at := slices.IndexFunc(keys, func(k hsmstore.KeyInfo) bool { return k.Name == key })
@@ -256,13 +256,13 @@ func (d *Drills) rate(key string) (perSecond float64) {
 	return perSecond
 }
 
-// Limits in the ledger search for a report.
+// Limits in the audit log search for a report.
 const (
 	maxEntries  = 200
 	entriesTime = 5 * time.Second
 )
 
-// entries returns what the ledger says of a replacement since the successor was generated.
+// entries returns what the audit log says of a replacement since the successor was generated.
 func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to string) (out []drill.Entry, err error) {
 	out = []drill.Entry{}
 	next, ok := h.Issuer(to)

@@ -58,7 +58,7 @@ func (e *editor) names(kind string) (out []string) {
 	return out
 }
 
-// inherit gives a successor the settings of an issuer, and more, unless it has its own.
+// inherit gives a successor the settings of an issuer, and more, unless it has its own settings.
 func (e *editor) inherit(old, to string, more document) {
 	settings := e.read(ca.IssuerPolicy, to)
 	before := len(settings)
@@ -119,9 +119,9 @@ func isNamed(i api.Issuer, policies []adminapi.Policy) bool {
 	return len(e.changes) > 0
 }
 
-// handOver returns the changes that put a successor in an issuer's place, in an order in which every state between them works:
-// the successor gets the settings, policies name it, and the old one is closed. With follow, roles and requests that name the old
-// one follow it too.
+// handOver returns the changes that put a successor in an issuer's place, in an order in which every state between them works: the
+// successor gets the settings, policies name it, and the old issuer is closed. With follow, roles and requests that name the old issuer
+// follow it too.
 func handOver(policies []adminapi.Policy, old api.Issuer, to string, follow bool) ([]policy.Change, error) {
 	e := editor{policies: policies}
 	if !old.Closed {

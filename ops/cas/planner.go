@@ -73,7 +73,7 @@ func (c Planner) Due(ctx context.Context) (out []DueIssuer, err error) {
 	return out, nil
 }
 
-// HandOver returns the changes that the policies in force need for a rotation in one vote, and refuses one that does not fit the
+// HandOver returns the changes that the policies in force need for a rotation in one vote, and refuses a rotation that does not fit the
 // issuers as they are now.
 func (c Planner) HandOver(ctx context.Context, p requests.RotationParameters) ([]policy.Change, error) {
 	h, policies, err := c.state(ctx)
@@ -113,7 +113,7 @@ func (c Planner) policies(ctx context.Context) (now []adminapi.Policy, err error
 	return now, nil
 }
 
-// snapshot returns the current issuers, keys and members.
+// snapshot returns the current issuers, keys and HSMs.
 func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 	issuers, err := c.Authority.Registry.Issuers(ctx)
 	if err != nil {

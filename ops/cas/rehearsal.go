@@ -8,8 +8,8 @@ import (
 	"chancery/internal/dn"
 )
 
-// ForRehearsal returns the ceremony as it can be run on the scratch CA: HSM members of the real cluster are absent,
-// issuers that the file expects become roots of the same name, and P-384 stands in for ML-DSA, which SoftHSM lacks.
+// ForRehearsal returns the ceremony as it can be run on the scratch CA: HSMs of the real cluster are absent, issuers that the file expects
+// become roots of the same name, and P-384 stands in for ML-DSA, which SoftHSM lacks.
 func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 	out := &Ceremony{Title: c.Title, Text: c.Text}
 	made := map[string]bool{}
@@ -50,7 +50,7 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 			r.Provisioner, r.Like = "", ""
 			r.issuerComes, r.likeComes = true, false
 			expect(r.Issuer)
-			_ = s.setACMEProfile(&r) // it was accepted before
+			_ = s.setACMEProfile(&r) // the step was accepted before
 		}
 
 		out.Steps = append(out.Steps, s)

@@ -41,9 +41,9 @@ type PlannedStep struct {
 	When  *time.Time `json:"when,omitempty"` // earliest time it can be done
 
 	Waves  bool   `json:"waves,omitempty"`  // clients are to be told to renew
-	Advice string `json:"advice,omitempty"` // how people do it
+	Advice string `json:"advice,omitempty"` // how users perform the step
 
-	Act Step `json:"-"` // that officers decide on; no Action: a waiting step
+	Act Step `json:"-"` // the step that officers decide on; no Action: a waiting step
 }
 
 // Compromise is how far the clients of a compromised issuer have migrated.
@@ -213,7 +213,7 @@ func successorName(h *Snapshot, old api.Issuer) (name, commonName string, err er
 	}
 }
 
-// successorStep returns an issuer like another one, with a name and a key of its own.
+// successorStep returns an issuer like another issuer, with a name and a key of its own.
 func successorStep(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, commonName string) (s Step, err error) {
 	cert, err := ParseCertificate(old.Certificate)
 	if err != nil {

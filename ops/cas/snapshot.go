@@ -22,7 +22,7 @@ import (
 	"chancery/ops/requests"
 )
 
-// Snapshot is what a server shows of its CAs and keys.
+// Snapshot is a server's view of its CAs and keys.
 type Snapshot struct {
 	Issuers []api.Issuer
 	Keys    []hsmapi.Key
@@ -31,8 +31,7 @@ type Snapshot struct {
 	Policies adminapi.PolicyList `json:"-"` // only if [Ceremony.NeedsPolicies]
 }
 
-// OfflineMembers returns the offline members that a step needs: where its key is to be generated, or where the signing key
-// is.
+// OfflineMembers returns the offline HSMs that a step needs: where its key is to be generated, or where the signing key is.
 func (h *Snapshot) OfflineMembers(s *Step) (out []hsmapi.Member) {
 	var names []string
 	signer := ""
@@ -79,8 +78,8 @@ func (h *Snapshot) signsWithMLDSA(issuer string) bool {
 	return ok && slices.ContainsFunc(h.Keys, func(k hsmapi.Key) bool { return k.Name == i.Key && keyalg.IsMLDSA(k.Algorithm) })
 }
 
-// hasIssuer checks an existing issuer against what the ceremony wants: a different one with the same name is a mistake that
-// no step repairs.
+// hasIssuer checks an existing issuer against what the ceremony wants: a different issuer with the same name is a mistake that no step
+// repairs.
 func (h *Snapshot) hasIssuer(p admin.IssuerParameters) (string, bool, error) {
 	i, ok := h.Issuer(p.Name)
 	if !ok {
@@ -125,7 +124,7 @@ func (h *Snapshot) hasCrossCertificate(by, of string) (string, bool, error) {
 	return "", false, nil
 }
 
-// hasUsableKey reports whether a key was generated, e.g. that of an issuer by an interrupted step.
+// hasUsableKey reports whether a key was generated, e.g. the key of an issuer by an interrupted step.
 func (h *Snapshot) hasUsableKey(name string, purpose audit.Purpose) bool {
 	return slices.ContainsFunc(h.Keys, func(k hsmapi.Key) bool {
 		return k.Name == name && k.Purpose == purpose.String() && k.State == "usable"

@@ -6,8 +6,8 @@ import (
 	"chancery/ca/renewal"
 )
 
-// Sentences about the replacement of a CA. The server, its API and its reports, whose bytes the ledger covers, have them in
-// English; pages translate them.
+// Sentences about the replacement of a CA. The server, its API and its reports, whose bytes the audit log covers, have them in English;
+// pages translate them.
 const (
 	StepIssuer   = "new issuer %s under %s"
 	StepCross    = "cross-certificate of %s by %s, as %s has one"
@@ -36,14 +36,14 @@ type RotationStep struct {
 	State      string // done, next or later
 	When       time.Time
 	Waves      bool   // clients are to be told to renew
-	Action     string // that officers decide on; "": a waiting step
+	Action     string // the action that officers decide on; "": a waiting step
 	Parameters any
 }
 
 // DrillRequest asks for a report on an issuer.
 type DrillRequest struct {
 	Issuer string
-	By     string // pseudonym, appears in the ledger
+	By     string // pseudonym, appears in the audit log
 	Reason string
 	Client string // address of the requester, or ""
 }
@@ -55,9 +55,9 @@ type Replacement struct {
 	Left      int            // certificates in use that the issuer has signed
 	Replaced  int            // … and the successor
 	Window    renewal.Window // in which clients are told to renew; zero: they are not
-	Reports   []uint64       // ledger entries, newest first
+	Reports   []uint64       // audit log entries, newest first
 
 	Running bool   // a drill is in progress here
-	Looked  int    // certificates that it has examined
-	Failed  string // why the last one here failed
+	Looked  int    // certificates that the drill has examined
+	Failed  string // why the last drill on this node failed
 }

@@ -4,7 +4,7 @@ import (
 	"chancery/api"
 )
 
-// LastSigned returns the newest certificate of a CA whose key is elsewhere, if possible one that is not revoked, and its issuer;
+// LastSigned returns the newest certificate of a CA whose key is elsewhere, if possible a certificate that is not revoked, and its issuer;
 // "" if there is no such CA. A renewal starts from its limits.
 func (h *Snapshot) LastSigned(name string) (last api.Subordinate, parent string) {
 	for _, i := range h.Issuers {

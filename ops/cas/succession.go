@@ -121,7 +121,7 @@ func PlanSuccession(h *Snapshot, policies []adminapi.Policy, name, to, commonNam
 	return p, err
 }
 
-// checkSuccessor refuses a successor of another rank, and an existing one that is out of service or not as the request describes it.
+// checkSuccessor refuses a successor of another rank, and an existing successor that is out of service or not as the request describes it.
 func (h *Snapshot) checkSuccessor(old api.Issuer, p requests.RotationParameters) error {
 	root := old.Parent == old.Name
 	if root != (p.Issuer.Parent == p.Successor) || p.CrossSign && !root {

@@ -19,14 +19,14 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Transcript is the record of a ceremony for people who were not there. It is self-verifying: the officers' signatures appear
-// in it, and each entry comes with its proof against a checkpoint that the HSMs signed.
+// Transcript is the record of a ceremony for users who were not there. It is self-verifying: the officers' signatures appear in it, and
+// each entry comes with its proof against a checkpoint that the HSMs signed.
 type Transcript struct {
 	Title    string        `json:"ceremony"`
 	File     string        `json:"file"`
 	SHA256   string        `json:"file_sha256"`
-	Genesis  string        `json:"genesis"`                  // proof of entry 0, which names the ledger's keys (C2SP tlog-proof)
-	Officers quorum.Roster `json:"officers"`                 // in force when it ended
+	Genesis  string        `json:"genesis"`                  // proof of entry 0, which names the audit log's keys (C2SP tlog-proof)
+	Officers quorum.Roster `json:"officers"`                 // in force when the ceremony ended
 	Since    string        `json:"officers_since,omitempty"` // proof of the entry that put them into force; absent: entry 0 did
 
 	Replacement *admin.Replacement `json:"replacement,omitempty"` // of lost HSMs, which names a later key

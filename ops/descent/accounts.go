@@ -10,8 +10,8 @@ import (
 	"chancery/feature/tracing"
 )
 
-// findServiceAccounts adds those of a person, and notes the keys that may have leaked. Accounts that have ended are followed too, as
-// their certificates have not.
+// findServiceAccounts adds the service accounts of a person, and notes the keys that may have leaked. Accounts that have expired or are
+// revoked are followed too, as their certificates may still be valid.
 func (f *search) findServiceAccounts(ctx context.Context) error {
 	all, err := f.Accounts.Machines(ctx, math.MaxInt32)
 	if err != nil {
@@ -77,9 +77,9 @@ func (f *search) followKey(ctx context.Context, m admin.Machine, limit tracing.C
 	return nil
 }
 
-// mayHaveLeaked judges the key of an account if nobody has reported it as compromised; 0 if it is not the one that leaked.
+// mayHaveLeaked evaluates the key of an account if nobody has reported it as compromised; 0 if it is not the key that leaked.
 func (f *search) mayHaveLeaked(m admin.Machine) tracing.Certainty {
-	// The leaked credential is ended before it is traced, so a later one that works is the cure.
+	// The leaked credential is revoked before it is traced, so a later credential that works is the remedy.
 	isTraced := covers(f.Requester, m.Requester())
 	isLater := m.ID != m.AccountID() || f.isOfSuccessor(m.Created)
 	isCure := isTraced && isLater && m.IsCurrent(f.now)
@@ -100,8 +100,8 @@ func (f *search) mayHaveLeaked(m admin.Machine) tracing.Certainty {
 	return 0
 }
 
-// addOwnedAccounts adds the accounts that the credential has obtained, and returns their IDs. One that officers have adopted belongs to
-// the organisation, and no longer to its creator.
+// addOwnedAccounts adds the accounts that the credential has obtained, and returns their IDs. An account that officers have adopted belongs
+// to the organisation, and no longer to its creator.
 func (f *search) addOwnedAccounts(all []admin.Machine) (obtained map[string]bool) {
 	replaced := map[string]bool{} // by ID: an owner can also get at an older account, by replacing its credential
 	for _, m := range all {
@@ -128,7 +128,7 @@ func (f *search) addOwnedAccounts(all []admin.Machine) (obtained map[string]bool
 			obtained[m.AccountID()] = true
 			f.requesters = append(f.requesters, m.Requester())
 		default:
-			// It has renewed its own token, which is routine. But that also hides whether the owner replaced the one before.
+			// The account has renewed its own token, which is routine. But that also hides whether the owner replaced the previous token.
 			found = tracing.Finding{Sure: tracing.Possible}
 		}
 

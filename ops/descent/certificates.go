@@ -67,7 +67,7 @@ func (f *search) patterns() []string {
 	return append(patterns, f.indirect...)
 }
 
-// certificatesOfKey returns all that have a key (SHA-256 of its SPKI), also those that have ended.
+// certificatesOfKey returns all certificates that have a key (SHA-256 of its SPKI), including those that have expired or are revoked.
 func (f *search) certificatesOfKey(ctx context.Context, key [32]byte) (all []*ca.Certificate, err error) {
 	err = f.each(ctx, []certsearch.Term{{Key: certsearch.ByKey, Octets: key[:]}}, func(c *ca.Certificate) error {
 		all = append(all, c)
@@ -76,7 +76,7 @@ func (f *search) certificatesOfKey(ctx context.Context, key [32]byte) (all []*ca
 	return all, err
 }
 
-// considerFirstOfLine looks at the one certificate of a line that no search for renewals finds.
+// considerFirstOfLine looks at the one certificate of a renewal chain that no search for renewals finds.
 func (f *search) considerFirstOfLine(ctx context.Context, consider func(*ca.Certificate) error) error {
 	if f.Line == "" {
 		return nil
@@ -139,7 +139,8 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, ofF
 		found = tracing.Finding{Sure: ofKey, Doubt: "the key of a service account may belong to someone else"}
 	}
 
-	// Revoking a client certificate stops the account that logs in with its key. That may be an innocent one whose CSR a thief has used.
+	// Revoking a client certificate stops the account that logs in with its key. That may be an innocent account whose CSR a thief has
+	// used.
 	if account := f.accountOf(c); found.Sure != 0 && account != "" {
 		found = tracing.Finding{Sure: tracing.Possible, Doubt: "its key logs in as " + account}
 	}
@@ -148,7 +149,8 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, ofF
 	return nil
 }
 
-// judgeByKey says whether a certificate has the key of a service account that may have leaked, or renews one that has; 0 if neither.
+// judgeByKey says whether a certificate has the key of a service account that may have leaked, or renews a certificate that has such a key;
+// 0 if neither.
 func (f *search) judgeByKey(ctx context.Context, c *ca.Certificate, origin credential.Origin) (tracing.Certainty, error) {
 	own := f.ownKeyIs[c.Done]
 	ofLine := f.keyLines[origin.Serial]
@@ -156,7 +158,7 @@ func (f *search) judgeByKey(ctx context.Context, c *ca.Certificate, origin crede
 		return own, nil
 	}
 
-	// Somebody else began the line of an account's key, so what counts is when this renewal was made.
+	// Somebody else began the renewal chain of an account's key, so what counts is when this renewal was made.
 	if !f.since.IsZero() {
 		at, err := f.timeOf(ctx, c.Done)
 		if err != nil {
@@ -206,7 +208,7 @@ func namesOf(c *ca.Certificate) (names []string) {
 	return []string{cert.Subject.String()}
 }
 
-// judge says whether the line of a certificate began with the credential or one of its descendants.
+// judge says whether the renewal chain of a certificate began with the credential or one of its descendants.
 func (f *search) judge(ctx context.Context, d tracing.Descendant, origin credential.Origin) (tracing.Finding, error) {
 	if f.Invitation != "" && origin.Invitation == f.Invitation {
 		return tracing.Finding{Sure: tracing.Certain}, nil
@@ -238,7 +240,7 @@ func (f *search) judge(ctx context.Context, d tracing.Descendant, origin credent
 	return f.obtainedBy(by, at), nil
 }
 
-// timeOf takes a time from an entry of the ledger, because a requester can choose when its certificate begins. 0 stands for an entry
+// timeOf takes a time from an entry of the audit log, because a requester can choose when its certificate begins. 0 stands for an entry
 // that is not known, whose time is zero.
 func (f *search) timeOf(ctx context.Context, entry uint64) (time.Time, error) {
 	if entry == 0 {

@@ -40,7 +40,7 @@ func (s *Service) refuseForm(text string) error {
 		refusal.Clip(text), strings.Join(names[:last], ", "), names[last])
 }
 
-// read finds the credential that a text names. One that never existed is refused, as an empty result would look like good news.
+// read finds the credential that a text names. A credential that never existed is refused, as an empty result would look like good news.
 func (s *Service) read(ctx context.Context, text string) (tracing.Start, error) {
 	text = strings.TrimSuffix(strings.TrimSpace(text), "/*") // as policies write it
 	if !strings.HasPrefix(text, "oidc:") {                   // whose subject can be a URL
@@ -66,7 +66,7 @@ func (s *Service) read(ctx context.Context, text string) (tracing.Start, error) 
 		exists, err = s.hasPerson(ctx, name)
 	case "oidc": // nothing lists who has signed in
 		exists = true
-	case "login": // it may have been removed since
+	case "login": // the login may have been removed since
 		exists = true
 		from.CheckExists = func(ctx context.Context) error { return s.checkLoginExists(ctx, name) }
 	default:
@@ -87,8 +87,8 @@ func (s *Service) read(ctx context.Context, text string) (tracing.Start, error) 
 	return from, nil
 }
 
-// checkLoginExists refuses the name of a login or role that is not in force. It is for a search that has found nothing, since one that was
-// removed can still have descendants.
+// checkLoginExists refuses the name of a login or role that is not in force. It is for a search that has found nothing, since a login or
+// role that was removed can still have descendants.
 func (s *Service) checkLoginExists(ctx context.Context, name string) error {
 	all, err := s.Workloads.Logins(ctx)
 	if err != nil {
@@ -141,7 +141,7 @@ func (s *Service) lineOf(ctx context.Context, serial string) (from tracing.Start
 	return tracing.Start{Line: origin.Serial, Names: namesOf(c), Only: tracing.CertificateKind}, true, nil
 }
 
-// covers reports whether a requester has a name, or one that continues it after a slash: machine:ci covers machine:ci/officer:ada, but
+// covers reports whether a requester has a name, or a name that continues it after a slash: machine:ci covers machine:ci/officer:ada, but
 // not machine:cinema.
 func covers(name, requester string) bool {
 	if requester == "api:"+quorum.AdminToken { // as certificates name it

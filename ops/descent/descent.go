@@ -1,10 +1,10 @@
 // Package descent finds all that descends from a credential and still works, for the day when the credential has leaked.
 //
-// It stores nothing. Service accounts name their creator, and certificates their requester. A renewal names the start of its line in
-// its evidence ([credential.Origin]), which no index covers, so every valid certificate that may be a renewal is read. What belongs to
-// a feature is found by its [tracing.Tracer].
+// It stores nothing. Service accounts name their creator, and certificates their requester. A renewal names the start of its renewal chain
+// in its evidence ([credential.Origin]), which no index covers, so every valid certificate that may be a renewal is read. What belongs to a
+// feature is found by its [tracing.Tracer].
 //
-// It also revokes nothing. Each kind of descendant has its own route for that, with its own permission and its own entry in the ledger.
+// It also revokes nothing. Each kind of descendant has its own route for that, with its own permission and its own entry in the audit log.
 package descent
 
 import (
@@ -23,7 +23,7 @@ import (
 	"chancery/ops/opsapi"
 )
 
-// Inventory finds X.509 certificates; *ca.Inventory is one.
+// Inventory finds X.509 certificates; *ca.Inventory implements it.
 type Inventory interface {
 	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
 	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
@@ -46,7 +46,7 @@ type (
 	}
 )
 
-// Service has what a search reads.
+// Service holds the stores that a search reads.
 type Service struct {
 	Accounts     Accounts
 	Workloads    *workload.Service
@@ -55,7 +55,7 @@ type Service struct {
 	Credentials  Credentials
 	Ledger       Ledger
 	Now          func() time.Time
-	Features     []feature.Running // all, since what one has issued works while it is off
+	Features     []feature.Running // all features, since what a feature has issued works while it is off
 }
 
 // pageSize is how many rows are read at once.
@@ -85,7 +85,7 @@ type search struct {
 }
 
 // Find lists what descends from the credential that a text names. With a time, it leaves out what the credential had obtained before.
-// Errors: *refusal.Error, and those of the storage.
+// Errors: *refusal.Error, and errors from the storage.
 func (s *Service) Find(ctx context.Context, text string, since time.Time) (opsapi.Descendants, error) {
 	from, err := s.read(ctx, text)
 	if err != nil {
@@ -100,7 +100,7 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (opsap
 
 	f := s.newSearch(from, since)
 
-	// Each step can add requesters or keys for the later ones.
+	// Each step can add requesters or keys for the later steps.
 	steps := []func(context.Context) error{
 		f.findServiceAccounts, f.findRequests, f.stage(tracing.Invitations), f.stage(tracing.Accounts),
 		f.findCertificates, f.stage(tracing.Certificates),
@@ -181,8 +181,8 @@ func (f *search) descends(requester string) bool {
 	return slices.ContainsFunc(f.requesters, func(name string) bool { return covers(name, requester) })
 }
 
-// findRequests adds those that wait for the officers, who cannot know that a thief made them. A request does not record which
-// credential of an account made it, so those of a replacement are among them.
+// findRequests adds the requests that wait for the officers, who cannot know that a thief made them. A request does not record which
+// credential of an account made it, so requests by a replacement credential are among them.
 func (f *search) findRequests(ctx context.Context) error {
 	pending, err := f.Board.List(ctx, admin.Pending)
 	if err != nil {

@@ -49,14 +49,14 @@ func (f *search) noteNamesakes(ctx context.Context, all []admin.Machine) error {
 		givenAgain = history.ReturnedAt(person)
 	}
 
-	// A search that begins later is about the successor. A time in the future was that of a wrong clock.
+	// A search that begins later is about the successor. A time in the future came from a wrong clock.
 	if givenAgain.After(f.since) && !givenAgain.After(f.now) {
 		f.namesakes.givenAgain = givenAgain
 	}
 	return nil
 }
 
-// accountCreatedAgain returns when an account that works took the traced name from one that was revoked; zero if none did.
+// accountCreatedAgain returns when an account that works took the traced name from an account that was revoked; zero if none did.
 func (f *search) accountCreatedAgain(all []admin.Machine) time.Time {
 	wasRevoked := func(m admin.Machine) bool {
 		return covers(f.Requester, m.Requester()) && !m.Revoked.IsZero() && !m.Revoked.Before(f.since)
@@ -105,7 +105,7 @@ func (f *search) obtainedBy(requester string, at time.Time) tracing.Finding {
 	return tracing.Finding{Sure: tracing.Certain}
 }
 
-// heldItsName reports whether a time lies in the life of an account. Its ends are stored to the second, so both count.
+// heldItsName reports whether a time lies in the lifetime of an account. Its start and end are stored to the second, so both count.
 func heldItsName(m admin.Machine, at time.Time) bool {
 	end := m.End()
 	if !m.Revoked.IsZero() && m.Revoked.Before(end) {

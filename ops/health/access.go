@@ -51,7 +51,7 @@ var (
 	}
 )
 
-// https judges the server's own certificate, which is renewed when a third of its lifetime is left.
+// https evaluates the server's own certificate, which is renewed when a third of its lifetime is left.
 func (j accessChecks) https() {
 	c := j.HTTPS
 	if c == nil {
@@ -95,7 +95,7 @@ func (j accessChecks) https() {
 	j.add(f)
 }
 
-// credentials warns of programs that will lose access. One that lost it while using it stays a finding until it has access again or
+// credentials warns of programs that will lose access. A program that lost it while using it stays a finding until it has access again or
 // is revoked: a database or an API server that has its key in memory notices nothing until its next start fails.
 func (j accessChecks) credentials() {
 	accounts := accountsOf(j.Machines)
@@ -127,12 +127,12 @@ func (j accessChecks) credentials() {
 	j.summarize(checkup.Access, "valid credentials of service accounts: %d", valid)
 }
 
-// account is what the credentials of a service account show together.
+// account summarizes what the credentials of a service account show together.
 type account struct {
 	current  *admin.Machine // nil if a recovery has lost it
-	last     admin.Machine  // the one that ends last
+	last     admin.Machine  // the credential that expires last
 	used     bool
-	outlived bool // another account of its name ends later
+	outlived bool // another account of its name expires later
 }
 
 func accountsOf(machines []admin.Machine) map[string]*account {
@@ -183,7 +183,7 @@ func (j accessChecks) severityOfLoss(m admin.Machine, a *account) checkup.Severi
 }
 
 func (j accessChecks) endingCredential(m admin.Machine, a *account) {
-	// No new token helps when the account itself ends.
+	// No new token helps when the account itself expires.
 	if j.within(min(checkup.Horizon, m.End().Sub(m.Created)/3), m.End()) {
 		m.Expires = m.End()
 		m.TokenLife = 0
@@ -218,8 +218,8 @@ func revokeCommand(m admin.Machine) string {
 	return "chancery service-account revoke " + m.ID + " --reason TEXT"
 }
 
-// withoutCredential reports, once for the account, that a recovery has repeated the end of its old credential. The new one did not
-// come back, because only the journal vouched for it.
+// withoutCredential reports, once for the account, that a recovery has repeated the revocation of its old credential. The new credential
+// was not recovered, because only the journal vouched for it.
 func (j accessChecks) withoutCredential(m admin.Machine, a *account) {
 	if m.ID != a.last.ID || a.isMeantToEnd(m) {
 		return
@@ -233,7 +233,7 @@ func (j accessChecks) withoutCredential(m admin.Machine, a *account) {
 	})
 }
 
-// restoredToken warns of a program that renews its own token, and has not been seen with the one from the backup.
+// restoredToken warns of a program that renews its own token, and has not been seen with the token from the backup.
 func (j accessChecks) restoredToken(m admin.Machine, a *account) {
 	isFromBackup := j.isRestored(m) && m.Expires.Add(-m.TokenLife).Before(j.Begun)
 	if m.TokenLife == 0 || !isFromBackup || !m.LastUsed.IsZero() || a.outlived {
@@ -284,9 +284,10 @@ func (j accessChecks) clientCertificate(m admin.Machine) {
 	j.add(f)
 }
 
-// superseded reports a program that has not taken up its new credential. If nobody gave it one, somebody else has renewed its token.
+// superseded reports a program that has not taken up its new credential. If nobody gave it a new credential, somebody else has renewed its
+// token.
 func (j accessChecks) superseded(old, current admin.Machine) {
-	// Once the new one has expired too, that is the finding.
+	// Once the new credential has expired too, that is the finding.
 	if !j.Now.Before(current.Expires) {
 		return
 	}
@@ -298,7 +299,7 @@ func (j accessChecks) superseded(old, current admin.Machine) {
 		return
 	}
 
-	// A program that has renewed its own token may simply not have needed the new one yet.
+	// A program that has renewed its own token may simply not have needed the new token yet.
 	hasEnded := !j.Now.Before(old.Expires)
 	if hasEnded && untouched && !current.RenewedItself {
 		j.add(checkup.Finding{
@@ -323,7 +324,7 @@ func (j accessChecks) superseded(old, current admin.Machine) {
 }
 
 func (j accessChecks) credentialCure(m admin.Machine) string {
-	if m.Expires.Before(m.End()) { // it has not renewed its own token
+	if m.Expires.Before(m.End()) { // the program has not renewed its own token
 		return "chancery service-account rotate " + m.Name
 	}
 	vote := j.waitingRequest(func(n successors.Need) bool { return slices.Contains(n.Machines, m.Name) })

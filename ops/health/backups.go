@@ -10,18 +10,18 @@ import (
 	"chancery/ops/backup"
 )
 
-// backupEntries follows the ledger for the newest manifest and the newest wrapped key of each recipient. It has read the events
-// from low up to top, and reads none of them again.
+// backupEntries follows the audit log for the newest manifest and the newest wrapped key of each recipient. It has read the events from low
+// up to top, and reads none of them again.
 type backupEntries struct {
 	low, top          uint64
 	manifest, wrapped map[string]Entry
-	dataObject        Entry // the last one that needs a manifest
+	dataObject        Entry // the last entry that needs a manifest
 	revoked           Entry // the last revocation of a certificate
 
 	needsManifest func(audit.Leaf) bool
 }
 
-// searchTime bounds a search of the ledger in one reading; the next one continues it.
+// searchTime bounds a search of the audit log in one reading; the next reading continues it.
 const searchTime = 500 * time.Millisecond
 
 // follow reads the events below size that are new, and older ones until each recipient's last manifest is known.
@@ -95,7 +95,7 @@ func (b *backupEntries) readPage(ctx context.Context, entries audit.FindStorage,
 }
 
 func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
-	// This is read first, so that a backup which ends meanwhile is not judged by what it had half done.
+	// This is read first, so that a backup which ends meanwhile is not evaluated by what it had half done.
 	s.FirstBackup = p.FirstBackup != nil && p.FirstBackup.Load()
 
 	size := p.Ledger.Head().Size

@@ -9,16 +9,16 @@ import (
 	"chancery/feature/checkup"
 )
 
-// CeilingSource compares the ceilings that officers have approved with those that the policies need.
+// CeilingSource compares the signing limits that officers have approved with the limits that the policies need.
 type CeilingSource interface {
 	InUse(ctx context.Context) bool
 	Report(ctx context.Context) (adminapi.Ceilings, error)
 }
 
-// Ceilings is what the officers have yet to approve. It is empty in development.
+// Ceilings describes the signing limits that the officers have yet to approve. It is empty in development.
 type Ceilings struct {
 	Lacking   bool // there is a signer, and it has none
-	Differing int  // entries that a request for the ceilings would change
+	Differing int  // entries that a request for the signing limits would change
 }
 
 func (p *Parts) readCeilings(ctx context.Context, s *Stored) error {
@@ -34,8 +34,8 @@ func (p *Parts) readCeilings(ctx context.Context, s *Stored) error {
 	return nil
 }
 
-// ceilings advises a request for the ceilings. Neither case is a finding: the ceilings may only lack a built-in profile that nobody
-// uses, and without any, the CRLs have findings of their own.
+// ceilings advises a request for the signing limits. Neither case is a finding: the signing limits may only lack a built-in profile that
+// nobody uses, and without any, the CRLs have findings of their own.
 func (j serverChecks) ceilings() {
 	const cure = "chancery hsm ceilings propose"
 

@@ -56,7 +56,7 @@ func (j revocationChecks) deliveries() {
 
 const bucketPage = "docs/operating/backup.md#back-up-to-a-bucket"
 
-// bucketCure returns the cure for a failure that is due to the credentials of a bucket, and otherwise the general one.
+// bucketCure returns the remedy for a failure that is due to the credentials of a bucket, and otherwise the general remedy.
 func bucketCure(cause error, general string) string {
 	switch {
 	case errors.Is(cause, awsauth.ErrIncomplete):

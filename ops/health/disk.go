@@ -10,7 +10,7 @@ import (
 	"chancery/internal/exit"
 )
 
-// measure fills in the room of a disk, and tries to write to an essential one.
+// measure fills in the free space of a disk, and tries to write to an essential disk.
 func (d Disk) measure() Disk {
 	var fs unix.Statfs_t
 	if unix.Statfs(d.Dir, &fs) == nil { // other folders may not exist yet

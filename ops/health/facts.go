@@ -20,7 +20,7 @@ import (
 	"chancery/ops/successors"
 )
 
-// Facts are all that is judged.
+// Facts are the only input of the evaluation.
 type Facts struct {
 	Now  time.Time
 	Node string
@@ -36,8 +36,8 @@ type Live struct {
 	OwnCertificate
 	Uptime          time.Duration
 	Alarms          []verify.Alarm
-	CRLsReplaced    []string // that were dated ahead of the clock
-	CRLAhead        error    // one that is, and cannot be replaced
+	CRLsReplaced    []string // CRLs that were dated ahead of the clock
+	CRLAhead        error    // a CRL that is dated ahead of the clock, and cannot be replaced
 	Unsynchronized  error    // no time service sets the clock
 	HSMsReady       bool
 	HSMsBusy        bool     // requests are being refused because the HSMs are at their limit
@@ -57,7 +57,7 @@ type Live struct {
 	BrokenEndpoints []endpoint.Finding
 	Needs           []successors.Need // what is near its end, with the request for it
 	ClockJump       string            // how the clock jumped within the last hour; "": it did not
-	ClockMismatch   string            // how it differs from the database server's; "": it does not
+	ClockMismatch   string            // how the clock differs from the database server's clock; "": it does not
 	Off             Off
 	Signer          Signer
 }
@@ -65,7 +65,7 @@ type Live struct {
 // OwnCertificate is the certificate with which the server answers.
 type OwnCertificate struct {
 	HTTPS      *x509.Certificate
-	Stopgap    bool   // it is self-signed
+	Stopgap    bool   // the certificate is self-signed
 	NotRenewed string // why the last renewal failed; "": it did not
 }
 
@@ -88,23 +88,23 @@ type Disk struct {
 type Stored struct {
 	Issuers         []Issuer
 	Routes          []checkup.Route
-	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster ends
+	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster expires
 	Rotated         []Rotated
 	Quotas          []Quota
 	QuotasFree      time.Time         // the end of the hour for which they were read
-	Recipients      []Recipient       // that are not removed
+	Recipients      []Recipient       // recipients that are not removed
 	LeftOut         map[string]string // keys that no backup can hold, and why
-	FirstBackup     bool              // a development server is making its first one
+	FirstBackup     bool              // a development server is making its first backup
 	Machines        []admin.Machine   // all credentials that are not revoked
 	Begun           time.Time         // the date of entry 0; an account that is older came from a backup
-	Settings        error             // why the settings file would not load at the next start
-	Ownerless       map[string]bool   // IDs of those whose owner may no longer give their roles
+	Settings        error             // why the configuration file would not load at the next start
+	Ownerless       map[string]bool   // IDs of the service accounts whose owner may no longer give their roles
 	PolicyMistakes  []PolicyMistake
 	PatternMistakes []PatternMistake
-	Retried         []jobs.Job // CRL uploads and notices that keep failing
+	Retried         []jobs.Job // CRL uploads and notifications that keep failing
 	Ceilings        Ceilings
 
-	Judges []func(*checkup.Present) checkup.Verdict // of the features, each with the facts that it has gathered
+	Judges []func(*checkup.Present) checkup.Verdict // the evaluators of the features, each with the facts that it has collected
 	Use    Use                                      // empty in development
 }
 
@@ -113,14 +113,14 @@ type Issuer struct {
 	ca.IssuerInfo
 	SPKI      [32]byte
 	NotBefore time.Time
-	NotAfter  time.Time // the earliest of its certificate and those of other CAs above it
+	NotAfter  time.Time // the earliest expiry of its certificate and the certificates of other CAs above it
 	External  bool      // another CA signed its certificate
 	CRLs      []ca.CRLRecord
-	Due       []ca.CRLRecord  // those to be reissued, if its key is offline
+	Due       []ca.CRLRecord  // the CRLs to be reissued, if its key is offline
 	Keyless   keyless.Issuers // the CAs above it that a restore could not bring back
 }
 
-// Recipient is a backup token.
+// Recipient is a backup HSM.
 type Recipient struct {
 	hsmstore.RecipientStatus
 	Manifest   Entry     // its newest manifest
@@ -132,7 +132,7 @@ type Recipient struct {
 	NewestFile time.Time // when the newest manifest in that folder was made; zero: there is none
 }
 
-// Entry is an entry of the ledger; the zero value is none.
+// Entry is an entry of the audit log; the zero value is none.
 type Entry struct {
 	Index uint64
 	At    time.Time

@@ -17,11 +17,11 @@ type featureChecks struct{ *judge }
 
 // Features are the checks that the features of a server declare.
 type Features struct {
-	All         []feature.Running // whether they are on or off
+	All         []feature.Running // all features, whether they are on or off
 	On          feature.Set
-	PolicyKinds feature.PolicyKinds // with those that every CA has
+	PolicyKinds feature.PolicyKinds // including the kinds that every CA has
 
-	// Purposes say which keys are a feature's. While it is off, neither they nor its policies are judged, unless a key is lost or
+	// Purposes say which keys are a feature's. While it is off, neither they nor its policies are evaluated, unless a key is lost or
 	// quarantined. While it is on, such a key or policy shows that it is in use.
 	Purposes feature.Purposes
 
@@ -52,7 +52,7 @@ func (fs *Features) needsManifest(l audit.Leaf) bool {
 	return slices.ContainsFunc(fs.All, func(f feature.Running) bool { return f.Health.NeedsManifest != nil && f.Health.NeedsManifest(l) })
 }
 
-// Gather returns the facts of the features that are on, and those that guard the data of the others.
+// Gather returns the facts of the features that are on, and the facts that guard the data of the others.
 func (fs *Features) Gather(ctx context.Context, setup *checkup.Setup) ([]checkup.Facts, error) {
 	var all []checkup.Facts
 	for _, f := range fs.inReportOrder() {
@@ -133,7 +133,7 @@ func (o Off) guards(k *hsmstore.KeyInfo) bool {
 	return k.Name != o.GenesisKey && (k.Lost() || k.State == hsmstore.KeyQuarantined)
 }
 
-// askFeatures lets each feature judge its facts. What they find waits in j.declared for its place in the report.
+// askFeatures lets each feature evaluate its facts. What they find waits in j.declared for its place in the report.
 func (j featureChecks) askFeatures() {
 	present := &checkup.Present{
 		Now: j.Now, Keys: j.Keys, Unsynchronized: j.Unsynchronized != nil,
@@ -192,7 +192,7 @@ func (j featureChecks) addAllDeclared() {
 	j.declared = checkup.Verdict{}
 }
 
-// unusedFeatures notes those that could be turned off. Each answers strangers, and is code that a CA need not expose.
+// unusedFeatures notes the features that could be turned off. Each answers strangers, and is code that a CA need not expose.
 func (j featureChecks) unusedFeatures() {
 	if len(j.Use.Unused) == 0 {
 		return

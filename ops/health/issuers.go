@@ -109,7 +109,7 @@ func (j *judge) certifyingObstacle(key string) *checkup.Obstacle {
 	return o
 }
 
-// issuance finds the profiles and provisioners that cannot issue. Those that one issuer stops are one finding.
+// issuance finds the profiles and provisioners that cannot issue. All that one issuer stops are one finding.
 func (j issuerChecks) issuance() {
 	works := map[string]bool{}
 	stopped := map[string][]string{} // by issuer
@@ -145,7 +145,7 @@ func (j issuerChecks) issuance() {
 		}
 
 		o := j.issuerObstacle(r.Issuer)
-		if o == nil || o.Offline && r.Policy == "" { // people can wait for officers, programs cannot
+		if o == nil || o.Offline && r.Policy == "" { // users can wait for officers, programs cannot
 			continue
 		}
 
@@ -246,7 +246,7 @@ func (j *judge) open(i *Issuer) bool {
 	return !i.Closed && !slices.ContainsFunc(j.chainOf(i), func(up *Issuer) bool { return up.Revoked })
 }
 
-// reliance returns what needs an issuer, and those of them that get shorter certificates because it ends.
+// reliance returns what needs an issuer, and which of them get shorter certificates because the issuer expires.
 func (j issuerChecks) reliance(i *Issuer) (all, shortened []string) {
 	note := func(name string, validity time.Duration) {
 		if !slices.Contains(all, name) {
@@ -259,7 +259,7 @@ func (j issuerChecks) reliance(i *Issuer) (all, shortened []string) {
 
 	for _, r := range j.Routes {
 		validity := r.Validity
-		if r.Shipped && r.Purpose == audit.PurposeTimestamp { // it would warn for most of the issuer's life
+		if r.Shipped && r.Purpose == audit.PurposeTimestamp { // the check would warn for most of the issuer's lifetime
 			if !j.stamps {
 				continue
 			}
@@ -322,8 +322,8 @@ func (j issuerChecks) issuerEnds() {
 	}
 }
 
-// subordinateEnds announces the end of each CA whose key is elsewhere, until it is renewed or revoked. Only its owner can renew it,
-// so one that lasts long is announced 90 days ahead.
+// subordinateEnds announces the expiry of each CA whose key is elsewhere, until it is renewed or revoked. Only its owner can renew it, so a
+// CA that lasts long is announced 90 days ahead.
 func (j issuerChecks) subordinateEnds() {
 	for n := range j.Issuers {
 		cut := slices.ContainsFunc(j.chainOf(&j.Issuers[n]), func(up *Issuer) bool { return up.Revoked })
@@ -360,7 +360,7 @@ func (j *judge) routeObstacle(profile, issuer string) *checkup.Obstacle {
 	}
 	issuer = cmp.Or(issuer, r.Issuer)
 	if i := j.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && j.Now.Before(i.NotAfter) {
-		return j.certifyingObstacle(i.Key) // it is closed only to requests
+		return j.certifyingObstacle(i.Key) // the issuer is closed only to requests
 	}
 
 	return j.issuerObstacle(issuer)

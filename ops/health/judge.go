@@ -41,7 +41,7 @@ func Judge(f *Facts) *Report {
 	return j.report
 }
 
-// judge is what all checks share: the facts with their indexes, the report so far, and the questions that several checks ask.
+// judge holds what all checks share: the facts with their indexes, the report so far, and the questions that several checks ask.
 type judge struct {
 	*Facts
 	report       *Report

@@ -28,10 +28,10 @@ var (
 	KeyDrift = &checkup.Kind{Name: "key-drift", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "{subject} at {node}"}
 )
 
-// keys judges each key by itself. Somebody chose to disable a key, so that is a warning; where it stops another job, the check of
-// that job calls it broken.
+// keys evaluates each key by itself. Somebody chose to disable a key, so that is a warning; where it stops another job, the check of that
+// job calls it broken.
 func (j keyChecks) keys() {
-	elsewhere := map[string]bool{} // keys whose state another check judges
+	elsewhere := map[string]bool{} // keys whose state another check evaluates
 	ended := map[string]bool{}     // lost keys that nothing relies on
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
@@ -46,7 +46,7 @@ func (j keyChecks) keys() {
 	for _, f := range j.report.Findings {
 		spent[f.Subject] = spent[f.Subject] || f.Kind == QuotaSpent
 	}
-	for _, counter := range j.SpentRates { // those of issuers and SSH CAs have findings of other kinds
+	for _, counter := range j.SpentRates { // the keys of issuers and SSH CAs have findings of other kinds
 		if !j.isOutOfUse(counter) {
 			spent[counter] = true
 		}
@@ -115,8 +115,8 @@ func (j keyChecks) keys() {
 	j.summarize(checkup.Keys, "%d of %d keys can be used", ready, total)
 }
 
-// unnoticedMLDSA reports whether no other check would tell that an issuer's key is away: the node stays ready without ML-DSA keys,
-// and issuance judges only the issuers that profiles lead to.
+// unnoticedMLDSA reports whether no other check would tell that an issuer's key is unavailable: the node stays ready without ML-DSA keys,
+// and issuance evaluates only the issuers that profiles lead to.
 func (j keyChecks) unnoticedMLDSA(i *Issuer) bool {
 	k := j.keyByName[i.Key]
 	reported := j.hasFinding(IssuerStopped, i.Name)

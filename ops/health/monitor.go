@@ -19,8 +19,8 @@ type Sources interface {
 	Stored(ctx context.Context) (Stored, error)
 }
 
-// Monitor makes the reports of one node. It is safe for concurrent use. However many ask, it reads the database once at a time,
-// and nobody waits long for one that hangs.
+// Monitor makes the reports of one node. It is safe for concurrent use. However many ask, it reads the database once at a time, and nobody
+// waits long for a database that hangs.
 type Monitor struct {
 	node    string
 	sources Sources
@@ -68,8 +68,8 @@ func (m *Monitor) Report(ctx context.Context) *Report {
 	return m.report(ctx, func(begun time.Time) bool { return !begun.Before(asked) })
 }
 
-// Recent is [Monitor.Report] for those who ask often or are anonymous. What the database has may be ten seconds old. The rest
-// is reused just long enough that judging takes a tenth of one core at most.
+// Recent is [Monitor.Report] for callers who ask often or are anonymous. Facts from the database may be ten seconds old. The rest is reused
+// just long enough that evaluation takes a tenth of one core at most.
 func (m *Monitor) Recent(ctx context.Context) *Report {
 	m.mu.Lock()
 	r, took := m.recent, m.took
@@ -81,7 +81,7 @@ func (m *Monitor) Recent(ctx context.Context) *Report {
 	return m.report(ctx, func(begun time.Time) bool { return !begun.Before(asked) || younger(begun, storedFor) })
 }
 
-// Run keeps what the database has at most a minute old, for the reports during an outage, until ctx is done.
+// Run keeps the facts from the database at most a minute old, for the reports during an outage, until ctx is done.
 func (m *Monitor) Run(ctx context.Context) error {
 	for {
 		select {
@@ -116,7 +116,7 @@ func (m *Monitor) report(ctx context.Context, recentEnough func(begun time.Time)
 	return r
 }
 
-// await returns when a reading that is recent enough has finished, when one takes too long, or when ctx ends.
+// await returns when a reading that is recent enough has finished, when a reading takes too long, or when ctx ends.
 func (m *Monitor) await(ctx context.Context, recentEnough func(begun time.Time) bool) (hangs bool) {
 	for {
 		m.mu.Lock()

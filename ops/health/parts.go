@@ -58,7 +58,7 @@ type Parts struct {
 	Machines *admin.Machines
 
 	Disks        []Disk
-	SignerFolder protocol.SignerFolder // "" in an installation with one user
+	SignerFolder protocol.SignerFolder // "" in an installation without a separate signer
 	BackupDir    string
 	WantsSets    bool // nothing else backs the database up
 	HTTPS        func() OwnCertificate
@@ -67,16 +67,16 @@ type Parts struct {
 	Witnesses    func() []witness.State
 	Needs        func() []successors.Need
 	Clock        func() (jump, mismatch string)
-	Synchronized func() error // nil: the clock is not judged
-	LoadSettings func() error // reads the settings file as a start would
+	Synchronized func() error // nil: the clock is not evaluated
+	LoadSettings func() error // reads the configuration file as a start would
 
 	UnwrittenBackup *atomic.Pointer[error] // see [backup.Service.RunDaily]
-	FirstBackup     *atomic.Bool           // set while a development server makes its first one; nil in production
+	FirstBackup     *atomic.Bool           // set while a development server makes its first backup; nil in production
 
 	backups backupEntries
 }
 
-// Rows reads what the database has of the CA.
+// Rows reads the CA's rows in the database.
 type Rows interface {
 	CRLs(ctx context.Context, issuer [32]byte) ([]ca.CRLRecord, error)
 	DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error)
@@ -219,7 +219,7 @@ func (p *Parts) readIssuers(ctx context.Context, s *Stored) error {
 
 func earliestEnd(end time.Time, certificates [][]byte) time.Time {
 	for _, der := range certificates {
-		if c, err := certfile.Parse(der); err == nil && c.NotAfter.Before(end) { // they were parsed when they were loaded
+		if c, err := certfile.Parse(der); err == nil && c.NotAfter.Before(end) { // the certificates were parsed when they were loaded
 			end = c.NotAfter
 		}
 	}
@@ -277,7 +277,7 @@ func profileRoutes(setup *checkup.Setup, profiles []*certprofile.Profile) (route
 	return routes
 }
 
-// readFeatures gathers the facts of the features. Their quotas and certificates take one query each, however many they are.
+// readFeatures collects the facts of the features. Their quotas and certificates take one query each, however many they are.
 func (p *Parts) readFeatures(ctx context.Context, s *Stored, setup *checkup.Setup) error {
 	all, err := p.Features.Gather(ctx, setup)
 	if err != nil {

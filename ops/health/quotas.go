@@ -22,7 +22,7 @@ type Quota struct {
 	gather.Used
 }
 
-// readQuotas reads how much has been used of those that set a limit.
+// readQuotas reads how much has been used of the quotas that set a limit.
 func (p *Parts) readQuotas(ctx context.Context, s *Stored, quotas []checkup.Quota) error {
 	var counters [][32]byte
 	for _, q := range quotas {
@@ -68,7 +68,7 @@ func (j keyChecks) quotas() {
 	j.spentRates()
 }
 
-// spentRates finds the keys that have reached the rate of their ceilings, unless that is reported already.
+// spentRates finds the keys that have reached the rate of their signing limits, unless that is reported already.
 func (j keyChecks) spentRates() {
 	for _, counter := range j.SpentRates {
 		if j.isReportedAsStopped(counter) || j.isOutOfUse(counter) {
@@ -95,7 +95,7 @@ func (j keyChecks) isReportedAsStopped(key string) bool {
 func (j keyChecks) isOutOfUse(counter string) bool {
 	k := j.keyByName[counter]
 	if k == nil {
-		return false // it counts CRLs, which go on after a rotation
+		return false // the rate counts CRLs, which go on after a rotation
 	}
 
 	retired, superseded := j.resting()[k.Name]

@@ -54,7 +54,7 @@ func (r *Report) Worst() checkup.Severity {
 	return r.Findings[0].Severity
 }
 
-// Shown returns the findings for people: beyond the first few of a kind, one stands for the rest.
+// Shown returns the findings for users: beyond the first few of a kind, one finding stands for the rest.
 func (r *Report) Shown() (out []checkup.Finding) {
 	total, seen := map[*checkup.Kind]int{}, map[*checkup.Kind]int{}
 	for _, f := range r.Findings {

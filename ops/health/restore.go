@@ -44,7 +44,7 @@ var (
 	BackupNotSent = &checkup.Kind{Name: "backup-copy", Job: checkup.Restore, Event: event.BackupOld}
 )
 
-// Unsaved returns the keys that should be in a backup and that no backup token has.
+// Unsaved returns the keys that should be in a backup and that no backup HSM has.
 func (f *Facts) Unsaved() (names []string) {
 	lacking := map[string]int{}
 	for _, r := range f.Recipients {
@@ -62,7 +62,7 @@ func (f *Facts) Unsaved() (names []string) {
 	return names
 }
 
-// Unsavable returns the keys of users that no backup token can hold.
+// Unsavable returns the keys of users that no backup HSM can hold.
 func (f *Facts) Unsavable() (names []string) {
 	for _, k := range f.Keys {
 		if live(k) && f.LeftOut[k.Name] != "" {
@@ -94,7 +94,7 @@ func (j backupChecks) restore() {
 	if j.LeftOut == nil { // the database has not been read yet
 		return
 	}
-	if j.FirstBackup { // every cure would name what the server is doing
+	if j.FirstBackup { // every remedy would name what the server is doing
 		j.summarize(checkup.Restore, "the first backup is being made")
 		return
 	}

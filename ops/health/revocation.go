@@ -73,7 +73,7 @@ func (j revocationChecks) crls() {
 	j.summarize(checkup.Revocation, "%d of %d CRLs are valid", fresh, total)
 }
 
-// keylessCRLs reports the CRLs that nothing can renew since a restore, while an issuer below relies on them. It returns their ends.
+// keylessCRLs reports the CRLs that nothing can renew since a restore, while an issuer below relies on them. It returns their expiry times.
 func (j revocationChecks) keylessCRLs() (ends []time.Time) {
 	var above keyless.Issuers
 	below := map[*keyless.Issuer][]string{}
@@ -159,7 +159,8 @@ func (j revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	j.add(f)
 }
 
-// responders judges OCSP. A responder gets its certificate when it first needs one, so none is no fault while one can be issued.
+// responders evaluates OCSP. A responder gets its certificate when it first needs a certificate, so a missing certificate is not a fault as
+// long as it can be issued.
 func (j revocationChecks) responders() {
 	for n := range j.Issuers {
 		i := &j.Issuers[n]

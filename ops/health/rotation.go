@@ -36,7 +36,7 @@ func (p *Parts) readSchedules(ctx context.Context, s *Stored) error {
 	return nil
 }
 
-// versionsOf returns the number of a key's current version, and of its last one.
+// versionsOf returns the number of a key's current version, and of its last version.
 func (j *judge) versionsOf(r Rotated) (current, last int) {
 	for number := 1; number <= r.Versions; number++ {
 		if k := j.keyByName[versions.Name(r.Name, number)]; k == nil || k.State == hsmstore.KeyUnproved {

@@ -223,7 +223,7 @@ func (j serverChecks) clock() {
 	}
 
 	for _, doubt := range []checkup.Finding{
-		{Kind: ClockJumped, Severity: checkup.Warning, Public: j.ClockJump}, // it may have been a correction
+		{Kind: ClockJumped, Severity: checkup.Warning, Public: j.ClockJump}, // the jump may have been a correction
 		{Kind: ClockDiffers, Severity: checkup.Broken, Public: j.ClockMismatch},
 	} {
 		if doubt.Public != "" {
@@ -243,7 +243,7 @@ func (j serverChecks) clock() {
 	}
 }
 
-// minFree is the room below which a disk of any size is low. A twentieth of a larger one is, too.
+// minFree is the free space below which a disk of any size is low. A twentieth of a larger disk is, too.
 const minFree = 1 << 30
 
 func (j serverChecks) disks() {

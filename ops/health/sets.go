@@ -29,10 +29,10 @@ var (
 	}
 )
 
-// withdrawalsFollow is how soon a backup must have a withdrawal of access.
+// withdrawalsFollow is how soon a backup must have a revocation of access.
 const withdrawalsFollow = time.Minute
 
-// databaseBackups judges the backups of the database, and adds the age of the newest to the summary.
+// databaseBackups evaluates the backups of the database, and adds the age of the newest to the summary.
 func (j backupChecks) databaseBackups() {
 	if j.WantsSets && len(j.Sets) == 0 {
 		j.add(checkup.Finding{

@@ -19,14 +19,14 @@ var (
 	SignerUnread = &checkup.Kind{Name: "signer-unread", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "signer of {node}"}
 )
 
-// Signer is what the server can see of this node's signer.
+// Signer is the server's view of this node's signer.
 type Signer struct {
 	Lacking bool            // a production CA has none
 	Refused refusals.Record // what no operator has acknowledged yet
-	Unread  error           // why that is not known
+	Unread  error           // why the signer's state is not known
 }
 
-// readSigner reads the signer's own record. folder is "" in an installation with one user.
+// readSigner reads the signer's own record. folder is "" in an installation without a separate signer.
 func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
 	if folder == "" {
 		return Signer{Lacking: !dev}
@@ -36,8 +36,8 @@ func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
 	return s
 }
 
-// signer raises the alarm for a refusal, which an honest server never causes. The node stays ready: the refused caller may not be
-// this process, and taking the node away would give them a way to stop the CA.
+// signer raises the alarm for a refusal, which an honest server never causes. The node stays ready: the refused caller may not be this
+// process, and taking the node out of service would give them a way to stop the CA.
 func (j serverChecks) signer() {
 	if j.Signer.Unread != nil {
 		j.add(checkup.Finding{

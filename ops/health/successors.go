@@ -26,8 +26,8 @@ var (
 	}
 )
 
-// distributeHorizon is how long before the end of a replaced root its clients are recalled. Nothing shows whether they have the
-// new one, and bringing it to them takes longer than a vote.
+// distributeHorizon is how long before the expiry of a replaced root the operator is reminded of its clients. Nothing shows whether they
+// have the new root, and distributing it to them takes longer than a vote.
 const distributeHorizon = 180 * day
 
 // successorCure returns the step that replaces an issuer.
@@ -36,7 +36,7 @@ func (j *judge) successorCure(i *Issuer) string {
 		return checkup.Say("Have its parent CA sign this CSR, then import the certificate: %s", "chancery ca csr "+i.Key)
 	}
 
-	for _, up := range j.chainOf(i) { // it may have to wait for the successor of a CA above it
+	for _, up := range j.chainOf(i) { // the issuer may have to wait for the successor of a CA above it
 		if cure := j.waitingRequest(func(n successors.Need) bool { return n.Issuer == up.Name }); cure != "" {
 			return cure
 		}
@@ -111,7 +111,7 @@ func (j issuerChecks) successors() {
 	}
 }
 
-// unusableIssuers reports those that did not load, or have constraints that cannot be applied.
+// unusableIssuers reports the issuers that did not load, or have constraints that cannot be applied.
 func (j issuerChecks) unusableIssuers() {
 	for _, name := range slices.Sorted(maps.Keys(j.Unusable)) {
 		f := checkup.Finding{Kind: IssuerUnusable, Severity: checkup.Broken, Subject: name, Cure: "chancery audit verify"}

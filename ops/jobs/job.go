@@ -18,9 +18,9 @@ const (
 // Job is a row.
 type Job struct {
 	Kind     string
-	Key      string // unique among those of its kind
+	Key      string // unique among the jobs of its kind
 	Payload  []byte
-	RunAt    time.Time // when it is due; if running: when its lease expires
+	RunAt    time.Time // when the job is due; if running: when its lease expires
 	Attempts int       // attempts started
 	Claims   int64     // number of claims by any node; the last claimant owns the job
 	Puts     int64     // how often it was asked for, see Put.Again
@@ -31,8 +31,8 @@ type Job struct {
 // count: otherwise many new CRLs, or restarts, would use up in minutes the attempts that are meant for hours.
 const Persistent = 3
 
-// Put enqueues a job. If there is one of that kind and key already, nothing happens; with Again it runs once more: at once,
-// however often it has failed, or after the current run if there is one.
+// Put enqueues a job. If there is a job of that kind and key already, nothing happens; with Again it runs once more: at once, however often
+// it has failed, or after the current run if there is one.
 type Put struct {
 	Kind, Key string
 	Payload   []byte
@@ -85,7 +85,7 @@ type (
 		At    time.Time
 		Error string
 	}
-	// Resume makes the waiting jobs of a kind due, and ends those that are for none of the targets; Dropped reports how many.
+	// Resume makes the waiting jobs of a kind due, and ends the jobs that are for none of the targets; Dropped reports how many.
 	Resume struct {
 		Kind    string
 		Targets []string
@@ -109,11 +109,11 @@ func (Sweep) Projection()  {}
 type Count struct {
 	Kind   string
 	State  State
-	Active bool // a node has them
+	Active bool // a node has claimed the jobs
 	N      int
 }
 
-// Storage reads what the projections of this package have committed.
+// Storage reads the rows that the row changes of this package have committed.
 type Storage interface {
 	// DueJobs returns waiting jobs of a kind whose time has come, the most overdue first.
 	DueJobs(ctx context.Context, kind string, at time.Time, limit int) ([]Job, error)

@@ -17,8 +17,8 @@ import (
 
 // Handler runs the jobs of one kind.
 type Handler struct {
-	// Do runs a job. It must tolerate being called again for one that was done, and return soon after ctx is done: then
-	// another node may have the job. After an error the job is retried.
+	// Do runs a job. It must tolerate being called again for a job that was done, and return soon after ctx is done: then another node may
+	// have the job. After an error the job is retried.
 	Do          func(ctx context.Context, j Job) error
 	MaxAttempts int                             // 0: 16, about two days
 	Lease       time.Duration                   // 0: one minute
@@ -34,11 +34,11 @@ type Config struct {
 	Log     *slog.Logger
 	Now     func() time.Time // nil: time.Now
 	Poll    time.Duration    // how often to poll for other nodes' jobs; 0: 2 s
-	// GaveUp returns what to commit when a job fails permanently; nil: nothing.
+	// GaveUp returns the row changes to commit when a job fails permanently; nil: nothing.
 	GaveUp func(j Job, why string) []audit.Projection
 }
 
-// Writer makes projections durable; [audit.Ledger] is one.
+// Writer makes row changes durable; [audit.Ledger] implements it.
 type Writer interface {
 	Write(ctx context.Context, p ...audit.Projection) error
 }
@@ -93,7 +93,7 @@ func (r *Runner) Handle(kind string, h Handler) {
 	r.handlers[kind] = h
 }
 
-// Put makes a projection that asks for a job now. This node sees it as soon as it commits.
+// Put makes a row change that asks for a job now. This node sees it as soon as it commits.
 func (r *Runner) Put(kind, key string, payload []byte) Put {
 	return Put{Kind: kind, Key: key, Payload: payload, RunAt: r.cfg.Now(), wake: r.wake}
 }
@@ -105,10 +105,10 @@ func (r *Runner) Again(kind, key string, payload []byte) Put {
 	return p
 }
 
-// Resume is for the start of a node, and for a kind whose keys begin with a target's name and a slash. The settings may have been
-// corrected, so jobs that have failed are tried at once, and those of targets that were removed are dropped.
+// Resume is for the start of a node, and for a kind whose keys begin with a target's name and a slash. The configuration may have been
+// corrected, so jobs that have failed are tried at once, and the jobs of targets that were removed are dropped.
 //
-// Only a node that starts may drop jobs, because it has the newest settings. One that runs may just not know a new target yet.
+// Only a node that starts may drop jobs, because it has the newest configuration. A running node may just not know a new target yet.
 func (r *Runner) Resume(ctx context.Context, kind string, targets []string) error {
 	var dropped int64
 	if err := r.cfg.Ledger.Write(ctx, Resume{Kind: kind, Targets: targets, At: r.cfg.Now(), Dropped: &dropped}); err != nil {

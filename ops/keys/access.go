@@ -16,7 +16,7 @@ func (k Key) Allows(by admin.Principal, needs rbac.Permission) bool {
 	return by.May(needs, rbac.Resource{Key: k.Name})
 }
 
-// ReadableVersions returns the versions that a principal may read: all of them, or those that its roles name.
+// ReadableVersions returns the versions that a principal may read: all of them, or the versions that its roles name.
 func (k Key) ReadableVersions(by admin.Principal) []Version {
 	return slices.DeleteFunc(slices.Clone(k.Versions), func(v Version) bool {
 		return !k.Allows(by, rbac.ReadKeys) && !by.May(rbac.ReadKeys, rbac.Resource{Key: v.ClusterKey})

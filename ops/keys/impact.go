@@ -12,7 +12,7 @@ import (
 	"chancery/hsmstore"
 )
 
-// Activity reads the uses of keys; *activity.Counter is one.
+// Activity reads the uses of keys; *activity.Counter implements it.
 type Activity interface {
 	Report(ctx context.Context, keys [][32]byte, p activity.Period) (activity.Report, error)
 	LastUses(ctx context.Context, keys [][32]byte) (map[[32]byte]time.Time, error)
@@ -28,14 +28,14 @@ const (
 	Destroy Stop = "destroy"
 )
 
-// Impact is what a stop would mean.
+// Impact describes the effects of stopping a key.
 type Impact struct {
 	Effects []string       `json:"effects"` // in words
 	Users   []activity.Use `json:"users"`   // of the last 30 days, by requester, the most frequent first
 }
 
-// Impact says what and whom it would stop to disable, retire or destroy a version. A principal whose role is limited to the key
-// gets no names of other things.
+// Impact says what and whom it would stop to disable, retire or destroy a version. A principal whose role is limited to the key gets no
+// names of other objects.
 func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Version, stop Stop) (Impact, error) {
 	out := Impact{Effects: effects(s.Purposes, k, v, stop)}
 	if stop != Retire && s.Purposes.Named(k.Purpose).ServesJobs {

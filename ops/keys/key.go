@@ -1,5 +1,5 @@
-// Package keys treats a key as people do: one thing with one name and one state, whatever its kind and however many versions it
-// has. It describes keys so, and plans their rotation. A plan needs no server, so the command line makes the same one as the console.
+// Package keys treats a key as users do: one object with one name and one state, whatever its kind and however many versions it has. It
+// describes keys so, and plans their rotation. A plan needs no server, so the command line makes the same plan as the console.
 package keys
 
 import (
@@ -18,14 +18,14 @@ import (
 	"chancery/internal/refusal"
 )
 
-// State is that of a key or a version: one of these, or a [hsmstore.KeyState].
+// State is the state of a key or a version: one of these, or a [hsmstore.KeyState].
 type State string
 
-// The states that only keys with versions have, and those of the cluster that this package decides by.
+// The states that only keys with versions have, and the states of the cluster that this package decides by.
 const (
 	Current     State = "current"  // the version that signs or encrypts
-	Previous    State = "previous" // it still verifies or decrypts
-	Prepared    State = "prepared" // it waits for its turn
+	Previous    State = "previous" // the version still verifies or decrypts
+	Prepared    State = "prepared" // the version waits for its turn
 	Retired     State = "retired"
 	NeedsBackup State = "needs-backup"
 
@@ -60,7 +60,7 @@ type Version struct {
 	Info hsmstore.KeyInfo `json:"-"`
 }
 
-// Hash is the version's name in the ledger.
+// Hash is the version's name in the audit log.
 func (v Version) Hash() [32]byte { return sha256.Sum256(v.Info.SPKI) }
 
 // Is reports whether the key has one of the purposes.
@@ -85,7 +85,7 @@ func (k Key) Version(number int) (Version, bool) {
 
 // InUse returns the current version.
 func (k Key) InUse() Version {
-	v, _ := k.Version(k.Current) // it is one of them
+	v, _ := k.Version(k.Current) // the current version is in the list
 	return v
 }
 
@@ -98,7 +98,7 @@ func (k Key) Named(clusterKey string) (Version, bool) {
 	return k.Versions[at], true
 }
 
-// Hashes returns those of all versions.
+// Hashes returns the hashes of all versions.
 func (k Key) Hashes() (out [][32]byte) {
 	for _, v := range k.Versions {
 		out = append(out, v.Hash())
@@ -111,7 +111,7 @@ type Service struct {
 	Purposes feature.Purposes
 	Keys     func() []hsmstore.KeyInfo
 	Policies policy.Source
-	// Standings are those of the versions of encryption keys, by their names in the cluster.
+	// Standings returns the standings of the versions of encryption keys, by their names in the cluster.
 	Standings func(context.Context) (map[string]feature.Standing, error)
 	Activity  Activity
 	// IfDisabled says in words which other jobs would stop with a key of the cluster.

@@ -25,17 +25,17 @@ const (
 	MaxAhead     = 24
 )
 
-// Wish is what a requester wants of a rotation.
+// Wish holds a requester's options for a rotation.
 type Wish struct {
 	Now       bool     `json:"now,omitzero"`        // the next version takes over at once
 	EveryDays *int     `json:"every_days,omitzero"` // the period from now on; 0 ends the schedule
 	Ahead     *int     `json:"ahead,omitzero"`      // how many prepared versions there are afterwards, at least
-	Retire    int      `json:"retire,omitzero"`     // this version and all earlier ones
+	Retire    int      `json:"retire,omitzero"`     // this version and all earlier versions
 	Members   []string `json:"members,omitempty"`   // HSMs that are to hold new versions
 	AllHSMs   bool     `json:"all_hsms,omitzero"`   // new versions do not keep the HSMs that were named for the current one
 }
 
-// Rotation is the parameters of [admin.RotateKey]: a wish, and what follows from it for the key as it was at a time.
+// Rotation is the parameters of [admin.RotateKey]: the options, and what follows from them for the key as it was at a time.
 type Rotation struct {
 	admin.Why
 	Name      string            `json:"name"`
@@ -64,7 +64,7 @@ func (k Key) MayRotate(purposes feature.Purposes) error {
 	return nil
 }
 
-// has reports whether a version exists. One that an interrupted ceremony left is resumed.
+// has reports whether a version exists. A version that an interrupted ceremony left is resumed.
 func (k Key) has(number int) bool {
 	v, ok := k.Version(number)
 	return ok && v.State != Unproved
@@ -104,7 +104,7 @@ func (w Wish) check() error {
 	return nil
 }
 
-// Plan returns the request that fulfils a wish, as of k.At. Errors: *refusal.Error.
+// Plan returns the request that fulfils the options, as of k.At. Errors: *refusal.Error.
 func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
 	if err := k.MayRotate(purposes); err != nil {
 		return Rotation{}, err
@@ -188,7 +188,7 @@ type unchangedError struct{ error }
 
 func (e unchangedError) Unwrap() error { return e.error }
 
-// IsUnchanged reports whether a plan was refused because its wish is fulfilled already.
+// IsUnchanged reports whether a plan was refused because its options are fulfilled already.
 func IsUnchanged(err error) bool { return errors.As(err, new(unchangedError)) }
 
 // BackupAdvice says how a version that waits for its backup comes into use, or returns "".
@@ -231,7 +231,7 @@ func (k Key) mayRetire(number, current int) error {
 	return nil
 }
 
-// Retire returns the request that retires a version and all earlier ones. encryption is the key's encryption policy, or nil.
+// Retire returns the request that retires a version and all earlier versions. encryption is the key's encryption policy, or nil.
 func (k Key) Retire(purposes feature.Purposes, number int, encryption []byte) (action string, parameters any, err error) {
 	byPolicy := purposes.Named(k.Purpose).Retire
 	if byPolicy == nil {
@@ -287,7 +287,7 @@ func (p Rotation) Specs() (specs []hsmstore.KeySpec, err error) {
 	return specs, nil
 }
 
-// Check refuses a rotation that does not follow from its wish for the key as it is now.
+// Check refuses a rotation that does not follow from its options for the key as it is now.
 func (k Key) Check(purposes feature.Purposes, p Rotation) error {
 	stale := fmt.Errorf("key %s has changed since the rotation was planned; ask again: chancery key rotate %s", k.Name, k.Name)
 	earliest := k.At.Add(-quorum.MaxLifetime - time.Hour) // no request is older
@@ -354,5 +354,5 @@ func (p Rotation) Describe(purposes feature.Purposes) (out []string) {
 	return append(out, purposes.Named(p.Purpose).IfRotated...)
 }
 
-// say formats a text for people. The console translates these, and a test finds them by this name.
+// say formats a text for users. The console translates these, and a test finds them by this name.
 func say(format string, args ...any) string { return fmt.Sprintf(format, args...) }

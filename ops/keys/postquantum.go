@@ -26,7 +26,7 @@ func PassedOver(action string, parameters []byte, cluster hsmapi.MemberList) (ou
 	return out
 }
 
-// newKey is what the parameters of several actions have in common.
+// newKey holds what the parameters of several actions have in common.
 type newKey struct {
 	Algorithm string   `json:"algorithm"`
 	Members   []string `json:"members"`

@@ -7,7 +7,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Purposes returns the table of all purposes: those that every CA has, and those of the features.
+// Purposes returns the table of all purposes: the purposes that every CA has, and the purposes of the features.
 func Purposes(features feature.List) feature.Purposes {
 	ofOneHSM := func(key string) error {
 		return refuse("name", "key %s belongs to one HSM, and is replaced with it: chancery hsm add, then chancery hsm remove", key)
@@ -15,7 +15,7 @@ func Purposes(features feature.List) feature.Purposes {
 
 	central := feature.Purposes{
 		{
-			// It is not listed, because such a key is bound to a subject when it is generated.
+			// This purpose is not listed, because such a key is bound to a subject when it is generated.
 			ID: audit.PurposeIssuer, ServesJobs: true,
 			CannotRotate: func(key string) error {
 				return refuse("name", "key %s belongs to a CA, and is replaced with its certificate: chancery ca rotate %s", key, key)
@@ -42,7 +42,8 @@ func Purposes(features feature.List) feature.Purposes {
 			},
 		},
 
-		// These come with a member and with genesis. A member that joined before members had their own checkpoint keys may request one.
+		// These keys come with an HSM and with genesis. An HSM that joined before HSMs had their own checkpoint keys may request such a
+		// key.
 		{ID: audit.PurposeCheckpoint, Listed: 13, CannotRotate: ofOneHSM},
 		{ID: audit.PurposeProbe, CannotRotate: ofOneHSM},
 	}

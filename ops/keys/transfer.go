@@ -54,14 +54,14 @@ func CheckArrival(name string, purpose audit.Purpose) error {
 	return nil
 }
 
-// Arrival is what the parameters of [admin.ImportKey] and [admin.AdoptKey] have in common.
+// Arrival holds what the parameters of [admin.ImportKey] and [admin.AdoptKey] have in common.
 type Arrival struct {
 	Name    string `json:"name"`
 	Purpose string `json:"purpose"`
 	Subject []byte `json:"subject"` // of a CA: Name DER
 }
 
-// Describe says what a key from elsewhere becomes. action is one of the two.
+// Describe says what a key from elsewhere becomes. action is one of the two actions.
 func (a Arrival) Describe(action string) (out []string) {
 	if action == admin.ImportKey {
 		out = append(out, say("Key %s has been outside the HSMs. Anyone who kept a copy can use it without the audit log", a.Name))

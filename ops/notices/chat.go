@@ -18,7 +18,7 @@ const (
 	Teams    Format = "teams"    // the Workflows webhook of Microsoft Teams, which drops all but adaptive cards
 )
 
-// body returns the notice in the receiver's format.
+// body returns the notification in the receiver's format.
 func (f Format) body(n Notice) ([]byte, error) {
 	switch f {
 	case Standard:
@@ -31,8 +31,8 @@ func (f Format) body(n Notice) ([]byte, error) {
 	return nil, fmt.Errorf("format %q is not known", f)
 }
 
-// standard returns a notice for a program. The sentences that it may pass on to people show their direction controls. In the
-// other members these are only escaped, so that names keep their values.
+// standard returns a notification for a program. The sentences that it may pass on to users show their direction controls. In the other
+// members these are only escaped, so that names keep their values.
 func (n Notice) standard() ([]byte, error) {
 	n.Data.Text = plaintext.ShowDirections(n.Data.Text)
 	n.Data.Cure = plaintext.ShowDirections(n.Data.Cure)
@@ -66,7 +66,7 @@ func teamsCard(text string) any {
 	}}}
 }
 
-// short returns a notice as a chat shows it.
+// short returns a notification as a chat shows it.
 func (n Notice) short() string {
 	title := string(n.Type) + ": " + n.Data.Subject
 	if n.Data.Over {

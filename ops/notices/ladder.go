@@ -10,14 +10,14 @@ import (
 	"chancery/internal/event"
 )
 
-// Reminder is one rung of the ladder: how long before a certificate expires a notice is sent.
+// Reminder is one rung of the ladder: how long before a certificate expires a notification is sent.
 type Reminder struct {
 	Name    string
 	Event   event.Type
 	MaxLead time.Duration // before expiry, and no more than
 	Share   Share         // of the certificate's lifetime
 	ACME    bool          // only what an ACME client ordered, which should renew automatically
-	// Next is the reminder after this one: when its time has come too, this one is skipped.
+	// Next is the reminder after this one: when its time has come too, this reminder is skipped.
 	Next *Reminder
 }
 

@@ -41,7 +41,7 @@ type MailConfig struct {
 	To       []string
 }
 
-// Mail sends notices as plain text.
+// Mail sends notifications as plain text.
 type Mail struct {
 	cfg   MailConfig
 	host  string
@@ -98,8 +98,8 @@ func address(text string) (*mail.Address, error) {
 	return a, nil
 }
 
-// Send implements [Sender]. The whole conversation is limited to sendTime. Errors: [*LeftOut] if only some receivers will
-// never get the mail; any other may be fixed by a retry, which goes only to those who do not have the mail yet.
+// Send implements [Sender]. The whole conversation is limited to sendTime. Errors: [*LeftOut] if only some receivers will never get the
+// mail; any other may be fixed by a retry, which goes only to the receivers who do not have the mail yet.
 func (m *Mail) Send(ctx context.Context, id string, n Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTime)
 	defer cancel()
@@ -244,7 +244,7 @@ func (m *Mail) message(id string, n Notice) []byte {
 	return b.Bytes()
 }
 
-// plain formats a notice as plain text.
+// plain formats a notification as plain text.
 func (n Notice) plain() string {
 	var b strings.Builder
 	b.WriteString(n.Data.Text + "\r\n")

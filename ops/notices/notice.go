@@ -7,17 +7,16 @@ import (
 	"chancery/internal/event"
 )
 
-// Notice is what a target gets. Its JSON is the body of a webhook (Standard Webhooks,
-// "Payload structure").
+// Notice is a notification to a target. Its JSON is the body of a webhook (Standard Webhooks, "Payload structure").
 type Notice struct {
 	Type event.Type `json:"type"`
 	Time time.Time  `json:"timestamp"`
 	Data Data       `json:"data"`
 }
 
-// Data is what happened, for people and for programs.
+// Data describes what happened, for users and for programs.
 type Data struct {
-	Subject     string       `json:"subject"` // what it is about: a name, an issuer, a member
+	Subject     string       `json:"subject"` // what the notification is about: a name, an issuer, an HSM
 	Text        string       `json:"text"`
 	Cure        string       `json:"cure,omitempty"`
 	Help        string       `json:"help,omitempty"` // the URL of the manual's section about it
@@ -41,7 +40,7 @@ type Request struct {
 	Signatures int `json:"signatures,omitzero"`
 }
 
-// Certificate is a certificate in a notice. The receipt proves that it is in the ledger.
+// Certificate is a certificate in a notification. The receipt proves that it is in the audit log.
 type Certificate struct {
 	Serial    string    `json:"serial"`
 	Issuer    string    `json:"issuer"`
@@ -117,15 +116,15 @@ type StoredTrouble struct {
 	Event       event.Type
 	Subject     string
 	Text        string
-	Node        string    // that saw it last
+	Node        string    // the node that saw the trouble last
 	Since, Seen time.Time // first recorded; last seen
 }
 
-// TargetSummary is what may be shown of a target.
+// TargetSummary holds what may be shown of a target.
 type TargetSummary struct {
 	Name   string
 	Mail   bool
 	To     string // recipients, or the host of a webhook: the rest of its URL may be a secret
 	Events []event.Type
-	Names  []string // that it owns
+	Names  []string // the names that the target owns
 }

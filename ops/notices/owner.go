@@ -10,7 +10,7 @@ import (
 	"chancery/ca/san"
 )
 
-// Owner is the owner of some names: a target that gets notices of every certificate for them.
+// Owner is the owner of some names: a target that gets notifications of every certificate for them.
 type Owner struct {
 	Names  []string // domains with their subdomains, networks, email domains as @example.com
 	Target string

@@ -22,20 +22,20 @@ func (l *LeftOut) Error() string {
 // get such a mail twice.
 type receivers struct {
 	mu    sync.Mutex
-	taken map[string][]string // addresses by the notice's id
+	taken map[string][]string // addresses by the notification's id
 }
 
 // maxUnfinished bounds the mails that some receivers still wait for.
 const maxUnfinished = 1000
 
-// missing returns those who do not have the mail.
+// missing returns the recipients who do not have the mail.
 func (r *receivers) missing(id string, all []*mail.Address) []*mail.Address {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(all), func(a *mail.Address) bool { return slices.Contains(r.taken[id], a.Address) })
 }
 
-// sent records who has it; done means that no recipients remain.
+// sent records who has the mail; done means that no recipients remain.
 func (r *receivers) sent(id string, to []string, done bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -49,7 +49,7 @@ func (r *receivers) sent(id string, to []string, done bool) {
 	r.taken[id] = append(r.taken[id], to...)
 }
 
-// recipientReplies is what a server said about each receiver (RFC 5321 §3.3: each is answered individually).
+// recipientReplies holds what a server said about each receiver (RFC 5321 §3.3: each is answered individually).
 type recipientReplies struct {
 	accepted []string
 	later    []string // temporary refusals (4yz)

@@ -20,10 +20,10 @@ import (
 	"chancery/ops/jobs"
 )
 
-// JobKind is the kind of the jobs that carry notices.
+// JobKind is the kind of the jobs that carry notifications.
 const JobKind = "notice"
 
-// Sender delivers a notice to its receiver. A repeated notice has the same id.
+// Sender delivers a notification to its receiver. A repeated notification has the same id.
 type Sender interface {
 	Send(ctx context.Context, id string, n Notice) error
 }
@@ -31,17 +31,17 @@ type Sender interface {
 // Target is a receiver.
 type Target struct {
 	Name   string
-	Events []event.Type // that it gets whatever they are about; owners' targets may have none
+	Events []event.Type // the events that the target gets, whatever they are about; owners' targets may have none
 	Sender Sender
 }
 
-// Storage reads what the projections of this package, and those of ca, have committed.
+// Storage reads the rows that the row changes of this package, and of package ca, have committed.
 type Storage interface {
 	StoredTroubles(ctx context.Context) ([]StoredTrouble, error)
 	// LastReminderScan returns the time of the last [PutReminderScan] for a reminder; zero: none.
 	LastReminderScan(ctx context.Context, reminder string) (time.Time, error)
-	// DueForReminder calls fn for certificates, without DER, that are not revoked and have no
-	// later one with the same names and profile.
+	// DueForReminder calls fn for certificates, without DER, that are not revoked and have no later certificate with the same names and
+	// profile.
 	DueForReminder(ctx context.Context, q ReminderQuery, fn func(ca.StoredCertificate) error) error
 }
 
@@ -61,7 +61,7 @@ type Config struct {
 	Every    time.Duration    // between checks; 0: 30 s
 }
 
-// Service determines which notices are due and sends them.
+// Service determines which notifications are due and sends them.
 type Service struct {
 	cfg    Config
 	owners *owners
@@ -71,7 +71,7 @@ type Service struct {
 	wait   sync.WaitGroup
 }
 
-// New checks the configuration and registers the handler for the jobs that carry notices.
+// New checks the configuration and registers the handler for the jobs that carry notifications.
 func New(cfg Config) (*Service, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -117,7 +117,7 @@ type delivery struct {
 	Serial string `json:",omitempty"` // of the certificate that is put in when it is sent
 }
 
-// jobsFor makes the jobs that deliver a notice to each of the targets.
+// jobsFor makes the jobs that deliver a notification to each of the targets.
 func (s *Service) jobsFor(targets []string, n Notice, serial, key string) (out []audit.Projection) {
 	for _, t := range targets {
 		b, err := json.Marshal(delivery{Target: t, Notice: n, Serial: serial})
@@ -140,7 +140,8 @@ func (s *Service) subscribed(e event.Type) (out []string) {
 	return out
 }
 
-// Issued returns what commits with a certificate: notices for the owners of its names. One that nobody owns costs nothing.
+// Issued returns the row changes that commit with a certificate: notifications for the owners of its names. A certificate that nobody owns
+// costs nothing.
 func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
 	targets := s.targetsOf(event.Issued, c)
 	if len(targets) == 0 {
@@ -153,7 +154,7 @@ func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
 	return s.toCertificate(targets, n, c, "issued")
 }
 
-// SigningDecided returns what commits with the end of a request for a signature. sentence says who wanted what.
+// SigningDecided returns the row changes that commit with the end of a request for a signature. sentence says who wanted what.
 func (s *Service) SigningDecided(r Request, sentence, reason string) []audit.Projection {
 	n := Notice{Type: event.Decided, Time: s.cfg.Now(), Data: Data{Subject: r.ID, Request: &r}}
 	n.Data.Text = fmt.Sprintf("Request %s is %s: %s", r.ID, r.State, sentence)
@@ -185,7 +186,8 @@ func nameOf(c ca.PutCertificate) string {
 	return fmt.Sprintf("%s and %d more", c.Names[0].Value, len(c.Names)-1)
 }
 
-// GaveUp returns what commits when a job of any kind fails permanently. A failure to report a failure is not itself reported.
+// GaveUp returns the row changes that commit when a job of any kind fails permanently. A failure to report a failure is not itself
+// reported.
 func (s *Service) GaveUp(j jobs.Job, why string) []audit.Projection {
 	var p delivery
 	if j.Kind == JobKind && json.Unmarshal(j.Payload, &p) == nil && p.Notice.Type == event.JobFailed {
@@ -233,7 +235,7 @@ func (s *Service) deliver(ctx context.Context, j jobs.Job) error {
 	return err
 }
 
-// idOf is the same whenever the same notice is sent to the same target.
+// idOf is the same whenever the same notification is sent to the same target.
 func idOf(key string) string { return fmt.Sprintf("msg_%x", sha256.Sum256([]byte(key)))[:36] }
 
 func certificateOf(c *ca.Certificate) *Certificate {
@@ -256,7 +258,7 @@ func certificateOf(c *ca.Certificate) *Certificate {
 	return out
 }
 
-// Try sends a test notice to a target, if there is one of that name, and reports what went wrong.
+// Try sends a test notification to a target, if there is a target of that name, and reports what went wrong.
 func (s *Service) Try(ctx context.Context, target string) (known bool, err error) {
 	t, err := s.target(target)
 	if err != nil {
@@ -270,7 +272,7 @@ func (s *Service) Try(ctx context.Context, target string) (known bool, err error
 	return true, t.Sender.Send(ctx, idOf(target+n.Time.String()), n)
 }
 
-// Start has the notices that could not be sent tried again now, and drops those for targets that were removed.
+// Start has the notifications that could not be sent tried again now, and drops those for targets that were removed.
 func (s *Service) Start(ctx context.Context) error {
 	var names []string
 	for _, t := range s.cfg.Targets {

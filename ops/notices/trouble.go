@@ -98,7 +98,7 @@ func (t Trouble) notice(now time.Time) Notice {
 	return Notice{Type: t.Event, Time: now, Data: Data{Subject: t.Subject, Text: t.Text, Cure: t.Cure, Help: t.Help, Since: &now}}
 }
 
-// reportTrouble records a trouble with its notices. While the ledger accepts no writes, because it is closed or its database is
+// reportTrouble records a trouble with its notifications. While the audit log accepts no writes, because it is closed or its database is
 // unavailable, its own alarms and the problems of the server are sent directly, by each node that sees them.
 func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) error {
 	if _, told := s.direct[t.key()]; told {
@@ -117,7 +117,7 @@ func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) e
 	return nil
 }
 
-// sendDirect sends a notice directly, bypassing the database, with a few attempts.
+// sendDirect sends a notification directly, bypassing the database, with a few attempts.
 func (s *Service) sendDirect(ctx context.Context, n Notice, key string) {
 	for _, name := range s.subscribed(n.Type) {
 		t, err := s.target(name)

@@ -18,10 +18,10 @@ import (
 	"chancery/internal/egress"
 )
 
-// sendTime bounds the sending of one notice.
+// sendTime bounds the sending of one notification.
 const sendTime = 15 * time.Second
 
-// Webhook posts notices as JSON.
+// Webhook posts notifications as JSON.
 type Webhook struct {
 	format Format
 	url    string
@@ -120,7 +120,7 @@ func (w *Webhook) signed(h http.Header, id string, body []byte) error {
 		return err
 	}
 
-	stamp := strconv.FormatInt(time.Now().Unix(), 10) // of this attempt: receivers refuse old ones
+	stamp := strconv.FormatInt(time.Now().Unix(), 10) // the time of this attempt: receivers refuse old timestamps
 	h.Set("webhook-id", id)
 	h.Set("webhook-timestamp", stamp)
 	h.Set("webhook-signature", sign(key, id, stamp, body))

@@ -81,7 +81,7 @@ func New(cfg Config) *Publisher {
 	return p
 }
 
-// Changed returns what commits with a new file of a group.
+// Changed returns the row changes that commit with a new file of a group.
 func (p *Publisher) Changed(group string) (out []audit.Projection) {
 	for name := range p.cfg.Targets {
 		out = append(out, p.cfg.Jobs.Again(JobKind, name+"/"+group, []byte(name)))
@@ -196,8 +196,8 @@ func (p *Publisher) send(ctx context.Context, name string, target Target, f File
 	return nil
 }
 
-// checkNotOlder refuses to put a CRL over one of the same issuer that has a higher number
-// (RFC 5280 §5.2.3): then this database is an old one.
+// checkNotOlder refuses to put a CRL over a CRL of the same issuer that has a higher number (RFC 5280 §5.2.3): then this database is out of
+// date.
 func checkNotOlder(there, ours []byte) error {
 	old, err := certfile.ParseCRL(there)
 	if err != nil {

@@ -46,8 +46,8 @@ type S3 struct {
 	mistake     error
 }
 
-// Mistake returns what in the settings would make Amazon refuse every request, or nil. It explains those refusals, and is not an error
-// of [NewS3], because a CA must start without its bucket.
+// Mistake returns what in the configuration file would make Amazon refuse every request, or nil. It explains those refusals, and is not an
+// error of [NewS3], because a CA must start without its bucket.
 func (b *S3) Mistake() error { return b.mistake }
 
 // credentialSource is a [storedKey] or an [awsauth.Source].
@@ -57,7 +57,7 @@ type credentialSource interface {
 	Forget()
 }
 
-// storedKey is an access key from the settings.
+// storedKey is an access key from the configuration file.
 type storedKey struct {
 	id     string
 	secret func() (string, error)
@@ -130,8 +130,8 @@ func checkAtAmazon(base *url.URL, b Bucket) error {
 	return nil
 }
 
-// crlCaching is sent with each CRL. Without it Amazon's CloudFront keeps one for a day and Google Cloud Storage for an
-// hour: as long as a CRL lives, or longer.
+// crlCaching is sent with each CRL. Without it Amazon's CloudFront keeps a CRL for a day and Google Cloud Storage for an hour: as long as a
+// CRL lives, or longer.
 const crlCaching = "public, max-age=60, must-revalidate"
 
 // Put implements [Target].
@@ -141,7 +141,8 @@ func (b *S3) Put(ctx context.Context, f File) error {
 		return err
 	}
 
-	// A bucket with Object Lock refuses uploads without a checksum (S3 API reference, PutObject). This is the one that all stores know.
+	// A bucket with Object Lock refuses uploads without a checksum (S3 API reference, PutObject). This is the checksum that all stores
+	// know.
 	checksum := md5.Sum(f.Bytes)
 	upload := &s3.PutObjectInput{
 		Bucket:      aws.String(bucketInKey),
@@ -164,8 +165,8 @@ func (b *S3) Put(ctx context.Context, f File) error {
 func (b *S3) Get(ctx context.Context, name string) ([]byte, error) {
 	content, err := b.getOnce(ctx, name)
 
-	// A denial can count as an empty place, and the upload after it is signed with credentials that were read again. So only a denial
-	// of those is believed, or an older CRL could replace one that stale credentials did not get to see.
+	// A denial can count as an empty place, and the upload after it is signed with credentials that were read again. So only a denial of
+	// those credentials is trusted, or an older CRL could replace a CRL that stale credentials did not get to see.
 	if refused, ok := errors.AsType[*statusError](err); ok && slices.Contains(denials, refused.status) {
 		return b.getOnce(ctx, name)
 	}

@@ -38,8 +38,8 @@ func newS3Client(endpoint *url.URL, region string, g *egress.Guard) *s3.Client {
 // that the library encodes all of it as it is signed.
 const bucketInKey = "unused"
 
-// oneHost sends every request to the endpoint of the settings. It replaces the library's rules, which refuse what other stores need:
-// no bucket in the path, or names of buckets and regions that Amazon does not allow.
+// oneHost sends every request to the endpoint in the configuration file. It replaces the library's rules, which refuse what other stores
+// need: no bucket in the path, or names of buckets and regions that Amazon does not allow.
 type oneHost struct {
 	host   url.URL
 	region string
@@ -57,8 +57,8 @@ func (h oneHost) ResolveEndpoint(context.Context, s3.EndpointParameters) (smithy
 	return endpoint, nil
 }
 
-// freshSigner signs each request with a new signer. The library's keeps the key that it has derived from a secret for the rest of the
-// day, under the access key's ID alone, and so would not notice a corrected secret (aws/signer/internal/v4/cache.go).
+// freshSigner signs each request with a new signer. The library's own signer keeps the key that it has derived from a secret for the rest
+// of the day, under the access key's ID alone, and so would not notice a corrected secret (aws/signer/internal/v4/cache.go).
 type freshSigner struct{}
 
 // SignHTTP implements [s3.HTTPSignerV4].
@@ -92,7 +92,7 @@ func plainRequests(stack *middleware.Stack) error {
 	return stack.Finalize.Insert(middleware.FinalizeMiddlewareFunc("PlainRequests", remove), "Signing", middleware.Before)
 }
 
-// limitedAnswers bounds what is read of an answer. The library reads that of an error to its end.
+// limitedAnswers bounds what is read of an answer. The library reads the body of an error to its end.
 type limitedAnswers struct{ client *http.Client }
 
 // Do implements [s3.HTTPClient].

@@ -28,7 +28,7 @@ var rejections = []string{
 	"ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidTokenId",
 }
 
-// denials are the statuses that other credentials may cure, whatever code a store has for them.
+// denials are the statuses that other credentials may remedy, whatever code a store has for them.
 var denials = []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}
 
 // statusError is an unsuccessful status.

@@ -137,11 +137,11 @@ func missingFolder(err error) bool {
 	return errors.As(err, &a) && (a.status == http.StatusConflict || a.status == http.StatusNotFound)
 }
 
-// makeFolder makes a collection (RFC 4918 §9.3), and first the one above it if that is missing too.
+// makeFolder makes a collection (RFC 4918 §9.3), and first the collection above it if that is missing too.
 func (h *HTTP) makeFolder(ctx context.Context, at *url.URL) error {
 	err := h.expectSuccess(ctx, "MKCOL", at, nil)
 	var a *statusError
-	if errors.As(err, &a) && a.status == http.StatusMethodNotAllowed { // it exists, or PUT will show that it does not
+	if errors.As(err, &a) && a.status == http.StatusMethodNotAllowed { // the collection exists, or PUT will show that it does not
 		return nil
 	}
 

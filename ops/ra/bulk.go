@@ -38,7 +38,7 @@ func bulkOutcome(by admin.Caller, result revocation.BulkResult) BulkOutcome {
 	return BulkOutcome{BulkResult: result, Exposed: exposed}
 }
 
-// RevokeSerials revokes certificates by their serials. Those that the caller may not revoke are reported as failed.
+// RevokeSerials revokes certificates by their serials. Certificates that the caller may not revoke are reported as failed.
 func (s *Service) RevokeSerials(ctx context.Context, by admin.Caller, serials []string, why Revocation) (BulkOutcome, error) {
 	result, err := s.Revoker.RevokeMany(ctx, s.bulkRequest(by, why), func(yield func(string, error) bool) {
 		for _, serial := range serials {
@@ -117,8 +117,8 @@ func (sel *Selection) choose(ctx context.Context, find finder) (err error) {
 	return err
 }
 
-// findWithSameKey returns a search in which each certificate that may be revoked is followed by the others of its key. It fails if it
-// would have to leave one of those out.
+// findWithSameKey returns a search in which each certificate that may be revoked is followed by the other certificates of its key. It fails
+// if it would have to leave one of them out.
 func (sel *Selection) findWithSameKey() finder {
 	inventory := sel.service.Inventory
 	listed := map[[2]string]bool{}
@@ -247,7 +247,8 @@ func (sel *Selection) Draft(ctx context.Context, reason ca.Reason) (*admin.Revok
 		return nil, err
 	}
 
-	// The list is recorded permanently, so the board must have room for the request. Officers who sign have no limit of their own.
+	// The list is recorded permanently, so the approvals service must have room for the request. Officers who sign have no limit of their
+	// own.
 	limited := sel.by.Proposer()
 	if sel.by.MustSign() {
 		limited = ""

@@ -20,7 +20,7 @@ type Compromise struct {
 	PublicKeys []string
 }
 
-// CompromisePreview is what revoking for a compromise would affect, as far as the caller may see it.
+// CompromisePreview is the impact of revoking for a compromise, as far as the caller may see it.
 type CompromisePreview struct {
 	*recall.Preview
 

@@ -56,8 +56,8 @@ func (s *Service) issue(ctx context.Context, r ca.Request, idempotencyKey string
 	return s.Authority.Issue(ctx, prepared, ca.Projections{})
 }
 
-// IssueForForm is [Order.Issue] for a form of the console. A form that is sent twice gets the same certificate. A form that was
-// edited in between gets a new one, where a reused idempotency key would be refused.
+// IssueForForm is [Order.Issue] for a form of the console. A form that is sent twice gets the same certificate. A form that was edited in
+// between gets a new certificate, where a reused idempotency key would be refused.
 func (o *Order) IssueForForm(ctx context.Context, r ca.Request, formID string) (*ca.Certificate, error) {
 	r = o.complete(r)
 	id := sha256.Sum256(fmt.Appendf(nil, "console %q %q %x", r.Requester, formID, r.Digest()))

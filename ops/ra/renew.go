@@ -78,7 +78,7 @@ func (s *Service) RenewableBySerial(ctx context.Context, by admin.Principal, ser
 	}, nil
 }
 
-// RenewableBySearch yields the valid certificates that a search finds, and leaves out those that are not permitted.
+// RenewableBySearch yields the valid certificates that a search finds, and leaves out certificates that are not permitted.
 func (s *Service) RenewableBySearch(by admin.Principal, search string, now time.Time) (Batches, error) {
 	terms, err := certsearch.Parse(search, now)
 	if err != nil {

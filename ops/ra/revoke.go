@@ -26,7 +26,7 @@ type Revocation struct {
 
 // Revoked is the outcome of revoking one certificate.
 type Revoked struct {
-	Already    bool              // it was revoked before; its date and reason are unchanged
+	Already    bool              // the certificate was revoked before; its date and reason are unchanged
 	StillValid []*ca.Certificate // the other certificates of a compromised key, as far as the caller may read them
 }
 

@@ -97,7 +97,7 @@ type Board interface {
 	Show(ctx context.Context, id string) (*admin.Approval, error)
 }
 
-// Find finds a certificate by its serial in any notation. A certificate that the caller may not read gets the same refusal as one
+// Find finds a certificate by its serial in any notation. A certificate that the caller may not read gets the same refusal as a certificate
 // that does not exist, so that nobody can probe for serials.
 func (s *Service) Find(ctx context.Context, by admin.Principal, serial string) (*ca.Certificate, error) {
 	cert, err := s.Inventory.Certificate(ctx, serial)
@@ -110,7 +110,7 @@ func (s *Service) Find(ctx context.Context, by admin.Principal, serial string) (
 	return cert, nil
 }
 
-// readable returns those of the certificates that the caller may read.
+// readable returns the certificates that the caller may read.
 func readable(by admin.Principal, certs []*ca.Certificate) []*ca.Certificate {
 	return slices.DeleteFunc(slices.Clone(certs), func(c *ca.Certificate) bool { return !by.May(rbac.ReadCertificates, c.Resource()) })
 }

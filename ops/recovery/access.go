@@ -16,7 +16,7 @@ type credential struct{ id, what string }
 
 func (r *run) noteUnsigned(id, what string) { r.unsigned = append(r.unsigned, credential{id, what}) }
 
-// ended forgets a credential of the lost time that was also withdrawn then.
+// ended forgets a credential of the lost time that was also revoked in that time.
 func (r *run) ended(id string) {
 	r.unsigned = slices.DeleteFunc(r.unsigned, func(c credential) bool { return c.id == id })
 }
@@ -30,7 +30,7 @@ func (r *run) reportUnsigned() {
 	}
 }
 
-// enrolment withdraws a link that was withdrawn or used. The passkeys of a used one come back with their roster, if at all.
+// enrolment revokes a link that was revoked or used. The passkeys of a used link are recovered with their user list, if at all.
 func (r *run) enrolment(e *entry) (fate.Change, error) {
 	row, ok := fate.First[admin.CloseEnrolment](e.Rows)
 	if !ok {

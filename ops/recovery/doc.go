@@ -1,11 +1,11 @@
 // Package recovery decides what survives the loss of the database (P12), and puts it back.
 //
-// One [Table] gives the fate of every ledger operation and every projection, in a recovery and in a restore; a test fails for one
-// that it lacks. This package lists what every CA has, and each feature declares the rest, with replayers of its own. A feature that
-// is off is treated like any other. [Table.DecisionRows] chooses what the ledger copies into the decision journal.
+// One [Table] gives the recovery policy of every audit log operation and every row change, in a recovery and in a restore; a test fails for
+// an operation or row change that it lacks. This package lists what every CA has, and each feature declares the rest, with replayers of its
+// own. A feature that is off is treated like any other. [Table.DecisionRows] chooses what the audit log copies into the decision journal.
 //
-// A recovery appends the lost entries again, with their ID and time, before the entry that carries the officers' warrant. Both
-// verifiers therefore judge them like any others, and the root that the officers sign covers them.
+// A recovery appends the lost entries again, with their ID and time, before the entry that carries the officers' signed approval. Both
+// verifiers therefore evaluate them like any others, and the root that the officers sign covers them.
 //
 // What a recovery appends is journaled like any other entry, and replaces the lost lines. So each row that a replayer writes must
 // lead the next recovery to the same change; a test asks that of every row.

@@ -29,8 +29,8 @@ type (
 	rows = []audit.Projection
 )
 
-// kinds returns every operation and projection once: those that every CA has, and between them those of the features. An operation here
-// whose kind returns in a recovery needs a line in [replayers], and the rows that it needs one in [journaled].
+// kinds returns every operation and row change once: the kinds that every CA has, and between them the kinds of the features. An operation
+// here whose kind returns in a recovery needs a line in [replayers], and the rows that it needs require a line in [journaled].
 func kinds(features feature.List) []fate.Kind {
 	of := map[fate.Place][]fate.Kind{}
 	for _, d := range features {
@@ -160,8 +160,8 @@ var otherKinds = []fate.Kind{
 	},
 }
 
-// replayers turn a lost event into the change that repeats it. Their operations are journaled. Unlike those of the features they see
-// the whole pass, because keys, requests and CAs depend on each other.
+// replayers turn a lost event into the change that repeats it. Their operations are journaled. Unlike the replayers of the features they
+// see the whole pass, because keys, requests and CAs depend on each other.
 var replayers = map[audit.Op]func(*run, *entry) (fate.Change, error){
 	audit.OpProposal:     (*run).proposal,
 	audit.OpVote:         (*run).vote,
@@ -221,8 +221,8 @@ var journaled = []fate.Format{
 	fate.Part("machine-rotated", func(p admin.RotateMachine) admin.RotateMachine {
 		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}
 	}),
-	// A recovery repeats a rotation with one of these two rows. The journal gets them as the rotation that they stand for, so that
-	// the next recovery finds what this one found.
+	// A recovery repeats a rotation with one of these two rows. The journal gets them as the rotation that they stand for, so that the next
+	// recovery finds what this recovery found.
 	fate.Part("machine-rotated", func(p admin.RetireCredentials) admin.RotateMachine { return admin.RotateMachine{Retire: p} }),
 	fate.Part("machine-rotated", func(p admin.ReplayRotation) admin.RotateMachine {
 		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}

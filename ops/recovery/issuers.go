@@ -183,8 +183,8 @@ func (r *run) subordinate(q *request, cert ca.PutCertificate) (fate.Change, erro
 	}, nil
 }
 
-// adoption reads what the officers signed about a CA with a certificate from elsewhere. parent is its own name, unless the
-// first certificate of its chain is that of a CA here; then nothing is above it.
+// adoption reads what the officers signed about a CA with a certificate from elsewhere. parent is its own name, unless the first
+// certificate of its chain belongs to a CA here; then nothing is above it.
 func (r *run) adoption(e *entry) (p admin.AdoptIssuerParameters, parent string, above [][]byte, err error) {
 	q, err := r.granted(e)
 	if err != nil {

@@ -44,7 +44,8 @@ func (t *Table) DecisionRows(leaf *audit.Leaf, projections []audit.Projection) (
 	return json.Marshal(out)
 }
 
-// isNeededForRecovery reports whether a recovery needs an entry. Of the uses of keys it needs those that make a key usable or a CA.
+// isNeededForRecovery reports whether a recovery needs an entry. Of the uses of keys it needs the entries that make a key usable or create
+// a CA.
 func (t *Table) isNeededForRecovery(leaf *audit.Leaf, projections []audit.Projection) bool {
 	switch leaf.Kind {
 	case audit.KindEvent:
@@ -78,10 +79,10 @@ func (t *Table) checkWithoutEntry(projections []audit.Projection) error {
 	return nil
 }
 
-// entry is a lost entry with its place in the lost ledger.
+// entry is a lost entry with its place in the lost audit log.
 type entry struct {
 	fate.Entry
-	index uint64 // that it had
+	index uint64 // the index that the entry had
 	hash  [32]byte
 }
 

@@ -21,12 +21,12 @@ type key struct {
 	record.KeyRecord
 	hash        [32]byte // of its SPKI
 	wasDisabled bool     // in the database
-	from        *entry   // the lost entry that made it; nil: the database has it
+	from        *entry   // the lost entry that made the key; nil: the database has the key
 }
 
 var liveStates = []record.KeyState{record.KeyUnproved, record.KeyUsable, record.KeyDisabled, record.KeyQuarantined}
 
-// keyOf returns the key that an entry names; fate.ErrNothing if it did not come back, which has been reported.
+// keyOf returns the key that an entry names; fate.ErrNothing if the key was not recovered, which has been reported.
 func (r *run) keyOf(e *entry) (*key, error) {
 	for _, k := range r.keys {
 		if k.hash == e.Digest(audit.TagKey) && k.State != record.KeyDestroyed {
@@ -126,7 +126,7 @@ func (r *run) checkKeys(check KeyCheck) error {
 		rec := k.KeyRecord
 		rec.Members = []string{k.Origin}
 
-		if !k.Confined { // so that a false line cannot hide behind an HSM that is away
+		if !k.Confined { // so that a false line cannot hide behind an HSM that is unavailable
 			rec.Members = nil
 			for _, m := range r.Members {
 				rec.Members = append(rec.Members, m.Name)
@@ -159,7 +159,7 @@ func (r *run) checkKeys(check KeyCheck) error {
 	return nil
 }
 
-// copiedTo adds a member to those that hold a key. A worker uses no copy that differs from the pinned public half.
+// copiedTo adds an HSM to the HSMs that hold a key. A worker uses no copy that differs from the pinned public half.
 func (r *run) copiedTo(k *key, member string, c fate.Change) (fate.Change, error) {
 	if r.member(member) == nil {
 		return fate.Change{}, fate.ErrMismatch
@@ -174,13 +174,13 @@ func (r *run) keyCopy(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
-	if _, ok := fate.First[record.KeyCopied](e.Rows); !ok { // the copy's proof adds the member
+	if _, ok := fate.First[record.KeyCopied](e.Rows); !ok { // the copy's proof adds the HSM
 		return fate.Change{}, nil
 	}
 	return r.copiedTo(k, e.Text(audit.TagMember), fate.Change{})
 }
 
-// proof repeats the proof with which a key became usable, or a joining member got it.
+// proof repeats the proof with which a key became usable, or a joining HSM got it.
 func (r *run) proof(intent, done *entry) (fate.Change, error) {
 	k, err := r.keyOf(intent)
 	if err != nil {
@@ -229,7 +229,7 @@ func (r *run) keyState(e *entry) (fate.Change, error) {
 	return fate.Change{}, fate.ErrMismatch
 }
 
-// keyEnded repeats a destruction that left some copies, or the end of the checkpoint key of a member that leaves.
+// keyEnded repeats a destruction that left some copies, or the end of the checkpoint key of an HSM that leaves.
 func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (fate.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
@@ -280,7 +280,7 @@ func (r *run) backup(e *entry) (fate.Change, error) {
 		return fate.Change{Rows: rows{record.RecipientRemoved{Name: name}}, Says: fmt.Sprintf("backup token %s is removed", name)}, nil
 	case state != "":
 		return fate.Change{}, fate.ErrMismatch
-	case !e.Has(audit.TagKey): // a manifest was written, so the keys in it may seal
+	case !e.Has(audit.TagKey): // a manifest was written, so the keys in it may encrypt
 		return fate.Change{}, nil
 	}
 

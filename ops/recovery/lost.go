@@ -16,12 +16,12 @@ import (
 	"chancery/ca"
 )
 
-// Lost is what the journals know and the database lacks. A request carries it, so that any node can carry the request out.
+// Lost holds what the journals know and the database lacks. A request carries it, so that any node can carry the request out.
 type Lost struct {
 	Common  uint64                 `json:"common"` // see [audit.Loss]
 	Entries []audit.DecisionRecord `json:"entries"`
 	Serials []audit.LostSerial     `json:"serials"`
-	// Skipped are entries that are not to be put back, by leaf hash in hex, with the reason; "": not worth a mention.
+	// Skipped are entries that are not to be restored, by leaf hash in hex, with the reason; "": not worth a mention.
 	Skipped   map[string]string `json:"skipped"`
 	StillHeld int               `json:"still_held"` // releases of holds that the database has
 }
@@ -100,14 +100,14 @@ func (l *Lost) skip(hash [32]byte, why string) {
 	l.Skipped[hex.EncodeToString(hash[:])] = why
 }
 
-// lostSerial is what became of a serial in the lost time.
+// lostSerial is the outcome for a serial in the lost time.
 type lostSerial struct {
 	audit.LostSerial
 	unknown bool // the intent journal names it, and no decision explains that: it was issued, or an older version revoked it
 }
 
-// gatherSerials reduces the revocations and releases to their result. Package ca records that under the officers' recovery,
-// because the certificate may be lost too.
+// gatherSerials reduces the revocations and releases to their result. Package ca records that result under the officers' recovery, because
+// the certificate may be lost too.
 func (l *Lost) gatherSerials(table *Table, losses []audit.Loss) {
 	var all []*lostSerial
 	byName := map[string]*lostSerial{}

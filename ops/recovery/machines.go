@@ -38,7 +38,7 @@ func (r *run) machine(e *entry) (fate.Change, error) {
 	}
 
 	all, err := r.account(row.ID)
-	if errors.Is(err, fate.ErrNothing) { // it may be one that came back in this recovery
+	if errors.Is(err, fate.ErrNothing) { // the account may have been recovered in this recovery
 		return c, nil
 	}
 	if err != nil {
@@ -59,7 +59,7 @@ func withoutRow(e *entry) error {
 	return fmt.Errorf("an old credential may work again, so rotate its service account; the journal says only: %s", e.Text(audit.TagReason))
 }
 
-// account finds the credentials of an account, or returns fate.ErrNothing: it was created in the lost time too.
+// account finds the credentials of an account, or returns fate.ErrNothing: the account was created in the lost time too.
 func (r *run) account(id string) (admin.Credentials, error) {
 	all, err := r.db.Machines.Credentials(r.ctx, audit.Text(id, 64))
 	if err != nil {
@@ -180,5 +180,5 @@ func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 		}
 	}
 
-	return fate.Change{}, fate.ErrNothing // it was created in the lost time too
+	return fate.Change{}, fate.ErrNothing // the account was created in the lost time too
 }

@@ -13,7 +13,7 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// member returns a member that has not left, or nil.
+// member returns an HSM that has not left, or nil.
 func (r *run) member(name string) *record.MemberRecord {
 	for i, m := range r.Members {
 		if m.Name == name && m.Standing != record.StandingRemoved {
@@ -23,7 +23,7 @@ func (r *run) member(name string) *record.MemberRecord {
 	return nil
 }
 
-// memberOf returns the member that an entry names with its token, or nil.
+// memberOf returns the HSM that an entry names with its token, or nil.
 func (r *run) memberOf(e *entry) *record.MemberRecord {
 	m := r.member(e.Text(audit.TagMember))
 	if m == nil || m.Serial != e.Text(audit.TagSerialNumber) {
@@ -98,7 +98,7 @@ func (r *run) memberState(e *entry) (fate.Change, error) {
 	return fate.Change{}, fate.ErrMismatch
 }
 
-// memberRemoved adds to a removal that the member holds no key any more, and that its probe key has ended.
+// memberRemoved adds to a removal that the HSM holds no key any more, and that its probe key is no longer in use.
 func (r *run) memberRemoved(m *record.MemberRecord, c fate.Change) fate.Change {
 	held := slices.DeleteFunc(slices.Clone(r.keys), func(k *key) bool {
 		return k.State == record.KeyDestroyed && k.Purpose != audit.PurposeCheckpoint || !slices.Contains(k.Members, m.Name)
@@ -123,7 +123,7 @@ func (r *run) memberRemoved(m *record.MemberRecord, c fate.Change) fate.Change {
 	return c
 }
 
-// shares puts back the only copy of a PIN. False shares open nothing: a ceremony process knows the hashes of those that it made.
+// shares restores the only copy of a PIN. False shares unlock nothing: a ceremony process knows the hashes of the shares that it made.
 func (r *run) shares(e *entry) (fate.Change, error) {
 	row, _ := fate.First[record.PutShares](e.Rows)
 	hash, err := row.Set.Hash()

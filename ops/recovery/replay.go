@@ -22,13 +22,13 @@ import (
 	"chancery/hsmstore/rollback"
 )
 
-// Database reads what is left.
+// Database reads the rows that remain.
 type Database struct {
 	Ledger interface {
 		audit.Reader
 		audit.DecisionReader
-		// EachRemainingLeaf calls fn for the leaves from an index up to a head, but those that have left for the archive. They are
-		// that head's only if it returns nil.
+		// EachRemainingLeaf calls fn for the leaves from an index up to a head, except the leaves that have left for the archive. They
+		// belong to that head only if it returns nil.
 		EachRemainingLeaf(ctx context.Context, head audit.Head, from uint64, fn audit.LeafFunc) error
 	}
 	Admin interface {
@@ -49,7 +49,7 @@ type Database struct {
 	Features []feature.Stored
 }
 
-// Replayer puts lost entries back into one ledger.
+// Replayer restores lost entries to one audit log.
 //
 // Somebody who can write to the decision journal can remove or add a revocation of access, or add entries that change nobody's access,
 // such as a false record of a backup, but cannot gain access. The officers see the list of changes before they sign, though only the
@@ -64,12 +64,12 @@ type Replayer struct {
 	ledger  *audit.Ledger
 	genesis audit.Leaf
 
-	size    uint64                  // of the ledger, as far as it was read
-	events  []*entry                // that later entries are judged by
+	size    uint64                  // of the audit log, as far as it was read
+	events  []*entry                // the events that later entries are evaluated by
 	present map[entryID]storedEntry // those events, and the decision records
 }
 
-// entryID is what an entry keeps when it is put back.
+// entryID is the identity that an entry keeps when it is restored.
 type entryID struct {
 	id   audit.OpID
 	kind audit.Kind
@@ -81,7 +81,7 @@ type storedEntry struct {
 	hash  [32]byte
 }
 
-// NewReplayer reads the ledger's decisions. The ledger's sequencer must not run during [Replayer.Plan] and [Replayer.Run].
+// NewReplayer reads the audit log's decisions. The audit log's sequencer must not run during [Replayer.Plan] and [Replayer.Run].
 func NewReplayer(ctx context.Context, table *Table, db Database, ledger *audit.Ledger) (*Replayer, error) {
 	if err := table.CheckReplayers(db.Features); err != nil {
 		return nil, err
@@ -124,13 +124,13 @@ func (p *Replayer) read(ctx context.Context, head audit.Head) error {
 	return nil
 }
 
-// judges reports whether lost entries are judged by the events of an operation.
+// judges reports whether lost entries are evaluated by the events of an operation.
 func (p *Replayer) judges(op audit.Op) bool {
 	return op == audit.OpRestore || p.table.replayed[op] && op != audit.OpRevoke
 }
 
-// judgingEvents returns those that have not been read yet. A writer of the database could hide one from any list of events, and so
-// keep a lost withdrawal that follows from it from being repeated. So this reads all entries, and proves them against the head.
+// judgingEvents returns the events that have not been read yet. A writer of the database could hide an event from any list of events, and
+// so keep a lost revocation that follows from it from being repeated. So this reads all entries, and proves them against the head.
 func (p *Replayer) judgingEvents(ctx context.Context, head audit.Head) ([]*entry, error) {
 	var events []*entry
 	var unreadable error
@@ -161,7 +161,7 @@ type Outcome struct {
 	Unchecked []string // names of keys that come back although none of their HSMs could be asked
 }
 
-// KeyCheck compares keys with the HSMs of the members.
+// KeyCheck compares keys with the contents of the HSMs.
 type KeyCheck func(context.Context, []record.KeyRecord, []record.MemberRecord) (map[string]rollback.Presence, error)
 
 // Plan rehearses a recovery. It adds to lost.Skipped the entries that only the whole run shows to be useless or false.
@@ -215,16 +215,16 @@ type run struct {
 
 	ofFeatures map[audit.Op]fate.Replayer
 
-	events    []*entry              // of the ledger
+	events    []*entry              // of the audit log
 	intents   map[[32]byte]*entry   // lost ones, by leaf hash
 	grants    map[[32]byte][32]byte // proposals, by the hash that their grant had
 	requests  map[[32]byte]*request // by proposal
 	keys      []*key
-	withdrawn map[string]record.Standing // members that the database does not have as active
+	withdrawn map[string]record.Standing // HSMs that the database does not have as active
 	issuers   []ca.IssuerRecord
 	changed   map[[2]string]bool // policies that were decided after the loss
 	unsigned  []credential
-	unclosed  [][32]byte // done entries that failed after their intent was put back
+	unclosed  [][32]byte // done entries that failed after their intent was restored
 }
 
 var errReplaced = errors.New("the database is older than a replacement of the HSMs, which a recovery cannot repeat. Nothing was " +
@@ -252,7 +252,7 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 		stored, isPresent := p.present[entryID{e.ID, e.Kind}]
 		switch {
 		case e.Kind == audit.KindIntent:
-		case isPresent: // a forged row must not keep a withdrawal from being repeated
+		case isPresent: // a forged row must not keep a revocation from being repeated
 			if err := p.ledger.CheckIncluded(ctx, stored.index, stored.hash); err != nil {
 				return nil, err
 			}
@@ -274,7 +274,7 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 	return r, nil
 }
 
-// load reads the state that the entries are put back on.
+// load reads the state to which the restored entries are applied.
 func (r *run) load(events []*entry) (err error) {
 	r.events = events
 	r.changed, r.requests, r.withdrawn = map[[2]string]bool{}, map[[32]byte]*request{}, map[string]record.Standing{}
@@ -316,7 +316,7 @@ func (r *run) load(events []*entry) (err error) {
 	return nil
 }
 
-// decode returns the entries that can be read, and notes those that others refer to.
+// decode returns the entries that can be read, and notes the entries that others refer to.
 func (r *run) decode(table *Table) (out []*entry) {
 	r.intents, r.grants = map[[32]byte]*entry{}, map[[32]byte][32]byte{}
 	for _, l := range r.lost.Entries {
@@ -342,7 +342,7 @@ func (r *run) decode(table *Table) (out []*entry) {
 	return out
 }
 
-// replay puts one entry back, or reports why not. An error ends the recovery.
+// replay restores one entry, or reports why not. An error ends the recovery.
 func (r *run) replay(e *entry) error {
 	var c fate.Change
 	err := fate.ErrNothing
@@ -367,7 +367,7 @@ func (r *run) replay(e *entry) error {
 	case errors.Is(err, audit.ErrUnavailable), errors.Is(err, audit.ErrTampered), r.ctx.Err() != nil:
 		return errors.Join(err, r.ctx.Err())
 	case e.Kind == audit.KindEvent && errors.Is(err, audit.ErrFromDatabase):
-		// An event may withdraw access, and a writer of the database must not choose which ones are repeated.
+		// An event may revoke access, and a writer of the database must not choose which events are repeated.
 		return err
 	case errors.Is(err, fate.ErrNothing), c.Optional && errors.Is(err, audit.ErrConflict):
 	case err != nil:
@@ -408,7 +408,7 @@ func (r *run) append(e *entry, rows ...audit.Projection) (audit.Opened, error) {
 	return r.tx.Append(e.Leaf, func(index uint64, leaf audit.Leaf) error {
 		var v *audit.Violation
 		err := r.rules.Admit(index, leaf)
-		if errors.As(err, &v) { // the journal is wrong, not the ledger
+		if errors.As(err, &v) { // the journal is wrong, not the audit log
 			return errors.New(v.What)
 		}
 		return err
@@ -467,7 +467,7 @@ func (r *run) done(e *entry) (fate.Change, error) {
 	return c, nil
 }
 
-// intentOf finds the intent that an entry closes: among the lost ones, or in the ledger if the backup was made between the two.
+// intentOf finds the intent that an entry closes: among the lost entries, or in the audit log if the backup was made between the two.
 func (r *run) intentOf(e *entry) (intent *entry, inLedger bool, err error) {
 	hash := e.Digest(audit.TagIntentHash)
 	intent = r.intents[hash]

@@ -16,12 +16,12 @@ import (
 	"chancery/feature/fate"
 )
 
-// request is a proposal with its votes, from the database or put back.
+// request is a proposal with its votes, from the database or restored.
 type request struct {
 	admin.Record
 	asked quorum.Proposal
 	votes []quorum.VoteRecord
-	from  *entry // the lost entry that proposed it; nil: the database has it
+	from  *entry // the lost entry that proposed the request; nil: the database has the request
 }
 
 // errUngranted refuses what claims a decision that nobody can show.
@@ -84,12 +84,12 @@ func (r *run) granted(e *entry) (*request, error) {
 func (q *request) allows(act string) bool { return slices.Contains(q.asked.Acts, act) }
 
 func (q *request) warrant(h admin.History) *quorum.Warrant {
-	roster, _ := h.WithDigest(q.asked.Roster) // a check refuses a warrant without one
+	roster, _ := h.WithDigest(q.asked.Roster) // a check refuses a signed approval without a user list
 	approvals := slices.DeleteFunc(slices.Clone(q.votes), func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
 	return &quorum.Warrant{Proposal: q.Proposal, Votes: approvals, Roster: roster}
 }
 
-// signer returns the officer who signed a decision about a proposal, of the roster that it names.
+// signer returns the officer who signed a decision about a proposal, of the user list that it names.
 func (r *run) signer(e *entry, q *request, d quorum.Decision) (string, error) {
 	roster, known := r.Rosters.WithDigest(q.asked.Roster)
 	if !known {
@@ -229,7 +229,7 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 		return fate.Change{}, err
 	}
 
-	// The entry is appended as it is. If an addition before it was not put back, it names another roster.
+	// The entry is appended as it is. If an addition before it was not restored, it names another user list.
 	if version, _ := e.Uint(audit.TagVersion); version != next.Version || e.Digest(audit.TagRoster) != next.Digest() {
 		return fate.Change{}, fate.ErrMismatch
 	}
@@ -256,7 +256,7 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 	}, nil
 }
 
-// countedVotes returns the approvals that a grant is derived from. One in the database may rely on fewer than there are.
+// countedVotes returns the approvals that a grant is derived from. A grant in the database may rely on fewer approvals than there are.
 func (r *run) countedVotes(q *request, approvals []quorum.VoteRecord) []quorum.VoteRecord {
 	if q.GrantLeaf == 0 {
 		return approvals

@@ -11,15 +11,15 @@ import (
 	"chancery/feature/fate"
 )
 
-// Table has the fate of every ledger operation and every projection of the program. It never changes once it is made.
+// Table has the recovery policy of every audit log operation and every row change of the program. It never changes once it is made.
 type Table struct {
 	kinds     []fate.Kind
 	journaled []fate.Format
 	replayed  map[audit.Op]bool     // the events that are journaled
-	returning map[reflect.Type]bool // the projections of the kinds that return in a recovery
+	returning map[reflect.Type]bool // the row changes of the kinds that return in a recovery
 }
 
-// NewTable joins the records that every CA has with those of the features. It must be given all of them, whether they are on or not.
+// NewTable joins the records that every CA has with the records of the features. It must be given all features, whether they are on or not.
 func NewTable(features feature.List) *Table {
 	t := &Table{
 		kinds:     kinds(features),
@@ -66,8 +66,8 @@ func (t *Table) gone(fateOf func(fate.Kind) fate.Fate) (out []string) {
 	return out
 }
 
-// CheckReplayers reports an error unless the journaled operations, and no others, have one replayer each. Without one, a recovery would
-// pass over a withdrawal in silence.
+// CheckReplayers reports an error unless the journaled operations, and no others, have one replayer each. Without a replayer, a recovery
+// would pass over a revocation in silence.
 func (t *Table) CheckReplayers(features []feature.Stored) error {
 	found := map[audit.Op]int{}
 	for op := range replayers {

@@ -13,8 +13,8 @@ type Group interface {
 	Actions() map[string]admin.Action
 }
 
-// Table merges groups into the table of actions that an [admin.Board] takes. An action whose Acts touches a token, searches the
-// ledger or works on one node only needs a Recheck of its own.
+// Table merges groups into the table of actions that an [admin.Board] takes. An action whose Acts touches a token, searches the audit log
+// or works on one node only needs a Recheck of its own.
 func Table(groups ...Group) map[string]admin.Action {
 	all := map[string]admin.Action{}
 	for _, g := range groups {
@@ -56,7 +56,7 @@ type Features struct {
 	On  feature.Set
 }
 
-// Actions implements [Group]. Those of a feature that is off refuse, also a request that officers approve after it was turned off.
+// Actions implements [Group]. The actions of a feature that is off refuse, also a request that officers approve after it was turned off.
 func (a Features) Actions() map[string]admin.Action {
 	all := map[string]admin.Action{}
 	for _, f := range a.All {

@@ -38,7 +38,7 @@ func (a Backups) checkDesignate(ctx context.Context, p admin.RecipientParameters
 	if err != nil {
 		return err
 	}
-	now.Why = p.Why // it is not a fact of the token
+	now.Why = p.Why // the reason is not a fact of the token
 	if now != p {
 		return fmt.Errorf("serial: the token of backup recipient %s is now %s, but the request says %s; ask for it again",
 			p.Name, now.Serial, audit.Text(p.Serial, 64))

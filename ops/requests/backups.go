@@ -16,8 +16,8 @@ type Backups struct {
 	Checkpoints *audit.Checkpointer
 }
 
-// WithManifests has save write manifests as the last step of each act that has given the backup tokens more keys. So a new
-// encryption key works when its request is done, and not only after the daily backup.
+// WithManifests has save write manifests as the last step of each operation that has given the backup HSMs more keys. So a new encryption
+// key works when its request is done, and not only after the daily backup.
 func WithManifests(actions map[string]admin.Action, hsm *hsmstore.Store, save func(context.Context)) map[string]admin.Action {
 	for name, action := range actions {
 		execute := action.Execute

@@ -13,7 +13,7 @@ import (
 	"chancery/internal/phrase"
 )
 
-// makeIssuer creates a root CA, or a CA below another one.
+// makeIssuer creates a root CA, or a CA below another CA.
 var makeIssuer = kind[admin.IssuerParameters]{
 	Name:       admin.MakeIssuer,
 	Acts:       issuerActs,
@@ -99,8 +99,8 @@ func (a Issuers) mayMake(ctx context.Context, p admin.IssuerParameters) error {
 	return mayGenerate(a.HSM, key)
 }
 
-// notImported keeps an imported key from being taken for one that an interrupted request generated: the officers, who vote for a
-// new CA, would certify a key of which somebody has a copy.
+// notImported keeps an imported key from being taken for a key that an interrupted request generated: the officers, who vote for a new CA,
+// would certify a key of which somebody has a copy.
 func (a Issuers) notImported(ctx context.Context, key string) error {
 	imported, err := a.HSM.Lifecycle.WasImported(ctx, key)
 	if err != nil {
@@ -127,8 +127,8 @@ func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, p admin.I
 	return a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key)
 }
 
-// makeIssuer generates the key of an issuer and has its certificate signed. If the program ends in between, the key exists;
-// the next request says so (key_there), and no second one is generated.
+// makeIssuer generates the key of an issuer and has its certificate signed. If the program ends in between, the key exists; the next
+// request says so (key_there), and no second key is generated.
 func (a Issuers) makeIssuer(ctx context.Context, g *admin.Grant, p admin.IssuerParameters) (any, error) {
 	key, spec, err := issuerPlan(p)
 	if err != nil {

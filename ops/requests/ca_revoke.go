@@ -30,7 +30,7 @@ func describeIssuerRevocation(p admin.RevokeIssuerParameters) request.Descriptio
 		phrase.Of("It issues nothing more, and clients that check revocations reject all that it has issued."))
 }
 
-// certificatesThatFail counts those of a CA that is to be revoked, and of the CAs below it.
+// certificatesThatFail counts the certificates of a CA that is to be revoked, and of the CAs below it.
 func (d *Describer) certificatesThatFail(ctx context.Context, p admin.RevokeIssuerParameters) ([]phrase.Phrase, error) {
 	if len(p.Serials) > 0 { // its key is elsewhere, and so are its certificates
 		return nil, nil
@@ -46,7 +46,7 @@ func (d *Describer) certificatesThatFail(ctx context.Context, p admin.RevokeIssu
 		return nil, err
 	}
 
-	// A certificate that has been renewed is not counted, although its holder may not have installed the new one yet.
+	// A certificate that has been renewed is not counted, although its holder may not have installed the new certificate yet.
 	figures := []phrase.Phrase{
 		phrase.Count(inUse, "At least %s certificate in use will fail.", "At least %s certificates in use will fail."),
 	}
@@ -64,7 +64,7 @@ func (d *Describer) certificatesThatFail(ctx context.Context, p admin.RevokeIssu
 	return figures, nil
 }
 
-// issuersFrom returns a CA and all below it that are not revoked yet: those with their keys here, and those with their keys elsewhere.
+// issuersFrom returns a CA and all CAs below it that are not revoked yet: CAs with their keys here, and CAs with their keys elsewhere.
 func issuersFrom(all []ca.IssuerInfo, top string) (here, elsewhere []string) {
 	here = []string{top}
 	for next := 0; next < len(here); next++ {

@@ -59,7 +59,7 @@ type RotationParameters struct {
 	Successor string                  `json:"successor"`
 	Issuer    *admin.IssuerParameters `json:"issuer"`              // describes the successor
 	Exists    bool                    `json:"exists,omitzero"`     // an earlier decision created it
-	CrossSign bool                    `json:"cross_sign,omitzero"` // the old root certifies the new one
+	CrossSign bool                    `json:"cross_sign,omitzero"` // the old root certifies the new root
 	Changes   []policy.Change         `json:"changes"`
 }
 
@@ -67,7 +67,7 @@ type RotationParameters struct {
 type Rotations struct {
 	Issuers  Issuers
 	Policies Policies
-	// HandOver returns the changes that the policies in force need for a rotation, and refuses one that does not fit the issuers.
+	// HandOver returns the changes that the policies in force need for a rotation, and refuses a rotation that does not fit the issuers.
 	HandOver func(ctx context.Context, p RotationParameters) ([]policy.Change, error)
 }
 

@@ -34,7 +34,8 @@ func describeCeilings(admin.Why) request.Description {
 	return d
 }
 
-// Ceilings derives the ceilings from the policies. It is the board's [admin.SignerTerms], and handles the request that sets them.
+// Ceilings derives the signing limits from the policies. It is the approvals service's [admin.SignerTerms], and handles the request that
+// sets them.
 type Ceilings struct {
 	HSM      *hsmstore.Store
 	Book     *policy.Book
@@ -67,7 +68,7 @@ func (a Ceilings) set(ctx context.Context, g *admin.Grant, _ admin.Why) (any, er
 	return map[string]string{"digest": approved.Digest()}, nil
 }
 
-// Report returns the ceilings, and how they differ from what the policies need.
+// Report returns the signing limits, and how they differ from what the policies need.
 func (a Ceilings) Report(ctx context.Context) (adminapi.Ceilings, error) {
 	approved, enforced, err := a.HSM.Ceilings(ctx)
 	if err != nil {
@@ -113,7 +114,7 @@ func (a Ceilings) changeFor(ctx context.Context, action string, parameters []byt
 		return nil, err
 	}
 
-	// Only the request to set them brings the first ceilings, because these must be complete.
+	// Only the request to set them brings the first signing limits, because these must be complete.
 	if len(approved) == 0 {
 		return nil, nil
 	}
@@ -125,7 +126,8 @@ func (a Ceilings) changeFor(ctx context.Context, action string, parameters []byt
 	return approved.ChangeBetween(a.Features.Needs(before), a.Features.Needs(before.After(effect))), nil
 }
 
-// stock lists keys in every state. A ceiling need not follow these, since a key that is disabled or destroyed signs nothing anyway.
+// stock lists keys in every state. A signing limit need not follow these states, since a key that is disabled or destroyed signs nothing
+// anyway.
 func (a Ceilings) stock(ctx context.Context) (feature.Stock, error) {
 	policies, err := a.Book.InForce(ctx)
 	if err != nil {

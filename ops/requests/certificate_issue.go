@@ -33,7 +33,7 @@ func issueActs(p admin.IssueParameters) ([]string, error) {
 		return nil, err
 	}
 
-	// Officers read the summary, so it must be the one that follows from the rest.
+	// Officers read the summary, so it must be the summary that follows from the rest.
 	derived, err := r.ForOfficers(p.Issuer)
 	if err != nil {
 		return nil, err

@@ -124,7 +124,7 @@ func (a Certificates) revokeCertificates(ctx context.Context, g *admin.Grant, p 
 	return revokedOf(res), warnOfSameKey(err, res.SameKey)
 }
 
-// warnOfSameKey adds what stays valid to the error of an act, because a failed act keeps no result. The recorded reason is cut
+// warnOfSameKey adds what stays valid to the error of an operation, because a failed operation keeps no result. The recorded reason is cut
 // at 500 bytes, so the warning is short and comes first.
 func warnOfSameKey(err error, others []*ca.Certificate) error {
 	if err == nil || len(others) == 0 {

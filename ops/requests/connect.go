@@ -46,7 +46,7 @@ func Connect(features feature.List) request.Request[connect.Parameters] {
 	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Describe: describe, Effect: effect}
 }
 
-// connectActs returns those of the keys, the policy and the credential.
+// connectActs returns the acts of the keys, the policy and the credential.
 func connectActs(purposes feature.Purposes, offer connect.Offer, p connect.Parameters) (list []string, err error) {
 	specs, err := KeysToConnect(purposes, offer, p)
 	if err != nil {
@@ -87,7 +87,7 @@ func KeysToConnect(purposes feature.Purposes, offer connect.Offer, p connect.Par
 	return specs, nil
 }
 
-// describeConnection tells the officers what the program gets. An offer that gives no credential has its own rows.
+// describeConnection tells the officers what the program gets. A template that gives no credential has its own rows.
 func describeConnection(offer connect.Offer, p connect.Parameters) (d request.Description) {
 	if offer.IsForKey() {
 		d = describeKeyAccess(offer, p)
@@ -103,7 +103,7 @@ func describeConnection(offer connect.Offer, p connect.Parameters) (d request.De
 	return d
 }
 
-// describeKeyAccess describes an offer that lets a program or the jobs of a repository use a key.
+// describeKeyAccess describes a template that lets a program or the jobs of a repository use a key.
 func describeKeyAccess(offer connect.Offer, p connect.Parameters) request.Description {
 	use := useOfKey(offer.Roles, p.Key)
 	d := request.Reversible(phrase.Of("let the program %s %s", p.Name, use),

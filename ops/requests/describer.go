@@ -22,7 +22,7 @@ import (
 	"chancery/ops/keys"
 )
 
-// Sources is what a [Describer] reads.
+// Sources holds the stores that a [Describer] reads.
 type Sources struct {
 	Features feature.List
 	// OfFeatures assesses the requests that the features declare, by their actions.
@@ -51,7 +51,7 @@ type Describer struct {
 	declared  request.List
 	assessors map[string]request.Assessor
 
-	// known saves a list from reading all rosters for each of its rows. Rosters are only ever added.
+	// known saves a list from reading all user lists for each of its rows. User lists are only ever added.
 	known atomic.Pointer[[]quorum.Roster]
 }
 
@@ -66,7 +66,7 @@ func NewDescriber(s Sources) *Describer {
 	return d
 }
 
-// Describe is the function [Describe] with all rosters that this CA has had.
+// Describe is the function [Describe] with all user lists that this CA has had.
 func (d *Describer) Describe(ctx context.Context, action string, parameters []byte) request.Description {
 	if action != quorum.ChangeRoster {
 		return d.declared.Describe(action, parameters)

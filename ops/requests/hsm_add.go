@@ -57,7 +57,7 @@ func (a Members) checkAddMember(ctx context.Context, p admin.MemberParameters) e
 	if err != nil {
 		return err
 	}
-	now.Why = p.Why // it is not a fact of the token
+	now.Why = p.Why // the reason is not a fact of the token
 	if now != p {
 		return fmt.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
 			p.Name, now.Serial, now.Manufacturer, audit.Text(p.Serial, 64), audit.Text(p.Manufacturer, 64))
@@ -88,7 +88,7 @@ func (a Members) addMember(ctx context.Context, g *admin.Grant, p admin.MemberPa
 	if err != nil {
 		return nil, err
 	}
-	now.Why = p.Why // it is not a fact of the token
+	now.Why = p.Why // the reason is not a fact of the token
 
 	if now != p {
 		return nil, fmt.Errorf(

@@ -36,7 +36,7 @@ func (d *Describer) membersLeft(_ context.Context, p admin.RemoveParameters) ([]
 		return nil, nil
 	}
 
-	// An offline HSM, or one for checkpoints alone, cannot take over from one that has all keys.
+	// An offline HSM, or an HSM for checkpoints alone, cannot take over from an HSM that has all keys.
 	var left, up int
 	for i, m := range all {
 		if i == leaving || m.Role != all[leaving].Role {

@@ -36,7 +36,7 @@ func lacksOnlyGrant(_ *ca.Prepared, err error) error {
 	return err
 }
 
-// requireActive returns an error if an issuer's key is on an offline member which nobody has activated, or its witnesses are away.
+// requireActive returns an error if an issuer's key is on an offline HSM which nobody has activated, or its witnesses are unavailable.
 func (a Issuers) requireActive(ctx context.Context, issuer string) error {
 	issuers, err := a.Authority.Registry.Issuers(ctx)
 	if err != nil {
@@ -81,7 +81,7 @@ func (a Issuers) issueCA(ctx context.Context, p *ca.Prepared) (map[string]any, e
 	return result, nil
 }
 
-// readyToSign returns what an issuer's key waits for. A lost one never comes back, so the act fails instead.
+// readyToSign returns what an issuer's key waits for. A lost key never comes back, so the operation fails instead.
 func (a Issuers) readyToSign(ctx context.Context, issuer string) error {
 	if err := a.requireActive(ctx, issuer); !refusal.Is(err, refusal.WrongState) {
 		return err

@@ -14,7 +14,7 @@ import (
 
 // This file has what the descriptions of requests about keys share.
 
-// keysCalled names the keys of the purposes that people and programs use by their roles.
+// keysCalled names the keys of the purposes that users and programs use by their roles.
 var keysCalled = map[string]phrase.Form{
 	audit.PurposeSealing.String():  phrase.Form("the encryption key %s"),
 	audit.PurposeCode.String():     phrase.Form("the code-signing key %s"),

@@ -55,7 +55,7 @@ func (a Keys) checkDestroyKey(ctx context.Context, p admin.DestroyParameters) er
 	return a.sparesOtherVersions(ctx, p.Name)
 }
 
-// recheckDestroy leaves out the waiting time, which takes a search of the ledger.
+// recheckDestroy leaves out the waiting time, which takes a search of the audit log.
 func (a Keys) recheckDestroy(_ context.Context, p admin.DestroyParameters) error {
 	return a.notDestroyed(p.Name)
 }
@@ -85,7 +85,7 @@ func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, p admin.DestroyPar
 	return report, nil
 }
 
-// revokeCertificatesOf revokes those with which a destroyed key signed files.
+// revokeCertificatesOf revokes the certificates with which a destroyed key signed files.
 func (a Keys) revokeCertificatesOf(ctx context.Context, purpose, spki string) error {
 	hash, err := spkiHash(spki)
 	if err != nil {

@@ -69,7 +69,7 @@ func (a Keys) checkExportKey(ctx context.Context, p admin.ExportParameters) erro
 	return a.mayLeave(ctx, p.Name)
 }
 
-// mayLeave judges a version as a part of its key, which the HSMs know nothing of.
+// mayLeave evaluates a version as a part of its key, which the HSMs know nothing of.
 func (a Keys) mayLeave(ctx context.Context, clusterKey string) error {
 	k, err := a.Life.Find(ctx, clusterKey)
 	if err != nil {

@@ -127,7 +127,7 @@ func keyRotationActs(p keys.Rotation) (list []string, err error) {
 	return list, nil
 }
 
-// bringsVersion reports whether a rotation has another version take over, now or later. That may be one that is prepared.
+// bringsVersion reports whether a rotation has another version take over, now or later. That may be a prepared version.
 func bringsVersion(p keys.Rotation) bool {
 	scheduled := p.Wish.EveryDays != nil && *p.Wish.EveryDays > 0
 	return len(p.Generate) > 0 || p.Wish.Now || scheduled
@@ -180,7 +180,7 @@ func (a KeyRotations) recheck(ctx context.Context, p keys.Rotation) error {
 
 // ready returns what an approved rotation waits for.
 func (a KeyRotations) ready(ctx context.Context, effort admin.Effort, p keys.Rotation) error {
-	specs, _ := p.Specs() // the act fails
+	specs, _ := p.Specs() // the operation fails
 	if len(specs) == 0 {
 		return nil
 	}

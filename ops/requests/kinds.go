@@ -24,7 +24,7 @@ func kinds(features feature.List) []anyKind {
 	}
 }
 
-// Declared returns all requests: those that every CA has, and those of the features. It needs no server.
+// Declared returns all requests: the requests that every CA has, and the requests of the features. It needs no server.
 func Declared(features feature.List) (all request.List) {
 	for _, k := range kinds(features) {
 		all = append(all, k)

@@ -8,7 +8,7 @@ import (
 	"chancery/hsmstore"
 )
 
-// Members adds and removes members of the HSM cluster and splits their SO PINs.
+// Members adds and removes the HSMs of the cluster and splits their SO PINs.
 type Members struct {
 	HSM      *hsmstore.Store
 	Tokens   MemberTokens

@@ -58,7 +58,7 @@ func nameWarnings(ctx context.Context, r *feature.Review, by admin.Principal) ([
 	return append(warnings, renewals...), err
 }
 
-// nameRules is what one set of policies says about names.
+// nameRules holds what one set of policies says about names.
 type nameRules struct {
 	limits   ca.NameLimits
 	profiles map[string]*certprofile.Profile

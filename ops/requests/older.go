@@ -15,14 +15,14 @@ import (
 	"chancery/internal/refusal"
 )
 
-// A node of a released version takes any pending request that has its votes, also one that it cannot carry out, and so spends the
-// votes. Nothing that a newer node stores can make it wait. So such a request must not be made, or get votes, while it runs.
+// A node of a released version takes any pending request that has its votes, even a request that it cannot carry out, and so spends the
+// votes. Nothing that a newer node stores can make it wait. So such a request must not be made, or get votes, while such a node runs.
 
 // Nodes counts the running nodes by the newest migration that they know.
 type Nodes interface {
-	// OlderNodes counts those that know fewer migrations than this one.
+	// OlderNodes counts the nodes that know fewer migrations than this node.
 	OlderNodes(ctx context.Context) (int, error)
-	// NodesBelow counts those that do not know a migration.
+	// NodesBelow counts the nodes that do not know a migration.
 	NodesBelow(ctx context.Context, migration int64) (int, error)
 }
 
@@ -114,7 +114,7 @@ type laterValues struct {
 	} `json:"roster"`
 }
 
-// givesRole reports whether the parameters have a roster in which somebody has the role.
+// givesRole reports whether the parameters have a user list in which somebody has the role.
 func (v laterValues) givesRole(role rbac.Role) bool {
 	for _, o := range v.Roster.Officers {
 		if slices.ContainsFunc(o.Roles, func(a rbac.Assignment) bool { return a.Role == role }) {
@@ -133,8 +133,8 @@ func isKnownTo020(action string, parameters []byte) bool {
 		return false
 	}
 
-	// A node of 0.2.0 cannot be told from one of 0.1.0, which lacks the keys for encryption too.
-	purpose, _ := audit.ParsePurpose(values.Purpose) // an unknown one is refused elsewhere
+	// A node of 0.2.0 cannot be told from a node of 0.1.0, which lacks the keys for encryption too.
+	purpose, _ := audit.ParsePurpose(values.Purpose) // an unknown purpose is refused elsewhere
 	return purpose < audit.PurposeSealing && !keyalg.IsMLDSA(values.Algorithm)
 }
 

@@ -10,7 +10,7 @@ import (
 	"chancery/admin/policy"
 )
 
-// overtaken refuses a request to change policies of which one has changed since the ledger entry made. A request carries whole
+// overtaken refuses a request to change policies of which one has changed since the audit log entry made. A request carries whole
 // documents, so it would undo that change.
 func (a Policies) overtaken(ctx context.Context, made uint64, p policy.Parameters) error {
 	set, err := a.Book.InForce(ctx)
@@ -20,7 +20,7 @@ func (a Policies) overtaken(ctx context.Context, made uint64, p policy.Parameter
 
 	for _, c := range p.Changes {
 		now, active := set.Find(c.Kind, c.Name)
-		if bytes.Equal(now.JSON, c.Document) { // it changes nothing, as after its twin
+		if bytes.Equal(now.JSON, c.Document) { // the change has no effect, as after an identical request
 			continue
 		}
 
@@ -42,7 +42,7 @@ func (a Policies) overtaken(ctx context.Context, made uint64, p policy.Parameter
 // requestsSearched bounds the search for the request that retired a policy.
 const requestsSearched = 1000
 
-// retiredSince reports whether a policy that is not in force was retired after a ledger entry. Its versions do not record when.
+// retiredSince reports whether a policy that is not in force was retired after an audit log entry. Its versions do not record when.
 func (a Policies) retiredSince(ctx context.Context, entry uint64, c policy.Change) (bool, error) {
 	all, err := a.Book.Versions(ctx, c.Kind, c.Name)
 	if err != nil {
@@ -57,7 +57,7 @@ func (a Policies) retiredSince(ctx context.Context, entry uint64, c policy.Chang
 		return false, err
 	}
 
-	failed, err := a.Requests(ctx, admin.Failed, requestsSearched) // it may have made some of its changes
+	failed, err := a.Requests(ctx, admin.Failed, requestsSearched) // the request may have made some of its changes
 	if err != nil {
 		return false, err
 	}

@@ -20,7 +20,7 @@ import (
 
 // Policies puts policy documents into force.
 //
-// Two requests for the same policy can both run if they are approved at the same moment on two nodes. The later one wins.
+// Two requests for the same policy can both run if they are approved at the same moment on two nodes. The later request wins.
 type Policies struct {
 	Book   *policy.Book
 	CA     *ca.Authority
@@ -28,13 +28,13 @@ type Policies struct {
 	Ledger *audit.Ledger
 	Kinds  feature.PolicyKinds
 
-	Features []feature.Running // also those that are off
+	Features []feature.Running // including features that are off
 	On       feature.Set
 	Withheld map[string]error // see [feature.List.WithheldProfiles]
 
 	// These are for the limits of names, and for the witnesses of keys.
 	OwnNames  []san.Name    // of the server's HTTPS certificate
-	Witnesses []*cosign.Key // in the settings
+	Witnesses []*cosign.Key // in the configuration file
 
 	// WithTerms is [admin.Board.WithTerms].
 	WithTerms func(ctx context.Context, action string, parameters []byte) ([]byte, error)
@@ -96,7 +96,7 @@ func (a Policies) KeyNamed(name string) (key hsmstore.KeyInfo, exists bool) {
 	return all[at], true
 }
 
-// warnings asks each feature whom a change affects. One that is off serves nobody, and is asked only about its own policies.
+// warnings asks each feature whom a change affects. A feature that is off serves nobody, and is asked only about its own policies.
 func (a Policies) warnings(ctx context.Context, r *feature.Review, by admin.Principal) ([]string, error) {
 	var all feature.Warnings
 	for _, f := range a.Features {

@@ -128,7 +128,7 @@ func (d *Describer) RefusedSigners(ctx context.Context, reader admin.Principal, 
 		}
 		active, _ := inForce.Find(c.Kind, c.Name)
 		admitsNow, err := kind.Signers(active.JSON)
-		if err != nil { // there is no policy, or one that this change fixes
+		if err != nil { // there is no policy, or a policy that this change fixes
 			admitsNow = func(string) bool { return true }
 		}
 
@@ -175,7 +175,7 @@ func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, p policy.Par
 	return map[string]any{"changed": done}, errors.Join(err, a.activated(ctx, before)) // some may be in force despite an error
 }
 
-// activated ends what the policies no longer allow, compared with an earlier set.
+// activated revokes what the policies no longer allow, compared with an earlier set.
 func (a Policies) activated(ctx context.Context, before *policy.Set) error {
 	now, err := a.Book.InForce(ctx)
 	if err != nil {

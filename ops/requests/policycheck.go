@@ -17,7 +17,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Check refuses, before any officer is asked, changes that could never work: first by the rules for all kinds, then by those of each
+// Check refuses, before any officer is asked, changes that could never work: first by the rules for all kinds, then by the rules of each
 // feature.
 func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 	if err := a.Book.Check(p.Changes); err != nil {
@@ -56,7 +56,7 @@ func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 	return nil
 }
 
-// checkNameLimits refuses new limits that no ceiling would enforce, or under which the server could not renew its own certificate.
+// checkNameLimits refuses new limits that no signing limit would enforce, or under which the server could not renew its own certificate.
 func (a Policies) checkNameLimits(ctx context.Context, r *feature.Review) error {
 	limits := ca.NameLimitsIn(r.After)
 	if !r.Changed(ca.ServerPolicy, ca.NamesDocument) || len(limits.Permit) == 0 {
@@ -92,7 +92,8 @@ func (a Policies) checkOn(r *feature.Review) error {
 			return err
 		}
 
-		// An export has the built-in profiles too. Applying it must not turn those of a feature that is off into the officers' own.
+		// An export has the built-in profiles too. Applying it must not turn the profiles of a feature that is off into the officers' own
+		// profiles.
 		if c.Kind == ca.ProfilePolicy {
 			if err := r.CheckOffered(r.Before, c.Name); err != nil {
 				return err
@@ -156,8 +157,8 @@ func checkSchedules(r *feature.Review) error {
 	return nil
 }
 
-// checkPatterns refuses a change that adds a pattern which can match nothing. One that is in force in the same list may stay, so
-// that it does not hold up a rotation or an urgent change. The health report names it until it is gone.
+// checkPatterns refuses a change that adds a pattern which can match nothing. A pattern that is in force in the same list may stay, so that
+// it does not hold up a rotation or an urgent change. The health report names it until it is gone.
 func (a Policies) checkPatterns(r *feature.Review) error {
 	for _, c := range r.Changes {
 		current, _ := r.Before.Find(c.Kind, c.Name)

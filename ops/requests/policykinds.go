@@ -13,7 +13,7 @@ import (
 	"chancery/internal/phrase"
 )
 
-// PolicyKinds returns all that officers can put into force: the kinds that every CA has, and those of the features.
+// PolicyKinds returns all that officers can put into force: the kinds that every CA has, and the kinds of the features.
 func PolicyKinds(features feature.List) feature.PolicyKinds {
 	always := func(string) bool { return true }
 	profile := feature.PolicyKind{
@@ -81,5 +81,5 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 	return append(feature.PolicyKinds{profile, issuer, server, schedule}, features.PolicyKinds()...)
 }
 
-// keyTypes are those that the form of a profile offers.
+// keyTypes are the key types that the form of a profile offers.
 var keyTypes = slices.Concat(csr.KeyTypes, []string{csr.Ed25519}, keyalg.MLDSA)

@@ -28,7 +28,8 @@ func recheckOf(action admin.Action) func(context.Context, []byte) error {
 	}
 }
 
-// mayPass reports whether an error is about this moment and not about the request: a member, an issuer or the database is away or busy.
+// mayPass reports whether an error is about this moment and not about the request: an HSM, an issuer or the database is unavailable or
+// busy.
 func mayPass(err error) bool {
 	if _, inactive := errors.AsType[*hsmstore.InactiveError](err); inactive || refusal.Is(err, refusal.IssuerUnavailable) {
 		return true

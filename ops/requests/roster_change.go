@@ -13,7 +13,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// changeRoster changes the users or the rules of approval. The board carries it out itself, and reads its parameters.
+// changeRoster changes the users or the rules of approval. The approvals service carries it out itself, and reads its parameters.
 var changeRoster = kind[[]byte]{
 	Name:     quorum.ChangeRoster,
 	Read:     func(parameters []byte) ([]byte, error) { return parameters, nil },
@@ -27,8 +27,8 @@ func describeRoster([]byte) request.Description {
 		phrase.Of("That decides who may use this CA, and who votes on its requests."))
 }
 
-// Describe puts a request into words. A change of people has only the new list in its parameters, and the digest of the old one.
-// If that is among the known rosters, the description tells the difference.
+// Describe puts a request into words. A change of users has only the new list in its parameters, and the digest of the old list. If the old
+// list is among the known user lists, the description tells the difference.
 func Describe(declared request.List, known []quorum.Roster, action string, parameters []byte) request.Description {
 	if d, told := rosterChange(known, action, parameters); told {
 		return d
@@ -36,7 +36,7 @@ func Describe(declared request.List, known []quorum.Roster, action string, param
 	return declared.Describe(action, parameters)
 }
 
-// rosterChange reports false for another action, and for a change that begins at none of the known rosters.
+// rosterChange reports false for another action, and for a change that begins at none of the known user lists.
 func rosterChange(known []quorum.Roster, action string, parameters []byte) (request.Description, bool) {
 	if action != quorum.ChangeRoster {
 		return request.Description{}, false
@@ -59,7 +59,7 @@ func rosterChange(known []quorum.Roster, action string, parameters []byte) (requ
 
 func rosterDifference(before, after quorum.Roster) request.Description {
 	var changes []phrase.Phrase
-	if rulesDiffer(before, after) { // first, so that no long list of people hides it
+	if rulesDiffer(before, after) { // first, so that no long list of users hides it
 		changes = append(changes, phrase.Of("change the rules of approval"))
 	}
 	if before.RPID != "" && (before.RPID != after.RPID || !slices.Equal(before.Origins, after.Origins)) {
@@ -95,7 +95,7 @@ func furtherRulesDiffer(a, b quorum.Roster) bool {
 	return a.CLI != b.CLI || !slices.EqualFunc(a.Groups, b.Groups, sameGroup)
 }
 
-// changesOf says what changes for a person who is on the new roster.
+// changesOf says what changes for a person who is on the new user list.
 func changesOf(person quorum.Officer, before, after quorum.Roster) (changes []phrase.Phrase) {
 	roles := rolesOf(after, person)
 	earlier, wasThere := before.Officer(person.Name)

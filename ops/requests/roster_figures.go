@@ -11,7 +11,7 @@ import (
 	"chancery/internal/phrase"
 )
 
-// effectOnPeople says what a change of people would do now, beyond what its parameters show.
+// effectOnPeople says what a change of users would do now, beyond what its parameters show.
 func (d *Describer) effectOnPeople(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
 	change, err := admin.DecodeParameters[admin.RosterParameters](parameters)
 	if err != nil {
@@ -28,7 +28,7 @@ func (d *Describer) effectOnPeople(ctx context.Context, parameters []byte) ([]ph
 
 	now := history.Current()
 	next, unfit := history.Successor(change)
-	if unfit != nil { // it is about to be cancelled
+	if unfit != nil { // the request is about to be cancelled
 		next = change.Roster
 	}
 
@@ -41,7 +41,7 @@ func (d *Describer) effectOnPeople(ctx context.Context, parameters []byte) ([]ph
 	return append(figures, cancelled...), err
 }
 
-// namesBeyond returns the names of a roster that another does not have.
+// namesBeyond returns the names of a user list that another does not have.
 func namesBeyond(r, other quorum.Roster) []string {
 	return slices.DeleteFunc(sortedNames(r.Officers), func(name string) bool {
 		_, inOther := other.Officer(name)
@@ -49,7 +49,7 @@ func namesBeyond(r, other quorum.Roster) []string {
 	})
 }
 
-// addedSince corrects the description, which counts the people of the request alone.
+// addedSince corrects the description, which counts the users of the request alone.
 func addedSince(asked, next quorum.Roster) []phrase.Phrase {
 	added := namesBeyond(next, asked)
 	if len(added) == 0 {
@@ -94,7 +94,7 @@ func namesAlike(now, next quorum.Roster) (figures []phrase.Phrase) {
 	return figures
 }
 
-// requestsCancelled names the other pending requests. None outlasts a change of people that does more than add some.
+// requestsCancelled names the other pending requests. None outlasts a change of users that does more than add users.
 func (d *Describer) requestsCancelled(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
 	pending, err := d.Requests(ctx, admin.Pending)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"chancery/internal/textfile"
 )
 
-// WarrantFile is a request for a restore, a recovery or a replacement with the officers' votes: they sign without a
-// server, as there is none.
+// WarrantFile is a request for a restore, a recovery or a replacement with the officers' votes: they sign without a server, as none is
+// running.
 type WarrantFile struct {
 	Parameters json.RawMessage `json:"parameters"`
 	Warrant    quorum.Warrant  `json:"warrant"`

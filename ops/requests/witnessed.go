@@ -18,14 +18,15 @@ import (
 	"chancery/internal/refusal"
 )
 
-// witnessedPurposes are those of the keys that can have witnesses. The others answer within milliseconds, or keep the server running.
+// witnessedPurposes are the purposes of the keys that can have witnesses. The others answer within milliseconds, or keep the server
+// running.
 var witnessedPurposes = []audit.Purpose{
 	audit.PurposeIssuer, audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP, audit.PurposeDigest,
 	audit.PurposeSSHUser, audit.PurposeSSHHost,
 }
 
-// checkWitnessed refuses new witnesses that no ceiling would enforce, or with which a key could never sign. It asks no witness, and
-// passes over the keys whose witnesses stay as they are, so that officers can always take away one that has gone.
+// checkWitnessed refuses new witnesses that no signing limit would enforce, or with which a key could never sign. It asks no witness, and
+// passes over the keys whose witnesses stay as they are, so that officers can always remove a witness that has gone.
 func (a Policies) checkWitnessed(ctx context.Context, r *feature.Review) error {
 	before := ca.WitnessedKeysIn(r.Before)
 	after := ca.WitnessedKeysIn(r.After)

@@ -18,7 +18,7 @@ import (
 // Service plans and carries out [admin.ConnectProgram].
 type Service struct {
 	Declared feature.List
-	Features []feature.Running // also those that are off
+	Features []feature.Running // including features that are off
 	On       feature.Set
 
 	Keys     requests.Keys
@@ -31,7 +31,7 @@ type Service struct {
 	Dev           bool
 }
 
-// Planner is what the API and the console need of a [Service].
+// Planner has the methods that the API and the console need from a [Service].
 type Planner interface {
 	Plan(ctx context.Context, requester string, w connect.Wish) (connect.Parameters, error)
 	HasBackupToken(ctx context.Context) (bool, error)
@@ -45,7 +45,7 @@ func (s *Service) Actions() map[string]admin.Action {
 	return map[string]admin.Action{admin.ConnectProgram: requests.Connect(s.Declared).Bind(handler)}
 }
 
-// handler returns that of the feature which offers a use.
+// handler returns the handler of the feature which offers a use.
 func (s *Service) handler(use connect.Use) connect.Handler {
 	offering := s.Declared.Offering(use)
 	for _, f := range s.Features {
@@ -81,7 +81,7 @@ func (s *Service) check(ctx context.Context, p connect.Parameters) error {
 // ErrFulfilled refuses a request that would do nothing.
 var ErrFulfilled = errors.New("the provisioner is already in force like this")
 
-// checkPlanned refuses parameters that are not what their wish takes now, and otherwise returns their offer.
+// checkPlanned refuses parameters that are not what their options require now, and otherwise returns their template.
 func (s *Service) checkPlanned(ctx context.Context, p connect.Parameters) (connect.Offer, error) {
 	now, err := s.Plan(ctx, p.Owner, p.Wish)
 	if err != nil {
@@ -95,7 +95,7 @@ func (s *Service) checkPlanned(ctx context.Context, p connect.Parameters) (conne
 	return s.Declared.Offers().Find(p.Use)
 }
 
-// ready returns what the keys wait for. Parameters that make no sense are no obstacle: the act fails.
+// ready returns what the keys wait for. Parameters that make no sense are no obstacle: the operation fails.
 func (s *Service) ready(ctx context.Context, effort admin.Effort, p connect.Parameters) error {
 	offer, err := s.Declared.Offers().Find(p.Use)
 	if err != nil {
@@ -151,7 +151,7 @@ func (s *Service) connect(ctx context.Context, g *admin.Grant, p connect.Paramet
 	return result, nil
 }
 
-// generateKeys uses one ceremony, because a token accepts a warrant only once.
+// generateKeys uses one ceremony, because an HSM accepts a signed approval only once.
 func (s *Service) generateKeys(ctx context.Context, g *admin.Grant, offer connect.Offer, p connect.Parameters) error {
 	specs, err := requests.KeysToConnect(s.Keys.Life.Purposes, offer, p)
 	if err != nil {

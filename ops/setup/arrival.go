@@ -31,7 +31,7 @@ func (s *Service) Arrival(ctx context.Context, c Connection) (*connect.Arrival, 
 		return nil, nil
 	}
 
-	// Success comes first: a refusal before it was mended, and one after it belongs to another client.
+	// Success comes first: a refusal before it was fixed, and a refusal after it belongs to another client.
 	for _, find := range []func(context.Context, Connection) (*connect.Arrival, error){
 		s.arrivalAtFeature, s.useOfKey, s.newestCertificate, s.pendingRequest, s.newestRefusal,
 	} {
@@ -50,7 +50,7 @@ func (s *Service) arrivalAtFeature(ctx context.Context, c Connection) (*connect.
 	return find(ctx, c.Parameters, c.Since)
 }
 
-// isOwn reports whether a requester is what was connected.
+// isOwn reports whether a requester is the program that was connected.
 func (c Connection) isOwn(requester string) bool {
 	return slices.ContainsFunc(c.Offer.TracesOf(c.Parameters).Requesters, func(beginning string) bool {
 		return strings.HasPrefix(requester, beginning)

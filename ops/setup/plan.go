@@ -18,12 +18,12 @@ import (
 
 // The days for which a credential is valid.
 const (
-	tokenDays = 365 // unless the wish says otherwise
+	tokenDays = 365 // unless the options say otherwise
 	MaxDays   = int(admin.MaxMachineLife / (24 * time.Hour))
 )
 
-// Plan returns the request that fulfils a wish, or refuses one that cannot work. Errors: *refusal.Error, whose field is a member of
-// the wish unless its feature is off, and those of the storage.
+// Plan returns the request that fulfils the options, or refuses options that cannot work. Errors: *refusal.Error, whose field is a member
+// of the options unless their feature is off, and errors from the storage.
 func (s *Service) Plan(ctx context.Context, requester string, w connect.Wish) (connect.Parameters, error) {
 	p, err := s.newPlan(ctx, requester, w)
 	if err != nil {
@@ -91,7 +91,7 @@ func (s *Service) newPlan(ctx context.Context, requester string, w connect.Wish)
 	return &connect.Plan{Parameters: connect.Parameters{Wish: w, Owner: requester}, Offer: offer, InForce: set, Server: server}, nil
 }
 
-// expandOutline replaces the domains and the users of a wish with the provisioner that they describe.
+// expandOutline replaces the domains and the users of the options with the provisioner that they describe.
 func expandOutline(offer connect.Offer, w connect.Wish) (connect.Wish, error) {
 	if len(w.Users) == 0 {
 		w.Users = nil
@@ -172,7 +172,7 @@ func (s *Service) planKey(ctx context.Context, p *connect.Plan) error {
 	return p.CheckPolicy(ctx, "key")
 }
 
-// findOrGenerate sets purpose and algorithm: those of the key, or of the one to generate.
+// findOrGenerate sets purpose and algorithm: the values of the key, or of the key to generate.
 func (s *Service) findOrGenerate(p *connect.Plan) error {
 	purposes := p.Offer.Purposes
 	if p.Purpose != "" && !slices.Contains(purposes, p.Purpose) {

@@ -1,9 +1,9 @@
 // Package successors prepares the requests that keep a CA alive (P13): for the successor of an issuer or root that nears its end,
 // and for the renewal of the credentials of programs. Officers only vote on them.
 //
-// It stores nothing. What is wanted follows from the issuers, machines and policies, and is compared with the pending requests of
-// [Requester]: a missing one is made, and one that is outdated or that two nodes made at once is cancelled. A request that expires
-// is made again at once; one that was rejected or cancelled, when it would have expired.
+// It stores nothing. What is wanted follows from the issuers, service accounts and policies, and is compared with the pending requests of
+// [Requester]: a missing request is made, and a request that is outdated or that two nodes made at once is cancelled. A request that
+// expires is made again at once; a request that was rejected or cancelled, when it would have expired.
 package successors
 
 import (
@@ -25,17 +25,17 @@ import (
 	"chancery/ops/cas"
 )
 
-// Requester is who asks for what this package prepares. No person or machine can have that name.
+// Requester is the requester of the requests that this package prepares. No person or service account can have that name.
 const Requester = "server"
 
-// Need is something that ends, and how far its request has come.
+// Need is something that expires, and how far its request has come.
 type Need struct {
-	Issuer   string    // name; "": machines
+	Issuer   string    // name; "": service accounts
 	Machines []string  // names
 	Ends     time.Time // of the first that does
 	Request  string    // ID of the request that waits for the officers; "": there is none
 	Obstacle string    // why there is none, or what it waits for besides votes
-	Approved bool      // it has its votes
+	Approved bool      // the request has its votes
 	Failure  string    // why the previous request failed, if it did within its lifetime
 
 	action     string
@@ -53,7 +53,7 @@ type Service struct {
 	wake  chan struct{}
 }
 
-// New returns the service of a board.
+// New returns the service for an approvals service.
 func New(planner cas.Planner, board *admin.Board, machines *admin.Machines, log *slog.Logger) *Service {
 	return &Service{planner: planner, board: board, machines: machines, log: log, wake: make(chan struct{}, 1)}
 }
@@ -127,7 +127,7 @@ func (s *Service) Check(ctx context.Context) error {
 	}
 
 	for _, a := range slices.Backward(pending) { // the oldest first: it may have votes
-		if time.Until(a.Asked.Expires) <= 0 { // the board ends it
+		if time.Until(a.Asked.Expires) <= 0 { // the approvals service closes the request
 			continue
 		}
 
@@ -166,7 +166,7 @@ func approvals(a *admin.Approval) (n int) {
 	return n
 }
 
-// noteFailures says why the same request failed before, so that officers cure that before they vote again.
+// noteFailures says why the same request failed before, so that officers fix the cause before they vote again.
 func (s *Service) noteFailures(ctx context.Context, needs []Need) error {
 	if len(needs) == 0 {
 		return nil
@@ -180,8 +180,8 @@ func (s *Service) noteFailures(ctx context.Context, needs []Need) error {
 	return err
 }
 
-// isMetBy reports whether a request does what is needed. One for machines stays while more of them become due, so that it keeps
-// its votes; the next request has those.
+// isMetBy reports whether a request does what is needed. A request for service accounts stays while more of them become due, so that it
+// keeps its votes; the next request has those accounts.
 func (n Need) isMetBy(a *admin.Approval) bool {
 	if a.Asked.Action != n.action || !isCurrent(a) {
 		return false
@@ -189,7 +189,7 @@ func (n Need) isMetBy(a *admin.Approval) bool {
 	return n.action == admin.RenewMachines || bytes.Equal(terms.Without(a.Parameters), n.parameters)
 }
 
-// own lists the requests that this package has made, in a state and newest first. The server also asks for ceilings.
+// own lists the requests that this package has made, in a state and newest first. The server also asks for signing limits.
 func (s *Service) own(ctx context.Context, state admin.State) ([]*admin.Approval, error) {
 	all, err := s.board.List(ctx, state)
 	isOfOthers := func(a *admin.Approval) bool {
@@ -257,7 +257,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 			return err
 		}
 
-		// The board gives a reason if it cancels a request itself, as when the officers change.
+		// The approvals service gives a reason if it cancels a request itself, as when the officers change.
 		at := slices.IndexFunc(ended, func(a *admin.Approval) bool { return a.Reason == "" && n.wasDeclinedIn(a) })
 		if at >= 0 {
 			n.Obstacle = fmt.Sprintf("request %s was %s; the next one is made on %s",

@@ -41,7 +41,7 @@ type Source struct {
 	Secret          []byte // of the database; nil: there is none
 	// Accounts returns the paths of the tokens' accounts, whose names match [accountNames]. It may be nil.
 	Accounts func() []string
-	// Files returns the other files of a set: their paths, by their names in it. Those that do not exist are left out.
+	// Files returns the other files of a set: their paths, by their names in it. Files that do not exist are left out.
 	Files func(ctx context.Context) map[string]string
 
 	// CopyDatabase writes a snapshot into a new file below WorkDir.
@@ -51,7 +51,7 @@ type Source struct {
 	// Protected returns since when the database has had its present secret. It may be nil.
 	Protected func() time.Time
 
-	// Disasters returns what the ledger has gone through.
+	// Disasters returns the disasters that the audit log has gone through.
 	Disasters func(ctx context.Context) (Disasters, error)
 }
 
@@ -64,8 +64,8 @@ type Disasters struct {
 // followed is a file that updates keep current.
 type followed struct{ name, path string }
 
-// followed lists them in the order in which they are read. So the decision journal has every decision that the copy of the intent
-// journal names, and the accounts know every set of shares among the decisions. A token accepts no other.
+// followed lists the files in the order in which they are read. So the decision journal has every decision that the copy of the intent
+// journal names, and the signers' state logs know every set of shares among the decisions. An HSM accepts no other.
 func (s Source) followed() []followed {
 	files := []followed{{Anchor, s.Anchor}, {Intents, s.Intents}, {Decisions, s.Intents + audit.DecisionsSuffix}}
 	if s.Accounts == nil {

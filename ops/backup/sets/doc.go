@@ -9,12 +9,12 @@
 //
 // The number counts the sets of a place, so that a wrong clock cannot hide the newest. No file is ever changed.
 //
-// The database is copied before the journals. So the journals know all that the copy has and more, and a recovery treats the rest as
-// it treats any database that is behind. Updates keep the journals current between two sets, which is how a withdrawal of access
-// survives the loss of the site.
+// The database is copied before the journals. So the journals know all that the copy has and more, and a recovery treats the rest as it
+// treats any database that is behind. Updates keep the journals current between two sets, which is how a revocation of access survives the
+// loss of the site.
 //
-// Anybody who knows the public key can encrypt, so age does not show who wrote a file. A recovery therefore verifies the database
-// against the ledger's ID, and an update must repeat a secret that is inside its set.
+// Anybody who knows the public key can encrypt, so age does not show who wrote a file. A recovery therefore verifies the database against
+// the audit log's ID, and an update must repeat a secret that is inside its set.
 //
 // [Keeper] is the server's side. [Find] and [Set.Unpack] are the side of a recovery.
 //

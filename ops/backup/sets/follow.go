@@ -13,7 +13,7 @@ const (
 	quietInterval = time.Minute
 )
 
-// follow sends updates to a destination until ctx is done, and a last one then.
+// follow sends updates to a destination until ctx is done, and a last update then.
 func (k *Keeper) follow(ctx context.Context, s *site) {
 	ticker := time.NewTicker(followInterval)
 	defer ticker.Stop()
@@ -41,7 +41,7 @@ func (k *Keeper) update(ctx context.Context, s *site, all bool) {
 		more, err = k.sendUpdate(ctx, s, all)
 	}
 
-	// A place that stays away is logged once, and not at each attempt.
+	// A place that stays unavailable is logged once, and not at each attempt.
 	if first := s.setUpdateFailure(err); first && ctx.Err() == nil {
 		k.cfg.Log.Error("ALARM: the backup lacks the newest decisions", "to", s.Name, "err", err)
 	}
@@ -78,7 +78,7 @@ func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, 
 		return false, err
 	}
 
-	// An update that went into the empty folder of an unmounted share would leave a gap. One from a machine that was reverted to a
+	// An update that went into the empty folder of an unmounted share would leave a gap. An update from a machine that was reverted to a
 	// snapshot would overwrite the true lines.
 	if err := s.compare(ctx, has); err != nil {
 		return false, err
@@ -91,7 +91,7 @@ func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, 
 		return false, fmt.Errorf("set %s is gone", has.Set)
 	}
 
-	// The attempt is counted first. So the place never has an update that this node does not know of, unless its files were put back.
+	// The attempt is counted first. So the place never has an update that this node does not know of, unless its files were restored.
 	name := updateName(has.Set, has.Updates)
 	has.Updates++
 	if err := s.save(has); err != nil {

@@ -18,10 +18,10 @@ type impatient struct {
 	place Place
 	limit time.Duration
 
-	abandoned atomic.Int32 // calls that are still waiting; no further one joins them
+	abandoned atomic.Int32 // calls that are still waiting; no further call joins them
 }
 
-// inTime returns what a call returns, or gives it up.
+// inTime returns the result of a call, or abandons the call.
 func inTime[T any](ctx context.Context, p *impatient, call func() (T, error)) (T, error) {
 	var none T
 	if p.abandoned.Load() > 0 {

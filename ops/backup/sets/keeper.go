@@ -27,7 +27,7 @@ const (
 	alwaysKept = 7
 )
 
-// Destination is a place of the settings.
+// Destination is a place listed in the configuration file.
 type Destination struct {
 	Name    string
 	Address string // the folder, or the bucket with its prefix
@@ -44,7 +44,7 @@ type Keys struct {
 type Config struct {
 	Source       Source
 	Destinations []Destination
-	Keys         func() (Keys, error) // reads them again
+	Keys         func() (Keys, error) // reads the keys again
 	Keep         time.Duration        // how long a folder keeps a set
 	StateDir     string               // where the keeper notes what each destination has
 	Log          *slog.Logger
@@ -68,7 +68,7 @@ func NewKeeper(cfg Config) *Keeper {
 	return k
 }
 
-// States lists the destinations in the order of the settings. k may be nil.
+// States lists the destinations in the order of the configuration file. k may be nil.
 func (k *Keeper) States() (out []State) {
 	if k == nil {
 		return nil
@@ -79,9 +79,9 @@ func (k *Keeper) States() (out []State) {
 	return out
 }
 
-// Run writes a set whenever one is due, and sends updates in between, until ctx is done. Failures are logged and tried again.
+// Run writes a set whenever a set is due, and sends updates in between, until ctx is done. Failures are logged and tried again.
 func (k *Keeper) Run(ctx context.Context) error {
-	// Each destination has its own updates, so that neither a long set nor a slow place delays a withdrawal.
+	// Each destination has its own updates, so that neither a long set nor a slow place delays a revocation.
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, s := range k.sites {
@@ -190,7 +190,7 @@ type delivery struct {
 	err error
 }
 
-// write sends one set to several destinations. One that fails does not keep the others from theirs.
+// write sends one set to several destinations. A destination that fails does not affect the others.
 func (k *Keeper) write(ctx context.Context, to []*site) {
 	made := time.Now().UTC().Truncate(time.Second)
 	var all []*delivery
@@ -216,7 +216,7 @@ func (k *Keeper) write(ctx context.Context, to []*site) {
 	}
 }
 
-// errNowhere ends a set that no destination accepts any more. Each has its own error by then.
+// errNowhere aborts a set that no destination accepts any more. Each destination has its own error by then.
 var errNowhere = errors.New("no destination accepts the set")
 
 // send packs a set, and stores its parts and then its label.
@@ -275,7 +275,7 @@ func (k *Keeper) send(ctx context.Context, all []*delivery, made time.Time) (pro
 	}, nil
 }
 
-// cleanUp removes from a folder the set that has failed, or else those that are too old. Nothing is ever deleted from a bucket.
+// cleanUp removes from a folder the set that has failed, or else the sets that are too old. Nothing is ever deleted from a bucket.
 func (k *Keeper) cleanUp(ctx context.Context, d *delivery, now time.Time) {
 	if d.err == nil {
 		k.cfg.Log.Info("a backup was written", "to", d.Name, "set", d.set)

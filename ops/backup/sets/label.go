@@ -15,13 +15,13 @@ import (
 	"time"
 )
 
-// Label says what a set is, to somebody who lacks the key. Only the copy inside the set can be believed.
+// Label says what a set is, to somebody who lacks the key. Only the copy inside the set can be trusted.
 type Label struct {
 	Version    int       `json:"version"`
 	Ledger     string    `json:"ledger"` // ID, hex
 	Node       string    `json:"node"`
 	Made       time.Time `json:"made"`
-	Recoveries int       `json:"recoveries"` // that the ledger had gone through
+	Recoveries int       `json:"recoveries"` // the number of recoveries that the audit log had gone through
 
 	Parts int   `json:"parts,omitzero"`
 	Size  int64 `json:"size,omitzero"` // of all parts, in bytes
@@ -113,7 +113,7 @@ func Read(ctx context.Context, place Place, name string) (Set, error) {
 	return Set{Label: label, Name: name, Place: place}, err
 }
 
-// searched is how many of the newest sets [Find] looks at. A bucket may keep those of years.
+// searched is how many of the newest sets [Find] looks at. A bucket may keep years of sets.
 const searched = 256
 
 // Find returns the complete sets of a place, newest first, and why it could not read the labels of recent ones.
@@ -145,7 +145,7 @@ func allRenewed(found []Set) bool {
 	return len(found) > 0 && found[0].Made.Sub(found[len(found)-1].Made) >= Interval
 }
 
-// hasUpdates tells a set that has lost its label from one that was never finished.
+// hasUpdates tells a set that has lost its label from a set that was never finished.
 func hasUpdates(ctx context.Context, place Place, set string) bool {
 	files, err := place.List(ctx, set)
 	return err != nil || len(updatesAmong(files)) > 0

@@ -46,7 +46,7 @@ func (d Folder) List(_ context.Context, folder string) (names []string, err erro
 	return names, nil
 }
 
-// remove deletes a set. Its label goes first, so that an interruption leaves one that counts as incomplete.
+// remove deletes a set. Its label goes first, so that an interruption leaves a set that counts as incomplete.
 func (d Folder) remove(set string) error {
 	folder := filepath.Join(string(d.Folder), set)
 	if err := os.Remove(filepath.Join(folder, labelFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -14,7 +14,7 @@ import (
 	"chancery/internal/safefile"
 )
 
-// progress is what a destination has. It is kept in a file, so that a restart continues the set.
+// progress records what a destination has received. It is kept in a file, so that a restart continues the set.
 type progress struct {
 	Address   string    `json:"address"`
 	Set       string    `json:"set"` // "": there is none to continue
@@ -125,8 +125,8 @@ var errEmptied = errors.New("has lost all its backups; mount it, or run chancery
 // ErrPutBack means that a destination has a later history of this node than the node itself.
 var ErrPutBack = errors.New("has newer data than this node, which seems to have been restored from a copy")
 
-// distrust notes that a new set is begun. If that fails half way, the place may have a newer set than the one that gets the updates,
-// so a set stays due until one has succeeded.
+// distrust notes that a new set is begun. If that fails half way, the place may have a newer set than the set that gets the updates, so a
+// set stays due until a set has succeeded.
 func (s *site) distrust() error {
 	s.sending.Lock()
 	defer s.sending.Unlock()
@@ -167,7 +167,7 @@ func (s *site) compare(ctx context.Context, has progress) error {
 		later = has.Set
 	}
 
-	// The node's files were put back from a copy. A new set would bury the only record of what happened after that copy.
+	// The node's files were restored from a copy. A new set would bury the only record of what happened after that copy.
 	if later != "" {
 		return fmt.Errorf("backup %s %w", later, ErrPutBack)
 	}
@@ -181,7 +181,7 @@ func (s *site) compare(ctx context.Context, has progress) error {
 	return s.save(progress{})
 }
 
-// laterSet returns the newest set that this node has written after the one that it knows of, or "".
+// laterSet returns the newest set that this node has written after the set that it knows of, or "".
 func (s *site) laterSet(ctx context.Context, has progress) (string, error) {
 	all, err := names(ctx, s.place)
 	if err != nil {

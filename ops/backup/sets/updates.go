@@ -18,7 +18,7 @@ import (
 	"filippo.io/age"
 )
 
-// update is what the journals have gained since the previous update, or since the set.
+// update holds what the journals have gained since the previous update, or since the set.
 type update struct {
 	Secret string    `json:"secret"` // of its set
 	Made   time.Time `json:"made"`
@@ -46,12 +46,12 @@ func updatesAmong(files []string) []string {
 	return updates
 }
 
-// growth is what a place lacks of the journals.
+// growth is the part of the journals that a place lacks.
 type growth struct {
 	tails     []tail
 	positions map[string]position // afterwards
 	decided   bool                // the decision journal has grown
-	more      bool                // one update cannot hold it all
+	more      bool                // one update cannot hold all of the growth
 	rewritten bool                // a file does not continue what was sent, so only a new set can bring it up to date
 }
 
@@ -114,8 +114,8 @@ func (u update) encrypt(keys []age.Recipient) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// applyUpdates continues the journals of an unpacked set. An update that is damaged or missing is noted in unpacked, and ends the
-// files that it continued. One that cannot be fetched is an error, because another attempt may get it.
+// applyUpdates continues the journals of an unpacked set. An update that is damaged or missing is noted in unpacked, and ends the files
+// that it continued. An update that cannot be fetched is an error, because another attempt may get it.
 func (s Set) applyUpdates(ctx context.Context, keys []age.Identity, secret string, root *os.Root, unpacked *Unpacked) error {
 	files, err := s.Place.List(ctx, s.Name)
 	if err != nil {
