@@ -1,6 +1,6 @@
-// Package templates holds the built-in certificate profiles, and the public pages that need no sign-in: the landing page and the
-// help pages of problem types. The console's templates are not here: each is beside its handlers, in web/console/NOUN, and the
-// shared ones are in web/console/kit.
+// Package templates holds the built-in certificate profiles, and the public pages that need no sign-in: the landing page and the help pages
+// of problem types. The console's templates are not here: each is beside its handlers, in web/console/NOUN, and the shared templates are in
+// web/console/kit.
 //
 // Each page is a struct whose fields are all that its template may show. The templates are embedded and parsed when the program
 // starts, so that a broken one cannot be shipped. They work under a content security policy that allows nothing but the style
@@ -43,7 +43,7 @@ var (
 	problemIndex = parse("problems.html")
 )
 
-// Page is what can be shown.
+// Page is a page that can be rendered.
 type Page interface {
 	// Render writes the whole page or, on an error, nothing.
 	Render(w io.Writer) error
