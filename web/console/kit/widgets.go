@@ -92,12 +92,6 @@ func (t Tab) If(allowed bool) Tab {
 	return t
 }
 
-// The size of the SVG of a chart.
-const (
-	ChartWidth  = 300
-	ChartHeight = 60
-)
-
 // PerPage is the number of rows on one page of a list.
 const PerPage = 50
 

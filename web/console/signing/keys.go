@@ -171,7 +171,3 @@ func (pg *Pages) requester(ctx context.Context, v *kit.View, done uint64) (kit.U
 	}
 	return pg.Ledger.Requester(ctx, v, done)
 }
-
-func yesNo(v *kit.View, b bool) string {
-	return v.Lang.Text(map[bool]string{true: "yes", false: "no"}[b])
-}
