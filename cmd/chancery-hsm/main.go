@@ -103,7 +103,7 @@ func serve(settings *service.Settings) error {
 		return exit.Errorf(exit.Config, "config: %w", err)
 	}
 
-	// There is nothing to reload: the settings are read again for each new process.
+	// There is nothing to reload: the configuration file is read again for each new process.
 	signal.Ignore(syscall.SIGHUP)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()

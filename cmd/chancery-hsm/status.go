@@ -71,7 +71,7 @@ func status(settings *service.Settings) error {
 	return nil
 }
 
-// acknowledge prints the refusals as it forgets them, so that one which came after the operator's last look is not lost.
+// acknowledge prints the refusals as it forgets them, so that a refusal which came after the operator's last check is not lost.
 func acknowledge(settings *service.Settings) error {
 	if err := becomeOwner(settings.Folder); err != nil {
 		return err

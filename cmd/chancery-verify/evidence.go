@@ -71,7 +71,7 @@ func (s settings) verifyEvidence() (result, error) {
 // maxCheckpoint is the limit of a signed checkpoint in bytes.
 const maxCheckpoint = 64 << 10
 
-// readCheckpoint reads a file that is a signed checkpoint, or evidence with one in it.
+// readCheckpoint reads a file that is a signed checkpoint, or evidence with a checkpoint in it.
 func readCheckpoint(path string) ([]byte, error) {
 	if !isEvidence(path) {
 		text, err := readFile(path, maxCheckpoint)
@@ -80,7 +80,8 @@ func readCheckpoint(path string) ([]byte, error) {
 
 	files, closer, err := openEvidence(path)
 	if err != nil {
-		return nil, fmt.Errorf("--trusted-checkpoint %s: %v", path, err) // It is not wrapped: this file is not what is judged.
+		// The error is not wrapped: this file is not the one being verified.
+		return nil, fmt.Errorf("--trusted-checkpoint %s: %v", path, err)
 	}
 	defer closer.Close()
 

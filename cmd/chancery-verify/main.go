@@ -1,6 +1,6 @@
-// Command chancery-verify checks an export of a Chancery ledger (chancery audit export) without Chancery: no database, no
-// network, no HSM, and none of Chancery's own packages. It is the second implementation of the encodings; a test enforces
-// that. Only chancery-verify watch uses the network, to apply the same checks to a running CA.
+// Command chancery-verify checks an export of a Chancery audit log (chancery audit export) without Chancery: no database, no network, no
+// HSM, and none of Chancery's own packages. It is the second implementation of the encodings; a test enforces that. Only chancery-verify
+// watch uses the network, to apply the same checks to a running CA.
 //
 // Exit codes: 0 every promise that the export shows is kept; 1 the export cannot be read,
 // is newer than this program, or the command line is wrong; 7 a promise is broken, and the first bad entry is named.
@@ -131,7 +131,7 @@ func run(args []string, out, errs io.Writer) int {
 	}
 	s.folder, s.files = fl.Arg(0), fl.Args()[1:]
 
-	// A ledger's name ends with the first 16 digits. Taken as an ID, they would be reported as a forged ledger.
+	// An audit log's name ends with the first 16 digits. Taken as an ID, they would be reported as a forged audit log.
 	if s.ledger != "" && len(s.ledger) != 64 {
 		fmt.Fprintf(errs, "chancery-verify: --ledger needs all 64 digits of the ID, and has %d characters\n", len(s.ledger))
 		return exitError

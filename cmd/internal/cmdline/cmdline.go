@@ -15,7 +15,7 @@ import (
 	"chancery/internal/exit"
 )
 
-// Context returns one that ends when the process is told to stop, or loses its terminal.
+// Context returns a context that is cancelled when the process is told to stop, or loses its terminal.
 func Context() (context.Context, context.CancelFunc) {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // catching it would undo nohup
@@ -94,7 +94,7 @@ func refuseUnknownCommand(root *cobra.Command, args []string) error {
 func firstWord(group *cobra.Command, args []string) (word string, found bool) {
 	group.InitDefaultHelpFlag()
 	group.InitDefaultVersionFlag()
-	group.FParseErrWhitelist.UnknownFlags = true // they belong to the command that was meant
+	group.FParseErrWhitelist.UnknownFlags = true // the flags belong to the command that was meant
 	defer func() { group.FParseErrWhitelist.UnknownFlags = false }()
 	if err := group.ParseFlags(args); err != nil || group.Flags().NArg() == 0 {
 		return "", false

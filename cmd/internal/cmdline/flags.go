@@ -21,7 +21,7 @@ func Name() string {
 
 const connectionKey = "chancery.connection"
 
-// MarkConnection marks flags as those that name a server or a credential. The help lists them apart.
+// MarkConnection marks flags as naming a server or a credential. The help lists them apart.
 func MarkConnection(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		flags.Lookup(name).Annotations = map[string][]string{connectionKey: {"true"}}

@@ -90,7 +90,7 @@ func commandList(commands []*cobra.Command) string {
 	return b.String()
 }
 
-// splitFlags separates the flags of a command from those that [MarkConnection] marked.
+// splitFlags separates the flags of a command from the flags that [MarkConnection] marked.
 func splitFlags(c *cobra.Command) (own, connection *pflag.FlagSet) {
 	own = pflag.NewFlagSet("", pflag.ContinueOnError)
 	connection = pflag.NewFlagSet("", pflag.ContinueOnError)

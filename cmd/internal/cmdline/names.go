@@ -15,7 +15,7 @@ type nameError interface {
 	IsUnknownName() bool
 }
 
-// UnknownName marks an error as one for a name that nothing has. [Execute] then suggests the nearest of the command's completions.
+// UnknownName marks an error as caused by an unknown name. [Execute] then suggests the nearest of the command's completions.
 func UnknownName(err error) error { return unknownName{err} }
 
 type unknownName struct{ error }
@@ -23,7 +23,7 @@ type unknownName struct{ error }
 func (e unknownName) Unwrap() error     { return e.error }
 func (unknownName) IsUnknownName() bool { return true }
 
-// withNearestName adds to the error for an unknown name which one was probably meant.
+// withNearestName adds to the error for an unknown name the name that was probably meant.
 func withNearestName(c *cobra.Command, err error) error {
 	cause, found := errors.AsType[nameError](err)
 	if !found || !cause.IsUnknownName() {

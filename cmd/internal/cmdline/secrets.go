@@ -2,7 +2,7 @@ package cmdline
 
 import "regexp"
 
-// tokenPattern matches API tokens and those of logins, also if they were cut short.
+// tokenPattern matches API tokens and login tokens, also if they were cut short.
 var tokenPattern = regexp.MustCompile(`(?i)(ch[yl]_)[0-9a-f_]{20,}`)
 
 // HasToken reports whether a text contains what looks like one of our tokens.

@@ -13,8 +13,8 @@ import (
 // IgnoreHangups keeps SIGHUP from ending the [Context] of this process.
 func IgnoreHangups() { signal.Ignore(syscall.SIGHUP) } // this undoes every earlier signal.Notify
 
-// Service is a command that runs until it is told to stop. Operators and logrotate send SIGHUP to have a daemon reload, and no
-// service manager restarts one that then exits with 0. So a service outlives that signal, and logs why it stops.
+// Service is a command that runs until it is told to stop. Operators and logrotate send SIGHUP to have a daemon reload, and no service
+// manager restarts a daemon that then exits with 0. So a service outlives that signal, and logs why it stops.
 type Service struct {
 	Log *slog.Logger
 	// EndsWithTerminal stops it when its terminal is closed, so that it does not linger on its ports. nohup prevents that.

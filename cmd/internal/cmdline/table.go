@@ -99,7 +99,7 @@ func fit(text string, width int, now time.Time) string {
 // grid is a heading and its rows.
 type grid [][]string
 
-// pasted are the headings of columns that people copy into commands, and that are therefore never cut.
+// pasted are the headings of columns that users copy into commands, and that are therefore never cut.
 var pasted = []string{"NAME", "ID", "SERIAL", "ORDER", "ACCOUNT", "KID", "SERVER"}
 
 // minor are the headings of columns that give way first.

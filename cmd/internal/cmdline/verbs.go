@@ -22,13 +22,13 @@ func annotate(group *cobra.Command, key, value string) {
 	group.Annotations[key] = value
 }
 
-// Lacks states why a noun has no command of a verb that the others have, and what to use. Anyone who types the verb is told so.
+// Lacks states why a command group has no command of a verb that the others have, and what to use. Anyone who types the verb is told so.
 func Lacks(noun *cobra.Command, verb, reason string) { annotate(noun, lacksKey+verb, reason) }
 
 // WhyLacking returns the reason of [Lacks], or "".
 func WhyLacking(noun *cobra.Command, verb string) string { return noun.Annotations[lacksKey+verb] }
 
-// Implies lets people leave a verb out before an argument of some form, which no command of the group may have.
+// Implies lets users leave a verb out before an argument of some form, which no command of the group may have.
 func Implies(group *cobra.Command, verb string, argument *regexp.Regexp) {
 	annotate(group, impliedVerbKey, verb)
 	annotate(group, impliedForKey, argument.String())

@@ -9,7 +9,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Requester names a requester of the audit log in words. A pipe gets the released words, which are those of [plaintext.Requester].
+// Requester names a requester of the audit log in words. A pipe gets the released words, which come from [plaintext.Requester].
 func Requester(w io.Writer, notation string) string {
 	if !IsTerminal(w) {
 		return plaintext.Visible(plaintext.Requester(notation))
@@ -35,7 +35,7 @@ func RequesterWithNotation(w io.Writer, notation string) string {
 	return words + " [" + exact + "]"
 }
 
-// States has the console's words for the states of one kind of thing, by the released words that differ from them.
+// States has the console's words for the states of one kind of resource, by the released words that differ from them.
 type States map[string]string
 
 // Shown returns the console's word for a state. A pipe gets the released one.

@@ -275,7 +275,7 @@ type Config struct {
 	onlyTries bool      // see [Config.LeaveSignerAlone]
 }
 
-// OIDCConfig is an OpenID provider with which people sign in at the console.
+// OIDCConfig is an OpenID provider with which users sign in at the console.
 type OIDCConfig struct {
 	// Issuer is the issuer URL of the provider.
 	Issuer string `yaml:"issuer"`
@@ -361,7 +361,7 @@ func (c *Config) RevokeAloneLimit() int {
 	return c.RevokeAlone
 }
 
-// LedgerConfig is where the ledger leaves traces outside the database.
+// LedgerConfig is where the audit log leaves traces outside the database.
 type LedgerConfig struct {
 	// Domain is the domain in the name of the audit log, which every signed checkpoint carries. It is fixed when the CA is created. By
 	// default it is the host of `public_url`.
@@ -515,7 +515,7 @@ func HostOfURL(text string) string {
 	return u.Hostname()
 }
 
-// Domain returns the operator domain in the ledger's origin.
+// Domain returns the operator domain in the audit log's origin.
 func (c *Config) Domain() string {
 	if c.Ledger.Domain != "" {
 		return c.Ledger.Domain

@@ -12,7 +12,7 @@ import (
 // SecretSuffix is appended to the path of an intent journal to give the default place of the database secret.
 const SecretSuffix = ".secret"
 
-// minSecretLength is that of 128 random bits in hex. Anybody with a copy of the database can try guesses offline.
+// minSecretLength is the length of 128 random bits in hex. Anybody with a copy of the database can try guesses offline.
 const minSecretLength = 32
 
 // SecretFile returns where the database secret is if ledger.secret is not set.

@@ -98,8 +98,8 @@ var (
 	targetURL       = regexp.MustCompile(`^((notices|publish)\.targets|hsm\.backup_copies)\[\d+\]\.url$`)
 )
 
-// databaseName returns the URL of a database without passwords. One that cannot be parsed, or has its user in an unusual
-// place, may be malformed because of its password.
+// databaseName returns the URL of a database without passwords. A URL that cannot be parsed, or has its user in an unusual place, may be
+// malformed because of its password.
 func databaseName(value string) string {
 	kind, _, _ := strings.Cut(value, ":")
 	if kind == "sqlite" {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// EnrolConfig is what devices need of the server's settings; the rest is in their provisioners.
+// EnrolConfig is what devices need of the server's configuration; the rest is in their provisioners.
 type EnrolConfig struct {
 	// ESTURL is the address at which devices reach `listen.est`. By default it has the host of `public_url` and the port of
 	// `listen.est`.

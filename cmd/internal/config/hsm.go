@@ -10,10 +10,10 @@ import (
 	"chancery/internal/exit"
 )
 
-// MemberConfig is one HSM member or backup token.
+// MemberConfig is one HSM or backup HSM.
 type MemberConfig = hsmconfig.Settings
 
-// Members returns the typed form of the HSM members.
+// Members returns the typed form of the HSMs.
 func (c *Config) Members() ([]hsmstore.MemberConfig, error) {
 	if len(c.HSM.Members) == 0 {
 		return nil, exit.Errorf(exit.Config, "config: hsm.members is empty; name at least one HSM")
@@ -42,7 +42,7 @@ func (c *Config) Backups() ([]hsmstore.MemberConfig, error) {
 	return c.tokens("backups", c.HSM.Backups, true)
 }
 
-// BackupJournal is [Config.WorkerJournal] for a backup token.
+// BackupJournal is [Config.WorkerJournal] for a backup HSM.
 func (c *Config) BackupJournal(name string) string {
 	return filepath.Join(c.WorkerFolder(), hsmconfig.JournalName(name, true))
 }
@@ -70,7 +70,7 @@ func (c *Config) tokens(key string, list []MemberConfig, backup bool) ([]hsmstor
 	return out, nil
 }
 
-// DeviceSO reports whether the SO role of a member is opened by the vendor's quorum, so that it has no SO PIN.
+// DeviceSO reports whether the SO role of an HSM is opened by the vendor's quorum, so that it has no SO PIN.
 func (c *Config) DeviceSO(member string) bool {
 	return slices.ContainsFunc(c.HSM.Members, func(m MemberConfig) bool { return m.Name == member && m.SOPIN == hsmconfig.DevicePIN })
 }

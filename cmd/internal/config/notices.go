@@ -189,7 +189,7 @@ func (t TargetConfig) webhook(g *egress.Guard) (notices.Sender, error) {
 	return out, nil
 }
 
-// checkNotices refuses settings with which notices could not be sent later.
+// checkNotices refuses a configuration with which notifications could not be sent later.
 func (c *Config) checkNotices() error {
 	network, err := c.Network(false)
 	if err != nil {

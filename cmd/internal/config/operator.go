@@ -37,7 +37,8 @@ func (c *Config) CheckOperator() error {
 // signer's folder. Call it before the command changes its user.
 func (c *Config) LeaveSignerAlone() { c.onlyTries = true }
 
-// IgnoreAbsentSigner lets a machine without the signer's folder count as having one user. A backup site may have a copy of the settings.
+// IgnoreAbsentSigner lets a machine without the signer's folder count as an installation without a separate signer. A backup site may have
+// a copy of the configuration.
 func (c *Config) IgnoreAbsentSigner() {
 	if _, err := os.Stat(string(c.signerFolder())); errors.Is(err, fs.ErrNotExist) {
 		c.IgnoreSigner()
@@ -84,8 +85,8 @@ func (c *Config) checkFilesProtected() error {
 	return nil
 }
 
-// checkDevicesProtected refuses a module or a profile that the server's user could have replaced, as the signer's service does. One
-// that is missing is reported by the process that needs it, since its HSM may be lost.
+// checkDevicesProtected refuses a module or a profile that the server's user could have replaced, as the signer's service does. A file that
+// is missing is reported by the process that needs it, since its HSM may be lost.
 func (c *Config) checkDevicesProtected() error {
 	for _, settings := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
 		m, _ := settings.Member(c.pinSources()) // [Config.Members] reports a mistake
@@ -102,7 +103,7 @@ func (c *Config) checkDevicesProtected() error {
 	return nil
 }
 
-// SignerRisks says what on this machine would keep the signer or the server from starting with these settings.
+// SignerRisks says what on this machine would keep the signer or the server from starting with this configuration.
 func (c *Config) SignerRisks() (risks []string) {
 	if c.HSM.Signer == "" {
 		return nil
@@ -133,7 +134,7 @@ func (c *Config) SignerRisks() (risks []string) {
 	return risks
 }
 
-// signerCanListen reports whether the socket's folder is the signer's. systemd creates that of the packaged unit only at its start.
+// signerCanListen reports whether the socket's folder is the signer's. systemd creates the folder of the packaged unit only at its start.
 func (c *Config) signerCanListen() bool {
 	folder := filepath.Dir(c.HSM.Signer)
 	st, err := os.Stat(folder)

@@ -30,7 +30,7 @@ type ProxyConfig struct {
 	Direct []string `yaml:"direct,omitempty"`
 }
 
-// Network returns what all outgoing connections of a process have in common. With loopback, they may all stay on this machine.
+// Network returns the settings that all outgoing connections of a process have in common. With loopback, they may all stay on this machine.
 func (c *Config) Network(loopback bool) (*egress.Network, error) {
 	proxy, err := c.Proxy.choice()
 	if err != nil {
@@ -39,7 +39,7 @@ func (c *Config) Network(loopback bool) (*egress.Network, error) {
 	return &egress.Network{Proxy: proxy, Loopback: loopback}, nil
 }
 
-// Guard returns what one feature connects through. key is the setting that has the networks in allow.
+// Guard returns the guard that one feature connects through. key is the setting that has the networks in allow.
 func Guard(network *egress.Network, key string, allow []string) (*egress.Guard, error) {
 	networks, err := networksAt(key, allow)
 	if err != nil {

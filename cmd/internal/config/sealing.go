@@ -13,7 +13,7 @@ type SealingConfig struct {
 	Timeout string `yaml:"timeout,omitempty"`
 }
 
-// RequestTime is timeout, or its default: long enough to replace a member that hangs, shorter than the edge's own patience.
+// RequestTime is timeout, or its default: long enough to replace an HSM that hangs, shorter than the HTTP server's own timeout.
 func (c *SealingConfig) RequestTime() time.Duration {
 	d, _ := time.ParseDuration(cmp.Or(c.Timeout, "1900ms")) // check refuses the 0 of an error
 	return d

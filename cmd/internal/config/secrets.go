@@ -47,7 +47,7 @@ func (p pinSources) Secret(source string) (hsmconfig.Secret, error) {
 		return nil, err
 	}
 
-	// An operator's command holds the PINs that belong to root, and reads those that belong to the signer as its user.
+	// An operator's command holds the PINs that belong to root, and reads the PINs that belong to the signer as its user.
 	return func() (pin string, err error) {
 		err = p.signer.AsItsUser(func() (err error) {
 			pin, err = read()

@@ -68,7 +68,7 @@ func (c *Config) becomeBothUsers(server int, needs []func(MemberConfig) string) 
 
 // serviceUser returns the user to whom root must switch, or 0 if there is none or this is not root.
 func (c *Config) serviceUser() (uid int, err error) {
-	if os.Geteuid() != 0 || c.Ledger.Journal == "" { // a machine may have no settings
+	if os.Geteuid() != 0 || c.Ledger.Journal == "" { // a machine may have no configuration file
 		return 0, nil
 	}
 
@@ -116,8 +116,8 @@ func UserPIN(m MemberConfig) string { return m.PIN }
 // SOPIN selects the SO PINs for [Config.BecomeServiceUser].
 func SOPIN(m MemberConfig) string { return m.SOPIN }
 
-// preloadPINs reads the needed PINs of all members that can be read now. One that cannot is read when it is needed, and
-// reported as missing then.
+// preloadPINs reads the needed PINs of all HSMs that can be read now. A PIN that cannot is read when it is needed, and reported as missing
+// then.
 func (c *Config) preloadPINs(needs []func(MemberConfig) string) {
 	c.held = map[string]hsmconfig.Secret{}
 	for _, list := range [][]MemberConfig{c.HSM.Members, c.HSM.Backups} {
@@ -150,7 +150,7 @@ func (c *Config) preloadBucketKeys() {
 func preload(from hsmconfig.Credentials, source string) (held hsmconfig.Secret, ok bool) {
 	read, err := from.Secret(source)
 	if err != nil {
-		return nil, false // shares:, device, or a mistake that the check of the settings names
+		return nil, false // shares:, device, or a mistake that the check of the configuration names
 	}
 
 	secret, err := read()

@@ -22,8 +22,8 @@ type operator struct {
 	home string                   // of the signer's user, where some modules look for their settings; "": this process's
 }
 
-// Signer returns how this process reaches the HSMs, or nil in an installation with one user. That is through the signer's service,
-// unless [Config.BecomeServiceUser] has found that this is an operator's command.
+// Signer returns how this process reaches the HSMs, or nil in an installation without a separate signer. That is through the signer's
+// service, unless [Config.BecomeServiceUser] has found that this is an operator's command.
 func (c *Config) Signer() *hsmconfig.Signer {
 	if c.HSM.Signer == "" {
 		return nil
@@ -47,7 +47,7 @@ func (c *Config) signerFolder() protocol.SignerFolder {
 	return cmp.Or(protocol.SignerFolder(c.HSM.SignerFolder), hsmconfig.DefaultSignerFolder)
 }
 
-// WorkerFolder returns the folder of the workers' journals and the tokens' accounts: the signer's, or else that of the intent
+// WorkerFolder returns the folder of the workers' journals and the tokens' state logs: the signer's, or else the folder of the intent
 // journal, away from the database.
 func (c *Config) WorkerFolder() string {
 	if c.HSM.Signer != "" {
@@ -71,8 +71,8 @@ func (c *Config) checkSigner() error {
 	return nil
 }
 
-// CheckSeparation refuses a server that has what the signer is there to keep from it. Such an installation would only seem safer
-// than one with a single user.
+// CheckSeparation refuses a server that has what the signer is there to keep from it. Such an installation would only seem safer than one
+// without a separate signer.
 func (c *Config) CheckSeparation() error {
 	if c.HSM.Signer == "" {
 		return nil

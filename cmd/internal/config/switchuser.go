@@ -62,9 +62,9 @@ func (id identity) setEnvironment() error {
 	return errors.Join(os.Setenv("HOME", id.home), os.Setenv("USER", id.name), os.Setenv("LOGNAME", id.name))
 }
 
-// switchToBothUsers drops root's rights for those of two users. An operator's command writes the database, which belongs to the
-// server, and starts HSM processes, which belong to the signer. Linux keeps credentials for each thread (credentials(7)). So one
-// thread becomes the signer's user, and is used for nothing but [operator.run], and all others become the server's.
+// switchToBothUsers drops root's rights for the rights of two users. An operator's command writes the database, which belongs to the
+// server, and starts HSM processes, which belong to the signer. Linux keeps credentials for each thread (credentials(7)). So one thread
+// becomes the signer's user, and is used for nothing but [operator.run], and all others become the server's.
 //
 // A program that those threads start is the server's alone, because execve(2) overwrites the saved user ID. And an intruder with
 // the server's user cannot trace this process, because its IDs differ (ptrace(2)).
@@ -133,7 +133,7 @@ func ownThread() func(func() error) error {
 }
 
 func (id identity) setGroupsOfThread() error {
-	// Unlike that of package syscall, this function changes only the calling thread.
+	// Unlike the function in package syscall, this function changes only the calling thread.
 	if err := unix.Setgroups(id.groups); err != nil {
 		return err
 	}

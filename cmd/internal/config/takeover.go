@@ -14,7 +14,7 @@ import (
 	"chancery/internal/textfile"
 )
 
-// WithTakeover returns the settings for a CA whose HSMs are lost, and whose backup token of that name takes their place. Offline HSMs
+// WithTakeover returns the configuration for a CA whose HSMs are lost, and whose backup HSM of that name takes their place. Offline HSMs
 // stay, unless the CA begins again with the token alone.
 func (c *Config) WithTakeover(name string, alone bool) (*Config, error) {
 	isToken := func(m MemberConfig) bool { return m.Name == name }

@@ -26,7 +26,7 @@ type Context struct {
 	Name   string `json:"-"`
 	Server string `json:"server"` // as [ParseServer] returns it
 	Credential
-	Pinned   bool      `json:"pinned_roots"`     // false: the roots are those of the system
+	Pinned   bool      `json:"pinned_roots"`     // false: the roots are the system's roots
 	Identity string    `json:"identity"`         // whom the server recognised at the login, for people
 	Expires  time.Time `json:"expires,omitzero"` // of the credential, if the server said so
 
@@ -73,7 +73,7 @@ func folder() (string, error) {
 	return filepath.Join(base, "chancery", "contexts"), nil
 }
 
-// RootsFile returns the path of the context's roots, or "" if it uses those of the system.
+// RootsFile returns the path of the context's roots, or "" if it uses the system's roots.
 func (c *Context) RootsFile() string {
 	if !c.Pinned {
 		return ""
@@ -174,7 +174,8 @@ func Current() (*Context, error) {
 	return Load(name)
 }
 
-// ForServer returns the context of a server, or nil. Of several it returns the one of CHANCERY_CONTEXT, or the current one.
+// ForServer returns the context of a server, or nil. If there are several, it returns the context that CHANCERY_CONTEXT names, or the
+// current context.
 func ForServer(url string) (*Context, error) {
 	server, err := ParseServer(url)
 	if err != nil {

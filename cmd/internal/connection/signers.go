@@ -14,7 +14,7 @@ func SignersOf(server string) (fingerprints []string) {
 	return fingerprints
 }
 
-// RememberSigners replaces the fingerprints in every context of a server, and reports whether there is one.
+// RememberSigners replaces the fingerprints in every context of a server, and reports whether such a context exists.
 func RememberSigners(server string, fingerprints []string) (remembered bool, err error) {
 	all := contextsOf(server)
 	for _, c := range all {

@@ -55,12 +55,12 @@ func (c Credential) Check() error {
 type Target struct {
 	Context  string // its name; after Resolve, only if the credential or the server is that context's
 	Server   string
-	Roots    string // a path; "": those of the system
+	Roots    string // a path; "": the system's roots
 	RootsPEM []byte // in place of Roots, for a login that has stored nothing yet
 	Credential
 
 	Source string // what chose the server, for people; set once the target is resolved
-	stored bool   // the credential is that of Context
+	stored bool   // the credential comes from Context
 }
 
 // The variables. They are the same for all programs.
@@ -202,7 +202,7 @@ func (t *Target) use(c *Context, vouched bool) {
 	t.Server = cmp.Or(t.Server, c.Server)
 }
 
-// TrustedRoots returns the file of roots for a command that needs no server, or "" for those of the system.
+// TrustedRoots returns the file of roots for a command that needs no server, or "" for the system's roots.
 func (t *Target) TrustedRoots() (string, error) {
 	if t.Roots != "" {
 		return t.Roots, nil
@@ -221,7 +221,7 @@ func (t *Target) NoCredential() error {
 		t.Server, cmdline.Name())
 }
 
-// Unauthorized adds to the error for a credential that the server refuses where it came from, and the cure for a stored one.
+// Unauthorized adds to the error for a credential that the server refuses where it came from, and the remedy for a stored credential.
 func (t *Target) Unauthorized(err error) error {
 	origin := t.origin()
 	switch {
@@ -264,8 +264,7 @@ func (t *Target) origin() string {
 	return ""
 }
 
-// Bearer returns the API token, or "" if there is none. It is read each time, so that a program that keeps running gets the
-// next one.
+// Bearer returns the API token, or "" if there is none. It is read each time, so that a program that keeps running gets the next token.
 func (t *Target) Bearer() (string, error) {
 	switch {
 	case t.As != "" || t.ClientCert != "":
@@ -328,7 +327,7 @@ func ReadFile(path string) ([]byte, error) {
 	return text, err
 }
 
-// Pool reads the roots that the command trusts; nil stands for those of the system.
+// Pool reads the roots that the command trusts; nil stands for the system's roots.
 func (t *Target) Pool() (*x509.CertPool, error) {
 	text := t.RootsPEM
 	if text == nil && t.Roots == "" {

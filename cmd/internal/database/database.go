@@ -1,5 +1,5 @@
-// Package database opens the database that the settings name, together with its archive. It is apart from package config so that a
-// command that only reads settings does not depend on the database's drivers.
+// Package database opens the database that the configuration file names, together with its archive. It is apart from package config so that
+// a command that only reads the configuration does not depend on the database's drivers.
 package database
 
 import (
@@ -42,7 +42,7 @@ func OpenServerSnapshot(ctx context.Context, cfg *config.Config, network *egress
 	return withArchive(cfg, network, func() (*tables.Store, error) { return tables.OpenSnapshot(ctx, cfg.Database) })
 }
 
-// opener opens the database in one of its ways.
+// opener opens the database in one of its modes.
 type opener func() (*tables.Store, error)
 
 func withArchive(cfg *config.Config, network *egress.Network, open opener) (*tables.Store, error) {
@@ -57,7 +57,7 @@ func withArchive(cfg *config.Config, network *egress.Network, open opener) (*tab
 	}
 	db.SetArchive(files)
 
-	// Most commands work without the secret. One that reads archived personal data says that it is missing.
+	// Most commands work without the secret. A command that reads archived personal data says that it is missing.
 	if secret, err := cfg.DatabaseSecret(); err == nil {
 		db.UnlockArchive(secret)
 	}

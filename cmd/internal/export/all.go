@@ -25,7 +25,7 @@ type Totals struct{ Certificates, Issuers, Foreign int }
 // WriteAll writes everything that is needed to move to another CA into the folder out. stored binds the features to the snapshot.
 func (e *Snapshot) WriteAll(ctx context.Context, out string, stored func(*tables.Store) []feature.Stored) (Totals, error) {
 	x := tree{dir: out}
-	if err := e.WriteLedger(ctx, x.path("ledger")); err != nil { // it refuses the folder of another ledger
+	if err := e.WriteLedger(ctx, x.path("ledger")); err != nil { // WriteLedger refuses the folder of another audit log
 		return Totals{}, fmt.Errorf("exporting to %s: %w", x.path("ledger"), err)
 	}
 	l := fullExport{Snapshot: e, x: x, features: stored(e.st), now: time.Now(), index: map[[32]byte]io.Writer{}}
@@ -185,7 +185,7 @@ type exportedCertificate struct {
 	Requester   string    `json:"requester,omitempty"`
 	NotAfter    time.Time `json:"not_after"`
 	Names       []string  `json:"names,omitempty"`
-	Entry       uint64    `json:"entry,omitempty"` // of the ledger
+	Entry       uint64    `json:"entry,omitempty"` // the index of an entry of the audit log
 	Certificate string    `json:"certificate"`     // PEM
 }
 
@@ -395,7 +395,7 @@ authorityKeyIdentifier = keyid
 authorityKeyIdentifier = keyid
 `
 
-// The README is released, so it keeps naming some files of the features among those that every CA has.
+// The README is released, so it keeps naming some files of the features among the files that every CA has.
 const readmeStart = `Everything needed to migrate from this CA to another one. Nothing here is secret, but it contains names of people and
 machines.
 

@@ -60,9 +60,9 @@ type Snapshot struct {
 	progress Progress
 	id       audit.LedgerID
 	Origin   string
-	keys     [][]byte // that sign checkpoints
+	keys     [][]byte // the keys that sign checkpoints
 	note     string   // the signed checkpoint at which the export ends
-	Size     uint64   // that it covers
+	Size     uint64   // the number of entries that the checkpoint covers
 	head     uint64   // entries in the database
 	skipped  uint64   // entries that are left to the archive
 
@@ -73,7 +73,7 @@ type Snapshot struct {
 	WithoutArchive bool
 
 	temporary   bool // the folder is packed and removed, so it need not survive a crash
-	forEvidence bool // it is verified at once, and has only the checkpoints that this needs
+	forEvidence bool // the export is verified at once, and has only the checkpoints that this needs
 	closed      bool
 
 	crls         map[[32]byte]bool // artefact hashes of CRLs' done entries
@@ -81,7 +81,7 @@ type Snapshot struct {
 	issuers      map[[32]byte]bool // issuers' certificates; true once an entry records it
 	intents      map[uint64]string // open intents of CRLs: their names
 	newKeys      []uint64          // the entries that generate checkpoint keys
-	Format       audit.Format      // that the entries and the layout need
+	Format       audit.Format      // the format that the entries and the layout need
 	Certificates uint64
 	LeftOut      []string
 }
@@ -89,8 +89,8 @@ type Snapshot struct {
 // checkpointWait is how long the export waits for a checkpoint that covers all entries.
 const checkpointWait = 3 * time.Second
 
-// Open opens a snapshot of the database, if possible one that its newest checkpoint covers: a running server signs one within
-// a second or two. It waits as long for the cosignatures of the witnesses, if there are any.
+// Open opens a snapshot of the database, if possible one that its newest checkpoint covers: a running server signs a checkpoint within a
+// second or two. It waits as long for the cosignatures of the witnesses, if there are any.
 func Open(
 	ctx context.Context, snapshot func(context.Context) (*tables.Store, error), witnesses []*witness.Key, progress Progress,
 ) (*Snapshot, error) {
@@ -141,7 +141,7 @@ func (e *Snapshot) Close() error {
 	return e.st.Close()
 }
 
-// begin reads the ledger's identity, and its signed checkpoints.
+// begin reads the audit log's identity, and its signed checkpoints.
 func (e *Snapshot) begin(ctx context.Context) error {
 	head, err := e.st.Head(ctx)
 	if err != nil {
@@ -177,8 +177,8 @@ func (e *Snapshot) begin(ctx context.Context) error {
 	return nil
 }
 
-// preferCosigned lets the export end at the checkpoint with the most cosignatures among those of at least a size. In a busy CA the
-// newest has none yet.
+// preferCosigned lets the export end at the checkpoint with the most cosignatures among the checkpoints of at least a given size. In a busy
+// CA the newest has none yet.
 func (e *Snapshot) preferCosigned(ctx context.Context, witnesses []*witness.Key, size uint64) error {
 	e.LacksCosignatures = len(witnesses)
 	best, err := witness.Notes{Storage: e.st.Witnesses(), Origin: e.Origin, Keys: witnesses}.Best(ctx, size)
@@ -331,7 +331,7 @@ func (e *Snapshot) wantIssuers(ctx context.Context, _ tree) error {
 	return err
 }
 
-// skipArchive lists the stretches that are left out. The entries of issuers and of the newest CRLs are among those that stay.
+// skipArchive lists the archive segments that are left out. The entries of issuers and of the newest CRLs are among the entries that stay.
 func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 	if !e.WithoutArchive {
 		return nil
@@ -353,7 +353,7 @@ func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 	return x.put("chancery/archived", list)
 }
 
-// writeNoStretches writes an empty list of stretches. To chancery-verify 0.3.0, version 2 means that the export leaves out what is
+// writeNoStretches writes an empty list of archive segments. To chancery-verify 0.3.0, version 2 means that the export leaves out what is
 // archived. With this list, and any folder as its --archive, it verifies an export that leaves out nothing.
 func (e *Snapshot) writeNoStretches(_ context.Context, x tree) error {
 	if e.WithoutArchive || e.Format != audit.Format2 {
@@ -386,11 +386,11 @@ func (e *Snapshot) bundles(ctx context.Context, x tree) error {
 	return nil
 }
 
-// usualBundle is room for a bundle of usual entries, in bytes.
+// usualBundle is the capacity for a bundle of typical entries, in bytes.
 const usualBundle = exportWidth * 512
 
-// bundle returns the n-th bundle with its hashes: the one that is in the folder, if it is full and hashes to the tile in the
-// database, otherwise one built from the database.
+// bundle returns the n-th bundle with its hashes: the bundle that is in the folder, if it is full and hashes to the tile in the database,
+// otherwise a bundle built from the database.
 func (e *Snapshot) bundle(ctx context.Context, x tree, n, w uint64) (b, hashes []byte, err error) {
 	var tile []byte
 	if w == exportWidth {
@@ -559,8 +559,8 @@ func (e *Snapshot) writeCertificates(ctx context.Context, x tree) error {
 	})
 }
 
-// writeOrphans writes the expiry of certificates that may exist though nobody was given them: the ledger does not say, and a
-// CRL may drop their serials after that.
+// writeOrphans writes the expiry of certificates that may exist though nobody was given them: the audit log does not say, and a CRL may
+// drop their serials after that.
 func (e *Snapshot) writeOrphans(ctx context.Context, x tree) error {
 	return x.stream("chancery/orphans.bin", func(w io.Writer) error {
 		return e.st.CA().ExportOrphans(ctx, e.Size, func(intent uint64, notAfter int64) error {
@@ -582,8 +582,8 @@ func (e *Snapshot) writeRecords(ctx context.Context, x tree) error {
 	})
 }
 
-// writeOpenings writes personal values if they are asked for. Otherwise it deletes those of an older export: some may have
-// been erased since.
+// writeOpenings writes personal values if they are asked for. Otherwise it deletes the values of an older export: some may have been erased
+// since.
 func (e *Snapshot) writeOpenings(ctx context.Context, x tree) error {
 	if !e.WithOpenings {
 		if err := os.Remove(x.path(openingsFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -671,8 +671,7 @@ func nameOfCRL(issuer [32]byte, shard uint64, delta bool) string {
 	return name
 }
 
-// writeRoster writes all rosters that were ever in force: the first one, and each that
-// followed with the signatures that decided it.
+// writeRoster writes all user lists that were ever in force: the first one, and each that followed with the signatures that decided it.
 func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 	h, err := e.st.People().Rosters(ctx)
 	if err != nil {
@@ -696,13 +695,13 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 		Changes  []change         `json:"changes,omitempty"`
 	}{Version: h.Base.Version, Quorum: h.Base.Quorum, Officers: append([]quorum.Officer{}, h.Base.Officers...)}
 	for _, c := range h.Changes {
-		if c.Leaf >= e.Size { // it decided nothing before the checkpoint
+		if c.Leaf >= e.Size { // the change decided nothing before the checkpoint
 			e.LeftOut = append(e.LeftOut, fmt.Sprintf("roster %d", c.Roster.Version))
 			break
 		}
 		out.Changes = append(out.Changes, change{c.Roster, warrant{c.Warrant.Proposal, c.Warrant.Votes}, c.Leaf})
 
-		// A restored ledger has no entries for the changes of its predecessor, so these do not show its format.
+		// A restored audit log has no entries for the changes of its predecessor, so these do not show its format.
 		if wasMerged := c.Warrant.Roster.Version+1 != c.Roster.Version; wasMerged {
 			e.Format = max(e.Format, audit.Format3)
 		}
@@ -711,8 +710,8 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 	return x.json("chancery/roster.json", out)
 }
 
-// writeCheckpoints writes the newest checkpoint, and the older ones. There may be one for each second, and a verifier needs only those
-// that vouch for a new checkpoint key: the first after the entry of each.
+// writeCheckpoints writes the newest checkpoint, and the older checkpoints. There may be one for each second, and a verifier needs only the
+// checkpoints that vouch for a new checkpoint key: the first after the entry of each.
 func (e *Snapshot) writeCheckpoints(ctx context.Context, x tree) error {
 	unvouched := e.newKeys
 	err := x.stream("chancery/checkpoints", func(w io.Writer) error {

@@ -43,7 +43,7 @@ func (p *packer) close() error {
 	return p.buffered.Flush()
 }
 
-// addFolder adds the files below root in dir, except those of the folder skip.
+// addFolder adds the files below root in dir, except the files in the folder skip.
 func (p *packer) addFolder(ctx context.Context, dir, root, skip string, progress Progress) error {
 	files := os.DirFS(dir)
 	names, total, err := listFiles(files, root, skip)

@@ -69,7 +69,7 @@ func RemoveLeftovers() {
 			continue
 		}
 
-		// One that cannot be locked is in use, or another user's.
+		// A folder that cannot be locked is in use, or another user's.
 		path := filepath.Join(os.TempDir(), entry.Name())
 		if lock, err := lockFolder(path); err == nil {
 			(&scratch{path: path, lock: lock}).remove()

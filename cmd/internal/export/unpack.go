@@ -18,8 +18,8 @@ import (
 	"chancery/verifier/evidence"
 )
 
-// Unpack writes an export that a server has sent into a folder, under the rules of [Snapshot.WriteLedger]. An earlier export there
-// is compared with the new one on this machine, because it is the server that it may be evidence against.
+// Unpack writes an export that a server has sent into a folder, under the rules of [Snapshot.WriteLedger]. An earlier export there is
+// compared with the new export on this machine, because it is the server that it may be evidence against.
 func Unpack(ctx context.Context, sent fs.FS, dir string) error {
 	state, err := readInfo(sent)
 	if err != nil {
@@ -63,7 +63,7 @@ func Unpack(ctx context.Context, sent fs.FS, dir string) error {
 	return x.complete(state)
 }
 
-// checkSent verifies an export that is to replace an earlier one. A server could otherwise send the true hashes with other entries, or
+// checkSent verifies an export that is to replace an earlier export. A server could otherwise send the true hashes with other entries, or
 // with a checkpoint that nobody has signed, and so destroy what was kept.
 func checkSent(sent fs.FS, state exportInfo) error {
 	if state.Version > audit.Format1 && !state.Whole {
@@ -81,7 +81,7 @@ func checkSent(sent fs.FS, state exportInfo) error {
 	return nil
 }
 
-// checkedNames reads all files once, and refuses one that no export has. It returns their names, with the checkpoint last: that is what
+// checkedNames reads all files once, and refuses a file that no export has. It returns their names, with the checkpoint last: that is what
 // the next export compares, so it is replaced only once all that it covers is there.
 func checkedNames(sent fs.FS) ([]string, error) {
 	var names []string

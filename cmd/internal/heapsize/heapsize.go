@@ -9,9 +9,9 @@ import (
 	"runtime/metrics"
 )
 
-// garbageRoom is how much garbage may gather between two collections. Go's default is as much as the live heap, which is so
-// small here that a busy server would collect dozens of times a second. A fixed memory limit would instead collect without
-// pause whenever a large CRL exceeds it.
+// garbageRoom is how much garbage may accumulate between two collections. Go's default is as much as the live heap, which is so small here
+// that a busy server would collect dozens of times a second. A fixed memory limit would instead collect without pause whenever a large CRL
+// exceeds it.
 const garbageRoom = 24 << 20
 
 // Package initializers and the tree of commands allocate about 10 MB, and collecting that would be a quarter of the CPU time of a short

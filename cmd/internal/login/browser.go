@@ -45,7 +45,7 @@ func (cs Commands) post[In, Out any](ctx context.Context, to connection.Target, 
 	return out, err
 }
 
-// inBrowser generates a token, and returns it once the person has confirmed its code in the console.
+// inBrowser generates a token, and returns it once the user has confirmed its code in the console.
 func (a *attempt) inBrowser(c *cobra.Command) (string, error) {
 	var secret [32]byte
 	rand.Read(secret[:]) // never fails
@@ -100,7 +100,7 @@ func deviceName() string {
 	return strings.ToValidUTF8(name, "?")
 }
 
-// openBrowser tries to show the server's page to a person at this machine's own screen. The link is printed anyway.
+// openBrowser tries to show the server's page to a user at this machine's own screen. The link is printed anyway.
 func openBrowser(link, server string) {
 	own, _ := url.Parse(server) // ParseServer made it
 	u, err := url.Parse(link)

@@ -52,7 +52,7 @@ func (cs Commands) use(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// printOf prints a part of a context for other programs. Given a URL, it never prints that of another server.
+// printOf prints a part of a context for other programs. Given a URL, it never prints the context of another server.
 func printOf(what string, part func(*connection.Context) string) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		stored, err := ofServer(args)

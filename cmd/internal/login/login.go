@@ -150,7 +150,7 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 func (a *attempt) announce(c *cobra.Command, stored *connection.Context, who api.Whoami) error {
 	done := fmt.Sprintf("Logged in to %s as %s%s.", a.Server, plaintext.Visible(stored.Identity), until(stored.Expires))
 	ofProgram := strings.HasPrefix(who.Requester, "machine:") && !isPersons(stored)
-	current, _ := connection.Current() // one that cannot be read is replaced
+	current, _ := connection.Current() // a context that cannot be read is replaced
 	if ofProgram && c.Flags().Changed("context") && current != nil && isPersons(current) {
 		plaintext.Printf(c.OutOrStdout(), "%s The current context is still %s.\n"+
 			"To use this login, give --context %s, or run: %s context use %[3]s\n",
@@ -253,7 +253,7 @@ func (a *attempt) chooseContext(args []string) (previous *connection.Context, er
 	return previous, nil
 }
 
-// chooseRoots returns the roots to store, as PEM; nil stands for those of the system.
+// chooseRoots returns the roots to store, as PEM; nil stands for the system's roots.
 func (a *attempt) chooseRoots(ctx context.Context, previous *connection.Context) ([]byte, error) {
 	if len(a.fingerprints) > 0 {
 		wanted, err := connection.ParseFingerprints(a.fingerprints)
@@ -365,7 +365,7 @@ func (cs Commands) noteOverrides(c *cobra.Command, current *connection.Context) 
 	}
 }
 
-// named returns the context of that name; for "", that of CHANCERY_CONTEXT or the current one.
+// named returns the context of that name; for "", the context that CHANCERY_CONTEXT names or the current context.
 func named(name string) (*connection.Context, error) {
 	name = cmp.Or(name, os.Getenv(connection.ContextVariable), connection.CurrentName())
 	if name == "" {

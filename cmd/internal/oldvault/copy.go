@@ -43,7 +43,7 @@ func (i *Issuer) Folder(dir string) string { return filepath.Join(dir, "issuers"
 // Copied counts what [Client.Copy] found.
 type Copied struct {
 	Listed, Fetched int // certificates
-	Strays          int // of those fetched
+	Strays          int // among the certificates fetched
 }
 
 // copier is one run of [Client.Copy]. Serials are in hex, without separators or leading zeros.

@@ -22,7 +22,7 @@ import (
 type Mount struct {
 	Path        string
 	TTL, MaxTTL time.Duration             // of roles that set none
-	Issuers     []*Issuer                 // those with a key in Vault, the default one first
+	Issuers     []*Issuer                 // the issuers with a key in Vault, the default issuer first
 	Roles       map[string]jsontext.Value // their settings, by name
 }
 

@@ -149,8 +149,8 @@ func withPlaceholders(name string, isTemplate bool) (string, bool) {
 	return strings.ReplaceAll(ours, "{name}", "{account}"), !strings.ContainsAny(kubernetesTemplate.ReplaceAllString(name, ""), "{}")
 }
 
-// outline returns rules for the profile that cover those of the role, so that they bind ca shadow and callers outside the mount
-// too. It returns none if one cannot be covered.
+// outline returns rules for the profile that cover the rules of the role, so that they bind ca shadow and callers outside the mount too. It
+// returns none if a rule cannot be covered.
 func outline(patterns []string) (out []certprofile.NameRule) {
 	for _, pattern := range patterns {
 		kind, value, _ := strings.Cut(pattern, ":")

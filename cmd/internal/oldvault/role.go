@@ -269,7 +269,7 @@ func (r *Role) draftUsages() {
 
 func (r *Role) draftSubject() {
 	s := &r.spec.Subject
-	s.CommonName = certprofile.AnyText // the mount judges it
+	s.CommonName = certprofile.AnyText // the mount validates it
 	if r.from.RequireCN {
 		s.Require = []string{dn.CN}
 	}

@@ -28,7 +28,7 @@ func (a Approval) refuse(exitCode int, err error) error {
 // replacement returns the part of the approval that replaces the HSMs.
 func (a Approval) replacement() Approval { return Approval{WarrantFile: a.Replacement, Path: a.Path} }
 
-// checkVotes verifies that a quorum of the roster has signed, and returns the proposal and its acts.
+// checkVotes verifies that a quorum of the user list has signed, and returns the proposal and its acts.
 func (a Approval) checkVotes(ledger audit.LedgerID, roster quorum.Roster) (proposal quorum.Proposal, acts []string, err error) {
 	acts, _, err = a.Warrant.Check(ledger, roster.Digest(), time.Now())
 	if err != nil {

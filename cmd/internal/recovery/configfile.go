@@ -9,7 +9,7 @@ import (
 	"chancery/cmd/internal/config"
 )
 
-// configFile is the file whose section hsm changes when the backup token takes over.
+// configFile is the file whose section hsm changes when the backup HSM takes over.
 type configFile struct {
 	path string
 	file *os.File // nil if it cannot be written

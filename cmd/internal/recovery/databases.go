@@ -25,7 +25,7 @@ import (
 // candidateDatabase is a database that a recovery could continue from.
 type candidateDatabase struct {
 	from string // in words
-	file string // of a copy in the work folder; "": it is the database of the settings
+	file string // the file of a copy in the work folder; "": it is the database of the configuration
 
 	size       uint64
 	recoveries []uint64 // the indexes of their entries
@@ -48,7 +48,7 @@ func (db *candidateDatabase) in(cfg *config.Config) *config.Config {
 
 var errNoLedger = errors.New("it has no audit log")
 
-// measure reads how far the database goes. It refuses that of another CA.
+// measure reads how far the database goes. It refuses the database of another CA.
 func (db *candidateDatabase) measure(ctx context.Context, cfg *config.Config, ledger string) error {
 	snapshot, err := database.OpenSnapshot(ctx, db.in(cfg))
 	if errors.Is(err, fs.ErrNotExist) && !isPostgres(db.in(cfg)) {

@@ -26,7 +26,7 @@ type token struct {
 	err    error
 }
 
-// probeTokens asks each HSM and backup token of the configuration for its serial number. Offline HSMs are expected to be away.
+// probeTokens asks each HSM and backup HSM of the configuration for its serial number. Offline HSMs are expected to be unavailable.
 func probeTokens(ctx context.Context, cfg *config.Config, progress Progress) (all []token, err error) {
 	configured, err := cfg.Backups()
 	if err != nil {
@@ -51,7 +51,7 @@ func probeTokens(ctx context.Context, cfg *config.Config, progress Progress) (al
 	return all, ctx.Err()
 }
 
-// workingHSMs returns the names of the members that answer and can hold the CA's keys.
+// workingHSMs returns the names of the HSMs that answer and can hold the CA's keys.
 func workingHSMs(tokens []token, members []hsmstore.MemberRecord) (names []string) {
 	for _, m := range members {
 		holdsKeys := m.Standing != hsmstore.StandingRemoved && m.Role == hsmstore.RoleAll
@@ -92,7 +92,7 @@ func errNoToken(what string, tokens []token) error {
 	return exit.Errorf(exit.HSM, "%s", strings.Join(append([]string{cure}, unresponsive(tokens)...), "; "))
 }
 
-// backupSerials returns the serial numbers of a CA's backup tokens. Those that still get keys come first.
+// backupSerials returns the serial numbers of a CA's backup HSMs. The HSMs that still get keys come first.
 func backupSerials(ctx context.Context, db *tables.Store) (serials []string, err error) {
 	all, err := db.Cluster().Recipients(ctx)
 	for _, r := range all {
@@ -148,7 +148,7 @@ func (s *Site) afterReplay(
 	})
 }
 
-// planReplacement proves the keys on a backup token that is to follow a recovery. db is the database after its replay.
+// planReplacement proves the keys on a backup HSM that is to follow a recovery. db is the database after its replay.
 func (s *Site) planReplacement(ctx context.Context, db *tables.Store, token string, head audit.Head) (*replacer, error) {
 	cfg, err := s.cfg.WithTakeover(token, false)
 	if err != nil {

@@ -193,7 +193,7 @@ func (in installer) installDatabase(ctx context.Context, db *candidateDatabase) 
 	return done, safefile.Commit(fresh, target, 0o600)
 }
 
-// makeRoomForRestore sets aside the journals of the previous ledger, and a SQLite file that cannot be read. Auditors may want both.
+// makeRoomForRestore sets aside the journals of the previous audit log, and a SQLite file that cannot be read. Auditors may want both.
 func (in installer) makeRoomForRestore() (done []string, err error) {
 	// Its lock shows that no server uses them.
 	intents := in.cfg.Ledger.Journal

@@ -64,7 +64,7 @@ func journalsBeginWith(intents, copied string) bool {
 	return beginsWith(intents, copied) && beginsWith(intents+audit.DecisionsSuffix, copied+audit.DecisionsSuffix)
 }
 
-// beginsWith reports whether one file is the beginning of another. One that cannot be read is not.
+// beginsWith reports whether one file is the beginning of another. A file that cannot be read is not.
 func beginsWith(whole, beginning string) bool {
 	info, err := os.Stat(beginning)
 	if err != nil {

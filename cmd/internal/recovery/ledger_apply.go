@@ -191,7 +191,7 @@ func (a *approvedRecovery) setAsideAnchors(ctx context.Context) (SetAside, error
 	return SetAside{Checkpoints: moved, File: file, NodeKnew: a.loss.Known, RequestKnew: a.decided.Known}, err
 }
 
-// tellSigner delivers the officers' decisions to the signer, if there is one. On a new machine, the operator has named its ledger, and
+// tellSigner delivers the officers' decisions to the signer, if there is one. On a new machine, the operator has named its audit log, and
 // the officers have just shown with their signatures who they are.
 func (a *approvedRecovery) tellSigner(ctx context.Context, confirmedLedger string) error {
 	if a.cfg.Signer() == nil {
@@ -208,7 +208,7 @@ func (a *approvedRecovery) tellSigner(ctx context.Context, confirmedLedger strin
 	return decisions.Found(ctx, a.cfg, confirmedLedger, a.approval.Warrant.Roster.Digest())
 }
 
-// tellMembers lets this node's workers sign checkpoints of the shorter ledger.
+// tellMembers lets this node's workers sign checkpoints of the shorter audit log.
 func (a *approvedRecovery) tellMembers(ctx context.Context, confirmedLedger string) error {
 	if err := a.tellSigner(ctx, confirmedLedger); err != nil {
 		return fmt.Errorf("telling the signer of the recovery: %w", err)
@@ -232,7 +232,7 @@ func (a *approvedRecovery) tellMembers(ctx context.Context, confirmedLedger stri
 	})
 
 	a.env.Progress.End()
-	if err != nil { // not fatal: a worker learns of a recovery from the ledger too
+	if err != nil { // not fatal: a worker learns of a recovery from the audit log too
 		a.env.Log.Warn("an HSM was not told of the recovery, and learns of it from the server. If it has signed later checkpoints than "+
 			"the request knows of, it would stop all signing: run this again within two hours when it can be reached", "err", err)
 	}

@@ -43,7 +43,7 @@ func withApproved(ctx context.Context, env Env, cfg *config.Config, approval App
 	return err
 }
 
-// checkApproval checks the officers' decision against what the ledger will be. It changes nothing.
+// checkApproval checks the officers' decision against what the audit log will be. It changes nothing.
 func (r *session) checkApproval(ctx context.Context, approval Approval) (*approvedRecovery, error) {
 	a, err := r.readApproval(approval)
 	if err != nil {
@@ -114,7 +114,7 @@ func (a *approvedRecovery) isRecorded(ctx context.Context) (is bool, err error) 
 	return is, err
 }
 
-// proveRecorded checks that claim against the head, because a recovery that is recorded does not repeat the lost withdrawals.
+// proveRecorded checks that claim against the head, because a recovery that is recorded does not repeat the lost revocations.
 func (a *approvedRecovery) proveRecorded(ctx context.Context) error {
 	leaf, err := a.ledger.Leaf(ctx, a.decided.Size)
 	if err != nil {
@@ -131,7 +131,7 @@ func (a *approvedRecovery) isOwnEntry(leaf audit.Leaf) bool {
 	return leaf.Op == audit.OpRecovery && grant == a.grant
 }
 
-// check verifies the approval, and returns the officers and members after the recovery.
+// check verifies the approval, and returns the officers and HSMs after the recovery.
 func (a *approvedRecovery) check(ctx context.Context) (state *replay.Outcome, err error) {
 	entries := a.signed
 	if a.recorded {
@@ -166,7 +166,7 @@ func (a *approvedRecovery) check(ctx context.Context) (state *replay.Outcome, er
 	return state, nil
 }
 
-// act is what the parameters ask for.
+// act is the operation that the parameters ask for.
 func (a *approvedRecovery) act() string {
 	return fmt.Sprintf("%s %d %s %d %d", admin.RecoverLedger, a.decided.Size, a.decided.Root, a.decided.Common, a.decided.Known)
 }
@@ -206,8 +206,8 @@ func (a *approvedRecovery) checkWords(plan *replay.Outcome) error {
 	return nil
 }
 
-// checkLoss refuses a loss other than the one that the officers saw. Of several nodes, one may have written after the one that
-// made the request.
+// checkLoss refuses a loss other than the one that the officers saw. Of several nodes, one may have written after the node that made the
+// request.
 func (a *approvedRecovery) checkLoss() error {
 	switch done := a.isApplied(); {
 	case done && !a.recorded:

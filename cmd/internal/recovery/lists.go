@@ -50,7 +50,7 @@ func (s *Site) keptLists(issuers map[string][]byte) (lists server.KeptLists, fou
 	return lists, found, nil
 }
 
-// signedLists is [Site.keptLists] for the lists of an approval. They must be exactly those that the officers saw.
+// signedLists is [Site.keptLists] for the lists of an approval. They must be exactly the lists that the officers saw.
 func (ap *applier) signedLists(issuers map[string][]byte, signed []string) (server.KeptLists, error) {
 	lists, found, err := ap.keptLists(issuers)
 	if err != nil {
@@ -72,7 +72,7 @@ func (ap *applier) signedLists(issuers map[string][]byte, signed []string) (serv
 	return lists, nil
 }
 
-// signerOfCRL returns the CA that signed a CRL, and the number of its entries. It refuses one that could not be imported.
+// signerOfCRL returns the CA that signed a CRL, and the number of its entries. It refuses a CRL that could not be imported.
 func signerOfCRL(crl inputs.List, issuers map[string][]byte) (name string, entries int, err error) {
 	list, err := certfile.ParseCRL(crl.Bytes)
 	if err != nil {

@@ -60,5 +60,5 @@ type Files struct {
 	AdminToken string // for the admin token of a restored CA; an existing file is reused
 }
 
-// policies returns what a recovery and a restore do with each record, including the records of disabled features.
+// policies returns the recovery policies: what a recovery and a restore do with each record, including the records of disabled features.
 func policies() *replay.Table { return replay.NewTable(features.All()) }

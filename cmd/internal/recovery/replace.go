@@ -123,7 +123,7 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store, appro
 
 // verifyDatabase returns a verified snapshot of the database, which the caller must close.
 func (r *replacer) verifyDatabase(ctx context.Context, configName string) (*tables.Store, error) {
-	if err := os.MkdirAll(filepath.Dir(r.cfg.Ledger.Journal), 0o700); err != nil { // it may have been lost with the HSMs
+	if err := os.MkdirAll(filepath.Dir(r.cfg.Ledger.Journal), 0o700); err != nil { // the folder may have been lost with the HSMs
 		return nil, fmt.Errorf("ledger.journal: %w", err)
 	}
 
@@ -275,7 +275,7 @@ func (r *replacer) unwrap(ctx context.Context, approval Approval) (*replace.Unwr
 		return nil, p, approval.refuse(exit.Auth, err)
 	}
 
-	// For a signer on a new machine, the operator has named the ledger, and the officers have shown with their signatures who they are.
+	// For a signer on a new machine, the operator has named the audit log, and the officers have shown with their signatures who they are.
 	if err := r.decisions.Found(ctx, r.cfg, strings.ToLower(r.ledger), r.roster.Digest()); err != nil {
 		return nil, p, err
 	}

@@ -21,11 +21,11 @@ import (
 
 // session is the locked database and intent journal of one node, for a recovery that continues its audit log.
 //
-// The recovery stays in the same audit log, because a new one would have to take over every row. The price is that checkpoints of the
-// lost entries belong to another tree. The recovery entry is recorded at the very size from which the log continues, and carries
-// the officers' signatures over size, root and what was known. So a verifier can excuse a kept checkpoint between the two
-// sizes and no other. Workers keep their own account of sizes and do not take the server's word: a ceremony process, which
-// checks the signed approval itself, records there that smaller sizes may come again.
+// The recovery stays in the same audit log, because a new log would have to take over every row. The price is that checkpoints of the lost
+// entries belong to another tree. The recovery entry is recorded at the very size from which the log continues, and carries the officers'
+// signatures over size, root and what was known. So a verifier can excuse a kept checkpoint between the two sizes and no other. Workers
+// keep their own record of sizes and do not take the server's word: a ceremony process, which checks the signed approval itself, records
+// there that smaller sizes may come again.
 type session struct {
 	env     Env
 	cfg     *config.Config
@@ -116,7 +116,7 @@ func (r *session) extend(ctx context.Context, j *audit.Journal, at uint64) error
 	})
 }
 
-// openLedger opens the ledger without its sequencer. shared: other nodes may be writing.
+// openLedger opens the audit log without its sequencer. shared: other nodes may be writing.
 func (r *session) openLedger(ctx context.Context, shared bool) (err error) {
 	r.ledger, err = audit.Open(ctx, r.db, audit.Options{
 		Node:         r.cfg.NodeID,
@@ -144,8 +144,8 @@ func (r *session) openLedger(ctx context.Context, shared bool) (err error) {
 	return err
 }
 
-// checkOfficers refuses a recovery that would lose a change of the officers: the HSM members know the later ones and follow
-// no others, so checkpoints and ceremonies would stop.
+// checkOfficers refuses a recovery that would lose a change of the officers: the HSMs know the later officers and follow no others, so
+// checkpoints and ceremonies would stop.
 func (r *session) checkOfficers(loss audit.Loss, state *replay.Outcome) error {
 	members, err := r.members(state.Members)
 	if err != nil {
@@ -177,7 +177,7 @@ func (r *session) findKeys(ctx context.Context, keys []hsmstore.KeyRecord, enrol
 	return rollback.FindKeys(ctx, members, keys)
 }
 
-// members returns those of the configuration that are enrolled.
+// members returns the HSMs of the configuration that are enrolled.
 func (r *session) members(enrolled []hsmstore.MemberRecord) (out []hsmstore.MemberConfig, err error) {
 	if len(r.cfg.HSM.Members) == 0 { // as in a rehearsal
 		return nil, nil

@@ -23,9 +23,9 @@ import (
 	"chancery/internal/safefile"
 )
 
-// A signer gets its tokens' files from a backup after a loss, and from the server's folder when an installation moves over. The
-// server's user has been able to write both. So the names come from the settings, files are opened with that user's rights and
-// never through a link, and the account of the node, which says whom the signer trusts, is not among them.
+// A signer gets its tokens' files from a backup after a loss, and from the server's folder when an installation moves over. The server's
+// user has been able to write both. So the names come from the configuration, files are opened with that user's rights and never through a
+// link, and the state log of the node, which says whom the signer trusts, is not among them.
 
 // TakeOverJournals gives a signer that serves no CA yet the files that the server has written without a separate signer, and counts them.
 func TakeOverJournals(cfg *config.Config) (copied int, err error) {
@@ -153,10 +153,10 @@ func checkUnused(f *os.File) error {
 	return nil
 }
 
-// maxAccount bounds a token's account in bytes. It gains a line at each start and with each warrant.
+// maxAccount bounds a token's state log in bytes. It gains a line at each start and with each signed approval.
 const maxAccount = 64 << 20
 
-// copyTokenAccount copies what an account says about its token. position is that of the token's journal.
+// copyTokenAccount copies what a state log says about its token. position is that of the token's journal.
 func copyTokenAccount(to io.Writer, from io.Reader, position uint64) error {
 	text, err := io.ReadAll(io.LimitReader(from, maxAccount+1))
 	if err != nil {
@@ -177,7 +177,7 @@ func copyTokenAccount(to io.Writer, from io.Reader, position uint64) error {
 	return nil
 }
 
-// isAboutToken reports whether a signer takes over a line of an account. Officers and warrants are for the account of its node.
+// isAboutToken reports whether a signer takes over a line of a state log. Officers and signed approvals are for the state log of its node.
 func isAboutToken(line string, position uint64) bool {
 	fields := strings.Fields(line)
 	if len(fields) == 0 {
@@ -193,7 +193,7 @@ func isAboutToken(line string, position uint64) bool {
 	return slices.Contains([]string{"sealed", "retired", "role", "random", "bound", "drawn", "split", "used"}, fields[0])
 }
 
-// setAsideSignerFiles makes room for a new ledger in a signer's folder, and returns where the files are now; "" if there were none.
+// setAsideSignerFiles clears the way for a new audit log in a signer's folder, and returns where the files are now; "" if there were none.
 // Only the signer can have named them.
 func setAsideSignerFiles(cfg *config.Config) (folder string, err error) {
 	err = cfg.Signer().AsItsUser(func() error {

@@ -13,8 +13,8 @@ import (
 	"chancery/internal/exit"
 )
 
-// Apply does what the officers have signed. The approval says which procedure that is, and each procedure checks it. If a late step
-// fails, the result describes the earlier ones.
+// Apply does what the officers have signed. The approval says which procedure that is, and each procedure checks it. If a late step fails,
+// the result describes the earlier steps.
 func (s *Site) Apply(ctx context.Context, approval Approval, files Files) (Result, error) {
 	proposal, err := quorum.DecodeProposal(approval.Warrant.Proposal)
 	if err != nil {
@@ -39,10 +39,10 @@ type applier struct {
 	configFile configFile
 }
 
-// checkedRecovery is a recovery whose warrants have been checked on the staged database.
+// checkedRecovery is a recovery whose signed approvals have been checked on the staged database.
 type checkedRecovery struct {
 	lists       server.KeptLists
-	replacement *replacer // nil: there is none, or the ledger has it already
+	replacement *replacer // nil: there is none, or the audit log has it already
 
 	// What marks a journal, so that no server starts on it. A recovery that is recorded needs no mark.
 	recorded bool
@@ -179,7 +179,7 @@ func (ap *applier) checkStaged(
 	return checked, err
 }
 
-// checkRecordedTakeover checks that the replacement in the file is the one that the ledger has. Its parameters decide how the
+// checkRecordedTakeover checks that the replacement in the file is the one that the audit log has. Its parameters decide how the
 // configuration file is changed, and which checkpoint key the operator is told to keep.
 func (ap *applier) checkRecordedTakeover(ctx context.Context, a *approvedRecovery) error {
 	w := ap.approval.Replacement

@@ -141,7 +141,7 @@ func (s *Site) requestReplacement(
 	return request, &parameters, err
 }
 
-// findReplacement plans the replacement by a backup token that answers. It returns nil if none does.
+// findReplacement plans the replacement by a backup HSM that answers. It returns nil if none does.
 func (s *Site) findReplacement(ctx context.Context, r *session, plan plannedRecovery, tokens []token) (found *replacer, err error) {
 	err = s.afterReplay(ctx, r, plan.lost, plan.Replayed, func(db *tables.Store) error {
 		serials, err := backupSerials(ctx, db)

@@ -21,7 +21,7 @@ import (
 type chosenManifest struct {
 	*backup.Manifest
 	from  string
-	token string // its name in the settings
+	token string // the token's name in the configuration
 }
 
 // chooseManifest returns the newest manifest that can be restored.

@@ -23,7 +23,7 @@ import (
 // Node is what is verified.
 type Node struct {
 	Config *config.Config
-	Name   string // whose ledger it is, for messages
+	Name   string // whose audit log it is, for messages
 	Open   func(context.Context) (*tables.Store, error)
 }
 
@@ -47,7 +47,7 @@ func (n Node) Verify(ctx context.Context) (Report, error) {
 	return Report{Report: rep, TablesChecked: hasCheckedTables(ctx, n.Config, st)}, nil
 }
 
-// IsViolation reports whether an error says that the ledger does not verify, as opposed to that it could not be read.
+// IsViolation reports whether an error says that the audit log does not verify, as opposed to that it could not be read.
 func IsViolation(err error) bool {
 	if coded, ok := errors.AsType[*exit.Error](err); ok {
 		return coded.Code == exit.Verify

@@ -17,8 +17,8 @@ import (
 // Adoption is what the operator says for [AdoptRows].
 type Adoption struct {
 	Reason     string
-	Previous   []byte // the secret so far, if that is another one and not lost
-	AcceptLoss bool   // of what this node's secret cannot read, and of the withdrawals that damaged tables lack
+	Previous   []byte // the previous secret, if it is different and not lost
+	AcceptLoss bool   // accept the loss of what this node's secret cannot read, and of the revocations that damaged tables lack
 }
 
 // Adopted is the result of [AdoptRows].
@@ -46,8 +46,8 @@ func AdoptRows(ctx context.Context, cfg *config.Config, o Options, asked Adoptio
 	return adopted, err
 }
 
-// prepareAdoption disregards the database's protection, and makes every refusal before the ledger is opened or a secret is written.
-// On a disk that is not mounted, a journal or secret that a refused command has left would make the next start believe the database.
+// prepareAdoption disregards the database's protection, and makes every refusal before the audit log is opened or a secret is written. On a
+// disk that is not mounted, a journal or secret that a refused command has left would make the next start trust the database.
 func (s *storage) prepareAdoption(ctx context.Context, marked protection.Position) error {
 	needsSecret := s.secret == nil
 	if needsSecret && s.db.Shared() {
@@ -131,8 +131,8 @@ func (s *storage) salvageReadable(ctx context.Context, marked protection.Positio
 	return s.checkRepaired(ctx, marked)
 }
 
-// checkRepaired refuses damaged tables of which the log has a true copy. Taking them as they are would undo withdrawals for good.
-// The adoption compares most of them again, but could name only the first.
+// checkRepaired refuses damaged tables of which the log has a true copy. Taking them as they are would undo revocations for good. The
+// adoption compares most of them again, but could name only the first.
 func (s *storage) checkRepaired(ctx context.Context, marked protection.Position) error {
 	schema, err := s.db.ProtectedSchema()
 	if err != nil {

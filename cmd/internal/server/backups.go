@@ -22,7 +22,8 @@ func (s *servingCA) runBackups(ctx context.Context) error {
 	return s.backups().RunDaily(ctx, s.cfg.ManifestDir(), s.outbound.copies, &s.unwrittenBackup, s.log)
 }
 
-// saveManifests writes manifests, if the settings give them a folder. Health reports the keys that a failure leaves without one.
+// saveManifests writes manifests, if the configuration gives them a folder. Health reports the keys that a failure leaves without a
+// manifest.
 func (s *openCA) saveManifests(ctx context.Context) {
 	dir := s.backupDir()
 	if dir == "" {
@@ -33,7 +34,7 @@ func (s *openCA) saveManifests(ctx context.Context) {
 	}
 }
 
-// backupDir returns the folder of the manifests as the configuration has it now, like the backup tokens.
+// backupDir returns the folder of the manifests as the configuration has it now, like the backup HSMs.
 func (n *node) backupDir() string {
 	cfg, err := n.reload()
 	if err != nil {

@@ -25,7 +25,7 @@ import (
 	"chancery/signing/signapi"
 )
 
-// buildBoard makes the board on which officers decide, with all that it can carry out.
+// buildBoard builds the approvals service through which officers decide, with all that it can carry out.
 func (s *servingCA) buildBoard(ctx context.Context) error {
 	cfg, err := s.boardConfig(ctx)
 	if err != nil {
@@ -60,7 +60,8 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 	return nil
 }
 
-// boardConfig returns what a board needs to know who the officers are, after it has checked them against the ledger and the HSMs.
+// boardConfig returns what an approvals service needs to know who the officers are, after it has checked them against the audit log and the
+// HSMs.
 func (s *storage) boardConfig(ctx context.Context) (admin.Config, error) {
 	rosters, err := s.db.People().Rosters(ctx)
 	if err != nil {
@@ -141,15 +142,14 @@ func (s *servingCA) policyActs() requests.Policies {
 		Book: s.policies, Kinds: policyKinds(), Features: s.allFeatures(), On: s.on, Withheld: features.All().WithheldProfiles(s.on),
 		CA: s.authority, HSM: s.hsm, Ledger: s.ledger, Requests: s.db.People().Proposals,
 		OwnNames: s.ownNames(), Witnesses: s.auditLog.Cosigned.Keys,
-		WithTerms: func(ctx context.Context, action string, parameters []byte) ([]byte, error) { // the board is created later
+		WithTerms: func(ctx context.Context, action string, parameters []byte) ([]byte, error) { // the approvals service is created later
 			return s.board.WithTerms(ctx, action, parameters)
 		},
 	}
 }
 
-// announceRosters updates the HSM members that were unavailable when the officers changed. Members that know of later
-// officers than the database mean that someone deleted rows; after a recovery the officers gave up what was lost, and only
-// ceremonies are refused.
+// announceRosters updates the HSMs that were unavailable when the officers changed. Members that know of later officers than the database
+// mean that someone deleted rows; after a recovery the officers gave up what was lost, and only ceremonies are refused.
 func (s *storage) announceRosters(ctx context.Context, rosters admin.History) error {
 	err := s.hsm.Membership.RosterChanged(ctx, rosters)
 	if errors.Is(err, audit.ErrTampered) {
@@ -181,7 +181,8 @@ func (s *storage) newEnrolments(board *admin.Board) *admin.Enrolments {
 	return e
 }
 
-// offlineEnrolments returns the enrolments of a CA that does not serve. Their board knows the officers, and carries nothing out.
+// offlineEnrolments returns the enrolments of a CA that does not serve. Their approvals service knows the officers, and carries nothing
+// out.
 func (s *storage) offlineEnrolments(ctx context.Context) (*admin.Enrolments, error) {
 	cfg, err := s.boardConfig(ctx)
 	if err != nil {

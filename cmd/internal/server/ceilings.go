@@ -23,8 +23,9 @@ import (
 	"chancery/ops/successors"
 )
 
-// A signer signs nothing without ceilings, and they come to it in two ways. A ledger that begins behind a signer has its first ones
-// from the command that begins it: entry 0 names their digest, and a setting has their text. For any other, the server asks the officers.
+// A signer signs nothing without signing limits, and they come to it in two ways. An audit log that begins behind a signer has its first
+// limits from the command that begins it: entry 0 names their digest, and a setting has their text. For any other audit log, the server
+// asks the officers.
 
 func (s *servingCA) ceilings() requests.Ceilings {
 	return requests.Ceilings{HSM: s.hsm, Book: s.policies, Issuers: s.authority.Registry.Facts, Features: features.All(), Dev: s.dev}
@@ -33,8 +34,8 @@ func (s *servingCA) ceilings() requests.Ceilings {
 // firstCeilingsSetting has the digest in its name, because an attempt that failed before entry 0 may have left others.
 func firstCeilingsSetting(digest string) string { return "first-ceilings " + digest }
 
-// storeFirstCeilings stores those that a new ledger needs, and returns the acts by which its entry 0 must name them. With one user there
-// are none, as in earlier versions.
+// storeFirstCeilings stores the signing limits that a new audit log needs, and returns the acts by which its entry 0 must name them.
+// Without a separate signer there are none, as in earlier versions.
 func (s *storage) storeFirstCeilings(ctx context.Context, stock feature.Stock) (acts []string, err error) {
 	if s.cfg.Signer() == nil {
 		return nil, nil
@@ -57,7 +58,7 @@ func (s *storage) storeFirstCeilings(ctx context.Context, stock feature.Stock) (
 	return []string{quorum.FirstCeilingsAct(first.Digest())}, nil
 }
 
-// readFirstCeilings returns those that entry 0 names, or nil if it names none.
+// readFirstCeilings returns the signing limits that entry 0 names, or nil if it names none.
 func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf) (first ceiling.Entries, err error) {
 	list, _ := genesis.Get(audit.TagActs)
 	acts, err := audit.ParseList(list)
@@ -82,7 +83,7 @@ func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf
 	return first, nil
 }
 
-// firstCeilings returns those of this ledger.
+// firstCeilings returns the first signing limits of this audit log.
 func (s *storage) firstCeilings(ctx context.Context) (ceiling.Entries, error) {
 	if s.ledger.Head().Size == 0 {
 		return nil, nil
@@ -95,7 +96,7 @@ func (s *storage) firstCeilings(ctx context.Context) (ceiling.Entries, error) {
 	return readFirstCeilings(ctx, s.db, genesis)
 }
 
-// checkSignerAwaitsGenesis refuses a genesis behind a signer that has ever been given ceilings. These come last, so only the database
+// checkSignerAwaitsGenesis refuses a genesis behind a signer that has ever been given signing limits. These come last, so only the database
 // says that more is left to do than to record the end. That is done here, and nothing else is taken from the database or shown.
 func (s *storage) checkSignerAwaitsGenesis(ctx context.Context) error {
 	signer := s.cfg.Signer()
@@ -141,8 +142,8 @@ func (s *storage) checkResumedSigner(ctx context.Context) error {
 	return nil
 }
 
-// enforceFirstCeilings comes at the end of a genesis or a restore, because the certificates of the first CAs have no warrant. From here
-// on, a command that is made to repeat a genesis gets no such certificate either.
+// enforceFirstCeilings comes at the end of a genesis or a restore, because the certificates of the first CAs have no signed approval. From
+// here on, a command that is made to repeat a genesis gets no such certificate either.
 func (s *storage) enforceFirstCeilings(ctx context.Context, officers quorum.Roster) error {
 	if err := s.noteCeilingsOffered(ctx); err != nil {
 		return err
@@ -158,7 +159,7 @@ func (s *storage) enforceFirstCeilings(ctx context.Context, officers quorum.Rost
 	return decisions.Found(ctx, s.cfg, quorum.HexHash(s.ledger.ID()), officers.Digest())
 }
 
-// ceilingsOfferedSetting exists once this version has begun the ledger, or has offered the officers the ceilings that it needs.
+// ceilingsOfferedSetting exists once this version has begun the audit log, or has offered the officers the signing limits that it needs.
 func (n *node) ceilingsOfferedSetting() string { return "ceilings-offered " + n.build }
 
 func (s *storage) noteCeilingsOffered(ctx context.Context) error {
@@ -169,8 +170,8 @@ func (s *storage) noteCeilingsOffered(ctx context.Context) error {
 	return nil
 }
 
-// offerCeilings asks the officers for the ceilings that today's policies need: once after each upgrade, and at each start while a signer
-// or a list of names lacks them. While that is refused, as it is beside older nodes, it tries again.
+// offerCeilings asks the officers for the signing limits that today's policies need: once after each upgrade, and at each start while a
+// signer or a list of names lacks them. While that is refused, as it is beside older nodes, it tries again.
 func (s *servingCA) offerCeilings(ctx context.Context) error {
 	if s.dev {
 		return nil

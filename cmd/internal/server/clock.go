@@ -16,8 +16,8 @@ const (
 // firstYear predates this program.
 const firstYear = 2025
 
-// checkClock refuses a clock that is inconsistent with the newest entry of the ledger (zero: there is none). Anything signed
-// with such a clock would be expired, or not yet valid, when clients see it.
+// checkClock refuses a clock that is inconsistent with the newest entry of the audit log (zero: there is none). Anything signed with such a
+// clock would be expired, or not yet valid, when clients see it.
 func checkClock(now, newest time.Time) error {
 	says := now.UTC().Format(time.RFC3339)
 	if now.Year() < firstYear {
@@ -42,7 +42,7 @@ func checkClock(now, newest time.Time) error {
 	return nil
 }
 
-// verifyClock is checkClock for the ledger that was opened.
+// verifyClock is checkClock for the audit log that was opened.
 func (s *storage) verifyClock(ctx context.Context, now time.Time) error {
 	size := s.ledger.Head().Size
 	if size == 0 {

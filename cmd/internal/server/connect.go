@@ -17,7 +17,7 @@ func (s *servingCA) newConnections(keys requests.Keys) *setup.Service {
 		Traffic: setup.Traffic{
 			Certificates: s.authority.Inventory.Certificates,
 			Refusals:     s.db.Logins().Refusals,
-			// The board is built later, with the actions of this service.
+			// The approvals service is built later, with the actions of this service.
 			Requests: func(ctx context.Context, state admin.State) ([]*admin.Approval, error) {
 				return s.board.List(ctx, state)
 			},

@@ -26,7 +26,7 @@ import (
 	"chancery/web/landing"
 )
 
-// newConsole builds the console from the pages that every CA has, and those of the features.
+// newConsole builds the console from the pages that every CA has, and the pages of the features.
 func (s *servingCA) newConsole(ctx context.Context, shared *wiring.Services, ofFeatures []console.Face) (*console.Console, error) {
 	consoleSecret, err := s.setting(ctx, "console-secret", func() ([]byte, error) { return random(32), nil })
 	if err != nil {

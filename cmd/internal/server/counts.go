@@ -71,8 +71,8 @@ func NewJournals(cfg *config.Config, others ...string) *journals {
 	return j
 }
 
-// Read reads what is new. The intents that a crash left open are fixed at the first call: records of later ones may already
-// have been read past.
+// Read reads what is new. The intents that a crash left open are fixed at the first call: records of later intents may already have been
+// read past.
 func (j *journals) Read(lost map[uint64]bool) error {
 	if j.lost == nil {
 		j.lost = lost

@@ -36,7 +36,7 @@ import (
 // softHSM is where Debian and Ubuntu install the module.
 const softHSM = "/usr/lib/softhsm/libsofthsm2.so"
 
-// devMembers are the HSM members that chancery dev makes, on SoftHSM.
+// devMembers are the HSMs that chancery dev makes, on SoftHSM.
 var devMembers = []string{"alpha", "beta"}
 
 // devQuorum is M of the two officers that chancery dev makes.
@@ -193,7 +193,7 @@ func (d *DevCA) writeConfig() (err error) {
 	return safefile.Write(d.path("chancery.yaml"), append([]byte(head), b...), 0o600)
 }
 
-// devMember returns the settings of a SoftHSM token in a folder of chancery dev.
+// devMember returns the configuration of a SoftHSM token in a folder of chancery dev.
 func devMember(dir, name string) config.MemberConfig {
 	base := filepath.Join(dir, "hsm", name)
 	return config.MemberConfig{
@@ -302,8 +302,7 @@ func (d *DevCA) open(ctx context.Context, n *node) (*openCA, error) {
 	return opened, nil
 }
 
-// genesis generates the officers' keys and then creates the CA. Later starts do not need the keys: officers may take them
-// away.
+// genesis generates the officers' keys and then creates the CA. Later starts do not need the keys: officers may remove them.
 func (d *DevCA) genesis(ctx context.Context, s *storage, tokenHash [32]byte) (*openCA, error) {
 	roster, err := d.officers()
 	if err != nil {
@@ -316,9 +315,8 @@ func (d *DevCA) genesis(ctx context.Context, s *storage, tokenHash [32]byte) (*o
 	return s.genesis(ctx, Founding{Roster: roster, TokenHash: tokenHash})
 }
 
-// tokens creates the SoftHSM tokens. While the ledger is empty nothing in them is of use: what a crash during the very first
-// start left is recreated. The intent journal and the ledger are checked first, so that a lost database is not mistaken for
-// an empty one.
+// tokens creates the SoftHSM tokens. While the audit log is empty nothing in them is of use: what a crash during the very first start left
+// is recreated. The intent journal and the audit log are checked first, so that a lost database is not mistaken for an empty one.
 func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 	empty, err := ledgerIsEmpty(ctx, cfg)
 	if err != nil || !empty {
@@ -387,7 +385,7 @@ func removeAll(ctx context.Context, dir string) error {
 	}
 }
 
-// officers generates the two officers' keys on the first start and returns the roster. They vote on later sensitive acts.
+// officers generates the two officers' keys on the first start and returns the user list. They vote on later sensitive operations.
 func (d *DevCA) officers() (roster quorum.Roster, err error) {
 	roster.Quorum = devQuorum
 	for _, name := range devOfficerNames {
@@ -500,8 +498,8 @@ func (d *DevCA) invitation(link string) (text string) {
 	return text
 }
 
-// firstLink returns a link for the first person at the console, while nobody has a passkey; "" when someone has. The secret
-// from an earlier start is no longer known, so that link is withdrawn.
+// firstLink returns a link for the first user at the console, while nobody has a passkey; "" when someone has. The secret from an earlier
+// start is no longer known, so that link is revoked.
 func (s *openCA) firstLink(ctx context.Context) (string, error) {
 	e, err := s.offlineEnrolments(ctx)
 	if err != nil {

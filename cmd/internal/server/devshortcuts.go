@@ -21,7 +21,7 @@ import (
 	"chancery/internal/safefile"
 )
 
-// devBackupToken is the name of the backup token that chancery dev makes.
+// devBackupToken is the name of the backup HSM that chancery dev makes.
 const devBackupToken = "dev-backup"
 
 const backupReason = "Development mode prepares its backup token"
@@ -37,7 +37,7 @@ type devShortcuts struct {
 	generating  sync.Mutex
 }
 
-// admit puts the first person on the roster.
+// admit puts the first user on the user list.
 func (d *devShortcuts) admit(ctx context.Context, request string) error {
 	if err := d.Decide(ctx, request); err != nil {
 		return err
@@ -51,7 +51,7 @@ func (d *devShortcuts) admit(ctx context.Context, request string) error {
 	return nil
 }
 
-// start does what must be done before the first command arrives. The board must be running.
+// start does what must be done before the first command arrives. The approvals service must be running.
 func (d *devShortcuts) start(ctx context.Context) {
 	if d.approveAll {
 		if err := d.approvePending(ctx); err != nil {
@@ -64,7 +64,7 @@ func (d *devShortcuts) start(ctx context.Context) {
 	}
 }
 
-// run prepares the backup token when it is wanted, until ctx is done.
+// run prepares the backup HSM when it is wanted, until ctx is done.
 func (d *devShortcuts) run(ctx context.Context) error {
 	for {
 		select {
@@ -91,8 +91,8 @@ func (d *devShortcuts) backUpOrWarn(ctx context.Context) {
 	}
 }
 
-// backUp creates the backup token, designates it and gives it every key, as far as that is still to do. It leaves alone a CA with
-// tokens of the user's own, and a token that the officers have removed. Behind a signer it creates none, as it must not know a PIN.
+// backUp creates the backup HSM, designates it and gives it every key, as far as that is still to do. It leaves alone a CA with tokens of
+// the user's own, and a token that the officers have removed. Behind a signer it creates none, as it must not know a PIN.
 func (d *devShortcuts) backUp(ctx context.Context) error {
 	cfg, err := d.ca.reload()
 	if err != nil {
@@ -138,8 +138,8 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 	return nil
 }
 
-// generateOnce generates a key that a built-in policy names, unless there is or was one of that name. Keys that few trials need are
-// made when they are first used, which keeps the first start short.
+// generateOnce generates a key that a built-in policy names, unless there is or was a key of that name. Keys that few trials need are made
+// when they are first used, which keeps the first start short.
 func (d *devShortcuts) generateOnce(ctx context.Context, key admin.KeyParameters) error {
 	if _, err := d.ca.hsm.Key(key.Name); err == nil {
 		return nil
@@ -152,7 +152,7 @@ func (d *devShortcuts) generateOnce(ctx context.Context, key admin.KeyParameters
 	return d.request(ctx, admin.GenerateKey, key, "Development mode generates a key at its first use")
 }
 
-// request has an act approved and carried out.
+// request has an operation approved and carried out.
 func (d *devShortcuts) request(ctx context.Context, action string, parameters any, reason string) error {
 	text, err := json.Marshal(parameters)
 	if err != nil {
@@ -171,7 +171,7 @@ func (d *devShortcuts) request(ctx context.Context, action string, parameters an
 	return d.Decide(ctx, a.ID)
 }
 
-// hsmSection finds where the settings of hsm begin, and how they are indented.
+// hsmSection finds where the hsm section begins, and how it is indented.
 var hsmSection = regexp.MustCompile(`(?m)^hsm:[ \t]*\r?\n( +)[a-z]`)
 
 // createToken initializes the token and adds it to the folder's configuration, whose other lines stay as they are.

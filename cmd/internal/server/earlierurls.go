@@ -9,9 +9,9 @@ import (
 	"chancery/audit"
 )
 
-// earlierURLs returns the values that public_url has had: those that the configuration names, and those that starts of this
-// CA's servers left in the database, each in a row of its own so that nodes which start together lose none. The present value
-// is written there for later.
+// earlierURLs returns the values that public_url has had: the URLs that the configuration names, and the URLs that starts of this CA's
+// servers left in the database, each in a row of its own so that nodes which start together lose none. The present value is written there
+// for later.
 func (s *storage) earlierURLs(ctx context.Context) ([]string, error) {
 	all := slices.Clone(s.cfg.EarlierURLs)
 	for i, known := 1, false; ; i++ {

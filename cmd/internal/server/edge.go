@@ -18,7 +18,7 @@ import (
 	"chancery/web/rest"
 )
 
-// buildEdge builds the HTTP edge from the faces that every CA has, and those of the features.
+// buildEdge builds the HTTP server from the handlers that every CA has, and the handlers of the features.
 func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeatures []web.Face) error {
 	tokenOK, err := s.isAdminToken(ctx)
 	if err != nil {
@@ -73,12 +73,12 @@ func (s *servingCA) restAPI() *rest.API {
 	}
 }
 
-// recalls returns what shows the reach of a compromise.
+// recalls returns the service that shows the impact of a compromise.
 func (s *servingCA) recalls() *recall.Service {
 	return &recall.Service{Revoker: s.revoker, HSM: s.hsm, Policies: s.policies, AuditLog: s.auditLog, FileName: s.uploadName}
 }
 
-// newDescent returns what finds the descendants of a credential.
+// newDescent returns the service that follows credential lineage to find a credential's descendants.
 func (s *servingCA) newDescent() *descent.Service {
 	return &descent.Service{
 		Accounts: s.db.ServiceAccounts(), Workloads: s.workloads, Board: s.board, Certificates: s.authority.Inventory,

@@ -17,14 +17,14 @@ import (
 type servedFeature struct {
 	feature.Running
 
-	// faces returns its parts of the REST API and of the console. It is called when the board and all features exist.
+	// faces returns its parts of the REST API and of the console. It is called when the approvals service and all features exist.
 	faces func(*wiring.Services) ([]web.Face, []console.Face)
 }
 
 // buildFeatures builds every feature. One may use the services of those before it.
 //
 // A feature that is off is built too, since its data is still backed up, and what it has issued can still be revoked. Building starts
-// nothing: the edge and the console refuse its routes, and its background work is not run.
+// nothing: the HTTP server and the console refuse its routes, and its background work is not run.
 func (s *servingCA) buildFeatures(ctx context.Context) error {
 	builders := []func(context.Context) (servedFeature, error){
 		s.buildACME,
@@ -57,7 +57,7 @@ func storedFeatures(db *tables.Store, others *otherKinds) []feature.Stored {
 	}
 }
 
-// allFeatures returns what the features do, also those that are off.
+// allFeatures returns the implementations of all features, including disabled features.
 func (s *servingCA) allFeatures() (all []feature.Running) {
 	for _, f := range s.features {
 		all = append(all, f.Running)
@@ -65,7 +65,7 @@ func (s *servingCA) allFeatures() (all []feature.Running) {
 	return all
 }
 
-// featuresOn returns what the features that are on do.
+// featuresOn returns the implementations of the enabled features.
 func (s *servingCA) featuresOn() (on []feature.Running) {
 	for _, f := range s.features {
 		if s.on.Has(f.Name) {
@@ -75,7 +75,7 @@ func (s *servingCA) featuresOn() (on []feature.Running) {
 	return on
 }
 
-// featureFaces returns the features' parts of the edge and of the console.
+// featureFaces returns the features' parts of the HTTP server and of the console.
 func (s *servingCA) featureFaces(shared *wiring.Services) (api []web.Face, pages []console.Face) {
 	for _, f := range s.features {
 		ownAPI, ownPages := f.faces(shared)

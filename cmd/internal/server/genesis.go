@@ -32,11 +32,11 @@ import (
 // adminTokenSetting holds the SHA-256 of the admin token.
 const adminTokenSetting = "admin-token"
 
-// genesisSetting exists once genesis is finished: the keys and members that it made may come and go afterwards.
+// genesisSetting exists once genesis is finished: the keys and HSMs that it made may come and go afterwards.
 const genesisSetting = "genesis-done"
 
-// genesisPlan is what genesis makes: it appears in entry 0 as the list of acts, and a start after a crash continues where the
-// ledger ends. Members with their probe and checkpoint keys are added by the store.
+// genesisPlan is what genesis makes: it appears in entry 0 as the list of acts, and a start after a crash continues where the audit log
+// ends. Members with their probe and checkpoint keys are added by the store.
 type genesisPlan struct {
 	keys       []hsmstore.KeySpec
 	issuers    []ca.IssuerSpec
@@ -48,7 +48,7 @@ type Founding struct {
 	Algorithms     Algorithms
 	Roster         quorum.Roster
 	TokenHash      [32]byte // SHA-256 of the admin token
-	BackupTokens   []string // those of hsm.backups that are designated
+	BackupTokens   []string // the entries of hsm.backups that are designated
 	Administrators []string // who are invited to create a passkey
 	SettingsFile   string   // goes into the first backup
 }
@@ -106,7 +106,7 @@ func (s *storage) genesisPlan(f Founding) (*genesisPlan, error) {
 	return p, nil
 }
 
-// stock returns what the first ceilings are derived from. A new CA has only the built-in policies.
+// stock returns what the first signing limits are derived from. A new CA has only the built-in policies.
 func (p *genesisPlan) stock() feature.Stock {
 	s := feature.NewStock(policy.NewSet())
 	for _, k := range p.keys {
@@ -118,7 +118,7 @@ func (p *genesisPlan) stock() feature.Stock {
 	return s
 }
 
-// generalMembers returns the members without a role, in the order of the configuration.
+// generalMembers returns the HSMs without a role, in the order of the configuration.
 func (s *storage) generalMembers() []hsmstore.MemberStatus {
 	all := slices.DeleteFunc(s.hsm.Members(), func(m hsmstore.MemberStatus) bool { return m.Role != hsmstore.RoleAll })
 	place := func(m hsmstore.MemberStatus) int {
@@ -128,7 +128,7 @@ func (s *storage) generalMembers() []hsmstore.MemberStatus {
 	return all
 }
 
-// genesisHolders returns the members that get the CA's keys: the first one, and all that it can copy them to.
+// genesisHolders returns the HSMs that get the CA's keys: the first HSM, and all that it can copy them to.
 func (s *storage) genesisHolders() []hsmstore.MemberStatus {
 	all := s.generalMembers()
 	if all[0].Replication == hsmstore.ReplicateNative {
@@ -165,8 +165,8 @@ func (s *storage) genesisActs(p *genesisPlan) []string {
 	return list
 }
 
-// genesis makes, on an empty ledger, everything that the plan lists, and finishes what a crash interrupted. Afterwards every sensitive
-// act needs the officers.
+// genesis makes, on an empty audit log, everything that the plan lists, and finishes what a crash interrupted. Afterwards every sensitive
+// operation needs the officers.
 func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 	p, err := s.genesisPlan(f)
 	if err != nil {
@@ -202,7 +202,7 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		}
 	}
 
-	// The backup comes first, because opening the CA ends the time in which ceremonies need no warrant.
+	// The backup comes first, because opening the CA ends the time in which ceremonies need no signed approval.
 	if err := s.hsm.Bootstrap.BackUp(ctx, g, p.recipients, p.keys); err != nil {
 		return nil, fmt.Errorf("genesis: %w", err)
 	}
@@ -286,7 +286,7 @@ func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster quor
 	return g, nil
 }
 
-// makeFirstIssuers makes those of the plan's issuers that do not exist yet.
+// makeFirstIssuers makes the plan's issuers that do not exist yet.
 func (s *openCA) makeFirstIssuers(ctx context.Context, g *admin.Grant, specs []ca.IssuerSpec) error {
 	for _, i := range specs {
 		if s.authority.Registry.HasIssuer(i.Name) {
@@ -363,7 +363,7 @@ func GenesisFinished(ctx context.Context, db *tables.Store) (bool, error) {
 
 // Created describes a CA that [Init] or [Restore] has made.
 type Created struct {
-	Origin string // of its ledger
+	Origin string // the origin of its audit log
 	Ledger audit.LedgerID
 	Root   []byte             // DER
 	Links  []string           // enrolment links of the administrators, in their order

@@ -15,7 +15,7 @@ import (
 	"chancery/internal/exit"
 )
 
-// planRecipients finds the settings of the backup tokens that a genesis is to designate.
+// planRecipients finds the settings of the backup HSMs that a genesis is to designate.
 func (s *storage) planRecipients(names []string) ([]hsmstore.MemberConfig, error) {
 	if first := s.genesisHolders()[0]; len(names) > 0 && first.Replication == hsmstore.ReplicateNative {
 		return nil, exit.Errorf(exit.Config,
@@ -33,7 +33,7 @@ func (s *storage) planRecipients(names []string) ([]hsmstore.MemberConfig, error
 	return recipients, nil
 }
 
-// tryRecipients tests the backup tokens of a plan before anything is created, and returns the acts that designate them.
+// tryRecipients tests the backup HSMs of a plan before anything is created, and returns the acts that designate them.
 func (s *storage) tryRecipients(ctx context.Context, p *genesisPlan) (acts []string, err error) {
 	names := map[string]string{} // by serial number
 	for _, token := range p.recipients {
@@ -55,7 +55,7 @@ func (s *storage) tryRecipients(ctx context.Context, p *genesisPlan) (acts []str
 	return acts, nil
 }
 
-// checkResumedRecipients refuses to finish a genesis with other backup tokens than entry 0 lists.
+// checkResumedRecipients refuses to finish a genesis with other backup HSMs than entry 0 lists.
 func (p *genesisPlan) checkResumedRecipients(leaf0 audit.Leaf) error {
 	list, _ := leaf0.Get(audit.TagActs)
 	acts, err := audit.ParseList(list)
@@ -118,7 +118,7 @@ func (n *node) checkDestinations(ctx context.Context) error {
 	return nil
 }
 
-// firstBackup writes what the server would write daily, and notes in made what the backup tokens hold.
+// firstBackup writes what the server would write daily, and notes in made what the backup HSMs hold.
 func (s *openCA) firstBackup(ctx context.Context, made *Created) (err error) {
 	if made.Recipients, err = s.hsm.Backups.RecipientStatuses(ctx); err != nil {
 		return err

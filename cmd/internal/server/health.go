@@ -37,7 +37,7 @@ func (s *servingCA) newHealth() healthViews {
 	if signer := s.cfg.Signer(); signer != nil {
 		parts.SignerFolder = signer.Folder
 	}
-	if !s.dev { // whose machine often has no time service
+	if !s.dev { // a development machine often has no time service
 		parts.Synchronized = synchronized
 	}
 	return healthViews{Monitor: health.New(s.cfg.NodeID, parts), publicURL: s.cfg.PublicURL}
@@ -62,7 +62,7 @@ func disksOf(cfg *config.Config, on feature.Set) []health.Disk {
 	return out
 }
 
-// healthViews give the edge and the notices what they need of the model.
+// healthViews give the HTTP server and the notifications what they need of the model.
 type healthViews struct {
 	*health.Monitor
 	publicURL string
@@ -90,7 +90,7 @@ func (h healthViews) Status(ctx context.Context) api.Status {
 
 func (h healthViews) public(ctx context.Context) []api.Finding { return h.Recent(ctx).Public() }
 
-// troubles returns what notices report. With an error, what is missing from them may still be wrong.
+// troubles returns the problems that notifications report. With an error, what is missing from them may still be wrong.
 func (h healthViews) troubles(ctx context.Context) ([]notices.Trouble, error) {
 	r := h.Report(ctx)
 	return r.Troubles(h.publicURL), r.Facts.Unread

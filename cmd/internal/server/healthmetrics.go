@@ -15,7 +15,7 @@ import (
 	"chancery/ops/publish"
 )
 
-// healthMetrics are the model of health, and what is counted in the database. The latter is left out while that is away.
+// healthMetrics are the model of health, and what is counted in the database. The latter is left out while the database is unavailable.
 type healthMetrics struct {
 	report func(context.Context) *health.Report
 	jobs   func(context.Context) ([]jobs.Count, error)

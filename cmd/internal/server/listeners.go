@@ -20,7 +20,7 @@ func (l listeners) close() {
 	}
 }
 
-// listen opens the configured addresses. The sockets are those that already listen on listen.https and listen.http, or nil.
+// listen opens the configured addresses. The sockets already listen on listen.https and listen.http, or nil.
 func (n *node) listen(httpsSocket, httpSocket *os.File) (l listeners, err error) {
 	cfg := n.cfg
 	if l.https, err = listenOn("listen.https", cfg.Listen.HTTPS, httpsSocket); err != nil {

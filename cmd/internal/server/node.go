@@ -16,12 +16,12 @@ import (
 
 // Options are what every way of starting the CA needs besides its configuration.
 type Options struct {
-	Build        string // names the program in the ledger
+	Build        string // names the program in the audit log
 	Log          *slog.Logger
-	ClockIsRight bool // start although the clock disagrees with the newest entry of the ledger
+	ClockIsRight bool // start although the clock disagrees with the newest entry of the audit log
 }
 
-// node is what a server knows before it has opened anything.
+// node holds what a server knows before it has opened anything.
 type node struct {
 	cfg      *config.Config
 	reload   func() (*config.Config, error) // reads the configuration again

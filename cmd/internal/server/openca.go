@@ -141,7 +141,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
 
-	// The server finishes what a command of root's leaves open, behind workers that check the warrant themselves.
+	// The server finishes what a command of root's leaves open, behind workers that check the signed approval themselves.
 	if !s.hsm.MayCertify() {
 		return nil
 	}
@@ -154,7 +154,8 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 	return nil
 }
 
-// buildLedgerCare builds what signs the ledger's checkpoints and has them cosigned, verifies it while it grows, and archives it.
+// buildLedgerCare builds the component that signs the audit log's checkpoints and has them cosigned, verifies it while it grows, and
+// archives it.
 func (s *openCA) buildLedgerCare(context.Context) error {
 	anchor, logs, err := s.cfg.Anchors()
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 	"chancery/ops/publish"
 )
 
-// outbound holds what connects to other hosts, such as notices and publishing.
+// outbound holds the services that connect to other hosts, such as notifications and publishing.
 type outbound struct {
 	jobs    *jobs.Runner
 	notices *notices.Service
@@ -32,7 +32,8 @@ type outbound struct {
 
 	endpoints *egress.Guard // for the TLS endpoints that administrators list
 
-	// troubles are what notices report. Health judges the notices too, so the serving CA sets this before they run.
+	// troubles are the problems that notifications report. Health evaluates the notifications too, so the serving CA sets this before they
+	// run.
 	troubles func(context.Context) ([]notices.Trouble, error)
 }
 
@@ -105,7 +106,7 @@ func (s *openCA) buildOutbound(context.Context) error {
 	return nil
 }
 
-// jobsForRow returns what commits with a row of the CA.
+// jobsForRow returns the jobs that commit with a row of the CA.
 func (s *openCA) jobsForRow(row audit.Projection) []audit.Projection {
 	switch row := row.(type) {
 	case ca.PutCertificate:

@@ -44,7 +44,7 @@ func (s *servingCA) adminTokenRefused(ctx context.Context) (bool, error) {
 	return admin.Administered(rosters.Current()), nil
 }
 
-// isAdminToken returns what compares a token with the admin token, in constant time.
+// isAdminToken returns a function that compares a token with the admin token, in constant time.
 func (s *storage) isAdminToken(ctx context.Context) (func(token string) bool, error) {
 	hash, err := s.db.Setting(ctx, adminTokenSetting)
 	if err != nil {
@@ -56,7 +56,7 @@ func (s *storage) isAdminToken(ctx context.Context) (func(token string) bool, er
 	}, nil
 }
 
-// newWorkloads returns what logs programs in.
+// newWorkloads returns the service that logs programs in.
 func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error) {
 	stored, err := s.setting(ctx, "workload-secret", func() ([]byte, error) { return random(32), nil })
 	if err != nil {

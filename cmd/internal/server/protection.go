@@ -16,7 +16,7 @@ import (
 	"chancery/ops/health"
 )
 
-// protectDatabase gives the database this node's secret. From then on it believes no row that grants access.
+// protectDatabase gives the database this node's secret. From then on it trusts no row that grants access.
 func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	marked, err := protection.ReadMark(s.cfg.MarkFile())
 	if err != nil {
@@ -70,8 +70,8 @@ func (s *storage) writeSecret() error {
 	return nil
 }
 
-// mayBeUpgrade reports whether a database without protection may be one of an earlier version. It is not if the only node has no journal,
-// which an upgraded one has. Somebody may then have removed the protection while the journals' disk was not mounted.
+// mayBeUpgrade reports whether a database without protection may be from an earlier version. It is not if the only node has no journal,
+// which an upgraded node has. Somebody may then have removed the protection while the journals' disk was not mounted.
 func (s *storage) mayBeUpgrade() bool {
 	mayBeNewNode := s.db.Shared() || s.afterDisaster || s.dev
 	return mayBeNewNode || s.journal.Base() > 0

@@ -31,7 +31,7 @@ type KeptLists struct {
 // IsEmpty reports whether there is no list.
 func (l KeptLists) IsEmpty() bool { return len(l.CRLs)+len(l.KRLs) == 0 }
 
-// Imported is what came of [KeptLists].
+// Imported is the result of importing [KeptLists].
 type Imported struct {
 	Revoked  int      // how many revocations were missing
 	Warnings []string // what was left undone
@@ -122,7 +122,7 @@ func (s *openCA) publishForWitnessedKeys(ctx context.Context) {
 	}
 }
 
-// importLists lets servers start once all lists are imported. One that fails does not keep the others out.
+// importLists lets servers start once all lists are imported. A list that fails does not prevent the import of the others.
 func (s *openCA) importLists(ctx context.Context, lists KeptLists, imported *Imported) (err error) {
 	audit.Failpoint("recovery-before-lists")
 	for _, crl := range lists.CRLs {

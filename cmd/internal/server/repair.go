@@ -11,7 +11,7 @@ import (
 	"chancery/ops/health"
 )
 
-// onLedger runs the ledger of a stopped node, without its HSMs.
+// onLedger runs the audit log of a stopped node, without its HSMs.
 func (s *storage) onLedger(ctx context.Context, work func() error) error {
 	empty, err := ledgerIsEmpty(ctx, s.cfg)
 	if err != nil {
@@ -30,8 +30,8 @@ func (s *storage) onLedger(ctx context.Context, work func() error) error {
 	return errors.Join(err, s.close())
 }
 
-// RepairRows undoes what somebody else has done to the protected tables. It returns those that it has repaired, and the damaged
-// tables of which there is no second copy.
+// RepairRows undoes what somebody else has done to the protected tables. It returns the tables that it has repaired, and the damaged tables
+// of which there is no second copy.
 func RepairRows(ctx context.Context, cfg *config.Config, o Options) (repaired, left []string, err error) {
 	n, err := newNode(cfg, o)
 	if err != nil {

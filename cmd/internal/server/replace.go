@@ -9,7 +9,7 @@ import (
 	"chancery/hsmstore/replace"
 )
 
-// Replace records a replacement of lost HSMs, then starts the new member and has it sign a checkpoint.
+// Replace records a replacement of lost HSMs, then starts the new HSM and has it sign a checkpoint.
 func Replace(ctx context.Context, cfg *config.Config, o Options, u *replace.Unwrapped) error {
 	n, err := newNode(cfg, o)
 	if err != nil {

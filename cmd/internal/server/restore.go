@@ -28,7 +28,7 @@ import (
 	"chancery/ops/backup"
 )
 
-// ErrHalfRestored means that a restore failed after it had begun its ledger.
+// ErrHalfRestored means that a restore failed after it had begun its audit log.
 var ErrHalfRestored = errors.New("the restore had begun; run the command again with an empty database and journal")
 
 // Restore makes a CA from a backup, on an empty database. tokenHash is the SHA-256 of the new admin token.
@@ -77,7 +77,7 @@ type freshFiles struct {
 	ofServer  []string // their folder is the last
 }
 
-// absentFiles returns those of a restore's files that do not exist yet.
+// absentFiles returns the files of a restore that do not exist yet.
 func absentFiles(cfg *config.Config) (fresh freshFiles) {
 	isPresent := func(path string) bool {
 		_, err := os.Lstat(path)
@@ -135,7 +135,7 @@ func removeUnused(ctx context.Context, cfg *config.Config, fresh freshFiles) err
 	return nil
 }
 
-// restore begins a ledger with what a manifest and the recipient's token hold.
+// restore begins an audit log with what a manifest and the recipient's token hold.
 func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.Warrant, tokenHash [32]byte) (*openCA, error) {
 	ceilings, err := s.storeFirstCeilings(ctx, m.Stock())
 	if err != nil {

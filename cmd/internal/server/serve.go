@@ -101,7 +101,7 @@ func (n *node) openForProduction(ctx context.Context) (*openCA, error) {
 	})
 }
 
-// checkForProduction refuses the ledger of a development CA, and one whose genesis was interrupted.
+// checkForProduction refuses the audit log of a development CA, and an audit log whose genesis was interrupted.
 func (s *storage) checkForProduction(ctx context.Context) error {
 	leaf, err := s.ledger.Leaf(ctx, 0)
 	if err != nil {
@@ -140,7 +140,7 @@ func Fingerprint(der []byte) string {
 	return strings.Join(parts, ":")
 }
 
-// forProduction reports whether entry 0 marks its ledger as one for production.
+// forProduction reports whether entry 0 marks its audit log as intended for production.
 func forProduction(genesis audit.Leaf) bool {
 	mode, _ := genesis.Uint(audit.TagMode)
 	return mode == audit.ModeProduction

@@ -28,7 +28,7 @@ import (
 	"chancery/web/landing"
 )
 
-// servingCA is the third stage: the open CA with the officers' board, the features, health, and what answers on the listeners.
+// servingCA is the third stage: the open CA with the approvals service, the features, health, and what answers on the listeners.
 type servingCA struct {
 	*openCA
 	listeners listeners
@@ -45,7 +45,7 @@ type servingCA struct {
 	logins     *logins.Service
 	workloads  *workload.Service
 
-	// The features, and those of their services that other parts use.
+	// The features, and their services that other parts use.
 	features []servedFeature
 	acme     *acme.Server
 	files    *signing.Signer
@@ -123,7 +123,7 @@ func (s *openCA) newServing(ctx context.Context, l listeners, page landing.Page,
 	serving := &servingCA{openCA: s, listeners: l, landing: page, shortcuts: shortcuts, own: own}
 	serving.bodies = bodies.New(bodies.DefaultLimits(s.cfg.Signing.MaxFileBytes()))
 
-	// The features need to know who calls, and the board needs to know what the features let officers decide.
+	// The features need to know who calls, and the approvals service needs to know what the features let officers decide.
 	for _, step := range []func(context.Context) error{serving.buildAccounts, serving.buildFeatures, serving.buildBoard} {
 		if err := step(ctx); err != nil {
 			return nil, err
@@ -159,7 +159,7 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 	s.outbound.troubles = s.health.troubles
 }
 
-// loops returns the background work. Each runs until its context is done, and an error ends the server.
+// loops returns the background work. Each runs until its context is done, and an error stops the server.
 func (s *servingCA) loops() []feature.Loop {
 	loops := []feature.Loop{
 		s.crls.Run,
@@ -209,7 +209,7 @@ func (s *servingCA) loops() []feature.Loop {
 	return loops
 }
 
-// awaitLedger returns the error with which the ledger has stopped, so that the server stops too.
+// awaitLedger returns the error with which the audit log has stopped, so that the server stops too.
 func (s *storage) awaitLedger(ctx context.Context) error {
 	select {
 	case err := <-s.ledgerDone:
@@ -220,7 +220,7 @@ func (s *storage) awaitLedger(ctx context.Context) error {
 	}
 }
 
-// run starts the background work and the listeners. On shutdown the edge drains first, and the loops behind it end when it has, so
+// run starts the background work and the listeners. On shutdown the HTTP server drains first, and the loops behind it stop afterwards, so
 // that a request in flight still finds everything that it needs.
 func (s *servingCA) run(ctx context.Context, console feature.Loop, ready func()) error {
 	s.hsm.UseWitnesses(s.witnessWaiter())
@@ -234,7 +234,7 @@ func (s *servingCA) run(ctx context.Context, console feature.Loop, ready func())
 
 	front, stopFront := context.WithCancel(ctx)
 	defer stopFront()
-	context.AfterFunc(back, stopFront) // a loop that failed ends the server
+	context.AfterFunc(back, stopFront) // a loop that failed stops the server
 	g.Go(func() error { return console(front) })
 	g.Go(func() error {
 		defer stopBack()

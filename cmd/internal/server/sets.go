@@ -61,7 +61,7 @@ func (s *openCA) disasters(ctx context.Context) (sets.Disasters, error) {
 	return sets.Disasters{Recoveries: len(recoveries), Replaced: s.ledger.Replaced()}, err
 }
 
-// accountsOfTokens looks for them in their folder, because HSMs and backup tokens join without a restart.
+// accountsOfTokens looks for the tokens' state logs in their folder, because HSMs and backup HSMs join without a restart.
 func (s *openCA) accountsOfTokens() (paths []string) {
 	entries, err := os.ReadDir(s.cfg.WorkerFolder())
 	if err != nil {
@@ -76,7 +76,7 @@ func (s *openCA) accountsOfTokens() (paths []string) {
 	return paths
 }
 
-// filesOfSet writes new manifests, and returns them with the settings and the workers' journals.
+// filesOfSet writes new manifests, and returns them with the configuration and the workers' journals.
 func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 	files := map[string]string{}
 	add := func(folder, file string) { files[path.Join(folder, filepath.Base(file))] = file }

@@ -67,7 +67,7 @@ func (s *openCA) stamping() (*signing.Authority, signing.Stamping, error) {
 
 	cfg := signing.AuthorityConfig{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Policy: policy, Synchronized: synchronized,
 		Schedules: s.policies.InForce}
-	if s.dev { // whose machine often has no time service
+	if s.dev { // a development machine often has no time service
 		cfg.Synchronized = nil
 	}
 

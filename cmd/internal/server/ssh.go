@@ -40,7 +40,7 @@ func storedSSH(db *tables.Store, o *otherKinds) feature.Stored {
 	return sshca.Stored(db.SSHCertificates(), o.revoked)
 }
 
-// otherKinds are the certificates that are not X.509, which are those of SSH. A key that is stolen is stolen for all kinds, so the CA
+// otherKinds are the certificates that are not X.509, that is, SSH certificates. A key that is stolen is stolen for all kinds, so the CA
 // asks them before it is serving, and whether their feature is on or not.
 type otherKinds struct {
 	revoked *sshca.Revocations

@@ -20,10 +20,10 @@ const stopgapLife = 90 * 24 * time.Hour
 // maxSkipped is how many looks at the clock pass at most between two attempts to replace the stopgap: one minute's.
 const maxSkipped = int(time.Minute / clockCheckInterval)
 
-// backoff spaces the attempts to replace the stopgap. Whatever officers do about it is recorded in the ledger, so a new entry
-// ends the wait.
+// backoff spaces the attempts to replace the stopgap. Whatever officers do about it is recorded in the audit log, so a new entry ends the
+// wait.
 type backoff struct {
-	entries     uint64 // in the ledger after the last attempt
+	entries     uint64 // in the audit log after the last attempt
 	pause, left int    // in looks
 }
 
@@ -42,8 +42,8 @@ func (b *backoff) tried(entries uint64) {
 	b.pause = min(2*b.pause+1, maxSkipped)
 }
 
-// useStopgap serves a self-signed certificate while no issuer can sign one, as when all have expired. Officers who are given
-// its file can connect, in a browser too, and cure the CA. It is kept across restarts, so that they need it only once.
+// useStopgap serves a self-signed certificate while no issuer can sign a certificate, as when all have expired. Officers who are given its
+// file can connect, in a browser too, and repair the CA. It is kept across restarts, so that they need it only once.
 func (o *ownCert) useStopgap() error {
 	path := filepath.Join(filepath.Dir(o.path), "stopgap.pem")
 	c, err := o.read(path)

@@ -22,8 +22,8 @@ import (
 	"chancery/ops/recovery"
 )
 
-// storage is the first of a server's three stages: the database, the journals, the ledger and the HSM cluster. There need not be a CA
-// in it yet, as genesis and a restore begin here.
+// storage is the first of a server's three stages: the database, the journals, the audit log and the HSM cluster. There need not be a CA in
+// it yet, as genesis and a restore begin here.
 type storage struct {
 	*node
 
@@ -45,7 +45,7 @@ type storage struct {
 	hsmDone, ledgerDone chan error
 }
 
-// openStorage opens the database, the ledger and the HSM cluster, and closes what a crash left open. After an error nothing is open.
+// openStorage opens the database, the audit log and the HSM cluster, and closes what a crash left open. After an error nothing is open.
 func (n *node) openStorage(ctx context.Context) (*storage, error) {
 	if err := os.MkdirAll(filepath.Dir(n.cfg.Ledger.Journal), 0o700); err != nil {
 		return nil, fmt.Errorf("ledger.journal: %w", err)
@@ -61,7 +61,7 @@ func (n *node) openStorage(ctx context.Context) (*storage, error) {
 	return s, nil
 }
 
-// openLedger opens the database, the journals and the ledger, whose sequencer does not run yet.
+// openLedger opens the database, the journals and the audit log, whose sequencer does not run yet.
 func (s *storage) openLedger(ctx context.Context) (err error) {
 	if s.network, err = s.cfg.Network(s.dev); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	return s.verifyClock(ctx, time.Now())
 }
 
-// openCluster starts the ledger's sequencer and the workers of the HSMs.
+// openCluster starts the audit log's sequencer and the workers of the HSMs.
 func (s *storage) openCluster(ctx context.Context) error {
 	s.stopLedger, s.ledgerDone = background(s.ledger.Run)
 
@@ -158,7 +158,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 				}
 			}
 		}
-		enrolled = nil // the ceremony continues with the members of the configuration
+		enrolled = nil // the ceremony continues with the HSMs of the configuration
 	}
 	var nodes *hsmstore.Nodes
 	if s.db.Shared() {
@@ -188,8 +188,8 @@ func (s *storage) openCluster(ctx context.Context) error {
 		return err
 	}
 
-	// A member that is unavailable does not prevent startup: the others serve. A wrong PIN is a configuration error, and
-	// every further start would try it again.
+	// An HSM that is unavailable does not prevent startup: the others serve. A wrong PIN is a configuration error, and every further start
+	// would try it again.
 	for _, m := range s.hsm.Members() {
 		if errors.Is(m.Err, hsmstore.ErrPIN) {
 			return fmt.Errorf("HSM %s: %w; its PIN is set in hsm.members; see docs/operating/hsms.md#recover-from-a-rejected-pin",
@@ -224,7 +224,7 @@ func (s *storage) reconcile(ctx context.Context) error {
 	return nil
 }
 
-// hsmRecords are keys and members as the database has them now.
+// hsmRecords are keys and HSMs as the database has them now.
 func (s *storage) hsmRecords(ctx context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
 	keys, err := s.db.Cluster().Keys(ctx)
 	if err != nil {
@@ -251,13 +251,13 @@ func ceremonyKey(name string) bool { return rootKey.MatchString(name) }
 // rootKey matches the names of the first root's key and of its successors'.
 var rootKey = regexp.MustCompile(`^` + config.RootName + `(-[0-9]+)?$`)
 
-// membersMissing reports whether genesis was interrupted before all its members had joined.
+// membersMissing reports whether genesis was interrupted before all its HSMs had joined.
 func (s *storage) membersMissing(ctx context.Context, enrolled []hsmstore.MemberRecord) (bool, error) {
 	if s.ledger.Head().Size == 0 {
 		return true, nil
 	}
 
-	// Once the genesis has finished, the recorded standings of the members decide, and no longer entry 0.
+	// Once the genesis has finished, the recorded standings of the HSMs decide, and no longer entry 0.
 	finished, err := GenesisFinished(ctx, s.db)
 	if err != nil {
 		return false, err
@@ -277,11 +277,11 @@ func (s *storage) membersMissing(ctx context.Context, enrolled []hsmstore.Member
 		return false, err
 	}
 
-	// Rows of members stay when the members leave, so their number never decreases.
+	// Rows of HSMs stay when the HSMs leave, so their number never decreases.
 	return countAddedMembers(acts) > len(enrolled), nil
 }
 
-// countAddedMembers counts the acts that let a member join. An act begins with the name of its action.
+// countAddedMembers counts the acts that let an HSM join. An act begins with the name of its action.
 func countAddedMembers(acts [][]byte) (n int) {
 	for _, act := range acts {
 		if action, _, _ := strings.Cut(string(act), " "); action == admin.AddMember {

@@ -49,8 +49,8 @@ type ownCert struct {
 
 func (o *ownCert) get(*tls.ClientHelloInfo) (*tls.Certificate, error) { return o.cur.Load(), nil }
 
-// ownCertificate loads the certificate stored beside the intent journal, which is this node's own like the key, or has one
-// issued. The server starts even if none can be: it is where officers cure that.
+// ownCertificate loads the certificate stored beside the intent journal, which is this node's own like the key, or has a certificate
+// issued. The server starts even if none can be: it is where officers fix that.
 func (s *openCA) ownCertificate(ctx context.Context) (*ownCert, error) {
 	dir := filepath.Join(filepath.Dir(s.cfg.Ledger.Journal), "tls")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -197,9 +197,9 @@ func (o *ownCert) due(ctx context.Context, leaf *x509.Certificate) bool {
 
 	_, next, _ := o.prepare(ctx) // a refusal shows when it is renewed
 	switch {
-	case present.Revoked != nil || present.Predecessor: // it should be recorded in this ledger
+	case present.Revoked != nil || present.Predecessor: // it should be recorded in this audit log
 		return true
-	case present.EndsWithIssuer: // another one from the same issuer would end no later
+	case present.EndsWithIssuer: // another certificate from the same issuer would expire no later
 		return next != present.Issuer
 	case !time.Now().Before(renewAt(leaf)):
 		return true
@@ -320,7 +320,7 @@ func (o *ownCert) prepare(ctx context.Context) (p *ca.Prepared, issuer string, e
 	return p, issuer, err
 }
 
-// presentIssuer names the issuer of the stored certificate; if that is unknown, the first one.
+// presentIssuer names the issuer of the stored certificate; if that is unknown, the first issuer.
 func (o *ownCert) presentIssuer(ctx context.Context) string {
 	if stored, err := o.read(o.path); err == nil {
 		if c, err := o.authority.Inventory.CertificateByDER(ctx, stored.Leaf.Raw); err == nil {
@@ -358,7 +358,7 @@ func (o *ownCert) request(ctx context.Context) error {
 // renewalCheckInterval is how often to check whether the certificate is due.
 const renewalCheckInterval = 10 * time.Minute
 
-// clockCheckInterval is how soon a certificate is replaced that clients do not accept: a stopgap, or one that is not valid yet as
+// clockCheckInterval is how soon a certificate is replaced that clients do not accept: a stopgap, or a certificate that is not valid yet as
 // the clock had run ahead.
 const clockCheckInterval = 2 * time.Second
 

@@ -39,7 +39,7 @@ func (t hsmTokens) configured() ([]hsmstore.MemberConfig, error) {
 	return members, nil
 }
 
-// Member returns one member as the configuration has it now.
+// Member returns one HSM as the configuration has it now.
 func (t hsmTokens) Member(name string) (m hsmstore.MemberConfig, err error) {
 	members, err := t.configured()
 	if err != nil {
@@ -52,7 +52,7 @@ func (t hsmTokens) Member(name string) (m hsmstore.MemberConfig, err error) {
 	return members[at], nil
 }
 
-// Candidates returns the members that are configured and not in the cluster.
+// Candidates returns the HSMs that are configured and not in the cluster.
 func (t hsmTokens) Candidates(context.Context) ([]string, error) {
 	members, err := t.configured()
 	if err != nil {
@@ -105,7 +105,7 @@ func (t hsmTokens) Doctor(ctx context.Context, name string) (d doctor.Diagnosis,
 		doctor.Options{Keys: append([]hsmstore.KeyRecord{}, keys...), Timeout: 10 * time.Second}, enrolled), nil
 }
 
-// Diagnose diagnoses one member, with what the database knows of it and of the others.
+// Diagnose diagnoses one HSM, with what the database knows of it and of the others.
 func Diagnose(ctx context.Context, m hsmstore.MemberConfig, o doctor.Options, enrolled []hsmstore.MemberRecord) doctor.Diagnosis {
 	for _, e := range enrolled {
 		switch {
@@ -119,8 +119,8 @@ func Diagnose(ctx context.Context, m hsmstore.MemberConfig, o doctor.Options, en
 	return doctor.Diagnose(ctx, m, o)
 }
 
-// Candidate examines the token of a member that the configuration names and the cluster does not have. The file is read
-// again: that is how a running server learns of a new HSM.
+// Candidate examines the token of an HSM that the configuration names and the cluster does not have. The file is read again: that is how a
+// running server learns of a new HSM.
 func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberParameters, error) {
 	cfg, cand, err := t.Inspect(ctx, name)
 	if err != nil {
@@ -168,7 +168,7 @@ func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberPara
 	return p, nil
 }
 
-// Inspect returns the configuration of a member and what its token says about itself.
+// Inspect returns the configuration of an HSM and what its token says about itself.
 func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberConfig, hsmstore.Candidate, error) {
 	done, err := beginInspection(ctx)
 	if err != nil {
@@ -198,7 +198,7 @@ func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberCon
 			"the ceremony), no restart is needed", hsmstore.ErrNoMember, audit.Text(name, 64))
 }
 
-// BackupNames returns the backup tokens that the configuration has now.
+// BackupNames returns the backup HSMs that the configuration has now.
 func (t hsmTokens) BackupNames() (names []string, err error) {
 	cfg, err := t.reload()
 	if err != nil {

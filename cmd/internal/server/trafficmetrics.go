@@ -9,7 +9,7 @@ import (
 	"chancery/web"
 )
 
-// trafficMetrics are what this node has answered and issued since it started.
+// trafficMetrics count what this node has answered and issued since it started.
 type trafficMetrics struct {
 	requests func() []web.Traffic
 	issued   func() map[ca.Issuance]uint64

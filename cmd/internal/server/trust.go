@@ -17,11 +17,11 @@ import (
 	"chancery/internal/exit"
 )
 
-// A signer believes the first ledger that an operator's command delivers to it. The database is the server's to write, so a command
-// delivers its ledger only if it has begun that itself, or if the operator has named it. This file decides that.
+// A signer trusts the first audit log that an operator's command delivers to it. The database is the server's to write, so a command
+// delivers its audit log only if it has begun that itself, or if the operator has named it. This file decides that.
 
-// Decisions are what the officers of a ledger have decided, as a database has it. Their chain from entry 0 is verified. But only
-// people can tell whether this is their ledger, and whether the chain is complete.
+// Decisions are what the officers of an audit log have decided, as a database has it. Their chain from entry 0 is verified. But only people
+// can tell whether this is their audit log, and whether the chain is complete.
 //
 // A new signer trusts what former officers have decided, such as signing limits, and cannot tell whether the newest limits were left
 // out. Operators must compare the digests of "chancery-hsm status" with those of a trusted node. Moving an installation behind a
@@ -53,7 +53,7 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 		return Decisions{}, err
 	}
 
-	// An empty account also checks that each change was approved in this ledger, and not in another one of the same officers.
+	// An empty state log also checks that each change was approved in this audit log, and not in another log of the same officers.
 	if _, err := new(account.Account).NewRosters(protocol.NewRosterChain(t.Ledger, first, changes)); err != nil {
 		return Decisions{}, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}
@@ -75,7 +75,7 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 	return Decisions{trust: t, hasCeilings: t.Ceilings != nil || slices.ContainsFunc(resolutions, setsCeilings)}, nil
 }
 
-// HasCeilings reports whether the ledger began with ceilings, or its officers have approved any.
+// HasCeilings reports whether the audit log began with signing limits, or its officers have approved any.
 func (d Decisions) HasCeilings() bool { return d.hasCeilings }
 
 // resolutionsIn returns the reader of the approved requests that a signer keeps.
@@ -92,14 +92,14 @@ func resolutionsIn(db *tables.Store) hsmstore.ResolutionReader {
 	}
 }
 
-// Ledger returns the ID of the ledger, in hex. Entry 0 has this hash.
+// Ledger returns the ID of the audit log, in hex. Entry 0 has this hash.
 func (d Decisions) Ledger() string { return hex.EncodeToString(d.trust.Ledger[:]) }
 
-// Officers returns the roster in force.
+// Officers returns the user list in force.
 func (d Decisions) Officers() quorum.Roster { return d.trust.Rosters.Current() }
 
-// Found makes the signer serve this ledger, and verify the decisions that it does not know. ledger and officers are what people have
-// confirmed without the server. It does nothing in an installation with one user.
+// Found makes the signer serve this audit log, and verify the decisions that it does not know. ledger and officers are what people have
+// confirmed without the server. It does nothing in an installation without a separate signer.
 func (d Decisions) Found(ctx context.Context, cfg *config.Config, ledger string, officers [32]byte) error {
 	if cfg.Signer() == nil {
 		return nil
@@ -115,8 +115,8 @@ func (d Decisions) Found(ctx context.Context, cfg *config.Config, ledger string,
 	return hsmstore.FoundSigner(ctx, cfg.Signer(), d.trust)
 }
 
-// Deliver brings a signer that serves this ledger up to date, and leaves any other as it is. It comes before an operator's ceremony:
-// that would teach the signer the newest roster, after which the decisions of earlier ones no longer count.
+// Deliver brings a signer that serves this audit log up to date, and leaves any other as it is. It comes before an operator's ceremony:
+// that would teach the signer the newest user list, after which the decisions of earlier user lists no longer count.
 func (d Decisions) Deliver(ctx context.Context, cfg *config.Config) error {
 	served, err := ServedLedger(cfg)
 	if err != nil {
@@ -128,7 +128,7 @@ func (d Decisions) Deliver(ctx context.Context, cfg *config.Config) error {
 	return hsmstore.FoundSigner(ctx, cfg.Signer(), d.trust)
 }
 
-// ServedLedger returns the ID of the ledger that the signer serves, in hex. It is "" if there is no signer, or if that serves none.
+// ServedLedger returns the ID of the audit log that the signer serves, in hex. It is "" if there is no signer, or if that serves none.
 func ServedLedger(cfg *config.Config) (string, error) {
 	signer := cfg.Signer()
 	if signer == nil {
@@ -142,7 +142,7 @@ func ServedLedger(cfg *config.Config) (string, error) {
 	return a.Ledger, nil
 }
 
-// CheckServes refuses a signer that serves another ledger than this one.
+// CheckServes refuses a signer that serves another audit log than this one.
 func CheckServes(cfg *config.Config, ledger string) error {
 	served, err := ServedLedger(cfg)
 	if err != nil {
@@ -159,7 +159,7 @@ func errServesAnother(cfg *config.Config, served string) error {
 		"use chancery recover. To give it up, stop the signer and move all files out of %s", served, cfg.WorkerFolder())
 }
 
-// admitLedger keeps an operator's command from teaching the signer a ledger that nobody has named. It runs before any worker starts.
+// admitLedger keeps an operator's command from teaching the signer an audit log that nobody has named. It runs before any worker starts.
 func (s *storage) admitLedger(ctx context.Context) error {
 	signer := s.cfg.Signer()
 	if signer == nil || signer.IsRemote() {
@@ -178,7 +178,7 @@ func (s *storage) admitLedger(ctx context.Context) error {
 		return nil
 	case a.Ledger != "":
 		return errServesAnother(s.cfg, a.Ledger)
-	case isEmpty: // this command begins the ledger
+	case isEmpty: // this command begins the audit log
 		return nil
 	}
 

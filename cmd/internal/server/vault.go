@@ -43,7 +43,8 @@ func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 	return servedFeature{Running: s.mounts.Running(besides), faces: faces}, nil
 }
 
-// gateway returns what the protocols of other products work with. They are part of the edge, and ask it only when a request comes.
+// gateway returns the services that the protocols of other products use. They are part of the HTTP server, and ask it only when a request
+// comes.
 func (s *servingCA) gateway() *gateway.Backend {
 	return &gateway.Backend{
 		Features: s.on,

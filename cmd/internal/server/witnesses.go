@@ -51,8 +51,8 @@ type witnessedLedger struct {
 	checkpoints *audit.Checkpointer
 }
 
-// Newest proves the stored checkpoint against the tree in memory. A writer of the database could store one that a recovery has given up,
-// with its head, and a witness that began with that would refuse the true log for good.
+// Newest proves the stored checkpoint against the tree in memory. A writer of the database could store a checkpoint that a recovery has
+// given up, with its head, and a witness that began with that would refuse the true log for good.
 func (l witnessedLedger) Newest(ctx context.Context) (audit.Checkpoint, error) {
 	if err := l.Broken(); err != nil {
 		return audit.Checkpoint{}, err

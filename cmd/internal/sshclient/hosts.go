@@ -24,7 +24,7 @@ import (
 
 const usualHostKey = "/etc/ssh/ssh_host_ed25519_key"
 
-// hostKey returns the private key's file, given that of the key, its public half or its certificate.
+// hostKey returns the private key's file, given the file of the key, its public half or its certificate.
 func hostKey(args []string) (string, error) {
 	switch len(args) {
 	case 0:

@@ -84,7 +84,7 @@ func (send Send) updateKRL(ctx context.Context, folder string) error {
 		"chancery ssh import-krl %s (delete that file only if this machine has moved to another CA)", len(lost), plaintext.ShellQuote(file))
 }
 
-// ownKRL reads the list that a machine has. One that is missing or damaged revokes nothing that OpenSSH could tell.
+// ownKRL reads the list that a machine has. A list that is missing or damaged revokes nothing that OpenSSH could tell.
 func ownKRL(file string) (*krl.List, error) {
 	raw, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

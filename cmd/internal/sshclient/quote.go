@@ -8,7 +8,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// configEscapes are those that argv_split in OpenSSH's misc.c undoes between double quotes.
+// configEscapes are the escapes that argv_split in OpenSSH's misc.c undoes between double quotes.
 var configEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
 // configWord writes an absolute path as one word of sshd_config or ssh_config.

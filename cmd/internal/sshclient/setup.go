@@ -129,7 +129,7 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 	return err
 }
 
-// caOf returns the CA for which a folder was written, or "" for a new one. It refuses a folder with files of others, like ~/.ssh.
+// caOf returns the CA for which a folder was written, or "" for a new folder. It refuses a folder with files of others, like ~/.ssh.
 func caOf(folder string) (string, error) {
 	name, err := os.ReadFile(filepath.Join(folder, nameFile))
 	if !errors.Is(err, fs.ErrNotExist) {

@@ -1,4 +1,4 @@
-// Package sshclient has the commands for SSH that chancery and chancery-sign share: those for people's computers and for hosts.
+// Package sshclient has the commands for SSH that chancery and chancery-sign share: the commands for users' computers and for hosts.
 package sshclient
 
 import (

@@ -71,7 +71,7 @@ func (r *Records) ciphertext(ctx context.Context, c whyapi.Ciphertext) (whyapi.A
 	return whyapi.Answer{Use: use}, nil
 }
 
-// neverUsed is the finding for a ciphertext without entries. Anybody can write a header, so one that names our key proves nothing.
+// neverUsed is the finding for a ciphertext without entries. Anybody can write a header, so a header that names our key proves nothing.
 func (r *Records) neverUsed(ctx context.Context, id blob.KeyID) error {
 	name, err := r.tenantName(ctx, id)
 	if err != nil {

@@ -150,7 +150,7 @@ func (r *Records) search(ctx context.Context, key hsmstore.KeyRecord, hashes [][
 	return 0, audit.ErrNotFound
 }
 
-// addProofs adds the newest checkpoint to an answer, and the inclusion proofs of those of its entries that the checkpoint covers.
+// addProofs adds the newest checkpoint to an answer, and the inclusion proofs of its entries that the checkpoint covers.
 func (r *Records) addProofs(ctx context.Context, answer *whyapi.Answer) error {
 	genesis, _, err := r.Entry(ctx, 0)
 	if err != nil {
@@ -167,7 +167,7 @@ func (r *Records) addProofs(ctx context.Context, answer *whyapi.Answer) error {
 		return err
 	}
 
-	// The keys are read after the checkpoint, so that the one that has signed it is among them.
+	// The keys are read after the checkpoint, so that the key that has signed it is among them.
 	keys, err := r.db.Cluster().Keys(ctx)
 	if err != nil {
 		return err

@@ -14,9 +14,9 @@ import (
 	"chancery/signing"
 )
 
-// Keys lists the keys whose signature on a file needs an entry. Those for other purposes are among them, because a file that an
-// issuer's key has signed is the worst finding of all. Left out are the keys that have no public half, and those of SCEP, whose replies
-// look like signed files and are recorded without their hashes.
+// Keys lists the keys whose signature on a file needs an entry. Keys for other purposes are among them, because a file that an issuer's key
+// has signed is the worst finding of all. Left out are the keys that have no public half, and the SCEP keys, whose replies look like signed
+// files and are recorded without their hashes.
 func (r *Records) Keys(ctx context.Context) (whyapi.KeyList, error) {
 	all, err := r.db.Cluster().Keys(ctx)
 	if err != nil {

@@ -1,9 +1,9 @@
-// Package why finds the records of a thing that a key may have made: a certificate, an SSH certificate, the signature of a file, or a
+// Package why finds the records of an item that a key may have made: a certificate, an SSH certificate, the signature of a file, or a
 // ciphertext. The server answers the API with it, and chancery audit why calls it directly where it reads the database.
 //
-// Tables only point to entries. Whether the entries record the thing, and are part of the log, is checked by the one who asks:
-// see package cli/explain. Before a key of this CA is said to have made something that no entry records, the log itself is searched,
-// except for X.509 certificates and ciphertexts, whose tables lose no row.
+// Tables only point to entries. Whether the entries record the item, and are part of the log, is checked by the caller: see package
+// cli/explain. Before a key of this CA is said to have made something that no entry records, the log itself is searched, except for X.509
+// certificates and ciphertexts, whose tables lose no row.
 package why
 
 import (
@@ -24,7 +24,7 @@ type Records struct{ db *tables.Store }
 // In returns the records of a database, or of a snapshot of it.
 func In(db *tables.Store) *Records { return &Records{db: db} }
 
-// Find answers a question. What it finds out about the thing or the log is in the answer's verdict, so an error means that the question
+// Find answers a question. What it finds out about the item or the log is in the answer's verdict, so an error means that the question
 // cannot be read (*refusal.Error), or that the search has failed.
 func (r *Records) Find(ctx context.Context, q whyapi.Question) (whyapi.Answer, error) {
 	answer, err := r.find(ctx, q)

@@ -23,7 +23,7 @@ var (
 	}
 )
 
-// withOrder acts on the order that a word means: its ID, its URL, or a name in it.
+// withOrder operates on the order that an argument identifies: its ID, its URL, or a name in it.
 func withOrder(c *cobra.Command, v *client.View, word string, act func(*cobra.Command, *client.View, string) error) error {
 	byName := func() (string, error) {
 		order, err := orders.Only(c, &v.API, word, url.Values{"name": {word}}, func(acmeapi.Order) bool { return true })

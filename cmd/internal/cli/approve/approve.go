@@ -45,8 +45,8 @@ type Proposal struct {
 	inForce *quorum.Roster // as reported by the server; nil: not fetched
 
 	onTerminal      bool // the introduction has shown the description, so only a pipe needs its rows
-	peopleShown     bool // the introduction has listed the changes of people, so the rows need not
-	fromOlderServer bool // it sends no warnings
+	peopleShown     bool // the introduction has listed the changes of users, so the rows need not
+	fromOlderServer bool // the server sends no warnings
 }
 
 var idOrAddress = regexp.MustCompile(`^[0-9a-f]{16}$|/console/`)
@@ -258,7 +258,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 			}
 
 			after := Proposal{Approval: reply.Value}
-			if wait && after.State != admin.Done { // one that has ended in another way is a failure, with its reason
+			if wait && after.State != admin.Done { // a request that has ended in another way is a failure, with its reason
 				plaintext.Printf(c.ErrOrStderr(), "%s", plaintext.Verbatim(after.waitNote()))
 				follower := Request{API: r, JSON: asJSON}
 				return follower.Await(c, &after)
@@ -352,7 +352,7 @@ func fetchFrom(ctx context.Context, r *client.Remote, op api.Query[adminapi.Appr
 	a := &Proposal{Approval: reply.Value}
 
 	if a.Action == quorum.ChangeRoster {
-		asked, _ := quorum.DecodeProposal(a.Proposal) // check refuses one that cannot be read
+		asked, _ := quorum.DecodeProposal(a.Proposal) // check refuses a request that cannot be read
 		v, err := r.Get(ctx, adminapi.ListOfficers.Where(url.Values{"earlier": {quorum.HexHash(asked.Roster)}}))
 		if err != nil {
 			return nil, nil, err
@@ -452,7 +452,7 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	return err
 }
 
-// printRoster shows how a roster differs from the one in force, whose digest it names.
+// printRoster shows how a user list differs from the user list in force, whose digest it names.
 func (a *Proposal) printRoster(b *bytes.Buffer) error {
 	next, err := admin.DecodeParameters[admin.RosterParameters](a.Parameters)
 	if err != nil {
@@ -472,7 +472,7 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 	}
 
 	if !a.changesRosterInForce(next) {
-		// the server may lie about the one in force
+		// the server may lie about the user list in force
 		plaintext.Printf(b,
 			"  it is based on a list of users other than the current one: it is obsolete, or was already carried out\n"+
 				"  the whole roster: %s\n",
@@ -491,8 +491,8 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 	return nil
 }
 
-// changesRosterInForce reports whether a change is based on the roster that the server has sent. The digest of a roster does not cover
-// everything that the server could add to it, and the check refuses the rest.
+// changesRosterInForce reports whether a change is based on the user list that the server has sent. The digest of a user list does not
+// cover everything that the server could add to it, and the check refuses the rest.
 func (a *Proposal) changesRosterInForce(next admin.RosterParameters) bool {
 	if a.inForce == nil || a.inForce.Check() != nil {
 		return false

@@ -46,7 +46,7 @@ func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *clien
 	}
 }
 
-// printPeopleChanges lists what a request changes about people, if it is based on the roster in force.
+// printPeopleChanges lists what a request changes about users, if it is based on the user list in force.
 func (a *Proposal) printPeopleChanges(w io.Writer) {
 	next, err := admin.DecodeParameters[admin.RosterParameters](a.Parameters)
 	if err != nil || !a.changesRosterInForce(next) {

@@ -23,7 +23,7 @@ import (
 
 // describe returns the description that the console shows too. It is derived here from what officers sign, not taken from the server.
 func (a *Proposal) describe() request.Description {
-	// The digest of a roster does not cover everything that the server could add to it, and the check refuses the rest.
+	// The digest of a user list does not cover everything that the server could add to it, and the check refuses the rest.
 	var known []quorum.Roster
 	if a.inForce != nil && a.inForce.Check() == nil {
 		known = append(known, *a.inForce)

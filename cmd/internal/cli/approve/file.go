@@ -16,7 +16,7 @@ import (
 	"chancery/ops/requests"
 )
 
-// signWarrantFile adds an officer's vote to a request in a file. There is no ledger that would count the votes: their position in the
+// signWarrantFile adds an officer's vote to a request in a file. There is no audit log that would count the votes: their position in the
 // file stands for the entry index. A recovery may come with a replacement of the HSMs; the officer then reads both, and confirms once.
 func signWarrantFile(c *cobra.Command, args []string, file, officer, key string, yes bool) error {
 	if len(args) > 0 || officer == "" || key == "" {

@@ -15,8 +15,8 @@ import (
 	"chancery/ops/requests"
 )
 
-// PrintImpact tells what and whom it would stop to take a key out of use. version 0 is the one that has the name. In an emergency
-// nothing may keep a key from being stopped, so it reports a failure and goes on.
+// PrintImpact tells what and who would be affected if a key were taken out of use. version 0 is the version that has the name. In an
+// emergency nothing may keep a key from being stopped, so it reports a failure and goes on.
 func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string, stop keys.Stop, version int) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

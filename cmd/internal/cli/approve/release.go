@@ -78,7 +78,7 @@ func (a *Proposal) checkReleaseTerms(key string, list *release.List) error {
 	return signing.CheckReleaseTerms(key, list, t)
 }
 
-// showFiles prints the files of a release, if the request is one. Those of an old request may be gone.
+// showFiles prints the files of a release, if the request is for a release. The files of an old request may be gone.
 func (a *Proposal) showFiles(ctx context.Context, w io.Writer, r *client.Remote) error {
 	if a.Action != admin.SignRelease {
 		return nil
@@ -204,7 +204,7 @@ func (a *Proposal) refuseUnchecked() error {
 		p.Key)
 }
 
-// listOfOneFile describes a request for a single signature. That has no recipe, so it can be confirmed only for the formats whose
+// listOfOneFile describes a request for a single signature. Such a request has no recipe, so it can be confirmed only for the formats whose
 // statement depends on nothing but the file and the statement's own fields.
 func (a *Proposal) listOfOneFile() (*release.List, error) {
 	o, err := signing.SignFile.Decode(a.Parameters)

@@ -28,7 +28,7 @@ import (
 	"chancery/ops/requests"
 )
 
-// Request has the officers decide on an act.
+// Request has the officers decide on an operation.
 type Request struct {
 	API          client.Remote
 	officer, key string
@@ -39,7 +39,7 @@ type Request struct {
 	Warned       bool   // the command has called [PlanPolicies] itself
 
 	Ledger audit.LedgerID        // of the proposal that run has made
-	ID     string                // of that proposal
+	ID     string                // the ID of that proposal
 	Done   func(*Proposal) error // takes the result in place of printing it; may be nil
 }
 
@@ -237,7 +237,7 @@ func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 	}
 
 	p.End()
-	if raw == nil && g.JSON { // it had ended already
+	if raw == nil && g.JSON { // the request had ended already
 		if a, raw, err = fetchApproval(c.Context(), &g.API, id); err != nil {
 			return err
 		}

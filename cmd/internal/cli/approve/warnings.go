@@ -16,7 +16,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// cannotPlan are the answers to a caller who may only read, and those of a server of an earlier version.
+// cannotPlan are the answers to a caller who may only read, and the answers of a server of an earlier version.
 var cannotPlan = []int{http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}
 
 // PlanPolicies has the server check changes as it would for a request, and prints whom they affect.

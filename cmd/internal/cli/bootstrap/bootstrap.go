@@ -112,7 +112,7 @@ func (b *bootstrap) run(c *cobra.Command) error {
 	return b.change(c, wanted, roots)
 }
 
-// change adds roots to the system trust store, or removes those with the given fingerprints.
+// change adds roots to the system trust store, or removes the roots with the given fingerprints.
 func (b *bootstrap) change(c *cobra.Command, wanted map[[32]byte]bool, roots []*x509.Certificate) error {
 	dir, command := b.store, ""
 	for _, s := range stores {

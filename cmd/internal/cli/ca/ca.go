@@ -256,7 +256,7 @@ func readCertificates(flag, path string) (out []*x509.Certificate, err error) {
 	return out, nil
 }
 
-// namesOf returns the subject of an issuer and the CA that signed it, as people read them.
+// namesOf returns the subject of an issuer and the CA that signed it, as users read them.
 func namesOf(i *api.Issuer) (subject, signedBy string) {
 	subject, external := i.Subject, i.ExternalParent
 	if cert, err := cas.ParseCertificate(i.Certificate); err == nil {

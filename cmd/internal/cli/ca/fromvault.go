@@ -35,7 +35,7 @@ type vaultMove struct {
 
 	c       *cobra.Command
 	mount   *oldvault.Mount
-	adopted map[*oldvault.Issuer]string // the names here of those that were adopted
+	adopted map[*oldvault.Issuer]string // the names here of the issuers that were adopted
 }
 
 func caFromVaultCommand() *cobra.Command {
@@ -203,7 +203,7 @@ func (v *vaultMove) explainAdoption(i *oldvault.Issuer) {
 	v.say("  chancery ca %s", line)
 }
 
-// plainURL is one that is safe to paste into a shell, and not a template of Vault.
+// plainURL matches a URL that is safe to paste into a shell, and not a template of Vault.
 var plainURL = regexp.MustCompile(`^https?://[\w.:/%-]+$`)
 
 func (v *vaultMove) importRecords(i *oldvault.Issuer) error {

@@ -75,7 +75,7 @@ func isSQLite(path string) bool {
 	return err == nil && string(head) == "SQLite format 3\x00"
 }
 
-// digest identifies the records in the ledger: the SHA-256 of a file or, for a folder, of everything read from it, in order.
+// digest identifies the records in the audit log: the SHA-256 of a file or, for a folder, of everything read from it, in order.
 func (o oldRecords) digest(ctx context.Context) (string, error) {
 	h := sha256.New()
 	if info, err := os.Stat(o.path); err != nil {
@@ -489,7 +489,7 @@ func caImportCRLCommand() *cobra.Command {
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 
-// importCRLs sends the CRLs of a file that have the same issuer as the first: all.pem continues with those of the CAs above.
+// importCRLs sends the CRLs of a file that have the same issuer as the first: all.pem continues with the CRLs of the CAs above.
 func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry bool) error {
 	crls, err := readCRLs(path)
 	if err != nil {

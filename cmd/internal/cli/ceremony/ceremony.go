@@ -215,7 +215,7 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error 
 	return deactivateMembers(cmd, g, c)
 }
 
-// ActivateMembers lets officers activate the offline members that a step needs.
+// ActivateMembers lets officers activate the offline HSMs that a step needs.
 func ActivateMembers(cmd *cobra.Command, g *approve.Request, h *cas.Snapshot, s *cas.Step) error {
 	for _, m := range h.OfflineMembers(s) {
 		if m.State != hsmstore.Inactive {
@@ -228,7 +228,7 @@ func ActivateMembers(cmd *cobra.Command, g *approve.Request, h *cas.Snapshot, s 
 	return nil
 }
 
-// deactivateMembers leaves the offline members of a ceremony inactive.
+// deactivateMembers leaves the offline HSMs of a ceremony inactive.
 func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error {
 	h, err := FetchHierarchy(cmd.Context(), &g.API)
 	if err != nil {

@@ -63,7 +63,7 @@ func ceremonyRehearseCommand() *cobra.Command {
 	return command.NeedsNone(c, "tries the ceremony on a CA of its own")
 }
 
-// makeKeptFolder creates the folder of --keep. It refuses that of a CA, on which the ceremony would be carried out for real.
+// makeKeptFolder creates the folder of --keep. It refuses the folder of a CA, on which the ceremony would be carried out for real.
 func makeKeptFolder(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, "chancery.yaml")); err == nil {
 		return exit.Errorf(exit.Usage, "--keep: %s already holds a CA; name a new folder", dir)

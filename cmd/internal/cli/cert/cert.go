@@ -213,7 +213,7 @@ func oneSerial(c *cobra.Command, r *client.Remote, args []string) (string, error
 	return anyState.Serial(c, r, word)
 }
 
-// subjectIn returns the subject of a certificate in PEM; "" for one that is known by its serial number alone.
+// subjectIn returns the subject of a certificate in PEM; "" for a certificate that is known by its serial number alone.
 func subjectIn(text string) string {
 	ders, err := certfile.Certificates([]byte(text))
 	if err != nil {
@@ -290,8 +290,8 @@ func certExportCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-// withCertinfo adds to a certificate of the API, as its last member, what the certificate itself says: certinfo, as cfssl
-// shows it. One that is known by its serial number alone is unchanged.
+// withCertinfo adds to a certificate of the API, as its last member, what the certificate itself says: certinfo, as cfssl shows it. A
+// certificate that is known by its serial number alone is unchanged.
 func withCertinfo(answer json.RawMessage) json.RawMessage {
 	var f api.CertificateDetail
 	if json.Unmarshal(answer, &f) != nil || f.Certificate == "" {

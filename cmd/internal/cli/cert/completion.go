@@ -26,7 +26,7 @@ func searchWords(context.Context, *cobra.Command) (out []string) {
 	return out
 }
 
-// newestSerials returns those of the newest certificates.
+// newestSerials returns the serials of the newest certificates.
 func newestSerials(ctx context.Context, c *cobra.Command) (out []string) {
 	list, ok := client.FetchForCompletion(ctx, c, api.ListCertificates.Where(url.Values{"limit": {"20"}}))
 	if !ok {

@@ -221,7 +221,7 @@ func (is *issuance) checkFlags(names []string) error {
 	return nil
 }
 
-// readValidity puts the flags for the lifetime and the times into the request. The server judges them against the profile.
+// readValidity puts the flags for the lifetime and the times into the request. The server validates them against the profile.
 func (is *issuance) readValidity(lifetimeGiven bool) (err error) {
 	if lifetimeGiven && is.lifetime < time.Minute {
 		return errors.New("--valid-for must be at least 1m")
@@ -365,7 +365,7 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 	return nil, errors.Join(err, os.Remove(file))
 }
 
-// withHintOnNames adds the cure to the refusal of a CSR, which its owner often cannot change.
+// withHintOnNames adds the remedy to the refusal of a CSR, which its owner often cannot change.
 func (is *issuance) withHintOnNames(err error) error {
 	answer, _ := errors.AsType[client.StatusError](err)
 	mayBeAboutNames := answer.Kind == problem.BadCSR || answer.Kind == problem.RejectedName

@@ -50,7 +50,7 @@ func isOnHold(s api.Summary) bool {
 	return s.Revoked != nil && s.Revoked.Reason == ca.CertificateHold.String()
 }
 
-// Serial returns the serial that a word spells, or that of the certificate which it names, in the API's form.
+// Serial returns the serial that a word spells, or the serial of the certificate which it names, in the API's form.
 func (s Selection) Serial(c *cobra.Command, r *client.Remote, word string) (string, error) {
 	if !isName(word) {
 		return client.PlainSerial(word)

@@ -19,7 +19,7 @@ import (
 // pkcs12Scheme is how a file is protected.
 type pkcs12Scheme struct {
 	encoder *pkcs12.Encoder
-	mac     crypto.Hash // that the encoder uses
+	mac     crypto.Hash // the hash that the encoder uses
 }
 
 // pkcs12Schemes are the values of --p12-encryption.

@@ -112,8 +112,8 @@ func isTerminal(in io.Reader) bool {
 // errOnlyLooked ends the command after a preview that was all that it had to show.
 var errOnlyLooked = errors.New("nothing was changed")
 
-// lookFirst lists what a compromise takes back, and with --since or --key-name asks at a terminal whether to go on. It returns the
-// serials, which it may have had to read from --list.
+// lookFirst lists the impact of a compromise, and with --since or --key-name asks at a terminal whether to go on. It returns the serials,
+// which it may have had to read from --list.
 //
 // Scripts that give none of --since, --dry-run and --json are not held up by it, and a listing that fails never keeps a stolen key valid.
 // Only --key-name depends on the listing, which says which versions are meant.
@@ -194,7 +194,7 @@ func (v *revoker) preview(c *cobra.Command, args []string) (*api.Recall, error) 
 		ask.Limit = listedAsJSON
 	}
 
-	// A certificate in a file may be one that the database does not have, so it is asked for by its key.
+	// A certificate in a file may be missing from the database, so it is asked for by its key.
 	for _, path := range paths {
 		certs, unreadable := certificatesToRevoke(path)
 		if err := errors.Join(unreadable...); err != nil {

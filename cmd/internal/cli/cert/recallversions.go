@@ -31,7 +31,8 @@ func (v *revoker) checkKeyName() error {
 
 func isCovered(version api.RecallVersion) bool { return version.Covered }
 
-// revokeVersions revokes the certificates of each version that the preview has covered. One that fails does not keep the others valid.
+// revokeVersions revokes the certificates of each version that the preview has covered. A failure for one version does not leave the other
+// certificates valid.
 func (v *revoker) revokeVersions(c *cobra.Command, sum *revocationView) error {
 	var failures []error
 	for _, version := range v.versions {

@@ -95,7 +95,7 @@ type revoker struct {
 
 	keyName  string
 	except   []string            // versions of that key
-	versions []api.RecallVersion // of that key, as the preview found them
+	versions []api.RecallVersion // the versions of that key, as the preview found them
 
 	sinceText string
 	since     *time.Time // when the keys were compromised; nil if that is not known
@@ -421,7 +421,7 @@ func certRevoke() *cobra.Command {
 			"certificateHold or privilegeWithdrawn (RFC 5280 §5.3.1)")
 	c.Flags().StringVar(&v.reason, "reason", "unspecified", "the released name of --cause")
 	c.Flags().Lookup("reason").Hidden = true
-	c.MarkFlagsMutuallyExclusive("cause", "reason") // beside --cause, people mean a text, as for ca revoke
+	c.MarkFlagsMutuallyExclusive("cause", "reason") // beside --cause, users mean a text, as for ca revoke
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 

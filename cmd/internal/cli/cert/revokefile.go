@@ -84,8 +84,8 @@ func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable [
 	return leaves, unreadable
 }
 
-// revokeFiles revokes the certificates of files. One that cannot be read or is refused must not keep the others valid, so its
-// error goes into skipped; stop is any other.
+// revokeFiles revokes the certificates of files. A file that cannot be read or is refused must not keep the others valid, so its error goes
+// into skipped; stop is any other.
 func (v *revoker) revokeFiles(c *cobra.Command, paths []string, sum *revocationView) (skipped, stop error) {
 	for _, path := range paths {
 		certs, unreadable := certificatesToRevoke(path)

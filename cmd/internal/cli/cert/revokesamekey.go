@@ -17,8 +17,8 @@ import (
 	"chancery/internal/serial"
 )
 
-// noteRevoked takes certificates that a later request has revoked off those that are still valid. The server refuses a serial
-// that matches two certificates.
+// noteRevoked takes certificates that a later request has revoked off the list of certificates that are still valid. The server refuses a
+// serial that matches two certificates.
 func (v *revocationView) noteRevoked(serials []string, failed []api.BulkFailure) {
 	if len(v.SameKey) == 0 {
 		return

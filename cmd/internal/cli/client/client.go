@@ -1,5 +1,5 @@
-// Package client is how commands reach a running server: [Remote] sends requests, and [View] prints a response as a table or
-// as JSON. It also has the completions that several nouns share.
+// Package client is how commands reach a running server: [Remote] sends requests, and [View] prints a response as a table or as JSON. It
+// also has the completions that several command groups share.
 package client
 
 import (
@@ -48,7 +48,7 @@ type Remote struct {
 	Officer, OfficerKey *string // the officer who votes or asks; also authenticates if there is no token
 
 	Anonymous      bool              // the routes are public, so no credential is needed or sent
-	keptTransport  http.RoundTripper // for a command that keeps sending requests, from several goroutines; nil: a new one each time
+	keptTransport  http.RoundTripper // for a command that keeps sending requests, from several goroutines; nil: a new client each time
 	IdempotencyKey string            // the Idempotency-Key, or ""
 }
 
@@ -358,7 +358,7 @@ func IsNotFound(err error) bool {
 	return ok && answer.IsUnknownName()
 }
 
-// IsProblem reports whether the answer names one of the server's types of problem, as that of a proxy does not.
+// IsProblem reports whether the answer names one of the server's types of problem, which the answer of a proxy does not.
 func (e StatusError) IsProblem() bool {
 	return slices.ContainsFunc(problem.Kinds, func(k problem.Kind) bool { return k.Slug == e.Kind })
 }
@@ -369,8 +369,8 @@ func IsFeatureOff(err error) bool {
 	return ok && answer.Kind == problem.FeatureOff
 }
 
-// Signer returns the officer as whom a command authenticates, if it has no token: the one of the connection, or the one
-// who votes or asks.
+// Signer returns the officer as whom a command authenticates, if it has no token: the officer of the connection, or the officer who votes
+// or asks.
 func (r *Remote) Signer() (name, file string) {
 	if r.As != "" || r.AsKey != "" {
 		return r.As, r.AsKey

@@ -27,7 +27,7 @@ func FetchForCompletion[Out any](ctx context.Context, c *cobra.Command, op api.Q
 	return response, err == nil
 }
 
-// MemberNames returns the members in any of the given states, or all if none is given.
+// MemberNames returns the HSMs in any of the given states, or all if none is given.
 func MemberNames(states ...hsmstore.State) command.Words {
 	return func(ctx context.Context, c *cobra.Command) (out []string) {
 		list, ok := FetchForCompletion(ctx, c, hsmapi.ListHSMs)

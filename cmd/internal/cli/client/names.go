@@ -17,7 +17,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Listing is a list of the API in which things that have IDs are looked up by a name, which several of them may share.
+// Listing is a list of the API in which resources that have IDs are looked up by a name, which several of them may share.
 type Listing[T any] struct {
 	Noun   string // as in "there is no ACME order for www.example"
 	List   api.Operation
@@ -74,8 +74,8 @@ func (l Listing[T]) Choose(c *cobra.Command, name string, found []T) (none T, _ 
 	return none, fmt.Errorf("%s has %d matches; give the ID or serial of one %s", plaintext.Visible(name), len(found), l.Noun)
 }
 
-// ByIDOrName runs an act with a word as its ID. If the server has no such ID, it runs it with the ID that find returns for that name.
-// So an ID needs neither a search nor the permission for one.
+// ByIDOrName runs an operation with a word as its ID. If the server has no such ID, it runs the operation with the ID that find returns for
+// that name. So an ID needs neither a search nor the permission for one.
 func ByIDOrName(word string, act func(id string) error, find func() (id string, err error)) error {
 	asID := act(word)
 	if !IsNotFound(asID) {
@@ -95,7 +95,7 @@ func ByIDOrName(word string, act func(id string) error, find func() (id string, 
 
 var requestInAddress = regexp.MustCompile(`/(?:console|api/v1)/(?:[a-z-]+/)+([0-9a-f]{16})\b`)
 
-// RequestID returns the ID of a request that a word means. People also paste the address of a page about the request, or the end of a
+// RequestID returns the ID of a request that a word means. Users also paste the address of a page about the request, or the end of a
 // sentence.
 func RequestID(word string) string {
 	word = strings.ToLower(strings.TrimSpace(word))

@@ -8,7 +8,7 @@ import (
 	"chancery/feature"
 )
 
-// PoliciesInForce returns the policies that apply now. The API lists the built-in ACME provisioner apart; here it is one of them.
+// PoliciesInForce returns the policies that apply now. The API lists the built-in ACME provisioner apart; here it is among the policies.
 func (r *Remote) PoliciesInForce(ctx context.Context) ([]adminapi.Policy, error) {
 	list, err := r.Get(ctx, adminapi.ListPolicies)
 	if err != nil {

@@ -127,7 +127,7 @@ func purposeChoices() (all []string) {
 	return all
 }
 
-// chooseOffer sets the use and the purpose of the wish. Unless the use is named, the purpose says which is meant.
+// chooseOffer sets the use and the purpose of the options. Unless the use is named, the purpose says which is meant.
 func (o *connection) chooseOffer(named bool) (connect.Offer, error) {
 	o.wish.Use = connect.Use(strings.ToLower(o.use))
 	o.wish.Purpose = strings.ToLower(o.wish.Purpose)

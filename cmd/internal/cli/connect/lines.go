@@ -48,7 +48,7 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 			command.Program())
 	}
 
-	// A person gets one thing to paste. A pipe gets all, as it was released.
+	// A terminal gets a single snippet to paste. A pipe gets everything, as in released versions.
 	shown := setup.Recipes
 	forPerson := cmdline.IsTerminal(c.OutOrStdout())
 	if forPerson && !o.all {

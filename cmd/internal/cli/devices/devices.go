@@ -117,7 +117,7 @@ func revokeCommand() *cobra.Command {
 		Example: "  chancery enrol revoke printer-7.print.example.internal\n  chancery enrol revoke 4f2a9c07d1e35b68",
 	}
 	c.RunE = command.WithName(func(c *cobra.Command, id string) error {
-		if devices.IsPassword(id) { // it would be in the server's log
+		if devices.IsPassword(id) { // the password would be in the server's log
 			return exit.Errorf(exit.Usage, "that is a password; %s enrol invitations lists the IDs", command.Program())
 		}
 
@@ -134,7 +134,7 @@ func revokeCommand() *cobra.Command {
 	return command.Needs(c, rbac.IssueCertificates)
 }
 
-// invitationID finds an invitation by one of its names, with or without the kind before it. Used ones count too: revoking their
+// invitationID finds an invitation by one of its names, with or without the kind before it. Used invitations count too: revoking their
 // replacement would not stop a thief.
 func invitationID(c *cobra.Command, r *client.Remote, name string) (string, error) {
 	isMeant := func(typed string) bool {

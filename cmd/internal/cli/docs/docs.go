@@ -53,7 +53,7 @@ func Command() *cobra.Command {
 }
 
 // WithCommands replaces each citation of the manual in an error by the command that shows it. It leaves the names of the user's own files
-// alone, and docs/README.md is more likely one of those.
+// alone, and docs/README.md is more likely such a file.
 func WithCommands(message string) string {
 	for _, cited := range doclink.Find(message) {
 		name, _, _ := strings.Cut(strings.TrimPrefix(cited, "docs/"), "#")

@@ -109,13 +109,13 @@ func sealingShowCommand() *cobra.Command {
 	})
 }
 
-// actionWord returns the word that people see for a recorded action.
+// actionWord returns the word that users see for a recorded action.
 func actionWord(action string) string {
 	return plaintext.Visible(strings.NewReplacer("seal", "encrypt", "open", "decrypt").Replace(action))
 }
 
-// printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be
-// incomplete: an empty one is taken for leave to retire a version.
+// printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be incomplete:
+// an empty list is taken as permission to retire a version.
 func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query url.Values) (n int, err error) {
 	for before := uint64(0); ; {
 		query.Set("before", fmt.Sprint(before))

@@ -71,11 +71,11 @@ func KMSPluginCommand() *cobra.Command {
 	return command.Needs(c, rbac.SealData, rbac.OpenData)
 }
 
-// clusterSealer has the server seal for Kubernetes.
+// clusterSealer has the server encrypt for Kubernetes.
 type clusterSealer struct {
 	server client.Remote
 	key    string
-	opened atomic.Int64 // when it last opened what it had sealed, in Unix seconds; 0: never, or it was refused since
+	opened atomic.Int64 // when it last decrypted what it had encrypted, in Unix seconds; 0: never, or it was refused since
 }
 
 // serve answers on a socket until the context is done.
@@ -121,7 +121,7 @@ func (k *clusterSealer) Status(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("key %s is disabled or not backed up; see chancery encryption show %[1]s", k.key)
 }
 
-// checkOpens makes a round trip each hour, which finds what a list of keys does not show, such as a policy for contexts. Once one
+// checkOpens makes a round trip each hour, which finds what a list of keys does not show, such as a policy for contexts. Once a round trip
 // has succeeded, only a refusal counts: the API server stops writing secrets while the status is bad.
 func (k *clusterSealer) checkOpens(ctx context.Context) error {
 	last := k.opened.Load()
@@ -151,7 +151,7 @@ func (k *clusterSealer) Encrypt(ctx context.Context, plaintext []byte) ([]byte, 
 	return r.Ciphertext, kubernetesKeyID(r.Key, r.Version, r.VersionEntry), err
 }
 
-// Decrypt names no key, so that what an earlier --key sealed still opens.
+// Decrypt names no key, so that what an earlier --key encrypted can still be decrypted.
 func (k *clusterSealer) Decrypt(ctx context.Context, ciphertext []byte) ([]byte, error) {
 	r, err := k.server.Post(ctx, kmsapi.Decrypt, kmsapi.SealRequest{Ciphertext: ciphertext, Context: kubernetesContext})
 	return r.Plaintext, err
@@ -175,7 +175,7 @@ func keepCertificate(ctx context.Context, r *client.Remote, log *slog.Logger) {
 	}
 }
 
-// renewIfDue keeps the key, to which the machine's access is bound.
+// renewIfDue keeps the key, to which the service account's access is bound.
 func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 	pair, err := certfile.LoadKeyPair(r.ClientCert, r.ClientKey)
 	if err != nil {

@@ -185,7 +185,7 @@ func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) er
 	return err
 }
 
-// resealBinary converts one ciphertext as aws kms decrypt reads it. Vault's have no binary form.
+// resealBinary converts one ciphertext as aws kms decrypt reads it. Vault's ciphertexts have no binary form.
 func (m *resealer) resealBinary(ctx context.Context, w io.Writer, in io.Reader) error {
 	sealed, err := io.ReadAll(io.LimitReader(in, maxLine+1))
 	if err != nil {
@@ -252,7 +252,7 @@ func (m *resealer) move(ctx context.Context, ciphertext string, b blob.Binding) 
 	return m.to.Encrypt(ctx, plaintext, b)
 }
 
-// ownKey is a sealing key of the server.
+// ownKey is an encryption key of the server.
 type ownKey struct {
 	server *client.Remote
 	name   string

@@ -207,8 +207,8 @@ func (m *resealer) checkList(in io.Reader) error {
 	return err
 }
 
-// convertKeepingPart writes the file of --out. After a failure it keeps the new ciphertexts under another name, because the
-// server no longer lists the old ones as pending.
+// convertKeepingPart writes the file of --out. After a failure it keeps the new ciphertexts under another name, because the server no
+// longer lists the old ciphertexts as pending.
 func (m *resealer) convertKeepingPart(c *cobra.Command, list io.Reader) error {
 	if err := refuseExisting(m.out); err != nil {
 		return err

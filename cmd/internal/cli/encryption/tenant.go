@@ -143,7 +143,7 @@ func printTenant(w io.Writer, k kms.TenantDescription) {
 	}
 }
 
-// tenantActCommand makes the command of an act. Its caller binds further flags to the request.
+// tenantActCommand makes the command of an operation. Its caller binds further flags to the request.
 func tenantActCommand(op kmsapi.TenantAction, short string, request *kms.TenantRequest) *cobra.Command {
 	act := kms.TenantAct(path.Base(op.Path))
 	var v client.View
@@ -168,7 +168,7 @@ func tenantActCommand(op kmsapi.TenantAction, short string, request *kms.TenantR
 	return command.Needs(c, op.Permission)
 }
 
-// withWhoMay explains the server's refusal of a creator's act to a caller without the role encrypt, such as a crypto officer.
+// withWhoMay explains the server's refusal of a creator's operation to a caller without the role encrypt, such as a crypto officer.
 func withWhoMay(act kms.TenantAct, err error) error {
 	answer, _ := errors.AsType[client.StatusError](err)
 	lacksRole := answer.Status == http.StatusForbidden && strings.Contains(answer.Error(), string(rbac.SealData))

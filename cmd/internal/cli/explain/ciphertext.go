@@ -9,7 +9,7 @@ import (
 	"chancery/audit/activity"
 )
 
-// ciphertextReport is the history of a ciphertext: the use that made it, or the first decryption of one for an RSA key.
+// ciphertextReport is the history of a ciphertext: the use that made it, or the first decryption of a ciphertext for an RSA key.
 type ciphertextReport struct {
 	Kind   string `json:"kind"`
 	ID     string `json:"id"`

@@ -31,7 +31,7 @@ type Source interface {
 	Keys(ctx context.Context) (whyapi.KeyList, error)
 }
 
-// Report explains one thing. Its JSON is what --json prints.
+// Report explains one item. Its JSON is what --json prints.
 type Report interface {
 	rows(t *table)
 }
@@ -42,17 +42,17 @@ type Subject struct {
 	signed    *signedFile
 }
 
-// Result is what became of the things in a subject. A file can have several signatures or ciphertexts.
+// Result is the outcome for the items in a subject. A file can have several signatures or ciphertexts.
 type Result struct {
 	Reports []Report
-	// Notes are about things that are not this CA's, and stand beside others that are.
+	// Notes are about items that are not this CA's, and stand beside others that are.
 	Notes []string
 	// Err is the most serious finding. Its exit code is [exit.Verify] if a key of this CA made something that no entry records, or if the
 	// records contradict each other.
 	Err error
 }
 
-// Explain asks for the records of each thing in a subject, and checks them.
+// Explain asks for the records of each item in a subject, and checks them.
 func Explain(ctx context.Context, from Source, s Subject) Result {
 	var all []outcome
 	if s.signed != nil {
@@ -66,13 +66,13 @@ func Explain(ctx context.Context, from Source, s Subject) Result {
 	return resultOf(all)
 }
 
-// outcome is what became of one thing. A signature that no longer fits its file has both a report and an error.
+// outcome is the result for one item. A signature that no longer fits its file has both a report and an error.
 type outcome struct {
 	report Report
 	err    error
 }
 
-// unknownError means that no entry records a thing, and that nothing shows it to be this CA's.
+// unknownError means that no entry records an item, and that nothing shows it to be this CA's.
 type unknownError string
 
 func (e unknownError) Error() string { return string(e) }
@@ -135,7 +135,7 @@ func ask(ctx context.Context, from Source, q whyapi.Question) (whyapi.Answer, *p
 	return answer, nil, fmt.Errorf("the server's verdict %.40q is unknown to this version of the program; upgrade it", answer.Verdict)
 }
 
-// tampered is the finding that records contradict each other, or the thing that they are about.
+// tampered is the finding that records contradict each other, or the item that they are about.
 func tampered(format string, args ...any) error {
 	return exit.Errorf(exit.Verify, "%w: %s", audit.ErrTampered, fmt.Sprintf(format, args...))
 }

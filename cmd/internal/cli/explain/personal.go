@@ -81,7 +81,7 @@ func (u *provedUse) caller() (caller, error) {
 	return caller{Requester: textOf(u.intent, audit.TagRequester), Personal: personal}, err
 }
 
-// listed returns the uses of a batch, among which is the one at u.Position.
+// listed returns the uses of a batch, among which is the use at u.Position.
 func (u *provedUse) listed() (audit.Uses, error) {
 	uses, err := u.intent.Uses()
 	if err != nil {

@@ -55,7 +55,7 @@ func (u *provedUse) policy() (*policyInForce, error) {
 	return p, nil
 }
 
-// shownPolicy is how many characters of a policy are printed. One with certificates would fill the screen.
+// shownPolicy is how many characters of a policy are printed. A policy with certificates would fill the screen.
 const shownPolicy = 400
 
 func (p *policyInForce) rows(t *table) {

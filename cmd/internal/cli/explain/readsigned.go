@@ -61,7 +61,7 @@ func openWithDetached(content, signature string) (*signedFile, error) {
 	return withDetached(f, signature)
 }
 
-// withDetached reads the signatures of a file from another one.
+// withDetached reads the signatures of a file from another file.
 func withDetached(f *os.File, path string) (*signedFile, error) {
 	detached, err := command.ReadLargeFile(path)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 type signedFile struct {
 	format     string
 	signatures []formats.Signature
-	alone      bool // it is a detached signature, and the file that it is for is not at hand
+	alone      bool // the signature is detached, and the file that it is for is not at hand
 }
 
 // fit says whether a signature belongs to the file as it is now.
@@ -35,7 +35,7 @@ type signatureReport struct {
 	Kind   string `json:"kind"`
 	Format string `json:"format"`
 	File   fit    `json:"file"`
-	// FileSHA256 is that of the file before it was signed. It is the requester's statement, unless CheckedBy names somebody.
+	// FileSHA256 is the digest of the file before it was signed. It is the requester's statement, unless CheckedBy names somebody.
 	FileSHA256 string `json:"file_sha256,omitempty"`
 	CheckedBy  string `json:"checked_by,omitempty"`
 	OfDigest   bool   `json:"of_digest,omitempty"` // a program had the key sign a bare digest, and built the signature itself

@@ -154,7 +154,7 @@ func storedForm(format string, s formats.Signature) []byte {
 		return nil
 	}
 
-	// Authenticode and NuGet have a digest of the file as their content. That of these two formats is the file itself.
+	// Authenticode and NuGet have a digest of the file as their content. The content of these two formats is the file itself.
 	holdsFile := signed.Content != nil && (format == cms.Attached{}.Name() || format == cms.Document{}.Name())
 	if !holdsFile {
 		return signed.Raw

@@ -84,7 +84,7 @@ func (r *sshReport) rows(t *table) {
 	r.caller.rows(t)
 	evidenceRows(t, r.Evidence, r.Rests)
 
-	// An SSH CA is a policy, so one was in force even if its entry is in an earlier ledger.
+	// An SSH CA is a policy, so a policy was in force even if its entry is in an earlier audit log.
 	if r.Policy != nil {
 		r.Policy.rows(t)
 	}

@@ -19,8 +19,8 @@ import (
 	"chancery/cmd/internal/why"
 )
 
-// provedUse is a use whose entries belong together, and are in the signed checkpoint if that covers them. Whether they record the thing
-// in question is for each kind to check.
+// provedUse is a use whose entries belong together, and are in the signed checkpoint if that covers them. Whether they record the item in
+// question is for each kind to check.
 type provedUse struct {
 	whyapi.Use
 	intent, done audit.Leaf

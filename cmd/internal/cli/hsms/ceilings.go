@@ -48,7 +48,7 @@ func ceilingsShowCommand() *cobra.Command {
 }
 
 func printCeilings(w io.Writer, report adminapi.Ceilings) {
-	// People compare this line with their signer's, so it must be the digest of what they read below, whatever the server says.
+	// Users compare this line with their signer's, so it must be the digest of what they read below, whatever the server says.
 	digest := report.Approved.Digest()
 	plaintext.Printf(w, "Ceilings  %s\n", cmp.Or(digest, "none"))
 	if report.Enforced != digest {

@@ -11,7 +11,7 @@ import (
 	"chancery/hsmstore/hsmapi"
 )
 
-// collectingMembers returns the members whose ceremonies wait for shares.
+// collectingMembers returns the HSMs whose ceremonies wait for shares.
 func collectingMembers(ctx context.Context, c *cobra.Command) (out []string) {
 	list, ok := client.FetchForCompletion(ctx, c, hsmapi.ListCeremonies)
 	if !ok {
@@ -53,8 +53,7 @@ func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
 	return out
 }
 
-// candidateMembers are members that the configuration of this machine names and the server
-// does not have.
+// candidateMembers are HSMs that the configuration of this machine names and the server does not have.
 func candidateMembers(ctx context.Context, c *cobra.Command) (out []string) {
 	list, ok := client.FetchForCompletion(ctx, c, hsmapi.ListHSMs)
 	if !ok {

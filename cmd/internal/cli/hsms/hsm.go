@@ -1,4 +1,4 @@
-// Package hsms has the commands of chancery hsm that go through the server: members, shares and backups.
+// Package hsms has the commands of chancery hsm that go through the server: HSMs, shares and backups.
 package hsms
 
 import (
@@ -55,7 +55,7 @@ func memberAction[In any](op api.Action[In, api.Empty], body func(string) In, sh
 	return command.Needs(c, op.Permission)
 }
 
-// activationEnd returns when an offline member becomes inactive again.
+// activationEnd returns when an offline HSM becomes inactive again.
 func activationEnd(m *hsmapi.Member) string {
 	if m.Until.IsZero() {
 		return ""
@@ -63,7 +63,7 @@ func activationEnd(m *hsmapi.Member) string {
 	return "officers activated it until " + m.Until.Format(time.RFC3339)
 }
 
-// whyState explains the state of a member, with the cure if it is down.
+// whyState explains the state of an HSM, with the remedy if it is down.
 func whyState(m *hsmapi.Member) string {
 	if m.Cure != "" {
 		return m.Why + "; " + m.Cure
@@ -317,8 +317,8 @@ func hsmShareCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadHSM, rbac.Vote)
 }
 
-// checkEndorsed checks the key of each ceremony that waits for the shares of a member, with the duration that the server shows. Each
-// set is checked, because it is the set that decides which PIN a share belongs to.
+// checkEndorsed checks the key of each ceremony that waits for the shares of an HSM, with the duration that the server shows. Each set is
+// checked, because it is the set that decides which PIN a share belongs to.
 func checkEndorsed(signers *client.Signers, all []hsmstore.Collection, member string) error {
 	for _, one := range all {
 		if one.Member != member || one.Device {
@@ -340,8 +340,8 @@ func checkEndorsed(signers *client.Signers, all []hsmstore.Collection, member st
 	return nil
 }
 
-// wantsShare returns the ceremonies of a member that an officer's share is for. Anybody who may manage HSM members can ask
-// for an activation: an officer who means something else, or a shorter one, must not give their share to it.
+// wantsShare returns the ceremonies of an HSM that an officer's share is for. Anybody who may manage HSMs can ask for an activation: an
+// officer who means something else, or a shorter activation, must not give their share to it.
 func wantsShare(all []hsmstore.Collection, member string, longest time.Duration, chosen bool) (out []hsmstore.Collection, err error) {
 	kinds := map[bool]bool{}
 	for _, one := range all {
@@ -441,5 +441,5 @@ func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts tim
 	}
 }
 
-// DefaultActivation is how long an offline member stays active for the steps of a ceremony.
+// DefaultActivation is how long an offline HSM stays active for the steps of a ceremony.
 const DefaultActivation = 4 * time.Hour

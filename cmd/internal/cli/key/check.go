@@ -20,8 +20,8 @@ import (
 	"chancery/ops/requests"
 )
 
-// checkKeyCanWork compares a new key with the server's profiles and members, as far as the caller may read them. It stands
-// in for the server's own check in a dry run, which sends nothing.
+// checkKeyCanWork compares a new key with the server's profiles and HSMs, as far as the caller may read them. It stands in for the server's
+// own check in a dry run, which sends nothing.
 func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm string, members []string) error {
 	if !slices.Contains(requests.KeyAlgorithms, algorithm) {
 		return nil

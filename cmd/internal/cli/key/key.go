@@ -74,7 +74,7 @@ func switchCommand(op api.Action[api.ReasonRequest, api.Empty], short string, na
 	c.RunE = func(c *cobra.Command, args []string) error {
 		namesRetired := false
 		before, err := wholeKey(c, &r, args)
-		if err == nil && act == "disable" { // otherwise the act says what is wrong
+		if err == nil && act == "disable" { // otherwise the operation says what is wrong
 			v, _ := before.Named(args[0])
 			namesRetired = v.State == keys.Retired && args[0] != before.Name
 			if !namesRetired {
@@ -121,7 +121,7 @@ func explainRepeat(err error, act string, args []string, before keys.Key) error 
 	return err
 }
 
-// defaultAlgorithms are those of the purposes that the default of --algorithm does not suit.
+// defaultAlgorithms are the algorithms of the purposes that the default of --algorithm does not suit.
 var defaultAlgorithms = map[string]string{
 	"sealing": keyalg.HMAC256, "secret": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072", "envelope": "RSA-OAEP-2048",
 }
@@ -240,7 +240,7 @@ func printKeys(w io.Writer, keys []hsmapi.Key) {
 	}
 }
 
-// shownState is that of the whole key for its current version, and otherwise that of the version.
+// shownState is the state of the whole key for its current version, and otherwise the state of the version.
 func shownState(k hsmapi.Key) string {
 	if k.Of.Version == k.Of.Current {
 		return cmp.Or(k.Of.KeyState, string(k.State))
@@ -248,7 +248,7 @@ func shownState(k hsmapi.Key) string {
 	return cmp.Or(k.Of.State, string(k.State))
 }
 
-// purposeWords are the words that people see where the ledger has another one.
+// purposeWords are the words that users see where the audit log has a different word.
 var purposeWords = map[string]string{audit.PurposeSealing.String(): encryption}
 
 const encryption = "encryption"
@@ -519,7 +519,7 @@ func purposeNames() (out []string) {
 	return out
 }
 
-// purposeHelp lists the purposes for the help of a flag: the most wanted first, and without that of the server's own keys.
+// purposeHelp lists the purposes for the help of a flag: the most wanted first, and without the purpose of the server's own keys.
 func purposeHelp() string {
 	names := []string{encryption, "document", "code", "openpgp", "digest", "decrypt", "timestamp"}
 	for _, name := range purposeNames() {

@@ -215,7 +215,7 @@ func keyRetireCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadKeys, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
 }
 
-// encryptionPolicy returns the one in force for a key, or nil.
+// encryptionPolicy returns the encryption policy in force for a key, or nil.
 func encryptionPolicy(ctx context.Context, r *client.Remote, k keys.Key) ([]byte, error) {
 	if !k.Encrypts() {
 		return nil, nil

@@ -81,7 +81,7 @@ func keyVerifyCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadKeys)
 }
 
-// reportSigner says which version made a signature, and refuses one that is retired.
+// reportSigner says which version made a signature, and refuses a version that is retired.
 func reportSigner(w io.Writer, k keys.Key, v keys.Version, used crypto.Hash) error {
 	name := plaintext.Visible(k.Name)
 	if v.State == keys.Retired || v.Number < k.Schedule.Oldest {

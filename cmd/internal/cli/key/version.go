@@ -15,7 +15,7 @@ import (
 	"chancery/ops/opsapi"
 )
 
-// target is the version that an argument means: NAME.vN is that one, and NAME the current one. For an encryption key NAME is
+// target is the version that an argument means: NAME.vN is that version, and NAME the current version. For an encryption key NAME is
 // version 1, as scripts rely on it.
 type target struct {
 	key     keys.Key
@@ -56,7 +56,7 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 	return target{version: keys.Version{ClusterKey: name}}, nil
 }
 
-// toDestroy returns the version that key destroy means; number is that of --version, or 0. The bare name of a key with several
+// toDestroy returns the version that key destroy means; number is the value of --version, or 0. The bare name of a key with several
 // versions means the first only where that cannot be taken for the whole key, and for encryption keys, as scripts rely on it.
 func (t target) toDestroy(number int) (keys.Version, error) {
 	name := plaintext.Visible(t.key.Name)

@@ -19,7 +19,7 @@ type checkpointKey struct {
 	Verifier string `json:"verifier"` // C2SP signed-note
 	Name     string `json:"name"`
 	State    string `json:"state"`
-	Entry    uint64 `json:"entry"` // that names it
+	Entry    uint64 `json:"entry"` // the entry that names the key
 }
 
 func auditKeysCommand() *cobra.Command {
@@ -68,7 +68,7 @@ func auditKeysCommand() *cobra.Command {
 	return command.NeedsNone(c, "reads an export or the database")
 }
 
-// checkpointKeyList lists the keys that the ledger names, with what the database adds.
+// checkpointKeyList lists the keys that the audit log names, with what the database adds.
 func checkpointKeyList(ctx context.Context, st *tables.Store) ([]checkpointKey, error) {
 	_, origin, spkis, err := export.CheckpointKeys(ctx, st)
 	if err != nil {

@@ -112,8 +112,8 @@ func auditAdoptCommand() *cobra.Command {
 	return command.NeedsNone(c, "works on a database that no server uses, with the database secret")
 }
 
-// refuseContradiction refuses a database whose rows contradict its ledger. An adoption would make those rows count, and the sweeper would
-// still stop all signing. Whatever else keeps the database from being read is left to the adoption, which knows the cures.
+// refuseContradiction refuses a database whose rows contradict its audit log. An adoption would make those rows count, and the sweeper
+// would still stop all signing. Whatever else keeps the database from being read is left to the adoption, which knows the remedies.
 func refuseContradiction(ctx context.Context, cfg *config.Config) error {
 	snapshot, err := database.OpenSnapshot(ctx, cfg)
 	if err != nil {
@@ -134,7 +134,7 @@ func refuseContradiction(ctx context.Context, cfg *config.Config) error {
 		violation, health.ProtectionPage)
 }
 
-// stoppedNode reads the settings, and becomes the server's user.
+// stoppedNode reads the configuration, and becomes the server's user.
 func (s *snapshotFlags) stoppedNode(c *cobra.Command) (*config.Config, server.Options, error) {
 	log, err := command.NewLog("warn")
 	if err != nil {

@@ -92,7 +92,7 @@ func verifyOnServer(c *cobra.Command, server *client.Remote) (selfcheck.Report, 
 	return rep, nil
 }
 
-// nodeOf returns the node that some settings describe. name says whose ledger it is.
+// nodeOf returns the node that a configuration describes. name says whose audit log it is.
 func nodeOf(cfg *config.Config, name string) selfcheck.Node {
 	open := func(ctx context.Context) (*tables.Store, error) { return database.OpenSnapshot(ctx, cfg) }
 	return selfcheck.Node{Config: cfg, Name: name, Open: open}

@@ -1,7 +1,7 @@
 // Package local holds the commands of chancery that open the configuration, the database or an HSM themselves: dev, init,
 // serve, config, doctor, export, most of audit, and hsm qualify, rehearse and restore.
 //
-// Access to those files is their authorization; a restore and a recovery also need the officers' warrant. Commands that only
-// read work on a snapshot of the database, so they can run beside the server. The commands that recover a CA only parse
-// and print; package recovery does their work.
+// Access to those files is their authorization; a restore and a recovery also need the officers' signed approval. Commands that only read
+// work on a snapshot of the database, so they can run beside the server. The commands that recover a CA only parse and print; package
+// recovery does their work.
 package local

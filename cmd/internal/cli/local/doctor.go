@@ -144,7 +144,7 @@ func (d diagnoses) err() error {
 	return nil
 }
 
-// enrolment reads what the database knows of keys and members, beside a running server.
+// enrolment reads what the database knows of keys and HSMs, beside a running server.
 func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
 	if cfg.Database == "" {
 		return nil, nil, errors.New("the configuration names none")
@@ -201,7 +201,7 @@ func printSteps(w io.Writer, steps []protocol.Step) {
 	}
 }
 
-// configuredMembers returns the members that the configuration of this machine names.
+// configuredMembers returns the HSMs that the configuration of this machine names.
 func configuredMembers(_ context.Context, c *cobra.Command) (out []string) {
 	for _, m := range command.LocalConfig(c).HSM.Members {
 		out = append(out, command.Described(m.Name, "member"))

@@ -157,7 +157,7 @@ func checkFirstMembers(cfg *config.Config) error {
 	return nil
 }
 
-// checkBackupTokens refuses a backup token that the settings do not describe in full.
+// checkBackupTokens refuses a backup HSM that the configuration file does not describe in full.
 func (in *initCA) checkBackupTokens(cfg *config.Config) error {
 	for n, name := range in.backupTokens {
 		at := slices.IndexFunc(cfg.HSM.Backups, func(m config.MemberConfig) bool { return m.Name == name })
@@ -204,9 +204,9 @@ func (in *initCA) roster() (r quorum.Roster, err error) {
 	return withRoles(r, in.roles)
 }
 
-// withRoles returns the first roster with further roles, each given as NAME=ROLE.
+// withRoles returns the initial user list with further roles, each given as NAME=ROLE.
 func withRoles(officers quorum.Roster, roles []string) (quorum.Roster, error) {
-	// Only a roster from version 1 on has roles. In it, every officer is a crypto officer by name, and so keeps the vote.
+	// Only a user list from version 1 on has roles. In it, every officer is a crypto officer by name, and so keeps the vote.
 	r := officers.Successor()
 	for _, text := range roles {
 		name, role, _ := strings.Cut(text, "=")

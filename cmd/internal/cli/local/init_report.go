@@ -73,7 +73,7 @@ func (in *initCA) reportLacks(cfg *config.Config, roster quorum.Roster, made ser
 	}
 }
 
-// onOneDevice reports whether an issuer's key is on a single HSM. A member with native replication may be a vendor's cluster.
+// onOneDevice reports whether an issuer's key is on a single HSM. An HSM with native replication may be a vendor's cluster.
 func onOneDevice(cfg *config.Config, keys []hsmstore.KeyInfo) bool {
 	return slices.ContainsFunc(keys, func(k hsmstore.KeyInfo) bool {
 		isCluster := func(m config.MemberConfig) bool {

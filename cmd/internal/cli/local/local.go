@@ -19,24 +19,24 @@ import (
 	"chancery/internal/exit"
 )
 
-// Commands returns those at the top of the tree.
+// Commands returns the commands at the top of the tree.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
 		devCommand(), initCommand(), serveCommand(), configCommand(), doctorCommand(), recoverCommand(), exportCommand(),
 	}
 }
 
-// HSMCommands returns those that belong below chancery hsm.
+// HSMCommands returns the commands that belong below chancery hsm.
 func HSMCommands() []*cobra.Command {
 	return []*cobra.Command{
 		hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand(), hsmRestoreCommand(), hsmRetryPINCommand(), hsmTrustCommand(),
 	}
 }
 
-// BackupCommands returns those that belong below chancery backup.
+// BackupCommands returns the commands that belong below chancery backup.
 func BackupCommands() []*cobra.Command { return []*cobra.Command{backupSettingsCommand()} }
 
-// AuditCommands returns those that belong below chancery audit.
+// AuditCommands returns the commands that belong below chancery audit.
 func AuditCommands() []*cobra.Command {
 	return []*cobra.Command{
 		auditEvidenceCommand(), auditVerifyCommand(), auditExportCommand(),
@@ -80,7 +80,7 @@ func (s *snapshotFlags) config(c *cobra.Command) (*config.Config, error) {
 	return cfg, err
 }
 
-// name says whose ledger it is, for a message.
+// name says whose audit log it is, for a message.
 func (s *snapshotFlags) name(c *cobra.Command) string { file, _ := s.files(c); return file }
 
 // export opens the database for an export in a format.

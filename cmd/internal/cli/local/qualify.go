@@ -91,7 +91,7 @@ func (q *qualify) fromConfig() error {
 		return usage(fmt.Errorf("--hsm %q: hsm.members of %s names no such HSM", q.member, q.config))
 	}
 
-	cfg.HSM.Members[0].Profile = "" // it may be yet to be written
+	cfg.HSM.Members[0].Profile = "" // the profile may be yet to be written
 
 	cfg.LeaveSignerAlone()
 	become := cfg.BecomeServiceUser
@@ -111,7 +111,7 @@ func (q *qualify) fromConfig() error {
 	}
 
 	if q.m = members[0]; q.m.SOPIN != nil {
-		if _, err := q.m.SOPIN(); err != nil { // it is there only during ceremonies
+		if _, err := q.m.SOPIN(); err != nil { // the SO PIN is available only during ceremonies
 			q.m.SOPIN = nil
 		}
 	}

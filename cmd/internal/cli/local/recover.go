@@ -71,7 +71,7 @@ func recoverCommand() *cobra.Command {
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
 }
 
-// recoverFlags are the flags of chancery recover. chancery backup settings uses those that find and open a backup.
+// recoverFlags are the flags of chancery recover. chancery backup settings uses the flags that find and open a backup.
 type recoverFlags struct {
 	requestFiles
 	at                        snapshotFlags
@@ -82,7 +82,7 @@ type recoverFlags struct {
 	maxAge                    time.Duration
 }
 
-// backupFlags adds those that find and open a backup.
+// backupFlags adds the flags that find and open a backup.
 func (f *recoverFlags) backupFlags(c *cobra.Command) {
 	c.Flags().StringVar(&f.ledger, "ledger", "", "the CA's audit log ID, 64 hex digits, from your own records: chancery init printed it")
 	c.Flags().StringArrayVar(&f.keyFiles, "key", nil, "`FILE` with the recovery key, which decrypts backups; may be given more than once")

@@ -94,8 +94,8 @@ func hsmRehearseCommand() *cobra.Command {
 	return command.NeedsNone(c, "tries a backup on tokens of its own")
 }
 
-// newestManifest returns path, or if that is a folder, the newest manifest there for the first configured token that has one.
-// A damaged one is not passed over: the rehearsal is there to find it.
+// newestManifest returns path, or if that is a folder, the newest manifest there for the first configured token that has a manifest. A
+// damaged manifest is not passed over: the rehearsal is there to find it.
 func newestManifest(path, configFile string) (string, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return path, nil // reading it says what is wrong
@@ -119,8 +119,7 @@ func newestManifest(path, configFile string) (string, error) {
 	return "", exit.Errorf(exit.Verify, "%s holds no manifest for a token that %s names", path, configFile)
 }
 
-// recipientToken finds the token of a backup among members and backups of a
-// configuration: by the recipient's name, or the only one.
+// recipientToken finds the token of a backup among HSMs and backups of a configuration: by the recipient's name, or the only token.
 func recipientToken(cfg *config.Config, name string) (hsmstore.MemberConfig, error) {
 	list, err := cfg.Backups()
 	if err != nil {

@@ -22,14 +22,14 @@ import (
 	"chancery/ops/requests"
 )
 
-// requestFiles is what the commands share that officers decide on in a file: --request writes it, and --warrant uses it.
+// requestFiles is shared by the commands that officers approve in a file: --request writes it, and --warrant uses it.
 type requestFiles struct {
 	request, warrant, level string
 	lifetime                time.Duration
 
 	out      io.Writer
 	env      recovery.Env
-	approval recovery.Approval // of --warrant
+	approval recovery.Approval // the approval in the file of --warrant
 	into     *os.File          // of --request, where it must be opened before the user changes
 }
 
@@ -42,7 +42,7 @@ func (r *requestFiles) flags(c *cobra.Command) {
 	command.CompleteFlag(c, "log", command.LogLevels)
 }
 
-// begin checks the flags, and reads the warrant.
+// begin checks the flags, and reads the signed approval.
 func (r *requestFiles) begin(c *cobra.Command) (err error) {
 	r.out = c.OutOrStdout()
 	r.env = recovery.Env{Build: c.Root().Version, Progress: command.Stderr}
@@ -61,8 +61,8 @@ func (r *requestFiles) begin(c *cobra.Command) (err error) {
 	return makeRoom(r.request, c.ErrOrStderr())
 }
 
-// makeRoom prepares a file for a new request. It refuses one that holds anything else, and keeps signatures under another name:
-// scripts that rehearse use the same file each time.
+// makeRoom prepares a file for a new request. It refuses a file that holds anything else, and keeps signatures under another name: scripts
+// that rehearse use the same file each time.
 func makeRoom(path string, notes io.Writer) error {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -50,7 +50,7 @@ func hsmRetryPINCommand() *cobra.Command {
 	return command.NeedsNone(c, "removes a file of this machine")
 }
 
-// journalsNamed returns the journals beside which the logins to a token are recorded. Only a signer records those of backup tokens.
+// journalsNamed returns the journals beside which the logins to a token are recorded. Only a signer records the logins to backup HSMs.
 func journalsNamed(cfg *config.Config, name string) (journals []string) {
 	isNamed := func(m config.MemberConfig) bool { return m.Name == name }
 	if slices.ContainsFunc(cfg.HSM.Members, isNamed) {
@@ -82,7 +82,7 @@ func retryPIN(out io.Writer, signer *hsmconfig.Signer, name string, journals []s
 	return plaintext.Printf(out, "The next start tries the PIN of %s once.\n", name)
 }
 
-// hasFailedLogin reports whether a failed login of a token's user or SO is recorded. Those of a signer are for its own user to read.
+// hasFailedLogin reports whether a failed login of a token's user or SO is recorded. A signer's records are for its own user to read.
 func hasFailedLogin(signer *hsmconfig.Signer, journal string) (failed bool) {
 	if signer.IsRemote() {
 		return false

@@ -18,7 +18,7 @@ const sourceHelp = "With --dir or --config, or if the server's configuration fil
 	"the command reads the database and needs no\n" +
 	"permission. With --context or --server, or on any other machine, it asks the server that you are logged in to."
 
-// sourceFlags says where a command reads the ledger: in the database, or through the API of a running server.
+// sourceFlags says where a command reads the audit log: in the database, or through the API of a running server.
 type sourceFlags struct {
 	snapshotFlags
 	remote client.Remote
@@ -47,7 +47,7 @@ func (s *sourceFlags) server(c *cobra.Command) (*client.Remote, error) {
 		return &s.remote, s.remote.Resolve()
 	}
 
-	// The client takes its server from a development folder too, so one that cannot be read would fail either way.
+	// The client takes its server from a development folder too, so a folder that cannot be read would fail either way.
 	unreadable := checkReadable(s.name(c))
 	if unreadable == nil || command.HasDevDir() {
 		return nil, nil
@@ -79,7 +79,7 @@ func checkReadable(path string) error {
 	return f.Close()
 }
 
-// noSource is the error for somebody who can read no settings and is not logged in.
+// noSource is the error for somebody who can read no configuration file and is not logged in.
 func noSource(unreadable error) error {
 	onServer := "give --config FILE, or --dir FOLDER for chancery dev"
 	if errors.Is(unreadable, os.ErrPermission) {

@@ -76,7 +76,7 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 
-	// The journals come first. Once the signer serves a ledger it takes nothing more from the server's folder.
+	// The journals come first. Once the signer serves an audit log it takes nothing more from the server's folder.
 	copied, err := recovery.TakeOverJournals(cfg)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (t *trust) checkFlags() error {
 	return nil
 }
 
-// readDecisions reads the database, and refuses that of another ledger.
+// readDecisions reads the database, and refuses the database of another audit log.
 func (t *trust) readDecisions(ctx context.Context, cfg *config.Config) (server.Decisions, error) {
 	db, err := database.OpenSnapshot(ctx, cfg)
 	if err != nil {
@@ -138,8 +138,8 @@ func (t *trust) readDecisions(ctx context.Context, cfg *config.Config) (server.D
 	return decisions, nil
 }
 
-// checkOfficers has the operator confirm the roster in force. A chain that was cut short still verifies, and would give the vote
-// back to people who were removed.
+// checkOfficers has the operator confirm the user list in force. A chain that was cut short still verifies, and would give the vote back to
+// officers who were removed.
 func (t *trust) checkOfficers(out io.Writer, roster quorum.Roster) error {
 	digest := quorum.HexHash(roster.Digest())
 	if t.officers == digest {
@@ -166,7 +166,7 @@ compare the SHA-256 of their CLI key:
 	return exit.Errorf(exit.Usage, "nothing was changed; if the officers are right, run this again with --officers %s", digest)
 }
 
-// printOfficers lists the people who vote, with all their keys.
+// printOfficers lists the officers, with all their keys.
 func printOfficers(out io.Writer, roster quorum.Roster) error {
 	plaintext.Printf(out, "The database has these officers, of whom %d must approve a request:\n\n", roster.Quorum)
 

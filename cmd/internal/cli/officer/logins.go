@@ -12,7 +12,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// loginsCommand is about the terminals at which people are logged in.
+// loginsCommand is about the terminals at which users are logged in.
 func loginsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "logins", Short: "List and revoke users' command-line logins"}
 	cmdline.Lacks(c, "create", "chancery login creates one")

@@ -282,8 +282,8 @@ func officerAccept() *cobra.Command {
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
-// recentEnrolmentID finds the one link that a person has got lately. Links in every state count, because a thief may have completed
-// an earlier or a later one.
+// recentEnrolmentID finds the one link that a user has received recently. Links in every state count, because a thief may have completed an
+// earlier or a later link.
 func recentEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string, error) {
 	const maxAge = 30 * 24 * time.Hour
 
@@ -312,7 +312,7 @@ func printEnrolments(w io.Writer, enrolments []adminapi.Enrolment) {
 	}
 }
 
-// changeRoster asks the officers to approve the current roster as modified by edit.
+// changeRoster asks the officers to approve the current user list as modified by edit.
 func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *quorum.Roster) error) error {
 	v, err := g.API.Get(c.Context(), adminapi.ListOfficers)
 	if err != nil {

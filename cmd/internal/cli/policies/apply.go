@@ -266,7 +266,7 @@ func changedMembers(before, after []byte) (lines []string, err error) {
 // maxShownWhole is the size in bytes above which a value is not printed twice, as nobody would find the difference.
 const maxShownWhole = 16 << 10
 
-// changedValue says how a member has changed. Of a long object or list it names only the parts that differ.
+// changedValue says how a member has changed. For a long object or list it names only the parts that differ.
 func changedValue(name string, before, after jsontext.Value) (lines []string, err error) {
 	long := max(len(before), len(after)) > maxShownWhole
 	if long && before.Kind() == '{' && after.Kind() == '{' {
@@ -293,7 +293,7 @@ func changedValue(name string, before, after jsontext.Value) (lines []string, er
 	return []string{fmt.Sprintf("%s: %s → %s", name, before, after)}, nil
 }
 
-// without returns the entries of a list that another one lacks.
+// without returns the entries of a list that another list lacks.
 func without(list, other []string) []string {
 	sorted := slices.Sorted(slices.Values(other))
 	return slices.DeleteFunc(slices.Clone(list), func(entry string) bool {
@@ -302,8 +302,7 @@ func without(list, other []string) []string {
 	})
 }
 
-// ocspCosts prints, before officers are asked, how many signatures OCSP will cost the HSM members, next to their current
-// load.
+// ocspCosts prints, before officers are asked, how many signatures OCSP will cost the HSMs, next to their current load.
 func ocspCosts(ctx context.Context, w io.Writer, r *client.Remote, changes []policy.Change) error {
 	for _, c := range changes {
 		var s ca.IssuerSettings
@@ -351,7 +350,7 @@ func countValid(ctx context.Context, r *client.Remote, issuer string) (n int, er
 	return n, err
 }
 
-// signsDaily returns how many signatures the members make per day, based on their counts since they came up.
+// signsDaily returns how many signatures the HSMs make per day, based on their counts since they came up.
 func signsDaily(ctx context.Context, r *client.Remote) (sum float64, err error) {
 	out, err := r.Get(ctx, hsmapi.ListHSMs)
 	for _, m := range out.Members {

@@ -23,7 +23,7 @@ import (
 	"chancery/ops/requests"
 )
 
-// Kind has what the commands of a noun share, if each of its things is a policy.
+// Kind holds what the commands of a group share, if each of its resources is a policy.
 type Kind struct {
 	Name string // as the API spells it
 	Noun string // as in "there is no profile week"

@@ -23,7 +23,7 @@ func PolicyCommands() []*cobra.Command {
 	return []*cobra.Command{policyListCommand(), policyShowCommand()}
 }
 
-// shownKind returns what people call a kind of policy.
+// shownKind returns what users call a kind of policy.
 func shownKind(name string) string {
 	kind, _ := features.All().PolicyKinds().Find(name)
 	return cmp.Or(kind.Shown, name)

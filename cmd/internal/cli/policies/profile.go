@@ -85,7 +85,7 @@ func profileListCommand() *cobra.Command {
 	})
 }
 
-// fetchPolicy gets a version of a policy; 0: the one in force, or the newest.
+// fetchPolicy gets a version of a policy; 0: the version in force, or the newest.
 func fetchPolicy(c *cobra.Command, r *client.Remote, kind, name string, version uint64) (adminapi.Policy, error) {
 	list, err := r.Get(c.Context(), adminapi.ShowPolicy.For(kind, name))
 	if err != nil {

@@ -39,7 +39,7 @@ func Command() *cobra.Command {
 	return c
 }
 
-// machineMaker is what both ways of granting machine access have in common.
+// machineMaker is what both ways of granting access to a service account have in common.
 type machineMaker struct {
 	r         client.Remote
 	roles     []string
@@ -341,7 +341,7 @@ func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, err
 	return accountID(one), err
 }
 
-// findAccount finds a service account by its name or an ID. Of those with that name it takes the active one, or else the newest.
+// findAccount finds a service account by its name or an ID. Of the accounts with that name it takes the active one, or else the newest.
 func findAccount(ctx context.Context, r *client.Remote, word string) (adminapi.Machine, error) {
 	list, err := r.Get(ctx, adminapi.ListServiceAccounts)
 	if err != nil {

@@ -31,7 +31,7 @@ func overlapFlag(c *cobra.Command, overlap *time.Duration) {
 	cmdline.Duration(c.Flags(), overlap, "overlap", admin.DefaultOverlap, "how long the old credential keeps working, at most 720h")
 }
 
-// wholeSeconds rounds up, so that a fraction does not become 0, and keeps what is out of range so.
+// wholeSeconds rounds up, so that a fraction does not become 0, and leaves an out-of-range value out of range.
 func wholeSeconds(d time.Duration) int32 {
 	if d < 0 {
 		return -1
@@ -160,7 +160,7 @@ func machineRenewOwn() *cobra.Command {
 				return fmt.Errorf("the new token cannot be written; fix this and repeat the command within the overlap: %w", err)
 			}
 
-			// Once the new token is used, the old one can no longer renew.
+			// Once the new token is used, the old token can no longer renew.
 			if _, err := r.Get(c.Context(), api.ShowCaller); err != nil {
 				return fmt.Errorf("the new token is in %s, but trying it failed: %w", named, err)
 			}

@@ -258,7 +258,7 @@ func AgentRelayCommand() *cobra.Command {
 		Example: "  # Programs start it themselves, as:\n  chancery agent-relay --socket /run/chancery/agent.sock\n" +
 			"  export P11_KIT_SERVER_ADDRESS='|/usr/local/bin/chancery agent-relay --socket /run/chancery/agent.sock'",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cmdline.IgnoreHangups() // it ends when its program does, which may take that signal for a reload
+			cmdline.IgnoreHangups() // the agent exits when its program does, which may take that signal for a reload
 
 			relay := agent.Relay{Dial: func() (io.ReadWriteCloser, error) { return agent.Dial(socket) }, Timeout: agentTimeout,
 				Report: func(err error) { plaintext.Printf(c.ErrOrStderr(), "chancery agent-relay: %s: %v\n", socket, err) }}

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// failoverWait is how long a program waits for a server that is away. A database would rather be slow than fail.
+	// failoverWait is how long a program waits for a server that is unavailable. A database would rather be slow than fail.
 	failoverWait = 30 * time.Second
 	retryPause   = 200 * time.Millisecond
 )

@@ -1,4 +1,4 @@
-// Package status has the commands that report on the server as a whole: status, algorithms and notices.
+// Package status has the commands that report on the server as a whole: status, algorithms and notifications.
 package status
 
 import (

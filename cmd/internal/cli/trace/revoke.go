@@ -180,7 +180,7 @@ func (r *revocation) revokeOne(ctx context.Context, d tracing.Descendant) error 
 	return fmt.Errorf("this version of the command cannot revoke a %s", plaintext.Visible(string(d.Kind)))
 }
 
-// cancel ends a request, unless the revocation of its service account has just done so.
+// cancel cancels a request, unless the revocation of its service account has just done so.
 func (r *revocation) cancel(ctx context.Context, id string) error {
 	_, err := r.api.Post(ctx, adminapi.CancelApproval.For(id), api.Empty{})
 	if !isRefusal(err) {

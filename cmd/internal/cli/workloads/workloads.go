@@ -32,7 +32,7 @@ func Command() *cobra.Command {
 	return c
 }
 
-// ReleasedCommands returns those that were released below chancery auth.
+// ReleasedCommands returns the commands that were released below chancery auth.
 func ReleasedCommands() []*cobra.Command {
 	refusals := RefusalsCommand("workload", adminapi.ListRefusals, "Show why logins, tokens and requests to PKI mounts were refused")
 	return []*cobra.Command{listCommand(), refusals, revokeCommand(), tokenCommand()}

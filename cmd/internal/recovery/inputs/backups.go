@@ -47,7 +47,7 @@ func (r *Set) openNamed(ctx context.Context, s Search, all []candidate) error {
 	return r.open(ctx, s, ours)
 }
 
-// AddDestinations opens the backups at the destinations of the settings, unless the operator has named others. They may be lost with
+// AddDestinations opens the backups at the destinations of the configuration, unless the operator has named others. They may be lost with
 // the rest, which is not an error.
 func (r *Set) AddDestinations(ctx context.Context, destinations []sets.Destination) error {
 	if r.Backup != nil {
@@ -103,12 +103,12 @@ func newestFirst(all []candidate) (out []candidate) {
 	return out
 }
 
-// otherNodesWithin is how much older than the newest set that of another node or place may be. An older one is of a node that had
+// otherNodesWithin is how much older than the newest set the set of another node or place may be. An older set is from a node that had
 // stopped, and all nodes have all decisions in their journals.
 const otherNodesWithin = 3 * 24 * time.Hour
 
-// open unpacks the newest set that is whole. For their journals it also unpacks the newest of each node in each place, because one place
-// may have missed updates that another has.
+// open unpacks the newest set that is complete. For their journals it also unpacks the newest set of each node in each place, because one
+// place may have missed updates that another has.
 func (r *Set) open(ctx context.Context, s Search, all []candidate) error {
 	opened := map[[2]string]bool{} // by place and node
 	var failure error

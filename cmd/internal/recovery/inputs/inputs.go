@@ -1,8 +1,8 @@
 // Package inputs collects what is left of a CA after a disaster: backups, copies of the database, journals, manifests, and the lists
 // of revocations that clients have kept. It recognizes each by its content, and copies it into one work folder.
 //
-// So the originals are never changed, and a command that was started by root can read them all before it becomes the server's user.
-// Nothing here is believed: the recovery verifies what it uses.
+// So the originals are never changed, and a command that was started by root can read them all before it becomes the server's user. Nothing
+// here is trusted: the recovery verifies what it uses.
 package inputs
 
 import (
@@ -24,7 +24,7 @@ import (
 // Search says where to look.
 type Search struct {
 	Ledger string         // ID, hex in lower case
-	Paths  []string       // that the operator has named
+	Paths  []string       // the paths that the operator has named
 	Keys   []age.Identity // none if the operator has given no recovery key
 }
 
@@ -34,7 +34,7 @@ type Set struct {
 
 	Backup    *Backup    // the newest that could be opened; nil: none
 	Copies    []Copy     // of a SQLite database
-	Journals  []Journals // those that reach furthest come first
+	Journals  []Journals // the journals that reach furthest come first
 	Manifests []Copy
 	CRLs      []List
 	KRLs      []List
@@ -76,7 +76,7 @@ type List struct {
 	Bytes []byte
 }
 
-// Gather takes what the operator has named. The caller must call [Set.Remove].
+// Gather collects what the operator has named. The caller must call [Set.Remove].
 func Gather(ctx context.Context, s Search) (*Set, error) {
 	dir, err := os.MkdirTemp("", "chancery-recover-")
 	if err != nil {

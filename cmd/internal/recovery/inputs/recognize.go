@@ -18,7 +18,7 @@ import (
 	"chancery/ops/backup/sets"
 )
 
-// kind is what a file is, judged by its beginning.
+// kind is what a file is, determined from its beginning.
 type kind int
 
 const (
@@ -201,7 +201,7 @@ func (r *Set) addManifest(path string) error {
 	return err
 }
 
-// AddManifestsIn takes the newest manifest of each backup token.
+// AddManifestsIn takes the newest manifest of each backup HSM.
 func (r *Set) AddManifestsIn(dir string) error {
 	newest, err := backup.NewestOfEach(dir)
 	if err != nil {
