@@ -14,10 +14,9 @@ import (
 	"chancery/internal/certfile"
 )
 
-// anchors are what client certificates must chain to: the roots of this CA, and its issuers, as many clients send theirs
-// without the one above it (RFC 8446 §4.4.2). A revoked issuer is not an anchor, and its successor becomes one at the next
-// refresh. A client that also sends the revoked issuer still chains to a root, so a certificate's access is looked up with
-// each request (ca.Certificate.Cut).
+// anchors are what client certificates must chain to: the roots of this CA, and its issuers, as many clients send theirs without the issuer
+// above it (RFC 8446 §4.4.2). A revoked issuer is not an anchor, and its successor becomes an anchor at the next refresh. A client that
+// also sends the revoked issuer still chains to a root, so a certificate's access is looked up with each request (ca.Certificate.Cut).
 type anchors struct {
 	mu   sync.Mutex
 	at   time.Time
@@ -59,7 +58,7 @@ type peer struct {
 
 type peerKey struct{}
 
-// verify lets in every certificate of this CA. Those that the TLS library would refuse, as they have expired or are for servers,
+// verify accepts every certificate of this CA. Certificates that the TLS library would refuse, as they have expired or are for servers,
 // identify nobody, but can renew themselves or be told in words why not.
 func (p *peer) verify(sent []*x509.Certificate, pool *x509.CertPool) (err error) {
 	leaf := sent[0]
@@ -139,7 +138,7 @@ func (s *Server) peerServer(ctx context.Context, auth tls.ClientAuthType, h http
 	return srv
 }
 
-// clientTLS asks for a client certificate that chains to an anchor. If it is not required, another one only identifies nobody.
+// clientTLS asks for a client certificate that chains to an anchor. If it is not required, any other certificate merely identifies nobody.
 func (s *Server) clientTLS(auth tls.ClientAuthType) *tls.Config {
 	c := tlsConfig(s.cfg.GetCertificate)
 	c.MinVersion, c.CipherSuites = tls.VersionTLS13, nil

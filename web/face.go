@@ -19,7 +19,7 @@ type Face interface {
 	Routes(site Site) []Route
 }
 
-// Site is what the edge tells its faces about itself.
+// Site is what the HTTP server tells its handler sets about itself.
 type Site struct {
 	Base     string // of the HTTPS listener: scheme, host and port
 	HTTPBase string // of the HTTP listener
@@ -45,13 +45,13 @@ type Handler = echo.HandlerFunc
 // ErrNoRoute makes a handler answer as if its route had not matched.
 var ErrNoRoute error = echo.ErrNotFound
 
-// Mount is a face that passes everything below a prefix to a handler that does its own authentication.
+// Mount is a handler set that passes everything below a prefix to a handler that does its own authentication.
 type Mount struct {
 	Prefix  string // with both slashes: "/acme/"
 	Handler http.Handler
-	Pages   bool     // it serves web pages; see [Site.PageDoors]
-	Plain   bool     // it is on the HTTP listener too
-	Methods []string // that it takes beyond those of HTTP
+	Pages   bool     // the handler serves web pages; see [Site.PageDoors]
+	Plain   bool     // the handler is on the HTTP listener too
+	Methods []string // the methods that it accepts beyond the standard HTTP methods
 }
 
 // Routes implements [Face].

@@ -133,8 +133,8 @@ var counted = map[refusal.Code]bool{
 	refusal.BadReason:    true,
 }
 
-// countRefusal has the ledger count what policy or authentication refused: what a request was, and which field or slug ended
-// it. Nothing of what was sent is recorded.
+// countRefusal has the audit log count what policy or authentication refused: what a request was, and which field or slug caused the
+// refusal. Nothing of what was sent is recorded.
 func (s *Server) countRefusal(c Context, err error, k problem.Slug) {
 	var declined *refusal.Error
 	kind, detail := "", ""

@@ -6,13 +6,13 @@ import (
 	"chancery/feature"
 )
 
-// ofFeature is a face whose routes belong to a feature.
+// ofFeature is a handler set whose routes belong to a feature.
 type ofFeature struct {
 	name feature.Name
 	face Face
 }
 
-// Of returns a face whose routes are served only while a feature is on.
+// Of returns a handler set whose routes are served only while a feature is on.
 func Of(name feature.Name, face Face) Face { return ofFeature{name: name, face: face} }
 
 // Routes implements [Face].
@@ -24,7 +24,7 @@ func (f ofFeature) Routes(site Site) []Route {
 	return routes
 }
 
-// unwrapped returns the struct that has a face's dependencies.
+// unwrapped returns the struct that has a handler set's dependencies.
 func unwrapped(face Face) Face {
 	if f, ok := face.(ofFeature); ok {
 		return f.face
@@ -32,7 +32,7 @@ func unwrapped(face Face) Face {
 	return face
 }
 
-// refusalOf returns what the edge answers in place of a route whose feature is off, or nil if the route is served. No code of the
+// refusalOf returns what the HTTP server answers in place of a route whose feature is off, or nil if the route is served. No code of the
 // feature runs for such a request: the caller is not authenticated, and the body is not read.
 func (s *Server) refusalOf(r Route) error {
 	if r.evenIfOff {

@@ -2,13 +2,13 @@ package web
 
 import "time"
 
-// goroutinePool reuses goroutines: one that has finished a request waits a moment for the next. A new one would first copy its
-// stack several times as it grows.
+// goroutinePool reuses goroutines: a goroutine that has finished a request waits a moment for the next. A new goroutine would first copy
+// its stack several times as it grows.
 type goroutinePool chan func()
 
 const poolIdleTime = time.Second
 
-// run calls f in an idle goroutine, or else in a new one.
+// run calls f in an idle goroutine, or else in a new goroutine.
 func (p goroutinePool) run(f func()) {
 	select {
 	case p <- f:

@@ -44,7 +44,7 @@ func asksOCSP(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, "/ocsp") && (len(r.URL.Path) == 5 || r.URL.Path[5] == '/')
 }
 
-// The content security policies: responses for machines may do nothing in a browser, pages may load our style sheet.
+// The content security policies: responses for programs may do nothing in a browser, pages may load our style sheet.
 const (
 	cspNothing = "default-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
 	cspPage    = "default-src 'none'; style-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
@@ -197,8 +197,8 @@ func (s *Server) guarded(d Door) echo.MiddlewareFunc {
 	}
 }
 
-// Detach gives an act that changes something its own timeout: a client that hangs up does not leave it half-way, where the
-// serial would be used up for nothing.
+// Detach gives an operation that changes something its own timeout: a client that hangs up does not leave it half-way, where the serial
+// would be used up for nothing.
 func Detach(c echo.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(c.Request().Context()), requestTime)
 }

@@ -21,12 +21,12 @@ const (
 	readyTimeout = 4 * time.Second
 )
 
-// readiness caches the last result of a check. It runs one check at a time, however many ask; one that hangs, as a database
-// may, counts as a result too.
+// readiness caches the last result of a check. It runs one check at a time, however many ask; a check that hangs, as a database may, counts
+// as a result too.
 type readiness struct {
 	check func(context.Context) error
-	// doubted is set when a request failed for lack of the ledger or an HSM, so a cached "ready" no longer counts. It is not
-	// under mu, which a hanging check holds for seconds.
+	// doubted is set when a request failed for lack of the audit log or an HSM, so a cached "ready" no longer counts. It is not under mu,
+	// which a hanging check holds for seconds.
 	doubted atomic.Bool
 
 	mu      sync.Mutex

@@ -25,7 +25,7 @@ type Workloads interface {
 	Principal(ctx context.Context, token string) (admin.Principal, error)
 }
 
-// Logins are the people who are logged in at the command line.
+// Logins are the users who are logged in at the command line.
 type Logins interface {
 	// Principal returns the holder of such a token, or logins.ErrUnknown.
 	Principal(ctx context.Context, token string) (admin.Principal, error)
@@ -38,7 +38,7 @@ type Machines interface {
 	ByCertificate(ctx context.Context, issuer, spki [32]byte) (admin.Principal, error)
 }
 
-// Credentials decides whether a certificate still proves anything; *credential.Checker is one.
+// Credentials decides whether a certificate still proves anything; *credential.Checker implements it.
 type Credentials interface {
 	// Check refuses with a *credential.Denial.
 	Check(ctx context.Context, use credential.Use, der []byte, issuers ...[]byte) (*credential.Proof, error)
@@ -151,7 +151,7 @@ func (s *Server) accountOf(ctx context.Context, chain []*x509.Certificate) (admi
 	return s.cfg.Machines.ByCertificate(ctx, sha256.Sum256(issuer.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo))
 }
 
-// ByCertificate returns the service account of a request's client certificate, for a login. Errors: *workload.Denial, and those of the
+// ByCertificate returns the service account of a request's client certificate, for a login. Errors: *workload.Denial, and the errors of the
 // storage.
 func (s *Server) ByCertificate(r *http.Request) (admin.Principal, *x509.Certificate, error) {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {

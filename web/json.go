@@ -202,7 +202,7 @@ func WriteJSON(c Context, status int, v any) error {
 		return fmt.Errorf("encoding the response: %w", err)
 	}
 
-	// People read responses too, as curl prints them. In UTF-8 every direction control begins with one of these two bytes.
+	// Users read responses too, as curl prints them. In UTF-8 every direction control begins with one of these two bytes.
 	if bytes.IndexByte(b, 0xe2) >= 0 || bytes.IndexByte(b, 0xd8) >= 0 {
 		b = []byte(plaintext.ShowDirections(string(b)))
 	}

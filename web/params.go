@@ -123,8 +123,8 @@ const MaxSeconds = 400 * 24 * 3600
 // MaxSerials is how many serials one request may name. More go into further requests.
 const MaxSerials = 1000
 
-// ReasonOf returns a reason together with its author: the ledger has no other place for that, and nobody gives one in
-// another's name.
+// ReasonOf returns a reason together with its author: the audit log has no other place for that, and nobody gives a reason in another's
+// name.
 func ReasonOf(c Context, reason string) string {
 	if reason = strings.TrimSpace(reason); reason == "" {
 		return Requester(c)

@@ -34,7 +34,7 @@ const anyMethod = "*"
 // Route is one line of the table.
 type Route struct {
 	op          api.Operation
-	moreMethods []string // with anyMethod: those that HTTP does not define
+	moreMethods []string // with anyMethod: the methods that HTTP does not define
 	doors       Door
 	handle      Handler
 	basic       bool
@@ -42,8 +42,8 @@ type Route struct {
 	evenIfOff   bool
 }
 
-// Get returns a route for GET and HEAD on the HTTPS listener. The edge calls h only for a requester who has the permission on
-// at least one resource; if it can be limited, h checks it again with [Require].
+// Get returns a route for GET and HEAD on the HTTPS listener. The HTTP server calls h only for a requester who has the permission on at
+// least one resource; if it can be limited, h checks it again with [Require].
 func Get(path string, needs rbac.Permission, h Handler) Route {
 	return Custom(api.Get[api.Raw](path, needs).Operation, h)
 }
@@ -77,7 +77,7 @@ func (r Route) Requiring(check func(Context) error) Route {
 	return r
 }
 
-// Of makes the route one of a feature, in a face that every CA has.
+// Of makes the route belong to a feature, in a handler set that every CA has.
 func (r Route) Of(name feature.Name) Route {
 	r.feature = name
 	return r
@@ -89,7 +89,7 @@ func (r Route) EvenIfOff() Route {
 	return r
 }
 
-// routeTable joins the routes of the edge and its faces; openapi.yaml describes the same routes.
+// routeTable joins the routes of the HTTP server and its handler sets; openapi.yaml describes the same routes.
 func (s *Server) routeTable(faces []Face) []Route {
 	table := s.ownRoutes()
 	for _, f := range faces {
@@ -107,7 +107,7 @@ func (s *Server) routeTable(faces []Face) []Route {
 	return table
 }
 
-// ownRoutes returns those that every edge has, whatever its faces.
+// ownRoutes returns the routes that every HTTP server has, whatever its handler sets.
 func (s *Server) ownRoutes() []Route {
 	return []Route{
 		Query(api.ShowCaller, s.whoami),
@@ -132,8 +132,8 @@ type RouteInfo struct {
 	HTTPS     bool         // on the HTTPS listener
 	HTTP      bool         // on the HTTP listener
 	Admin     bool         // on the admin listener
-	Feature   feature.Name // that it belongs to, or ""
-	EvenIfOff bool         // it is served while its feature is off
+	Feature   feature.Name // the feature that the route belongs to, or ""
+	EvenIfOff bool         // the route is served while its feature is off
 	Public    bool
 }
 

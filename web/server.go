@@ -22,7 +22,7 @@ import (
 	"chancery/web/bodies"
 )
 
-// Config is what the edge itself needs, mostly to find out who is asking. Every field without a remark must be set.
+// Config is what the HTTP server itself needs, mostly to find out who is asking. Every field without a remark must be set.
 type Config struct {
 	Features    feature.Set // the zero value has all
 	Registry    Registry
@@ -40,9 +40,9 @@ type Config struct {
 	// Ready returns nil only while the server can sign and commit; a *problem.NotReadyError tells the public which part
 	// cannot. Its result is cached for a second, or until a request contradicts it.
 	Ready func(ctx context.Context) error
-	// Findings are what is broken or ends soon, as far as anyone may know; nil: nothing. It does not wait beyond its context.
+	// Findings are what is broken or expires soon, as far as anyone may know; nil: nothing. It does not wait beyond its context.
 	Findings func(ctx context.Context) []api.Finding
-	// Refused counts for the ledger what was refused. It neither waits nor fails.
+	// Refused counts for the audit log what was refused. It neither waits nor fails.
 	Refused       func(audit.Refusal)
 	PublicURL     string       // https://ca.example:8443, without a path
 	PublicHTTPURL string       // http://ca.example:8080, without a path
@@ -52,7 +52,7 @@ type Config struct {
 	GetCertificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 }
 
-// Server is the HTTP edge. Its handlers work at once; [Server.Run] serves them.
+// Server is the HTTP server. Its handlers work at once; [Server.Run] serves them.
 type Server struct {
 	cfg         Config
 	site        Site
@@ -67,7 +67,7 @@ type Server struct {
 	admin       http.Handler
 }
 
-// New checks cfg and builds the listeners' handlers. A route exists only if one of the faces has it.
+// New checks cfg and builds the listeners' handlers. A route exists only if one of the handler sets has it.
 func New(cfg Config, faces ...Face) (*Server, error) {
 	s := &Server{
 		cfg:         cfg,

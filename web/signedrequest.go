@@ -17,7 +17,7 @@ import (
 
 const officerScheme = "Officer"
 
-// byOfficer verifies a signed request against the roster in force.
+// byOfficer verifies a signed request against the user list in force.
 func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 	none := problem.New(problem.Unauthorized,
 		"the request is not signed by an officer's CLI key, for this host, within %s, or was replayed; "+
@@ -84,8 +84,8 @@ func bufferBody(c Context) (sum [sha256.Size]byte, err error) {
 	return sha256.Sum256(body), nil
 }
 
-// nonces are those of signed requests, for as long as such a request could be replayed. Each node keeps its own. A request
-// replayed at another node is a vote or a proposal, which counts once, or an idempotent act.
+// nonces are the nonces of signed requests, for as long as such a request could be replayed. Each node keeps its own. A request replayed at
+// another node is a vote or a proposal, which counts once, or an idempotent operation.
 type nonces struct {
 	mu   sync.Mutex
 	seen map[[16]byte]time.Time

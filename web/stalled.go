@@ -15,8 +15,8 @@ import (
 	"chancery/web/problem"
 )
 
-// stallTime is how long a request may wait before the server checks whether the database hangs. One that neither answers nor
-// fails would block clients until it recovers or they time out.
+// stallTime is how long a request may wait before the server checks whether the database hangs. A database that neither answers nor fails
+// would block clients until it recovers or they time out.
 const stallTime = 2 * time.Second
 
 // firstLook returns a request's stallTime. CRLs get longer, because their handlers fall back on a copy in memory.

@@ -9,8 +9,8 @@ import (
 	"chancery/admin"
 )
 
-// ReadSmall reads the body of a route that needs no large one. It takes nothing of the budget, so the caller need not be known.
-// Errors: *http.MaxBytesError, and those of the connection.
+// ReadSmall reads the body of a route that needs no large body. It uses none of the budget, so the caller need not be known. Errors:
+// *http.MaxBytesError, and the errors of the connection.
 func ReadSmall(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	return io.ReadAll(http.MaxBytesReader(w, r.Body, Small))
 }
@@ -26,12 +26,12 @@ type Body struct {
 
 	memory, disk, files claim
 	read                int64 // bytes that came from the connection
-	written             int64 // those of them that went to files
+	written             int64 // the bytes among them that went to files
 	refusal             error // ends all reading
 	besideFiles         int64 // the most that may be read other than into files; 0: the budget decides
 }
 
-// claim is what one request holds of a pool.
+// claim is the part of a pool that one request holds.
 type claim struct {
 	pool *pool
 	held int64
@@ -97,7 +97,7 @@ func (b *Body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// ReadAll reads a whole body of at most limit bytes into memory. Errors: *http.MaxBytesError, those of the connection, and see
+// ReadAll reads a whole body of at most limit bytes into memory. Errors: *http.MaxBytesError, the errors of the connection, and see
 // [Refused].
 func (b *Body) ReadAll(limit int64) ([]byte, error) {
 	announced := b.r.ContentLength
@@ -110,7 +110,7 @@ func (b *Body) ReadAll(limit int64) ([]byte, error) {
 		return nil, &http.MaxBytesError{Limit: limit}
 	}
 
-	// All room is taken at once, so that requests that are half read do not wait for each other.
+	// All capacity is reserved at once, so that requests that are half read do not wait for each other.
 	if err := b.raise(&b.memory, announced); err != nil {
 		return nil, err
 	}
@@ -122,8 +122,8 @@ func (b *Body) ReadAll(limit int64) ([]byte, error) {
 	return body, nil
 }
 
-// File marks content, which reads from this body, as a file that goes to disk. size is as announced, or -1. The first read takes
-// a slot and the room, so a request that is refused before it reads takes none.
+// File marks content, which reads from this body, as a file that goes to disk. size is as announced, or -1. The first read takes a slot and
+// the capacity, so a request that is refused before it reads takes none.
 func (b *Body) File(content io.Reader, size int64) io.Reader {
 	return &file{body: b, content: content, size: size}
 }

@@ -1,12 +1,11 @@
-// Package bodies is the one budget for what request bodies take of the server's memory and disk (P10).
+// Package bodies is the one budget for the memory and disk space that request bodies use (P10).
 //
-// A body of up to [Small] bytes is free, because the limit on requests in progress bounds those. A door reads any other body
+// A body of up to [Small] bytes is free, because the limit on requests in progress bounds such bodies. A listener reads any other body
 // through a [Body], which it opens once it has authorized the caller and closes when it has answered.
 //
-// The budget is shared by dynamic thresholds, as the buffer of a switch is (Choudhury and Hahne, 1998): a caller may hold half
-// of what the others leave. Many requests of one caller get no more than half, and a busy server keeps room for a newcomer.
-// The pods and jobs of one login role count as one caller, because their number is not ours to choose, and they share that
-// half by the same rule.
+// The budget is shared by dynamic thresholds, as the buffer of a switch is (Choudhury and Hahne, 1998): a caller may hold half of what the
+// others leave. Many requests of one caller get no more than half, and a busy server keeps capacity for a newcomer. The pods and jobs of
+// one login role count as one caller, because their number is not ours to choose, and they share that half by the same rule.
 package bodies
 
 import (
@@ -29,10 +28,10 @@ type Size struct {
 
 // Limits are the sizes of a [Budget].
 type Limits struct {
-	// WithRole is for routes that need a permission, such as signing. WithoutRole is for those that any credential may use, such
-	// as verification, so that these cannot take the room of the others.
+	// WithRole is for routes that need a permission, such as signing. WithoutRole is for routes that any credential may use, such as
+	// verification, so that these cannot take the capacity of the others.
 	WithRole, WithoutRole Size
-	// Wait is how long a request waits for room before it is refused.
+	// Wait is how long a request waits for capacity before it is refused.
 	Wait time.Duration
 }
 
@@ -46,7 +45,7 @@ func DefaultLimits(maxFile int64) Limits {
 	}
 }
 
-// Budget is the room of one server. All its doors share it.
+// Budget is the capacity of one server. All its listeners share it.
 type Budget struct {
 	withRole, withoutRole pools
 	wait                  time.Duration
@@ -77,12 +76,12 @@ var (
 		"too many files are being uploaded, and your share of the slots for them is used up; nothing was changed; try again")
 )
 
-// Refused reports whether an error of a [Body] means that there was no room for it.
+// Refused reports whether an error of a [Body] means that there was no capacity for it.
 func Refused(err error) bool { return answer.For(err).Class == answer.Busy }
 
-// holder is whom a body is charged to. It does not depend on the token, so more tokens bring no more room.
+// holder is whom a body is charged to. It does not depend on the token, so more tokens bring no more capacity.
 type holder struct {
-	// group is what officers have given access to: a person, a service account, a role of a login, or a CI system.
+	// group is what officers have given access to: a user, a service account, a role of a login, or a CI system.
 	group string
 	// member tells the requesters of a role or a CI system apart. It is empty in a group of one.
 	member string

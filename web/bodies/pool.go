@@ -21,7 +21,7 @@ func newPool(size int64, refusal error) *pool {
 	return &pool{size: size, refusal: refusal, byGroup: map[string]int64{}, byHolder: map[holder]int64{}, released: make(chan struct{})}
 }
 
-// acquire adds n to what one request holds, which is own so far. It waits for room for at most the given time.
+// acquire adds n to what one request holds, which is own so far. It waits for capacity for at most the given time.
 func (p *pool) acquire(h holder, own, n int64, wait time.Duration) error {
 	deadline := time.Now().Add(wait)
 	for {
@@ -51,8 +51,8 @@ func (p *pool) tryAcquire(h holder, own, n int64) (acquired bool, released <-cha
 	return true, nil
 }
 
-// admits is the rule of sharing. A caller's only request may exceed its share if there is room: the largest body of a route
-// must not be refused by an idle server, and a small share is no reason to refuse a newcomer.
+// admits is the sharing rule. A caller's only request may exceed its share if there is capacity: the largest body of a route must not be
+// refused by an idle server, and a small share is no reason to refuse a newcomer.
 func (p *pool) admits(h holder, own, n int64) bool {
 	ofGroup := p.byGroup[h.group]
 	leftByOthers := p.size - (p.used - ofGroup)

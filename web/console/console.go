@@ -1,26 +1,26 @@
-// Package console is the web console: one http.Handler for everything under /console/. Pages are rendered on the server and
-// work without script, as links and plain forms; where there is script, htmx 4 refreshes parts of them. The console decides
-// nothing about certificates, keys or the ledger.
+// Package console is the web console: one http.Handler for everything under /console/. Pages are rendered on the server and work without
+// script, as links and plain forms; where there is script, htmx 4 refreshes parts of them. The console decides nothing about certificates,
+// keys or the audit log.
 //
-// The console is the list of its faces. A face (package certificates, keys, cas, …) keeps the handlers, templates and texts of
-// one noun in one folder, and declares its routes, permissions and menu items in a [kit.Table]. A face that is not passed to
-// [New] does not exist. Package kit has what all faces share, package services what they need from the server, and package
-// urls builds every URL. Package wiring lists the faces that every CA has.
+// The console is the list of its handler sets. A handler set (package certificates, keys, cas, …) keeps the handlers, templates and texts
+// of one kind of resource in one folder, and declares its routes, permissions and menu items in a [kit.Table]. A handler set that is not
+// passed to [New] does not exist. Package kit has what all handler sets share, package services what they need from the server, and package
+// urls builds every URL. Package wiring lists the handler sets that every CA has.
 //
-// Every request takes the same steps (serve.go): security headers, the route, the origin of a POST, the session, the
-// permission, the form and its token, and the step-up for dangerous acts. The handler then answers or returns an error, which
-// [kit.Fail] turns into a page that tells the user what to do; the details go to the log.
+// Every request takes the same steps (serve.go): security headers, the route, the origin of a POST, the session, the permission, the form
+// and its token, and the step-up for dangerous operations. The handler then answers or returns an error, which [kit.Fail] turns into a page
+// that tells the user what to do; the details go to the log.
 //
-// Four things keep untrusted text harmless. It has its own type, [kit.Untrusted], which escapes control and bidi characters
-// and truncates long text. html/template escapes everything. URLs come only from package urls, because html/template does not
-// protect the hx-* attributes of htmx. And the content security policy allows neither inline script nor inline style, and
-// requires Trusted Types (W3C) for what htmx inserts.
+// Four measures keep untrusted text harmless. It has its own type, [kit.Untrusted], which escapes control and bidi characters and truncates
+// long text. html/template escapes everything. URLs come only from package urls, because html/template does not protect the hx-* attributes
+// of htmx. And the content security policy allows neither inline script nor inline style, and requires Trusted Types (W3C) for what htmx
+// inserts.
 //
-// Live pages share one stream of server-sent events (live.go, HTML Living Standard §9.2). It says which topics changed and
-// nothing else; the page then fetches its part again, with the permissions that the user has at that moment. So no page is
-// rendered for a stream, a stream carries no secret, a lost event costs nothing, and the page is the same without script.
-// Charts are drawn on the server for the same reason: they work without script, under the strictest content security policy.
-// A face adds a topic with one line of its table, and a page subscribes with one element:
+// Live pages share one stream of server-sent events (live.go, HTML Living Standard §9.2). It says which topics changed and nothing else;
+// the page then fetches its part again, with the permissions that the user has at that moment. So no page is rendered for a stream, a
+// stream carries no secret, a lost event costs nothing, and the page is the same without script. Charts are drawn on the server for the
+// same reason: they work without script, under the strictest content security policy. A handler set adds a topic with one line of its
+// table, and a page subscribes with one element:
 //
 //	<div data-events="{{url.Console.Events "hsm"}}" hx-get="…" hx-trigger="renew" hx-swap="innerMorph">
 package console
@@ -47,7 +47,7 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Config is what all faces of a [Console] have in common.
+// Config is what all handler sets of a [Console] have in common.
 type Config struct {
 	Sessions  *kit.Sessions
 	Bodies    *bodies.Budget
@@ -60,9 +60,9 @@ type Config struct {
 	Now       func() time.Time `optional:"true"` // nil: time.Now
 }
 
-// Face is the part of the console that deals with one noun: a pointer to a struct whose exported fields are its dependencies.
-// It usually embeds services.Core. Each string, pointer, function and interface among them must be set, unless it is
-// tagged `optional:"true"`.
+// Face is the part of the console that deals with one kind of resource: a pointer to a struct whose exported fields are its dependencies.
+// It usually embeds services.Core. Each string, pointer, function and interface among them must be set, unless it is tagged
+// `optional:"true"`.
 type Face interface {
 	Table() kit.Table
 }
@@ -79,7 +79,7 @@ type Console struct {
 	feed        *feed
 }
 
-// New builds a console from its faces.
+// New builds a console from its handler sets.
 func New(cfg Config, faces ...Face) (*Console, error) {
 	if err := checkDependencies(reflect.ValueOf(cfg)); err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 // limit of each request itself. A request ID that is already in the response's X-Request-Id is kept.
 func (c *Console) Handler() http.Handler { return http.HandlerFunc(c.serve) }
 
-// table has the routes that belong to no noun.
+// table has the routes that belong to no particular kind of resource.
 func (c *Console) table() kit.Table {
 	home := func(w http.ResponseWriter, _ *kit.Request) error { return kit.Redirect(w, urls.Overview.Page()) }
 	return kit.Table{

@@ -40,8 +40,8 @@ func (c *Console) jump(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "jump", v)
 }
 
-// hitsForSome tries other readings of q until one finds something: without the full-width letters of Japanese input, and without the
-// verb in "revoke web1", as each thing's page has its acts.
+// hitsForSome tries other readings of q until one finds something: without the full-width letters of Japanese input, and without the verb
+// in "revoke web1", as each resource's page has its operations.
 func (c *Console) hitsForSome(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	plain := width.Fold.String(q)
 	_, object, _ := strings.Cut(plain, " ")
@@ -57,7 +57,7 @@ func (c *Console) hitsForSome(ctx context.Context, v *kit.View, q string) ([]kit
 	return nil, nil
 }
 
-// hits asks every face for what q names and the user may see. An exact ID is the only hit.
+// hits asks every handler set for what q names and the user may see. An exact ID is the only hit.
 func (c *Console) hits(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	for _, t := range c.tables {
 		if t.FindByID == nil {

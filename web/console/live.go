@@ -26,7 +26,7 @@ const (
 
 // feed tracks the last change of each topic, and the open streams.
 type feed struct {
-	process string // names this process: numbers of an earlier one mean nothing
+	process string // names this process: numbers of an earlier process mean nothing
 
 	mu       sync.Mutex
 	sequence uint64            // number of the newest change

@@ -191,7 +191,7 @@ var manualPages = map[Slug]string{
 // Manual returns the citation of the manual for this problem type.
 func (k Kind) Manual() string { return cmp.Or(manualPages[k.Slug], "docs/reference/api.md") }
 
-// KindOf looks up a problem type. An unknown one is [Internal].
+// KindOf looks up a problem type. An unknown type is [Internal].
 func KindOf(s Slug) Kind {
 	for _, k := range Kinds {
 		if k.Slug == s {

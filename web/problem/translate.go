@@ -152,8 +152,8 @@ var officersFields = map[string]location{
 	"state":     {parameter: "state"},
 }
 
-// ForHSM tells the administrator what the cluster said. Errors common to all requests (the ledger, a full queue, a time
-// limit) are handled as usual; every other error of the cluster is a refusal, and its text gives the remedy.
+// ForHSM tells the administrator what the cluster said. Errors common to all requests (the audit log, a full queue, a time limit) are
+// handled as usual; every other error of the cluster is a refusal, and its text gives the remedy.
 func ForHSM(err error) error {
 	if err == nil {
 		return nil

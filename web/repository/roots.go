@@ -16,8 +16,8 @@ import (
 	"chancery/web/problem"
 )
 
-// rootCertificates returns all roots in an order that does not change: while a root is being replaced, the old one and the
-// new one. ML-DSA roots come only on request, or if there are no others: an old client may reject a whole file for one of them.
+// rootCertificates returns all roots in an order that does not change: while a root is being replaced, the old root and the new root.
+// ML-DSA roots come only on request, or if there are no others: an old client may reject a whole file for one of them.
 func (s *Face) rootCertificates(c web.Context) ([][]byte, error) {
 	ders := slices.SortedFunc(slices.Values(s.Registry.Roots()), bytes.Compare)
 	switch include := c.Request().URL.Query().Get("include"); include {
@@ -79,8 +79,8 @@ func (s *Face) rootsProfile(c web.Context) error {
 	return web.ServeBytes(c, "application/x-apple-aspen-config", text, time.Time{}, web.RootsAge)
 }
 
-// mobileConfig writes roots as a property list. Its identifiers follow from what it holds, so that a new version replaces the
-// old one on a device, and the same roots give the same bytes.
+// mobileConfig writes roots as a property list. Its identifiers follow from what it holds, so that a new version replaces the old version
+// on a device, and the same roots give the same bytes.
 func mobileConfig(host string, roots [][]byte) ([]byte, error) {
 	var b bytes.Buffer
 	text := func(s string) string {

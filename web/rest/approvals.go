@@ -62,8 +62,8 @@ func (s *API) proposeRotation(ctx context.Context, c web.Context, body hsmapi.Ro
 	return s.propose(ctx, c, admin.RotateKey, plan, adminapi.AskedBy{Lifetime: body.Lifetime})
 }
 
-// propose has an act decided by the officers: every route for a sensitive act ends here. The response is 202 with the
-// proposal and how to approve it.
+// propose has an operation decided by the officers: every route for a sensitive operation ends here. The response is 202 with the proposal
+// and how to approve it.
 func (s *API) propose(
 	ctx context.Context, c web.Context, action string, parameters any, by adminapi.AskedBy,
 ) (none adminapi.Approval, _ error) {
@@ -134,7 +134,7 @@ func (s *API) approvals(ctx context.Context, c web.Context) (none adminapi.Appro
 	if err != nil {
 		return none, err
 	}
-	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) { // an approver makes no proposals, and need not know all people
+	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) { // an approver makes no proposals, and need not know all users
 		t.Roster = quorum.Roster{}
 	}
 
@@ -244,7 +244,7 @@ func (s *API) ceilings(ctx context.Context, _ web.Context) (adminapi.Ceilings, e
 	return s.Limits.Report(ctx)
 }
 
-// proposeAction handles [adminapi.Propose]: any act that officers decide on.
+// proposeAction handles [adminapi.Propose]: any operation that officers decide on.
 func (s *API) proposeAction(ctx context.Context, c web.Context, body adminapi.ProposalRequest) (none adminapi.Approval, _ error) {
 	return s.propose(ctx, c, body.Action, body.Parameters, body.AskedBy)
 }

@@ -213,7 +213,7 @@ func (s *API) publicBundle(c web.Context) error {
 	return web.ServeBytes(c, "application/json", text, time.Time{}, 0)
 }
 
-// leafProof handles [api.ProveEntry]: the proof of any entry, for callers who may see the ledger.
+// leafProof handles [api.ProveEntry]: the proof of any entry, for callers who may see the audit log.
 func (s *API) leafProof(c web.Context) error {
 	index, err := indexOf(c)
 	if err != nil {

@@ -26,11 +26,11 @@ func (s *API) backupRoutes() []web.Route {
 	}
 }
 
-// Backups makes and verifies backups. Errors are those of hsmstore.
+// Backups makes and verifies backups. Errors are the errors of hsmstore.
 type Backups interface {
-	// Recipients lists them by name.
+	// Recipients lists the backup recipients by name.
 	Recipients(ctx context.Context) ([]hsmapi.BackupRecipient, error)
-	// Manifest records a manifest in the ledger and returns it with its proof.
+	// Manifest records a manifest in the audit log and returns it with its proof.
 	Manifest(ctx context.Context, name string) (hsmapi.BackupManifest, error)
 	// Verify verifies every key on a recipient's token.
 	Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)

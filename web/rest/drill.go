@@ -87,7 +87,7 @@ func (s *API) drill(c web.Context) error {
 	})
 }
 
-// report handles [api.ShowReport]: the bytes whose hash the ledger has.
+// report handles [api.ShowReport]: the bytes whose hash the audit log has.
 func (s *API) report(c web.Context) error {
 	entry, err := strconv.ParseUint(c.Param("entry"), 10, 62)
 	if err != nil {

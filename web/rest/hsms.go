@@ -40,14 +40,14 @@ type Cluster interface {
 	Keys() []hsmstore.KeyInfo
 }
 
-// Membership takes members out of service and back. A change is in the ledger when its method returns nil.
+// Membership takes HSMs out of service and back. A change is in the audit log when its method returns nil.
 type Membership interface {
 	Drain(ctx context.Context, name, reason string, force bool) error
 	Fence(ctx context.Context, name, reason string) error
 	Admit(ctx context.Context, name, reason string) error
 }
 
-// Custody collects the officers' shares of PINs and activates offline members.
+// Custody collects the officers' shares of PINs and activates offline HSMs.
 type Custody interface {
 	Activate(ctx context.Context, name, reason string, lasts time.Duration) (hsmstore.Collection, error)
 	Deactivate(ctx context.Context, name, reason string) error
@@ -55,11 +55,11 @@ type Custody interface {
 	GiveShare(ctx context.Context, id, officer, set string, box []byte) error
 }
 
-// Tokens are the HSM tokens that the configuration names. Errors are those of hsmstore.
+// Tokens are the HSM tokens that the configuration names. Errors are the errors of hsmstore.
 type Tokens interface {
-	// Candidates returns the members that it names and the cluster does not have.
+	// Candidates returns the HSMs that the configuration names and the cluster does not have.
 	Candidates(ctx context.Context) ([]string, error)
-	// Doctor diagnoses a member, call by call.
+	// Doctor diagnoses an HSM, call by call.
 	Doctor(ctx context.Context, name string) (doctor.Diagnosis, error)
 	// Candidate inspects the token of an HSM that is configured but not yet in the cluster.
 	Candidate(ctx context.Context, name string) (admin.MemberParameters, error)
@@ -67,12 +67,12 @@ type Tokens interface {
 	BackupCandidate(ctx context.Context, name string) (admin.RecipientParameters, error)
 }
 
-// Drift checks every key on every member.
+// Drift checks every key on every HSM.
 type Drift interface {
 	Verify(ctx context.Context) (hsmstore.Drift, error)
 }
 
-// members returns the members with that name; "" is all.
+// members returns the HSMs with that name; "" is all.
 func (s *API) members(name string) (out []hsmapi.Member) {
 	out = []hsmapi.Member{}
 	keys := s.Cluster.Keys()
@@ -168,8 +168,8 @@ func (s *API) activateMember(ctx context.Context, c web.Context, body hsmapi.Act
 	return waits, nil
 }
 
-// candidate handles [hsmapi.ShowCandidate]: the token of a member that the server's configuration names and the
-// cluster does not have, as the parameters of an add-member proposal.
+// candidate handles [hsmapi.ShowCandidate]: the token of an HSM that the server's configuration names and the cluster does not have, as the
+// parameters of an add-member proposal.
 func (s *API) candidate(ctx context.Context, c web.Context) (admin.MemberParameters, error) {
 	p, err := s.Tokens.Candidate(ctx, c.Param("name"))
 	if err != nil {
@@ -186,7 +186,7 @@ func (s *API) candidates(ctx context.Context, _ web.Context) (hsmapi.CandidateLi
 	return hsmapi.CandidateList{Candidates: names}, nil
 }
 
-// doctor handles [hsmapi.DiagnoseHSM], for members and candidates.
+// doctor handles [hsmapi.DiagnoseHSM], for HSMs and candidates.
 func (s *API) doctor(ctx context.Context, c web.Context, _ api.Empty) (doctor.Diagnosis, error) {
 	d, err := s.Tokens.Doctor(ctx, c.Param("name"))
 	if err != nil {

@@ -176,7 +176,7 @@ func (s *API) createCSR(ctx context.Context, c web.Context, body hsmapi.CSRReque
 	return hsmapi.CSR{CSR: der}, nil
 }
 
-// requireMember returns a problem if a body names no member of the cluster, or nil.
+// requireMember returns a problem if a body names no HSM of the cluster, or nil.
 func (s *API) requireMember(member string) error {
 	if slices.ContainsFunc(s.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == member }) {
 		return nil

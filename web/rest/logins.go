@@ -22,7 +22,7 @@ func (s *API) loginRoutes() []web.Route {
 	}
 }
 
-// startRate is how many logins anonymous clients may start per second. With the life of a code, it bounds the table.
+// startRate is how many logins anonymous clients may start per second. With the lifetime of a code, it bounds the table.
 const startRate = 10
 
 func (s *API) startLogin(ctx context.Context, c web.Context, body api.LoginRequest) (none api.LoginCode, _ error) {

@@ -33,7 +33,7 @@ type Enrolments interface {
 	List(ctx context.Context) ([]admin.Enrolment, error)
 	Named(ctx context.Context, id string) (admin.Enrolment, error)
 	Withdraw(ctx context.Context, id, by string) error
-	// Parameters returns those of quorum.ChangeRoster for an enrolment that is done; one that is used is refused with
+	// Parameters returns the parameters of quorum.ChangeRoster for an enrolment that is done; a used enrolment is refused with
 	// admin.Closed.
 	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
 }

@@ -42,7 +42,7 @@ func (s *API) policyRoutes() []web.Route {
 // Policies keeps policy documents and their drafts. Only the officers put one into force.
 type Policies interface {
 	InForce(ctx context.Context) (*policy.Set, error)
-	// Versions lists those of one document, newest first; with name "", the newest of each.
+	// Versions lists the versions of one document, newest first; with name "", the newest of each.
 	Versions(ctx context.Context, kind, name string) ([]policy.Document, error)
 	// Write stores a draft. Errors: *refusal.Error.
 	Write(ctx context.Context, kind, name string, json []byte, author string) (policy.Document, error)

@@ -12,8 +12,8 @@ import (
 	"chancery/web/problem"
 )
 
-// renew handles [api.RenewCertificate], on the admin listener: a client that presents a currently valid certificate from this CA
-// gets another one under the same profile: for the same names, the same subject and at most the same lifetime.
+// renew handles [api.RenewCertificate], on the admin listener: a client that presents a currently valid certificate from this CA gets a new
+// certificate under the same profile: for the same names, the same subject and at most the same lifetime.
 func (s *API) renew(ctx context.Context, c web.Context, body api.RenewRequest) error {
 	csr, err := web.ReadCSR(body.CSR)
 	if err != nil {

@@ -28,8 +28,8 @@ func (s *API) revocationRoutes() []web.Route {
 	}
 }
 
-// revoke handles [api.RevokeCertificate]. A second revocation answers with the first one's date and reason,
-// so that a client may repeat a request whose response it lost.
+// revoke handles [api.RevokeCertificate]. A second revocation answers with the first revocation's date and reason, so that a client may
+// repeat a request whose response it lost.
 func (s *API) revoke(c web.Context) error {
 	var body api.RevokeRequest
 	if err := s.readBody(c, &body); err != nil {

@@ -300,7 +300,7 @@ func asPKCS7(c *ca.Certificate) ([]byte, error) {
 	return pkcs7.CertsOnly(append([][]byte{c.DER}, c.Chain...)...)
 }
 
-// renewal finds the neighbours of a certificate, of those that the caller may read.
+// renewal finds the neighbours of a certificate, among the certificates that the caller may read.
 func (s *API) renewal(ctx context.Context, c web.Context, f *ca.Certificate) (out api.Renewal, err error) {
 	r, err := s.Inventory.Renewal(ctx, f)
 	if err != nil {

@@ -36,8 +36,7 @@ type Registry interface {
 
 // Revoker blocks keys and imports CRLs. Certificates are revoked through [ra.Service].
 type Revoker interface {
-	// BlockKey and UnblockKey decide whether a public key gets certificates; BlockedKeys lists
-	// those that do not, newest first.
+	// BlockKey and UnblockKey decide whether a public key gets certificates; BlockedKeys lists the keys that do not, newest first.
 	BlockKey(ctx context.Context, c revocation.KeyChange) error
 	UnblockKey(ctx context.Context, c revocation.KeyChange) error
 	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
@@ -50,16 +49,16 @@ type Board interface {
 	Terms(ctx context.Context) (admin.Terms, error)
 	// WithTerms returns the parameters that an officer who asks must sign.
 	WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error)
-	// Propose returns once the proposal is durable and in the ledger.
+	// Propose returns once the proposal is durable and in the audit log.
 	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
-	// Vote returns once the vote is durable and in the ledger; the last one that was needed starts the act, which continues
-	// after the response.
+	// Vote returns once the vote is durable and in the audit log; the last vote that was needed starts the operation, which continues after
+	// the response.
 	Vote(ctx context.Context, id string, v admin.Ballot) (*admin.Approval, error)
 	Cancel(ctx context.Context, id string) (*admin.Approval, error)
 	Show(ctx context.Context, id string) (*admin.Approval, error)
 	// List returns the newest proposals in a state, or in all ("").
 	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
-	// Rosters returns all rosters up to the one in force.
+	// Rosters returns all user lists up to the user list in force.
 	Rosters(ctx context.Context) (admin.History, error)
 }
 

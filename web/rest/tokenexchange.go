@@ -26,7 +26,7 @@ const (
 	tokenAccess   = "urn:ietf:params:oauth:token-type:access_token"
 )
 
-// token handles [api.ExchangeToken]: it exchanges the ID token of a build for one of ours (RFC 8693).
+// token handles [api.ExchangeToken]: it exchanges the ID token of a build for a token of ours (RFC 8693).
 func (s *API) token(c web.Context) error {
 	var body api.TokenRequest
 	if err := readTokenRequest(c, &body); err != nil {

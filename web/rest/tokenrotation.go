@@ -61,7 +61,7 @@ func overlapOf(body adminapi.OwnTokenRequest) time.Duration {
 	return seconds(*body.Overlap)
 }
 
-// seconds keeps a number that is out of range from overflowing into one that is in range.
+// seconds keeps a number that is out of range from overflowing into a number that is in range.
 func seconds(n int64) time.Duration {
 	return time.Duration(min(max(n, -1), web.MaxSeconds)) * time.Second
 }

@@ -10,7 +10,7 @@ import (
 	"chancery/web/problem"
 )
 
-// Why finds what the log and the database have on a thing that a key may have made.
+// Why finds what the log and the database have on an item that a key may have made.
 type Why interface {
 	// Find returns a *refusal.Error for a question that it cannot read.
 	Find(ctx context.Context, q whyapi.Question) (whyapi.Answer, error)

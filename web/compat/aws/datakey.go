@@ -16,7 +16,7 @@ import (
 	"chancery/kms/blob"
 )
 
-// dataKeyRequest is that of GenerateDataKey, with or without plaintext.
+// dataKeyRequest is the request of GenerateDataKey, with or without plaintext.
 type dataKeyRequest struct {
 	common
 	Key     string            `json:"KeyId"`
@@ -70,7 +70,7 @@ func (c *call) generateKey(ctx context.Context, in dataKeyRequest, reveal bool) 
 	return &dataKeyAnswer{Key: c.arn(in.Key, k.ID), Material: materialID(r.Material), Ciphertext: r.Ciphertext, Plaintext: r.Plaintext}, nil
 }
 
-// keyPairRequest is that of GenerateDataKeyPair, with or without plaintext.
+// keyPairRequest is the request of GenerateDataKeyPair, with or without plaintext.
 type keyPairRequest struct {
 	common
 	Key     string            `json:"KeyId"`
@@ -105,7 +105,7 @@ func (c *call) generatePair(ctx context.Context, in keyPairRequest, reveal bool)
 	}
 
 	var public []byte
-	generate := func() ([]byte, error) { // called only for a caller who may seal
+	generate := func() ([]byte, error) { // called only for a caller who may encrypt
 		pair, err := newPair(in.Spec)
 		if err != nil {
 			return nil, err
@@ -161,7 +161,7 @@ type randomAnswer struct {
 }
 
 func (c *call) random(_ context.Context, in randomRequest) (*randomAnswer, error) {
-	if in.Store != "" { // it asks for the bytes of an HSM
+	if in.Store != "" { // the request asks for the bytes of an HSM
 		return nil, kms.Refuse(noKeyStore, "there are no custom key stores; without CustomKeyStoreId, the server's system makes the bytes")
 	}
 	random, err := kms.RandomKey(in.Size)()

@@ -110,7 +110,7 @@ func (c *call) rsaKey(ctx context.Context, reference string, context map[string]
 
 type decryptRequest struct {
 	common
-	Key        string            `json:"KeyId"` // optional for a sealing key
+	Key        string            `json:"KeyId"` // optional for an encryption key
 	Ciphertext []byte            `json:"CiphertextBlob"`
 	Context    map[string]string `json:"EncryptionContext"`
 	Algorithm  string            `json:"EncryptionAlgorithm"`
@@ -118,7 +118,7 @@ type decryptRequest struct {
 
 type decryptAnswer struct {
 	Key       string `json:"KeyId"`
-	Material  string `json:"KeyMaterialId,omitzero"` // of a sealing key
+	Material  string `json:"KeyMaterialId,omitzero"` // the key material ID of an encryption key
 	Plaintext []byte `json:"Plaintext"`
 	Algorithm string `json:"EncryptionAlgorithm"`
 }
@@ -159,7 +159,7 @@ func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Ha
 	return &decryptAnswer{Key: c.arn(in.Key, k.ID), Plaintext: r.Plaintext, Algorithm: in.Algorithm}, nil
 }
 
-// toOpen checks the ciphertext of a sealing key, and finds that key if the request names it.
+// toOpen checks the ciphertext of an encryption key, and finds that key if the request names it.
 func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error) {
 	sealed := kms.Sealed{Blob: in.Ciphertext, Binding: blob.Binding{Context: in.Context}}
 	if in.Key != "" || c.ignoresCiphertext {
@@ -229,7 +229,7 @@ func (c *call) reEncrypt(ctx context.Context, in reEncryptRequest) (*reEncryptAn
 		return nil, err
 	}
 
-	from, _ := blob.Parse(in.Ciphertext) // it has just been opened
+	from, _ := blob.Parse(in.Ciphertext) // the ciphertext has just been decrypted
 	return &reEncryptAnswer{
 		Ciphertext:           r.Ciphertext,
 		SourceKey:            c.arn(in.SourceKey, from.Key),

@@ -125,7 +125,7 @@ func capabilitiesOf(k *kms.Key) (capabilities, error) {
 	return out, nil
 }
 
-// keyRequest is that of the operations that only read a key.
+// keyRequest is the request of the operations that only read a key.
 type keyRequest struct {
 	common
 	Key string `json:"KeyId"`
@@ -226,7 +226,7 @@ func (c *call) publicKey(ctx context.Context, in keyRequest) (*publicKeyAnswer, 
 	return &publicKeyAnswer{capabilities: can, Key: c.arn(in.Key, k.ID), Public: k.Newest().SPKI()}, nil
 }
 
-// listRequest is that of the operations that list.
+// listRequest is the request of the operations that list.
 type listRequest struct {
 	common
 	Key    string `json:"KeyId"` // if set, only this one

@@ -163,7 +163,7 @@ type deletionAnswer struct {
 	Window int    `json:"PendingWindowInDays"`
 }
 
-// scheduleDeletion answers with the waiting time that applies, which the family's policy can make longer than the one asked for.
+// scheduleDeletion answers with the waiting time that applies, which the family's policy can make longer than the time requested.
 func (c *call) scheduleDeletion(ctx context.Context, in changeRequest) (*deletionAnswer, error) {
 	days := *cmp.Or(in.Window, new(30))
 	if days < 7 || days > 30 {

@@ -1,5 +1,5 @@
-// Package gateway has what the faces that speak other products' protocols share: AWS KMS, Vault and XKS. Each of them authenticates
-// by itself and reports errors in its own form, so the edge only mounts them.
+// Package gateway has what the handlers that speak other products' protocols share: AWS KMS, Vault and XKS. Each of them authenticates by
+// itself and reports errors in its own form, so the HTTP server only mounts them.
 package gateway
 
 import (
@@ -35,12 +35,12 @@ import (
 	"chancery/web/problem"
 )
 
-// Machines authenticates programs. Errors: admin.ErrUnknownMachine, or those of the storage.
+// Machines authenticates programs. Errors: admin.ErrUnknownMachine, or the errors of the storage.
 type Machines interface {
 	ByAccessKey(ctx context.Context, id string, pepper []byte, signed func(secret string) bool) (admin.Principal, error)
 }
 
-// Backend is what the faces work with.
+// Backend holds the services that the handlers use.
 type Backend struct {
 	Features feature.Set // one protocol may lead to several of them
 	Sealing  *kms.Service
@@ -58,7 +58,7 @@ type Backend struct {
 	Log           *slog.Logger
 }
 
-// Codes that only these faces use.
+// Codes that only these handlers use.
 const (
 	Unauthenticated refusal.Code = "unauthenticated"
 	Unsupported     refusal.Code = "unsupported"
@@ -88,11 +88,11 @@ type Raw struct {
 	Body        []byte
 }
 
-// Protocol describes a face.
+// Protocol describes the protocol of a set of handlers.
 type Protocol struct {
 	Name        string
 	ContentType string
-	IDHeader    string // that repeats the ID of the request, if any
+	IDHeader    string // the header that repeats the ID of the request, if any
 	Answer      Answer
 	Failures    map[refusal.Code]Failure // a missing code is reported as refusal.Invalid
 	ErrorBody   func(name, message string) any
@@ -151,7 +151,7 @@ func (b *Backend) WithBody(serve func(r *http.Request, body []byte) (any, error)
 	}
 }
 
-// explain returns what the client is told, sets Retry-After, and tells log and ledger.
+// explain returns what the client is told, sets Retry-After, and reports to the log and the audit log.
 func (b *Backend) explain(w http.ResponseWriter, r *http.Request, face string, err error) (code refusal.Code, message string) {
 	id := RequestID(w)
 	refused := refusal.As(err)
@@ -266,7 +266,7 @@ func Decode(body []byte, into any) error {
 	return nil
 }
 
-// Latest returns the version that a key's description names: the one that seals, or the newest if none does.
+// Latest returns the version that a key's description names: the version that encrypts, or the newest if none does.
 func (b *Backend) Latest(ctx context.Context, k *kms.Key) (kms.Version, error) {
 	if k.Purpose != audit.PurposeSealing {
 		return k.Newest(), nil
@@ -338,7 +338,7 @@ func signingError(k *kms.Key, err error) error {
 	return err
 }
 
-// Root is the face that serves POST /, because some AWS clients take a host but no path.
+// Root is the handler set that serves POST /, because some AWS clients take a host but no path.
 type Root struct{ Handler http.Handler }
 
 // Routes implements [web.Face].

@@ -35,12 +35,12 @@ type batchRequest[Request any] struct {
 	Unknown     jsontext.Value `json:",embed"`
 }
 
-// layout says where the members of a batch belong. Those that are not shared belong in the items.
+// layout says where the members of a batch belong. Members that are not shared belong in the items.
 type layout struct {
 	shared []string // hold for the whole batch
-	// decisive members change the result, so a batch is refused if it has one beside an item that lacks it.
+	// decisive members change the result, so a batch is refused if it has such a member beside an item that lacks it.
 	decisive []string
-	// failsLoudly batches have the status 400 if an item fails, or the one that partial_failure_response_code names.
+	// failsLoudly batches have the status 400 if an item fails, or the status that partial_failure_response_code names.
 	failsLoudly bool
 }
 
@@ -194,7 +194,7 @@ type readItem[Request any] struct {
 	err error
 }
 
-// readItems reads them one by one, because a body can hold millions of empty ones.
+// readItems reads the items one by one, because a body can hold millions of empty items.
 func readItems[Request any](c *call, list jsontext.Value) ([]readItem[Request], error) {
 	if list.Kind() != '[' {
 		return nil, kms.Refuse(refusal.Invalid, "batch_input must be a list of objects")

@@ -21,12 +21,12 @@ import (
 // The limits in bytes of the routes that take data to encrypt or sign. All others take [bodies.Small].
 const (
 	maxData = 8 << 20
-	// maxCiphertexts leaves room for what each item of a batch grows by, so that what was encrypted or signed in one request is
-	// decrypted or verified in one.
+	// maxCiphertexts leaves room for what each item of a batch grows by, so that what was encrypted or signed in one request is decrypted
+	// or verified in one request.
 	maxCiphertexts = maxData + maxItems<<10
 )
 
-// keyPermissions are those of which a caller needs one to do anything with a key of the transit engine.
+// keyPermissions are the permissions of which a caller needs at least one to do anything with a key of the transit engine.
 var keyPermissions = []rbac.Permission{rbac.SealData, rbac.OpenData, rbac.SignDocuments, rbac.ReadKeys}
 
 // readBody returns the body of a request as JSON.

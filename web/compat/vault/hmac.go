@@ -26,7 +26,7 @@ var macHashes = map[text]func() hash.Hash{
 	"sha3-512": func() hash.Hash { return sha3.New512() },
 }
 
-// macRequest reads a request. A hash in the path overrides that in the body.
+// macRequest reads a request. A hash in the path overrides the hash in the body.
 func macRequest(c *call, algorithm text, version int, input encoded) (kms.MAC, error) {
 	newHash, ok := macHashes[cmp.Or(text(c.detail), algorithm, "sha2-256")]
 	if !ok {

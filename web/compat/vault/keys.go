@@ -46,7 +46,7 @@ func fitsPath(name string) bool { return !strings.Contains(name, "/") }
 type keyAnswer struct {
 	Name                 string      `json:"name"`
 	Type                 string      `json:"type"`
-	Versions             map[int]any `json:"keys,omitzero"` // a publicVersion; for a sealing key, the Unix time of its creation
+	Versions             map[int]any `json:"keys,omitzero"` // a publicVersion; for an encryption key, the Unix time of its creation
 	LatestVersion        int         `json:"latest_version"`
 	MinDecryptionVersion int         `json:"min_decryption_version"`
 	MinEncryptionVersion int         `json:"min_encryption_version"`
@@ -93,7 +93,7 @@ func typeNames(k *kms.Key) (keyType, algorithm string) {
 	return typeAES, k.Newest().Algorithm()
 }
 
-// describe leaves out versions that wait for their backup: clients take the latest for the one that encrypts.
+// describe leaves out versions that wait for their backup: clients take the latest for the version that encrypts.
 func (c *call) describe(ctx context.Context) (any, error) {
 	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
 	if err != nil {

@@ -358,7 +358,7 @@ func (c *call) revoke(context.Context) (any, error) {
 	return revokedAnswer{Time: revoked.At.Unix(), TimeText: revoked.At.UTC().Format(time.RFC3339), State: "revoked"}, nil
 }
 
-// serialOf returns the serial of a certificate of this CA. Another CA's may have the serial of one of ours.
+// serialOf returns the serial of a certificate of this CA. Another CA's may have the same serial as a certificate of ours.
 func (c *call) serialOf(ctx context.Context, file []byte) (string, error) {
 	ders, err := certfile.Certificates(file)
 	if err != nil {

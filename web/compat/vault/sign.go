@@ -23,7 +23,7 @@ func signaturePrefix(version int) string { return "vault:v" + strconv.Itoa(versi
 
 var paddings = map[keyalg.Scheme]text{keyalg.SchemePKCS1: "pkcs1v15", keyalg.SchemePSS: "pss"}
 
-// signingMembers are those that sign and verify share. All but the input hold for a whole batch.
+// signingMembers are the members that sign and verify share. All but the input hold for a whole batch.
 type signingMembers struct {
 	Input      encoded  `json:"input"`
 	Prehashed  *flag    `json:"prehashed"`
@@ -73,7 +73,7 @@ type signing struct {
 	jws    bool
 }
 
-// prepare checks a request against its key. A hash in the path overrides that in the body.
+// prepare checks a request against its key. A hash in the path overrides the hash in the body.
 func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, error) {
 	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
 	if err != nil {
@@ -156,7 +156,7 @@ var errSalt = kms.Refuse(refusal.Invalid, "salt_length must be auto, hash or a n
 // pair is an ECDSA signature in ASN.1 (RFC 3279 §2.2.3).
 type pair struct{ R, S *big.Int }
 
-// halfSize is that of R and S in a JWS signature (RFC 7518 §3.4).
+// halfSize is the size of R and S in a JWS signature (RFC 7518 §3.4).
 func (s *signing) halfSize() int { return (s.alg.Curve.Params().BitSize + 7) / 8 }
 
 func (s *signing) encode(signature []byte) (string, error) {

@@ -181,7 +181,7 @@ type sshRoleKind struct {
 	KeyType string `json:"key_type"`
 }
 
-// signsKeys is the kind of every role. Vault's other one gives passwords.
+// signsKeys is the kind of every role. Vault's other kind gives passwords.
 var signsKeys = sshRoleKind{KeyType: "ca"}
 
 type sshRolesAnswer struct {
@@ -205,7 +205,7 @@ func (c sshCall) listRoles(context.Context) (any, error) {
 	return out, nil
 }
 
-// sshRoleAnswer has those of Vault's members that mean the same here, and then Chancery's.
+// sshRoleAnswer has the members of Vault that mean the same here, and then Chancery's.
 type sshRoleAnswer struct {
 	sshRoleKind
 	Users  bool  `json:"allow_user_certificates"`
@@ -248,8 +248,8 @@ func (c *call) signerMounts(ctx context.Context) (all []*mounts.Mount, err error
 	return all, nil
 }
 
-// definedMount returns the mount of a policy that a path is in, or nil, and its signer if it is for SSH. Officers cannot give two
-// of them one path, but a mount may have that of the SSH CA of development.
+// definedMount returns the mount of a policy that a path is in, or nil, and its signer if it is for SSH. Officers cannot give two of them
+// one path, but a mount may have the path of the SSH CA of development.
 func definedMount(ctx context.Context, b *gateway.Backend, path string) (m *mounts.Mount, signer *sshca.Signer, rest string, err error) {
 	m, rest, err = b.Mounts.Find(ctx, path)
 	if err != nil {

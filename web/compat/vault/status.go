@@ -26,7 +26,7 @@ type initAnswer struct {
 	Initialized bool `json:"initialized"`
 }
 
-// leaderAnswer is that of a Vault without standby nodes: every node serves.
+// leaderAnswer is the answer of a Vault without standby nodes: every node serves.
 type leaderAnswer struct {
 	HA                 bool      `json:"ha_enabled"`
 	IsSelf             bool      `json:"is_self"`

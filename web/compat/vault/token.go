@@ -43,7 +43,7 @@ func authOf(t *workload.Token) *authAnswer {
 	}
 }
 
-// secondsLeft is 0 only for a token that never ends.
+// secondsLeft is 0 only for a token that never expires.
 func secondsLeft(t *workload.Token) int64 {
 	if t.Expires.IsZero() {
 		return 0
@@ -96,7 +96,7 @@ type tokenAnswer struct {
 	Meta           *struct{}  `json:"meta"`
 }
 
-// lookUpToken returns the token itself too: vault login and Vault Proxy keep that one, not the one that they sent.
+// lookUpToken returns the token itself too: vault login and Vault Proxy keep that token, not the token that they sent.
 func (c *call) lookUpToken(context.Context) (any, error) {
 	t := c.token
 	out := tokenAnswer{

@@ -17,7 +17,7 @@ type bindingMembers struct {
 
 func (m bindingMembers) binding() blob.Binding { return blob.VaultBinding(m.Context, m.AssociatedData) }
 
-// sealingMembers are those of every request that encrypts.
+// sealingMembers are the members of every request that encrypts.
 type sealingMembers struct {
 	Version number `json:"key_version"`
 	Nonce   text   `json:"nonce"`
@@ -58,7 +58,7 @@ type encryptRequest struct {
 	IV         harmless `json:"iv"`   // for CBC
 }
 
-// ciphertextAnswer is that of encrypt, rewrap and datakey/wrapped.
+// ciphertextAnswer is the answer of encrypt, rewrap and datakey/wrapped.
 type ciphertextAnswer struct {
 	Ciphertext string `json:"ciphertext"`
 	Version    int    `json:"key_version"`
@@ -88,7 +88,7 @@ func (c *call) encrypt(ctx context.Context, all, in encryptRequest) (*ciphertext
 	return newCiphertextAnswer(r), nil
 }
 
-// openingMembers are those of every request that decrypts.
+// openingMembers are the members of every request that decrypts.
 type openingMembers struct {
 	bindingMembers
 	Ciphertext text `json:"ciphertext"`

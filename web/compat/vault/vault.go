@@ -1,5 +1,5 @@
-// Package vault speaks the parts of the HTTP API of Vault and OpenBao that programs use: logins and tokens, the PKI and SSH engines at
-// the paths that officers define, the transit engine, and for each sealing key a read-only key-value engine of derived keys at its name.
+// Package vault speaks the parts of the HTTP API of Vault and OpenBao that programs use: logins and tokens, the PKI and SSH engines at the
+// paths that officers define, the transit engine, and for each encryption key a read-only key-value engine of derived keys at its name.
 //
 // What it says of Vault was observed with Vault 2.0. TestVaultAnswersAsWeDo in test/interop compares the two.
 package vault
@@ -84,7 +84,7 @@ type call struct {
 	logsIn      bool
 	mount       *mounts.Mount // the PKI or SSH mount that it is for, or nil
 	signer      *sshca.Signer // of an SSH mount
-	issuer      string        // that its path names
+	issuer      string        // the issuer that its path names
 	// key is the first variable segment of the path, and detail the second, if there is one.
 	key, detail string
 	query       url.Values
@@ -137,8 +137,8 @@ func (s *server) serve(c *call, w http.ResponseWriter, r *http.Request, path str
 		return nil, "", err
 	}
 
-	// The room is held until the request ends, because the answer is as large as the body, and its reader may be slow.
-	// The release is arranged only on return, so that it cannot run while the body is in use.
+	// The capacity is held until the request ends, because the answer is as large as the body, and its reader may be slow. The release is
+	// arranged only on return, so that it cannot run while the body is in use.
 	in := s.Bodies.Open(w, r, c.caller.Principal)
 	release := func() { _ = in.Close() }
 	defer func() { context.AfterFunc(r.Context(), release) }()
@@ -228,7 +228,7 @@ func (c *call) routeByMount(ctx context.Context, method, path string) (route, er
 	return c.route(pkiRoutes, method, rest)
 }
 
-// checkHeaders looks at those that change Vault's answer. Its others (MFA, policy override, consistency, forwarding) satisfy
+// checkHeaders looks at the headers that change Vault's answer. Its other headers (MFA, policy override, consistency, forwarding) satisfy
 // conditions that do not exist here.
 func (c *call) checkHeaders(h http.Header) error {
 	if slices.ContainsFunc(h.Values("X-Vault-Wrap-TTL"), isPeriod) { // ignoring it would send in the clear what was to be hidden
@@ -262,7 +262,7 @@ type route struct {
 	pattern string // * is any one segment, and a final ** all that remain
 	do      func(*call, context.Context) (any, error)
 	maxBody int64 // 0: it takes no large body
-	public  bool  // it needs no token
+	public  bool  // the route needs no token
 	signing bool  // of the transit engine: it is also served with only the feature signing
 }
 

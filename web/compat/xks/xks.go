@@ -150,7 +150,7 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 	return answer, err
 }
 
-// serve does an operation for an authenticated request. That of a health check is "".
+// serve does an operation for an authenticated request. The operation of a health check is "".
 func (p proxy) serve(ctx context.Context, caller kms.Caller, store *kms.Store, key, operation string, in *request) (any, error) {
 	if err := in.check(store, operation); err != nil {
 		return nil, err
@@ -185,7 +185,7 @@ func (p proxy) serve(ctx context.Context, caller kms.Caller, store *kms.Store, k
 
 var errNoKey = kms.Refuse(refusal.NoSuchItem, "the key store has no such key, or its service account has no role for it")
 
-// storeKey finds a sealing key of a store.
+// storeKey finds an encryption key of a store.
 func (p proxy) storeKey(ctx context.Context, c kms.Caller, store *kms.Store, name string) (*kms.Key, error) {
 	k, err := p.Sealing.Key(ctx, c.Principal, name)
 	if refusal.Is(err, refusal.NoSuchItem) {
@@ -254,7 +254,7 @@ func notListed(list, value string) error {
 		cmp.Or(value, "a call that comes through no service"))
 }
 
-// logUse links a request in CloudTrail to a ciphertext in the ledger.
+// logUse links a request in CloudTrail to a ciphertext in the audit log.
 func (p proxy) logUse(in *request, h blob.Header) {
 	p.Log.Info("xks", "kmsRequestId", refusal.Clip(in.Request.ID), "kmsOperation", refusal.Clip(in.Request.Operation), "ciphertext", h.ID())
 }
@@ -332,7 +332,7 @@ type memberHealth struct {
 	Status string `json:"healthStatus"`
 }
 
-// health fails unless the server could encrypt now. The members' states rest on their probe keys; it uses no key of a customer.
+// health fails unless the server could encrypt now. The HSMs' states rest on their probe keys; it uses no key of a customer.
 func (p proxy) health(ctx context.Context) (*healthAnswer, error) {
 	if err := p.Ready(ctx); err != nil {
 		return nil, fmt.Errorf("%w: the server is not ready: %w", hsmstore.ErrUnavailable, err)

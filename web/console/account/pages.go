@@ -1,5 +1,5 @@
-// Package account is the user's own page: language, time zone and passkeys. Passkeys are part of the roster, so adding or
-// removing one is a request to the officers. Anyone on the roster may submit it for their own passkeys, whatever their roles.
+// Package account is the user's own page: language, time zone and passkeys. Passkeys are part of the user list, so adding or removing a
+// passkey is a request to the officers. Anyone on the user list may submit it for their own passkeys, whatever their roles.
 package account
 
 import (
@@ -21,13 +21,13 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Drafts *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
@@ -69,7 +69,7 @@ func onRoster(h kit.Handler) kit.Handler {
 type passkeyRow struct {
 	officers.PasskeyRow
 	InUse     bool   // by this session
-	Enrolment string // ID, while it is not on the roster
+	Enrolment string // ID, while it is not on the user list
 }
 
 type pageData struct {

@@ -39,8 +39,8 @@ func addPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "passkey", r.View("account", "me.add", nil))
 }
 
-// add is POST of the same path: it leads to a new enrolment. Earlier ones are withdrawn, so that one user cannot take up all
-// the links that may be open.
+// add is POST of the same path: it leads to a new enrolment. Earlier enrolments are revoked, so that one user cannot take up all the links
+// that may be open.
 func (pg *Pages) add(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Fields.Has("begin") {
 		return kit.ErrBadForm
@@ -68,8 +68,8 @@ func (pg *Pages) add(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Redirect(w, urls.SignIn.Enrol()+urls.Path("#"+secret))
 }
 
-// allowedChanges returns the canonical parameters of each roster change that the user may request here: adding the passkeys of
-// an enrolment, by its ID, and removing a passkey that is not the last, by its hash.
+// allowedChanges returns the canonical parameters of each user list change that the user may request here: adding the passkeys of an
+// enrolment, by its ID, and removing a passkey that is not the last, by its hash.
 func (pg *Pages) allowedChanges(r *kit.Request) (map[string][]byte, error) {
 	own, err := pg.ownEnrolments(r, admin.EnrolmentDone)
 	if err != nil {

@@ -30,7 +30,7 @@ type bindingRow struct {
 	Expires     kit.Timestamp
 }
 
-// listedBinding is an external account key, and whether it has ended with its creator's access.
+// listedBinding is an external account key, and whether it was revoked with its creator's access.
 type listedBinding struct {
 	acme.Binding
 	orphaned bool
@@ -93,7 +93,7 @@ type newBindingData struct {
 	Provisioners                    []kit.Choice
 	Reusable                        bool
 	Problem                         kit.Untrusted
-	KID, Key                        string // once it is made
+	KID, Key                        string // once the key is created
 	Panes                           []kit.Pane
 }
 

@@ -48,7 +48,7 @@ func relevantChallenges(a acme.Authz) []acme.Challenge {
 
 // testData is the result of retrying a challenge.
 type testData struct {
-	Order  string // that it was tried for, or ""
+	Order  string // the order that it was tried for, or ""
 	Fault  string // "": validation would succeed
 	Remedy string
 	Steps  []step

@@ -20,7 +20,7 @@ func (pg *Pages) endAccess(w http.ResponseWriter, r *kit.Request, act func(ctx c
 	return kit.Redirect(w, to)
 }
 
-// ending does an act in the user's name. It is not an error if it has already happened.
+// ending performs an operation in the user's name. It is not an error if it has already happened.
 func ending(act func(ctx context.Context, id, by string) error) func(context.Context, *kit.Request, string) error {
 	return func(ctx context.Context, r *kit.Request, id string) error {
 		var over *acme.Problem

@@ -31,7 +31,7 @@ type Records interface {
 	ACMEBinding(ctx context.Context, id string) (acme.Binding, error)
 }
 
-// Office is what administrators do with the ACME server. Errors: *acme.Problem, audit.ErrNotFound, and those of the ledger.
+// Office is what administrators do with the ACME server. Errors: *acme.Problem, audit.ErrNotFound, and the errors of the audit log.
 type Office interface {
 	// Inspect returns the history of an order.
 	Inspect(ctx context.Context, order string) (*acme.Timeline, error)
@@ -45,14 +45,14 @@ type Office interface {
 	Deactivate(ctx context.Context, account, by string) error
 }
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Records Records
 	Office  Office
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Feature:             feature.ACME,

@@ -13,7 +13,7 @@ import (
 	"chancery/web/console/kit"
 )
 
-// brief is what the person who decides reads first.
+// brief is what the officer who decides reads first.
 type brief struct {
 	Title    string
 	Sentence []kit.Piece

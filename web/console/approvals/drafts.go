@@ -16,7 +16,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Drafts is how any face lets the user review, sign and submit a request to the officers.
+// Drafts is how any handler set lets the user review, sign and submit a request to the officers.
 type Drafts struct {
 	Board services.Proposer
 	Acts  services.Acts
@@ -25,8 +25,8 @@ type Drafts struct {
 	vouched bool
 }
 
-// SubmittedTo returns drafts that are sent to a face's own route, for users who lack the general permission to submit requests.
-// That route must check the parameters itself, and so vouches for them. Each user has a limited number of such requests.
+// SubmittedTo returns drafts that are sent to a handler set's own route, for users who lack the general permission to submit requests. That
+// route must check the parameters itself, and so vouches for them. Each user has a limited number of such requests.
 func (dr *Drafts) SubmittedTo(to urls.Path) *Drafts {
 	return &Drafts{Board: dr.Board, Acts: dr.Acts, to: to, vouched: true}
 }
@@ -91,7 +91,7 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Redirect(w, urls.Approvals.Show(a.ID))
 }
 
-// Submit passes the signed draft in the form to the board.
+// Submit passes the signed draft in the form to the approvals service.
 func (dr *Drafts) Submit(r *kit.Request) (*admin.Approval, error) {
 	ctx, cancel := r.Detach()
 	defer cancel()

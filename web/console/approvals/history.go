@@ -53,7 +53,7 @@ func recentQuarters(v *kit.View, chosen period) (out []quarter) {
 	return out
 }
 
-// decisionEntry is the ledger entry that approved or closed a request; 0 while it is pending.
+// decisionEntry is the audit log entry that approved or closed a request; 0 while it is pending.
 func decisionEntry(a *admin.Approval) uint64 { return cmp.Or(a.GrantLeaf, a.EndLeaf) }
 
 func (pg *Pages) decisionTime(ctx context.Context, a *admin.Approval) (time.Time, error) {
@@ -74,8 +74,7 @@ func voters(a *admin.Approval, d quorum.Decision) kit.Untrusted {
 	return kit.Untrusted(strings.Join(names, ", "))
 }
 
-// eachRequest visits the requests below a ledger entry that were open at any time in a period, newest first, until visit
-// returns false.
+// eachRequest visits the requests below an audit log entry that were open at any time in a period, newest first, until visit returns false.
 func (pg *Pages) eachRequest(ctx context.Context, p period, below uint64, visit func(a *admin.Approval, decided time.Time) bool) error {
 	const batch = 100
 	for {

@@ -115,7 +115,7 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "approvals", v)
 }
 
-// isRequester reports whether the user, or one of the user's machines, submitted a request.
+// isRequester reports whether the user, or one of the user's service accounts, submitted a request.
 func isRequester(s *kit.Session, a *admin.Approval) bool {
 	return s.Roster.Asked(a.Asked.Requester, s.Officer.Name)
 }

@@ -13,8 +13,8 @@ import (
 	"chancery/web/console/urls"
 )
 
-// What a request has done is told by the text "outcome.ACTION", which takes the name of the thing. An action without one gets a general
-// sentence.
+// What a request has done is told by the text "outcome.ACTION", which takes the name of the resource. An action without such a text gets a
+// general sentence.
 
 // topic are the members of parameters and results that say what a request is about.
 type topic struct {

@@ -1,5 +1,5 @@
-// Package approvals is the console's inbox of requests to the officers, and the page on which they vote. Other faces draft
-// their requests through [Drafts].
+// Package approvals is the console's inbox of requests to the officers, and the page on which they vote. Other handlers draft their
+// requests through [Drafts].
 //
 // A page shows the exact bytes that a passkey will sign. Script compares them with what is displayed before anything is signed,
 // and the server checks the digest in the form against its own.
@@ -22,7 +22,7 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Drafts *Drafts
@@ -50,7 +50,7 @@ func (pg *Pages) lacksCheck(ctx context.Context, a *admin.Approval, person strin
 	return !checked, err
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,

@@ -55,7 +55,7 @@ func (d *proposalData) sortParameters(all []parameterRow) (out parameterRows) {
 	return out
 }
 
-// readParameters returns them by name.
+// readParameters returns the parameters by name.
 func readParameters(v *kit.View, action string, parameters []byte) (out []parameterRow) {
 	var p map[string]jsontext.Value
 	if json.Unmarshal(parameters, &p) != nil {

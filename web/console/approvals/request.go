@@ -46,8 +46,8 @@ type proposalData struct {
 	Acts        []kit.Verbatim
 	From        kit.Timestamp
 	Expires     kit.Timestamp
-	Changes     []kit.Change      // of a roster
-	Words       []kit.Explanation // for parameters that people cannot read
+	Changes     []kit.Change      // the changes of a user list
+	Words       []kit.Explanation // for parameters that users cannot read
 	Terms       []kit.Explanation // what the request tells the signer
 	Parameters  parameterRows
 	JSON        kit.Verbatim
@@ -61,15 +61,15 @@ type proposalData struct {
 
 	State         kit.Badge
 	Stage         admin.State
-	Open          bool         // it can still change
-	Outcome       *kit.Outcome // once it is done
+	Open          bool         // the request can still change
+	Outcome       *kit.Outcome // once the request is done
 	Buttons       []kit.ActionLink
 	WaitsFor      kit.Untrusted // besides votes
-	Obsolete      kit.Untrusted // why it can no longer work
+	Obsolete      kit.Untrusted // why the request can no longer work
 	Decided       kit.Timestamp
 	Approvers     kit.Untrusted
 	Rejecters     kit.Untrusted
-	Applied       bool // it was carried out
+	Applied       bool // the request was carried out
 	Pending       bool
 	Leaf          uint64
 	EndLeaf       uint64
@@ -84,7 +84,7 @@ type proposalData struct {
 	CheckFirst    bool // the user may approve only after checking the files
 	Mismatches    []kit.Verbatim
 	Voted         bool
-	Outdated      bool // the roster changed since
+	Outdated      bool // the user list changed since
 	Problem       string
 	Lines         []kit.Snippet // for CLI keys
 }
@@ -126,7 +126,7 @@ func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, para
 // differenceWords are the prefixes that quorum.Roster.Differences puts before a name.
 var differenceWords = []string{"roles of officer ", "CLI key of officer ", "passkey of officer ", "officer ", "group "}
 
-// rosterChanges lists the differences between a proposed roster and its predecessor.
+// rosterChanges lists the differences between a proposed user list and its predecessor.
 func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []kit.Change) {
 	var p admin.RosterParameters
 	if json.Unmarshal(parameters, &p) != nil {
@@ -338,7 +338,7 @@ func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster quorum.Roster
 	return out, nil
 }
 
-// requirementRows are the quorum rules of a roster, with the votes so far.
+// requirementRows are the quorum rules of a user list, with the votes so far.
 func requirementRows(v *kit.View, r quorum.Roster, votes []quorum.VoteRecord) (out []requirementRow) {
 	var names []string
 	cli := 0

@@ -24,20 +24,20 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, refusals.Bundle)
 
-// Workloads logs programs in; *workload.Service is one.
+// Workloads logs programs in; *workload.Service implements it.
 type Workloads interface {
 	Logins(ctx context.Context) ([]*workload.Login, error)
 	Refusals(ctx context.Context) ([]workload.Refusal, error)
 	RevokeScope(ctx context.Context, by admin.Principal, scope, reason string) error
 }
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	Workloads Workloads
 	Mounts    func(ctx context.Context) ([]*mounts.Mount, error)
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Logins,

@@ -12,7 +12,7 @@ import (
 
 type revokeData struct {
 	Scope  string
-	Scopes []kit.Choice // that the field suggests
+	Scopes []kit.Choice // the scopes that the field suggests
 	Done   bool
 }
 

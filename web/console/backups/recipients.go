@@ -94,7 +94,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 		return slices.ContainsFunc(all, func(r hsmstore.RecipientStatus) bool { return r.Name == name && !r.Removed })
 	})
 
-	if len(facts.Recipients) == 0 && len(d.Candidates) > 0 { // the cure is to configure one; the button does the rest
+	if len(facts.Recipients) == 0 && len(d.Candidates) > 0 { // the remedy is to configure a backup HSM; the button does the rest
 		for i := range d.Findings {
 			d.Findings[i].Cure = ""
 		}

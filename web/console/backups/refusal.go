@@ -10,9 +10,9 @@ import (
 
 // refusal is why a button of the page did nothing.
 type refusal struct {
-	Name   kit.Untrusted // of the backup token
+	Name   kit.Untrusted // the name of the backup HSM
 	Detail kit.Untrusted
-	Cure   string // the key of a text; "" if the detail has the cure
+	Cure   string // the key of a text; "" if the detail has the remedy
 }
 
 // refuse shows the page again, with what the user can mend. It returns any other error.
@@ -36,7 +36,7 @@ func (pg *Pages) refuse(w http.ResponseWriter, r *kit.Request, shown, cause erro
 	return pg.show(w, r, f.Status, &why)
 }
 
-// tokenFailed is refuse for an error of the HSM cluster or of a backup token.
+// tokenFailed is refuse for an error of the HSM cluster or of a backup HSM.
 func (pg *Pages) tokenFailed(w http.ResponseWriter, r *kit.Request, err error) error {
 	return pg.refuse(w, r, kit.ClusterFailure(err), err)
 }

@@ -10,8 +10,8 @@ import (
 	"chancery/web/console/kit"
 )
 
-// phrases are the sentences about replacing a CA, by the keys of their translations. The API and the reports, whose bytes the
-// ledger covers, have them in English.
+// phrases are the sentences about replacing a CA, by the keys of their translations. The API and the reports, whose bytes the audit log
+// covers, have them in English.
 var phrases = map[string]string{
 	"phrase.issuer":         cas.StepIssuer,
 	"phrase.cross":          cas.StepCross,

@@ -75,7 +75,7 @@ func (pg *Pages) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 	return kept, err
 }
 
-// reportFile is GET /console/reports/{entry}/report.json: the bytes whose hash the ledger has.
+// reportFile is GET /console/reports/{entry}/report.json: the bytes whose hash the audit log has.
 func (pg *Pages) reportFile(w http.ResponseWriter, r *kit.Request) error {
 	kept, err := pg.findReport(r)
 	if err != nil {

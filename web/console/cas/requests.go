@@ -48,7 +48,7 @@ func newRotationRow(v *kit.View, s cas.RotationStep) rotationRow {
 	return rotationRow{translate(v, s.What), v.Badge(tones[s.State], "rotate."+s.State), v.Timestamp(s.When)}
 }
 
-// revocationOf returns what revokes the CA that the path names: for one whose key is elsewhere, all its certificates in force.
+// revocationOf returns what revokes the CA that the path names: for a CA whose key is elsewhere, all its certificates in force.
 func (pg *Pages) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, error) {
 	p := admin.RevokeIssuerParameters{Name: r.PathValue("name")}
 	all, err := pg.findSubordinate(r)

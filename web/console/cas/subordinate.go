@@ -67,7 +67,7 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 	return rows
 }
 
-// findSubordinate returns the certificates of the CA, whose key is elsewhere, that the path names: those that end first at the front.
+// findSubordinate returns the certificates of the CA, whose key is elsewhere, that the path names: ordered by expiry, earliest first.
 func (pg *Pages) findSubordinate(r *kit.Request) ([]ca.Subordinate, error) {
 	issuers, err := pg.Registry.Issuers(r.Context())
 	return ca.SubordinatesNamed(issuers, r.PathValue("name")), err
@@ -107,7 +107,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 
 	csr, err := certfile.Request([]byte(values["csr"]))
 	if err != nil {
-		delete(values, "csr") // it may be a private key
+		delete(values, "csr") // the value may be a private key
 		return pg.showSign(w, r, values, errors.New("csr: "+err.Error()))
 	}
 

@@ -32,10 +32,10 @@ type caRow struct {
 
 	Key       kit.Untrusted
 	KeyTo     urls.Path       // "": the user may not see it
-	Place     []kit.Untrusted // members that hold the key
+	Place     []kit.Untrusted // HSMs that hold the key
 	KeyState  kit.Badge
 	Until     kit.Timestamp
-	ChainEnds *kit.Timestamp // if a CA above it ends earlier
+	ChainEnds *kit.Timestamp // if a CA above it expires earlier
 	Lived     int            // percent of its validity
 	caLimits
 	CRL       kit.Badge

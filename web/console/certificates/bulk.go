@@ -58,7 +58,7 @@ type bulkDone struct {
 	SameKey          []Row  // the first of them that the user may revoke
 	Search           string // finds those
 
-	Replace []Row // the first of those that were revoked
+	Replace []Row // the first of the certificates that were revoked
 
 	Stopped   *kit.Failure // why it ended early, or nil
 	RequestID string       // under which the log has the cause
@@ -76,7 +76,7 @@ func notRevoked(err error) kit.Failure {
 		return kit.Failure{Text: "error.later"}
 	case refusal.Is(err, refusal.NeedsApproval):
 		return errNeedsOfficers
-	case refusal.Is(err, refusal.NotFound): // it is of another CA, and only the serial is known
+	case refusal.Is(err, refusal.NotFound): // the certificate is from another CA, and only the serial is known
 		return kit.Failure{Text: "error.refused"}
 	}
 	return kit.AsFailure(err)

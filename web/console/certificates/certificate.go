@@ -33,7 +33,7 @@ type certificateData struct {
 	SHA256      string
 	SPKI        string
 	CA          bool // only officers may revoke it
-	Foreign     bool // issued before its issuer came here: the ledger has no entry of it
+	Foreign     bool // issued before its issuer came here: the audit log has no entry of it
 	Revoked     bool // or held
 	Held        bool
 	Done        uint64
@@ -52,13 +52,13 @@ type certificateData struct {
 	RenewedBy   string // serial of the certificate after it
 	Just        change // applied by the previous page
 	May         []change
-	Change      change // that the page asks for
+	Change      change // the change that the page asks for
 	Reasons     []kit.Choice
 	Form        changeForm
-	Datable     bool // it is for signatures, so the date of a compromise matters
+	Datable     bool // the certificate is for signatures, so the date of a compromise matters
 	Compromised kit.Timestamp
 	Shown       string       // PEM of a certificate that is not in the database, from the search
-	Together    []Row        // revoked for its key's compromise, if it is not the only one
+	Together    []Row        // revoked for its key's compromise, if it is not the only such certificate
 	SameKey     []Row        // other valid certificates with its key
 	Versions    []versionRow // other versions of its key that have signed
 }

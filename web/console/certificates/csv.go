@@ -50,6 +50,6 @@ func (pg *Pages) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 		q.Before = page.Next
 	}
 
-	_ = t.End() // an error means that the browser went away
+	_ = t.End() // an error means that the browser disconnected
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 	"chancery/web/console/kit"
 )
 
-// Extension is an extension of a certificate in words. Names are those of RFC 5280, in any language.
+// Extension is an extension of a certificate in words. Names are taken from RFC 5280, in any language.
 type Extension struct {
 	Name     string
 	Critical bool
@@ -36,7 +36,7 @@ var extKeyUsages = map[x509.ExtKeyUsage]string{
 	x509.ExtKeyUsageOCSPSigning:     "OCSPSigning",
 }
 
-// extensionNames are those of RFC 5280 §4.2, RFC 6960 §4.2.2.2.1, RFC 7633 and RFC 9608.
+// extensionNames are the names from RFC 5280 §4.2, RFC 6960 §4.2.2.2.1, RFC 7633 and RFC 9608.
 var extensionNames = map[string]string{
 	"2.5.29.14":            "subjectKeyIdentifier",
 	"2.5.29.15":            "keyUsage",

@@ -41,7 +41,7 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 		})
 	}
 
-	// The link counts as a hit. Without a certificate beside it, it would keep the one match of another kind from being opened.
+	// The link counts as a hit. Without a certificate beside it, it would keep the only match of another kind from being opened.
 	mayHaveMore := len(found.Certificates) > len(shown) || found.Next != 0
 	if mayHaveMore && len(shown) > 0 {
 		out = append(out, v.Hit("nav.certificates", v.Lang.Text("jump.all"), urls.Certificates.Search(q, 0)))

@@ -32,7 +32,7 @@ type Row struct {
 	Renewed     bool
 	Reason      string // of its revocation
 	RevokedAt   kit.Timestamp
-	Replaceable bool          // the user can have a new one issued in its place
+	Replaceable bool          // the user can have a new certificate issued in its place
 	Owner       kit.Untrusted // only in search results
 }
 
@@ -110,7 +110,7 @@ type certificatesData struct {
 	Ends     []expiryRow
 	Views    []viewLink
 	Revoke   bool   // what is found may be revoked
-	Name     string // of the view with this search, if it is one's own
+	Name     string // the name of the view with this search, if it is the user's own
 	Lost     string // serial of the certificate that was pasted, if the CA has signed it and the database does not have it
 }
 
@@ -123,7 +123,7 @@ type expiryRow struct {
 	Week            string // the first of them, as lists write days
 	Issuer, Profile kit.Untrusted
 	Number, Renewed int
-	Search          string // finds those that were not renewed
+	Search          string // finds the certificates that were not renewed
 }
 
 // list is GET /console/certificates: keyset pages.

@@ -17,11 +17,11 @@ import (
 	"chancery/web/console/urls"
 )
 
-// mark is a reversible change to what people have noted about certificates.
+// mark is a reversible change to what users have noted about certificates.
 type mark struct {
 	name       string // in paths and in the keys of texts
 	permission rbac.Permission
-	state      certsearch.State // that certificates must have; "": any
+	state      certsearch.State // the state that certificates must have; "": any
 }
 
 var (

@@ -16,16 +16,16 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-// Bundle has the templates and texts of this folder, some of which other faces use.
+// Bundle has the templates and texts of this folder, some of which other handlers use.
 var Bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Drafts *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,

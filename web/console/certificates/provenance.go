@@ -81,7 +81,7 @@ func (pg *Pages) evidenceRows(
 	return why, lints, true, err
 }
 
-// signedBy says which HSM members signed, as the closing entry has it; "" if that cannot be said.
+// signedBy says which HSMs signed, as the closing entry has it; "" if that cannot be said.
 func (pg *Pages) signedBy(ctx context.Context, v *kit.View, done uint64) (out kit.Untrusted) {
 	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		return ""

@@ -19,7 +19,7 @@ import (
 // newestFirst is the order of [Inventory.Certificates] in a URL.
 const newestFirst = "newest"
 
-// findSorted finds a page in the order that the URL asks for, or else in the one that suits the search.
+// findSorted finds a page in the order that the URL asks for, or else in the order that suits the search.
 func (pg *Pages) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q ca.Query) (page ca.Page, err error) {
 	order := catalog.Order(r.URL.Query().Get("sort"))
 	if order == "" && q.Before == 0 { // a link to a later page names its order, unless that is newest first
@@ -135,7 +135,7 @@ func CountText(n catalog.Count) string {
 // serialSearch finds exactly these serials.
 func serialSearch(serials ...string) string { return "serial:0x" + strings.Join(serials, ",") }
 
-// selected is GET /console/certificates/selected: it leads to an act on the ticked certificates, or without ticks on all results.
+// selected is GET /console/certificates/selected: it leads to an operation on the ticked certificates, or without ticks on all results.
 func (pg *Pages) selected(w http.ResponseWriter, r *kit.Request) error {
 	form := r.URL.Query()
 	q, serials := form.Get("q"), form["serial"]

@@ -27,7 +27,7 @@ const (
 	revoke  change = "revoke"
 	hold    change = "hold"
 	release change = "release" // of a hold
-	date    change = "date"    // the compromise of one that is revoked
+	date    change = "date"    // the compromise of a certificate that is revoked
 )
 
 var errNeedsOfficers = kit.Failure{Status: http.StatusForbidden, Text: "error.needsOfficers"}
@@ -173,11 +173,11 @@ type versionRow struct {
 	KeyName kit.Untrusted
 	Name    kit.Untrusted
 	SPKI    string
-	Last    kit.Timestamp // of its signatures; empty if the search ended before it found one
+	Last    kit.Timestamp // the time of the last of its signatures; empty if the search ended before it found a signature
 }
 
-// otherVersions lists the other versions of a certificate's key that have signed, for a user who may read the ledger. A failure is
-// only logged, since it must not keep a stolen key valid.
+// otherVersions lists the other versions of a certificate's key that have signed, for a user who may read the audit log. A failure is only
+// logged, since it must not keep a stolen key valid.
 func (pg *Pages) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) (rows []versionRow) {
 	cert, err := certfile.Parse(of.DER)
 	if err != nil {
@@ -197,8 +197,8 @@ func (pg *Pages) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) 
 	return rows
 }
 
-// applyChange is POST of the same paths. The form says which certificate the user saw, by serial and by digest; both must be
-// the one that the path names, so that a page cannot show one and revoke another. Once begun, it continues when the browser
+// applyChange is POST of the same paths. The form says which certificate the user saw, by serial and by digest; both must be the
+// certificate that the path names, so that a page cannot show one certificate and revoke another. Once begun, it continues when the browser
 // disconnects.
 func (pg *Pages) applyChange(x change) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {

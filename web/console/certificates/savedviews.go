@@ -54,7 +54,7 @@ var shippedViews = []struct{ text, query string }{
 	{"view.revoked", "state:revoked"},
 }
 
-// savedViews lists the built-in searches and the user's own. name is that of the user's search for q, if there is one.
+// savedViews lists the built-in searches and the user's own. name is the name of the user's search for q, if such a search exists.
 func (pg *Pages) savedViews(ctx context.Context, v *kit.View, q string) (out []viewLink, name string, err error) {
 	for _, s := range shippedViews {
 		out = append(out, viewLink{kit.Untrusted(v.Lang.Text(s.text)), s.query, s.query == q})

@@ -18,7 +18,7 @@ type door struct {
 
 type doorsData struct{ Certificates, Keys []door }
 
-// offered returns the offers that have a form of their own. Those of features that are off have none.
+// offered returns the templates that have a form of their own. The templates of disabled features have none.
 func (pg *Pages) offered() connect.Offers {
 	return slices.DeleteFunc(pg.Features.Offers(), func(o connect.Offer) bool {
 		isOff := !pg.On.Has(pg.Features.Offering(o.Use))
@@ -40,7 +40,7 @@ func (pg *Pages) showDoors(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "doors", r.View("connect", "nav.connect", d))
 }
 
-// actions lets Ctrl-K find each door.
+// actions lets Ctrl-K find each tile.
 func (pg *Pages) actions() (items []kit.MenuItem) {
 	for _, o := range pg.offered() {
 		use := string(o.Use)

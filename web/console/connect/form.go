@@ -20,14 +20,14 @@ import (
 	"chancery/web/console/urls"
 )
 
-// formFields are named as the members of a wish are, so that a refusal finds its field.
+// formFields are named as the members of the options are, so that a refusal finds its field.
 var formFields = append(approverFields(),
 	"use", "name", "key", "purpose", "days", "aws", "vendor_backup", "domains", "profile", "reason",
 	"approval", "repository", "issuer", "tags", "branches", "no_timestamps",
 	"approvers", "many", "exclusive", "namespace", "cluster",
 )
 
-// approverFields are the tick boxes of the people, whose values are their names.
+// approverFields are the tick boxes of the officers, whose values are their names.
 func approverFields() (names []string) {
 	for i := range quorum.MaxOfficers {
 		names = append(names, "approver."+strconv.Itoa(i))
@@ -47,26 +47,26 @@ func chosenApprovers(r *kit.Request) (people []string) {
 type formData struct {
 	Offer     connect.Offer
 	Key       string
-	Keys      []string     // that exist and suit the use
+	Keys      []string     // the keys that exist and suit the use
 	Uses      []kit.Choice // if the form has several
 	Purposes  []kit.Choice
 	AskAWS    bool // AWS access keys need a key that does not exist yet
 	NoBackup  bool
 	Approval  bool         // its box is ticked
-	Approvers []kit.Choice // the people who can vote
+	Approvers []kit.Choice // the officers who can vote
 	More      bool         // the folded fields are shown
 }
 
 // DescribeCluster is the command whose output the form for a namespace takes.
 func (formData) DescribeCluster() kit.Snippet { return connect.DescribeCluster }
 
-// firstOffer returns that of the first tile. If there is none, it is one that is off, and so is the page.
+// firstOffer returns the template of the first tile. If there is no tile, it returns a disabled template, and the page is disabled too.
 func (pg *Pages) firstOffer() connect.Offer {
 	first, _ := append(pg.offered(), pg.Features.Offers()...).Find("")
 	return first
 }
 
-// offer returns that of a use. An unknown use gets the zero value, and is refused when it is planned.
+// offer returns the template of a use. An unknown use gets the zero value, and is refused when it is planned.
 func (pg *Pages) offer(use connect.Use) connect.Offer {
 	offer, _ := pg.Features.Offers().Find(use)
 	return offer
@@ -91,7 +91,7 @@ func (pg *Pages) formPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showForm(w, r, http.StatusOK, pg.formView(r, use), use, query.Get("key"))
 }
 
-// formOf returns the offer whose form has a use.
+// formOf returns the template whose form has a use.
 func (pg *Pages) formOf(use connect.Use) connect.Offer {
 	if offer, err := pg.offered().Find(cmp.Or(pg.offer(use).VariantOf, use)); err == nil {
 		return offer
@@ -103,7 +103,7 @@ func (pg *Pages) formView(r *kit.Request, use connect.Use) *kit.View {
 	return r.View("connect", "connect.door."+string(pg.formOf(use).Use), nil)
 }
 
-// approverChoices lists the people who can vote on a release. Where approval is proposed, so are all of them but the user.
+// approverChoices lists the officers who can vote on a release. Where approval is proposed, so are all of them but the user.
 func approverChoices(r *kit.Request, proposed bool) (choices []kit.Choice) {
 	roster := r.Session.Roster
 	for _, person := range roster.Officers {
@@ -169,7 +169,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 			Tags: connect.Items(field("tags")), Branches: connect.Items(field("branches")),
 		},
 	}
-	if !wish.Approval { // the people stay ticked when the box above them is cleared
+	if !wish.Approval { // the officers stay ticked when the box above them is cleared
 		wish.Approvers = nil
 	}
 

@@ -1,5 +1,5 @@
-// Package connect is the console's one door for everything that gets certificates or uses a key: a tile for each use, its form, and the
-// page with the lines to paste.
+// Package connect is the console's single entry point for everything that gets certificates or uses a key: a tile for each use, its form,
+// and the page with the lines to paste.
 package connect
 
 import (
@@ -18,13 +18,13 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Drafts *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,

@@ -20,10 +20,10 @@ type InvitationBook interface {
 	Revoke(ctx context.Context, by admin.Principal, id string) error
 }
 
-// Invitations is the part of a face that lists and revokes invitations.
+// Invitations is the part of a handler set that lists and revokes invitations.
 type Invitations struct {
 	Book   InvitationBook
-	ForSSH bool   // it lists those of SSH hosts, and not those of devices
+	ForSSH bool   // it lists the invitations of SSH hosts, not of devices
 	Page   string // the current menu item
 	URLs   interface {
 		Invitations(before uint64) urls.Path

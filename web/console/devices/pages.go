@@ -26,7 +26,7 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-// Bundle has the list of invitations, which that of SSH hosts shares.
+// Bundle has the list of invitations, which the page of SSH hosts shares.
 var Bundle = kit.NewBundle(files, refusals.Bundle)
 
 // Devices is what *devices.Service does for administrators. It checks their roles for each invitation.
@@ -37,7 +37,7 @@ type Devices interface {
 	InvitationBook
 }
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Devices  Devices
@@ -45,7 +45,7 @@ type Pages struct {
 	Drafts   *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	invitations := pg.invitations()
 	return kit.Table{
@@ -127,7 +127,7 @@ func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	// A search also finds those of SSH, since released links lead here for them.
+	// A search also finds SSH invitations, since released links lead here for them.
 	readable := devices.RefusalsFor(who, all)
 	if !r.URL.Query().Has("q") {
 		readable = slices.DeleteFunc(readable, func(one workload.Refusal) bool { return !devices.IsDevicePath(one.Path) })

@@ -66,7 +66,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	return pg.Drafts.Show(w, r, "devices", admin.ConnectProgram, p)
 }
 
-// setupFieldOf returns where a refusal is shown. That of the provisioner as a whole is above the form.
+// setupFieldOf returns where a refusal is shown. A refusal of the provisioner as a whole is above the form.
 func setupFieldOf(refused *refusal.Error) string {
 	switch refused.Field {
 	case "name":

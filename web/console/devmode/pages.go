@@ -1,5 +1,5 @@
-// Package devmode is the button with which an evaluator approves a request as both development officers. Only a development
-// server has this face.
+// Package devmode is the button with which an evaluator approves a request as both development officers. Only a development server has this
+// handler set.
 package devmode
 
 import (
@@ -10,13 +10,13 @@ import (
 	"chancery/web/console/kit"
 )
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	// Approve votes with the officers' keys in the server's folder.
 	Approve func(ctx context.Context, request string) error
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Routes: []kit.Route{

@@ -24,7 +24,7 @@ type eventRow struct {
 	Lines []kit.Untrusted // the context
 }
 
-// eventsData is the history of the ciphertext ID, or what a version of Key has sealed.
+// eventsData is the history of the ciphertext ID, or what a version of Key has encrypted.
 type eventsData struct {
 	UnknownBefore kit.Timestamp // earlier uses may be missing
 	ID, Key       string

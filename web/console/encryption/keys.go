@@ -65,7 +65,7 @@ func (pg *Pages) storePage(w http.ResponseWriter, r *kit.Request) error {
 	return show(w, "keystore", r.View("sealing", "keystore.title", storeData{Store: store}), err)
 }
 
-// credential is POST /console/key-stores/{name}. It creates one of the store's machines, whose secret is only in this response.
+// credential is POST /console/key-stores/{name}. It creates one of the store's service accounts, whose secret is only in this response.
 func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
 	store, err := pg.findStore(r)
 	if err != nil {
@@ -75,7 +75,7 @@ func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	if _, err := pg.Service.Pepper(r.Context()); refusal.As(err) != nil { // before there is a machine whose secret nobody has
+	if _, err := pg.Service.Pepper(r.Context()); refusal.As(err) != nil { // before there is a service account whose secret nobody has
 		return bundle.Show(w, http.StatusConflict, "keystore", r.View("sealing", "keystore.title", storeData{store, true}))
 	} else if err != nil {
 		return err

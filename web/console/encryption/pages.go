@@ -34,7 +34,7 @@ type Service interface {
 	Stores(ctx context.Context) ([]*kms.Store, error)
 }
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Service  Service
@@ -43,7 +43,7 @@ type Pages struct {
 	NewToken func(context.Context, admin.Principal, string, []rbac.Assignment, time.Duration) (string, admin.Machine, error)
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Encryption,

@@ -89,7 +89,7 @@ type tenantData struct {
 	Periods []string
 	History []tenantVersion
 	Rows    []tenantUse
-	Act     kms.TenantAct // that the viewer can do; "": none
+	Act     kms.TenantAct // the operation that the viewer can do; "": none
 }
 
 // tenantPage is GET /console/tenant-keys/{id}, and of the path of its form, where a confirmation with the passkey returns.

@@ -9,14 +9,14 @@ import (
 	"chancery/web/console/kit"
 )
 
-// Activity keeps a few minutes of the members' counters, for rates, latencies and charts. It is in memory only; longer history
-// is in the metrics. The zero value is ready to use.
+// Activity keeps a few minutes of the HSMs' counters, for rates, latencies and charts. It is in memory only; longer history is in the
+// metrics. The zero value is ready to use.
 type Activity struct {
 	mu      sync.Mutex
 	members map[string][]sample // oldest first
 }
 
-// sample is what a member had counted at a time.
+// sample is what an HSM had counted at a time.
 type sample struct {
 	at time.Time
 	hsmstore.MemberStats
@@ -31,8 +31,7 @@ const (
 	window = time.Minute
 )
 
-// record stores a sample. Counters that went backwards belong to a new process or a new member of that name, so its history
-// restarts.
+// record stores a sample. Counters that went backwards belong to a new process or a new HSM of that name, so its history restarts.
 func (p *Activity) record(now time.Time, s hsmstore.Stats) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,7 +60,7 @@ func (p *Activity) samples(member string) []sample {
 	return p.members[member]
 }
 
-// figures are the statistics of one member.
+// figures are the statistics of one HSM.
 type figures struct {
 	Rate     string // signatures per second, over the last minute
 	P50, P99 string
@@ -70,7 +69,7 @@ type figures struct {
 	Charts   []chart
 }
 
-// between is what a member did from one sample to another.
+// between is what an HSM did from one sample to another.
 func between(a, b sample) (rate float64, did hsmstore.MemberStats) {
 	did = b.After(&a.MemberStats)
 	if d := b.at.Sub(a.at).Seconds(); d > 0 {

@@ -13,25 +13,25 @@ import (
 	"chancery/web/console/urls"
 )
 
-// memberAct is an operation on an HSM member. Its name appears in the URL.
+// memberAct is an operation on an HSM. Its name appears in the URL.
 type memberAct string
 
 func (a memberAct) dangerous() bool { return a == "drain" || a == "fence" || a == "remove" }
 
-// The acts on members, each with the states in which it makes sense.
+// The operations on HSMs, each with the states in which it makes sense.
 var memberActs = map[memberAct][]hsmstore.State{
 	"drain":      {hsmstore.Up, hsmstore.Starting, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive},
 	"fence":      {hsmstore.Up, hsmstore.Starting, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive},
 	"admit":      {hsmstore.Out, hsmstore.Fenced},
 	"activate":   {hsmstore.Inactive},
-	"deactivate": {hsmstore.Up}, // of an offline member
+	"deactivate": {hsmstore.Up}, // of an offline HSM
 	"remove":     {hsmstore.Out, hsmstore.Fenced, hsmstore.Absent},
 }
 
 // memberActOrder is the order of the buttons.
 var memberActOrder = []memberAct{"drain", "admit", "activate", "deactivate", "fence", "remove"}
 
-// availableActs are the acts that make sense for a member now.
+// availableActs are the operations that make sense for an HSM now.
 func availableActs(m hsmstore.MemberStatus) (out []memberAct) {
 	for _, a := range memberActOrder {
 		if a == "deactivate" && m.Role != hsmstore.RoleOffline {
@@ -44,7 +44,7 @@ func availableActs(m hsmstore.MemberStatus) (out []memberAct) {
 	return out
 }
 
-// findMember finds the member that the path names.
+// findMember finds the HSM that the path names.
 func (pg *Pages) findMember(r *kit.Request) (hsmstore.MemberStatus, error) {
 	for _, m := range pg.Cluster.Members() {
 		if m.Name == r.PathValue("name") {
@@ -54,7 +54,7 @@ func (pg *Pages) findMember(r *kit.Request) (hsmstore.MemberStatus, error) {
 	return hsmstore.MemberStatus{}, kit.Failure{Status: http.StatusNotFound, Text: "error.noMember"}
 }
 
-// memberActForm is the page that confirms an act. Removing a member drafts a request; the other acts take effect at once.
+// memberActForm is the page that confirms an operation. Removing an HSM drafts a request; the other operations take effect at once.
 func (pg *Pages) memberActForm(act memberAct) kit.Form {
 	reason := kit.Input{Name: "reason", Label: "revoke.reason", Required: true, MaxLength: 400}
 	form := kit.Form{
@@ -149,7 +149,7 @@ func (pg *Pages) removeMember(w http.ResponseWriter, r *kit.Request) error {
 	return pg.Drafts.Show(w, r, "hsm", admin.RemoveMember, admin.RemoveParameters{Name: m.Name, Serial: m.Serial})
 }
 
-// verifyKeys is POST /console/hsm/verify: every key is checked on every member.
+// verifyKeys is POST /console/hsm/verify: every key is checked on every HSM.
 func (pg *Pages) verifyKeys(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()

@@ -29,7 +29,7 @@ type diagnosisData struct {
 	Name      kit.Untrusted
 	State     kit.Badge
 	Steps     []stepRow
-	Candidate bool // it is not in the cluster yet
+	Candidate bool // the HSM is not in the cluster yet
 	Again     urls.Path
 	Join      urls.Path
 }

@@ -16,7 +16,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// memberCard is an HSM member with what it does.
+// memberCard is an HSM with what it does.
 type memberCard struct {
 	Row
 	To       urls.Path
@@ -26,11 +26,11 @@ type memberCard struct {
 	Sessions int64
 	Until    kit.Timestamp // when an activation ends
 	Set      string
-	SetState kit.Badge // whether it has the keys that others have
+	SetState kit.Badge // whether it has the keys that other HSMs have
 	figures
 }
 
-// memberCards are all members, and whether their tokens hold the same keys.
+// memberCards are all HSMs, and whether their tokens hold the same keys.
 func (pg *Pages) memberCards(v *kit.View) []memberCard {
 	members, keys := pg.Cluster.Members(), pg.Cluster.Keys()
 	drift, checked := pg.Drift.LastDrift()
@@ -159,7 +159,7 @@ func (pg *Pages) waitingCeremonies(v *kit.View) (out []waitingRow) {
 	return out
 }
 
-// clusterData is what the page of all members shows.
+// clusterData is what the page of all HSMs shows.
 type clusterData struct {
 	Members []memberCard
 	Drift   driftData
@@ -180,7 +180,7 @@ func (pg *Pages) showMembers(w http.ResponseWriter, r *kit.Request, block string
 	return Bundle.ShowBlock(w, http.StatusOK, "hsm", block, v)
 }
 
-// Row is an HSM member as the pages show it.
+// Row is an HSM as the pages show it.
 type Row struct {
 	Name        kit.Untrusted
 	State       kit.Badge
@@ -195,11 +195,11 @@ type Row struct {
 	Outstanding int64
 	JournalSeq  string
 	JournalHead string
-	Keys        int // that can sign there now
-	Held        int // that it holds
+	Keys        int // the keys that can sign there now
+	Held        int // the keys that the HSM holds
 }
 
-// memberTones says how a member's state looks; what is not known looks bad.
+// memberTones says how an HSM's state looks; what is not known looks bad.
 var memberTones = map[hsmstore.State]string{
 	hsmstore.Up:       "ok",
 	hsmstore.Starting: "idle",
@@ -212,7 +212,7 @@ var memberTones = map[hsmstore.State]string{
 	hsmstore.Absent:   "bad",
 }
 
-// Rows describes members, with the number of keys that each holds.
+// Rows describes HSMs, with the number of keys that each holds.
 func Rows(v *kit.View, members []hsmstore.MemberStatus, keys []hsmstore.KeyInfo) []Row {
 	var out []Row
 	for _, m := range members {
@@ -258,8 +258,8 @@ func memberState(v *kit.View, s hsmstore.State) kit.Badge {
 	return v.Badge(tone, "member."+string(s))
 }
 
-// pollCluster samples the members' counters and returns the state of the topic: that of each member, and the time as long as
-// there is anything on a chart.
+// pollCluster samples the HSMs' counters and returns the state of the topic: the state of each HSM, and the time as long as there is
+// anything on a chart.
 func (pg *Pages) pollCluster(now time.Time) string {
 	pg.Activity.record(now, pg.Cluster.Stats())
 	var b strings.Builder
@@ -278,7 +278,7 @@ func (pg *Pages) pollCluster(now time.Time) string {
 	return kit.StateDigest(b.String())
 }
 
-// findByName finds members for Ctrl-K.
+// findByName finds HSMs for Ctrl-K.
 func (pg *Pages) findByName(_ context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.MayOn(rbac.ReadHSM, rbac.Resource{}) {
 		return nil, nil

@@ -11,7 +11,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// memberKey is a key as one member has it.
+// memberKey is a key as one HSM has it.
 type memberKey struct {
 	Name    kit.Untrusted
 	To      urls.Path
@@ -20,7 +20,7 @@ type memberKey struct {
 	Why     kit.Untrusted
 }
 
-// memberData is what the page of one member shows.
+// memberData is what the page of one HSM shows.
 type memberData struct {
 	memberCard
 	ID      string // its name, for URLs

@@ -1,6 +1,6 @@
-// Package hsms is the console's view of the HSM cluster: state, throughput and latency of each member; draining, fencing,
-// admitting and activating; the self-test; and requests to add or remove a member. Adding inspects the token with its PIN, so
-// it needs the permission to manage HSMs as well as the one to submit requests.
+// Package hsms is the console's view of the HSM cluster: state, throughput and latency of each HSM; draining, fencing, admitting and
+// activating; the self-test; and requests to add or remove an HSM. Adding inspects the token with its PIN, so it needs the permission to
+// manage HSMs as well as the permission to submit requests.
 package hsms
 
 import (
@@ -17,10 +17,10 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-// Bundle has the templates and texts of this folder, some of which other faces use.
+// Bundle has the templates and texts of this folder, some of which other handlers use.
 var Bundle = kit.NewBundle(files, ledger.Bundle)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Activity *Activity // recorded here
@@ -28,7 +28,7 @@ type Pages struct {
 	Drafts   *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,

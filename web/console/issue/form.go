@@ -48,7 +48,7 @@ type formValues struct {
 	Revoke                                       bool
 
 	Lifetime, NotBefore, NotAfter string
-	ReplaceNames                  bool // those of the CSR are left out
+	ReplaceNames                  bool // the names of the CSR are left out
 }
 
 func readValues(r *kit.Request) formValues {

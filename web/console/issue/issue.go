@@ -51,7 +51,7 @@ func (pg *Pages) requestInfo(w http.ResponseWriter, r *kit.Request) error {
 	return kit.SendJSON(w, b)
 }
 
-// readRequest returns the request that was pasted, or else the one that script made.
+// readRequest returns the request that was pasted, or else the request that script made.
 func readRequest(r *kit.Request, values formValues) ([]byte, error) {
 	text := cmp.Or(values.CSR, r.Fields.Get("generated"))
 	if text == "" {

@@ -1,4 +1,4 @@
-// Package issue is where the console makes certificates: new ones, renewals and replacements, from names or from a request.
+// Package issue is where the console makes certificates: new certificates, renewals and replacements, from names or from a request.
 //
 // For names, the browser generates the key (kit/static/issue.js). It sends the public key, signs the request that the server
 // encodes for it, and submits that like any pasted request. The private key waits in the tab's session storage, through
@@ -28,7 +28,7 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, certificates.Bundle)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	Registry services.Registry
 	RA       *ra.Service
@@ -36,7 +36,7 @@ type Pages struct {
 	Drafts   *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	const may = rbac.IssueCertificates
 	fields := []string{

@@ -33,7 +33,7 @@ type accessData struct {
 	head
 	Indirect string // who uses a key that nobody calls by name
 	Holders  []holderRow
-	Partial  bool // the user may not see all people and service accounts
+	Partial  bool // the user may not see all users and service accounts
 	Rules    []kit.Row
 	NoPolicy string
 	Edit     []kit.ActionLink
@@ -145,7 +145,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	return d, nil
 }
 
-// principals returns the people, the working service accounts and the roles of logins that the user may see.
+// principals returns the users, the working service accounts and the roles of logins that the user may see.
 func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Principal, partial bool, err error) {
 	people, accounts := v.MayOn(rbac.ReadOfficers, rbac.Resource{}), v.MayOn(rbac.ReadMachines, rbac.Resource{})
 	if people {

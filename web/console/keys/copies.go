@@ -39,7 +39,7 @@ type copiesData struct {
 	Origin    kit.Untrusted
 	Entry     uint64
 	Held      []copyRow
-	Backups   []kit.Untrusted // tokens that have it
+	Backups   []kit.Untrusted // backup HSMs that have it
 	Backup    kit.Badge
 	BackupWhy string
 	Exports   []ledger.Row
@@ -91,7 +91,7 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	return d, nil
 }
 
-// backupsOf names the backup tokens that have a version, if the user may know.
+// backupsOf names the backup HSMs that have a version, if the user may know.
 func (pg *Pages) backupsOf(ctx context.Context, v *kit.View, version keys.Version) (names []kit.Untrusted, err error) {
 	if !v.MayOn(rbac.ReadBackups, rbac.Resource{}) {
 		return nil, nil

@@ -104,7 +104,7 @@ func (pg *Pages) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byt
 	return pg.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyExport, Keys: versions, Events: true})
 }
 
-// exported returns what a request has exported; false if it is another one, or not done.
+// exported returns what a request has exported; false if it is another request, or not done.
 func exported(a *admin.Approval) (name string, result protocol.Exported, ok bool) {
 	var p admin.ExportParameters
 	ok = a.Asked.Action == admin.ExportKey && json.Unmarshal(a.Parameters, &p) == nil && json.Unmarshal(a.Result, &result) == nil

@@ -60,7 +60,7 @@ func (pg *Pages) newName(v *kit.View) string {
 	switch {
 	case hsmconfig.CheckName("", name) != nil:
 		v.Reject("name", v.Lang.Text("newkey.badName"))
-	case slices.Contains([]string{"new", "live", "adopt", "import"}, name): // its page would be another one
+	case slices.Contains([]string{"new", "live", "adopt", "import"}, name): // its page would be a different page
 		v.Reject("name", v.Lang.Text("newkey.reserved"))
 	case slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == name && k.State != hsmstore.KeyUnproved }):
 		v.Reject("name", v.Lang.Text("newkey.taken", name))

@@ -15,7 +15,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// importData is the page that imports a key. Without a session it offers to begin one.
+// importData is the page that imports a key. Without a session it offers to begin a session.
 type importData struct {
 	Members  []kit.Choice
 	Purposes []kit.Choice
@@ -28,7 +28,7 @@ type importData struct {
 	Resend   bool // the form shows again what was pasted
 }
 
-// importPurposes are those of the keys that can be created here, and that of a CA.
+// importPurposes are the purposes of the keys that can be created here, and the purpose of a CA.
 func (pg *Pages) importPurposes(v *kit.View) (out []audit.Purpose) {
 	for _, p := range pg.offered(v) {
 		out = append(out, p.ID)
@@ -36,7 +36,7 @@ func (pg *Pages) importPurposes(v *kit.View) (out []audit.Purpose) {
 	return append(out, audit.PurposeIssuer)
 }
 
-// sentPurpose returns the purpose that the form has chosen, or else that of code if it is offered.
+// sentPurpose returns the purpose that the form has chosen, or else code signing if it is offered.
 func (pg *Pages) sentPurpose(v *kit.View) audit.Purpose {
 	for _, p := range pg.importPurposes(v) {
 		if p.String() == v.Sent("purpose") {
@@ -68,7 +68,7 @@ func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, term
 		}
 	}
 
-	d.Resend = !strings.Contains(v.Sent("wrapped"), "PRIVATE KEY") // one that was pasted by mistake goes no further
+	d.Resend = !strings.Contains(v.Sent("wrapped"), "PRIVATE KEY") // a key that was pasted by mistake goes no further
 	d.Wrapping = kit.Verbatim(base64.StdEncoding.EncodeToString(terms.WrappingKey))
 	d.Run = v.Lang.Text(sourceOf(purpose).text)
 	d.Script = kit.Snippet(wrapScript(purpose, terms))

@@ -21,7 +21,7 @@ import (
 
 var errNoKey = kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
 
-// findKey finds the key that the path names, and the version of that name, if the user has one of some permissions on the key.
+// findKey finds the key that the path names, and the version of that name, if the user has one of the given permissions on the key.
 func (pg *Pages) findKey(r *kit.Request, anyOf ...rbac.Permission) (keys.Key, keys.Version, error) {
 	name := r.PathValue("name")
 	k, err := pg.Keys.FindWith(r.Context(), r.Session.Principal, name, anyOf...)
@@ -169,10 +169,10 @@ type overviewData struct {
 	head
 	Purpose     string
 	Algorithm   kit.Untrusted
-	DerivedFrom kit.Untrusted // the algorithm of the key in the HSM, if that is not the one that encrypts
+	DerivedFrom kit.Untrusted // the algorithm of the key in the HSM, if that is not the algorithm that encrypts
 	Version     int           // 0: the kind of key has none
 	Rotation    string
-	Witnesses   kit.Untrusted // that must have seen what it signs; "": none
+	Witnesses   kit.Untrusted // the witnesses that must have seen what the key signs; "": none
 	Quorum      int           // of these
 	Created     kit.Timestamp
 	SPKI        string // of the current version, if it has a public key
@@ -181,8 +181,8 @@ type overviewData struct {
 	Issuers     []kit.Fact
 	Description kit.Verbatim // its form sends it back
 	MayDescribe bool
-	Lines       []kit.Snippet   // that use it
-	Backups     []kit.Untrusted // tokens that still have a destroyed key
+	Lines       []kit.Snippet   // the snippets that use the key
+	Backups     []kit.Untrusted // backup HSMs that still have a destroyed key
 
 	Total   string
 	Users   []useRow
@@ -298,7 +298,7 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *o
 	return err
 }
 
-// publicKey is GET /console/keys/{name}/public.pem: that of the version with this name in the cluster.
+// publicKey is GET /console/keys/{name}/public.pem: the public key of the version with this name in the cluster.
 func (pg *Pages) publicKey(w http.ResponseWriter, r *kit.Request) error {
 	k, version, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 	if err != nil {

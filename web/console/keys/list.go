@@ -58,7 +58,7 @@ func Rows(ctx context.Context, v *kit.View, life keys.Service, wanted func(keys.
 type listData struct {
 	Rows     []Row
 	Query    kit.Untrusted
-	Internal bool // they are shown
+	Internal bool // internal keys are shown
 	Hidden   int
 }
 

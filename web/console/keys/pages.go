@@ -1,6 +1,6 @@
-// Package keys is the one page of a key, of whatever kind: its versions, who may use it and who did, its copies, and all that
-// can be done to it. Adopting and importing use the PIN of an HSM, so they need the permission to manage HSMs as well as the one
-// to submit requests.
+// Package keys is the one page of a key, of whatever kind: its versions, who may use it and who did, its copies, and all that can be done
+// to it. Adopting and importing use the PIN of an HSM, so they need the permission to manage HSMs as well as the permission to submit
+// requests.
 package keys
 
 import (
@@ -22,10 +22,10 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-// Bundle has the templates and texts of this folder, some of which other faces use.
+// Bundle has the templates and texts of this folder, some of which other handlers use.
 var Bundle = kit.NewBundle(files, ledger.Bundle)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Encryption Encryption
@@ -33,7 +33,7 @@ type Pages struct {
 	Drafts     *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	reason := []string{"reason"}
 	return kit.Table{
@@ -56,7 +56,7 @@ func (pg *Pages) Table() kit.Table {
 				Fields: []string{"member", "restart", "session", "hash", "wrapping", "wrapped", "name", "purpose", "reason"},
 			},
 			{Path: "/console/exported-keys/{id}", Permission: rbac.ReadApprovals, NoReturn: true, Get: pg.wrappedKey},
-			// Those who sign with a key see these too. The handlers check the permissions on the key.
+			// Users who sign with a key see these too. The handlers check the permissions on the key.
 			{Path: "/console/keys/{name}", Permission: kit.SignedIn, Get: pg.tab("overview", pg.overview)},
 			{Path: "/console/keys/{name}/access", Permission: kit.SignedIn, Get: pg.tab("access", pg.access)},
 			{Path: "/console/keys/{name}/public.pem", Permission: kit.SignedIn, Get: pg.publicKey},

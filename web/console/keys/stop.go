@@ -19,7 +19,7 @@ import (
 // enable is the opposite of [keys.Disable], and has a page like it.
 const enable keys.Stop = "enable"
 
-// offers reports whether an act makes sense for a version. The name of the first one also stands for the whole key.
+// offers reports whether an operation makes sense for a version. The name of the first version also stands for the whole key.
 func offers(act keys.Stop, k keys.Key, version keys.Version) bool {
 	inState := func(state hsmstore.KeyState) bool {
 		return slices.ContainsFunc(k.Versions, func(one keys.Version) bool {

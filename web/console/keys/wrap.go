@@ -20,7 +20,7 @@ const (
 	checkBlock   = "CHECK VALUE"
 )
 
-// source is the form in which people have a kind of key.
+// source is the form in which users have a kind of key.
 type source struct {
 	text     string // names the files
 	read     string // writes the bytes to wrap to $d/key

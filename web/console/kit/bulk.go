@@ -9,14 +9,14 @@ import (
 	"chancery/web/console/urls"
 )
 
-// BulkAct is a dangerous act on the ticked rows of a list. Their IDs are in the query, so that they outlast a step-up.
+// BulkAct is a dangerous operation on the ticked rows of a list. Their IDs are in the query, so that they outlast a step-up.
 type BulkAct struct {
 	Page   string // the current menu item
 	Act    string // has the texts ACT.title and ACT.means
 	To     urls.Path
 	Back   urls.Path // the list
 	Reason bool      // the form asks for one
-	// Label names the thing with an ID, or fails if there is none.
+	// Label names the resource with an ID, or fails if there is none.
 	Label func(ctx context.Context, id string) (string, error)
 	Do    func(ctx context.Context, r *Request, id string) error
 }

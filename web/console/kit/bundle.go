@@ -20,7 +20,7 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-// shared has the page frame, and the pages, parts and texts that several faces use.
+// shared has the page frame, and the pages, parts and texts that several handler sets use.
 var shared = newBundle(files, nil)
 
 const (
@@ -137,6 +137,6 @@ func (b *Bundle) ShowBlock(w http.ResponseWriter, status int, page, block string
 	h.Set("Content-Language", v.Lang.Tag)
 	h.Set("Content-Length", strconv.Itoa(body.Len()))
 	w.WriteHeader(status)
-	_, _ = body.WriteTo(w) // an error means that the browser went away
+	_, _ = body.WriteTo(w) // an error means that the browser disconnected
 	return nil
 }

@@ -11,11 +11,10 @@ import (
 	"chancery/web/console/urls"
 )
 
-// People cannot read some parameters: a certificate, a statement about a file, the text of a profile. These are explained
-// above the signed data. The explanation comes from the server; officers who do not trust it can check the parameters below
-// it, or use the command line.
+// Users cannot read some parameters: a certificate, a statement about a file, the text of a profile. These are explained above the signed
+// data. The explanation comes from the server; officers who do not trust it can check the parameters below it, or use the command line.
 
-// Explanation is one thing that a request is about.
+// Explanation is one item that a request is about.
 type Explanation struct {
 	Title   string
 	Rows    []Row
@@ -80,19 +79,19 @@ type Outcome struct {
 	Lines []Snippet // to paste
 }
 
-// Reporter describes a request that is done. A face lists it in [Table].Reporters to replace the request page's own words.
+// Reporter describes a request that is done. A handler set lists it in [Table].Reporters to replace the request page's own words.
 type Reporter func(ctx context.Context, v *View, a *admin.Approval) (Outcome, error)
 
-// Reporter returns the one for an action, or nil.
+// Reporter returns the Reporter for an action, or nil.
 func (s *Site) Reporter(action string) Reporter { return s.reporters[action] }
 
-// Setup is how a face tells of the request for one of its provisioners, which travels as a request to connect a program.
+// Setup is how a handler set tells of the request for one of its provisioners, which travels as a request to connect a program.
 type Setup struct {
 	Form   urls.Path // on which it is asked for
 	Report func(v *View, p connect.Parameters) Outcome
 }
 
-// Setup returns the one that a face has declared for a use.
+// Setup returns the Setup that a handler set has declared for a use.
 func (s *Site) Setup(use connect.Use) (Setup, bool) {
 	setup, declared := s.setups[use]
 	return setup, declared

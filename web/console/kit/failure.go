@@ -29,7 +29,7 @@ type Failure struct {
 	RetryAfter int    // seconds, for Retry-After
 	Detail     Untrusted
 
-	refusal *refusal.Error // that Detail is from, if any
+	refusal *refusal.Error // the refusal that Detail is from, if any
 }
 
 func (f Failure) Error() string { return strconv.Itoa(f.Status) + " " + f.Text }
@@ -116,8 +116,7 @@ type errorData struct {
 	RequestID string
 }
 
-// Fail answers with a page that says what went wrong and what to do. It never shows
-// the text of an error that is not made for people.
+// Fail answers with a page that says what went wrong and what to do. It never shows the text of an error that is not made for users.
 func Fail(w http.ResponseWriter, r *Request, err error) {
 	f := AsFailure(err)
 	if denied, ok := errors.AsType[*admin.PermissionError](err); ok && !denied.Principal.NeedsPasskey(denied.Needs) {
@@ -143,10 +142,10 @@ func Fail(w http.ResponseWriter, r *Request, err error) {
 	}
 }
 
-// clusterErrors are outages to other callers. An administrator who acts on an HSM or a key needs their own words.
+// clusterErrors are outages to other callers. An administrator who acts on an HSM or a key needs the errors' own text.
 var clusterErrors = []error{hsmstore.ErrUnavailable, hsmstore.ErrNoKey, hsmstore.ErrToken, hsmstore.ErrPIN, hsmstore.ErrModule}
 
-// ClusterFailure shows the user an error of the HSM cluster. These are written for people and include the remedy.
+// ClusterFailure shows the user an error of the HSM cluster. These are written for users and include the remedy.
 func ClusterFailure(err error) error {
 	unknown := AsFailure(err).Status == http.StatusInternalServerError
 	ofAnHSM := slices.ContainsFunc(clusterErrors, func(known error) bool { return errors.Is(err, known) })

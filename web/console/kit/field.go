@@ -19,8 +19,8 @@ func (v *View) Reject(field, message string) {
 	v.rejected = append(v.rejected, FieldError{field, Untrusted(message)})
 }
 
-// RejectFor is Reject for an error of a lower package or of a draft. It reports false for an error that other input would not
-// mend, which the handler returns as usual.
+// RejectFor is Reject for an error of a lower package or of a draft. It reports false for an error that other input would not fix, which
+// the handler returns as usual.
 func (v *View) RejectFor(field string, err error) bool {
 	f := AsFailure(err)
 	if f.Status != http.StatusUnprocessableEntity && f.Status != http.StatusConflict {

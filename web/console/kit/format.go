@@ -134,7 +134,7 @@ func ShellQuote(s string) string {
 // UTC formats a time as pages show it.
 func UTC(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") + " UTC" }
 
-// SPKIHash is the hash by which the ledger identifies a key.
+// SPKIHash is the hash by which the audit log identifies a key.
 func SPKIHash(spki []byte) [32]byte { return sha256.Sum256(spki) }
 
 // Fingerprint writes a fingerprint as openssl does.

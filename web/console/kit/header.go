@@ -71,7 +71,7 @@ func (v *View) Action(id string, p rbac.Permission, text string, to urls.Path) (
 	return link, nil
 }
 
-// Buttons returns those of the links that lead to a page, for [View.Header], with the first as the main action. Their texts are keys.
+// Buttons returns the links that lead to a page, for [View.Header], with the first as the main action. Their texts are keys.
 func (v *View) Buttons(links ...ActionLink) (shown []ActionLink) {
 	for _, link := range links {
 		if v.Site.Serves(link.To) {
@@ -83,7 +83,7 @@ func (v *View) Buttons(links ...ActionLink) (shown []ActionLink) {
 	return shown
 }
 
-// Empty stands in for a list without rows: what would be here, and the button that creates the first one.
+// Empty stands in for a list without rows: what would be here, and the button that creates the first row.
 //
 //	{{template "empty" (.Empty "endpoints.none" (.Action "" "certificates.issue" "endpoints.add" url.Endpoints.Add))}}
 func (v *View) Empty(text string, actions ...any) (Header, error) {

@@ -29,14 +29,14 @@ func (v *View) Hit(kind, name string, to urls.Path) Hit {
 // Matches reports whether name contains q, ignoring case.
 func Matches(name, q string) bool { return strings.Contains(strings.ToLower(name), strings.ToLower(q)) }
 
-// MatchesWords reports whether each word of q is in one of some texts, ignoring case.
+// MatchesWords reports whether each word of q is in one of the given texts, ignoring case.
 func MatchesWords(q string, texts ...string) bool {
 	all := strings.Join(texts, "\n")
 	return !slices.ContainsFunc(strings.Fields(q), func(word string) bool { return !Matches(all, word) })
 }
 
-// FindPages finds pages and actions by their titles, and by the other words that people have for them: the text synonyms.KEY, where
-// KEY is that of the title. English words are found in every language.
+// FindPages finds pages and actions by their titles, and by the other words that users have for them: the text synonyms.KEY, where KEY is
+// the key of the title. English words are found in every language.
 func (v *View) FindPages(q string) (out []Hit) {
 	for _, item := range slices.Concat(v.Site.menu, v.Site.unlisted) {
 		if !v.canSee(item) {
@@ -61,7 +61,8 @@ func (v *View) hasSynonyms(key, title, q string) bool {
 	return !slices.ContainsFunc(strings.Fields(strings.ToLower(q)), isUnknown)
 }
 
-// FindAction returns the hit for an act on a named thing, if q has a word besides that name. key is that of a text which takes the name.
+// FindAction returns the hit for an operation on a named resource, if q has a word besides that name. key is the key of a text which takes
+// the name.
 func (v *View) FindAction(q, key, name string, to urls.Path) (Hit, bool) {
 	title := v.Lang.Text(key, Untrusted(name))
 	return v.Hit("jump.action", title, to), !MatchesWords(q, name) && v.hasSynonyms(key, title, q)

@@ -19,7 +19,7 @@ func (v *View) KeyState(s keys.State) Badge {
 	return v.Badge("bad", "key.state."+string(s))
 }
 
-// ClusterKeyState is the state of a key of the cluster, with that of its HSMs.
+// ClusterKeyState is the state of a key of the cluster, with the state of its HSMs.
 func (v *View) ClusterKeyState(k hsmstore.KeyInfo) Badge {
 	switch state := keys.State(k.ShownState()); {
 	case state != keys.Usable:

@@ -25,14 +25,14 @@ type Lang struct {
 
 var matcher = language.NewMatcher([]language.Tag{language.English, language.Japanese})
 
-// languageCookie has the same prefix as the session cookie, so that no other host of the domain can set it (RFC 6265bis
-// §4.1.3.2). Browsers may still have the earlier one.
+// languageCookie has the same prefix as the session cookie, so that no other host of the domain can set it (RFC 6265bis §4.1.3.2). Browsers
+// may still have the earlier cookie.
 const (
 	languageCookie        = "__Host-chancery-lang"
 	earlierLanguageCookie = "chancery_lang"
 )
 
-// Language is the language that the user chose, else the one that the browser prefers (RFC 9110 §12.5.4), else English.
+// Language is the language that the user chose, else the language that the browser prefers (RFC 9110 §12.5.4), else English.
 func (s *Site) Language(r *http.Request) Lang {
 	tag := s.languageTag(r)
 	return Lang{Tag: tag, texts: s.texts[tag]}

@@ -20,13 +20,13 @@ type MenuItem struct {
 	Unless   func(*View) bool  // if set, it hides the item
 	To       urls.Path
 	OwnTabs  []urls.Path // further addresses that look like the page at To
-	// Count, if set, is how many things wait there for the user.
+	// Count, if set, is how many items wait there for the user.
 	Count func(ctx context.Context, v *View) (int, error)
 }
 
 // section is one item of the menu. If the user may see several of its pages, these are tabs.
 type section struct {
-	text  string // key of its text while it has tabs; "": that of its first page
+	text  string // key of its text while it has tabs; "": the key of its first page
 	pages []string
 }
 
@@ -45,7 +45,7 @@ var menuLayout = []struct {
 	{"group.organisation", []section{{"nav.access", []string{"officers", "machines", "auth"}}, sectionOf("ledger"), sectionOf("settings")}},
 }
 
-// sections returns those of all groups.
+// sections returns the sections of all groups.
 func sections() (all []section) {
 	for _, group := range menuLayout {
 		all = append(all, group.sections...)

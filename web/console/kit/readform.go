@@ -65,8 +65,8 @@ func UnreadableForm(err error) error {
 	return ErrBadForm
 }
 
-// RequiredReason returns the reason in the form, prefixed with the requester, for whom the ledger entry has no other field. An
-// empty reason is an error.
+// RequiredReason returns the reason in the form, prefixed with the requester, for whom the audit log entry has no other field. An empty
+// reason is an error.
 func RequiredReason(r *Request) (string, error) {
 	reason := strings.TrimSpace(r.Fields.Get("reason"))
 	if reason == "" {

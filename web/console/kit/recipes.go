@@ -9,7 +9,7 @@ import (
 	"chancery/feature/connect"
 )
 
-// Site returns what writes the lines that connect a program.
+// Site returns the object that writes the lines that connect a program.
 func (s Shell) Site() connect.Site {
 	return connect.Site{
 		URL: s.URL, HTTPURL: s.HTTPURL, RootSHA256: s.RootSHA256, BinDir: s.BinDir, HTTP01Port: s.HTTP01Port, DevDir: s.DevDir,
@@ -37,7 +37,7 @@ func (v *View) ACMEInstructions() string {
 	return v.Lang.Text("recipe.acme")
 }
 
-// Panes returns recipes as a page shows them, each with the text recipe.CLIENT if there is one.
+// Panes returns snippets as a page shows them, each with the text recipe.CLIENT if there is one.
 func (v *View) Panes(recipes []connect.Recipe) (out []Pane) {
 	for _, r := range recipes {
 		part := PanePart{Code: Snippet(r.Lines)}

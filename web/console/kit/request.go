@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// RequestTime is the time limit of an ordinary request, and of an act that continues when the browser disconnects.
+	// RequestTime is the time limit of an ordinary request, and of an operation that continues when the browser disconnects.
 	RequestTime = 30 * time.Second
 	// slowTime is for work that many keys, many certificates or a slow HSM can delay.
 	slowTime = 10 * time.Minute
@@ -41,12 +41,12 @@ func (r *Request) LimitTime(limit time.Duration) context.CancelFunc {
 	return cancel
 }
 
-// Detach returns the context for an act that must not stop halfway when the browser disconnects.
+// Detach returns the context for an operation that must not stop halfway when the browser disconnects.
 func (r *Request) Detach() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(r.Context()), RequestTime)
 }
 
-// DetachSlow is Detach for an act that may take minutes.
+// DetachSlow is Detach for an operation that may take minutes.
 func (r *Request) DetachSlow(w http.ResponseWriter) (context.Context, context.CancelFunc) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(slowTime)) // on failure the server's deadline applies
 	return context.WithTimeout(context.WithoutCancel(r.Context()), slowTime)

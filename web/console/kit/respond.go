@@ -13,7 +13,7 @@ func Download(w http.ResponseWriter, kind, file string, data []byte) error {
 	h.Set("Content-Type", kind)
 	h.Set("Content-Disposition", `attachment; filename="`+file+`"`)
 	h.Set("Content-Length", strconv.Itoa(len(data)))
-	w.Write(data) // an error means that the browser went away
+	w.Write(data) // an error means that the browser disconnected
 	return nil
 }
 
@@ -37,6 +37,6 @@ func Redirect(w http.ResponseWriter, to urls.Path) error {
 // SendJSON sends encoded JSON.
 func SendJSON(w http.ResponseWriter, b []byte) error {
 	w.Header().Set("Content-Type", "application/json")
-	w.Write(b) // an error means that the browser went away
+	w.Write(b) // an error means that the browser disconnected
 	return nil
 }

@@ -16,11 +16,11 @@ import (
 	"chancery/audit"
 )
 
-// SessionStore keeps the sessions of all nodes; package dbstore/sessions has one.
+// SessionStore keeps the sessions of all nodes; package dbstore/sessions implements it.
 type SessionStore interface {
 	// Session finds a session, ended or not, or returns audit.ErrNotFound.
 	Session(ctx context.Context, id sessions.ID) (sessions.Session, error)
-	// Write makes the projections of package sessions durable, all or none, before it returns nil.
+	// Write makes the row changes of package sessions durable, all or none, before it returns nil.
 	Write(ctx context.Context, p ...audit.Projection) error
 }
 
@@ -37,15 +37,15 @@ type Sessions struct {
 // touchTime is the shortest interval between two writes of a session's last use.
 const touchTime = time.Minute
 
-// FreshTime is how long after an authentication dangerous acts are allowed without a step-up.
+// FreshTime is how long after an authentication dangerous operations are allowed without a step-up.
 const FreshTime = 2 * time.Minute
 
 // CookieName has the prefix that makes browsers insist on Secure, Path=/ and no Domain,
 // so that no sub-domain can set it (RFC 6265bis §4.1.3.2).
 const CookieName = "__Host-chancery"
 
-// Session is what the server knows of a signed-in browser, and who that is now: the
-// officer is looked up on the roster in force with every request.
+// Session is what the server knows of a signed-in browser, and who that is now: the officer is looked up on the user list in force with
+// every request.
 type Session struct {
 	sessions.Session
 	ID        sessions.ID
@@ -61,8 +61,8 @@ func randomHex() string {
 	return hex.EncodeToString(b[:])
 }
 
-// Find returns the session of a request, or nil. Polling passes touch = false, so that an open page does not keep an absent
-// user signed in. An officer who left the roster, or whose entry changed, is signed out.
+// Find returns the session of a request, or nil. Polling passes touch = false, so that an open page does not keep an absent user signed in.
+// An officer who left the user list, or whose entry changed, is signed out.
 func (m *Sessions) Find(r *Request, touch bool) (*Session, error) {
 	id := sessionID(r.Request)
 	if id == "" {
@@ -131,8 +131,7 @@ func (m *Sessions) identify(ctx context.Context, s *Session) (bool, error) {
 // IsFresh reports whether the user authenticated within [FreshTime].
 func (s *Session) IsFresh(now time.Time) bool { return now.Sub(s.Authenticated) < FreshTime }
 
-// OpenForOfficer makes a session for an officer who signed in with a passkey, in place of the one
-// that the browser had.
+// OpenForOfficer makes a session for an officer who signed in with a passkey, in place of the session that the browser had.
 func (m *Sessions) OpenForOfficer(
 	ctx context.Context, w http.ResponseWriter, r *Request, roster quorum.Roster, o quorum.Officer, credential []byte, op audit.OpID,
 ) error {
@@ -151,7 +150,7 @@ func (m *Sessions) OpenForOfficer(
 			Op: op})
 }
 
-// Open stores a new session in place of the one that the browser had (zero: none).
+// Open stores a new session in place of the session that the browser had (zero: none).
 func (m *Sessions) Open(ctx context.Context, w http.ResponseWriter, r *Request, had sessions.ID, s sessions.Session) error {
 	id, now := randomHex(), r.Site.Now()
 	s.Created, s.Seen, s.Form = now, now, randomHex()
@@ -163,7 +162,7 @@ func (m *Sessions) Open(ctx context.Context, w http.ResponseWriter, r *Request, 
 	return nil
 }
 
-// Rotate gives the session of a request a new id: the old one is dead.
+// Rotate gives the session of a request a new id: the old id becomes invalid.
 func (m *Sessions) Rotate(ctx context.Context, w http.ResponseWriter, r *Request) error {
 	id := randomHex()
 	err := m.Store.Write(ctx, sessions.Rotate{From: r.Session.ID, To: sessions.IDOf(id), Form: randomHex(), At: r.Site.Now()})
@@ -212,7 +211,7 @@ func (m *Sessions) identifyOIDC(s *Session) (bool, error) {
 	return true, nil
 }
 
-// HasFormToken reports whether a form token is that of the session.
+// HasFormToken reports whether a form token belongs to the session.
 func (s *Session) HasFormToken(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(token), []byte(s.Form)) == 1
 }

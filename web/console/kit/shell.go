@@ -15,7 +15,7 @@ type Shell struct {
 	RootSHA256  string
 	RootPEM     string
 	CertbotLine string // gets a certificate from the default ACME directory
-	HTTP01Port  int    // that http-01 connects to; 0: 80
+	HTTP01Port  int    // the port that http-01 connects to; 0: 80
 	DevDir      string // the folder of chancery dev, absolute; "" in production
 	BinDir      string // the folder of the programs; "": they are on the PATH
 
@@ -145,7 +145,7 @@ func (s Shell) Certbot(directory string) Snippet {
 	return Snippet(strings.Replace(s.CertbotLine, s.URL+"/acme/directory", directory, 1))
 }
 
-// ACMEClient returns what writes the commands for a client without an external account key.
+// ACMEClient returns the object that writes the commands for a client without an external account key.
 func (s Shell) ACMEClient(directory string) connect.ACMEClient {
 	client := connect.ACMEClient{Site: s.Site(), Directory: directory, Host: `"$(hostname -f)"`, RootPath: ShellQuote(s.ClientRoot())}
 	if s.DevDir != "" {

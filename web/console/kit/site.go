@@ -14,7 +14,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Site is the console as a handler sees it: its settings, and the menu, texts and explainers of all faces.
+// Site is the console as a handler sees it: its settings, and the menu, texts and explainers of all handler sets.
 type Site struct {
 	PublicURL string
 	Shell     Shell
@@ -30,7 +30,7 @@ type Site struct {
 	pages     http.ServeMux // of [pageState]
 	menu      []MenuItem
 	unlisted  []MenuItem
-	forms     []*Form                      // that have a button on their parent page
+	forms     []*Form                      // the forms that have a button on their parent page
 	texts     map[string]map[string]string // by language and key
 	reporters map[string]Reporter
 	setups    map[connect.Use]Setup
@@ -41,8 +41,8 @@ type Site struct {
 	describeProvisioner ProvisionerDescriber
 }
 
-// Add loads what a face contributes, so that a broken template stops the server from starting. It must not be called once
-// requests are being served.
+// Add loads what a handler set contributes, so that a broken template stops the server from starting. It must not be called once requests
+// are being served.
 func (s *Site) Add(t Table) error {
 	if s.texts == nil {
 		s.texts = map[string]map[string]string{English: {}, Japanese: {}}
@@ -68,7 +68,7 @@ func (s *Site) Add(t Table) error {
 	maps.Copy(s.homes, t.PolicyHomes)
 	maps.Copy(s.places, t.Places)
 	maps.Copy(s.texts[English], t.English)
-	if t.Bundle == nil { // the face has no page of its own
+	if t.Bundle == nil { // the handler set has no page of its own
 		return nil
 	}
 
@@ -85,7 +85,7 @@ func (s *Site) Add(t Table) error {
 	return nil
 }
 
-// PolicyHome returns the one that a face has declared for a kind of policy.
+// PolicyHome returns the PolicyHome that a handler set has declared for a kind of policy.
 func (s *Site) PolicyHome(kind string) (PolicyHome, bool) {
 	home, declared := s.homes[kind]
 	return home, declared
@@ -99,7 +99,7 @@ func (s *Site) DescribeProvisioner(name string, document []byte) Provisioner {
 	return s.describeProvisioner(s, name, document)
 }
 
-// PlaceOf returns the page that a face has named for a finding, or "" if none has.
+// PlaceOf returns the page that a handler set has named for a finding, or "" if none has.
 func (s *Site) PlaceOf(f checkup.Finding) urls.Path {
 	place, named := s.places[f.Kind]
 	if !named {

@@ -1,10 +1,10 @@
-// Package kit is what all faces of the console share: the [Table] in which a face declares its routes, the [Request] with
-// its [Session] and form, the [View] that templates render inside the page frame, texts in English and Japanese, and the
-// [Failure] that becomes an error page.
+// Package kit is what all handler sets of the console share: the [Table] in which a handler set declares its routes, the [Request] with its
+// [Session] and form, the [View] that templates render inside the page frame, texts in English and Japanese, and the [Failure] that becomes
+// an error page.
 //
-// To add a page to a face, write a handler and a template that defines "content", and add a [Route] to the face's table, a URL
-// to package urls, and the texts to the face's texts.en.json and texts.ja.json. Texts that several faces use are kept here.
-// A small form that confirms an action or drafts a request needs only a [Form] and its texts.
+// To add a page to a handler set, write a handler and a template that defines "content", and add a [Route] to the handler set's table, a
+// URL to package urls, and the texts to the handler set's texts.en.json and texts.ja.json. Texts that several handler sets use are kept
+// here. A small form that confirms an action or drafts a request needs only a [Form] and its texts.
 package kit
 
 import (
@@ -20,9 +20,9 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Table is everything that a face adds to the console.
+// Table is everything that a handler set adds to the console.
 type Table struct {
-	Feature    feature.Name // that the whole face belongs to, or ""
+	Feature    feature.Name // the feature that the whole handler set belongs to, or ""
 	Bundle     *Bundle
 	Routes     []Route
 	Menu       []MenuItem
@@ -38,7 +38,7 @@ type Table struct {
 	// Places says where the findings of its feature's health check are dealt with.
 	Places map[*checkup.Kind]Place
 	Setups map[connect.Use]Setup // by the use of a request to connect a program
-	// PolicyHomes says, by kind, where the pages of the policies that govern this face's things belong.
+	// PolicyHomes says, by kind, where the pages of the policies that govern this handler set's resources belong.
 	PolicyHomes map[string]PolicyHome
 	English     map[string]string // texts whose English wording belongs to a lower package
 }
@@ -82,7 +82,7 @@ type Route struct {
 	StepUp      bool            // dangerous: requires a recent passkey confirmation
 	Get         Handler
 	Post        Handler
-	Fields      []string // that Post accepts, besides the form token; a * stands for the number of a part that repeats itself
+	Fields      []string // the fields that Post accepts, besides the form token; a * stands for the number of a part that repeats itself
 	Lists       []string // likewise, but each may come several times, as the tick boxes of a [Picker] do
 	MaxForm     int64    // largest form in bytes; 0: 16 KiB
 	Upload      bool     // Post receives a file: it reads the form and checks the form token itself
@@ -97,8 +97,8 @@ type Route struct {
 
 	Form *Form // set by [Form.Route]
 
-	Feature   feature.Name // that it belongs to; "": that of its table, if any
-	EvenIfOff bool         // it revokes what its feature has issued, or finds what to revoke, and so stays while the feature is off
+	Feature   feature.Name // the feature that it belongs to; "": the feature of its table, if any
+	EvenIfOff bool         // the route revokes what its feature has issued, or finds what to revoke, and so stays while the feature is off
 }
 
 // isReturnPage reports whether a return address may lead to the route.
@@ -110,7 +110,7 @@ func (rt Route) isReturnPage() bool {
 // LongForm is the MaxForm of routes that carry a request to the officers with its parameters.
 const LongForm = 128 << 10
 
-// PolicyForm is the MaxForm of routes that can carry whole policies. A form's encoding takes up to three bytes for one.
+// PolicyForm is the MaxForm of routes that can carry whole policies. A form's encoding takes up to three bytes for each byte.
 const PolicyForm = 3 * quorum.MaxParameters
 
 // AlsoRequire guards a handler with a second permission, which must not be limited to some resources.

@@ -15,7 +15,7 @@ const UploadTime = 15 * time.Minute
 
 // Upload is a form with a file (RFC 7578).
 type Upload struct {
-	Parts map[string][]byte // those before the file
+	Parts map[string][]byte // the fields before the file
 	File  UploadedFile      // not read yet, so it is never held in memory
 
 	form *multipart.Reader
@@ -81,7 +81,7 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 	return u, nil
 }
 
-// NextFile returns the next of a form's files, once the previous one has been read, or io.EOF. All have the name "file".
+// NextFile returns the next of a form's files, once the previous file has been read, or io.EOF. All have the name "file".
 func (u Upload) NextFile() (UploadedFile, error) {
 	u.body.left = 2 * partSlack
 	part, err := u.form.NextPart()

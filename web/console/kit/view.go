@@ -23,7 +23,7 @@ type View struct {
 	Now        time.Time
 	Zone       *time.Location
 	Posted     bool // the page answers a form, so its URL does not lead back to it
-	// DecidedAt is the ledger entry at which the request being explained was decided; 0 while it is open.
+	// DecidedAt is the audit log entry at which the request being explained was decided; 0 while it is open.
 	DecidedAt uint64
 	Session   *Session
 	Site      *Site

@@ -15,7 +15,7 @@ type Fact struct {
 	Mono  bool
 }
 
-// ActionLink leads to the page of an act.
+// ActionLink leads to the page of an operation.
 type ActionLink struct {
 	ID     string // of its element; may be empty
 	Text   string
@@ -30,7 +30,7 @@ type Choice struct {
 	Chosen      bool
 }
 
-// Picker asks for any number of people, programs or other things that exist: {{template "picker" (.With .Data.Who)}}. The ticked values
+// Picker asks for any number of users, programs or other resources that exist: {{template "picker" (.With .Data.Who)}}. The ticked values
 // come as one of the route's [Route].Lists.
 type Picker struct {
 	Field   string
@@ -46,8 +46,8 @@ type TypedLines struct {
 	Example string
 }
 
-// RowMenu has the acts on one row of a list, behind a button: {{template "rowMenu" ($.RowMenu .Name .Acts)}}. The heading of its column
-// is {{template "rowMenuHead" $}}.
+// RowMenu has the operations on one row of a list, behind a button: {{template "rowMenu" ($.RowMenu .Name .Acts)}}. The heading of its
+// column is {{template "rowMenuHead" $}}.
 type RowMenu struct {
 	Label string
 	Links []ActionLink
@@ -72,7 +72,7 @@ type Tab struct {
 	Current bool
 }
 
-// Tabs returns those of the tabs that lead to a page, and marks the one with a name as current. Their texts are keys.
+// Tabs returns the tabs that lead to a page, and marks the named tab as current. Their texts are keys.
 func (v *View) Tabs(current string, all ...Tab) (shown []Tab) {
 	for _, tab := range all {
 		if tab.To != "" && v.Site.Serves(tab.To) {
@@ -84,7 +84,7 @@ func (v *View) Tabs(current string, all ...Tab) (shown []Tab) {
 	return shown
 }
 
-// If returns the tab if the user may see its page, and otherwise one that [View.Tabs] leaves out.
+// If returns the tab if the user may see its page, and otherwise a tab that [View.Tabs] leaves out.
 func (t Tab) If(allowed bool) Tab {
 	if !allowed {
 		return Tab{}

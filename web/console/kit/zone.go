@@ -8,7 +8,7 @@ import (
 	_ "time/tzdata" // minimal servers have no zone database
 )
 
-// ZoneCookie holds the time zone that the user chose. Script keeps the browser's own zone in the other one.
+// ZoneCookie holds the time zone that the user chose. Script keeps the browser's own zone in the other cookie.
 const (
 	ZoneCookie        = "__Host-chancery-zone"
 	browserZoneCookie = "__Host-chancery-browser-zone"

@@ -18,7 +18,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// decodeField decodes one field of a leaf for people. A tag without a case here is shown according to its shape.
+// decodeField decodes one field of a leaf for users. A tag without a case here is shown according to its shape.
 func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) kit.Fact {
 	f := kit.Fact{Label: tagName(v, t)}
 	if l.Stated(t) {
@@ -199,7 +199,7 @@ func algorithmText(der []byte) string {
 	return oid
 }
 
-// AttemptsText says which members a closing entry names as signers; attempts is its field audit.TagAttempts.
+// AttemptsText says which HSMs a closing entry names as signers; attempts is its field audit.TagAttempts.
 func AttemptsText(attempts []byte) string {
 	return groupsText(attempts, 2, func(g [][]byte) string {
 		if n := bigEndian(g[1]); n != 1 {

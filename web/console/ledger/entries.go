@@ -15,7 +15,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// ledgerData is what the ledger page shows.
+// ledgerData is what the audit log page shows.
 type ledgerData struct {
 	Head   Summary
 	Tabs   []kit.Tab

@@ -46,8 +46,8 @@ func isPassedSelfTest(one audit.Found) bool {
 	return provedKey || one.Leaf.Op == audit.OpCounts
 }
 
-// operations is [Reader.Find] with the outcome of every intent that has one. A search sees only the closing entries near its own range,
-// and that of an orphan can be far away: it is written at the next start.
+// operations is [Reader.Find] with the outcome of every intent that has an outcome. A search sees only the closing entries near its own
+// range, and the closing entry of an orphan can be far away: it is written at the next start.
 func (rd *Reader) operations(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
 	page, err := rd.AuditLog.FindQuickly(ctx, below, f, limit)
 	if err != nil {
@@ -80,7 +80,7 @@ func (rd *Reader) operations(ctx context.Context, below uint64, f audit.Filter, 
 	return page, nil
 }
 
-// decoded reads one entry. One that cannot be decoded is zero; it has its own row, which says so.
+// decoded reads one entry. An entry that cannot be decoded is zero; it has its own row, which says so.
 func (rd *Reader) decoded(ctx context.Context, index uint64) (audit.Leaf, error) {
 	raw, err := rd.Leaf(ctx, index)
 	if err != nil {

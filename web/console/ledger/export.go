@@ -35,7 +35,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 			"find.op", v.Label("op.", f.Op), "proposal.result", v.Label("kind.", f.Outcome), "col.key", f.Key, "col.member", f.Member,
 			"find.serial", f.Certificate, "find.actor", f.Actor, "period.from", f.From, "period.to", f.To, "period.zone", v.Zone.String(),
 		},
-		// Programs read the first six columns by their position, so new ones go at the end.
+		// Programs read the first six columns by their position, so new columns go at the end.
 		Columns: []string{
 			"col.entry", "col.utc", "find.op", "proposal.result", "col.what", "entry.hash", "col.key", "col.serial", "col.requester",
 		},
@@ -70,7 +70,7 @@ func cells(v *kit.View, n names, one audit.Found) []string {
 	}
 }
 
-// keyCell returns the name of an entry's key, or the SHA-256 of one that has none here.
+// keyCell returns the name of an entry's key, or the SHA-256 of a key that has no name here.
 func keyCell(n names, l audit.Leaf) string {
 	if name, ok := l.Get(audit.TagKeyName); ok {
 		return string(name)
@@ -81,7 +81,7 @@ func keyCell(n names, l audit.Leaf) string {
 	return ""
 }
 
-// serialCell returns the serial of an X.509 certificate in hex, or that of an SSH certificate in decimal.
+// serialCell returns the serial of an X.509 certificate in hex, or the serial of an SSH certificate in decimal.
 func serialCell(l audit.Leaf) string {
 	if serial, ok := l.Get(audit.TagSSHSerial); ok {
 		return string(serial)
@@ -96,7 +96,7 @@ func requesterCell(n names, l audit.Leaf) string {
 		return quorum.OfficerRequester(n.officer(l))
 	}
 	if encoded, ok := l.Get(audit.TagProposal); ok {
-		request, _ := quorum.DecodeProposal(encoded) // one that cannot be read names nobody
+		request, _ := quorum.DecodeProposal(encoded) // an entry that cannot be read names nobody
 		return request.Requester
 	}
 	if !l.Op.ListsUses() {

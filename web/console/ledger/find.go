@@ -17,7 +17,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// findData is what the ledger search shows.
+// findData is what the audit log search shows.
 type findData struct {
 	urls.LedgerFilter
 	Ops, Outcomes, Keys, Members []kit.Choice
@@ -191,7 +191,7 @@ func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 	}
 }
 
-// allEvents in place of an operation leaves out the uses of keys, which are nearly all of the ledger.
+// allEvents in place of an operation leaves out the uses of keys, which are nearly all of the audit log.
 const allEvents = "events"
 
 var outcomes = []audit.Kind{audit.KindDone, audit.KindFailed, audit.KindOrphan}

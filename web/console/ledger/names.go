@@ -19,14 +19,14 @@ import (
 	"chancery/web/console/urls"
 )
 
-// names resolves the hashes in entries, each when a page first needs it. What cannot be resolved is shown as a hash, so that
-// the ledger stays readable when other tables are damaged.
+// names resolves the hashes in entries, each when a page first needs it. What cannot be resolved is shown as a hash, so that the audit log
+// stays readable when other tables are damaged.
 type names struct {
 	keys       map[[32]byte]string
 	officers   func() map[[32]byte]string
 	enrolments func() map[[32]byte]string
 	accounts   func() map[[32]byte]string
-	request    func(l audit.Leaf) *admin.Approval // that the entry belongs to; nil: none
+	request    func(l audit.Leaf) *admin.Approval // the request that the entry belongs to; nil: none
 	// certificate returns the names of the certificate with a serial. It is nil where serials are shown as they are.
 	certificate func(tag audit.Tag, serial []byte) []string
 }

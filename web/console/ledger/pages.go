@@ -1,5 +1,5 @@
-// Package ledger is the console's view of the ledger: decoded entries, search, checkpoints and inclusion proofs. Other faces
-// show the history of a key or member through [Reader].
+// Package ledger is the console's view of the audit log: decoded entries, search, checkpoints and inclusion proofs. Other handlers show the
+// history of a key or HSM through [Reader].
 package ledger
 
 import (
@@ -14,16 +14,16 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-// Bundle has the templates and texts of this folder, some of which other faces use.
+// Bundle has the templates and texts of this folder, some of which other handlers use.
 var Bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Ledger *Reader
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,

@@ -16,7 +16,7 @@ import (
 	"chancery/web/console/services"
 )
 
-// Summary is the ledger in short.
+// Summary is the audit log in short.
 type Summary struct {
 	Size   string
 	Root   string
@@ -100,7 +100,7 @@ func (rd *Reader) Time(ctx context.Context, index uint64) (at time.Time, err err
 	return at, err
 }
 
-// Requester returns who asked for the operation that an entry begins or closes; "" if the ledger does not say.
+// Requester returns who asked for the operation that an entry begins or closes; "" if the audit log does not say.
 func (rd *Reader) Requester(ctx context.Context, v *kit.View, index uint64) (kit.Untrusted, error) {
 	if index >= rd.Recorder.Head().Size { // another node wrote it just now
 		return "", nil
@@ -123,7 +123,7 @@ func (rd *Reader) Requester(ctx context.Context, v *kit.View, index uint64) (kit
 	return "", err
 }
 
-// Reader is how the console reads the ledger.
+// Reader is how the console reads the audit log.
 type Reader struct {
 	*services.Core
 }
@@ -147,7 +147,7 @@ func (rd *Reader) History(ctx context.Context, v *kit.View, f audit.Filter) (out
 // State changes with every new entry; see [kit.Topic].
 func (rd *Reader) State(time.Time) string { return strconv.FormatUint(rd.Recorder.Head().Size, 10) }
 
-// ID returns the ledger's ID; zero before its first entry.
+// ID returns the audit log's ID; zero before its first entry.
 func (rd *Reader) ID(ctx context.Context) (audit.LedgerID, error) {
 	if rd.Recorder.Head().Size == 0 {
 		return audit.LedgerID{}, nil

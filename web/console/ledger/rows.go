@@ -8,7 +8,7 @@ import (
 	"chancery/web/console/kit"
 )
 
-// Row is a ledger entry in words.
+// Row is an audit log entry in words.
 type Row struct {
 	Index  uint64
 	Time   kit.Timestamp

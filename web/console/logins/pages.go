@@ -1,4 +1,4 @@
-// Package logins is where people confirm the code that chancery login shows, and list and revoke command-line logins.
+// Package logins is where users confirm the code that chancery login shows, and list and revoke command-line logins.
 package logins
 
 import (
@@ -21,14 +21,14 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 
 	guesses ratelimit.Budget
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,

@@ -31,7 +31,7 @@ var (
 	introduces = regexp.MustCompile(`(?:[:;] |\(|, then |, so )$`)
 )
 
-// Messages quote what clients sent, so the work on one is bounded.
+// Messages quote what clients sent, so the work on each message is bounded.
 const (
 	maxBytes   = 2000
 	maxClauses = 16

@@ -18,5 +18,5 @@ var japaneseForms = sync.OnceValue(func() (forms map[string]string) {
 	return forms
 })
 
-// JapaneseForm translates the form of a phrase. One that it does not know stays as it is.
+// JapaneseForm translates the form of a phrase. A form that it does not know stays as it is.
 func JapaneseForm(english string) string { return cmp.Or(japaneseForms()[english], english) }

@@ -18,7 +18,7 @@ func (pg *Pages) draftRoster(w http.ResponseWriter, r *kit.Request, parameters [
 	return pg.Drafts.ShowEncoded(w, r, "officers", quorum.ChangeRoster, acts, parameters)
 }
 
-// draftChange drafts the roster that edit makes of the one in force.
+// draftChange drafts the user list that edit makes of the user list in force.
 func (pg *Pages) draftChange(w http.ResponseWriter, r *kit.Request, edit func(next *quorum.Roster) error) error {
 	now := r.Session.Roster
 	next := now.Successor()
@@ -38,7 +38,7 @@ func (pg *Pages) draftChange(w http.ResponseWriter, r *kit.Request, edit func(ne
 	return pg.draftRoster(w, r, parameters)
 }
 
-// removeOfficer is POST /console/officers/remove: it drafts the roster without somebody.
+// removeOfficer is POST /console/officers/remove: it drafts the user list without a user.
 func (pg *Pages) removeOfficer(w http.ResponseWriter, r *kit.Request) error {
 	return pg.draftChange(w, r, func(next *quorum.Roster) error {
 		name, n := r.Fields.Get("name"), len(next.Officers)

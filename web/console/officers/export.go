@@ -13,7 +13,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// export is GET /console/officers/export: every officer of every roster version, newest first.
+// export is GET /console/officers/export: every officer of every user list version, newest first.
 func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	h, err := pg.Board.Rosters(r.Context())
 	if err != nil {
@@ -29,7 +29,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 		},
 		Rows: func(ctx context.Context, add func(...string) bool) error {
 			for _, c := range slices.Backward(append([]quorum.RosterChange{{Roster: h.Base}}, h.Changes...)) {
-				since, err := pg.Ledger.Time(ctx, c.Leaf) // rosters of an earlier ledger count from this one's first entry
+				since, err := pg.Ledger.Time(ctx, c.Leaf) // user lists of an earlier audit log count from this log's first entry
 				if err != nil {
 					return err
 				}

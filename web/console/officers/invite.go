@@ -17,7 +17,7 @@ type inviteData struct {
 	Name    string
 	Roles   RolesForm
 	Problem kit.Untrusted
-	Link    string // once it is made
+	Link    string // once the link is created
 	Person  kit.Untrusted
 	Expires kit.Timestamp
 }
@@ -110,8 +110,7 @@ func (pg *Pages) withdraw(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Redirect(w, urls.Officers.List())
 }
 
-// acceptEnrolment is POST /console/officers/accept: it drafts the roster with the passkeys of an
-// enrolment.
+// acceptEnrolment is POST /console/officers/accept: it drafts the user list with the passkeys of an enrolment.
 func (pg *Pages) acceptEnrolment(w http.ResponseWriter, r *kit.Request) error {
 	e, err := pg.Enrolments.Named(r.Context(), r.Fields.Get("id"))
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package officers is the console's view of the roster: officers, roles, quorum, groups and invitations. No page changes the
-// roster; each drafts a request for its successor, which the current officers must approve.
+// Package officers is the console's view of the user list: officers, roles, quorum, groups and invitations. No page changes the user list;
+// each drafts a request for its successor, which the current officers must approve.
 package officers
 
 import (
@@ -16,17 +16,17 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-// Bundle has the templates and texts of this folder, some of which other faces use.
+// Bundle has the templates and texts of this folder, some of which other handlers use.
 var Bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Ledger *ledger.Reader
 	Drafts *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,

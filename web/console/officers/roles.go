@@ -21,7 +21,7 @@ var (
 	byKey     = limit{"key", func(a *rbac.Assignment) *string { return &a.Key }}
 )
 
-// usualLimits are those that have tick boxes. The others that package rbac accepts are entered as text.
+// usualLimits are the limits that have tick boxes. The others that package rbac accepts are entered as text.
 var usualLimits = map[rbac.Role][]limit{
 	rbac.RegistrationOfficer: {byIssuer, byProfile},
 	rbac.Enroller:            {byIssuer, byProfile},
@@ -125,7 +125,7 @@ func newRolesForm(v *kit.View, existing scopeNames, have []rbac.Assignment) (for
 			Checked: exact, IsLimited: len(ticked) > 0,
 		}
 		for _, l := range usualLimits[role] {
-			// A limit stays on the list if its thing is gone. Otherwise the next change would lift it.
+			// A limit stays on the list if its resource is gone. Otherwise the next change would lift it.
 			names := slices.Concat(existing.of(role, l), ticked[l.name])
 			slices.Sort(names)
 			choice.Limits = append(choice.Limits, kit.Picker{

@@ -18,7 +18,7 @@ import (
 // officersData is what the page of the officers shows.
 type officersData struct {
 	Version    uint64
-	Entry      uint64 // that put the roster into force
+	Entry      uint64 // the entry that put the user list into force
 	Digest     string
 	Quorum     int
 	Voters     int
@@ -58,7 +58,7 @@ type enrolmentRow struct {
 	Passkeys int
 	State    kit.Badge
 	Open     bool
-	Done     bool // and not yet on the roster
+	Done     bool // and not yet on the user list
 }
 
 type matrixRow struct {
@@ -127,7 +127,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	// Whose vote counts is decided by the roster, not by a permission.
+	// Whose vote counts is decided by the user list, not by a permission.
 	votes := matrixRow{Text: v.Lang.Text("officers.decide")}
 	for _, role := range rbac.Roles {
 		d.Roles = append(d.Roles, v.Lang.Text("role."+string(role)))
@@ -176,7 +176,7 @@ func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolment
 	return row, false
 }
 
-// AwaitsRoster reports whether somebody has recently registered passkeys that are not on the roster yet.
+// AwaitsRoster reports whether somebody has recently registered passkeys that are not on the user list yet.
 func AwaitsRoster(e admin.Enrolment, h admin.History, now time.Time) bool {
 	return e.State == admin.EnrolmentDone && now.Sub(e.Created) < 30*24*time.Hour && !e.Used(h)
 }

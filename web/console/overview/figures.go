@@ -22,7 +22,7 @@ type figure struct {
 	To    urls.Path
 }
 
-// figures are those that the user may see.
+// figures are the figures that the user may see.
 func (pg *Pages) figures(ctx context.Context, v *kit.View, report *health.Report, pending int) (out []figure, err error) {
 	who := v.Session.Principal
 	if who.MaySome(rbac.ReadCertificates) {

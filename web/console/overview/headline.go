@@ -50,7 +50,7 @@ func headline(v *kit.View, report *health.Report) kit.Badge {
 
 func isPubliclyBroken(f checkup.Finding) bool { return f.Severity == checkup.Broken && f.Public != "" }
 
-// troubles says what needs somebody now, the worst first.
+// troubles says what needs attention now, the worst first.
 func troubles(v *kit.View, report *health.Report) (sentences []string) {
 	if slices.ContainsFunc(report.Findings, func(f checkup.Finding) bool { return f.Kind == health.LedgerAlarm }) {
 		sentences = append(sentences, v.Lang.Text("status.alarm"))

@@ -15,7 +15,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// notice is something that needs attention, with a link to where it is dealt with.
+// notice is an item that needs attention, with a link to where it is dealt with.
 type notice struct {
 	State   kit.Badge
 	To      urls.Path // "": there is no button
@@ -26,7 +26,7 @@ type notice struct {
 	Manual  urls.Path // "": there is no link
 }
 
-// toDo lists what waits for the user while the CA works. What is the user's own comes before the troubles of clients.
+// toDo lists what waits for the user while the CA works. The user's own tasks come before the problems of clients.
 func (pg *Pages) toDo(ctx context.Context, v *kit.View, report *health.Report, pending []*admin.Approval) ([]notice, error) {
 	all := requestNotices(v, pending)
 	for _, find := range []func(context.Context, *kit.View) ([]notice, error){
@@ -64,7 +64,7 @@ func endpointNotices(v *kit.View, report *health.Report) []notice {
 	}}
 }
 
-// requestNotices names the approved requests that cannot run yet, and counts those that await the user's vote.
+// requestNotices names the approved requests that cannot run yet, and counts the requests that await the user's vote.
 func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 	waiting := 0
 	for _, a := range pending {

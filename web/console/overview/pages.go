@@ -17,14 +17,14 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, certificates.Bundle)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 
 	taken sync.Map // the first steps that are known to be done, by name
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,

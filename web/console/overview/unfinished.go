@@ -80,7 +80,7 @@ func (pg *Pages) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []noti
 	return out, err
 }
 
-// enrolmentNotices names the people whose passkeys are not on the roster yet.
+// enrolmentNotices names the users whose passkeys are not on the user list yet.
 func (pg *Pages) enrolmentNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
 	if !v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
 		return nil, nil
@@ -101,7 +101,7 @@ func (pg *Pages) enrolmentNotices(ctx context.Context, v *kit.View) (out []notic
 	return out, err
 }
 
-// maxCounted is how many things a notice counts; further ones are "more".
+// maxCounted is how many items a notice counts; further items are "more".
 const maxCounted = 99
 
 func cappedCount(n int, more bool) string {

@@ -10,8 +10,8 @@ import (
 	"chancery/web/console/urls"
 )
 
-// The lines for ACME clients are those in docs/clients, which the tests run; a test compares the two. They assume port 80, and
-// are adjusted if the CA validates on another port.
+// The lines for ACME clients are the lines in docs/clients, which the tests run; a test compares the two. They assume port 80, and are
+// adjusted if the CA validates on another port.
 
 const (
 	// Caddy serves names under internal and localhost from a CA of its own, unless the site itself names another.

@@ -84,8 +84,8 @@ func descriptors(ids [][]byte) (out []protocol.CredentialDescriptor) {
 	return out
 }
 
-// CreationOptions returns what a browser needs to create a passkey, as JSON of the standard (§5.4): one that the
-// authenticator keeps and for which it verifies its user, without attestation. have lists the user's existing credentials.
+// CreationOptions returns what a browser needs to create a passkey, as JSON of the standard (§5.4): a passkey that the authenticator keeps
+// and for which it verifies its user, without attestation. have lists the user's existing credentials.
 func (rp RP) CreationOptions(u User, have [][]byte, challenge []byte) ([]byte, error) {
 	w, err := rp.ceremony()
 	if err != nil {
@@ -169,7 +169,7 @@ func (rp RP) VerifyAssertion(challenge, response []byte, find func(credential []
 			return nil, err
 		}
 
-		flags := parsed.Response.AuthenticatorData.Flags // whether it can be synced is not on the roster
+		flags := parsed.Response.AuthenticatorData.Flags // whether it can be synced is not on the user list
 		u.keys = []webauthn.Credential{
 			{ID: k.ID, PublicKey: cose, Flags: webauthn.CredentialFlags{BackupEligible: flags.HasBackupEligible()}},
 		}
@@ -209,7 +209,7 @@ func Challenge(response []byte) ([]byte, error) {
 	return base64.RawURLEncoding.DecodeString(client.Challenge)
 }
 
-// ParseVote parses a response for [admin.Ballot] and [admin.Ask]: which credential signed, and the assertion. The board
+// ParseVote parses a response for [admin.Ballot] and [admin.Ask]: which credential signed, and the assertion. The approvals service
 // verifies it.
 func ParseVote(response []byte) (credential []byte, a quorum.Assertion, err error) {
 	parsed, err := protocol.ParseCredentialRequestResponseBytes(response)
@@ -224,7 +224,7 @@ func ParseVote(response []byte) (credential []byte, a quorum.Assertion, err erro
 	}, nil
 }
 
-// dummySPKI is the SPKI of a key whose private half is not kept: it is on no roster.
+// dummySPKI is the SPKI of a key whose private half is not kept: it is on no user list.
 var dummySPKI = sync.OnceValues(func() ([]byte, error) {
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

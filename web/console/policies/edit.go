@@ -33,7 +33,7 @@ type editData struct {
 	Text       string
 	Manual     urls.Path // the page that describes it
 	Test       string    // names, or a request in PEM
-	Known      bool      // it has a version already
+	Known      bool      // the policy has a version already
 	Profile    bool      // there is a certificate to look at
 	Problem    kit.Untrusted
 	Reason     string
@@ -46,7 +46,7 @@ type editData struct {
 // previewData is what the text would mean.
 type previewData struct {
 	Problem  kit.Untrusted
-	Fine     bool            // it can be used; without a certificate that is all there is to say
+	Fine     bool            // the policy can be used; without a certificate that is all there is to say
 	Warnings []kit.Untrusted // whom it affects
 	Subject  kit.Untrusted
 	LeftOut  kit.Untrusted
@@ -59,7 +59,7 @@ type previewData struct {
 	Text     string // PEM
 }
 
-// editable returns a kind of which documents can be written here. It refuses that of a feature that is off.
+// editable returns a kind of which documents can be written here. It refuses the kind of a feature that is off.
 func (pg *Pages) editable(r *kit.Request, name string) (feature.PolicyKind, error) {
 	kind := pg.kind(name)
 	if kind.Example == "" {
@@ -68,8 +68,8 @@ func (pg *Pages) editable(r *kit.Request, name string) (feature.PolicyKind, erro
 	return kind, r.Site.Features.Require(kind.Feature)
 }
 
-// editPolicyPage is GET /console/policies/{kind}/{name}/edit: it begins with the version that is named, else
-// with what is in force, else as a new one.
+// editPolicyPage is GET /console/policies/{kind}/{name}/edit: it begins with the version that is named, else with what is in force, else as
+// a new policy.
 func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
 	declared, err := pg.editable(r, kind)
@@ -364,7 +364,7 @@ func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy
 // testNames is what a test asks for, if nobody says otherwise.
 const testNames = "www.example.internal"
 
-// testRequest reads a request in PEM, or makes one for names, with a key that nobody keeps.
+// testRequest reads a request in PEM, or makes a request for names, with a key that nobody keeps.
 func testRequest(text string) ([]byte, error) {
 	if strings.Contains(text, "-----BEGIN ") {
 		return certfile.Request([]byte(text))

@@ -19,7 +19,7 @@ import (
 	"chancery/web/console/kit"
 )
 
-// existing is what the form of one policy can offer: the things that the user may see.
+// existing is what the form of one policy can offer: the resources that the user may see.
 type existing struct {
 	choices map[feature.Source][]kit.Choice
 	lists   []requesters.List // of the policy; each says which callers it can match
@@ -168,7 +168,7 @@ func (pg *Pages) addPrograms(ctx context.Context, v *kit.View, e *existing) erro
 // usualCallers are offered for a list that a policy does not have yet.
 var usualCallers = []requesters.Kind{requesters.ServiceAccount}
 
-// choicesFor returns what a member can name, and reports whether it names things that exist at all.
+// choicesFor returns what a member can name, and reports whether it names resources that exist at all.
 func (e *existing) choicesFor(m member) (choices []kit.Choice, names bool) {
 	at := slices.IndexFunc(e.lists, func(l requesters.List) bool {
 		matches, _ := path.Match(m.declared, l.Member) // a declared path is a good pattern

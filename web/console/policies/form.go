@@ -29,7 +29,7 @@ type member struct {
 	declared string // the whole path, as its kind declares it
 }
 
-// membersOf returns those of a kind's form that are not in a role.
+// membersOf returns the members of a kind's form that are not in a role.
 func membersOf(kind feature.PolicyKind) (members []member) {
 	for _, f := range kind.Form {
 		if !strings.Contains(f.Path, anyRole) {
@@ -48,7 +48,7 @@ func (m member) isDuration() bool {
 	return m.Control == feature.OneLine && err == nil
 }
 
-// editorFields lists the names of all fields of the editor for any kind, and of those that come several times.
+// editorFields lists the names of all fields of the editor for any kind, and of the fields that come several times.
 func editorFields(kinds feature.PolicyKinds) (single, lists []string) {
 	single = []string{"document", "test", "act", "reason", "view", "show"}
 	var members []member
@@ -183,7 +183,7 @@ func (m member) entered(fields url.Values, current []string) (out []string) {
 	return out
 }
 
-// withPicked joins the typed and the picked values of a list. Those that it had before keep their order, which can matter: the first
+// withPicked joins the typed and the picked values of a list. Values that it had before keep their order, which can matter: the first
 // issuer of a profile is its default.
 func withPicked(typed, picked, current []string) (out []string) {
 	if len(picked) == 0 {

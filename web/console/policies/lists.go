@@ -115,12 +115,12 @@ func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "provisioners", v.With(rows))
 }
 
-// implied is the policy of a thing for which officers have activated none.
+// implied is the policy of a resource for which officers have activated none.
 func implied(kind, name string) policy.Document {
 	return policy.Document{Kind: kind, Name: name, State: policy.Active, JSON: []byte("{}")}
 }
 
-// home is where the pages of a policy belong: the menu item, and the way back to the thing that it governs.
+// home is where the pages of a policy belong: the menu item, and the way back to the resource that it governs.
 type home struct {
 	Page   string
 	Crumbs []kit.ActionLink

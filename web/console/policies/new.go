@@ -20,7 +20,7 @@ const usualProfile = "tls-server"
 type newPolicyData struct {
 	Kind, Name string
 	Home       home
-	From       []kit.Choice // the profiles that a new one can start from
+	From       []kit.Choice // the profiles that a new profile can start from
 }
 
 // newPolicyPage is GET /console/policies/new. Its form is submitted to the same URL, which then redirects to the editor.
@@ -83,7 +83,7 @@ func (pg *Pages) profilesToCopy(ctx context.Context, v *kit.View, chosen string)
 	return choices, nil
 }
 
-// firstText returns what a new policy begins with: for a profile the active one that from names, and otherwise its kind's example.
+// firstText returns what a new policy begins with: for a profile the active profile that from names, and otherwise its kind's example.
 func (pg *Pages) firstText(ctx context.Context, kind feature.PolicyKind, from string) ([]byte, error) {
 	if kind.Name != ca.ProfilePolicy {
 		return []byte(kind.Example), nil

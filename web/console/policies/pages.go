@@ -1,6 +1,6 @@
-// Package policies is the console's lists of profiles and provisioners, and the pages of any policy: its versions and
-// differences, and an editor with a preview. Other faces lead to the policies of their things, and these pages lead back there.
-// A draft has no effect until the officers activate it.
+// Package policies is the console's lists of profiles and provisioners, and the pages of any policy: its versions and differences, and an
+// editor with a preview. Other handlers lead to the policies of their resources, and these pages lead back there. A draft has no effect
+// until the officers activate it.
 package policies
 
 import (
@@ -19,7 +19,7 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Kinds    feature.PolicyKinds
@@ -27,7 +27,7 @@ type Pages struct {
 	Drafts   *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	policyFields, policyLists := editorFields(pg.Kinds)
 	return kit.Table{

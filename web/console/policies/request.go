@@ -120,7 +120,7 @@ func (pg *Pages) retirement(change policy.Change, before []byte) phrase.Phrase {
 	return requests.RetirementTitle(change.Name, int(oldest)-1)
 }
 
-// textBefore returns the text that a change replaced at a ledger entry, or with 0 the one that it would replace now.
+// textBefore returns the text that a change replaced at an audit log entry, or with 0 the text that it would replace now.
 func (pg *Pages) textBefore(ctx context.Context, change policy.Change, entry uint64) ([]byte, error) {
 	if entry == 0 {
 		return pg.activeText(ctx, change.Kind, change.Name)

@@ -11,8 +11,8 @@ import (
 	"chancery/web/console/kit"
 )
 
-// Logins, mounts and SSH CAs have any number of roles, which their authors name. The form has a part for each, in the order of the
-// names, and a blank one for a new role. Fields carry the place of their role and not its name, since that can be changed.
+// Logins, mounts and SSH CAs have any number of roles, which their authors name. The form has a part for each, in the order of the names,
+// and a blank part for a new role. Fields carry the place of their role and not its name, since that can be changed.
 
 // anyRole stands for the name of a role in the path of a [feature.Field].
 const anyRole = ".*."
@@ -43,7 +43,7 @@ func roleListsOf(kind feature.PolicyKind) (lists []roleList) {
 // prefix is how the fields of the role at a place begin.
 func (l roleList) prefix(place string) string { return "f." + l.path + "." + place + "." }
 
-// members returns those of the role at a place.
+// members returns the members of the role at a place.
 func (l roleList) members(place string) (members []member) {
 	for _, f := range l.fields {
 		m := member{Field: f, declared: f.Path}

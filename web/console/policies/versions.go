@@ -85,7 +85,7 @@ func newPolicyRow(v *kit.View, d policy.Document) policyRow {
 	return row
 }
 
-// versions are those of one policy, newest first, with the built-in one.
+// versions are the versions of one policy, newest first, with the built-in version.
 func (pg *Pages) versions(ctx context.Context, kind, name string) ([]policy.Document, error) {
 	if pg.kind(kind).Example == "" || !urls.IsName(name) {
 		return nil, kit.ErrNotFound
@@ -119,8 +119,8 @@ type policyData struct {
 	Home       home
 	Directory  string // of a provisioner
 	Settings   []kit.Row
-	Empty      bool      // it sets nothing
-	More       bool      // it sets members that Settings lacks
+	Empty      bool      // the policy sets nothing
+	More       bool      // the policy sets members that Settings lacks
 	NewKey     urls.Path // creates an external account key for a provisioner; "": the user may not
 	Edit       urls.Path
 	Duplicate  urls.Path // starts a new profile from this one
@@ -129,12 +129,12 @@ type policyData struct {
 	Text       kit.Snippet // JSON
 	Diff       []kit.DiffLine
 	Against    string // what the difference is to
-	Active     bool   // the one that is shown is in force
-	Activate   bool   // it can be put into force
+	Active     bool   // the version that is shown is in force
+	Activate   bool   // the version can be put into force
 	Retire     bool   // there is an active version that can be retired
 }
 
-// policyPage is GET /console/policies/{kind}/{name}: its versions, one of them whole, and what it would change.
+// policyPage is GET /console/policies/{kind}/{name}: its versions, one version in full, and what it would change.
 func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	ctx, kind, name := r.Context(), r.PathValue("kind"), r.PathValue("name")
 	found, err := pg.versions(ctx, kind, name)
@@ -220,7 +220,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "policy", v)
 }
 
-// isImplied reports whether the thing of a name exists without a policy.
+// isImplied reports whether the named resource exists without a policy.
 func isImplied(kind feature.PolicyKind, name string) bool {
 	return kind.OfKey || kind.Implied != nil && kind.Implied(name)
 }
@@ -232,7 +232,7 @@ func (pg *Pages) policyView(r *kit.Request, kind, name string) *kit.View {
 	return v
 }
 
-// findVersion finds the version that a query names; without one, the one in force, or the newest.
+// findVersion finds the version that a query names; by default, the version in force, or the newest.
 func findVersion(found []policy.Document, text string) (int, error) {
 	at := slices.IndexFunc(found, func(d policy.Document) bool { return d.State == policy.Active })
 	if text != "" {

@@ -1,4 +1,4 @@
-// Package refusals is the list of why programs, devices and users of SSH were refused. Each of their faces shows its own as a tab.
+// Package refusals is the list of why programs, devices and users of SSH were refused. Each of their handler sets shows its own as a tab.
 package refusals
 
 import (
@@ -17,7 +17,7 @@ var files embed.FS
 // Bundle has the template "refusals", which takes a [List].
 var Bundle = kit.NewBundle(files)
 
-// Source returns the newest refusals, newest first; [workload.Service.Refusals] is one.
+// Source returns the newest refusals, newest first; [workload.Service.Refusals] is such a function.
 type Source func(ctx context.Context) ([]workload.Refusal, error)
 
 // List is a search with its results.
@@ -30,7 +30,7 @@ type List struct {
 type row struct {
 	At                           kit.Timestamp
 	ID, Path, Requester, Address kit.Untrusted
-	Told, Cause                  kit.Verbatim // they are short, and end with the cure
+	Told, Cause                  kit.Verbatim // they are short, and end with the remedy
 }
 
 // shown bounds the page; a search finds the others.

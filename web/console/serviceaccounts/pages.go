@@ -18,13 +18,13 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, officers.Bundle)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Drafts *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,

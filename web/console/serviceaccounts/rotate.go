@@ -18,7 +18,7 @@ type rotateData struct {
 	Machine            machineRow
 	Overlap, TokenDays string
 	Problem            kit.Untrusted
-	Token              string // once it is made
+	Token              string // once the token is created
 	Digest             string // of a token that waits for the officers
 }
 
@@ -73,7 +73,7 @@ func (pg *Pages) rotate(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, status, "rotatemachine", v)
 }
 
-// duration reads a field of up to three digits. An empty one is 0; anything else is negative, which is refused with the allowed range.
+// duration reads a field of up to three digits. An empty field is 0; anything else is negative, which is refused with the allowed range.
 func duration(field string, unit time.Duration) time.Duration {
 	field = strings.TrimSpace(field)
 	if field == "" {

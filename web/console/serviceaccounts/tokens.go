@@ -123,7 +123,7 @@ type newMachineData struct {
 	TokenDays string
 	Roles     officers.RolesForm
 	Problem   kit.Untrusted
-	Token     string // once it is made
+	Token     string // once the token is created
 	Machine   machineRow
 	Panes     []kit.Pane
 }
@@ -300,7 +300,7 @@ func (pg *Pages) revokeMany(w http.ResponseWriter, r *kit.Request) error {
 	}.Serve(w, r)
 }
 
-// findByName finds machines for Ctrl-K.
+// findByName finds service accounts for Ctrl-K.
 func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.MayOn(rbac.ReadMachines, rbac.Resource{}) {
 		return nil, nil

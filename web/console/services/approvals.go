@@ -20,7 +20,7 @@ type Proposer interface {
 	WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error)
 	// Room refuses a requester who has too many pending requests.
 	Room(ctx context.Context, requester string) error
-	// Propose verifies the officer's signature, and returns when the ledger entry is durable.
+	// Propose verifies the officer's signature, and returns when the audit log entry is durable.
 	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
 }
 
@@ -30,7 +30,7 @@ type Board interface {
 	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 	Show(ctx context.Context, id string) (*admin.Approval, error)
 	Cancel(ctx context.Context, id string) (*admin.Approval, error)
-	// Vote verifies the officer's signature, and returns when the ledger entry is durable.
+	// Vote verifies the officer's signature, and returns when the audit log entry is durable.
 	Vote(ctx context.Context, id string, v admin.Ballot) (*admin.Approval, error)
 }
 
@@ -41,7 +41,7 @@ type Acts interface {
 
 // RequestIndex finds the IDs of requests.
 type RequestIndex interface {
-	// ProposalsExpiring lists those below an entry of the audit log (0: all) that expire in a period, newest first.
+	// ProposalsExpiring lists the proposals below an entry of the audit log (0: all) that expire in a period, newest first.
 	ProposalsExpiring(ctx context.Context, from, until time.Time, below uint64, limit int) ([]string, error)
 	ProposalOfGrant(ctx context.Context, grant [32]byte) (id string, err error)
 }
@@ -57,7 +57,7 @@ type ReleaseReviews interface {
 // Policies stores policies and their drafts.
 type Policies interface {
 	InForce(ctx context.Context) (*policy.Set, error)
-	// Versions lists those of one document, newest first; with name "", the newest of each.
+	// Versions lists the versions of one document, newest first; with name "", the newest of each.
 	Versions(ctx context.Context, kind, name string) ([]policy.Document, error)
 	// Write keeps a draft.
 	Write(ctx context.Context, kind, name string, json []byte, author string) (policy.Document, error)
@@ -79,9 +79,9 @@ type Enrolments interface {
 	List(ctx context.Context) ([]admin.Enrolment, error)
 	Named(ctx context.Context, id string) (admin.Enrolment, error)
 	Withdraw(ctx context.Context, id, by string) error
-	// RP is the relying party of passkeys, even before the roster has one.
+	// RP is the relying party of passkeys, even before the user list has one.
 	RP(ctx context.Context) (rpID string, origins []string, err error)
-	// Parameters are those of quorum.ChangeRoster for an enrolment that is done.
+	// Parameters returns the parameters of quorum.ChangeRoster for an enrolment that is done.
 	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
 
 	// Find is the open enrolment of a secret.
@@ -99,7 +99,7 @@ type Machines interface {
 		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
 	) (token string, m admin.Machine, err error)
 	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
-	// Revoke ends an account's access at once, and EndOverlap that of its replaced credential.
+	// Revoke ends an account's access at once, and EndOverlap the access of its replaced credential.
 	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
 	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error
 }

@@ -60,6 +60,6 @@ type Health interface {
 // Node is the running server.
 type Node interface {
 	Settings() api.Settings
-	// TestNotice sends a test notice to a target, if there is one of that name.
+	// TestNotice sends a test notification to a target, if there is a target of that name.
 	TestNotice(ctx context.Context, target string) (known bool, err error)
 }

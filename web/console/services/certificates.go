@@ -43,8 +43,7 @@ type Inventory interface {
 type SavedViews interface {
 	// Views lists the searches that a person has named.
 	Views(ctx context.Context, kind, subject string) ([]sessions.View, error)
-	// Write makes the projections of package sessions durable, all or none, before it
-	// returns nil.
+	// Write makes the row changes of package sessions durable, all or none, before it returns nil.
 	Write(ctx context.Context, p ...audit.Projection) error
 }
 
@@ -74,7 +73,7 @@ type Reports interface {
 type Drills interface {
 	// Replacement returns the progress of replacing a compromised issuer.
 	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
-	// BeginDrill starts a drill in the background, unless one is running for the issuer. Replacement reports its progress.
+	// BeginDrill starts a drill in the background, unless a drill is running for the issuer. Replacement reports its progress.
 	BeginDrill(r cas.DrillRequest)
 	// Progress changes whenever a drill on this node advances.
 	Progress() string
@@ -82,7 +81,7 @@ type Drills interface {
 
 // Renewals asks ACME clients to renew.
 type Renewals interface {
-	// RenewEarly tells the holders of certificates when to renew: those of an issuer, or those that next gives.
+	// RenewEarly tells the holders of certificates when to renew: the certificates of an issuer, or the certificates that next gives.
 	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
 }
 
@@ -94,7 +93,7 @@ type Orders interface {
 
 // SSHNames names the SSH certificates that the audit log mentions.
 type SSHNames interface {
-	// Principals returns those of the certificate with a serial, and the resource that a reader needs access to.
+	// Principals returns the principals of the certificate with a serial, and the resource that a reader needs access to.
 	Principals(ctx context.Context, serial string) ([]string, rbac.Resource, error)
 }
 

@@ -41,11 +41,11 @@ type DriftChecker interface {
 
 // Tokens examines the tokens that the configuration file names.
 type Tokens interface {
-	// Candidates are the members that it names and the cluster does not have.
+	// Candidates are the HSMs that the configuration names and the cluster does not have.
 	Candidates(ctx context.Context) ([]string, error)
 	// Candidate inspects a candidate's token and returns the parameters of admin.AddMember.
 	Candidate(ctx context.Context, name string) (admin.MemberParameters, error)
-	// Doctor looks for what is wrong with a member, call by call.
+	// Doctor looks for what is wrong with an HSM, call by call.
 	Doctor(ctx context.Context, name string) (doctor.Diagnosis, error)
 	// BackupNames lists the tokens of hsm.backups, and BackupCandidate examines one.
 	BackupNames() ([]string, error)

@@ -15,8 +15,8 @@ type settingsData struct {
 	Started       kit.Timestamp
 	Values        []settingRow
 	Notices       []notices.TargetSummary
-	Tested        kit.Untrusted // name of a target that got a test notice just now
-	Refused       kit.Untrusted // why it did not
+	Tested        kit.Untrusted // name of a target that got a test notification just now
+	Refused       kit.Untrusted // why the target did not get it
 }
 
 type settingRow struct {

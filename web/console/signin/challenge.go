@@ -20,7 +20,7 @@ import (
 // ChallengeTime is how long a challenge can be answered.
 const ChallengeTime = 2 * time.Minute
 
-// What a challenge is for; one for another purpose is refused.
+// What a challenge is for; a challenge for another purpose is refused.
 const (
 	toSignIn = "sign-in"
 	toStepUp = "step-up " // with the session

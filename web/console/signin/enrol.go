@@ -260,7 +260,7 @@ func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showWaiting(w, r, e)
 }
 
-// admitsAtOnce reports whether a link is that of the first person on a development server.
+// admitsAtOnce reports whether a link is for the first user on a development server.
 func (pg *Pages) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, error) {
 	if pg.Admit == nil || e.By != quorum.AdminToken || len(e.Passkeys) > 0 {
 		return false, nil

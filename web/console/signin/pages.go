@@ -1,7 +1,7 @@
-// Package signin is the console's entrance: sign-in with a passkey or an OpenID provider, the step-up before dangerous acts,
+// Package signin is the console's entry point: sign-in with a passkey or an OpenID provider, the step-up before dangerous operations,
 // sign-out, and the enrolment of passkeys through a one-time link. Failed attempts are limited per kind and client address.
 //
-// The WebAuthn library only registers passkeys and signs people in. Votes are verified by package admin alone.
+// The WebAuthn library only registers passkeys and signs users in. Votes are verified by package admin alone.
 package signin
 
 import (
@@ -19,20 +19,20 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Sessions *kit.Sessions
 	Provider Provider `optional:"true"` // nil: passkeys only; must be the provider of Sessions
 	Secret   []byte   // authenticates challenges; at least 32 bytes, the same on all nodes
 	Now      func() time.Time
-	// Admit approves the request that puts the first person on the roster, and waits for it. Only a development server has it.
+	// Admit approves the request that puts the first user on the user list, and waits for it. Only a development server has it.
 	Admit func(ctx context.Context, request string) error `optional:"true"`
 
 	attempts limiter
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,

@@ -73,9 +73,8 @@ func (pg *Pages) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string
 	return wait, ok
 }
 
-// signIn is POST /console/sign-in. Every passkey that is refused gets the same answer, whether it is known or not; only the
-// proven holder of one that waits for approval learns more. The session is always a new one, whatever cookie came with the request
-// (session fixation).
+// signIn is POST /console/sign-in. Every passkey that is refused gets the same answer, whether it is known or not; only the proven holder
+// of a passkey that waits for approval learns more. The session is always new, whatever cookie came with the request (session fixation).
 func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 	to := r.Site.Returns.Parse(r.Fields.Get("to"))
 	if wait, ok := pg.allowAttempt(w, r, "sign-in"); !ok {
@@ -143,7 +142,7 @@ func (pg *Pages) signedInCheck(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Redirect(w, to.Path())
 }
 
-// signOut is POST /console/sign-out. The user is signed out even if the ledger cannot record it.
+// signOut is POST /console/sign-out. The user is signed out even if the audit log cannot record it.
 func (pg *Pages) signOut(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()

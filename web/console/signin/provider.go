@@ -17,19 +17,18 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Provider is an OpenID provider for users who are not officers; *oidc.Provider is one.
+// Provider is an OpenID provider for users who are not officers; *oidc.Provider implements it.
 type Provider interface {
 	// Start returns the URL to send the browser to; fresh forces the user to authenticate again.
 	Start(ctx context.Context, now time.Time, fresh bool) (to string, f oidc.Flow, err error)
 	// Finish checks what came back against the flow. Errors wrap oidc.ErrRefused, or say that the provider does not answer.
 	Finish(ctx context.Context, now time.Time, f oidc.Flow, query neturl.Values) (oidc.Person, error)
-	// Fingerprint changes with the settings: sessions that were opened under others end.
+	// Fingerprint changes with the configuration: sessions that were opened under other settings end.
 	Fingerprint() [32]byte
 }
 
-// flowCookie holds a sign-in in progress, its return address, and the ID of the session that it replaces: the browser comes
-// back from another site, and so does not send the strict session cookie. That is why this one is Lax. On its own it grants
-// nothing.
+// flowCookie holds a sign-in in progress, its return address, and the ID of the session that it replaces: the browser comes back from
+// another site, and so does not send the strict session cookie. That is why this cookie is Lax. On its own it grants nothing.
 const flowCookie = "__Host-chancery-oidc"
 
 func newFlowCookie(value string, age int) *http.Cookie {

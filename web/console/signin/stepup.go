@@ -23,7 +23,7 @@ type stepUpData struct {
 
 // stepUpPage is GET /console/step-up.
 func (pg *Pages) stepUpPage(w http.ResponseWriter, r *kit.Request) error {
-	if r.Session.Kind == sessions.OIDC { // they have no passkey here
+	if r.Session.Kind == sessions.OIDC { // these users have no passkey here
 		to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 		return kit.Redirect(w, urls.SignIn.ProviderStart(to))
 	}

@@ -17,7 +17,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// waitingData is the page of someone whose passkeys are not on the roster yet.
+// waitingData is the page of someone whose passkeys are not on the user list yet.
 type waitingData struct {
 	Ticket   string
 	Approved bool
@@ -80,7 +80,7 @@ func (pg *Pages) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enro
 	return bundle.Show(w, http.StatusOK, "waiting", v)
 }
 
-// requestFor finds the open request that would put an enrolment's passkeys on the roster, or returns nil.
+// requestFor finds the open request that would put an enrolment's passkeys on the user list, or returns nil.
 func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster quorum.Roster, e admin.Enrolment) (*pendingRequest, error) {
 	pending, err := pg.Board.List(ctx, admin.Pending)
 	if err != nil {
@@ -117,7 +117,7 @@ func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster quorum.
 	return nil, nil
 }
 
-// waitingEnrolment returns the ID of the enrolment whose passkey, which is not on the roster yet, signed an assertion; or "".
+// waitingEnrolment returns the ID of the enrolment whose passkey, which is not on the user list yet, signed an assertion; or "".
 func (pg *Pages) waitingEnrolment(ctx context.Context, h admin.History, response string) (string, error) {
 	all, err := pg.Enrolments.List(ctx)
 	if err != nil {

@@ -164,7 +164,7 @@ func signingKey(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Redirect(w, urls.Keys.Show(r.PathValue("name")))
 }
 
-// requester returns who asked for the signature that an entry closes, if the user may read the ledger.
+// requester returns who asked for the signature that an entry closes, if the user may read the audit log.
 func (pg *Pages) requester(ctx context.Context, v *kit.View, done uint64) (kit.Untrusted, error) {
 	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		return "", nil

@@ -22,7 +22,7 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Signer lists signing keys and signatures; *signing.Signer is one.
+// Signer lists signing keys and signatures; *signing.Signer implements it.
 type Signer interface {
 	// List describes all keys that sign files.
 	List(ctx context.Context) ([]signing.KeyView, error)
@@ -30,7 +30,7 @@ type Signer interface {
 	Newest(ctx context.Context, before uint64, limit int, may func(key string) bool) (out []signing.Made, next uint64, err error)
 }
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Signer  Signer
@@ -41,7 +41,7 @@ type Pages struct {
 	Releases Releases
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Signing,

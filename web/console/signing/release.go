@@ -19,7 +19,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Releases has the files of requests, and checks an approver's copies of them; *signing.Releases is one.
+// Releases has the files of requests, and checks an approver's copies of them; *signing.Releases implements it.
 type Releases interface {
 	Files(ctx context.Context, a *admin.Approval) (admin.ReleaseParameters, *release.List, error)
 	CompareUpload(c *release.Comparison, u signing.Upload) error

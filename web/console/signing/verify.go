@@ -15,11 +15,10 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Examine reads a file and reports on its signatures. Errors: *refusal.Error, signing.ErrDiskFull, ErrCutOff,
-// and those of detached.
+// Examine reads a file and reports on its signatures. Errors: *refusal.Error, signing.ErrDiskFull, ErrCutOff, and the errors of detached.
 type Examine func(ctx context.Context, requester string, u signing.Upload, detached Detached) (*examine.Report, error)
 
-// Detached returns a detached signature, or nil. It is called after the file has been read, because it follows that in the form.
+// Detached returns a detached signature, or nil. It is called after the file has been read, because it follows the file in the form.
 type Detached = func() ([]byte, error)
 
 // verifyData is the page that examines a file.
@@ -99,8 +98,8 @@ func (pg *Pages) showVerify(w http.ResponseWriter, r *kit.Request, status int, d
 	return bundle.Show(w, status, "verify", v)
 }
 
-// plainName shows a subject that is only a common name without the notation of RFC 4514. One that could pass for several attributes
-// keeps it.
+// plainName shows a subject that is only a common name without the notation of RFC 4514. A subject that could pass for several attributes
+// keeps the notation.
 func plainName(subject string) kit.Untrusted {
 	name, ok := strings.CutPrefix(subject, "CN=")
 	name = strings.ReplaceAll(name, `\,`, ",")
@@ -110,7 +109,7 @@ func plainName(subject string) kit.Untrusted {
 	return kit.Untrusted(name)
 }
 
-// addRecord adds what the ledger knows of a signature. Not every format has a time of its own.
+// addRecord adds what the audit log knows of a signature. Not every format has a time of its own.
 func (pg *Pages) addRecord(ctx context.Context, v *kit.View, row *verdictRow) error {
 	at, err := pg.Ledger.Time(ctx, row.Entry)
 	if err != nil {

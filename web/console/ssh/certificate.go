@@ -96,7 +96,7 @@ func revokedPart(c sshca.Certificate) string {
 }
 
 func actsOn(v *kit.View, c sshca.Certificate) (acts []kit.ActionLink) {
-	// An expired certificate of an invited host can have renewals, which its revocation ends.
+	// An expired certificate of an invited host can have renewals, which its revocation also revokes.
 	if c.Revoked == nil && (c.State(v.Now) != sshca.Expired || isOfInvitedHost(c)) && v.MayOn(rbac.RevokeCertificates, c.Resource()) {
 		text := v.Lang.Text("revoke.button")
 		acts = append(acts, kit.ActionLink{ID: "revoke", Text: text, To: urls.SSH.Revoke(serialOf(c)), Danger: true})

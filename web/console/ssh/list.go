@@ -88,7 +88,7 @@ func queryOf(f urls.SSHFilter, before uint64, now time.Time) sshca.Query {
 	return q
 }
 
-// chips lead to the filters that differ from f in one thing.
+// chips lead to the filters that differ from f in one respect.
 func chips(v *kit.View, f urls.SSHFilter) (out []kit.Tab) {
 	for _, t := range types {
 		other := f

@@ -14,7 +14,7 @@ type Names struct {
 	}
 }
 
-// Principals returns those of the certificate with a serial, and the resource that a reader needs access to.
+// Principals returns the principals of the certificate with a serial, and the resource that a reader needs access to.
 func (n Names) Principals(ctx context.Context, text string) ([]string, rbac.Resource, error) {
 	serial, err := sshca.ParseSerial(text)
 	if err != nil {

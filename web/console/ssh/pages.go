@@ -39,7 +39,7 @@ type Service interface {
 	RevokeKey(ctx context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error)
 }
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	SSH         Service
@@ -48,7 +48,7 @@ type Pages struct {
 	Drafts      *approvals.Drafts
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	invitations := pg.invitations()
 	return kit.Table{

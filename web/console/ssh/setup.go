@@ -17,7 +17,7 @@ import (
 
 var setupFields = []string{"name", "users", "domain", "hosts", "algorithm", "reason"}
 
-// pickedUsers is the field of the people who are ticked. The field users has the patterns that are typed.
+// pickedUsers is the field of the users who are ticked. The field users has the patterns that are typed.
 const pickedUsers = "users.picked"
 
 // otherAlgorithms are offered besides the default.
@@ -88,7 +88,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	return pg.Drafts.Show(w, r, "ssh", admin.ConnectProgram, p)
 }
 
-// setupFieldOf returns where a refusal is shown. That of the CA as a whole is above the form.
+// setupFieldOf returns where a refusal is shown. A refusal of the CA as a whole is above the form.
 func setupFieldOf(refused *refusal.Error) string {
 	if refused.Field == "name" || refused.Field == "algorithm" {
 		return refused.Field

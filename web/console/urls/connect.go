@@ -11,7 +11,7 @@ func (connectURLs) Show(id string) Path    { return join("connect", id) }
 func (connectURLs) Arrival(id string) Path { return join("connect", id, "arrival") }
 func (connectURLs) Saved(id string) Path   { return join("connect", id, "saved") }
 
-// useURLs are the pages on which people use a key themselves; key may be "".
+// useURLs are the pages on which users use a key themselves; key may be "".
 type useURLs struct{}
 
 func (useURLs) Sign(key string) Path    { return join("sign").With("key", key) }

@@ -14,7 +14,7 @@ func (devicesURLs) Find(q string, from int64) Path {
 	return join("devices").With("q", q, "from", cursor(from))
 }
 
-// Invitations lists those that were created before an entry; 0 is the first page.
+// Invitations lists the invitations that were created before an entry; 0 is the first page.
 func (devicesURLs) Invitations(before uint64) Path {
 	return join("devices", "invitations").With("before", cursor(before))
 }
@@ -23,7 +23,7 @@ func (devicesURLs) RevokeInvitation(id string) Path {
 	return join("devices", "invitations", id, "revoke")
 }
 
-// Certificates lists those of a requester, which may end in *.
+// Certificates lists the certificates of a requester, which may end in *.
 func (devicesURLs) Certificates(requester string) Path {
 	return join("certificates").With("q", "acct:"+requester)
 }

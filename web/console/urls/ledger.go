@@ -1,6 +1,6 @@
 package urls
 
-// LedgerFilter is a ledger search as it appears in the form and the URL.
+// LedgerFilter is an audit log search as it appears in the form and the URL.
 type LedgerFilter struct {
 	Op, Outcome, Key, Member, Certificate, Actor, From, To string
 }

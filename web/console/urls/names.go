@@ -15,13 +15,13 @@ func IsName(s string) bool {
 	})
 }
 
-// IsID reports whether s is the ID of a request, an enrolment or a machine: 16 hex digits.
+// IsID reports whether s is the ID of a request, an enrolment or a service account: 16 hex digits.
 func IsID(s string) bool {
 	b, err := hex.DecodeString(s)
 	return err == nil && len(b) == 8 && s == strings.ToLower(s)
 }
 
-// IsSerial reports whether s is a serial as the ledger writes it.
+// IsSerial reports whether s is a serial as the audit log writes it.
 func IsSerial(s string) bool {
 	b, err := hex.DecodeString(s)
 	return err == nil && len(b) > 0 && len(b) <= 20 && b[0] != 0 && s == strings.ToLower(s)
@@ -33,5 +33,5 @@ func IsACMEID(s string) bool {
 	return err == nil && len(b) == 16 && len(s) == 22
 }
 
-// isHSMName reports whether s can be the name of a member, key, backup recipient or issuer.
+// isHSMName reports whether s can be the name of an HSM, key, backup recipient or issuer.
 func isHSMName(s string) bool { return hsmconfig.CheckName("", s) == nil }

@@ -152,7 +152,7 @@ func (keysURLs) Tab(tab, name string) Path {
 	return Keys.Act(tab, name)
 }
 
-// Entries is the ledger search for a key between two days.
+// Entries is the audit log search for a key between two days.
 func (keysURLs) Entries(name, from, to string) Path {
 	return Ledger.Find(LedgerFilter{Key: name, From: from, To: to})
 }
@@ -231,7 +231,7 @@ func (certificatesURLs) Change(x, serial string) Path {
 	return join("certificates", serial, x)
 }
 
-// SignedWith leads to the ledger's entries of a key, which is given as the SHA-256 of its SPKI in hex.
+// SignedWith leads to the audit log's entries of a key, which is given as the SHA-256 of its SPKI in hex.
 func (certificatesURLs) SignedWith(spki string) Path { return Ledger.Find(LedgerFilter{Key: spki}) }
 
 // RevokePasted leads to the revocation of a certificate that only its PEM shows.
@@ -292,7 +292,7 @@ func (ledgerURLs) RawPage(before uint64) Path {
 	return join("ledger").With("show", RawEntries, "before", cursor(before))
 }
 
-// Find is the ledger search with a filter.
+// Find is the audit log search with a filter.
 func (ledgerURLs) Find(f LedgerFilter) Path { return Ledger.FindPage(f, 0) }
 
 // FindPage continues below an entry.
@@ -320,7 +320,7 @@ func (ledgerURLs) Export(f LedgerFilter) Path {
 // Bundle is the proof of an entry, for chancery-verify.
 func (ledgerURLs) Bundle(i uint64) Path { return join("ledger", number(i), "proof.json") }
 
-// Explorer is the ledger search without a filter.
+// Explorer is the audit log search without a filter.
 func (ledgerURLs) Explorer() Path { return join("ledger", "find") }
 
 type signingURLs struct{}
@@ -347,7 +347,7 @@ func (policiesURLs) Preview(kind, name string) Path { return join("policies", ki
 // Duplicate starts a new profile from another.
 func (policiesURLs) Duplicate(profile string) Path { return Policies.New().With("from", profile) }
 
-// Governed is the page of the thing that a policy governs.
+// Governed is the page of the resource that a policy governs.
 func (policiesURLs) Governed(kind, name string) Path {
 	switch kind {
 	case "signing", "sealing":
@@ -360,7 +360,7 @@ func (policiesURLs) Governed(kind, name string) Path {
 	return Policies.Show(kind, name)
 }
 
-// Version is one version of a policy; 0 is the built-in one.
+// Version is one version of a policy; 0 is the built-in version.
 func (policiesURLs) Version(kind, name string, version uint64) Path {
 	return Policies.Show(kind, name).With("version", number(version))
 }
@@ -398,7 +398,7 @@ func (approvalsURLs) ApproveInDevelopment(id string) Path {
 	return join("approvals", id, "approve-in-development")
 }
 
-// History lists the requests of a period, below a ledger entry.
+// History lists the requests of a period, below an audit log entry.
 func (approvalsURLs) History(from, to string, below uint64) Path {
 	return join("approvals").With("tab", "history", "from", from, "to", to, "before", cursor(below))
 }

@@ -15,7 +15,7 @@ func (sealingURLs) History(id string, before uint64) Path {
 	return join("ciphertexts", id).With("before", cursor(before))
 }
 
-// Pending lists what a version has sealed below an entry.
+// Pending lists what a version has encrypted below an entry.
 func (sealingURLs) Pending(name string, version int, before uint64) Path {
 	return joinNamed("sealing", name, "pending").With("version", strconv.Itoa(version), "before", cursor(before))
 }

@@ -16,7 +16,7 @@ func (sshURLs) RevokeKey(serial string) Path {
 func (sshURLs) Refusals() Path { return join("ssh", "refusals") }
 func (sshURLs) CAs() Path      { return join("ssh", "cas") }
 
-// Invitations lists those that were created before an entry; 0 is the first page.
+// Invitations lists the invitations that were created before an entry; 0 is the first page.
 func (sshURLs) Invitations(before uint64) Path {
 	return join("ssh", "invitations").With("before", cursor(before))
 }
@@ -27,8 +27,8 @@ func (sshURLs) RevokeInvitation(id string) Path { return join("ssh", "invitation
 type SSHFilter struct {
 	Text    string
 	Type    string
-	Soon    bool // only those that end soon
-	Expired bool // those too
+	Soon    bool // only the certificates that expire soon
+	Expired bool // expired certificates too
 }
 
 // Find lists the certificates of a filter that were issued before an entry; 0 is the first page.

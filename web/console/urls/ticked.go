@@ -2,7 +2,7 @@ package urls
 
 import neturl "net/url"
 
-// MaxTicked is how many rows one bulk act takes.
+// MaxTicked is how many rows one bulk operation takes.
 const MaxTicked = 100
 
 // Ticked adds the IDs of ticked rows.

@@ -14,7 +14,7 @@ import (
 	"chancery/web/console/kit"
 )
 
-// cipherData is the page that encrypts, or the one that decrypts.
+// cipherData is the page that encrypts, or the page that decrypts.
 type cipherData struct {
 	Keys       []kit.Choice
 	Result     *kms.Result

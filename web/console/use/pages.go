@@ -1,5 +1,5 @@
-// Package use is where people use keys themselves: they sign a file, and try encrypting and decrypting. Roles, policies and the
-// ledger apply as they do to the API.
+// Package use is where users use keys themselves: they sign a file, and try encrypting and decrypting. Roles, policies and the audit log
+// apply as they do to the API.
 package use
 
 import (
@@ -22,28 +22,28 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Signer signs uploads; *signing.Signer is one.
+// Signer signs uploads; *signing.Signer implements it.
 type Signer interface {
 	List(ctx context.Context) ([]signing.KeyView, error)
 	Show(ctx context.Context, name string) (*signing.KeyView, error)
 	File(ctx context.Context, o signing.FileOrder, u signing.Upload) (*signing.SignedFile, error)
 }
 
-// Cipher encrypts and decrypts; *kms.Service is one.
+// Cipher encrypts and decrypts; *kms.Service implements it.
 type Cipher interface {
 	List(ctx context.Context, p admin.Principal) ([]kms.Description, error)
 	Seal(ctx context.Context, c kms.Caller, key string, plaintext []byte, b blob.Binding) (kms.Result, error)
 	Open(ctx context.Context, c kms.Caller, in kms.Sealed) (kms.Result, error)
 }
 
-// Pages is this face of the console.
+// Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Signer Signer
 	Cipher Cipher
 }
 
-// Table returns what the face adds to the console.
+// Table returns what these handlers add to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,

@@ -121,7 +121,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 
 	file, err := pg.Signer.File(ctx, upload, signing.Upload{Body: form.File.Body, Size: -1, Name: form.File.Name})
 	if refused := refusal.As(err); refused != nil {
-		if cause, _, malformed := strings.Cut(refused.Detail, "; format=cms"); malformed { // the cure of the API
+		if cause, _, malformed := strings.Cut(refused.Detail, "; format=cms"); malformed { // the remedy of the API
 			return refuse(r.Lang.Text("sign.malformed", kit.Untrusted(cause)))
 		}
 		return refuse(r.Lang.Refusal(refused))

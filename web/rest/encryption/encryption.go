@@ -152,7 +152,7 @@ func (s *Face) show(ctx context.Context, c web.Context) (kms.Description, error)
 	return s.Service.Show(ctx, web.Principal(c), name)
 }
 
-// readNumbers reads a query of numbers; a missing one is 0.
+// readNumbers reads a query of numbers; a missing number is 0.
 func readNumbers(c web.Context, names ...string) ([]uint64, error) {
 	query, err := web.ReadQuery(c, names...)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"chancery/web/problem"
 )
 
-// Releases has lists of files approved; *signing.Releases is one.
+// Releases has lists of files approved; *signing.Releases implements it.
 type Releases interface {
 	Ask(ctx context.Context, o signing.ReleaseOrder) (*admin.Approval, error)
 	Open(ctx context.Context, id string, by signing.Order) (*signing.Release, error)
@@ -119,7 +119,7 @@ func (s *Signing) reportMismatches(ctx context.Context, c web.Context, result re
 		return none, err
 	}
 
-	// The console knows an approver by name. Any other caller keeps its kind, so it cannot withdraw that person's report.
+	// The console knows an approver by name. Any other caller keeps its kind, so it cannot withdraw that user's report.
 	approver := strings.TrimPrefix(web.Principal(c).Requester(), quorum.OfficerRequester(""))
 	if err := s.Releases.RecordMismatches(ctx, a, approver, result); err != nil {
 		return none, err

@@ -40,7 +40,7 @@ type Board interface {
 
 // Signer signs files and remembers the signatures.
 type Signer interface {
-	// Sign returns a signature only once it is durable and in the ledger. Errors: signing.ErrNoKey, signing.ErrInProgress,
+	// Sign returns a signature only once it is durable and in the audit log. Errors: signing.ErrNoKey, signing.ErrInProgress,
 	// *refusal.Error, and the sentinels of audit and hsmstore.
 	Sign(ctx context.Context, o signing.Order) (*signing.Signature, error)
 	// SignTogether is Sign for bare digests whose signatures are not stored.

@@ -31,7 +31,7 @@ type Signing struct {
 	Signer   Signer
 	Releases Releases
 	Requests signing.Requests
-	// Refused counts for the ledger what was refused. It neither waits nor fails.
+	// Refused counts for the audit log what was refused. It neither waits nor fails.
 	Refused func(audit.Refusal)
 
 	site web.Site
@@ -213,7 +213,7 @@ func (s *Signing) signingRequest(ctx context.Context, c web.Context) (none signa
 	return out, nil
 }
 
-// signingKeys handles [signapi.ListKeys]: those that the principal may sign with.
+// signingKeys handles [signapi.ListKeys]: the keys that the principal may sign with.
 func (s *Signing) signingKeys(ctx context.Context, c web.Context) (signapi.KeyList, error) {
 	all, err := s.Keys.List(ctx)
 	if err != nil {

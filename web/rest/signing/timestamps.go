@@ -70,7 +70,7 @@ func (s *Timestamps) stamp(c web.Context) error {
 		return problem.New(problem.BadParameter, "algorithm: %s is unknown; allowed: ML-DSA", problem.Quote(algorithm))
 	}
 
-	from, _ := netip.ParseAddr(web.ClientAddress(c)) // those without an address share one budget
+	from, _ := netip.ParseAddr(web.ClientAddress(c)) // clients without an address share one budget
 	if !s.stamps.Take(from, time.Now(), s.TSARate) {
 		return problem.New(problem.Busy, "too many anonymous time-stamp requests; try again later")
 	}

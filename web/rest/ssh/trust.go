@@ -20,7 +20,7 @@ type CAs interface {
 	KRL(ctx context.Context, withExpired bool) ([]byte, error)
 }
 
-// roles handles [sshapi.ListRoles]. Anyone who cannot read policies sees those that list them.
+// roles handles [sshapi.ListRoles]. Anyone who cannot read policies sees the roles that list them.
 func (s *Face) roles(ctx context.Context, c web.Context) (sshapi.RoleList, error) {
 	all, err := s.CAs.CAs(ctx)
 	if err != nil {
