@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/admin/policy"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 )
 
 // health checks the provisioners.
@@ -16,13 +16,13 @@ type health struct {
 	names   Names // of the default provisioner, until officers define it
 }
 
-func (s *Server) healthCheck() checkup.Check {
+func (s *Server) healthCheck() healthcheck.Check {
 	h := health{records: s.cfg.Storage.Inspector, names: s.cfg.Names}
-	return checkup.Check{Gather: h.gather, Used: h.hasAccount}
+	return healthcheck.Check{Gather: h.gather, Used: h.hasAccount}
 }
 
 // hasAccount reports whether a client has registered.
-func (h health) hasAccount(ctx context.Context, _ *checkup.Setup) (bool, error) {
+func (h health) hasAccount(ctx context.Context, _ *healthcheck.Setup) (bool, error) {
 	accounts, err := h.records.ACMEAccounts(ctx, Cursor{}, 1)
 	if err != nil {
 		return false, fmt.Errorf("reading ACME accounts: %w", err)
@@ -31,19 +31,19 @@ func (h health) hasAccount(ctx context.Context, _ *checkup.Setup) (bool, error) 
 }
 
 // gather returns a route for each profile that a provisioner offers.
-func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	documents := setup.Policies.Kind(PolicyKind)
 	_, defined := setup.Policies.Find(PolicyKind, DefaultProvisioner)
 	if !defined {
 		documents = append(documents, policy.Document{Name: DefaultProvisioner, JSON: []byte("{}")})
 	}
 
-	var facts checkup.Facts
+	var facts healthcheck.Facts
 	for _, d := range documents {
 		builtIn := d.Name == DefaultProvisioner && !defined
 		routes, err := h.routesOf(ctx, setup, d, builtIn)
 		if err != nil {
-			return checkup.Facts{}, err
+			return healthcheck.Facts{}, err
 		}
 		facts.Routes = append(facts.Routes, routes...)
 	}
@@ -52,11 +52,11 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 
 // routesOf says for each profile of a provisioner which issuer would sign, or why none would. builtIn is true for the default
 // provisioner as long as officers have not defined it.
-func (h health) routesOf(ctx context.Context, setup *checkup.Setup, d policy.Document, builtIn bool) ([]checkup.Route, error) {
+func (h health) routesOf(ctx context.Context, setup *healthcheck.Setup, d policy.Document, builtIn bool) ([]healthcheck.Route, error) {
 	name := "provisioner " + d.Name
 	p, err := ReadProvisioner(d.Name, d.JSON)
 	if err != nil {
-		return []checkup.Route{{Policy: name, Err: err}}, nil
+		return []healthcheck.Route{{Policy: name, Err: err}}, nil
 	}
 
 	// An operator who lists names in the configuration file has set the built-in provisioner up.
@@ -65,9 +65,9 @@ func (h health) routesOf(ctx context.Context, setup *checkup.Setup, d policy.Doc
 		p.Names = h.names
 	}
 
-	var routes []checkup.Route
+	var routes []healthcheck.Route
 	for _, offered := range p.Offered() {
-		r := checkup.Route{Policy: name, Profile: offered, Shipped: shipped, Err: fmt.Errorf("there is no profile %q", offered)}
+		r := healthcheck.Route{Policy: name, Profile: offered, Shipped: shipped, Err: fmt.Errorf("there is no profile %q", offered)}
 		if profile := setup.Profiles[offered]; profile != nil {
 			r.Validity = profile.Validity.Std()
 			r.Issuer, r.Err = p.Route(profile, setup.FindRoute)

@@ -7,20 +7,20 @@ import (
 
 	"chancery/api"
 	"chancery/audit"
-	"chancery/feature/tracing"
+	"chancery/feature/lineage"
 )
 
 // The kinds of descendants of a credential that ACME has.
 const (
-	AccountKeyKind tracing.Kind = "external-account-key"
-	AccountKind    tracing.Kind = "acme-account"
+	AccountKeyKind lineage.Kind = "external-account-key"
+	AccountKind    lineage.Kind = "acme-account"
 )
 
 // tracePage is how many rows a search reads at once.
 const tracePage = 500
 
-func endings() []tracing.Ending {
-	return []tracing.Ending{
+func endings() []lineage.Ending {
+	return []lineage.Ending{
 		{Kind: AccountKeyKind, Operation: api.RevokeACMEBinding.Operation},
 		{Kind: AccountKind, Operation: api.DeactivateACMEAccount.Operation},
 	}
@@ -30,10 +30,10 @@ func endings() []tracing.Ending {
 // they were registered.
 type descent struct{ rows Storage }
 
-func (d descent) tracer() tracing.Tracer {
-	return tracing.Tracer{
-		Stage: tracing.Accounts,
-		Forms: []tracing.Form{
+func (d descent) tracer() lineage.Tracer {
+	return lineage.Tracer{
+		Stage: lineage.Accounts,
+		Forms: []lineage.Form{
 			{Prefix: "acme", Placeholder: "ACCOUNT", Read: d.startAtAccount},
 			{Prefix: "eab", Placeholder: "KID", Read: d.startAtAccountKey},
 		},
@@ -41,30 +41,30 @@ func (d descent) tracer() tracing.Tracer {
 	}
 }
 
-func (d descent) startAtAccount(ctx context.Context, id string) (from tracing.Start, exists bool, err error) {
+func (d descent) startAtAccount(ctx context.Context, id string) (from lineage.Start, exists bool, err error) {
 	if !IsID(id) {
 		return from, false, nil
 	}
 	_, err = d.rows.Accounts.ACMEAccount(ctx, id)
-	return startIfFound(tracing.Start{Requester: "acme:" + id}, err)
+	return startIfFound(lineage.Start{Requester: "acme:" + id}, err)
 }
 
-func (d descent) startAtAccountKey(ctx context.Context, id string) (from tracing.Start, exists bool, err error) {
+func (d descent) startAtAccountKey(ctx context.Context, id string) (from lineage.Start, exists bool, err error) {
 	if !IsID(id) {
 		return from, false, nil
 	}
 	_, err = d.rows.Accounts.ACMEBinding(ctx, id)
-	return startIfFound(tracing.Start{AccountKey: id, Only: tracing.CertificateKind}, err)
+	return startIfFound(lineage.Start{AccountKey: id, Only: lineage.CertificateKind}, err)
 }
 
-func startIfFound(from tracing.Start, lookup error) (_ tracing.Start, exists bool, err error) {
+func startIfFound(from lineage.Start, lookup error) (_ lineage.Start, exists bool, err error) {
 	if errors.Is(lookup, audit.ErrNotFound) {
-		return tracing.Start{}, false, nil
+		return lineage.Start{}, false, nil
 	}
 	return from, lookup == nil, lookup
 }
 
-func (d descent) find(ctx context.Context, s tracing.Search) error {
+func (d descent) find(ctx context.Context, s lineage.Search) error {
 	keys, err := d.findAccountKeys(ctx, s)
 	if err != nil {
 		return err
@@ -76,8 +76,8 @@ func (d descent) find(ctx context.Context, s tracing.Search) error {
 }
 
 // findAccountKeys adds the external account keys that can still create an account. It returns all whose accounts may be descendants.
-func (d descent) findAccountKeys(ctx context.Context, s tracing.Search) (map[string]tracing.Certainty, error) {
-	keys := map[string]tracing.Certainty{}
+func (d descent) findAccountKeys(ctx context.Context, s lineage.Search) (map[string]lineage.Certainty, error) {
+	keys := map[string]lineage.Certainty{}
 	for after := (Cursor{}); ; {
 		page, err := d.rows.Inspector.ACMEBindings(ctx, after, tracePage)
 		if err != nil {
@@ -89,19 +89,19 @@ func (d descent) findAccountKeys(ctx context.Context, s tracing.Search) (map[str
 			found := s.ObtainedBy(b.Creator, b.Created)
 			switch {
 			case b.ID == s.AccountKey:
-				found = tracing.Finding{Sure: tracing.Certain}
+				found = lineage.Finding{Sure: lineage.Certain}
 			case found.Sure == 0:
 				continue
 			case b.Created.Before(s.Since):
 				// The key is older than the leak. The server shows a key only once, but it may have leaked with the credential.
-				keys[b.ID] = tracing.Possible
+				keys[b.ID] = lineage.Possible
 				continue
 			}
 			keys[b.ID] = found.Sure
 
 			spent := !b.Reusable && b.Accounts != 0
 			if b.isValidAt(s.Now) && !spent {
-				s.Add(found, tracing.Descendant{
+				s.Add(found, lineage.Descendant{
 					Kind: AccountKeyKind, ID: b.ID, Names: []string{b.Label}, Through: b.Creator, Expires: b.Expires,
 				})
 			}
@@ -113,7 +113,7 @@ func (d descent) findAccountKeys(ctx context.Context, s tracing.Search) (map[str
 }
 
 // findAccounts adds the accounts that were registered with one of the keys.
-func (d descent) findAccounts(ctx context.Context, s tracing.Search, keys map[string]tracing.Certainty) error {
+func (d descent) findAccounts(ctx context.Context, s lineage.Search, keys map[string]lineage.Certainty) error {
 	for after := (Cursor{}); ; {
 		page, err := d.rows.Inspector.ACMEAccounts(ctx, after, tracePage)
 		if err != nil {
@@ -126,14 +126,14 @@ func (d descent) findAccounts(ctx context.Context, s tracing.Search, keys map[st
 				continue
 			}
 
-			found := tracing.Finding{Sure: keys[a.Binding]}
+			found := lineage.Finding{Sure: keys[a.Binding]}
 
 			// Certificates outlast their account, so the certificates of a deactivated account are traced too.
-			if found.Sure == tracing.Certain {
+			if found.Sure == lineage.Certain {
 				s.AddRequester("acme:" + a.ID)
 			}
 			if a.Status == Valid {
-				s.Add(found, tracing.Descendant{Kind: AccountKind, ID: a.ID, Names: a.Contact, Through: "eab:" + a.Binding})
+				s.Add(found, lineage.Descendant{Kind: AccountKind, ID: a.ID, Names: a.Contact, Through: "eab:" + a.Binding})
 			}
 		}
 		if len(page) < tracePage {

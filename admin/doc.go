@@ -12,7 +12,7 @@
 // memory, and its [quorum.Warrant] is the signed evidence behind it. A [Machine] is a credential of a service account. A row change is a
 // change of rows, which commits with an audit log entry, or without one through audit.Ledger.Write. A field called Leaf holds the index of
 // an entry. The signer's state log is not a login, and is not on the token: it is the local file JOURNAL.mandates, which records the user
-// list in force and the signed approvals that were used (package hsmstore/protocol/account).
+// list in force and the signed approvals that were used (package hsmstore/protocol/statelog).
 //
 // # How a vote becomes an act
 //

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/test/kit/expect"
@@ -137,7 +137,7 @@ func TestPermitIsInvalidAfterTheOfficersChange(t *testing.T) {
 type changingLimits struct{ admin.SignerTerms }
 
 func (changingLimits) For(context.Context, string, []byte) (terms.Terms, error) {
-	return terms.Terms{Ceilings: ceiling.Entries{"profile web": {Version: 1}}}, nil
+	return terms.Terms{Ceilings: signlimit.Entries{"profile web": {Version: 1}}}, nil
 }
 
 func TestReleaseCannotChangeSigningLimits(t *testing.T) {

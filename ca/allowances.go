@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/policy"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/internal/dn"
@@ -43,7 +43,7 @@ func settingsIn(set *policy.Set, issuer string) *IssuerSettings {
 
 // Allowance returns the allowance of the issuer's key. A closed issuer keeps its allowance: a rotation closes it only after the ceremony
 // for its successor, and it must work until then.
-func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
+func (f IssuerFacts) Allowance(set *policy.Set) signlimit.Allowance {
 	usual := issuingCRLValidity
 	switch {
 	case f.Offline || f.Adopted: // the request to adopt an issuer does not say where its key is
@@ -55,26 +55,26 @@ func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
 	s := settingsIn(set, f.Name)
 	validity := cmp.Or(s.CRL.Validity, period.Duration(usual))
 	limited := len(NameLimitsIn(set).Permit) > 0
-	return ceiling.Allowance{
+	return signlimit.Allowance{
 		Keys:    []string{f.Key},
 		PerHour: s.Ceiling.Rate(),
-		CA:      &ceiling.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity, UsesNameList: limited},
+		CA:      &signlimit.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity, UsesNameList: limited},
 	}
 }
 
 // ResponderAllowances returns the allowances of the OCSP keys that issuers name, by these names. versions lists the versions of a key.
-func ResponderAllowances(set *policy.Set, versions func(key string) []string) map[string]ceiling.Allowance {
-	byKey := map[string]ceiling.Allowance{}
+func ResponderAllowances(set *policy.Set, versions func(key string) []string) map[string]signlimit.Allowance {
+	byKey := map[string]signlimit.Allowance{}
 	for _, d := range set.Kind(IssuerPolicy) {
 		o := settingsIn(set, d.Name).OCSP.withDefaults()
 		if !o.Enabled {
 			continue
 		}
 
-		a := ceiling.Allowance{
+		a := signlimit.Allowance{
 			Keys:    versions(o.Key),
-			PerHour: ceiling.BulkRate + uint64(o.Live)*3600,
-			OCSP:    &ceiling.OCSP{Validity: o.Validity},
+			PerHour: signlimit.BulkRate + uint64(o.Live)*3600,
+			OCSP:    &signlimit.OCSP{Validity: o.Validity},
 		}
 		if shared, isShared := byKey[o.Key]; isShared {
 			a.PerHour += shared.PerHour
@@ -94,9 +94,9 @@ func ProfileIn(set *policy.Set, name string) *certprofile.Profile {
 
 // ProfileAllowances returns the allowances of every profile, by its name. A profile of CAs has none, because officers vote on each of those
 // CAs. The built-in profiles of features that are off have allowances too, because a feature is turned on without a vote.
-func ProfileAllowances(set *policy.Set) map[string][]ceiling.Allowance {
+func ProfileAllowances(set *policy.Set) map[string][]signlimit.Allowance {
 	own := set.Kind(ProfilePolicy)
-	byName := map[string][]ceiling.Allowance{}
+	byName := map[string][]signlimit.Allowance{}
 	for _, d := range WithBuiltinProfiles(own) {
 		// The built-in profiles are parsed already, except the profiles to which BuiltinProfiles may have added an approval.
 		p := certprofile.Builtin()[d.Name]
@@ -110,12 +110,12 @@ func ProfileAllowances(set *policy.Set) map[string][]ceiling.Allowance {
 	return byName
 }
 
-func allowancesOf(set *policy.Set, p *certprofile.Profile) (all []ceiling.Allowance) {
+func allowancesOf(set *policy.Set, p *certprofile.Profile) (all []signlimit.Allowance) {
 	if p.For(certprofile.Requests) {
-		all = append(all, ceiling.Allowance{Certificates: p.BoundsOfRequests(), Approval: p.Approval})
+		all = append(all, signlimit.Allowance{Certificates: p.BoundsOfRequests(), Approval: p.Approval})
 	}
 	if p.For(certprofile.ClusterKeys) {
-		all = append(all, ceiling.Allowance{Certificates: boundsOfOwnKeys(p)})
+		all = append(all, signlimit.Allowance{Certificates: boundsOfOwnKeys(p)})
 	}
 
 	for _, a := range all {
@@ -125,14 +125,14 @@ func allowancesOf(set *policy.Set, p *certprofile.Profile) (all []ceiling.Allowa
 }
 
 // boundsOfOwnKeys follows [Authority.prepareKey].
-func boundsOfOwnKeys(p *certprofile.Profile) *ceiling.Certificates {
+func boundsOfOwnKeys(p *certprofile.Profile) *signlimit.Certificates {
 	c := p.Bounds()
 	c.OwnKeys = true
 
 	// The other attributes are the issuer's organization, or the attributes that its name constraints demand. Mail programs would take an
 	// address there for a name.
-	c.Subject.Deny = []string{ceiling.EmailAttribute + "=*"}
-	title := dn.Name{{Type: dn.CN, Value: ceiling.CommonNameOfKey(p.Purpose, "*")}}
+	c.Subject.Deny = []string{signlimit.EmailAttribute + "=*"}
+	title := dn.Name{{Type: dn.CN, Value: signlimit.CommonNameOfKey(p.Purpose, "*")}}
 	c.Subject.Permit = append(certprofile.SubjectRuleTexts(title), "*")
 	if p.Purpose == audit.PurposeCode {
 		c.Names.Permit = []string{"uri:*"}
@@ -157,17 +157,17 @@ func withPredecessors(set *policy.Set, issuers []string) []string {
 
 // Allowance returns the allowance of the short-lived CAs which the approval covers, for up to a lifetime. It reports false if none can be
 // signed.
-func (a StandingApproval) Allowance(set *policy.Set, lifetime period.Duration) (ceiling.Allowance, bool) {
+func (a StandingApproval) Allowance(set *policy.Set, lifetime period.Duration) (signlimit.Allowance, bool) {
 	p := ProfileIn(set, BriefCAProfile)
 	if p == nil || len(a.Permit) == 0 {
-		return ceiling.Allowance{}, false
+		return signlimit.Allowance{}, false
 	}
 	limits, err := certprofile.ParseConstraints(a.Permit, a.Deny)
 	if err != nil {
-		return ceiling.Allowance{}, false
+		return signlimit.Allowance{}, false
 	}
 	if p, err = p.WithLimits(limits); err != nil {
-		return ceiling.Allowance{}, false
+		return signlimit.Allowance{}, false
 	}
 
 	c := p.BoundsOfCAs()
@@ -179,5 +179,5 @@ func (a StandingApproval) Allowance(set *policy.Set, lifetime period.Duration) (
 		c.Issuers = append(c.Issuers, next)
 	}
 	c.Issuers = withPredecessors(set, c.Issuers)
-	return ceiling.Allowance{Certificates: c}, true
+	return signlimit.Allowance{Certificates: c}, true
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -363,7 +363,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		return nil, err
 	}
 
-	subject, err := is.subjectOfKey(ceiling.CommonNameOfKey(prof.Purpose, owner))
+	subject, err := is.subjectOfKey(signlimit.CommonNameOfKey(prof.Purpose, owner))
 	if err != nil {
 		return nil, err
 	}
@@ -424,7 +424,7 @@ func addressOf(api string, purpose audit.Purpose, key string) []san.Name {
 	if purpose != audit.PurposeCode {
 		return nil
 	}
-	n, err := san.Parse(san.URI, api+ceiling.PathOfKey(key))
+	n, err := san.Parse(san.URI, api+signlimit.PathOfKey(key))
 	if err != nil {
 		return nil
 	}

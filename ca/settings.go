@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/ca/certprofile"
 )
 
@@ -32,7 +32,7 @@ type IssuerSettings struct {
 	ChainVia string `json:"chain_via,omitzero"`
 
 	// Ceiling holds the signing limit for the CA's certificates.
-	Ceiling ceiling.Limits `json:"ceiling,omitzero"`
+	Ceiling signlimit.Limits `json:"ceiling,omitzero"`
 }
 
 // CRLSettings say how an issuer publishes revocations (RFC 5280 §5).

@@ -16,8 +16,8 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/tosign"
 	"chancery/ca/san"
@@ -31,13 +31,13 @@ import (
 
 // IssuerTerms describes the certificate that [Hierarchy.PrepareIssuer] or [Hierarchy.PrepareRollover] will make for an issuer. If that
 // does not exist yet, its key will have the algorithm. The caller adds who signs.
-func (h *Hierarchy) IssuerTerms(ctx context.Context, spec IssuerSpec, algorithm string) (ceiling.Approved, error) {
+func (h *Hierarchy) IssuerTerms(ctx context.Context, spec IssuerSpec, algorithm string) (signlimit.Approved, error) {
 	prof, err := h.registry.profileFor(ctx, spec.Profile, certprofile.Issuers)
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	if prof, err = prof.WithLimits(spec.Limits); err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 
 	if h.registry.HasIssuer(spec.Name) {
@@ -58,31 +58,31 @@ func kindOfKey(algorithm string) crypto.PublicKey {
 }
 
 // CrossTerms is [Hierarchy.IssuerTerms] for [Hierarchy.PrepareCross].
-func (h *Hierarchy) CrossTerms(ctx context.Context, of, profile string) (ceiling.Approved, error) {
+func (h *Hierarchy) CrossTerms(ctx context.Context, of, profile string) (signlimit.Approved, error) {
 	prof, err := h.registry.profileFor(ctx, profile, certprofile.Issuers)
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	return h.termsOfExisting(prof, of)
 }
 
-func (h *Hierarchy) termsOfExisting(prof *certprofile.Profile, issuer string) (ceiling.Approved, error) {
+func (h *Hierarchy) termsOfExisting(prof *certprofile.Profile, issuer string) (signlimit.Approved, error) {
 	target, err := h.registry.Issuer(issuer)
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	return h.termsOfCA(prof, futureCA{key: target.cert.PublicKey, subject: target.cert.RawSubject})
 }
 
 // SubordinateTerms is [Hierarchy.IssuerTerms] for [Hierarchy.PrepareSubordinate].
-func (h *Hierarchy) SubordinateTerms(ctx context.Context, r admin.SubordinateParameters) (ceiling.Approved, error) {
+func (h *Hierarchy) SubordinateTerms(ctx context.Context, r admin.SubordinateParameters) (signlimit.Approved, error) {
 	prof, err := h.subordinateProfile(ctx, r)
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	req, err := certprofile.ParseCARequest(r.CSR, prof)
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	return h.termsOfCA(prof, futureCA{key: req.PublicKey, subject: req.RawSubject, names: req.Names, asked: req.Extensions})
 }
@@ -96,19 +96,19 @@ type futureCA struct {
 }
 
 // termsOfCA encodes the certificate for a throwaway key and without an issuer. That changes only what terms leave open.
-func (h *Hierarchy) termsOfCA(prof *certprofile.Profile, future futureCA) (ceiling.Approved, error) {
+func (h *Hierarchy) termsOfCA(prof *certprofile.Profile, future futureCA) (signlimit.Approved, error) {
 	standIn, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return ceiling.Approved{}, fmt.Errorf("generating a throwaway key: %w", err)
+		return signlimit.Approved{}, fmt.Errorf("generating a throwaway key: %w", err)
 	}
 	spki, err := x509.MarshalPKIXPublicKey(standIn.Public())
 	if err != nil {
-		return ceiling.Approved{}, fmt.Errorf("encoding the public key: %w", err)
+		return signlimit.Approved{}, fmt.Errorf("encoding the public key: %w", err)
 	}
 
 	p := &Prepared{issuer: &Issuer{}, profile: prof, pub: future.key, names: future.names}
 	if err := h.authority.fillTemplate(p, spki); err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	p.tmpl.SerialNumber = big.NewInt(1)
 	p.tmpl.RawSubject = future.subject
@@ -119,42 +119,42 @@ func (h *Hierarchy) termsOfCA(prof *certprofile.Profile, future futureCA) (ceili
 		return err
 	})
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	return termsLike(tbs, prof.Validity)
 }
 
 // CertificateTerms is [Hierarchy.IssuerTerms] for [Authority.Prepare]. The request names its issuer.
-func (a *Authority) CertificateTerms(ctx context.Context, r Request) (ceiling.Approved, error) {
+func (a *Authority) CertificateTerms(ctx context.Context, r Request) (signlimit.Approved, error) {
 	prof, err := a.Registry.profileFor(ctx, r.Profile, certprofile.Requests)
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	req, err := certprofile.ParseCSRWith(r.CSR, prof, r.beside())
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	req.DefaultCommonName(r.CommonName)
 
 	// Each look at a pending request comes here, and must take no room in a CRL shard.
 	standIn, err := a.StandIn(ctx, r.Issuer, "")
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	p, err := a.decideOn(ctx, prof, standIn.issuer, req, r)
 	if err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	if err := a.Registry.checkNameLimits(ctx, p); err != nil {
-		return ceiling.Approved{}, err
+		return signlimit.Approved{}, err
 	}
 	return termsLike(p.tbs, cmp.Or(period.Duration(r.Choices.Lifetime), prof.Validity))
 }
 
-func termsLike(tbs []byte, lifetime period.Duration) (ceiling.Approved, error) {
-	approved, err := ceiling.Like(tbs)
+func termsLike(tbs []byte, lifetime period.Duration) (signlimit.Approved, error) {
+	approved, err := signlimit.Like(tbs)
 	if err != nil {
-		return ceiling.Approved{}, refusal.New(refusal.BadProfile, "profile", "%v", err)
+		return signlimit.Approved{}, refusal.New(refusal.BadProfile, "profile", "%v", err)
 	}
 	approved.Lifetime = lifetime
 	return approved, nil

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/policy"
+	"chancery/admin/signlimit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 )
@@ -17,7 +17,7 @@ import (
 const WitnessedDocument = "witnessed"
 
 // WitnessedKeys has the witnesses of keys, by the keys' names.
-type WitnessedKeys map[string]ceiling.Witnessed
+type WitnessedKeys map[string]signlimit.Witnessed
 
 // witnessedPolicy is the policy `server/witnessed`: the keys that sign only what witnesses have seen.
 type witnessedPolicy struct {
@@ -41,7 +41,7 @@ func readWitnessed(text []byte) (WitnessedKeys, error) {
 	keys := WitnessedKeys{}
 	for _, name := range slices.Sorted(maps.Keys(document.Keys)) {
 		written := document.Keys[name]
-		w := ceiling.Witnessed{Quorum: len(written.Witnesses)}
+		w := signlimit.Witnessed{Quorum: len(written.Witnesses)}
 		if written.Quorum != nil {
 			w.Quorum = *written.Quorum
 		}

@@ -20,7 +20,7 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/dbstore/tables"
 	"chancery/migrations"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/test/kit/expect"
 )
 
@@ -342,7 +342,7 @@ func TestMigrateFewerIndexes(t *testing.T) {
 		t.Errorf("by serial: %+v, %v", found, err)
 	}
 	var due []string
-	q := notices.ReminderQuery{MaxLead: 100 * time.Second, Share: notices.Share{Num: 1, Den: 2},
+	q := notifications.ReminderQuery{MaxLead: 100 * time.Second, Share: notifications.Share{Num: 1, Den: 2},
 		From: time.Unix(0, 0), To: time.Unix(950, 0)}
 	err = s.Notices().DueForReminder(t.Context(), q, func(c ca.StoredCertificate) error { due = append(due, c.Names[0].Value); return nil })
 	if err != nil || fmt.Sprint(due) != "[alone]" {

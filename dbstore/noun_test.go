@@ -12,9 +12,9 @@ import (
 	"chancery/dbstore/acme"
 	"chancery/dbstore/cache"
 	"chancery/dbstore/certificates"
-	"chancery/dbstore/people"
 	"chancery/dbstore/serviceaccounts"
 	"chancery/dbstore/tables"
+	"chancery/dbstore/users"
 	"chancery/ops/recovery"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/readydb"
@@ -108,7 +108,7 @@ func checkListed[C any](t *testing.T, kept C, noun func(C) dbstore.Noun) {
 func TestNounsListAllTheirCaches(t *testing.T) {
 	checkListed(t, acme.NewCache(), acme.Noun)
 	checkListed(t, certificates.NewCache(), certificates.Noun)
-	checkListed(t, people.NewCache(), people.Noun)
+	checkListed(t, users.NewCache(), users.Noun)
 	checkListed(t, serviceaccounts.NewCache(), serviceaccounts.Noun)
 }
 

@@ -14,7 +14,7 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 )
 
 // Certificates have no index by serial alone or by names. What looks for these must not read the table, or all of one issuer.
@@ -57,7 +57,7 @@ func TestCertificatePlans(t *testing.T) {
 		check(text, err, "certificate_3 (issuer=? AND serial")
 	}
 
-	check("reminders", s.Notices().DueForReminder(t.Context(), notices.ReminderQuery{}, nil), "inventory_chain (chain=?)")
+	check("reminders", s.Notices().DueForReminder(t.Context(), notifications.ReminderQuery{}, nil), "inventory_chain (chain=?)")
 }
 
 // explaining is a pool that reports SQLite's plan of each query.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/signing"
 )
 
@@ -49,15 +49,15 @@ func TestQuotasUsed(t *testing.T) {
 	r := newACMERoom(t)
 	busy, idle, unused := [32]byte{1}, [32]byte{2}, [32]byte{3}
 	before := r.now.Add(-time.Second)
-	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: busy}, Uses: 5, At: before})
-	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: busy}, Uses: 2, At: r.now})
-	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: idle}, Uses: 3, At: before})
+	r.write(nil, batching.Spend{Quota: batching.Quota{Counter: busy}, Uses: 5, At: before})
+	r.write(nil, batching.Spend{Quota: batching.Quota{Counter: busy}, Uses: 2, At: r.now})
+	r.write(nil, batching.Spend{Quota: batching.Quota{Counter: idle}, Uses: 3, At: before})
 
 	got, err := r.store.Uses().QuotasUsed(t.Context(), [][32]byte{busy, idle, unused}, r.now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := (map[[32]byte]gather.Used{busy: {InHour: 2, InAll: 7}, idle: {InAll: 3}}); !maps.Equal(got, want) {
+	if want := (map[[32]byte]batching.Used{busy: {InHour: 2, InAll: 7}, idle: {InAll: 3}}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
-	"chancery/feature/checkup"
+	"chancery/admin/signlimit"
 	"chancery/feature/connect"
-	"chancery/feature/fate"
+	"chancery/feature/healthcheck"
+	"chancery/feature/lineage"
+	"chancery/feature/recoverypolicy"
 	"chancery/feature/request"
-	"chancery/feature/tracing"
 )
 
 // Declaration describes a feature without a server.
@@ -24,17 +24,17 @@ type Declaration struct {
 	// Purposes are the purposes of the keys that only this feature uses.
 	Purposes []Purpose
 	// Allowances derives the signing limits of all that it has keys sign, apart from certificates under profiles. It may be nil.
-	Allowances func(Stock) ceiling.Needs
+	Allowances func(Stock) signlimit.Needs
 	// Requests are the requests that the feature makes to officers, besides policies and keys.
 	Requests request.List
 	// Offers are the templates for its uses of the request that connects a program.
 	Offers []connect.Offer
 	// Records are its audit log operations and rows, with what becomes of them when the database is lost.
-	Records []fate.Kind
+	Records []recoverypolicy.Kind
 	// Manifest is its part of a backup, or nil.
 	Manifest *ManifestMember
 	// Endings say how chancery trace revokes what its [Running].Tracer finds.
-	Endings []tracing.Ending
+	Endings []lineage.Ending
 }
 
 // List is the declarations of several features, in the order in which they are asked.
@@ -72,9 +72,9 @@ type Running struct {
 	// Connect plans the uses that it offers.
 	Connect connect.Handler
 	// Tracer finds what descends from a leaked credential, also while the feature is off.
-	Tracer tracing.Tracer
+	Tracer lineage.Tracer
 	// Health is its part in the report of the server's health.
-	Health checkup.Check
+	Health healthcheck.Check
 }
 
 // Route is a protocol that a feature serves itself, and whose callers it authenticates. Its parts of the REST API and of the console

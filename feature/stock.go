@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/policy"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -66,25 +66,25 @@ func (s Stock) VersionsOf(key string, purpose audit.Purpose) []string {
 }
 
 // Needs returns the allowances of all that a CA with these features signs.
-func (l List) Needs(s Stock) ceiling.Needs {
-	needs := ceiling.Needs{}
+func (l List) Needs(s Stock) signlimit.Needs {
+	needs := signlimit.Needs{}
 	for name, allowances := range ca.ProfileAllowances(s.Policies) {
 		needs[ca.ProfilePolicy+" "+name] = allowances
 	}
 	for name, issuer := range s.Issuers {
-		needs[ca.IssuerPolicy+" "+name] = []ceiling.Allowance{issuer.Allowance(s.Policies)}
+		needs[ca.IssuerPolicy+" "+name] = []signlimit.Allowance{issuer.Allowance(s.Policies)}
 	}
 	if permit := ca.NameLimitsIn(s.Policies).Permit; len(permit) > 0 {
-		needs[ceiling.NameListEntry] = []ceiling.Allowance{{NameList: certprofile.RuleTexts(permit)}}
+		needs[signlimit.NameListEntry] = []signlimit.Allowance{{NameList: certprofile.RuleTexts(permit)}}
 	}
 
 	responders := func(key string) []string { return s.VersionsOf(key, audit.PurposeOCSP) }
 	for key, allowance := range ca.ResponderAllowances(s.Policies, responders) {
-		needs["responder "+key] = []ceiling.Allowance{allowance}
+		needs["responder "+key] = []signlimit.Allowance{allowance}
 	}
 
 	for key, witnesses := range ca.WitnessedKeysIn(s.Policies).WithSuccessors(s.Policies, s.Issuers) {
-		needs[ceiling.WitnessedEntry(key)] = []ceiling.Allowance{{Keys: []string{key}, Witnessed: &witnesses}}
+		needs[signlimit.WitnessedEntry(key)] = []signlimit.Allowance{{Keys: []string{key}, Witnessed: &witnesses}}
 	}
 
 	for _, d := range l {

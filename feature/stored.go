@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/internal/plaintext"
 )
 
@@ -17,7 +17,7 @@ type Stored struct {
 
 	// Replayers returns a replayer for each operation of its [Declaration].Records that returns in a recovery. A recovery goes through the
 	// journal several times and calls it for each pass, so the replayers can remember what that pass has written.
-	Replayers func() map[audit.Op]fate.Replayer
+	Replayers func() map[audit.Op]recoverypolicy.Replayer
 	// Backup returns the items of its [Declaration].Manifest, for a manifest that is made at a time.
 	Backup func(ctx context.Context, made time.Time) (ManifestItems, error)
 

@@ -83,7 +83,7 @@ func (k *Key) BeginBatch(ctx context.Context, req SignRequest, messages [][]byte
 }
 
 // BeginUses is BeginBatch for an operation whose intent lists who asked for each message. It fills in the subjects of the
-// uses. Package gather collects them from concurrent callers.
+// uses. Package batching collects them from concurrent callers.
 func (k *Key) BeginUses(ctx context.Context, req SignRequest, messages [][]byte, uses []audit.Use) (*Operation, error) {
 	sizeAllowed := len(uses) > 0 && len(uses) <= audit.MaxUses
 	oneMessageEach := len(messages) == len(uses) && req.Message == nil

@@ -11,12 +11,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/audit"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/rates"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/internal/refusal"
 )
 
@@ -27,12 +27,12 @@ var ErrRate = errors.New("the key has reached its hourly signing limit")
 // and applies the signer's check before each intent, so that the signer never has to refuse.
 type ceilings struct {
 	cluster  *cluster
-	atSigner *account.Ceilings // nil without a separate signer
+	atSigner *statelog.Ceilings // nil without a separate signer
 
 	inGenesis atomic.Bool // this process has begun or resumed one
 
-	readFirst func(context.Context) (ceiling.Entries, error) // see [Config.Ceilings]
-	approved  atomic.Pointer[ceiling.Set]                    // by entry 0 and the granted requests in the database
+	readFirst func(context.Context) (signlimit.Entries, error) // see [Config.Ceilings]
+	approved  atomic.Pointer[signlimit.Set]                    // by entry 0 and the granted requests in the database
 
 	// There may be news while these differ.
 	grants atomic.Uint64 // the grants that this node has heard of, plus one for all grants before its start
@@ -49,11 +49,11 @@ type ceilings struct {
 	counts map[string]uint64 // in that hour
 }
 
-func newCeilings(cl *cluster, readFirst func(context.Context) (ceiling.Entries, error)) *ceilings {
+func newCeilings(cl *cluster, readFirst func(context.Context) (signlimit.Entries, error)) *ceilings {
 	c := &ceilings{cluster: cl, readFirst: readFirst, reading: semaphore.NewWeighted(1)}
 	c.grants.Store(1)
 	if signer := cl.mandates.Signer; signer != nil {
-		c.atSigner = account.CeilingsOf(signer.Folder)
+		c.atSigner = statelog.CeilingsOf(signer.Folder)
 	}
 	return c
 }
@@ -62,7 +62,7 @@ func newCeilings(cl *cluster, readFirst func(context.Context) (ceiling.Entries, 
 // signer has not been told of a change. Both are empty in an installation without limits.
 //
 // A signer keeps what a recovery has lost from the database. That counts as approved, so that the next change has higher versions.
-func (s *Store) Ceilings(ctx context.Context) (approved, enforced ceiling.Entries, err error) {
+func (s *Store) Ceilings(ctx context.Context) (approved, enforced signlimit.Entries, err error) {
 	c := s.door.ceilings
 	if err := c.catchUp(ctx); err != nil {
 		return nil, nil, err
@@ -177,7 +177,7 @@ func (c *ceilings) addFirst(ctx context.Context) error {
 		return err
 	}
 
-	set, err := ceiling.NewSet(first)
+	set, err := signlimit.NewSet(first)
 	c.approved.Store(set)
 	return err
 }
@@ -197,7 +197,7 @@ func (c *ceilings) add(r quorum.Resolution) error {
 		return err
 	}
 
-	set, err := ceiling.NewSet(c.approved.Load().Entries().With(t.Ceilings))
+	set, err := signlimit.NewSet(c.approved.Load().Entries().With(t.Ceilings))
 	if err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (c *ceilings) add(r quorum.Resolution) error {
 }
 
 // enforced returns the signing limits that a message must fit. Behind a signer these are the signer's own, whatever the database says.
-func (c *ceilings) enforced() (*ceiling.Set, error) {
+func (c *ceilings) enforced() (*signlimit.Set, error) {
 	if c.atSigner == nil {
 		return c.approved.Load(), nil
 	}
@@ -233,33 +233,33 @@ func (c *ceilings) mayCertify() bool {
 	}
 
 	set, _ := c.enforced() // after an error it is nil
-	return c.inGenesis.Load() && set == ceiling.Nothing
+	return c.inGenesis.Load() && set == signlimit.Nothing
 }
 
 // check refuses a request that is above the key's signing limit. [door.checkWarrants] goes on with the verdict.
-func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.Verdict, error) {
+func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (signlimit.Verdict, error) {
 	form := opKinds[req.Op].Form()
-	if form == ceiling.Fixed {
-		return ceiling.Verdict{}, nil
+	if form == signlimit.Fixed {
+		return signlimit.Verdict{}, nil
 	}
 
-	if form == ceiling.OfCertificate && !c.mayCertify() {
-		return ceiling.Verdict{}, errOperatorCertifies
+	if form == signlimit.OfCertificate && !c.mayCertify() {
+		return signlimit.Verdict{}, errOperatorCertifies
 	}
 
 	c.catchUpIfBehind(ctx)
 	set, err := c.enforced()
 	if err != nil {
-		return ceiling.Verdict{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return signlimit.Verdict{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 
 	// A genesis and a restore come before the first signing limits. So does the recovery of a CA that had no limits, which needs its CRLs.
-	if set == ceiling.Nothing && c.ofOperator() {
-		return ceiling.Verdict{}, nil
+	if set == signlimit.Nothing && c.ofOperator() {
+		return signlimit.Verdict{}, nil
 	}
 
-	q := ceiling.Request{Key: k.name, Form: form, Messages: req.messages(), Contents: req.Contents}
-	v, err := set.Check(q, ceiling.ServerClock(time.Now()))
+	q := signlimit.Request{Key: k.name, Form: form, Messages: req.messages(), Contents: req.Contents}
+	v, err := set.Check(q, signlimit.ServerClock(time.Now()))
 	if err != nil {
 		return v, refusalAbove(form, err)
 	}
@@ -267,8 +267,8 @@ func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.
 }
 
 // refusalAbove explains a message that is above its signing limit. The usual cause for a certificate is a template.
-func refusalAbove(form ceiling.Form, err error) error {
-	if form == ceiling.OfCertificate {
+func refusalAbove(form signlimit.Form, err error) error {
+	if form == signlimit.OfCertificate {
 		return refusal.New(refusalCodes[form], "profile",
 			"%v; see chancery hsm ceilings show. If the profile has a template, its field \"ceiling\" must state what the template writes",
 			err)
@@ -285,18 +285,18 @@ func (c *ceilings) timeOfCheck() time.Time {
 }
 
 // refusalCodes has the codes with which the protocols of each form refuse what a policy forbids.
-var refusalCodes = map[ceiling.Form]refusal.Code{
-	ceiling.OfCertificate: refusal.BadProfile,
-	ceiling.OfCRL:         refusal.BadProfile,
-	ceiling.OfOCSP:        refusal.BadProfile,
-	ceiling.OfSSH:         refusal.NotAllowed,
-	ceiling.OfTimestamp:   refusal.AgainstPolicy,
-	ceiling.OfSignature:   refusal.AgainstPolicy,
-	ceiling.OfEncryption:  refusal.Denied,
+var refusalCodes = map[signlimit.Form]refusal.Code{
+	signlimit.OfCertificate: refusal.BadProfile,
+	signlimit.OfCRL:         refusal.BadProfile,
+	signlimit.OfOCSP:        refusal.BadProfile,
+	signlimit.OfSSH:         refusal.NotAllowed,
+	signlimit.OfTimestamp:   refusal.AgainstPolicy,
+	signlimit.OfSignature:   refusal.AgainstPolicy,
+	signlimit.OfEncryption:  refusal.Denied,
 }
 
 // take counts n messages, and returns the function that undoes the count if no intent is written for them.
-func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
+func (c *ceilings) take(v signlimit.Verdict, n int) (giveBack func(), err error) {
 	if v.PerHour == 0 {
 		return func() {}, nil
 	}

@@ -13,7 +13,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/queue"
@@ -28,7 +28,7 @@ type cluster struct {
 	ledger   *audit.Ledger
 	log      *slog.Logger
 	keys     *keyring
-	mandates *mandate.Source
+	mandates *approvalcheck.Source
 	shares   *shares.Collector
 	logins   *pincheck.Checker
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 )
 
@@ -24,7 +24,7 @@ type Config struct {
 	Rosters     func(context.Context) (admin.History, error)
 	Resolutions ResolutionReader // for a signer; nil: there are none
 	// Ceilings reads the signing limits that entry 0 names. If it is nil, there are none.
-	Ceilings func(context.Context) (ceiling.Entries, error)
+	Ceilings func(context.Context) (signlimit.Entries, error)
 
 	Log         *slog.Logger  // nil: slog.Default
 	SignTimeout time.Duration // of one attempt on one HSM; 0: 5 s

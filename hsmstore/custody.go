@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/protocol"
@@ -21,7 +21,7 @@ import (
 // the user PINs and an SO PIN from a file do not.
 type Custody struct {
 	cluster     *cluster
-	mandates    *mandate.Source
+	mandates    *approvalcheck.Source
 	coordinator *coordinator
 	shares      *shares.Collector
 }

@@ -17,7 +17,7 @@ import (
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/record"
 )
 
@@ -357,7 +357,7 @@ func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 	}
 
 	for _, m := range bs.cluster.list() {
-		a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
+		a, err := statelog.Read(m.cfg.JournalPath + protocol.AccountSuffix)
 		if err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // TryRecipient checks that a genesis could designate a token as a backup recipient: it logs in with both PINs, and sends throwaway keys
@@ -136,7 +136,7 @@ func (bs *Bootstrap) wrapToRecipients(ctx context.Context, grant *admin.Grant, s
 // sealRecipient makes the ceremonies on a recipient's token require the officers' signed approval from now on. A recipient has no worker
 // that could record that.
 func sealRecipient(cfg MemberConfig) error {
-	a, err := account.Read(cfg.JournalPath + protocol.AccountSuffix)
+	a, err := statelog.Read(cfg.JournalPath + protocol.AccountSuffix)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/protocol"
 )
 
@@ -21,7 +21,7 @@ type Imports struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *mandate.Source
+	mandates    *approvalcheck.Source
 	door        *door
 	coordinator *coordinator
 	backups     *Backups

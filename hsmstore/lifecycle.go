@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"chancery/audit"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/record"
 )
@@ -18,7 +18,7 @@ type Lifecycle struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *mandate.Source
+	mandates    *approvalcheck.Source
 	door        *door
 	coordinator *coordinator
 	backups     *Backups

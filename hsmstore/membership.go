@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 )
@@ -20,7 +20,7 @@ type Membership struct {
 	ledger      *audit.Ledger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *mandate.Source
+	mandates    *approvalcheck.Source
 	door        *door
 	coordinator *coordinator
 	custody     *Custody

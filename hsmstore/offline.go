@@ -10,7 +10,7 @@ import (
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // An offline HSM signs only while a quorum of officers has activated it. Its keys are generated on it, are non-extractable, and stay there.
@@ -277,7 +277,7 @@ func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op,
 		f.Uint64(audit.TagExpires, uint64(until.Unix()))
 	}
 
-	a, err := account.Read(m.cfg.NotesPath() + protocol.AccountSuffix)
+	a, err := statelog.Read(m.cfg.NotesPath() + protocol.AccountSuffix)
 	if err != nil {
 		return err
 	}
@@ -307,7 +307,7 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 			continue
 		}
 
-		a, err := account.Read(m.cfg.NotesPath() + protocol.AccountSuffix)
+		a, err := statelog.Read(m.cfg.NotesPath() + protocol.AccountSuffix)
 		if err == nil && a.Active {
 			err = cu.cluster.recordActivation(ctx, m, audit.OpDeactivate, "the server ended while it was active", time.Time{})
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"
@@ -245,10 +245,10 @@ func TestHSMGetsNoKeyThatItMayNotHold(t *testing.T) {
 
 func TestBatchAboveTheHourlyLimitIsRefused(t *testing.T) {
 	t.Parallel()
-	tenAnHour := ceiling.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: ceiling.Encryption}
-	entries := ceiling.Entries{"key orders": {Version: 1, Allowances: []ceiling.Allowance{tenAnHour}}}
+	tenAnHour := signlimit.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: signlimit.Encryption}
+	entries := signlimit.Entries{"key orders": {Version: 1, Allowances: []signlimit.Allowance{tenAnHour}}}
 	c := newCluster(t, func(cfg *hsmstore.Config) {
-		cfg.Ceilings = func(context.Context) (ceiling.Entries, error) { return entries, nil }
+		cfg.Ceilings = func(context.Context) (signlimit.Entries, error) { return entries, nil }
 	})
 	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256, Members: []string{"m1"}}
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)

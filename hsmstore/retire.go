@@ -9,7 +9,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/record"
 )
 
@@ -101,6 +101,6 @@ func (cl *cluster) retireMember(ctx context.Context, m *member) {
 }
 
 func (m *member) accountIsRetired() bool {
-	a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
+	a, err := statelog.Read(m.cfg.JournalPath + protocol.AccountSuffix)
 	return err == nil && a.Retired
 }

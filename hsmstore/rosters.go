@@ -7,10 +7,10 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // RosterChanged sends the user list that has come into force to all running workers. From then on, no ceremony on their tokens accepts a
@@ -67,7 +67,7 @@ func (cl *cluster) signerWouldRefuse(act string) bool {
 		return false
 	}
 
-	a, err := account.Read(signer.Folder.Authority())
+	a, err := statelog.Read(signer.Folder.Authority())
 	if err == nil && a.Approved(act) {
 		return false
 	}
@@ -82,8 +82,8 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 
 	var errs []error
 	for _, m := range cl.list() {
-		err := mandate.SendRosters(ctx, m.cfg.Member, m.worker(), chain)
-		if errors.Is(err, mandate.ErrNotTold) && m.errIfInactive() != nil {
+		err := approvalcheck.SendRosters(ctx, m.cfg.Member, m.worker(), chain)
+		if errors.Is(err, approvalcheck.ErrNotTold) && m.errIfInactive() != nil {
 			continue // the HSM learns when it is activated
 		}
 		if err != nil {
@@ -108,5 +108,5 @@ func (cl *cluster) sendRostersAtStart(ctx context.Context, m *member, l *process
 	if chain.Roster == "" { // there is no audit log yet
 		return nil
 	}
-	return mandate.SendRosters(ctx, m.cfg.Member, l, chain)
+	return approvalcheck.SendRosters(ctx, m.cfg.Member, l, chain)
 }

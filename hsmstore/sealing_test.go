@@ -14,7 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
@@ -31,8 +31,8 @@ func hmacOf(key, message []byte) []byte {
 
 func derive(t *testing.T, k *hsmstore.Key) []byte {
 	t.Helper()
-	got, err := new(gather.Gatherer).
-		Do(t.Context(), gather.Lane{Key: k, Op: audit.OpSeal}, gather.Use{Message: sealMessage, Action: "seal"})
+	got, err := new(batching.Gatherer).
+		Do(t.Context(), batching.Lane{Key: k, Op: audit.OpSeal}, batching.Use{Message: sealMessage, Action: "seal"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,8 +119,8 @@ func TestSealingBatches(t *testing.T) {
 	must(err)
 	const n = 8
 	requests := func() (records int) {
-		uses := slices.Repeat([]gather.Use{{Message: sealMessage, Action: "open"}}, n)
-		got, err := new(gather.Gatherer).DoTogether(t.Context(), gather.Lane{Key: k, Op: audit.OpSeal}, uses)
+		uses := slices.Repeat([]batching.Use{{Message: sealMessage, Action: "open"}}, n)
+		got, err := new(batching.Gatherer).DoTogether(t.Context(), batching.Lane{Key: k, Op: audit.OpSeal}, uses)
 		must(err)
 
 		for _, m := range f.Members {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
@@ -136,7 +136,7 @@ func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 		last = m
 
 		// The signer would evaluate the message's dates by another time, and mistake the server for an intruder.
-		if !job.checked.IsZero() && ceiling.ClockWasSet(job.checked, time.Now()) {
+		if !job.checked.IsZero() && signlimit.ClockWasSet(job.checked, time.Now()) {
 			return nil, fmt.Errorf("%w: the clock was set after the request had begun; try again", ErrUnavailable)
 		}
 

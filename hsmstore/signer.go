@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 )
@@ -25,7 +25,7 @@ type Trust struct {
 	Genesis     audit.Leaf // entry 0; the caller has checked that the ledger ID is its hash
 	Rosters     admin.History
 	Resolutions ResolutionReader
-	Ceilings    ceiling.Entries // the signing limits that entry 0 names
+	Ceilings    signlimit.Entries // the signing limits that entry 0 names
 }
 
 // FoundSigner tells a signer which audit log it serves, and has it verify and record what the officers have decided since entry 0. Only an
@@ -36,7 +36,7 @@ func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
 	}
 
 	history := func(context.Context) (admin.History, error) { return t.Rosters, nil }
-	source := mandate.Source{Signer: signer, History: history, Resolutions: t.Resolutions}
+	source := approvalcheck.Source{Signer: signer, History: history, Resolutions: t.Resolutions}
 	return source.Found(ctx, t.Ledger, t.Genesis, t.Ceilings)
 }
 

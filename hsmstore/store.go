@@ -13,8 +13,8 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/cosign"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/keybackup"
-	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/transfer"
@@ -49,7 +49,7 @@ type Store struct {
 func newStore(ctx context.Context, cfg Config) *Store {
 	s := &Store{ledger: cfg.Ledger, log: cfg.Log}
 	s.keys = &keyring{byName: map[string]*Key{}}
-	mandates := &mandate.Source{Ledger: s.ledger, History: cfg.Rosters, Resolutions: cfg.Resolutions}
+	mandates := &approvalcheck.Source{Ledger: s.ledger, History: cfg.Rosters, Resolutions: cfg.Resolutions}
 	if len(cfg.Members) > 0 {
 		mandates.Signer = cfg.Members[0].Signer // all HSMs of a node have the same signer
 	}

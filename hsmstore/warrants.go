@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/audit"
-	"chancery/hsmstore/protocol/account"
-	"chancery/hsmstore/protocol/warrants"
+	"chancery/hsmstore/protocol/spentapprovals"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/internal/refusal"
 )
 
@@ -21,7 +21,7 @@ import (
 
 // checkWarrants refuses a request that lacks a signed approval which its verdict demands, and makes sure that a signer would accept the
 // request. It returns the approval as a guarded worker gets it, or nil if none is to be sent.
-func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v ceiling.Verdict) ([]byte, error) {
+func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v signlimit.Verdict) ([]byte, error) {
 	if len(v.Warrants) == 0 {
 		return nil, nil
 	}
@@ -33,16 +33,16 @@ func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v ce
 
 	// The evaluation asks for a key only where a certificate depends on its being the signer's.
 	var certified []*Key
-	ownKeys := func(spki [32]byte) (ceiling.OwnKey, bool) {
+	ownKeys := func(spki [32]byte) (signlimit.OwnKey, bool) {
 		own := dr.keys.withSPKIHash(spki)
 		if own == nil {
-			return ceiling.OwnKey{}, false
+			return signlimit.OwnKey{}, false
 		}
 		certified = append(certified, own)
-		return ceiling.OwnKey{Name: own.name, Purpose: own.purpose}, true
+		return signlimit.OwnKey{Name: own.name, Purpose: own.purpose}, true
 	}
 
-	judge := terms.Judge{Ceilings: set, Clock: ceiling.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys}
+	judge := terms.Judge{Ceilings: set, Clock: signlimit.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys}
 	if req.Warrant != nil {
 		// the approvals service has checked that the user list's requests still count
 		judge.Tenure = quorum.TenureOf(req.Warrant.Votes.Roster.Digest())
@@ -74,8 +74,8 @@ func refusalOfWarrant(op audit.Op, err error) error {
 	return refusal.New(refusalCodes[opKinds[op].Form()], "warrant", "%v", err)
 }
 
-func (dr *door) signersRecords() warrants.Records {
-	return warrants.Of(dr.cluster.mandates.Signer.Folder)
+func (dr *door) signersRecords() spentapprovals.Records {
+	return spentapprovals.Of(dr.cluster.mandates.Signer.Folder)
 }
 
 // proveToSigner has a key sign a proof, unless the signer knows it as its own. It does once a worker has verified such a signature.
@@ -98,7 +98,7 @@ func (dr *door) proveToSigner(ctx context.Context, k *Key) error {
 // readyWarrant encodes the signed approval of a request, unless the signer would refuse it for a reason that only the signer knows.
 func (dr *door) readyWarrant(ctx context.Context, req SignRequest, use terms.Use) ([]byte, error) {
 	err := dr.signersRecords().CheckUnspent(use)
-	if errors.Is(err, warrants.ErrSpent) {
+	if errors.Is(err, spentapprovals.ErrSpent) {
 		return nil, refusalOfWarrant(req.Op, err)
 	}
 	if err != nil {
@@ -124,7 +124,7 @@ func (dr *door) readyWarrant(ctx context.Context, req SignRequest, use terms.Use
 // missed.
 func (dr *door) signerHasRoster(ctx context.Context, roster [32]byte) (bool, error) {
 	path := dr.cluster.mandates.Signer.Folder.Authority()
-	a, err := account.Read(path)
+	a, err := statelog.Read(path)
 	if err != nil {
 		return false, err
 	}
@@ -135,7 +135,7 @@ func (dr *door) signerHasRoster(ctx context.Context, roster [32]byte) (bool, err
 	if err := dr.cluster.mandates.Deliver(ctx); err != nil {
 		return false, err
 	}
-	if a, err = account.Read(path); err != nil {
+	if a, err = statelog.Read(path); err != nil {
 		return false, err
 	}
 	return a.Tenure.Includes(roster), nil

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/audit/cosign"
 	"chancery/hsmstore/protocol/witnessed"
@@ -59,7 +59,7 @@ func (dr *door) whyUnwitnessed(q *cosign.Quorum) error {
 
 // witnessesFor returns the witnesses for which an operation must wait, or nil. If they are known to be unavailable, it refuses before the
 // intent, so that nothing is left in the audit log to close.
-func (dr *door) witnessesFor(k *Key, op audit.Op, v ceiling.Verdict) (*cosign.Quorum, error) {
+func (dr *door) witnessesFor(k *Key, op audit.Op, v signlimit.Verdict) (*cosign.Quorum, error) {
 	err := dr.whyUnwitnessed(v.Witnesses)
 
 	// A recovery must publish its CRLs before a server starts, and the witnesses may refuse the log until their operators have acted.
@@ -102,12 +102,12 @@ func (op *Operation) awaitWitnesses() error {
 	}
 
 	q := witnessed.Request{
-		Request:  ceiling.Request{Key: op.key.name, Form: opKinds[op.req.Op].Form(), Messages: op.req.messages()},
+		Request:  signlimit.Request{Key: op.key.name, Form: opKinds[op.req.Op].Form(), Messages: op.req.messages()},
 		Ledger:   dr.ledger.ID(),
 		SPKIHash: op.key.spkiHash,
 		Intent:   op.opened.Index,
 	}
-	if err := witnessed.Check(op.witnesses, q, evidence, ceiling.ServerClock(time.Now())); err != nil {
+	if err := witnessed.Check(op.witnesses, q, evidence, signlimit.ServerClock(time.Now())); err != nil {
 		return unwitnessedError{op.key.name, errors.Unwrap(err)}
 	}
 

@@ -1,15 +1,15 @@
 package kms
 
 import (
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/feature"
 )
 
 // allowances derives the signing limit of each key that encrypts or decrypts. Its tenant keys are derived from it, and have no limits of
 // their own.
-func allowances(s feature.Stock) ceiling.Needs {
-	needs := ceiling.Needs{}
+func allowances(s feature.Stock) signlimit.Needs {
+	needs := signlimit.Needs{}
 	for key, versions := range s.KeysFor(audit.PurposeSealing, audit.PurposeDecrypt) {
 		var p Policy
 		if d, has := s.Policies.Find(PolicyKind, key); has {
@@ -19,8 +19,8 @@ func allowances(s feature.Stock) ceiling.Needs {
 			}
 		}
 
-		needs["encryption "+key] = []ceiling.Allowance{
-			{Keys: versions, PerHour: ceiling.RateAbove(p.PerHour, ceiling.BulkRate), Use: ceiling.Encryption},
+		needs["encryption "+key] = []signlimit.Allowance{
+			{Keys: versions, PerHour: signlimit.RateAbove(p.PerHour, signlimit.BulkRate), Use: signlimit.Encryption},
 		}
 	}
 	return needs

@@ -10,7 +10,7 @@ import (
 	"uuid"
 
 	"chancery/audit"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/versions"
 	"chancery/kms/blob"
@@ -44,7 +44,7 @@ func (ck ContentKey) message(key blob.KeyID) []byte {
 // Media derives the keys of encrypted media.
 type Media struct{ Service *Service }
 
-// ContentKeys derives 1 to [gather.MaxTogether] keys under one intent, for a caller who has what [Service.DeriveKey] needs.
+// ContentKeys derives 1 to [batching.MaxTogether] keys under one intent, for a caller who has what [Service.DeriveKey] needs.
 //
 // The key NAME stands for version 1, and NAME.v2 for version 2. It never stands for the current version: after a rotation, a licence server
 // would get other keys than the keys that the media was encrypted with.
@@ -55,7 +55,7 @@ func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []Co
 	}
 
 	var u *use
-	var uses []gather.Use
+	var uses []batching.Use
 	for _, ck := range asked {
 		var err error
 		u, err = prepareRelease(ctx, m.Service, c, name, version, ck.context())
@@ -63,7 +63,7 @@ func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []Co
 			return nil, err
 		}
 
-		uses = append(uses, gather.Use{
+		uses = append(uses, batching.Use{
 			Message: ck.message(u.key.ID), Action: ActionContentKey, Requester: c.Requester(), Note: u.note(),
 			Finish: func(derived []byte) ([]byte, error) {
 				defer clear(derived)
@@ -79,7 +79,7 @@ func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []Co
 		return nil, ErrDryRun
 	}
 
-	lane := gather.Lane{Key: u.version.Key, Op: audit.OpSeal, Quota: u.key.Quota()}
+	lane := batching.Lane{Key: u.version.Key, Op: audit.OpSeal, Quota: u.key.Quota()}
 	results, err := m.Service.batches.DoTogether(ctx, lane, uses)
 	if err != nil {
 		return nil, u.explain(err, lane, uses[0].Message)

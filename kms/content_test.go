@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/test/kit/kmstest"
@@ -22,7 +22,7 @@ func contentKeys(t *testing.T, f *kmstest.Fixture, c kms.Caller, key string, ask
 func TestContentKeysDifferAndShareOneIntent(t *testing.T) {
 	f := withOrders(t, backedUp)
 	asked := []kms.ContentKey{film[0], {Content: "Film", ID: uuid.UUID{1}}, {Content: "film", ID: uuid.UUID{2}}}
-	for len(asked) < gather.MaxTogether {
+	for len(asked) < batching.MaxTogether {
 		asked = append(asked, kms.ContentKey{Content: "film", ID: uuid.UUID{1}, Period: uint32(len(asked))})
 	}
 

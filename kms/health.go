@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
 	"chancery/internal/refusal"
@@ -15,16 +15,16 @@ import (
 
 // KeyNeedsBackup reports that a new encryption key, or a new version of one, has not been backed up yet. It encrypts nothing until a
 // backup manifest contains it. See docs/encryption/keys.md.
-var KeyNeedsBackup = &checkup.Kind{
-	Name: "key-needs-backup", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "key {subject}",
+var KeyNeedsBackup = &healthcheck.Kind{
+	Name: "key-needs-backup", Job: healthcheck.Restore, Event: event.BackupIncomplete, NoticeSubject: "key {subject}",
 }
 
 // health checks the encryption keys.
 type health struct{ service *Service }
 
-func (s *Service) healthCheck() checkup.Check {
+func (s *Service) healthCheck() healthcheck.Check {
 	h := health{s}
-	return checkup.Check{
+	return healthcheck.Check{
 		Gather:        h.gather,
 		Guard:         h.guard,
 		Used:          hasDigestKey,
@@ -33,7 +33,7 @@ func (s *Service) healthCheck() checkup.Check {
 }
 
 // hasDigestKey reports whether there is a key that signs digests. It belongs to signing, but programs may reach it by the API of AWS KMS.
-func hasDigestKey(_ context.Context, setup *checkup.Setup) (bool, error) {
+func hasDigestKey(_ context.Context, setup *healthcheck.Setup) (bool, error) {
 	return slices.ContainsFunc(setup.Keys, func(k hsmstore.KeyInfo) bool { return k.Purpose == audit.PurposeDigest }), nil
 }
 
@@ -54,26 +54,26 @@ type KeyHealth struct {
 // HealthFacts are the facts of all encryption keys.
 type HealthFacts []KeyHealth
 
-func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	sealing, quotas, err := h.read(ctx, setup)
 	if err != nil {
-		return checkup.Facts{}, err
+		return healthcheck.Facts{}, err
 	}
-	return checkup.Facts{Quotas: quotas, Judge: sealing.Judge}, nil
+	return healthcheck.Facts{Quotas: quotas, Judge: sealing.Judge}, nil
 }
 
-func (h health) guard(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+func (h health) guard(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	sealing, _, err := h.read(ctx, setup)
 	if err != nil {
-		return checkup.Facts{}, err
+		return healthcheck.Facts{}, err
 	}
-	return checkup.Facts{Judge: sealing.JudgeData}, nil
+	return healthcheck.Facts{Judge: sealing.JudgeData}, nil
 }
 
 // searchTime bounds the searches of the audit log in one reading. Their answers are remembered, so the next reading gets further.
 const searchTime = 500 * time.Millisecond
 
-func (h health) read(ctx context.Context, setup *checkup.Setup) (sealing HealthFacts, quotas []checkup.Quota, err error) {
+func (h health) read(ctx context.Context, setup *healthcheck.Setup) (sealing HealthFacts, quotas []healthcheck.Quota, err error) {
 	keys, err := h.service.Inventory().Keys(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -82,7 +82,7 @@ func (h health) read(ctx context.Context, setup *checkup.Setup) (sealing HealthF
 	begun := time.Now()
 	waiting := 0
 	for _, k := range keys {
-		quotas = append(quotas, checkup.Quota{Key: k.Name, Quota: k.Quota()})
+		quotas = append(quotas, healthcheck.Quota{Key: k.Name, Quota: k.Quota()})
 
 		newest := k.Newest()
 		if k.Purpose != audit.PurposeSealing || newest.State() == hsmstore.KeyDestroyed {
@@ -97,7 +97,7 @@ func (h health) read(ctx context.Context, setup *checkup.Setup) (sealing HealthF
 
 		// The exact answer may take a search of the audit log. The finding about the backup covers the keys that are not asked.
 		backedUp := k.Policy.VendorBackup || setup.BackedUp(newest.Name(), newest.CreationEntry())
-		shown := waiting < checkup.MaxShown || slices.ContainsFunc(k.Versions(), Version.Lost)
+		shown := waiting < healthcheck.MaxShown || slices.ContainsFunc(k.Versions(), Version.Lost)
 		if !backedUp && shown && time.Since(begun) < searchTime {
 			current, err := h.service.Current(ctx, k)
 			if err != nil && !refusal.Is(err, refusal.WrongState) {
@@ -115,7 +115,7 @@ func (h health) read(ctx context.Context, setup *checkup.Setup) (sealing HealthF
 }
 
 // Judge finds the keys with which programs cannot encrypt or decrypt.
-func (keys HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
+func (keys HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) {
 	for _, k := range keys {
 		states := k.states(now)
 		if f, stopped := k.stopped(now, states); stopped {
@@ -139,7 +139,7 @@ func (keys HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 
 // JudgeData finds only what endangers encrypted data: a version that is lost, or in no backup. It is for the time in which the
 // feature is off. No program waits for a key then, so nothing is broken.
-func (keys HealthFacts) JudgeData(now *checkup.Present) (v checkup.Verdict) {
+func (keys HealthFacts) JudgeData(now *healthcheck.Present) (v healthcheck.Verdict) {
 	for _, k := range keys {
 		k.addWaiting(&v, now)
 		for _, name := range k.states(now).lost {
@@ -154,7 +154,7 @@ type versionStates struct {
 	disabled, lost, usable []string
 }
 
-func (k KeyHealth) states(now *checkup.Present) (s versionStates) {
+func (k KeyHealth) states(now *healthcheck.Present) (s versionStates) {
 	for _, name := range k.Versions {
 		switch v := now.Key(name); {
 		case v == nil:
@@ -171,10 +171,10 @@ func (k KeyHealth) states(now *checkup.Present) (s versionStates) {
 }
 
 // stopped returns the finding about a key that does not encrypt because of the state of its versions, if there is one.
-func (k KeyHealth) stopped(now *checkup.Present, s versionStates) (checkup.Finding, bool) {
-	f := checkup.Finding{Kind: checkup.KeyStopped, Severity: checkup.Broken, Subject: k.Name, Public: checkup.SomeKey}
+func (k KeyHealth) stopped(now *healthcheck.Present, s versionStates) (healthcheck.Finding, bool) {
+	f := healthcheck.Finding{Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Subject: k.Name, Public: healthcheck.SomeKey}
 	neither := func(why string) string {
-		return checkup.Say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, why)
+		return healthcheck.Say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, why)
 	}
 
 	switch {
@@ -182,30 +182,30 @@ func (k KeyHealth) stopped(now *checkup.Present, s versionStates) (checkup.Findi
 		o := now.KeyObstacle(s.disabled[0])
 		f.Text = neither(o.Why)
 		f.Cure = o.Cure
-		f.Severity = checkup.Warning
+		f.Severity = healthcheck.Warning
 		f.Public = ""
 	case len(s.lost) > 0 && len(s.usable) == 0:
 		f.Text = neither(now.KeyObstacle(s.lost[0]).Why)
 		f.Cure = k.newVersionCure(now)
 	case len(k.Versions) == 0:
-		f.Text = neither(checkup.Say("its policy retires every version"))
-		f.Cure = checkup.Say("Correct the policy: %s", "chancery apply -f DIR")
+		f.Text = neither(healthcheck.Say("its policy retires every version"))
+		f.Cure = healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")
 	case len(s.lost) > 0 && !k.Encrypts:
-		f.Text = checkup.Say("Programs cannot encrypt with %s: %s", k.Name, now.KeyObstacle(s.lost[len(s.lost)-1]).Why)
+		f.Text = healthcheck.Say("Programs cannot encrypt with %s: %s", k.Name, now.KeyObstacle(s.lost[len(s.lost)-1]).Why)
 		f.Cure = k.newVersionCure(now)
 	default:
-		return checkup.Finding{}, false
+		return healthcheck.Finding{}, false
 	}
 	return f, true
 }
 
 // newVersionCure returns the next step towards a new version that encrypts.
-func (k KeyHealth) newVersionCure(now *checkup.Present) string {
+func (k KeyHealth) newVersionCure(now *healthcheck.Present) string {
 	switch {
 	case k.Waiting == "":
 		return "chancery key rotate " + k.Name
 	case now.LeftOut[k.Waiting] != "":
-		return checkup.Say(
+		return healthcheck.Say(
 			"No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its encryption policy: %s",
 			k.Waiting, "chancery apply -f DIR")
 	}
@@ -213,23 +213,23 @@ func (k KeyHealth) newVersionCure(now *checkup.Present) string {
 }
 
 // addWaiting reports the version that waits for a backup, if there is one.
-func (k KeyHealth) addWaiting(v *checkup.Verdict, now *checkup.Present) {
+func (k KeyHealth) addWaiting(v *healthcheck.Verdict, now *healthcheck.Present) {
 	if k.Waiting == "" {
 		return
 	}
 
-	f := checkup.Finding{Kind: KeyNeedsBackup, Severity: checkup.Warning, Subject: k.Name, Cure: k.newVersionCure(now)}
-	f.Text = checkup.Say("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
+	f := healthcheck.Finding{Kind: KeyNeedsBackup, Severity: healthcheck.Warning, Subject: k.Name, Cure: k.newVersionCure(now)}
+	f.Text = healthcheck.Say("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
 	if k.Encrypts {
-		f.Text = checkup.Say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
+		f.Text = healthcheck.Say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
 	}
 	v.Add(f)
 }
 
-func lostVersion(now *checkup.Present, name string) checkup.Finding {
+func lostVersion(now *healthcheck.Present, name string) healthcheck.Finding {
 	o := now.KeyObstacle(name)
-	return checkup.Finding{
-		Kind: checkup.KeyStopped, Severity: checkup.Warning, Subject: name, Cure: o.Cure,
-		Text: checkup.Say("Requests that need %s are refused: %s", name, o.Why),
+	return healthcheck.Finding{
+		Kind: healthcheck.KeyStopped, Severity: healthcheck.Warning, Subject: name, Cure: o.Cure,
+		Text: healthcheck.Say("Requests that need %s are refused: %s", name, o.Why),
 	}
 }

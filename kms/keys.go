@@ -11,7 +11,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
@@ -36,11 +36,11 @@ type Key struct {
 }
 
 // Quota returns the limit on the uses of all versions. Without one, they are not counted.
-func (k *Key) Quota() gather.Quota {
+func (k *Key) Quota() batching.Quota {
 	if k.Policy.PerHour == 0 {
-		return gather.Quota{}
+		return batching.Quota{}
 	}
-	return gather.Quota{Counter: audit.Digest("sealing-quota", k.governing().ID[:]), PerHour: k.Policy.PerHour}
+	return batching.Quota{Counter: audit.Digest("sealing-quota", k.governing().ID[:]), PerHour: k.Policy.PerHour}
 }
 
 // Version is one key of the cluster.

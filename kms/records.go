@@ -9,28 +9,28 @@ import (
 
 	"chancery/audit"
 	"chancery/feature"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/internal/p11object"
 	"chancery/kms/blob"
 	"chancery/kms/tenant"
 )
 
 // records says what becomes of tenant keys when the database is lost.
-func records() []fate.Kind {
-	return []fate.Kind{{
-		What: "tenant keys", Recovery: fate.Returns, Restore: fate.Returns,
+func records() []recoverypolicy.Kind {
+	return []recoverypolicy.Kind{{
+		What: "tenant keys", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 		Ops:       []audit.Op{audit.OpTenantKey},
 		Rows:      []audit.Projection{tenant.Put{}},
-		Journaled: []fate.Format{fate.Whole[tenant.Put]("tenant-key")},
+		Journaled: []recoverypolicy.Format{recoverypolicy.Whole[tenant.Put]("tenant-key")},
 	}}
 }
 
 // storedTenants are the tenant keys of a database.
 type storedTenants struct{ rows tenant.Reader }
 
-func (s storedTenants) replayers() map[audit.Op]fate.Replayer {
+func (s storedTenants) replayers() map[audit.Op]recoverypolicy.Replayer {
 	pass := &tenantPass{left: s.rows, written: map[blob.KeyID]tenant.Key{}}
-	return map[audit.Op]fate.Replayer{audit.OpTenantKey: pass.replay}
+	return map[audit.Op]recoverypolicy.Replayer{audit.OpTenantKey: pass.replay}
 }
 
 func (s storedTenants) export(ctx context.Context, w io.Writer, _ time.Time) error {
@@ -49,7 +49,7 @@ type tenantPass struct {
 
 // replay repeats a change of tenant keys. No officer signed it, but they approved the family, and leaving a key out would lock its data
 // away. A key that the database has never ends up with more access than it had there, except for names, which are listed.
-func (p *tenantPass) replay(ctx context.Context, e *fate.Entry, report fate.Report) (fate.Change, error) {
+func (p *tenantPass) replay(ctx context.Context, e *recoverypolicy.Entry, report recoverypolicy.Report) (recoverypolicy.Change, error) {
 	var puts []tenant.Put
 	for _, row := range e.Rows {
 		if put, ok := row.(tenant.Put); ok && put.Key.Sound() {
@@ -57,15 +57,15 @@ func (p *tenantPass) replay(ctx context.Context, e *fate.Entry, report fate.Repo
 		}
 	}
 	if len(puts) == 0 || tenant.Digest(puts) != e.Digest(audit.TagSubject) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	var c fate.Change
+	var c recoverypolicy.Change
 	for i := range puts {
 		k := &puts[i].Key
 		stored, err := p.left.TenantKey(ctx, k.ID)
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
-			return fate.Change{}, errors.Join(audit.ErrUnavailable, err)
+			return recoverypolicy.Change{}, errors.Join(audit.ErrUnavailable, err)
 		}
 
 		previous, written := p.written[k.ID] // the pass may have cancelled the destruction that the database has
@@ -74,7 +74,7 @@ func (p *tenantPass) replay(ctx context.Context, e *fate.Entry, report fate.Repo
 		}
 		if err == nil {
 			if previous.State(e.Time) == tenant.Destroyed {
-				return fate.Change{}, fate.ErrMismatch
+				return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 			}
 			keepWithdrawals(k, stored, report)
 		}
@@ -97,7 +97,7 @@ func (p *tenantPass) replay(ctx context.Context, e *fate.Entry, report fate.Repo
 
 // keepWithdrawals narrows a record of the journal to what the database allows. A cancelled destruction is repeated, because the key
 // would otherwise end; it stays disabled.
-func keepWithdrawals(k *tenant.Key, stored tenant.Key, report fate.Report) {
+func keepWithdrawals(k *tenant.Key, stored tenant.Key, report recoverypolicy.Report) {
 	if stored.Disabled && !k.Disabled {
 		report.NotBack("that tenant key %s was enabled; it stays disabled: chancery encryption tenant enable %s", k.Name(), k.ID)
 	}

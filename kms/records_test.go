@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/kms/blob"
 	"chancery/kms/tenant"
 )
@@ -30,10 +30,12 @@ func TestAJournalNeverWidensAStoredTenantKey(t *testing.T) {
 	doomed.DestroyAt = now.Add(time.Hour)
 
 	var told []string
-	report := fate.Report{NotBack: func(format string, _ ...any) { told = append(told, format) }}
-	replay := func(at time.Time, journaled tenant.Key) (fate.Change, error) {
+	report := recoverypolicy.Report{NotBack: func(format string, _ ...any) { told = append(told, format) }}
+	replay := func(at time.Time, journaled tenant.Key) (recoverypolicy.Change, error) {
 		lost, _ := tenant.Entry(tenant.Started, "", "", tenant.Put{Key: enabled})
-		e := &fate.Entry{Leaf: audit.Leaf{Time: at, Fields: lost.Fields.Sorted()}, Rows: []audit.Projection{tenant.Put{Key: journaled}}}
+		e := &recoverypolicy.Entry{
+			Leaf: audit.Leaf{Time: at, Fields: lost.Fields.Sorted()}, Rows: []audit.Projection{tenant.Put{Key: journaled}},
+		}
 		return Stored(oneTenant{key: doomed}).Replayers()[audit.OpTenantKey](t.Context(), e, report)
 	}
 
@@ -47,10 +49,10 @@ func TestAJournalNeverWidensAStoredTenantKey(t *testing.T) {
 	if len(told) != 2 {
 		t.Errorf("the officers are told %q", told)
 	}
-	if _, err := replay(now.Add(2*time.Hour), enabled); !errors.Is(err, fate.ErrMismatch) {
+	if _, err := replay(now.Add(2*time.Hour), enabled); !errors.Is(err, recoverypolicy.ErrMismatch) {
 		t.Errorf("a change after the destruction: %v", err)
 	}
-	if _, err := replay(now, doomed); !errors.Is(err, fate.ErrMismatch) {
+	if _, err := replay(now, doomed); !errors.Is(err, recoverypolicy.ErrMismatch) {
 		t.Errorf("a row that its entry does not describe: %v", err)
 	}
 }
@@ -66,7 +68,8 @@ func TestChangesAfterACancelledDestructionAreRepeated(t *testing.T) {
 	for day, k := range []tenant.Key{cancelled, held} {
 		lost, _ := tenant.Entry(tenant.Changed, "", "", tenant.Put{Key: k})
 		leaf := audit.Leaf{Time: now.AddDate(0, 0, day), Fields: lost.Fields.Sorted()}
-		c, err := pass.replay(t.Context(), &fate.Entry{Leaf: leaf, Rows: []audit.Projection{tenant.Put{Key: k}}}, fate.Report{})
+		c, err := pass.replay(t.Context(), &recoverypolicy.Entry{Leaf: leaf, Rows: []audit.Projection{tenant.Put{Key: k}}},
+			recoverypolicy.Report{})
 		if err != nil {
 			t.Fatalf("the change of day %d: %v", day, err)
 		}

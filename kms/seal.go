@@ -17,7 +17,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
@@ -100,32 +100,32 @@ func (u *use) note() audit.Note {
 // run takes a use through the signing path. finish turns the HSM's answer into the value that is returned.
 func (s *Service) run(
 	ctx context.Context, u *use, action string, message []byte, finish func([]byte) ([]byte, error),
-) (gather.Result, error) {
+) (batching.Result, error) {
 	if u.caller.DryRun {
-		return gather.Result{}, ErrDryRun
+		return batching.Result{}, ErrDryRun
 	}
 
-	lane := gather.Lane{Key: u.version.Key, Op: audit.OpSeal, Quota: u.key.Quota()}
+	lane := batching.Lane{Key: u.version.Key, Op: audit.OpSeal, Quota: u.key.Quota()}
 	if action == ActionDecrypt {
 		lane.Op = audit.OpDecrypt
 	}
 
-	done, err := s.batches.Do(ctx, lane, gather.Use{Message: message, Action: action, Requester: u.caller.Requester(), Note: u.note(),
+	done, err := s.batches.Do(ctx, lane, batching.Use{Message: message, Action: action, Requester: u.caller.Requester(), Note: u.note(),
 		Finish: func(secret []byte) ([]byte, error) {
 			defer clear(secret)
 			return finish(secret)
 		}})
 	if err != nil {
-		return gather.Result{}, u.explain(err, lane, message)
+		return batching.Result{}, u.explain(err, lane, message)
 	}
 
 	return done, nil
 }
 
 // explain turns an error of the signing path into a refusal, if it is one.
-func (u *use) explain(err error, lane gather.Lane, message []byte) error {
+func (u *use) explain(err error, lane batching.Lane, message []byte) error {
 	switch {
-	case errors.Is(err, gather.ErrQuota):
+	case errors.Is(err, batching.ErrQuota):
 		err = Refuse(refusal.QuotaSpent,
 			"key %s has reached the hourly limit of its policy, %d; try again in the next hour", u.key.governing().Name, lane.Quota.PerHour)
 	case errors.Is(err, hsmstore.ErrNoKey): // since the check
@@ -139,7 +139,7 @@ func (u *use) explain(err error, lane gather.Lane, message []byte) error {
 }
 
 // result describes a use that is done.
-func (u *use) result(done gather.Result, plaintext, ciphertext []byte) Result {
+func (u *use) result(done batching.Result, plaintext, ciphertext []byte) Result {
 	r := Result{
 		Plaintext: plaintext, Ciphertext: ciphertext, Key: u.key.Name, KeyID: u.key.ID, Version: u.version.Number,
 		Material: u.version.SPKIHash(), Generated: u.version.CreationEntry(), Done: done.Done, Position: done.Position,

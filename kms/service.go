@@ -26,7 +26,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/internal/refusal"
 	"chancery/kms/tenant"
 )
@@ -65,7 +65,7 @@ type Service struct {
 	cfg     Config
 	current atomic.Pointer[catalogue]
 	index   *tenant.Index
-	batches gather.Gatherer
+	batches batching.Gatherer
 	backups sync.Map // *hsmstore.Key -> backupState
 
 	peppers  sync.Map // *hsmstore.Key -> []byte

@@ -3,7 +3,7 @@ package signing
 import (
 	"time"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/internal/period"
@@ -13,18 +13,18 @@ import (
 const stampDistance = period.Duration(time.Minute)
 
 // allowances derives the signing limit of each key that signs. A key whose policy cannot be read gets none.
-func allowances(s feature.Stock) ceiling.Needs {
-	needs := ceiling.Needs{}
+func allowances(s feature.Stock) signlimit.Needs {
+	needs := signlimit.Needs{}
 	for key, versions := range s.KeysFor(audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP, audit.PurposeDigest) {
 		p, err := policyOfKey(s, key)
 		if err != nil {
 			continue
 		}
 
-		needs[PolicyKind+" "+key] = []ceiling.Allowance{{
+		needs[PolicyKind+" "+key] = []signlimit.Allowance{{
 			Keys:      versions,
-			PerHour:   ceiling.RateAbove(p.PerHour, ceiling.UsualRate),
-			Use:       ceiling.Signatures,
+			PerHour:   signlimit.RateAbove(p.PerHour, signlimit.UsualRate),
+			Use:       signlimit.Signatures,
 			Approval:  p.Approval,
 			Approvers: p.Approvers,
 			Checked:   p.Approval && p.Checked,
@@ -33,12 +33,12 @@ func allowances(s feature.Stock) ceiling.Needs {
 
 	// No quota holds for timestamps, so per_hour can only raise their rate.
 	for key, versions := range s.KeysFor(audit.PurposeTimestamp) {
-		rate := uint64(ceiling.BulkRate)
+		rate := uint64(signlimit.BulkRate)
 		if p, err := policyOfKey(s, key); err == nil {
-			rate = max(rate, ceiling.RateAbove(p.PerHour, rate))
+			rate = max(rate, signlimit.RateAbove(p.PerHour, rate))
 		}
-		needs[PolicyKind+" "+key] = []ceiling.Allowance{
-			{Keys: versions, PerHour: rate, Timestamps: &ceiling.Timestamps{Distance: stampDistance}},
+		needs[PolicyKind+" "+key] = []signlimit.Allowance{
+			{Keys: versions, PerHour: rate, Timestamps: &signlimit.Timestamps{Distance: stampDistance}},
 		}
 	}
 	return needs

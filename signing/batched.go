@@ -9,7 +9,7 @@ import (
 	"chancery/audit"
 	"chancery/formats"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
@@ -18,22 +18,22 @@ import (
 // SignBatched signs a bare digest under an intent that it shares with concurrent callers, as TLS handshakes need. The policy applies as in
 // [Signer.Sign]. The audit log records the use and the signature's hash, but the signature is not stored, so a repeated request signs
 // again. Errors: as for Sign.
-func (s *Signer) SignBatched(ctx context.Context, o Order) (gather.Result, error) {
+func (s *Signer) SignBatched(ctx context.Context, o Order) (batching.Result, error) {
 	results, err := s.SignTogether(ctx, o, nil)
 	if err != nil {
-		return gather.Result{}, err
+		return batching.Result{}, err
 	}
 	return results[0], nil
 }
 
 // SignTogether is SignBatched for the order's digest and for more by the same hash. If the key's quota or rate runs out among them, only
 // the first digests get a result.
-func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]gather.Result, error) {
+func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]batching.Result, error) {
 	if o.Statement.Format != Digest {
 		return nil, refusal.New(refusal.BadStatement, "/statement/format", "only bare digests are signed in batches")
 	}
-	if len(more) >= gather.MaxTogether {
-		return nil, refusal.New(refusal.BadStatement, "/digests", "send at most %d digests at once", gather.MaxTogether)
+	if len(more) >= batching.MaxTogether {
+		return nil, refusal.New(refusal.BadStatement, "/digests", "send at most %d digests at once", batching.MaxTogether)
 	}
 
 	p, err := s.plan(ctx, o) // no policy tells one digest from another
@@ -48,23 +48,23 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 		return nil, err
 	}
 
-	var uses []gather.Use
+	var uses []batching.Use
 	for i, digest := range append([][]byte{o.Statement.Digest}, more...) {
 		if len(digest) != len(o.Statement.Digest) {
 			return nil, refusal.New(refusal.BadStatement, fmt.Sprint("/digests/", i), "the digest has %d bytes; %s gives %d",
 				len(digest), o.Statement.Hash, len(o.Statement.Digest))
 		}
 		uses = append(uses,
-			gather.Use{Message: keyuse.DigestMessage(digest), Action: "sign", Requester: o.Requester, Note: audit.AddressNote(o.Client)})
+			batching.Use{Message: keyuse.DigestMessage(digest), Action: "sign", Requester: o.Requester, Note: audit.AddressNote(o.Client)})
 	}
 
-	lane := gather.Lane{Key: p.key, Op: audit.OpDigestBatch,
-		Quota: gather.Quota{Counter: p.versions.Counter, PerHour: p.policy.PerHour, Total: p.policy.Total}}
+	lane := batching.Lane{Key: p.key, Op: audit.OpDigestBatch,
+		Quota: batching.Quota{Counter: p.versions.Counter, PerHour: p.policy.PerHour, Total: p.policy.Total}}
 	results, err := s.batches.DoTogether(ctx, lane, uses)
 	if len(results) > 0 {
 		return results, nil // the audit log has the signatures as done; the next request learns of the limit
 	}
-	if errors.Is(err, gather.ErrQuota) {
+	if errors.Is(err, batching.ErrQuota) {
 		return nil, p.quotaSpent()
 	}
 

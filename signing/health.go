@@ -11,9 +11,9 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/versions"
 	"chancery/internal/event"
 )
@@ -22,22 +22,22 @@ import (
 var (
 	// KeyCertificate reports that a signing or timestamp key is blocked, or its certificate expires within 30 days and the server
 	// cannot renew it. See docs/signing/keys.md.
-	KeyCertificate = &checkup.Kind{Name: "key-certificate", Job: checkup.Keys, Event: event.KeyExpiring}
+	KeyCertificate = &healthcheck.Kind{Name: "key-certificate", Job: healthcheck.Keys, Event: event.KeyExpiring}
 
 	// NoApprovers reports that so many approvers of a signing key have left that no release can be approved. See docs/signing/keys.md.
-	NoApprovers = &checkup.Kind{Name: "too-few-approvers", Job: checkup.Keys, Event: event.ServerProblem}
+	NoApprovers = &healthcheck.Kind{Name: "too-few-approvers", Job: healthcheck.Keys, Event: event.ServerProblem}
 
 	// NoTimestamps reports that the server refuses to issue timestamps, because its clock is not synchronized. See
 	// docs/signing/keys.md.
-	NoTimestamps = &checkup.Kind{
-		Name: "no-timestamps", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}",
+	NoTimestamps = &healthcheck.Kind{
+		Name: "no-timestamps", Job: healthcheck.Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}",
 	}
 )
 
 // The certificates of keys, as the report lists their expiry dates.
 const (
-	endOfSigning    checkup.EndKind = "signing-certificate"
-	endOfTimestamps checkup.EndKind = "timestamp-certificate"
+	endOfSigning    healthcheck.EndKind = "signing-certificate"
+	endOfTimestamps healthcheck.EndKind = "timestamp-certificate"
 )
 
 // health checks the keys that sign files and timestamps.
@@ -48,16 +48,16 @@ type health struct {
 	users   admin.RosterSource
 }
 
-func (s *Signer) healthCheck() checkup.Check {
+func (s *Signer) healthCheck() healthcheck.Check {
 	h := health{keys: s.cfg.Keys, storage: s.cfg.Storage, blocked: s.cfg.Blocked, users: s.cfg.Users}
-	return checkup.Check{
+	return healthcheck.Check{
 		Gather: h.gather,
 		Used:   h.hasSigned,
 	}
 }
 
 // hasSigned reports whether there is a signature. The key that every CA is created with makes a signature without any setup.
-func (h health) hasSigned(ctx context.Context, _ *checkup.Setup) (bool, error) {
+func (h health) hasSigned(ctx context.Context, _ *healthcheck.Setup) (bool, error) {
 	newest, err := h.storage.Signatures(ctx, 0, 1)
 	if err != nil {
 		return false, fmt.Errorf("reading signatures: %w", err)
@@ -73,9 +73,9 @@ type HealthFacts struct {
 	Unapprovable []string             // the keys of which too few approvers are left
 }
 
-func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	own := HealthFacts{Supplied: map[string]time.Time{}, Profiles: map[string]string{}, Blocked: map[string]bool{}}
-	var facts checkup.Facts
+	var facts healthcheck.Facts
 	for _, d := range setup.Policies.Kind(PolicyKind) {
 		if ends := SuppliedUntil(d.JSON); !ends.IsZero() {
 			own.Supplied[d.Name] = ends
@@ -92,8 +92,8 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 
 		own.Profiles[key.Current.Name()] = rules.Profile
 
-		limit := gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}
-		facts.Quotas = append(facts.Quotas, checkup.Quota{Key: d.Name, Quota: limit})
+		limit := batching.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}
+		facts.Quotas = append(facts.Quotas, healthcheck.Quota{Key: d.Name, Quota: limit})
 
 		lacks, err := h.lacksApprovers(ctx, rules.Approvers)
 		if err != nil {
@@ -136,12 +136,12 @@ func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, 
 
 // Judge finds the keys whose certificates expire or whose approvers have left, and a clock that stops timestamps. Certificates from this CA
 // are issued and renewed when they are needed, so their expiry is a finding only while that would fail.
-func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
-	fromAnotherCA := &checkup.Obstacle{
-		Why:  checkup.Say("it comes from another CA"),
-		Cure: checkup.Say("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
+func (f HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) {
+	fromAnotherCA := &healthcheck.Obstacle{
+		Why:  healthcheck.Say("it comes from another CA"),
+		Cure: healthcheck.Say("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
 	}
-	renewals := map[string]*checkup.Obstacle{} // by profile
+	renewals := map[string]*healthcheck.Obstacle{} // by profile
 	stamps := false
 	for _, k := range now.Keys {
 		if k.State != hsmstore.KeyUsable {
@@ -153,19 +153,19 @@ func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 		}
 
 		if f.Blocked[k.Name] {
-			v.Add(checkup.Finding{
-				Kind: KeyCertificate, Severity: checkup.Broken, Subject: k.Name, Public: checkup.SomeKey,
-				Text: checkup.Say("The key %s signs nothing, because it is blocked as compromised", k.Name),
-				Cure: checkup.Say("Rotate or disable it: %s", "chancery key rotate NAME"),
+			v.Add(healthcheck.Finding{
+				Kind: KeyCertificate, Severity: healthcheck.Broken, Subject: k.Name, Public: healthcheck.SomeKey,
+				Text: healthcheck.Say("The key %s signs nothing, because it is blocked as compromised", k.Name),
+				Cure: healthcheck.Say("Rotate or disable it: %s", "chancery key rotate NAME"),
 			})
 			continue
 		}
 
 		if slices.Contains(f.Unapprovable, k.Name) {
-			v.Add(checkup.Finding{
-				Kind: NoApprovers, Severity: checkup.Broken, Subject: k.Name, Public: checkup.SomeKey,
-				Text: checkup.Say("The key %s signs nothing, because too few of its approvers are left", k.Name),
-				Cure: checkup.Say("Name other approvers in the signing policy of the key: %s", "chancery apply -f DIR"),
+			v.Add(healthcheck.Finding{
+				Kind: NoApprovers, Severity: healthcheck.Broken, Subject: k.Name, Public: healthcheck.SomeKey,
+				Text: healthcheck.Say("The key %s signs nothing, because too few of its approvers are left", k.Name),
+				Cure: healthcheck.Say("Name other approvers in the signing policy of the key: %s", "chancery apply -f DIR"),
 			})
 		}
 
@@ -186,9 +186,9 @@ func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 	}
 
 	if stamps && now.Unsynchronized {
-		v.Add(checkup.Finding{
-			Kind: NoTimestamps, Severity: checkup.Broken, Subject: "timestamps",
-			Text:   checkup.Say("No timestamps are issued while no time service sets the clock"),
+		v.Add(healthcheck.Finding{
+			Kind: NoTimestamps, Severity: healthcheck.Broken, Subject: "timestamps",
+			Text:   healthcheck.Say("No timestamps are issued while no time service sets the clock"),
 			Cure:   "timedatectl set-ntp true",
 			Public: "no timestamps are issued",
 		})
@@ -198,30 +198,30 @@ func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 
 // judgeCertificate evaluates the certificate of one key. ends is zero if it never had a certificate, and renewal is nil if nothing prevents
 // a renewal.
-func judgeCertificate(v *checkup.Verdict, now *checkup.Present, k hsmstore.KeyInfo, ends time.Time, renewal *checkup.Obstacle) {
+func judgeCertificate(v *healthcheck.Verdict, now *healthcheck.Present, k hsmstore.KeyInfo, ends time.Time, renewal *healthcheck.Obstacle) {
 	valid := now.Now.Before(ends)
 	if valid {
 		kind := endOfSigning
 		if k.Purpose == audit.PurposeTimestamp {
 			kind = endOfTimestamps
 		}
-		v.Ends = append(v.Ends, checkup.End{Kind: kind, Name: k.Name, At: ends, Renews: renewal == nil})
+		v.Ends = append(v.Ends, healthcheck.End{Kind: kind, Name: k.Name, At: ends, Renews: renewal == nil})
 	}
-	if renewal == nil || !now.Within(checkup.Horizon, ends) {
+	if renewal == nil || !now.Within(healthcheck.Horizon, ends) {
 		return
 	}
 
-	f := checkup.Finding{Kind: KeyCertificate, Severity: checkup.Warning, Subject: k.Name, Cure: renewal.Cure, Ends: ends}
-	f.Text = checkup.Say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
+	f := healthcheck.Finding{Kind: KeyCertificate, Severity: healthcheck.Warning, Subject: k.Name, Cure: renewal.Cure, Ends: ends}
+	f.Text = healthcheck.Say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
 	switch {
 	case ends.IsZero(): // the key has never been used
 	case valid:
-		f.Text = checkup.Say("The key %s signs nothing from %s, because its certificate cannot be renewed: %s",
-			k.Name, checkup.Date(ends), renewal.Why)
+		f.Text = healthcheck.Say("The key %s signs nothing from %s, because its certificate cannot be renewed: %s",
+			k.Name, healthcheck.Date(ends), renewal.Why)
 		f.Public = "the certificate of a signing key expires within 30 days"
 	default:
-		f.Severity = checkup.Broken
-		f.Public = checkup.SomeKey
+		f.Severity = healthcheck.Broken
+		f.Public = healthcheck.SomeKey
 	}
 	v.Add(f)
 }

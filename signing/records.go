@@ -2,11 +2,11 @@ package signing
 
 import (
 	"chancery/audit"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 )
 
 // records says what becomes of the rows of signatures when the database is lost. They are part of the audit log.
-func records() []fate.Kind {
+func records() []recoverypolicy.Kind {
 	rows := []audit.Projection{Begin{}, PutSignature{}, PutChecks{}, PutMismatches{}, PutList{}}
-	return []fate.Kind{{What: fate.AuditLog, Recovery: fate.Gone, Restore: fate.Gone, Rows: rows}}
+	return []recoverypolicy.Kind{{What: recoverypolicy.AuditLog, Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone, Rows: rows}}
 }

@@ -27,7 +27,7 @@ import (
 	"chancery/formats/registry"
 	"chancery/formats/timestamp"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
@@ -127,7 +127,7 @@ type Signer struct {
 	chains  chains
 	checks  checkBook
 	lists   listCache
-	batches gather.Gatherer
+	batches batching.Gatherer
 }
 
 // New creates a signer.
@@ -321,8 +321,8 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 	}
 
 	// 4. Through the signing path. The signature is counted and the request stored before the HSM is called.
-	quota := gather.Quota{Counter: plan.versions.Counter, PerHour: plan.policy.PerHour, Total: plan.policy.Total}
-	var counted audit.Projection = gather.Spend{Quota: quota, Uses: 1, At: now}
+	quota := batching.Quota{Counter: plan.versions.Counter, PerHour: plan.policy.PerHour, Total: plan.policy.Total}
+	var counted audit.Projection = batching.Spend{Quota: quota, Uses: 1, At: now}
 	if repeatable {
 		counted = Begin{ID: o.ID, Order: digest, Key: quota.Counter, At: now, PerHour: quota.PerHour, Total: quota.Total}
 	}

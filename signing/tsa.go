@@ -19,7 +19,7 @@ import (
 	"chancery/formats/cms"
 	"chancery/formats/timestamp"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/protocol/keyalg"
 )
 
@@ -27,7 +27,7 @@ import (
 type Authority struct {
 	cfg     AuthorityConfig
 	chains  chains
-	batches gather.Gatherer
+	batches batching.Gatherer
 	newest  atomic.Pointer[datedHead]
 
 	mu    sync.Mutex
@@ -225,7 +225,7 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 	}
 
 	evidence := sha256.Sum256(r.Imprint.Digest)
-	result, err := a.batches.Do(ctx, gather.Lane{Key: key, Op: audit.OpTimestampBatch, Class: hsmstore.ClassBulk}, gather.Use{
+	result, err := a.batches.Do(ctx, batching.Lane{Key: key, Op: audit.OpTimestampBatch, Class: hsmstore.ClassBulk}, batching.Use{
 		Message: draft.Message(), Content: info, Action: "stamp", Requester: requester,
 		Note: audit.AddressNote(client).With("evidence", hex.EncodeToString(evidence[:])),
 		Alone: &hsmstore.SignRequest{Op: audit.OpTimestamp, Evidence: evidence, Requester: requester, Class: hsmstore.ClassBulk,

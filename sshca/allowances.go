@@ -4,20 +4,20 @@ import (
 	"net/netip"
 	"strings"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/feature"
 	"chancery/internal/period"
 )
 
 // allowances derives the signing limit of each SSH CA, with one allowance for each role.
-func allowances(stock feature.Stock) ceiling.Needs {
-	needs := ceiling.Needs{}
+func allowances(stock feature.Stock) signlimit.Needs {
+	needs := signlimit.Needs{}
 	for _, c := range CAsOf(stock.Policies, stock.Dev) {
 		name := PolicyKind + " " + c.Name
 		for _, s := range c.Signers() {
 			keys := stock.VersionsOf(s.Key, s.Type.Purpose())
 			for _, r := range s.SortedRoles() {
-				needs[name] = append(needs[name], ceiling.Allowance{Keys: keys, PerHour: s.Ceiling.Rate(), SSH: r.bounds()})
+				needs[name] = append(needs[name], signlimit.Allowance{Keys: keys, PerHour: s.Ceiling.Rate(), SSH: r.bounds()})
 			}
 		}
 	}
@@ -25,18 +25,18 @@ func allowances(stock feature.Stock) ceiling.Needs {
 }
 
 // bounds returns the most that anybody can get by the role. A signer does not know who asks, so a name in braces stands for any text.
-func (r *Role) bounds() *ceiling.SSH {
-	b := &ceiling.SSH{
+func (r *Role) bounds() *signlimit.SSH {
+	b := &signlimit.SSH{
 		Lifetime:   r.MaxTTL,
 		Backdate:   period.Duration(backdate),
 		Required:   optionBounds(r.CriticalOptions),
 		Extensions: optionBounds(r.Extensions),
 	}
 	if r.ForceCommand != "" {
-		b.Required = append(b.Required, ceiling.Option{Name: "force-command", Value: r.ForceCommand})
+		b.Required = append(b.Required, signlimit.Option{Name: "force-command", Value: r.ForceCommand})
 	}
 	if r.SourceAddress != nil {
-		b.Required = append(b.Required, ceiling.Option{Name: "source-address", Value: strings.Join(r.SourceAddress, ",")})
+		b.Required = append(b.Required, signlimit.Option{Name: "source-address", Value: strings.Join(r.SourceAddress, ",")})
 	}
 
 	if r.Signer.Type == Host {
@@ -47,7 +47,7 @@ func (r *Role) bounds() *ceiling.SSH {
 	return b
 }
 
-func (r *Role) userBounds() (rules ceiling.Rules) {
+func (r *Role) userBounds() (rules signlimit.Rules) {
 	fillsIn := false
 	for _, rule := range r.Principals {
 		fillsIn = fillsIn || variable.MatchString(rule)
@@ -62,7 +62,7 @@ func (r *Role) userBounds() (rules ceiling.Rules) {
 	return rules
 }
 
-func (r *Role) hostBounds() (rules ceiling.Rules) {
+func (r *Role) hostBounds() (rules signlimit.Rules) {
 	for _, rule := range r.Principals {
 		rules.Permit = append(rules.Permit, hostBound(rule))
 	}
@@ -87,12 +87,12 @@ func hostBound(rule string) string {
 	return rule // a network, or *
 }
 
-func optionBounds(options []string) (bounds []ceiling.Option) {
+func optionBounds(options []string) (bounds []signlimit.Option) {
 	for _, option := range options {
 		name, value, _ := strings.Cut(option, "=")
-		bound := ceiling.Option{Name: name, Value: value}
+		bound := signlimit.Option{Name: name, Value: value}
 		if variable.MatchString(value) {
-			bound = ceiling.Option{Name: name, AnyValue: true}
+			bound = signlimit.Option{Name: name, AnyValue: true}
 		}
 		bounds = append(bounds, bound)
 	}

@@ -6,38 +6,38 @@ import (
 	"strings"
 	"time"
 
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 )
 
 // HostEnds reports that SSH hosts have not renewed their certificates. Once a certificate has expired, the state is broken until that
 // host enrols again or is revoked, for at most 400 days. See docs/certificates/ssh.md.
-var HostEnds = &checkup.Kind{Name: "ssh-host-ends", Job: checkup.Certificates, Event: event.Expiring}
+var HostEnds = &healthcheck.Kind{Name: "ssh-host-ends", Job: healthcheck.Certificates, Event: event.Expiring}
 
-func (s *Service) healthCheck() checkup.Check {
-	return checkup.Check{
+func (s *Service) healthCheck() healthcheck.Check {
+	return healthcheck.Check{
 		Gather: s.gatherHealth,
 	}
 }
 
 // gatherHealth returns a route for each signer that officers have put into force, and reads the hosts that are overdue.
-func (s *Service) gatherHealth(ctx context.Context, _ *checkup.Setup) (checkup.Facts, error) {
+func (s *Service) gatherHealth(ctx context.Context, _ *healthcheck.Setup) (healthcheck.Facts, error) {
 	all, err := s.CAs(ctx)
 	if err != nil {
-		return checkup.Facts{}, err
+		return healthcheck.Facts{}, err
 	}
 
-	var routes []checkup.Route
+	var routes []healthcheck.Route
 	for _, c := range all {
 		if c.Entry == 0 { // the built-in CA gets its keys with their first use
 			continue
 		}
 		if c.Broken != nil {
-			routes = append(routes, checkup.Route{Policy: "ssh " + c.Name, Err: c.Broken})
+			routes = append(routes, healthcheck.Route{Policy: "ssh " + c.Name, Err: c.Broken})
 		}
 
 		for _, signer := range c.Signers() {
-			r := checkup.Route{Policy: "ssh " + c.Name + " " + string(signer.Type) + "s", KeyAlone: true}
+			r := healthcheck.Route{Policy: "ssh " + c.Name + " " + string(signer.Type) + "s", KeyAlone: true}
 			r.Key, r.Err = s.Check(ctx, signer)
 			routes = append(routes, r)
 		}
@@ -45,7 +45,7 @@ func (s *Service) gatherHealth(ctx context.Context, _ *checkup.Setup) (checkup.F
 
 	overdue, err := s.Overdue(ctx)
 	if err != nil {
-		return checkup.Facts{}, err
+		return healthcheck.Facts{}, err
 	}
 	var hosts overdueHosts
 	for _, c := range overdue {
@@ -59,7 +59,7 @@ func (s *Service) gatherHealth(ctx context.Context, _ *checkup.Setup) (checkup.F
 	}
 	slices.SortFunc(hosts, func(a, b overdueHost) int { return a.ends.Compare(b.ends) })
 
-	return checkup.Facts{Routes: routes, Judge: hosts.judge}, nil
+	return healthcheck.Facts{Routes: routes, Judge: hosts.judge}, nil
 }
 
 // overdueHost is a host that should have renewed its certificate.
@@ -73,7 +73,7 @@ type overdueHosts []overdueHost
 
 // judge makes one finding for all overdue hosts, as one cause often stops many. A host whose certificate has expired stays in the finding
 // until it has enrolled again or is revoked.
-func (hosts overdueHosts) judge(now *checkup.Present) (v checkup.Verdict) {
+func (hosts overdueHosts) judge(now *healthcheck.Present) (v healthcheck.Verdict) {
 	if len(hosts) == 0 {
 		return v
 	}
@@ -83,17 +83,17 @@ func (hosts overdueHosts) judge(now *checkup.Present) (v checkup.Verdict) {
 		expired = len(hosts)
 	}
 
-	f := checkup.Finding{Kind: HostEnds, Subject: "ssh", Ends: hosts[0].ends}
+	f := healthcheck.Finding{Kind: HostEnds, Subject: "ssh", Ends: hosts[0].ends}
 	if expired == 0 {
-		f.Severity = checkup.Warning
-		f.Text = checkup.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these expire first: %s",
-			len(hosts), checkup.Date(hosts[0].ends), hosts.firstNames())
-		f.Cure = checkup.Say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d")
+		f.Severity = healthcheck.Warning
+		f.Text = healthcheck.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these expire first: %s",
+			len(hosts), healthcheck.Date(hosts[0].ends), hosts.firstNames())
+		f.Cure = healthcheck.Say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d")
 	} else {
-		f.Severity = checkup.Broken
-		f.Text = checkup.Say("SSH hosts whose certificates have expired: %d, among them %s. Others that have not renewed: %d",
+		f.Severity = healthcheck.Broken
+		f.Text = healthcheck.Say("SSH hosts whose certificates have expired: %d, among them %s. Others that have not renewed: %d",
 			expired, hosts[:expired].firstNames(), len(hosts)-expired)
-		f.Cure = checkup.Say("Invite them again, or revoke those that are gone: %s",
+		f.Cure = healthcheck.Say("Invite them again, or revoke those that are gone: %s",
 			"chancery ssh list --type host --expired --ends-within 30d")
 	}
 

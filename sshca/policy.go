@@ -15,10 +15,10 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/patterns"
 	"chancery/admin/policy"
 	"chancery/admin/requesters"
+	"chancery/admin/signlimit"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/enrol/namerules"
@@ -89,7 +89,7 @@ type Signer struct {
 	Roles map[string]*Role `json:"roles"`
 
 	// Ceiling holds the signing limit for this key.
-	Ceiling ceiling.Limits `json:"ceiling,omitzero"`
+	Ceiling signlimit.Limits `json:"ceiling,omitzero"`
 
 	Type Type `json:"-"`
 	CA   *CA  `json:"-"`

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"chancery/audit"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 )
 
 // stored gives access to the database rows of SSH.
@@ -14,30 +14,31 @@ type stored struct {
 }
 
 // records says what becomes of certificates and revocations when the database is lost.
-func records() []fate.Kind {
-	return []fate.Kind{
+func records() []recoverypolicy.Kind {
+	return []recoverypolicy.Kind{
 		{
-			What: "the list of SSH certificates", Place: fate.AfterSessions, Recovery: fate.Gone, Restore: fate.Gone,
-			Ops:  []audit.Op{audit.OpSSHUser, audit.OpSSHHost},
-			Rows: []audit.Projection{PutCertificate{}},
+			What: "the list of SSH certificates", Place: recoverypolicy.AfterSessions, Recovery: recoverypolicy.Gone,
+			Restore: recoverypolicy.Gone,
+			Ops:     []audit.Op{audit.OpSSHUser, audit.OpSSHHost},
+			Rows:    []audit.Projection{PutCertificate{}},
 		},
 		{
-			What: "SSH revocations", Recovery: fate.Returns, Restore: fate.Returns,
+			What: "SSH revocations", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 			Ops:  []audit.Op{audit.OpSSHRevoke},
 			Rows: []audit.Projection{PutRevocation{}},
 		},
 	}
 }
 
-func replayers() map[audit.Op]fate.Replayer {
-	return map[audit.Op]fate.Replayer{audit.OpSSHRevoke: replayRevocation}
+func replayers() map[audit.Op]recoverypolicy.Replayer {
+	return map[audit.Op]recoverypolicy.Replayer{audit.OpSSHRevoke: replayRevocation}
 }
 
 // replayRevocation repeats every revocation that can be read. Its row is a copy of its entry, so the journal needs none.
-func replayRevocation(_ context.Context, e *fate.Entry, _ fate.Report) (fate.Change, error) {
+func replayRevocation(_ context.Context, e *recoverypolicy.Entry, _ recoverypolicy.Report) (recoverypolicy.Change, error) {
 	r, err := ReadRevocation(e.Leaf)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
-	return fate.Change{Rows: []audit.Projection{PutRevocation{}}, Says: r.What() + " is revoked"}, nil
+	return recoverypolicy.Change{Rows: []audit.Projection{PutRevocation{}}, Says: r.What() + " is revoked"}, nil
 }

@@ -5,29 +5,29 @@ import (
 	"errors"
 
 	"chancery/audit"
-	"chancery/feature/tracing"
+	"chancery/feature/lineage"
 	"chancery/internal/refusal"
 	"chancery/sshca/sshapi"
 )
 
 // CertificateKind is an SSH certificate among the descendants of a credential.
-const CertificateKind tracing.Kind = "ssh-certificate"
+const CertificateKind lineage.Kind = "ssh-certificate"
 
-func endings() []tracing.Ending {
+func endings() []lineage.Ending {
 	body := func(serial, reason string) any { return sshapi.RevokeRequest{Serial: serial, Reason: reason} }
-	return []tracing.Ending{{Kind: CertificateKind, Operation: sshapi.Revoke.Operation, Body: body}}
+	return []lineage.Ending{{Kind: CertificateKind, Operation: sshapi.Revoke.Operation, Body: body}}
 }
 
-func (s *Service) tracer() tracing.Tracer {
-	return tracing.Tracer{
-		Stage: tracing.Certificates,
-		Forms: []tracing.Form{{Prefix: "ssh", Placeholder: "SERIAL", Read: s.startAtLine}},
+func (s *Service) tracer() lineage.Tracer {
+	return lineage.Tracer{
+		Stage: lineage.Certificates,
+		Forms: []lineage.Form{{Prefix: "ssh", Placeholder: "SERIAL", Read: s.startAtLine}},
 		Find:  s.findCertificates,
 	}
 }
 
 // startAtLine begins a search at the first certificate of the line of renewals to which a serial belongs.
-func (s *Service) startAtLine(ctx context.Context, text string) (from tracing.Start, exists bool, err error) {
+func (s *Service) startAtLine(ctx context.Context, text string) (from lineage.Start, exists bool, err error) {
 	serial, err := ParseSerial(text)
 	if err != nil {
 		return from, false, err
@@ -44,11 +44,11 @@ func (s *Service) startAtLine(ctx context.Context, text string) (from tracing.St
 	if err != nil {
 		return from, false, err
 	}
-	return tracing.Start{Line: origin.Serial, Names: c.ValidPrincipals, Only: CertificateKind}, true, nil
+	return lineage.Start{Line: origin.Serial, Names: c.ValidPrincipals, Only: CertificateKind}, true, nil
 }
 
 // findCertificates adds the certificates that are valid.
-func (s *Service) findCertificates(ctx context.Context, search tracing.Search) error {
+func (s *Service) findCertificates(ctx context.Context, search lineage.Search) error {
 	if !search.CanLeadTo(CertificateKind) {
 		return nil
 	}
@@ -61,11 +61,11 @@ func (s *Service) findCertificates(ctx context.Context, search tracing.Search) e
 
 		serial := Serial(c.Serial).String()
 		_, until := Validity(c.Certificate)
-		d := tracing.Descendant{
-			Kind: CertificateKind, ID: serial, Names: c.ValidPrincipals, Through: tracing.Through(serial, origin), Expires: until,
+		d := lineage.Descendant{
+			Kind: CertificateKind, ID: serial, Names: c.ValidPrincipals, Through: lineage.Through(serial, origin), Expires: until,
 		}
 
-		found := tracing.Finding{Sure: tracing.Certain}
+		found := lineage.Finding{Sure: lineage.Certain}
 		if origin.Serial != search.Line {
 			if found, err = search.Judge(ctx, d, origin); err != nil {
 				return err

@@ -3,7 +3,7 @@ package adminapi
 import (
 	"encoding/json/jsontext"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/api"
 	"chancery/api/rbac"
 )
@@ -13,10 +13,10 @@ var ShowLimits = api.Get[Ceilings]("/api/v1/hsm/ceilings", rbac.ReadApprovals)
 
 // Ceilings is the response to GET /api/v1/hsm/ceilings.
 type Ceilings struct {
-	Digest   string          `json:"digest,omitempty"`   // of Approved; "": there are none
-	Enforced string          `json:"enforced,omitempty"` // the digest of the signing limits that this node enforces
-	Approved ceiling.Entries `json:"approved"`
-	Needed   ceiling.Entries `json:"needed"` // the change after which they allow what the policies need, and no more
+	Digest   string            `json:"digest,omitempty"`   // of Approved; "": there are none
+	Enforced string            `json:"enforced,omitempty"` // the digest of the signing limits that this node enforces
+	Approved signlimit.Entries `json:"approved"`
+	Needed   signlimit.Entries `json:"needed"` // the change after which they allow what the policies need, and no more
 }
 
 // Draft is the body of POST /api/v1/approvals/terms. The response is the same, with the terms among its parameters.

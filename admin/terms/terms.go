@@ -19,19 +19,19 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/internal/plaintext"
 )
 
 // Terms are the terms of one request.
 type Terms struct {
 	// Ceilings are the entries that come into force with the grant.
-	Ceilings ceiling.Entries `json:"ceilings,omitempty"`
+	Ceilings signlimit.Entries `json:"ceilings,omitempty"`
 
 	// Each of these may be signed once, under the request's signed approval.
-	Certificates []ceiling.Approved `json:"certificates,omitempty"`
-	Signatures   *Signatures        `json:"signatures,omitzero"`
+	Certificates []signlimit.Approved `json:"certificates,omitempty"`
+	Signatures   *Signatures          `json:"signatures,omitzero"`
 }
 
 const member = "terms"
@@ -59,7 +59,7 @@ func (t Terms) Check(action string) error {
 	if len(t.Ceilings) > 0 && !MayChangeCeilings(action) {
 		return fmt.Errorf("terms: a request to %.64q cannot change signing limits", action)
 	}
-	if _, err := ceiling.NewSet(t.Ceilings); err != nil {
+	if _, err := signlimit.NewSet(t.Ceilings); err != nil {
 		return fmt.Errorf("terms: %w", err)
 	}
 

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/test/kit/expect"
 )
@@ -30,7 +30,7 @@ func TestTermsAreOneMemberOfTheParameters(t *testing.T) {
 
 func TestEmptyTermsChangeNothing(t *testing.T) {
 	for _, parameters := range []string{own, complete} {
-		got, err := terms.With([]byte(parameters), terms.Terms{Ceilings: ceiling.Entries{}})
+		got, err := terms.With([]byte(parameters), terms.Terms{Ceilings: signlimit.Entries{}})
 		expect.Outcome(t, "With", err, "")
 		expect.Equal(t, "the parameters", string(got), own)
 	}

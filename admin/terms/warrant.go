@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/audit/base"
 	"chancery/internal/pgptrailer"
 )
@@ -39,18 +39,18 @@ type Use struct {
 	Claimed time.Time // the time of signing that the message claims; zero: none
 }
 
-// Judge decides on the messages for which [ceiling.Set.Check] demands a signed approval. It keeps nothing, so it cannot know of a replay.
+// Judge decides on the messages for which [signlimit.Set.Check] demands a signed approval. It keeps nothing, so it cannot know of a replay.
 type Judge struct {
-	Ceilings *ceiling.Set
-	Clock    ceiling.Clock
+	Ceilings *signlimit.Set
+	Clock    signlimit.Clock
 	Ledger   base.LedgerID
 	Tenure   quorum.Tenure
-	OwnKeys  ceiling.OwnKeys
+	OwnKeys  signlimit.OwnKeys
 }
 
 // Check refuses a message that a key is asked to sign, unless the signed approval, which may be nil, is for exactly that. The caller must
 // spend the use before the key signs. There is none for a message that turns out to need no signed approval.
-func (j Judge) Check(key string, need ceiling.NeededWarrant, message []byte, w *Warrant) (*Use, error) {
+func (j Judge) Check(key string, need signlimit.NeededWarrant, message []byte, w *Warrant) (*Use, error) {
 	why := j.whyNeeded(need, message)
 	if why == "" {
 		return nil, nil
@@ -69,13 +69,13 @@ func (j Judge) Check(key string, need ceiling.NeededWarrant, message []byte, w *
 }
 
 // whyNeeded describes a message that needs a signed approval, and returns "" for the two kinds that the server gets for its own keys.
-func (j Judge) whyNeeded(need ceiling.NeededWarrant, message []byte) string {
+func (j Judge) whyNeeded(need signlimit.NeededWarrant, message []byte) string {
 	switch {
-	case need.Because == ceiling.IsCA:
+	case need.Because == signlimit.IsCA:
 		return "the certificate of a CA"
 
-	case need.Because == ceiling.SensitiveUsage:
-		if err := ceiling.CheckForOwnKey(message, j.OwnKeys); err != nil {
+	case need.Because == signlimit.SensitiveUsage:
+		if err := signlimit.CheckForOwnKey(message, j.OwnKeys); err != nil {
 			return fmt.Sprintf("a certificate with this usage (%v)", err)
 		}
 		return ""
@@ -96,8 +96,8 @@ func isOfUserID(message []byte) bool {
 	return err == nil && trailer.Type == pgptrailer.Certification
 }
 
-func (j Judge) check(key string, need ceiling.NeededWarrant, message []byte, w *Warrant) (Use, error) {
-	isSignature := need.Allowance != nil && need.Allowance.Use == ceiling.Signatures
+func (j Judge) check(key string, need signlimit.NeededWarrant, message []byte, w *Warrant) (Use, error) {
+	isSignature := need.Allowance != nil && need.Allowance.Use == signlimit.Signatures
 
 	// The approvers come from the signing limit, so a request cannot bring its own approvers. They decide on no certificate.
 	var approvers *quorum.Panel
@@ -149,7 +149,7 @@ func saysChecked(p quorum.Proposal) bool {
 	return p.Action == signRelease && byOthers
 }
 
-func (j Judge) findCertificate(approved []ceiling.Approved, key string, tbs []byte, asked time.Time) (Use, error) {
+func (j Judge) findCertificate(approved []signlimit.Approved, key string, tbs []byte, asked time.Time) (Use, error) {
 	if len(approved) == 0 {
 		return Use{}, errors.New("it is for no certificate")
 	}
@@ -170,7 +170,7 @@ func (j Judge) findSignature(approved *Signatures, key string, message []byte, w
 		return Use{}, errors.New("it is for no signature")
 	}
 
-	listsKey := func(a ceiling.Allowance) bool { return slices.Contains(a.Keys, key) }
+	listsKey := func(a signlimit.Allowance) bool { return slices.Contains(a.Keys, key) }
 	if !slices.ContainsFunc(j.Ceilings.Entries()[approved.Ceiling].Allowances, listsKey) {
 		return Use{}, errors.New("it is for another key")
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/internal/pgptrailer"
 	"chancery/test/kit/expect"
@@ -64,16 +64,16 @@ func newCourt() *court {
 		c.roster.Officers = append(c.roster.Officers, must(key.Officer()))
 	}
 
-	entry := func(key string, approvers *quorum.Panel) ceiling.Entry {
-		a := ceiling.Allowance{Keys: []string{key}, PerHour: 10, Use: ceiling.Signatures, Approval: true, Checked: true}
+	entry := func(key string, approvers *quorum.Panel) signlimit.Entry {
+		a := signlimit.Allowance{Keys: []string{key}, PerHour: 10, Use: signlimit.Signatures, Approval: true, Checked: true}
 		a.Approvers = approvers
-		return ceiling.Entry{Version: 1, Allowances: []ceiling.Allowance{a}}
+		return signlimit.Entry{Version: 1, Allowances: []signlimit.Allowance{a}}
 	}
-	c.Ceilings = must(ceiling.NewSet(ceiling.Entries{
+	c.Ceilings = must(signlimit.NewSet(signlimit.Entries{
 		"signing release": entry("release", &quorum.Panel{People: []string{"bob"}, Need: 1}),
 		"signing other":   entry("other", nil),
 	}))
-	c.Clock = ceiling.SignerClock(asked.Add(time.Hour))
+	c.Clock = signlimit.SignerClock(asked.Add(time.Hour))
 	c.Tenure = quorum.TenureOf(c.roster.Digest())
 
 	for _, m := range [][]byte{attributes("one"), []byte("DSSEv1 two"), openPGP("three", pgptrailer.Binary, asked)} {
@@ -102,7 +102,7 @@ func (c *court) warrant(leaf int64, checkedBy string, voters ...*admin.OfficerKe
 func (c *court) byBob(leaf int64) *terms.Warrant { return c.warrant(leaf, "approvers", c.people[1]) }
 
 func (c *court) sign(key string, message []byte, w *terms.Warrant) (*terms.Use, error) {
-	verdict := must(c.Ceilings.Check(ceiling.Request{Key: key, Form: ceiling.OfSignature, Messages: [][]byte{message}}, c.Clock))
+	verdict := must(c.Ceilings.Check(signlimit.Request{Key: key, Form: signlimit.OfSignature, Messages: [][]byte{message}}, c.Clock))
 	return c.Check(key, verdict.Warrants[0], message, w)
 }
 
@@ -172,7 +172,7 @@ func TestUserIDNeedsNoWarrant(t *testing.T) {
 }
 
 func TestActionsApproveOnlyTheirOwnKind(t *testing.T) {
-	forAHost := []ceiling.Approved{{Issuer: "root", CA: "a", Lifetime: 1, Subject: []byte{0x30, 0}}}
+	forAHost := []signlimit.Approved{{Issuer: "root", CA: "a", Lifetime: 1, Subject: []byte{0x30, 0}}}
 	signatures := must(newCourt().tree.Signatures("signing release"))
 
 	expect.Outcome(t, "a certificate", terms.Terms{Certificates: forAHost}.Check(admin.IssueCertificate), "")

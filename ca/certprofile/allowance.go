@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/ca/san"
 	"chancery/internal/dn"
 	"chancery/internal/period"
@@ -50,16 +50,16 @@ func (p *Profile) checkTemplateBounds() error {
 }
 
 // Bounds returns what every certificate of the profile has, for any holder. It permits no name and no subject yet.
-func (p *Profile) Bounds() *ceiling.Certificates {
-	c := &ceiling.Certificates{
+func (p *Profile) Bounds() *signlimit.Certificates {
+	c := &signlimit.Certificates{
 		Issuers:     slices.Clone(p.Issuers),
 		Lifetime:    p.Validity,
 		Backdate:    period.Duration(MaxBackdate), // a request may name its start
-		KeyUsage:    ceiling.KeyUsageNames(p.usage),
+		KeyUsage:    signlimit.KeyUsageNames(p.usage),
 		ExtKeyUsage: usageIDs(p.ExtKeyUsage),
 	}
 	if len(p.ExtKeyUsage) == 0 {
-		c.ExtKeyUsage = []string{ceiling.AnyUsage}
+		c.ExtKeyUsage = []string{signlimit.AnyUsage}
 	}
 
 	if len(p.Policies) > 0 {
@@ -81,7 +81,7 @@ func (p *Profile) Bounds() *ceiling.Certificates {
 // may write other usages for each.
 func (p *Profile) HasSensitiveUsage() bool {
 	anyUsage := len(p.ExtKeyUsage) == 0
-	return p.Template == "" && (anyUsage || slices.ContainsFunc(usageIDs(p.ExtKeyUsage), ceiling.IsSensitiveUsage))
+	return p.Template == "" && (anyUsage || slices.ContainsFunc(usageIDs(p.ExtKeyUsage), signlimit.IsSensitiveUsage))
 }
 
 // usageIDs returns the OIDs of extended key usages. A usage that is not known is left out, as no certificate gets it.
@@ -95,9 +95,9 @@ func usageIDs(names []string) (ids []string) {
 }
 
 // BoundsOfRequests returns the most that a request can get under the profile.
-func (p *Profile) BoundsOfRequests() *ceiling.Certificates {
+func (p *Profile) BoundsOfRequests() *signlimit.Certificates {
 	c := p.Bounds()
-	c.Names = ceiling.Rules{Permit: p.permittedNames(), Deny: RuleTexts(p.Names.Deny)}
+	c.Names = signlimit.Rules{Permit: p.permittedNames(), Deny: RuleTexts(p.Names.Deny)}
 	c.Wildcards = p.Names.Wildcards
 	c.Subject = p.subjectBounds()
 	c.CommonName = p.commonNameBound()
@@ -133,7 +133,7 @@ func (p *Profile) permittedNames() []string {
 	return rules
 }
 
-func (p *Profile) subjectBounds() (rules ceiling.Rules) {
+func (p *Profile) subjectBounds() (rules signlimit.Rules) {
 	chosen := p.subject.take
 	fixed := p.Subject.Fixed
 	if p.Template != "" { // the template writes the whole subject
@@ -153,7 +153,7 @@ func (p *Profile) subjectBounds() (rules ceiling.Rules) {
 		}
 		permit = append(permit, patterns...)
 	}
-	return ceiling.Rules{Permit: SubjectRuleTexts(permit), Deny: SubjectRuleTexts(p.subject.deny)}
+	return signlimit.Rules{Permit: SubjectRuleTexts(permit), Deny: SubjectRuleTexts(p.subject.deny)}
 }
 
 // SubjectRuleTexts returns attributes whose values are patterns as an allowance lists them.
@@ -165,23 +165,23 @@ func SubjectRuleTexts(patterns dn.Name) (texts []string) {
 }
 
 // commonNameBound follows [Profile.withCommonName] and [Profile.refusesAsHost]. A profile that permits any host needs neither.
-func (p *Profile) commonNameBound() ceiling.CommonNameRule {
+func (p *Profile) commonNameBound() signlimit.CommonNameRule {
 	limitsNames := len(p.Names.Permit) > 0 || len(p.Names.Deny) > 0 && slices.Contains(p.Names.Kinds, san.DNS)
 	switch {
 	case limitsNames && p.Template != "" && p.forServers():
-		return ceiling.PermittedHost
+		return signlimit.PermittedHost
 	case !limitsNames || !p.Takes(dn.CN):
 		return ""
 	case p.Subject.CommonName == AnyText && p.forServers():
-		return ceiling.PermittedHost
+		return signlimit.PermittedHost
 	case !p.FreeCommonName() && p.Template == "":
-		return ceiling.RepeatsName
+		return signlimit.RepeatsName
 	}
 	return ""
 }
 
 // addTemplateBounds widens bounds by what the template writes for a sample, and by what the profile says that it may write.
-func (p *Profile) addTemplateBounds(c *ceiling.Certificates) {
+func (p *Profile) addTemplateBounds(c *signlimit.Certificates) {
 	sample, _ := p.render("a.example", []san.Name{{Kind: san.DNS, Value: "a.example"}}) // the template may refuse that name
 	stated := TemplateBounds{}
 	if p.Ceiling != nil {
@@ -190,11 +190,11 @@ func (p *Profile) addTemplateBounds(c *ceiling.Certificates) {
 
 	ofSample, _ := keyUsage(sample.KeyUsage) // a usage that is not known fails each request
 	ofBounds, _ := keyUsage(stated.KeyUsage)
-	c.KeyUsage = ceiling.KeyUsageNames(p.usage | (ofSample|ofBounds)&^(x509.KeyUsageCertSign|x509.KeyUsageCRLSign))
+	c.KeyUsage = signlimit.KeyUsageNames(p.usage | (ofSample|ofBounds)&^(x509.KeyUsageCertSign|x509.KeyUsageCRLSign))
 
 	c.ExtKeyUsage = slices.Concat(c.ExtKeyUsage, usageIDs(sample.ExtKeyUsage), usageIDs(stated.ExtKeyUsage))
 	if sample.ExtKeyUsage != nil && len(sample.ExtKeyUsage) == 0 {
-		c.ExtKeyUsage = append(c.ExtKeyUsage, ceiling.AnyUsage)
+		c.ExtKeyUsage = append(c.ExtKeyUsage, signlimit.AnyUsage)
 	}
 
 	if len(sample.Policies) > 0 {
@@ -212,14 +212,14 @@ func (p *Profile) addTemplateBounds(c *ceiling.Certificates) {
 }
 
 // BoundsOfCAs returns the most that a CA can get under the profile, which has name constraints and allows no CA below.
-func (p *Profile) BoundsOfCAs() *ceiling.Certificates {
+func (p *Profile) BoundsOfCAs() *signlimit.Certificates {
 	written := &x509.Certificate{}
 	p.Constraints.Constrain(written)
 	constraints := ConstraintsOf(written)
 
 	c := p.Bounds()
-	c.Constraints = &ceiling.Rules{Permit: RuleTexts(constraints.Permit), Deny: RuleTexts(constraints.Deny)}
-	c.Names = ceiling.Rules{Permit: RuleTexts(p.Constraints.Permit), Deny: RuleTexts(p.Constraints.Deny)}
+	c.Constraints = &signlimit.Rules{Permit: RuleTexts(constraints.Permit), Deny: RuleTexts(constraints.Deny)}
+	c.Names = signlimit.Rules{Permit: RuleTexts(p.Constraints.Permit), Deny: RuleTexts(p.Constraints.Deny)}
 	c.Subject.Permit = []string{"*"}
 	return c
 }

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/test/kit/expect"
@@ -30,11 +30,11 @@ func profileWith(t *testing.T, members string) *certprofile.Profile {
 }
 
 // judgedBy checks a certificate against a ceiling with one allowance.
-func judgedBy(t *testing.T, bounds *ceiling.Certificates, c *x509.Certificate) (ceiling.Verdict, error) {
+func judgedBy(t *testing.T, bounds *signlimit.Certificates, c *x509.Certificate) (signlimit.Verdict, error) {
 	t.Helper()
 
-	issuer := ceiling.Allowance{Keys: []string{"ca"}, PerHour: ceiling.UsualRate, CA: &ceiling.CA{Name: "ca"}}
-	set, err := ceiling.NewSet(ceiling.Entries{"all": {Version: 1, Allowances: []ceiling.Allowance{issuer, {Certificates: bounds}}}})
+	issuer := signlimit.Allowance{Keys: []string{"ca"}, PerHour: signlimit.UsualRate, CA: &signlimit.CA{Name: "ca"}}
+	set, err := signlimit.NewSet(signlimit.Entries{"all": {Version: 1, Allowances: []signlimit.Allowance{issuer, {Certificates: bounds}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,8 +51,8 @@ func judgedBy(t *testing.T, bounds *ceiling.Certificates, c *x509.Certificate) (
 		t.Fatal(err)
 	}
 
-	q := ceiling.Request{Key: "ca", Form: ceiling.OfCertificate, Messages: [][]byte{c.RawTBSCertificate}}
-	return set.Check(q, ceiling.ServerClock(time.Now()))
+	q := signlimit.Request{Key: "ca", Form: signlimit.OfCertificate, Messages: [][]byte{c.RawTBSCertificate}}
+	return set.Check(q, signlimit.ServerClock(time.Now()))
 }
 
 func certificateFor(n san.Name) *x509.Certificate {

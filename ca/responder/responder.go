@@ -21,7 +21,7 @@ import (
 	"chancery/ca/crlcache"
 	"chancery/ca/revocation"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/internal/certfile"
 )
 
@@ -55,7 +55,7 @@ type Responder struct {
 	answers ocspCache
 	byName  sync.Map // of *issuerState
 
-	batches gather.Gatherer
+	batches batching.Gatherer
 }
 
 // New returns a responder. It answers at once; pre-signed responses need [Responder.Run].
@@ -360,7 +360,7 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 	return nil, errors.New("signing took too long for the response to still be current")
 }
 
-// signOCSP has a response signed. Responses that are needed at the same time share one intent, see package gather.
+// signOCSP has a response signed. Responses that are needed at the same time share one intent, see package batching.
 func (r *Responder) signOCSP(ctx context.Context, is *issuer, d ocspData) (*Answer, error) {
 	key, err := r.completeOCSP(ctx, is, &d)
 	if err != nil {
@@ -372,8 +372,8 @@ func (r *Responder) signOCSP(ctx context.Context, is *issuer, d ocspData) (*Answ
 		return nil, fmt.Errorf("encoding an OCSP response: %w", err)
 	}
 
-	lane := gather.Lane{Key: key, Op: audit.OpOCSPBatch, Issuer: is.SPKI, Class: hsmstore.ClassOCSP}
-	result, err := r.batches.Do(ctx, lane, gather.Use{
+	lane := batching.Lane{Key: key, Op: audit.OpOCSPBatch, Issuer: is.SPKI, Class: hsmstore.ClassOCSP}
+	result, err := r.batches.Do(ctx, lane, batching.Use{
 		Message: tbs, Action: "answer", Requester: "ocsp",
 		Alone: &hsmstore.SignRequest{Op: audit.OpOCSP, Issuer: is.SPKI, Requester: "ocsp", Class: hsmstore.ClassOCSP},
 		Finish: func(sig []byte) ([]byte, error) {

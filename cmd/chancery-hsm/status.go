@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/refusals"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/service"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -24,7 +24,7 @@ func status(settings *service.Settings) error {
 		return err
 	}
 
-	a, err := account.Read(settings.Folder.Authority())
+	a, err := statelog.Read(settings.Folder.Authority())
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func status(settings *service.Settings) error {
 		return err
 	}
 
-	ceilings, _, err := account.CeilingsOf(settings.Folder).Current()
+	ceilings, _, err := statelog.CeilingsOf(settings.Folder).Current()
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func status(settings *service.Settings) error {
 		return exit.Errorf(exit.Verify, "the signer has refused the server, which may have an intruder; "+
 			"once you know the cause: chancery-hsm acknowledge")
 	case a.Ledger == "":
-		return exit.Errorf(exit.Config, "%s", account.NoLedger)
+		return exit.Errorf(exit.Config, "%s", statelog.NoLedger)
 	case !running:
 		return exit.Errorf(exit.Unavailable, "nothing answers at %s; start or restart the service chancery-hsm", settings.Socket)
 	case ofOtherVersion:

@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"
 	"chancery/internal/event"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/test/kit/manual"
 )
 
@@ -107,8 +107,8 @@ func programDefaults(t *testing.T) map[string]any {
 	defaults["hsm.members.replication"] = hsmstore.ReplicateWrap
 	defaults["hsm.members.sessions"] = inSource("hsmstore/worker/internal/signer/sessions.go", `defaultSessions += (\d+)`)
 	defaults["oidc.groups_claim"] = inSource("admin/oidc/oidc.go", `cfg.GroupsClaim = "(\w+)"`)
-	defaults["notices.targets.format"] = notices.Standard
-	defaults["notices.targets.smtp.security"] = strings.ToLower(inSource("ops/notices/mail.go", `cfg.Security = (\w+)`))
+	defaults["notices.targets.format"] = notifications.Standard
+	defaults["notices.targets.smtp.security"] = strings.ToLower(inSource("ops/notifications/mail.go", `cfg.Security = (\w+)`))
 	return defaults
 }
 

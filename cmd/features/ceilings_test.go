@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
 	"chancery/admin/policy"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/audit/base"
@@ -26,8 +26,8 @@ func changeOf(t *testing.T, before feature.Stock, e request.Effect) map[string][
 	t.Helper()
 
 	needs := features.All().Needs(before)
-	change := ceiling.Entries{}.ChangeTo(needs).ChangeBetween(needs, features.All().Needs(before.After(e)))
-	if _, err := ceiling.NewSet(change); err != nil {
+	change := signlimit.Entries{}.ChangeTo(needs).ChangeBetween(needs, features.All().Needs(before.After(e)))
+	if _, err := signlimit.NewSet(change); err != nil {
 		t.Fatal(err)
 	}
 

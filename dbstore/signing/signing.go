@@ -16,7 +16,7 @@ import (
 	"chancery/dbstore/internal/column"
 	"chancery/dbstore/internal/tagged"
 	"chancery/dbstore/uses"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/internal/certfile"
 	"chancery/signing"
 )
@@ -66,7 +66,7 @@ func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error 
 		return err
 	}
 
-	return uses.Spend(t, gather.Spend{Quota: gather.Quota{Counter: p.Key, PerHour: p.PerHour, Total: p.Total}, Uses: 1, At: p.At})
+	return uses.Spend(t, batching.Spend{Quota: batching.Quota{Counter: p.Key, PerHour: p.PerHour, Total: p.Total}, Uses: 1, At: p.At})
 }
 
 // putSignature stores a signature in the place of its request.

@@ -15,13 +15,13 @@ import (
 	"chancery/dbstore/invitations"
 	"chancery/dbstore/jobs"
 	"chancery/dbstore/logins"
-	"chancery/dbstore/notices"
-	"chancery/dbstore/people"
+	"chancery/dbstore/notifications"
 	"chancery/dbstore/policies"
 	"chancery/dbstore/serviceaccounts"
 	"chancery/dbstore/sessions"
 	"chancery/dbstore/signing"
 	"chancery/dbstore/sshcerts"
+	"chancery/dbstore/users"
 	"chancery/dbstore/uses"
 	"chancery/dbstore/witnesses"
 )
@@ -34,7 +34,7 @@ type readers struct {
 }
 
 // People returns the reader of user lists, enrolments, requests and votes.
-func (r readers) People() *people.Reader { return people.NewReader(r.db, r.cache.people) }
+func (r readers) People() *users.Reader { return users.NewReader(r.db, r.cache.people) }
 
 // ServiceAccounts returns the reader of service accounts.
 func (r readers) ServiceAccounts() *serviceaccounts.Reader {
@@ -71,7 +71,7 @@ func (r readers) History() *history.Reader { return history.NewReader(r.db, r.AC
 func (r readers) Jobs() *jobs.Reader { return jobs.NewReader(r.db) }
 
 // Notices returns the reader of troubles and reminders.
-func (r readers) Notices() *notices.Reader { return notices.NewReader(r.db) }
+func (r readers) Notices() *notifications.Reader { return notifications.NewReader(r.db) }
 
 // Witnesses returns the reader of cosigned checkpoints.
 func (r readers) Witnesses() *witnesses.Reader { return witnesses.NewReader(r.db) }
@@ -120,7 +120,7 @@ type ledgerAndCertificates struct {
 
 // approvals joins the readers of what officers decide.
 type approvals struct {
-	*people.Reader
+	*users.Reader
 	policies *policies.Reader
 }
 

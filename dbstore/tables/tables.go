@@ -20,13 +20,13 @@ import (
 	"chancery/dbstore/invitations"
 	"chancery/dbstore/jobs"
 	"chancery/dbstore/logins"
-	"chancery/dbstore/notices"
-	"chancery/dbstore/people"
+	"chancery/dbstore/notifications"
 	"chancery/dbstore/policies"
 	"chancery/dbstore/serviceaccounts"
 	"chancery/dbstore/sessions"
 	"chancery/dbstore/signing"
 	"chancery/dbstore/sshcerts"
+	"chancery/dbstore/users"
 	"chancery/dbstore/uses"
 	"chancery/dbstore/witnesses"
 )
@@ -34,7 +34,7 @@ import (
 // nouns is the list of all stores. Where several store the same row change, they do so in this order.
 func nouns(c caches, index *inventory.Index) []dbstore.Noun {
 	return []dbstore.Noun{
-		people.Noun(c.people),
+		users.Noun(c.people),
 		serviceaccounts.Noun(c.serviceAccounts),
 		policies.Noun(),
 		logins.Noun(),
@@ -45,7 +45,7 @@ func nouns(c caches, index *inventory.Index) []dbstore.Noun {
 		inventory.Noun(index),
 		history.Noun(),
 		jobs.Noun(),
-		notices.Noun(),
+		notifications.Noun(),
 		witnesses.Noun(),
 
 		invitations.Noun(),
@@ -58,7 +58,7 @@ func nouns(c caches, index *inventory.Index) []dbstore.Noun {
 
 // caches are what the stores of one database keep in memory. The zero value keeps nothing.
 type caches struct {
-	people          people.Cache
+	people          users.Cache
 	serviceAccounts serviceaccounts.Cache
 	certificates    certificates.Cache
 	acme            acme.Cache
@@ -66,7 +66,7 @@ type caches struct {
 
 func newCaches() caches {
 	return caches{
-		people:          people.NewCache(),
+		people:          users.NewCache(),
 		serviceAccounts: serviceaccounts.NewCache(),
 		certificates:    certificates.NewCache(),
 		acme:            acme.NewCache(),

@@ -9,14 +9,14 @@ import (
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 )
 
 // forever is the hour that counts a key's whole lifetime.
 const forever = -1
 
 // Spend counts uses in their hour and in the lifetime of the key, or returns audit.ErrConflict.
-func Spend(t *dbstore.Tx, p gather.Spend) error {
+func Spend(t *dbstore.Tx, p batching.Spend) error {
 	if p.PerHour > 0 && p.Uses > p.PerHour || p.Total > 0 && p.Uses > p.Total {
 		return audit.ErrConflict
 	}
@@ -55,8 +55,8 @@ func Spend(t *dbstore.Tx, p gather.Spend) error {
 }
 
 // QuotasUsed returns what has been counted in the hour of a time, and in all, by counter.
-func (r *Reader) QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]gather.Used, error) {
-	out := map[[32]byte]gather.Used{}
+func (r *Reader) QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]batching.Used, error) {
+	out := map[[32]byte]batching.Used{}
 	for some := range slices.Chunk(counters, 500) {
 		var hashes [][]byte
 		for _, c := range some {
@@ -78,7 +78,7 @@ func (r *Reader) QuotasUsed(ctx context.Context, counters [][32]byte, at time.Ti
 		}
 
 		for _, row := range rows {
-			out[column.Hash32(row.Counter)] = gather.Used{InHour: row.InHour, InAll: row.InAll}
+			out[column.Hash32(row.Counter)] = batching.Used{InHour: row.InHour, InAll: row.InAll}
 		}
 	}
 

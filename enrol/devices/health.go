@@ -9,19 +9,19 @@ import (
 
 	"chancery/audit"
 	"chancery/enrol/intune"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
 	"chancery/internal/refusal"
 )
 
 // NoESTListener reports that devices cannot renew by EST, because `listen.est` is not set. See docs/certificates/devices.md.
-var NoESTListener = &checkup.Kind{Name: "no-est-listener", Job: checkup.Certificates, Event: event.IssuanceStopped}
+var NoESTListener = &healthcheck.Kind{Name: "no-est-listener", Job: healthcheck.Certificates, Event: event.IssuanceStopped}
 
 // Lapsed reports that a certificate that a device obtained by EST or SCEP, without a service account, has expired and was not replaced.
 // The state is broken until the device enrols again, or the certificate is revoked, dismissed or archived. See
 // docs/certificates/devices.md.
-var Lapsed = &checkup.Kind{Name: "device-lapsed", Job: checkup.Certificates, Event: event.Expiring}
+var Lapsed = &healthcheck.Kind{Name: "device-lapsed", Job: healthcheck.Certificates, Event: event.Expiring}
 
 // Node holds what the health check must know of the server that it runs in.
 type Node struct {
@@ -43,14 +43,14 @@ type health struct {
 	now    func() time.Time
 }
 
-func (s *Service) healthCheck(node Node) checkup.Check {
-	return checkup.Check{
+func (s *Service) healthCheck(node Node) healthcheck.Check {
+	return healthcheck.Check{
 		Gather: health{node: node, intune: s.cfg.Intune, dev: s.cfg.Dev, now: s.cfg.Now}.gather,
 	}
 }
 
-func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
-	var routes []checkup.Route
+func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
+	var routes []healthcheck.Route
 	var stranded withoutListener
 	for _, p := range ProvisionersOf(setup.Policies, false) {
 		routes = append(routes, h.routesOf(ctx, setup, p)...)
@@ -66,20 +66,20 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 
 	lapsed, err := h.lapsedDevices(ctx, setup)
 	if err != nil {
-		return checkup.Facts{}, err
+		return healthcheck.Facts{}, err
 	}
 
-	judge := func(now *checkup.Present) checkup.Verdict {
+	judge := func(now *healthcheck.Present) healthcheck.Verdict {
 		v := stranded.judge(now)
 		v.Findings = append(v.Findings, lapsed...)
 		return v
 	}
-	return checkup.Facts{Routes: routes, Judge: judge}, nil
+	return healthcheck.Facts{Routes: routes, Judge: judge}, nil
 }
 
 // lapsedDevices returns a finding for each provisioner in force whose devices have let their certificates expire. Such a device
 // cannot renew, so it stays in the finding until it has enrolled again, or its certificate is revoked or dismissed.
-func (h health) lapsedDevices(ctx context.Context, setup *checkup.Setup) (all []checkup.Finding, err error) {
+func (h health) lapsedDevices(ctx context.Context, setup *healthcheck.Setup) (all []healthcheck.Finding, err error) {
 	for _, p := range ProvisionersOf(setup.Policies, h.dev) {
 		if p.Broken != nil {
 			continue
@@ -93,11 +93,12 @@ func (h health) lapsedDevices(ctx context.Context, setup *checkup.Setup) (all []
 			continue
 		}
 
-		all = append(all, checkup.Finding{
-			Kind: Lapsed, Severity: checkup.Broken, Subject: routeName(p),
-			Text: checkup.Say("Devices of %s whose certificates have expired: %d, among them %s",
+		all = append(all, healthcheck.Finding{
+			Kind: Lapsed, Severity: healthcheck.Broken, Subject: routeName(p),
+			Text: healthcheck.Say("Devices of %s whose certificates have expired: %d, among them %s",
 				routeName(p), count, audit.Text(strings.Join(first, ", "), 500)),
-			Cure: checkup.Say("Enrol them again, and revoke the certificates of those that are gone, or dismiss them in the console: %s",
+			Cure: healthcheck.Say(
+				"Enrol them again, and revoke the certificates of those that are gone, or dismiss them in the console: %s",
 				"chancery cert list state:lapsed"),
 		})
 	}
@@ -108,20 +109,20 @@ func (h health) lapsedDevices(ctx context.Context, setup *checkup.Setup) (all []
 func routeName(p *Provisioner) string { return "enrolment " + p.Name }
 
 // routesOf returns the route of a provisioner, and another for its SCEP if that can fail alone.
-func (h health) routesOf(ctx context.Context, setup *checkup.Setup, p *Provisioner) (routes []checkup.Route) {
-	r := checkup.Route{Err: p.Broken}
+func (h health) routesOf(ctx context.Context, setup *healthcheck.Setup, p *Provisioner) (routes []healthcheck.Route) {
+	r := healthcheck.Route{Err: p.Broken}
 	if p.Broken == nil {
 		r = setup.Route(ctx, p.Issuer, p.Profile, p.CheckProfile)
 	}
 	r.Policy = routeName(p)
 	r.RootsEnd = p.RootsEnd()
 	if r.Err != nil || !p.Serves(SCEP) {
-		return []checkup.Route{r}
+		return []healthcheck.Route{r}
 	}
 
 	if len(p.Protocols) > 1 {
 		routes = append(routes, r)
-		r = checkup.Route{Policy: r.Policy + " by SCEP", Profile: r.Profile, Issuer: r.Issuer, Validity: r.Validity}
+		r = healthcheck.Route{Policy: r.Policy + " by SCEP", Profile: r.Profile, Issuer: r.Issuer, Validity: r.Validity}
 	}
 	r.Key = p.SCEP.Key
 	r.Err = h.checkSCEP(ctx, setup, p, r.Issuer)
@@ -130,7 +131,7 @@ func (h health) routesOf(ctx context.Context, setup *checkup.Setup, p *Provision
 
 // builtInSCEP returns a route for the provisioner of development only if its key gets no certificate. Nobody has set it up, and its
 // key is created with the first request, so nothing else about it is a finding.
-func (h health) builtInSCEP(ctx context.Context, setup *checkup.Setup) (routes []checkup.Route) {
+func (h health) builtInSCEP(ctx context.Context, setup *healthcheck.Setup) (routes []healthcheck.Route) {
 	for _, p := range ProvisionersOf(setup.Policies, h.dev) {
 		if p.Entry != 0 {
 			continue
@@ -138,7 +139,7 @@ func (h health) builtInSCEP(ctx context.Context, setup *checkup.Setup) (routes [
 
 		issuer := setup.Registry.IssuerFor(ctx, p.Profile, p.Issuer)
 		if err := h.checkRA(ctx, p, issuer); err != nil {
-			routes = append(routes, checkup.Route{Policy: routeName(p) + " by SCEP", Profile: p.Profile, Issuer: issuer, Err: err})
+			routes = append(routes, healthcheck.Route{Policy: routeName(p) + " by SCEP", Profile: p.Profile, Issuer: issuer, Err: err})
 		}
 	}
 
@@ -163,7 +164,7 @@ func (h health) checkRA(ctx context.Context, p *Provisioner, issuer string) erro
 // intuneWait bounds how long a report waits for a login at Microsoft, which goes on without it.
 const intuneWait = 2 * time.Second
 
-func (h health) checkSCEP(ctx context.Context, setup *checkup.Setup, p *Provisioner, issuer string) error {
+func (h health) checkSCEP(ctx context.Context, setup *healthcheck.Setup, p *Provisioner, issuer string) error {
 	key, err := h.node.Key(p.SCEP.Key) // its state is evaluated with the states of all keys
 	if err != nil {
 		return fmt.Errorf("there is no key %s; ask for it: chancery key create %[1]s --purpose envelope", p.SCEP.Key)
@@ -198,31 +199,32 @@ func (h health) checkSCEP(ctx context.Context, setup *checkup.Setup, p *Provisio
 func cureOf(err error) string {
 	switch {
 	case errors.Is(err, errRAKey):
-		return checkup.Say("Generate another key, and name it as scep.key in the provisioner: %s",
+		return healthcheck.Say("Generate another key, and name it as scep.key in the provisioner: %s",
 			"chancery key create NAME --purpose envelope")
 	case !errors.Is(err, intune.ErrUnavailable):
 		return ""
 	case errors.Is(err, intune.ErrSecret):
-		return checkup.Say("Give this node the application's client secret, in the setting enrol.intune_secrets")
+		return healthcheck.Say("Give this node the application's client secret, in the setting enrol.intune_secrets")
 	case errors.Is(err, intune.ErrOutage):
-		return checkup.Say("Check that this node can reach Microsoft's services, and that they are up")
+		return healthcheck.Say("Check that this node can reach Microsoft's services, and that they are up")
 	case errors.Is(err, intune.ErrLogin):
-		return checkup.Say(
+		return healthcheck.Say(
 			"Compare the secret in enrol.intune_secrets, and the policy's tenant and client_id, with the application in Entra ID")
 	}
 
-	return checkup.Say("In Entra ID, check the application's permissions, an administrator's consent to them, and the licence for Intune")
+	return healthcheck.Say(
+		"In Entra ID, check the application's permissions, an administrator's consent to them, and the licence for Intune")
 }
 
 // withoutListener names the provisioners whose devices have certificates to show, while this node asks for none.
 type withoutListener []string
 
-func (names withoutListener) judge(*checkup.Present) (v checkup.Verdict) {
+func (names withoutListener) judge(*healthcheck.Present) (v healthcheck.Verdict) {
 	for _, name := range names {
-		v.Add(checkup.Finding{
-			Kind: NoESTListener, Severity: checkup.Warning, Subject: name,
-			Text: checkup.Say("The devices of %s cannot show a certificate by EST, so they cannot renew", name),
-			Cure: checkup.Say("Add the setting listen.est and restart the server"),
+		v.Add(healthcheck.Finding{
+			Kind: NoESTListener, Severity: healthcheck.Warning, Subject: name,
+			Text: healthcheck.Say("The devices of %s cannot show a certificate by EST, so they cannot renew", name),
+			Cure: healthcheck.Say("Add the setting listen.est and restart the server"),
 		})
 	}
 	return v

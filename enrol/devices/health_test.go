@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"chancery/enrol/intune"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/test/fake/fakeintune"
 	"chancery/test/kit/await"
 )
@@ -44,7 +44,8 @@ func TestEachFailureOfIntuneHasItsCure(t *testing.T) {
 
 func TestDevicesThatCannotRenewAreFound(t *testing.T) {
 	found := withoutListener{"enrolment net"}.judge(nil).Findings
-	if len(found) != 1 || found[0].Kind != NoESTListener || found[0].Severity != checkup.Warning || found[0].Subject != "enrolment net" {
+	if len(found) != 1 || found[0].Kind != NoESTListener || found[0].Severity != healthcheck.Warning ||
+		found[0].Subject != "enrolment net" {
 		t.Errorf("found %+v, want one warning about the listener of enrolment net", found)
 	}
 }

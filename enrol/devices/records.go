@@ -8,13 +8,13 @@ import (
 
 	"chancery/audit"
 	"chancery/feature"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 )
 
 // records says what becomes of invitations when the database is lost.
-func records() []fate.Kind {
-	return []fate.Kind{{
-		What: "invitations of devices", Place: fate.AfterSessions, Recovery: fate.Gone, Restore: fate.Gone,
+func records() []recoverypolicy.Kind {
+	return []recoverypolicy.Kind{{
+		What: "invitations of devices", Place: recoverypolicy.AfterSessions, Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
 		Ops:  []audit.Op{audit.OpInvitation},
 		Rows: []audit.Projection{PutInvitation{}, EndInvitation{}},
 	}}

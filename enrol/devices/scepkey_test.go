@@ -10,7 +10,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/enrol/devices"
 	intuneclient "chancery/enrol/intune"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/test/fake/fakeintune"
 	"chancery/test/kit/expect"
@@ -39,7 +39,7 @@ func TestHealthCheckRefusesIssuerKeyForSCEP(t *testing.T) {
 	registry := f.ca.Authority.Registry
 	profiles := map[string]*certprofile.Profile{devices.DefaultProfile: must(registry.Profile(t.Context(), devices.DefaultProfile))}
 
-	setup := &checkup.Setup{Policies: policy.NewSet(f.policy), Registry: registry, Profiles: profiles}
+	setup := &healthcheck.Setup{Policies: policy.NewSet(f.policy), Registry: registry, Profiles: profiles}
 	facts := must(f.Running(nil, nil, node).Health.Gather(t.Context(), setup))
 	expect.Error(t, "the route of SCEP", facts.Routes[0].Err, "has the purpose")
 }
@@ -61,7 +61,7 @@ func TestHealthCheckReportsRejectedIntuneSecret(t *testing.T) {
 		// The health check waits only briefly for a login, so this one is finished beforehand.
 		_ = f.config.Intune.Check(t.Context(), *f.provisioner().Intune)
 
-		setup := &checkup.Setup{Policies: policy.NewSet(f.policy), Registry: f.ca.Authority.Registry, Profiles: certprofile.Builtin()}
+		setup := &healthcheck.Setup{Policies: policy.NewSet(f.policy), Registry: f.ca.Authority.Registry, Profiles: certprofile.Builtin()}
 		facts := must(f.Running(nil, nil, node).Health.Gather(t.Context(), setup))
 		expect.ErrorIs(t, "the route of SCEP", facts.Routes[0].Err, want)
 	}

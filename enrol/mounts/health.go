@@ -7,14 +7,14 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
 )
 
 // LoginFails reports that a workload login cannot fetch the public keys of its identity provider. See
 // docs/operating/service-accounts.md.
-var LoginFails = &checkup.Kind{Name: "login-fails", Job: checkup.Certificates, Event: event.IssuanceStopped}
+var LoginFails = &healthcheck.Kind{Name: "login-fails", Job: healthcheck.Certificates, Event: event.IssuanceStopped}
 
 // API describes what Vault's API serves besides the mounts, as far as the health check must know it.
 type API struct {
@@ -32,22 +32,22 @@ type health struct {
 	ca  *ca.Authority
 }
 
-func (s *Service) healthCheck(api API) checkup.Check {
+func (s *Service) healthCheck(api API) healthcheck.Check {
 	h := health{api: api, ca: s.cfg.CA}
-	return checkup.Check{Gather: h.gather, Guard: h.gatherLogins, Used: h.mayBeUsed}
+	return healthcheck.Check{Gather: h.gather, Guard: h.gatherLogins, Used: h.mayBeUsed}
 }
 
 // mayBeUsed reports whether there is a key that programs can use through the API. That takes neither a login nor a mount, and nothing
 // records by which API a key was used. Advice to turn the feature off must not stop those programs.
-func (h health) mayBeUsed(_ context.Context, setup *checkup.Setup) (bool, error) {
+func (h health) mayBeUsed(_ context.Context, setup *healthcheck.Setup) (bool, error) {
 	isServed := func(k hsmstore.KeyInfo) bool { return slices.Contains(h.api.Purposes, k.Purpose) }
 	return slices.ContainsFunc(setup.Keys, isServed), nil
 }
 
-func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	facts, err := h.gatherLogins(ctx, setup)
 	if err != nil {
-		return checkup.Facts{}, err
+		return healthcheck.Facts{}, err
 	}
 
 	for _, m := range MountsOf(setup.Policies, false) {
@@ -56,23 +56,23 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 	return facts, nil
 }
 
-func (h health) gatherLogins(ctx context.Context, _ *checkup.Setup) (checkup.Facts, error) {
+func (h health) gatherLogins(ctx context.Context, _ *healthcheck.Setup) (healthcheck.Facts, error) {
 	if !h.api.LoginsOn {
-		return checkup.Facts{}, nil
+		return healthcheck.Facts{}, nil
 	}
 
 	failures, err := h.api.LoginFailures(ctx)
 	if err != nil {
-		return checkup.Facts{}, err
+		return healthcheck.Facts{}, err
 	}
-	return checkup.Facts{Judge: failingLogins(failures).judge}, nil
+	return healthcheck.Facts{Judge: failingLogins(failures).judge}, nil
 }
 
 // routesOf returns a route for each role of a mount, and one for the CAs that it may sign.
-func (h health) routesOf(ctx context.Context, setup *checkup.Setup, m *Mount) (routes []checkup.Route) {
+func (h health) routesOf(ctx context.Context, setup *healthcheck.Setup, m *Mount) (routes []healthcheck.Route) {
 	mount := "mount " + m.Name
 	if m.Broken != nil {
-		routes = append(routes, checkup.Route{Policy: mount, Err: m.Broken})
+		routes = append(routes, healthcheck.Route{Policy: mount, Err: m.Broken})
 	}
 
 	for _, name := range m.RoleNames() {
@@ -86,7 +86,7 @@ func (h health) routesOf(ctx context.Context, setup *checkup.Setup, m *Mount) (r
 	}
 
 	if i := m.Intermediate; i != nil {
-		r := checkup.Route{Policy: mount + " intermediate", Profile: ca.BriefCAProfile, Validity: i.MaxTTL.Std()}
+		r := healthcheck.Route{Policy: mount + " intermediate", Profile: ca.BriefCAProfile, Validity: i.MaxTTL.Std()}
 		r.Issuer, r.Err = setup.Registry.ServingIssuer(ctx, i.Issuer)
 		if r.Err == nil {
 			r.Err = h.ca.Hierarchy.MaySignBriefCAs(i.Approval())
@@ -99,12 +99,12 @@ func (h health) routesOf(ctx context.Context, setup *checkup.Setup, m *Mount) (r
 // failingLogins says why logins refuse every program, by their names.
 type failingLogins map[string]error
 
-func (logins failingLogins) judge(*checkup.Present) (v checkup.Verdict) {
+func (logins failingLogins) judge(*healthcheck.Present) (v healthcheck.Verdict) {
 	for _, name := range slices.Sorted(maps.Keys(logins)) {
-		v.Add(checkup.Finding{
-			Kind: LoginFails, Severity: checkup.Broken, Subject: name,
-			Text:   checkup.Say("The login %s cannot get the keys of its issuer: %s", name, logins[name]),
-			Cure:   checkup.Say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
+		v.Add(healthcheck.Finding{
+			Kind: LoginFails, Severity: healthcheck.Broken, Subject: name,
+			Text:   healthcheck.Say("The login %s cannot get the keys of its issuer: %s", name, logins[name]),
+			Cure:   healthcheck.Say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
 			Public: "a login of programs cannot get the keys of its issuer",
 		})
 	}

@@ -11,7 +11,7 @@ import (
 	"chancery/ca/answer"
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -93,7 +93,7 @@ func (s *Server) CheckRA(ctx context.Context, p *devices.Provisioner, issuer str
 // clusterKey has the purpose envelope.
 type clusterKey struct {
 	*hsmstore.Key
-	uses *gather.Gatherer
+	uses *batching.Gatherer
 }
 
 func (k clusterKey) open(ctx context.Context, p *devices.Provisioner, e keyuse.Envelope) ([]byte, error) {
@@ -112,7 +112,7 @@ func (k clusterKey) sign(ctx context.Context, p *devices.Provisioner, attributes
 }
 
 func (k clusterKey) use(ctx context.Context, p *devices.Provisioner, action string, message []byte) ([]byte, error) {
-	lane := gather.Lane{Key: k.Key, Op: audit.OpEnvelope}
-	done, err := k.uses.Do(ctx, lane, gather.Use{Message: message, Action: action, Requester: string(devices.SCEP) + ":" + p.Name})
+	lane := batching.Lane{Key: k.Key, Op: audit.OpEnvelope}
+	done, err := k.uses.Do(ctx, lane, batching.Use{Message: message, Action: action, Requester: string(devices.SCEP) + ":" + p.Name})
 	return done.Value, err
 }

@@ -30,7 +30,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/pkcs7"
 	"chancery/enrol/devices"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/internal/ratelimit"
 	"chancery/internal/refusal"
 )
@@ -44,7 +44,7 @@ type Server struct {
 	Setting func(ctx context.Context, name string, create func() ([]byte, error)) ([]byte, error)
 	Node    string
 
-	uses     gather.Gatherer
+	uses     batching.Gatherer
 	budgets  sync.Map // *ratelimit.Budget by provisioner and operation
 	software softwareKeys
 }

@@ -6,7 +6,7 @@ const (
 	CmdLogin    byte = 49 // Account -> nothing
 )
 
-// Account selects the user or the SO of a token. It is unrelated to the file that package account keeps.
+// Account selects the user or the SO of a token. It is unrelated to the file that package statelog keeps.
 type Account struct {
 	SO bool `json:"so"`
 }

@@ -3,13 +3,13 @@ package protocol
 import (
 	"encoding/hex"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/audit/base"
 )
 
 // Mandate is the authority under which a ceremony process works: the acts that it is asked to perform, the officers' signed approval of
-// them (a Warrant), and the chain of user lists that shows who the officers are. account.Accept checks it.
+// them (a Warrant), and the chain of user lists that shows who the officers are. statelog.Accept checks it.
 type Mandate struct {
 	Acts    []string        `json:"acts"`
 	Warrant *quorum.Warrant `json:"warrant,omitempty"` // none at genesis
@@ -35,14 +35,14 @@ type RosterChain struct {
 	Changes []quorum.RosterChange `json:"changes,omitempty"` // the later changes, up to the user list in force
 }
 
-// Delivery is what the officers have decided, as the server presents it to a signer. account.Account.Receive checks it.
+// Delivery is what the officers have decided, as the server presents it to a signer. statelog.Account.Receive checks it.
 type Delivery struct {
 	RosterChain
 	Resolutions []quorum.Resolution `json:"resolutions,omitempty"` // in the order of their grants
 
 	// No officer has signed these two, so they count only from an operator, and are never sent.
-	Genesis       []string        `json:"-"` // the acts of entry 0
-	FirstCeilings ceiling.Entries `json:"-"` // the signing limits that one of these acts names
+	Genesis       []string          `json:"-"` // the acts of entry 0
+	FirstCeilings signlimit.Entries `json:"-"` // the signing limits that one of these acts names
 }
 
 // NewRosterChain starts at the user list of entry 0, whose digest is first.

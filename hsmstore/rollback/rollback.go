@@ -16,7 +16,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // Decision says, in the name of the officers, that an audit log continues from an older database.
@@ -76,7 +76,7 @@ func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]b
 	}
 
 	for _, m := range members {
-		a, err := account.Read(m.Setup().Authority())
+		a, err := statelog.Read(m.Setup().Authority())
 		if err == nil {
 			_, err = a.NewRosters(protocol.NewRosterChain(ledger, first, changes))
 		}

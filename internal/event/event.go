@@ -1,5 +1,5 @@
 // Package event names the events that notifications report. It lies below the features, whose health checks say which event a finding
-// is sent as; package ops/notices sends them.
+// is sent as; package ops/notifications sends them.
 package event
 
 // Type is the kind of a notification. Receivers branch on it; it never changes its meaning.

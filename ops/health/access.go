@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 	"chancery/ops/successors"
 )
@@ -17,37 +17,37 @@ type accessChecks struct{ *judge }
 // What keeps programs out.
 var (
 	// HTTPSEnds reports that the server's own TLS certificate is not being renewed. See docs/operating/troubleshooting.md.
-	HTTPSEnds = &checkup.Kind{
-		Name: "https-certificate", Job: checkup.Access, Event: event.ServerProblem, NoticeSubject: "certificate of {node}",
+	HTTPSEnds = &healthcheck.Kind{
+		Name: "https-certificate", Job: healthcheck.Access, Event: event.ServerProblem, NoticeSubject: "certificate of {node}",
 	}
 
 	// CredentialEnds reports that a service account expires within 30 days and is in the last third of its lifetime. The state is
 	// broken if an account that was in use has expired, or if its credential was lost in a recovery. See
 	// docs/operating/service-accounts.md.
-	CredentialEnds = &checkup.Kind{Name: "credential-ends", Job: checkup.Access, Event: event.MachineExpiring}
+	CredentialEnds = &healthcheck.Kind{Name: "credential-ends", Job: healthcheck.Access, Event: event.MachineExpiring}
 
 	// Ownerless reports that a service account has lost a role, because its owner has left or may no longer grant that role. The state
 	// is broken if the account was in use. See docs/operating/service-accounts.md.
-	Ownerless = &checkup.Kind{Name: "credential-ownerless", Job: checkup.Access, Event: event.MachineStopped}
+	Ownerless = &healthcheck.Kind{Name: "credential-ownerless", Job: healthcheck.Access, Event: event.MachineStopped}
 
 	// AccountKey reports that the key of a service account is blocked, or one of its client certificates is revoked or on hold. The
 	// state is broken if the account was in use. See docs/operating/service-accounts.md.
-	AccountKey = &checkup.Kind{
-		Name: "credential-key", Job: checkup.Access, Event: event.MachineStopped, NoticeSubject: "key of {subject}",
+	AccountKey = &healthcheck.Kind{
+		Name: "credential-key", Job: healthcheck.Access, Event: event.MachineStopped, NoticeSubject: "key of {subject}",
 	}
 
 	// Superseded reports that a program has not switched to its new credential. The state is broken once the old credential has
 	// expired. The check also reports a program that renews its own token and has not connected since a restore. See
 	// docs/operating/service-accounts.md.
-	Superseded = &checkup.Kind{
-		Name: "credential-replaced", Job: checkup.Access, Event: event.MachineExpiring, NoticeSubject: "old credential of {subject}",
+	Superseded = &healthcheck.Kind{
+		Name: "credential-replaced", Job: healthcheck.Access, Event: event.MachineExpiring, NoticeSubject: "old credential of {subject}",
 	}
 
 	// ClientCertificate reports that a service account has not renewed its client certificate, and at most a quarter of the lifetime is
 	// left. The state is broken if the account has no valid certificate, for example after a restore. See
 	// docs/operating/service-accounts.md.
-	ClientCertificate = &checkup.Kind{
-		Name: "client-certificate", Job: checkup.Access, Event: event.MachineExpiring, NoticeSubject: "certificate of {subject}",
+	ClientCertificate = &healthcheck.Kind{
+		Name: "client-certificate", Job: healthcheck.Access, Event: event.MachineExpiring, NoticeSubject: "certificate of {subject}",
 	}
 )
 
@@ -61,33 +61,35 @@ func (j accessChecks) https() {
 	late := j.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
 	renewal := j.routeObstacle("tls-server", "").ToRenewal(c.NotAfter)
 	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
-		renewal = cmp.Or(renewal, &checkup.Obstacle{Why: checkup.Say(
+		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: healthcheck.Say(
 			"it expires together with its issuer"), Cure: j.successorCure(&j.Issuers[at])})
 	}
 	if j.NotRenewed != "" {
-		cure := checkup.Say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
-		renewal = cmp.Or(renewal, &checkup.Obstacle{Why: j.NotRenewed, Cure: cure})
+		cure := healthcheck.Say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
+		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: j.NotRenewed, Cure: cure})
 	}
 
-	j.addEnd(checkup.End{Kind: EndOfHTTPS, Name: j.Node, At: c.NotAfter, Renews: !late && renewal == nil})
+	j.addEnd(healthcheck.End{Kind: EndOfHTTPS, Name: j.Node, At: c.NotAfter, Renews: !late && renewal == nil})
 	if renewal == nil {
 		if !late && !j.Now.Before(c.NotBefore) {
 			return
 		}
-		renewal = &checkup.Obstacle{Why: checkup.Say("its renewal is overdue, and the server's log has the cause"), Cure: "chancery doctor"}
+		renewal = &healthcheck.Obstacle{
+			Why: healthcheck.Say("its renewal is overdue, and the server's log has the cause"), Cure: "chancery doctor",
+		}
 	}
 
-	f := checkup.Finding{Kind: HTTPSEnds, Severity: checkup.Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.Cure}
-	f.Public = "the certificate of this server is valid from " + checkup.Date(c.NotBefore) + " to " + checkup.Date(c.NotAfter)
+	f := healthcheck.Finding{Kind: HTTPSEnds, Severity: healthcheck.Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.Cure}
+	f.Public = "the certificate of this server is valid from " + healthcheck.Date(c.NotBefore) + " to " + healthcheck.Date(c.NotAfter)
 
 	switch {
 	case j.Stopgap || j.Now.After(c.NotAfter) || j.Now.Before(c.NotBefore):
-		f.Severity = checkup.Broken
+		f.Severity = healthcheck.Broken
 		f.Public = "this server has no valid certificate"
-		f.Text = checkup.Say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.Why)
-	case j.within(checkup.Horizon, c.NotAfter):
-		f.Text = checkup.Say("Clients cannot connect from %s, when the server's own certificate expires: %s",
-			checkup.Date(c.NotAfter), renewal.Why)
+		f.Text = healthcheck.Say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.Why)
+	case j.within(healthcheck.Horizon, c.NotAfter):
+		f.Text = healthcheck.Say("Clients cannot connect from %s, when the server's own certificate expires: %s",
+			healthcheck.Date(c.NotAfter), renewal.Why)
 	default:
 		return
 	}
@@ -115,7 +117,7 @@ func (j accessChecks) credentials() {
 			j.add(keyFinding(m, j.severityOfLoss(m, account)))
 		case hasAccess:
 			valid++
-			j.addEnd(checkup.End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
+			j.addEnd(healthcheck.End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
 			j.clientCertificate(m)
 			j.restoredToken(m, account)
 			j.endingCredential(m, account)
@@ -124,7 +126,7 @@ func (j accessChecks) credentials() {
 		}
 	}
 
-	j.summarize(checkup.Access, "valid credentials of service accounts: %d", valid)
+	j.summarize(healthcheck.Access, "valid credentials of service accounts: %d", valid)
 }
 
 // account summarizes what the credentials of a service account show together.
@@ -175,42 +177,42 @@ func (j accessChecks) isRestored(m admin.Machine) bool {
 }
 
 // severityOfLoss is Broken unless no program has ever used the account.
-func (j accessChecks) severityOfLoss(m admin.Machine, a *account) checkup.Severity {
+func (j accessChecks) severityOfLoss(m admin.Machine, a *account) healthcheck.Severity {
 	if a.used || j.isRestored(m) {
-		return checkup.Broken
+		return healthcheck.Broken
 	}
-	return checkup.Warning
+	return healthcheck.Warning
 }
 
 func (j accessChecks) endingCredential(m admin.Machine, a *account) {
 	// No new token helps when the account itself expires.
-	if j.within(min(checkup.Horizon, m.End().Sub(m.Created)/3), m.End()) {
+	if j.within(min(healthcheck.Horizon, m.End().Sub(m.Created)/3), m.End()) {
 		m.Expires = m.End()
 		m.TokenLife = 0
 	}
 
 	life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
-	if a.isMeantToEnd(m) || !j.within(min(checkup.Horizon, life/3), m.Expires) {
+	if a.isMeantToEnd(m) || !j.within(min(healthcheck.Horizon, life/3), m.Expires) {
 		return
 	}
 
-	j.add(checkup.Finding{
-		Kind: CredentialEnds, Severity: checkup.Warning, Subject: m.Name, Ends: m.Expires,
-		Text:   checkup.Say("The service account %s loses access at %s", m.Name, checkup.Date(m.Expires)),
+	j.add(healthcheck.Finding{
+		Kind: CredentialEnds, Severity: healthcheck.Warning, Subject: m.Name, Ends: m.Expires,
+		Text:   healthcheck.Say("The service account %s loses access at %s", m.Name, healthcheck.Date(m.Expires)),
 		Cure:   j.credentialCure(m),
 		Public: "the credential of a service account expires within 30 days",
 	})
 }
 
 func (j accessChecks) expiredCredential(m admin.Machine, a *account) {
-	if a.isMeantToEnd(m) || j.severityOfLoss(m, a) != checkup.Broken {
+	if a.isMeantToEnd(m) || j.severityOfLoss(m, a) != healthcheck.Broken {
 		return
 	}
 
-	j.add(checkup.Finding{
-		Kind: CredentialEnds, Severity: checkup.Broken, Subject: m.Name, Ends: m.Expires,
-		Text: checkup.Say("The service account %s lost access at %s", m.Name, checkup.Date(m.Expires)),
-		Cure: checkup.Say("Restore its access with %s or, if it is no longer used: %s", j.credentialCure(m), revokeCommand(m)),
+	j.add(healthcheck.Finding{
+		Kind: CredentialEnds, Severity: healthcheck.Broken, Subject: m.Name, Ends: m.Expires,
+		Text: healthcheck.Say("The service account %s lost access at %s", m.Name, healthcheck.Date(m.Expires)),
+		Cure: healthcheck.Say("Restore its access with %s or, if it is no longer used: %s", j.credentialCure(m), revokeCommand(m)),
 	})
 }
 
@@ -225,10 +227,10 @@ func (j accessChecks) withoutCredential(m admin.Machine, a *account) {
 		return
 	}
 
-	j.add(checkup.Finding{
-		Kind: CredentialEnds, Severity: checkup.Broken, Subject: m.Name,
-		Text: checkup.Say("The service account %s is locked out, because its newest credential was lost in a recovery", m.Name),
-		Cure: checkup.Say("Restore its access with %s or, if it is no longer used: %s",
+	j.add(healthcheck.Finding{
+		Kind: CredentialEnds, Severity: healthcheck.Broken, Subject: m.Name,
+		Text: healthcheck.Say("The service account %s is locked out, because its newest credential was lost in a recovery", m.Name),
+		Cure: healthcheck.Say("Restore its access with %s or, if it is no longer used: %s",
 			"chancery service-account rotate "+m.Name, revokeCommand(m)),
 	})
 }
@@ -240,9 +242,9 @@ func (j accessChecks) restoredToken(m admin.Machine, a *account) {
 		return
 	}
 
-	j.add(checkup.Finding{
-		Kind: Superseded, Severity: checkup.Warning, Subject: m.Name,
-		Text: checkup.Say(
+	j.add(healthcheck.Finding{
+		Kind: Superseded, Severity: healthcheck.Warning, Subject: m.Name,
+		Text: healthcheck.Say(
 			"The service account %s has not been seen since the restore. If it renewed its token after the backup, it is locked out",
 			m.Name),
 		Cure: "chancery service-account rotate " + m.Name,
@@ -263,20 +265,20 @@ func (j accessChecks) clientCertificate(m admin.Machine) {
 		}
 	}
 
-	f := checkup.Finding{Kind: ClientCertificate, Severity: checkup.Broken, Subject: m.Name, Ends: ends}
-	f.Text = checkup.Say("The service account %s has no valid client certificate after %s", m.Name, checkup.Date(ends))
-	f.Cure = checkup.Say("Issue a new certificate for its key with %s or, if it is no longer used: %s",
+	f := healthcheck.Finding{Kind: ClientCertificate, Severity: healthcheck.Broken, Subject: m.Name, Ends: ends}
+	f.Text = healthcheck.Say("The service account %s has no valid client certificate after %s", m.Name, healthcheck.Date(ends))
+	f.Cure = healthcheck.Say("Issue a new certificate for its key with %s or, if it is no longer used: %s",
 		"chancery cert issue NAME --profile "+cmp.Or(profile, "tls-client")+" --key FILE --out FILE", revokeCommand(m))
 
-	at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Profile == profile })
+	at := slices.IndexFunc(j.Routes, func(r healthcheck.Route) bool { return r.Profile == profile })
 	switch {
 	case ends.IsZero():
 		// A restore has lost them, or they are revoked or archived. A certificate without a record gives no access.
-		f.Text = checkup.Say("The service account %s is locked out, because this CA has no record of a valid certificate for its key",
+		f.Text = healthcheck.Say("The service account %s is locked out, because this CA has no record of a valid certificate for its key",
 			m.Name)
 	case j.Now.After(ends):
-	case at >= 0 && ends.Before(m.Expires) && j.within(min(checkup.Horizon, j.Routes[at].Validity/4), ends):
-		f.Severity = checkup.Warning
+	case at >= 0 && ends.Before(m.Expires) && j.within(min(healthcheck.Horizon, j.Routes[at].Validity/4), ends):
+		f.Severity = healthcheck.Warning
 	default:
 		return
 	}
@@ -302,22 +304,22 @@ func (j accessChecks) superseded(old, current admin.Machine) {
 	// A program that has renewed its own token may simply not have needed the new token yet.
 	hasEnded := !j.Now.Before(old.Expires)
 	if hasEnded && untouched && !current.RenewedItself {
-		j.add(checkup.Finding{
-			Kind: Superseded, Severity: checkup.Broken, Subject: old.Name, Ends: old.Expires,
-			Text: checkup.Say("The service account %s has not switched to its new credential, and the old credential expired at %s",
-				old.Name, checkup.Date(old.Expires)),
-			Cure: checkup.Say("Switch it to the new credential or, if it is no longer used: %s", revokeCommand(current)),
+		j.add(healthcheck.Finding{
+			Kind: Superseded, Severity: healthcheck.Broken, Subject: old.Name, Ends: old.Expires,
+			Text: healthcheck.Say("The service account %s has not switched to its new credential, and the old credential expired at %s",
+				old.Name, healthcheck.Date(old.Expires)),
+			Cure: healthcheck.Say("Switch it to the new credential or, if it is no longer used: %s", revokeCommand(current)),
 		})
 	}
 	if hasEnded {
 		return
 	}
 
-	j.add(checkup.Finding{
-		Kind: Superseded, Severity: checkup.Warning, Subject: old.Name, Ends: old.Expires,
-		Text: checkup.Say("The service account %s has not switched to its new credential, and the old credential works only until %s",
-			old.Name, checkup.Date(old.Expires)),
-		Cure: checkup.Say(
+	j.add(healthcheck.Finding{
+		Kind: Superseded, Severity: healthcheck.Warning, Subject: old.Name, Ends: old.Expires,
+		Text: healthcheck.Say("The service account %s has not switched to its new credential, and the old credential works only until %s",
+			old.Name, healthcheck.Date(old.Expires)),
+		Cure: healthcheck.Say(
 			"Switch it to the new credential, or revoke the account if you did not request that credential. After switching: %s",
 			"chancery service-account revoke "+old.Name+" --replaced --reason TEXT"),
 	})
@@ -332,21 +334,22 @@ func (j accessChecks) credentialCure(m admin.Machine) string {
 }
 
 // ownerlessFinding reports a credential that lost its roles when its owner did.
-func ownerlessFinding(m admin.Machine, severity checkup.Severity) checkup.Finding {
-	return checkup.Finding{
+func ownerlessFinding(m admin.Machine, severity healthcheck.Severity) healthcheck.Finding {
+	return healthcheck.Finding{
 		Kind: Ownerless, Severity: severity, Subject: m.Name,
-		Text: checkup.Say("The service account %s has lost access, because its owner %s may no longer grant its roles", m.Name, m.Owner),
-		Cure: checkup.Say("Transfer it to the organisation with %s, or give it a new credential, then: %s",
+		Text: healthcheck.Say("The service account %s has lost access, because its owner %s may no longer grant its roles", m.Name,
+			m.Owner),
+		Cure: healthcheck.Say("Transfer it to the organisation with %s, or give it a new credential, then: %s",
 			"chancery service-account adopt "+m.Name, revokeCommand(m)),
 	}
 }
 
 // keyFinding reports an account whose key is blocked, or whose client certificate was revoked, until it gets another key or is revoked.
-func keyFinding(m admin.Machine, severity checkup.Severity) checkup.Finding {
-	return checkup.Finding{
+func keyFinding(m admin.Machine, severity healthcheck.Severity) healthcheck.Finding {
+	return healthcheck.Finding{
 		Kind: AccountKey, Severity: severity, Subject: m.Name,
-		Text: checkup.Say("The service account %s has lost access: %s", m.Name, m.KeyProblem),
-		Cure: checkup.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or revoke it: %s",
+		Text: healthcheck.Say("The service account %s has lost access: %s", m.Name, m.KeyProblem),
+		Cure: healthcheck.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or revoke it: %s",
 			"chancery service-account rotate "+m.Name+" --cert FILE", "chancery service-account revoke "+m.Name+" --reason TEXT"),
 	}
 }

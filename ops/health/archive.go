@@ -1,67 +1,68 @@
 package health
 
 import (
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 )
 
 // What is wrong with the archive. The CA works without it.
 var (
 	// ArchiveStopped reports that the archive of the audit log cannot be written or read. See docs/operating/archive.md.
-	ArchiveStopped = &checkup.Kind{Name: "archive", Job: checkup.Server, Event: event.ServerProblem}
+	ArchiveStopped = &healthcheck.Kind{Name: "archive", Job: healthcheck.Server, Event: event.ServerProblem}
 
 	// ArchiveDamaged reports that a file of the archive is missing or has been modified. See docs/operating/archive.md.
-	ArchiveDamaged = &checkup.Kind{Name: "archive-damaged", Job: checkup.Server, Event: event.ServerProblem}
+	ArchiveDamaged = &healthcheck.Kind{Name: "archive-damaged", Job: healthcheck.Server, Event: event.ServerProblem}
 )
 
 // What may hide tampering with the database.
 var (
 	// ArchiveUnverified reports that entries have been moved to the archive, and this node has never been able to verify the archived
 	// copy. See docs/operating/archive.md.
-	ArchiveUnverified = &checkup.Kind{
-		Name: "archive-unverified", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "archive at {node}",
+	ArchiveUnverified = &healthcheck.Kind{
+		Name: "archive-unverified", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "archive at {node}",
 	}
 
 	// ArchiveAhead reports that the archive contains dates in the future, so certificates that are still valid may have been moved out
 	// of the database. See docs/operating/archive.md.
-	ArchiveAhead = &checkup.Kind{
-		Name: "archive-ahead", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "dates in the archive",
+	ArchiveAhead = &healthcheck.Kind{
+		Name: "archive-ahead", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "dates in the archive",
 	}
 )
 
 func (j backupChecks) archive() {
 	if err := j.Archive.Unverified; err != nil {
-		j.add(checkup.Finding{
-			Kind: ArchiveUnverified, Severity: checkup.Broken, Subject: "archive",
-			Text: checkup.Say("Entries may have been removed from the audit log, because this node has never seen their archived copy: %s",
+		j.add(healthcheck.Finding{
+			Kind: ArchiveUnverified, Severity: healthcheck.Broken, Subject: "archive",
+			Text: healthcheck.Say(
+				"Entries may have been removed from the audit log, because this node has never seen their archived copy: %s",
 				err),
-			Cure: checkup.Say(
+			Cure: healthcheck.Say(
 				"Give this node access to the complete archive. If no archive has these entries, someone has tampered with the database"),
 		})
 	}
 
 	if horizon := j.Archive.Horizon; horizon.After(j.Now) {
-		j.add(checkup.Finding{
-			Kind: ArchiveAhead, Severity: checkup.Warning, Subject: "archive",
-			Text: checkup.Say("Valid certificates that expire before %s may be in the archive, where they cannot be revoked",
-				checkup.Date(horizon)),
-			Cure: checkup.Say("Unless a clock was set that far ahead, someone has tampered with the database and the archive"),
+		j.add(healthcheck.Finding{
+			Kind: ArchiveAhead, Severity: healthcheck.Warning, Subject: "archive",
+			Text: healthcheck.Say("Valid certificates that expire before %s may be in the archive, where they cannot be revoked",
+				healthcheck.Date(horizon)),
+			Cure: healthcheck.Say("Unless a clock was set that far ahead, someone has tampered with the database and the archive"),
 		})
 	}
 
 	if err := j.Archive.Stopped; err != nil {
-		j.add(checkup.Finding{
-			Kind: ArchiveStopped, Severity: checkup.Warning, Subject: "archive",
-			Text: checkup.Say("The archive cannot be used, so the database grows and old proofs may fail: %s", err.Error()),
-			Cure: bucketCure(err, checkup.Say("Check the settings under archive; the server tries again every minute")),
+		j.add(healthcheck.Finding{
+			Kind: ArchiveStopped, Severity: healthcheck.Warning, Subject: "archive",
+			Text: healthcheck.Say("The archive cannot be used, so the database grows and old proofs may fail: %s", err.Error()),
+			Cure: bucketCure(err, healthcheck.Say("Check the settings under archive; the server tries again every minute")),
 		})
 	}
 
 	if damaged := j.Archive.Damaged; len(damaged) > 0 {
-		j.add(checkup.Finding{
-			Kind: ArchiveDamaged, Severity: checkup.Warning, Subject: "archive",
-			Text: checkup.Say("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0].Error()),
-			Cure: checkup.Say("Restore the file from a copy or an earlier version; the server detects it within a minute"),
+		j.add(healthcheck.Finding{
+			Kind: ArchiveDamaged, Severity: healthcheck.Warning, Subject: "archive",
+			Text: healthcheck.Say("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0].Error()),
+			Cure: healthcheck.Say("Restore the file from a copy or an earlier version; the server detects it within a minute"),
 		})
 	}
 }

@@ -133,7 +133,7 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 	return nil
 }
 
-// backedUp returns [checkup.Setup.BackedUp].
+// backedUp returns [healthcheck.Setup.BackedUp].
 func (s *Stored) backedUp() func(key string, entry uint64) bool {
 	missing := map[[2]string]bool{}
 	for _, r := range s.Recipients {

@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin/adminapi"
 	"chancery/api"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 )
 
 // CeilingSource compares the signing limits that officers have approved with the limits that the policies need.
@@ -42,7 +42,7 @@ func (j serverChecks) ceilings() {
 	if j.Ceilings.Lacking {
 		j.report.Notes = append(j.report.Notes, api.Note{
 			Check: noteNoLimits,
-			Text: checkup.Say(
+			Text: healthcheck.Say(
 				"The signer has no signing limits yet, and signs no certificate, CRL or file until the officers approve limits"),
 			Cure: cure,
 		})
@@ -52,7 +52,8 @@ func (j serverChecks) ceilings() {
 	if j.Ceilings.Differing > 0 {
 		j.report.Notes = append(j.report.Notes, api.Note{
 			Check: noteLimitsDiffer,
-			Text: checkup.Say("The signing limits differ from what the policies need, so clients may be refused. Entries that differ: %d",
+			Text: healthcheck.Say(
+				"The signing limits differ from what the policies need, so clients may be refused. Entries that differ: %d",
 				j.Ceilings.Differing),
 			Cure: cure,
 		})

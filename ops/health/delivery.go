@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/awsauth"
 	"chancery/internal/event"
 	"chancery/ops/publish"
@@ -13,10 +13,12 @@ import (
 // What does not reach other hosts.
 var (
 	// CRLNotPublished reports that three consecutive uploads of a CRL to another host have failed. See docs/certificates/revocation.md.
-	CRLNotPublished = &checkup.Kind{Name: "crl-upload", Job: checkup.Revocation, Event: event.CRLOld, NoticeSubject: "uploads to {subject}"}
+	CRLNotPublished = &healthcheck.Kind{
+		Name: "crl-upload", Job: healthcheck.Revocation, Event: event.CRLOld, NoticeSubject: "uploads to {subject}",
+	}
 
 	// NoticesFail reports that sending a notification has failed three times. See docs/operating/monitoring.md.
-	NoticesFail = &checkup.Kind{Name: "notices", Job: checkup.Server}
+	NoticesFail = &healthcheck.Kind{Name: "notices", Job: healthcheck.Server}
 )
 
 // deliveries names each target once. The key of a job begins with its target.
@@ -29,15 +31,15 @@ func (j revocationChecks) deliveries() {
 		}
 		seen[[2]string{job.Kind, target}] = true
 
-		f := checkup.Finding{
-			Kind: NoticesFail, Severity: checkup.Warning, Subject: target,
-			Text: checkup.Say("Notifications do not reach %s", target),
+		f := healthcheck.Finding{
+			Kind: NoticesFail, Severity: healthcheck.Warning, Subject: target,
+			Text: healthcheck.Say("Notifications do not reach %s", target),
 			Cure: "chancery notices test " + target,
 		}
 		if job.Kind == publish.JobKind {
 			f.Kind = CRLNotPublished
-			f.Text = checkup.Say("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
-			f.Cure = checkup.Say("The server's log has the cause; check that entry of publish.targets")
+			f.Text = healthcheck.Say("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
+			f.Cure = healthcheck.Say("The server's log has the cause; check that entry of publish.targets")
 
 			// Only a node that has tried knows what kind of failure it is. The others have its text.
 			cause := j.Uploads[job.Key]
@@ -45,8 +47,9 @@ func (j revocationChecks) deliveries() {
 				cause = errors.New(job.Error)
 			}
 			if cause != nil {
-				f.Text = checkup.Say("Clients that fetch CRLs at %s miss revocations, because the upload fails: %s", target, cause.Error())
-				f.Cure = bucketCure(cause, checkup.Say("Check that entry of publish.targets"))
+				f.Text = healthcheck.Say("Clients that fetch CRLs at %s miss revocations, because the upload fails: %s", target,
+					cause.Error())
+				f.Cure = bucketCure(cause, healthcheck.Say("Check that entry of publish.targets"))
 			}
 		}
 
@@ -60,15 +63,15 @@ const bucketPage = "docs/operating/backup.md#back-up-to-a-bucket"
 func bucketCure(cause error, general string) string {
 	switch {
 	case errors.Is(cause, awsauth.ErrIncomplete):
-		return checkup.Say("Set the missing variable too, and restart the server; see %s", bucketPage)
+		return healthcheck.Say("Set the missing variable too, and restart the server; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrRoleRefused):
-		return checkup.Say("Check that the AWS role exists, and that its trust policy admits this server; see %s", bucketPage)
+		return healthcheck.Say("Check that the AWS role exists, and that its trust policy admits this server; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrSourceFailed):
-		return checkup.Say("Repair the source of AWS credentials named in the error; see %s", bucketPage)
+		return healthcheck.Say("Repair the source of AWS credentials named in the error; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrMissing):
-		return checkup.Say("Give the server an AWS role, or give the bucket access_key and secret_key; see %s", bucketPage)
+		return healthcheck.Say("Give the server an AWS role, or give the bucket access_key and secret_key; see %s", bucketPage)
 	case errors.Is(cause, publish.ErrCredentialsRejected):
-		return checkup.Say("Renew the bucket's credentials, and restart the server if they are in variables; see %s", bucketPage)
+		return healthcheck.Say("Renew the bucket's credentials, and restart the server if they are in variables; see %s", bucketPage)
 	}
 	return general
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"chancery/ca"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	"chancery/test/kit/expect"
@@ -14,21 +14,21 @@ import (
 
 func TestWhatStopsDevicesIsFound(t *testing.T) {
 	for name, c := range map[string]struct {
-		route    checkup.Route
-		kind     *checkup.Kind // nil: nothing is found
-		severity checkup.Severity
+		route    healthcheck.Route
+		kind     *healthcheck.Kind // nil: nothing is found
+		severity healthcheck.Severity
 	}{
-		"a root that lasts": {route: checkup.Route{RootsEnd: start.Add(year), Key: "release"}},
-		"a root that ends":  {checkup.Route{RootsEnd: start.Add(60 * day)}, health.DeviceRootEnds, checkup.Warning},
-		"an expired root":   {checkup.Route{RootsEnd: start}, health.DeviceRootEnds, checkup.Broken},
-		"a disabled key":    {checkup.Route{Key: "orders"}, health.RouteBroken, checkup.Warning},
+		"a root that lasts": {route: healthcheck.Route{RootsEnd: start.Add(year), Key: "release"}},
+		"a root that ends":  {healthcheck.Route{RootsEnd: start.Add(60 * day)}, health.DeviceRootEnds, healthcheck.Warning},
+		"an expired root":   {healthcheck.Route{RootsEnd: start}, health.DeviceRootEnds, healthcheck.Broken},
+		"a disabled key":    {healthcheck.Route{Key: "orders"}, health.RouteBroken, healthcheck.Warning},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := sound(day)
 			f.Keys[orders].State = hsmstore.KeyDisabled
 			c.route.Policy, c.route.Issuer = "enrolment net", "issuing"
 			f.Routes = append(f.Routes, c.route)
-			all := slices.DeleteFunc(f.report().Findings, func(one checkup.Finding) bool { return one.Subject != c.route.Policy })
+			all := slices.DeleteFunc(f.report().Findings, func(one healthcheck.Finding) bool { return one.Subject != c.route.Policy })
 			if c.kind == nil && len(all) > 0 {
 				t.Errorf("got the findings %+v, want none", all)
 			}
@@ -40,13 +40,13 @@ func TestWhatStopsDevicesIsFound(t *testing.T) {
 }
 
 // findingAbout returns what is found about a provisioner of devices.
-func findingAbout(t *testing.T, r checkup.Route) checkup.Finding {
+func findingAbout(t *testing.T, r healthcheck.Route) healthcheck.Finding {
 	t.Helper()
 	f := sound(day)
 	r.Policy, r.Issuer = "enrolment net", "issuing"
 	f.Routes = append(f.Routes, r)
 	all := f.report().Findings
-	at := slices.IndexFunc(all, func(one checkup.Finding) bool { return one.Subject == r.Policy })
+	at := slices.IndexFunc(all, func(one healthcheck.Finding) bool { return one.Subject == r.Policy })
 	if at < 0 {
 		t.Fatalf("nothing is found: %+v", all)
 	}
@@ -54,12 +54,12 @@ func findingAbout(t *testing.T, r checkup.Route) checkup.Finding {
 }
 
 func TestExpiredRootOfDevicesIsCalledExpired(t *testing.T) {
-	expect.Contains(t, "the finding", findingAbout(t, checkup.Route{RootsEnd: start}).Text, "expired on")
+	expect.Contains(t, "the finding", findingAbout(t, healthcheck.Route{RootsEnd: start}).Text, "expired on")
 }
 
 func TestARouteMayBringItsCure(t *testing.T) {
 	for cure, want := range map[string]string{"": "Correct the policy: chancery apply -f DIR", "Ask Microsoft": "Ask Microsoft"} {
-		if got := findingAbout(t, checkup.Route{Err: errors.New("no"), Cure: cure}).Cure; got != want {
+		if got := findingAbout(t, healthcheck.Route{Err: errors.New("no"), Cure: cure}).Cure; got != want {
 			t.Errorf("the cure is %q, want %q", got, want)
 		}
 	}
@@ -67,10 +67,11 @@ func TestARouteMayBringItsCure(t *testing.T) {
 
 func TestNameListIsAFindingOnlyIfItStopsAProvisioner(t *testing.T) {
 	f := sound(day)
-	f.Routes = append(f.Routes, checkup.Route{Profile: "mail", Requests: true, Issuer: "issuing", Err: ca.ErrNoNameLeft})
+	f.Routes = append(f.Routes, healthcheck.Route{Profile: "mail", Requests: true, Issuer: "issuing", Err: ca.ErrNoNameLeft})
 	report := f.report()
 	expect.Equal(t, "the findings about a profile", len(report.Findings), 0)
-	expect.Contains(t, "the summary", report.Summary[checkup.Certificates], "allows no name for the profiles mail")
+	expect.Contains(t, "the summary", report.Summary[healthcheck.Certificates], "allows no name for the profiles mail")
 
-	expect.Equal(t, "the finding about a provisioner", findingAbout(t, checkup.Route{Err: ca.ErrNoNameLeft}).Severity, checkup.Broken)
+	expect.Equal(t, "the finding about a provisioner", findingAbout(t, healthcheck.Route{Err: ca.ErrNoNameLeft}).
+		Severity, healthcheck.Broken)
 }

@@ -4,8 +4,9 @@
 // A [Monitor] collects [Facts], and [Judge] turns them into a report. Collection signs nothing, and takes a few queries however many keys
 // there are. While the database is unavailable, the facts that it gave last are evaluated at the present time.
 //
-// This package checks what every CA has. Each feature declares its own [checkup.Check], and [Features] only loops over them.
+// This package checks what every CA has. Each feature declares its own [healthcheck.Check], and [Features] only loops over them.
 //
-// To add a check here: put what it needs into [Facts], declare its [checkup.Kind], and report a [checkup.Finding] from one of [checks].
-// Its texts need entries in web/console/messages/health.ja.json, and its kind a comment, from which make docs writes the reference.
+// To add a check here: put what it needs into [Facts], declare its [healthcheck.Kind], and report a [healthcheck.Finding] from one of
+// [checks]. Its texts need entries in web/console/messages/health.ja.json, and its kind a comment, from which make docs writes the
+// reference.
 package health

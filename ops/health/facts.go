@@ -10,7 +10,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
 	"chancery/ops/archiver"
@@ -87,7 +87,7 @@ type Disk struct {
 // Stored are the facts that come from the database or depend on it.
 type Stored struct {
 	Issuers         []Issuer
-	Routes          []checkup.Route
+	Routes          []healthcheck.Route
 	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster expires
 	Rotated         []Rotated
 	Quotas          []Quota
@@ -104,8 +104,8 @@ type Stored struct {
 	Retried         []jobs.Job // CRL uploads and notifications that keep failing
 	Ceilings        Ceilings
 
-	Judges []func(*checkup.Present) checkup.Verdict // the evaluators of the features, each with the facts that it has collected
-	Use    Use                                      // empty in development
+	Judges []func(*healthcheck.Present) healthcheck.Verdict // the evaluators of the features, each with the facts that it has collected
+	Use    Use                                              // empty in development
 }
 
 // Issuer is an issuer with its CRLs.

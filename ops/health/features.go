@@ -8,7 +8,7 @@ import (
 	"chancery/api"
 	"chancery/audit"
 	"chancery/feature"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 )
 
@@ -53,8 +53,8 @@ func (fs *Features) needsManifest(l audit.Leaf) bool {
 }
 
 // Gather returns the facts of the features that are on, and the facts that guard the data of the others.
-func (fs *Features) Gather(ctx context.Context, setup *checkup.Setup) ([]checkup.Facts, error) {
-	var all []checkup.Facts
+func (fs *Features) Gather(ctx context.Context, setup *healthcheck.Setup) ([]healthcheck.Facts, error) {
+	var all []healthcheck.Facts
 	for _, f := range fs.inReportOrder() {
 		gather := f.Health.Gather
 		if !fs.On.Has(f.Name) {
@@ -80,7 +80,7 @@ type Use struct {
 }
 
 // Use finds out which of the features that are on have ever been used.
-func (fs *Features) Use(ctx context.Context, setup *checkup.Setup) (Use, error) {
+func (fs *Features) Use(ctx context.Context, setup *healthcheck.Setup) (Use, error) {
 	var use Use
 	for _, f := range fs.All {
 		if !fs.On.Has(f.Name) {
@@ -102,7 +102,7 @@ func (fs *Features) Use(ctx context.Context, setup *checkup.Setup) (Use, error) 
 }
 
 // used asks the database only if neither a policy nor a key gives the answer.
-func (fs *Features) used(ctx context.Context, f feature.Running, setup *checkup.Setup) (bool, error) {
+func (fs *Features) used(ctx context.Context, f feature.Running, setup *healthcheck.Setup) (bool, error) {
 	hasPolicy := slices.ContainsFunc(fs.PolicyKinds, func(kind feature.PolicyKind) bool {
 		return kind.Feature.Owner() == f.Name && len(setup.Policies.Kind(kind.Name)) > 0
 	})
@@ -135,12 +135,12 @@ func (o Off) guards(k *hsmstore.KeyInfo) bool {
 
 // askFeatures lets each feature evaluate its facts. What they find waits in j.declared for its place in the report.
 func (j featureChecks) askFeatures() {
-	present := &checkup.Present{
+	present := &healthcheck.Present{
 		Now: j.Now, Keys: j.Keys, Unsynchronized: j.Unsynchronized != nil,
 		Resting: j.resting(), LeftOut: j.LeftOut, BackupCure: j.backupCure(),
 		Key:             func(name string) *hsmstore.KeyInfo { return j.keyByName[name] },
 		KeyObstacle:     j.keyObstacle,
-		ProfileObstacle: func(profile string) *checkup.Obstacle { return j.routeObstacle(profile, "") },
+		ProfileObstacle: func(profile string) *healthcheck.Obstacle { return j.routeObstacle(profile, "") },
 		CertificateEnds: j.certificateEnds(),
 	}
 
@@ -151,7 +151,7 @@ func (j featureChecks) askFeatures() {
 	}
 }
 
-// certificateEnds returns [checkup.Present.CertificateEnds]. A certificate below a revoked CA counts as none.
+// certificateEnds returns [healthcheck.Present.CertificateEnds]. A certificate below a revoked CA counts as none.
 func (j featureChecks) certificateEnds() func(key [32]byte, profile string) time.Time {
 	cut := map[[32]byte]bool{}
 	for n := range j.Issuers {
@@ -173,8 +173,8 @@ func (j featureChecks) certificateEnds() func(key [32]byte, profile string) time
 }
 
 // addDeclared moves the features' findings of one job and severity into the report.
-func (j *judge) addDeclared(job checkup.Job, severity checkup.Severity) {
-	var others []checkup.Finding
+func (j *judge) addDeclared(job healthcheck.Job, severity healthcheck.Severity) {
+	var others []healthcheck.Finding
 	for _, f := range j.declared.Findings {
 		if f.Kind.Job == job && f.Severity == severity {
 			j.add(f)
@@ -189,7 +189,7 @@ func (j *judge) addDeclared(job checkup.Job, severity checkup.Severity) {
 func (j featureChecks) addAllDeclared() {
 	j.report.Findings = append(j.report.Findings, j.declared.Findings...)
 	j.report.Ends = append(j.report.Ends, j.declared.Ends...)
-	j.declared = checkup.Verdict{}
+	j.declared = healthcheck.Verdict{}
 }
 
 // unusedFeatures notes the features that could be turned off. Each answers strangers, and is code that a CA need not expose.
@@ -200,7 +200,7 @@ func (j featureChecks) unusedFeatures() {
 
 	j.report.Notes = append(j.report.Notes, api.Note{
 		Check: noteFeaturesUnused,
-		Text:  checkup.Say("These features are enabled, but appear to be unused: %s", feature.Only(j.Use.Unused...)),
-		Cure:  checkup.Say("To disable them, restart the server with the setting features: %s", feature.Only(j.Use.Used...)),
+		Text:  healthcheck.Say("These features are enabled, but appear to be unused: %s", feature.Only(j.Use.Unused...)),
+		Cure:  healthcheck.Say("To disable them, restart the server with the setting features: %s", feature.Only(j.Use.Used...)),
 	})
 }

@@ -9,30 +9,30 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/feature"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 )
 
 func TestOnlyTheGuardsOfFeaturesThatAreOffAreAsked(t *testing.T) {
 	var asked []string
-	note := func(what string) func(context.Context, *checkup.Setup) (checkup.Facts, error) {
-		return func(context.Context, *checkup.Setup) (checkup.Facts, error) {
+	note := func(what string) func(context.Context, *healthcheck.Setup) (healthcheck.Facts, error) {
+		return func(context.Context, *healthcheck.Setup) (healthcheck.Facts, error) {
 			asked = append(asked, what)
-			return checkup.Facts{}, nil
+			return healthcheck.Facts{}, nil
 		}
 	}
 	features := health.Features{
 		On: feature.Only(feature.ACME, feature.Vault),
 		All: []feature.Running{
-			{Name: feature.ACME, Health: checkup.Check{Gather: note("acme"), Guard: note("guard of acme")}},
-			{Name: feature.Signing, Health: checkup.Check{Gather: note("signing")}},
-			{Name: feature.Encryption, Health: checkup.Check{Gather: note("encryption"), Guard: note("guard of encryption")}},
-			{Name: feature.Vault, Health: checkup.Check{Gather: note("vault")}},
+			{Name: feature.ACME, Health: healthcheck.Check{Gather: note("acme"), Guard: note("guard of acme")}},
+			{Name: feature.Signing, Health: healthcheck.Check{Gather: note("signing")}},
+			{Name: feature.Encryption, Health: healthcheck.Check{Gather: note("encryption"), Guard: note("guard of encryption")}},
+			{Name: feature.Vault, Health: healthcheck.Check{Gather: note("vault")}},
 		},
 	}
 
-	if _, err := features.Gather(t.Context(), &checkup.Setup{}); err != nil {
+	if _, err := features.Gather(t.Context(), &healthcheck.Setup{}); err != nil {
 		t.Fatal(err)
 	}
 	if want := []string{"vault", "acme", "guard of encryption"}; !slices.Equal(asked, want) {
@@ -71,13 +71,13 @@ func TestFeaturesThatAreOffReportOnlyDangersToTheirData(t *testing.T) {
 				Purposes: []audit.Purpose{audit.PurposeDocument, audit.PurposeCode, audit.PurposeSealing}, GenesisKey: "document",
 			}
 			c.change(f)
-			f.Judges = []func(*checkup.Present) checkup.Verdict{f.Encryption.JudgeData}
+			f.Judges = []func(*healthcheck.Present) healthcheck.Verdict{f.Encryption.JudgeData}
 
 			r := f.report()
 			if got := found(r); got != c.want {
 				t.Errorf("found %q, want %q", got, c.want)
 			}
-			if got, want := r.Summary[checkup.Keys], "3 of 3 keys can be used"; got != want {
+			if got, want := r.Summary[healthcheck.Keys], "3 of 3 keys can be used"; got != want {
 				t.Errorf("the summary is %q, want %q", got, want)
 			}
 		})
@@ -85,7 +85,7 @@ func TestFeaturesThatAreOffReportOnlyDangersToTheirData(t *testing.T) {
 }
 
 func TestUse(t *testing.T) {
-	yes := func(context.Context, *checkup.Setup) (bool, error) { return true, nil }
+	yes := func(context.Context, *healthcheck.Setup) (bool, error) { return true, nil }
 	features := health.Features{
 		On:         feature.Only(feature.ACME, feature.Signing, feature.Encryption, feature.Devices, feature.Vault),
 		GenesisKey: "document",
@@ -94,15 +94,15 @@ func TestUse(t *testing.T) {
 		},
 		PolicyKinds: feature.PolicyKinds{{Name: "enrolment", Feature: feature.Devices}, {Name: "mount", Feature: feature.Vault}},
 		All: []feature.Running{
-			{Name: feature.ACME, Health: checkup.Check{Used: yes}},
+			{Name: feature.ACME, Health: healthcheck.Check{Used: yes}},
 			{Name: feature.Signing},
 			{Name: feature.Encryption},
 			{Name: feature.Devices},
-			{Name: feature.SSH, Health: checkup.Check{Used: yes}},
+			{Name: feature.SSH, Health: healthcheck.Check{Used: yes}},
 			{Name: feature.Vault},
 		},
 	}
-	setup := &checkup.Setup{
+	setup := &healthcheck.Setup{
 		Policies: policy.NewSet(policy.Document{Kind: "mount", Name: "pki"}),
 		Keys:     []hsmstore.KeyInfo{key("document", audit.PurposeDocument), key("orders", audit.PurposeSealing)},
 	}

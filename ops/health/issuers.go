@@ -9,7 +9,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
 )
@@ -22,36 +22,36 @@ var (
 	// IssuerStopped reports that the issuing CA of a profile or provisioner cannot sign. If its key is unavailable, see
 	// docs/operating/troubleshooting.md#hsms-and-keys. If the CA has expired, or is revoked or closed, see
 	// docs/certificates/authorities.md. If it has reached the hourly rate of its signing limit, see docs/operating/signer.md.
-	IssuerStopped = &checkup.Kind{Name: "issuer-stopped", Job: checkup.Certificates, Event: event.IssuanceStopped}
+	IssuerStopped = &healthcheck.Kind{Name: "issuer-stopped", Job: healthcheck.Certificates, Event: event.IssuanceStopped}
 
 	// RouteBroken reports that a profile, provisioner or Vault role cannot issue certificates. Either it is incompatible with its
 	// issuing CA, or no name is allowed by both, or a key that it needs cannot sign. The keys of SSH CAs are checked too. See
 	// docs/certificates/profiles.md.
-	RouteBroken = &checkup.Kind{Name: "policy-unusable", Job: checkup.Certificates, Event: event.IssuanceStopped}
+	RouteBroken = &healthcheck.Kind{Name: "policy-unusable", Job: healthcheck.Certificates, Event: event.IssuanceStopped}
 
 	// IssuerShortens reports that a CA expires sooner than the certificates that it signs should, so new certificates get a shorter
 	// lifetime. See docs/certificates/authorities.md.
-	IssuerShortens = &checkup.Kind{Name: "issuer-shortens", Job: checkup.Certificates, Event: event.IssuerShortening}
+	IssuerShortens = &healthcheck.Kind{Name: "issuer-shortens", Job: healthcheck.Certificates, Event: event.IssuerShortening}
 
 	// IssuerEnds reports that a root or issuing CA expires within 30 days. See docs/certificates/authorities.md.
-	IssuerEnds = &checkup.Kind{Name: "issuer-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
+	IssuerEnds = &healthcheck.Kind{Name: "issuer-ends", Job: healthcheck.Certificates, Event: event.IssuerExpiring}
 
 	// DeviceRootEnds reports that the last trusted root of a device manufacturer, or of device attestations, expires within 90 days.
 	// See docs/certificates/devices.md.
-	DeviceRootEnds = &checkup.Kind{Name: "device-root-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
+	DeviceRootEnds = &healthcheck.Kind{Name: "device-root-ends", Job: healthcheck.Certificates, Event: event.IssuerExpiring}
 
 	// SubordinateEnds reports that a subordinate CA whose key is outside Chancery expires within 90 days, or within a third of its
 	// lifetime. See docs/certificates/authorities.md.
-	SubordinateEnds = &checkup.Kind{Name: "subordinate-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
+	SubordinateEnds = &healthcheck.Kind{Name: "subordinate-ends", Job: healthcheck.Certificates, Event: event.IssuerExpiring}
 )
 
 // nameOf returns what findings call a route.
-func nameOf(r checkup.Route) string { return cmp.Or(r.Policy, "profile "+r.Profile) }
+func nameOf(r healthcheck.Route) string { return cmp.Or(r.Policy, "profile "+r.Profile) }
 
 // setUp reports whether the CA is meant to issue by a route. A shipped profile that its issuer was never made for is not, such
 // as smime under an issuer for TLS. Nor is the default provisioner, which cannot be removed, once its profile excludes ACME and no
 // client is left to renew.
-func setUp(r checkup.Route) bool {
+func setUp(r healthcheck.Route) bool {
 	return (r.Policy != "" || r.Requests) && (r.Err == nil || !r.Shipped || r.InUse)
 }
 
@@ -64,44 +64,46 @@ func (j *judge) chainOf(i *Issuer) (chain []*Issuer) {
 }
 
 // issuerObstacle returns why an issuer signs no certificates now, or nil.
-func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
+func (j *judge) issuerObstacle(name string) *healthcheck.Obstacle {
 	i := j.issuerByName[name]
 	if i == nil {
-		return &checkup.Obstacle{Why: checkup.Say("there is no issuer %s", name), Cure: "chancery ca list"}
+		return &healthcheck.Obstacle{Why: healthcheck.Say("there is no issuer %s", name), Cure: "chancery ca list"}
 	}
 
 	for _, up := range j.chainOf(i) {
 		switch {
 		case up.Revoked:
-			return &checkup.Obstacle{Why: checkup.Say("the certificate of %s is revoked", up.Name), Cure: j.successorCure(up)}
+			return &healthcheck.Obstacle{Why: healthcheck.Say("the certificate of %s is revoked", up.Name), Cure: j.successorCure(up)}
 		case j.Now.After(up.NotAfter):
-			return &checkup.Obstacle{
-				Why:  checkup.Say("the certificate of %s expired at %s", up.Name, checkup.Date(up.NotAfter)),
+			return &healthcheck.Obstacle{
+				Why:  healthcheck.Say("the certificate of %s expired at %s", up.Name, healthcheck.Date(up.NotAfter)),
 				Cure: j.successorCure(up),
 			}
 		case j.Now.Before(up.NotBefore):
-			return &checkup.Obstacle{
-				Why:  checkup.Say("the certificate of %s is not valid before %s", up.Name, checkup.Date(up.NotBefore)),
-				Cure: checkup.Say("Check the clock, and if it is right: %s", j.successorCure(up)),
+			return &healthcheck.Obstacle{
+				Why:  healthcheck.Say("the certificate of %s is not valid before %s", up.Name, healthcheck.Date(up.NotBefore)),
+				Cure: healthcheck.Say("Check the clock, and if it is right: %s", j.successorCure(up)),
 			}
 		}
 	}
 
 	switch {
 	case i.Closed:
-		return &checkup.Obstacle{
-			Why:  checkup.Say("it is closed"),
-			Cure: checkup.Say("Name another issuer in these policies: %s", "chancery apply -f DIR"),
+		return &healthcheck.Obstacle{
+			Why:  healthcheck.Say("it is closed"),
+			Cure: healthcheck.Say("Name another issuer in these policies: %s", "chancery apply -f DIR"),
 		}
 	case i.Halted:
-		return &checkup.Obstacle{Why: checkup.Say("its CRL is incorrect and has not been reissued yet"), Cure: "chancery audit verify"}
+		return &healthcheck.Obstacle{
+			Why: healthcheck.Say("its CRL is incorrect and has not been reissued yet"), Cure: "chancery audit verify",
+		}
 	}
 
 	return j.certifyingObstacle(i.Key)
 }
 
 // certifyingObstacle returns why a key signs no certificates now, or nil. It may still sign CRLs, which are counted apart.
-func (j *judge) certifyingObstacle(key string) *checkup.Obstacle {
+func (j *judge) certifyingObstacle(key string) *healthcheck.Obstacle {
 	o := j.keyObstacle(key)
 	if o == nil && slices.Contains(j.SpentRates, key) {
 		return j.rateObstacle(key)
@@ -125,10 +127,10 @@ func (j issuerChecks) issuance() {
 
 		if r.Err != nil {
 			works[name] = false
-			j.add(checkup.Finding{
-				Kind: RouteBroken, Severity: checkup.Broken, Subject: name,
-				Text:   checkup.Say("Every request to %s is refused: %s", name, r.Err),
-				Cure:   cmp.Or(r.Cure, checkup.Say("Correct the policy: %s", "chancery apply -f DIR")),
+			j.add(healthcheck.Finding{
+				Kind: RouteBroken, Severity: healthcheck.Broken, Subject: name,
+				Text:   healthcheck.Say("Every request to %s is refused: %s", name, r.Err),
+				Cure:   cmp.Or(r.Cure, healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")),
 				Public: "a profile or provisioner cannot issue certificates",
 			})
 			continue
@@ -158,9 +160,9 @@ func (j issuerChecks) issuance() {
 		if affects := stopped[r.Issuer]; affects != nil {
 			delete(stopped, r.Issuer)
 			o := j.issuerObstacle(r.Issuer)
-			j.add(checkup.Finding{
-				Kind: IssuerStopped, Severity: checkup.Broken, Subject: r.Issuer, Affects: affects,
-				Text:   checkup.Say("The issuer %s signs no certificates: %s", r.Issuer, o.Why),
+			j.add(healthcheck.Finding{
+				Kind: IssuerStopped, Severity: healthcheck.Broken, Subject: r.Issuer, Affects: affects,
+				Text:   healthcheck.Say("The issuer %s signs no certificates: %s", r.Issuer, o.Why),
 				Cure:   o.Cure,
 				Public: "the issuer " + r.Issuer + " signs no certificates",
 			})
@@ -168,9 +170,9 @@ func (j issuerChecks) issuance() {
 	}
 
 	// What has stopped comes before the roots that end, and other warnings after them.
-	j.addDeclared(checkup.Certificates, checkup.Broken)
+	j.addDeclared(healthcheck.Certificates, healthcheck.Broken)
 	j.deviceRootEnds()
-	j.addDeclared(checkup.Certificates, checkup.Warning)
+	j.addDeclared(healthcheck.Certificates, healthcheck.Warning)
 
 	working := 0
 	for _, ok := range works {
@@ -178,32 +180,32 @@ func (j issuerChecks) issuance() {
 			working++
 		}
 	}
-	j.summarize(checkup.Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
-	if at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Policy != "" && !setUp(r) }); at >= 0 {
+	j.summarize(healthcheck.Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
+	if at := slices.IndexFunc(j.Routes, func(r healthcheck.Route) bool { return r.Policy != "" && !setUp(r) }); at >= 0 {
 		off := j.Routes[at]
-		j.summarize(checkup.Certificates, "%s; %s is off: %s", j.report.Summary[checkup.Certificates], nameOf(off), off.Err)
+		j.summarize(healthcheck.Certificates, "%s; %s is off: %s", j.report.Summary[healthcheck.Certificates], nameOf(off), off.Err)
 	}
 	if excluded := j.excludedProfiles(); len(excluded) > 0 {
-		j.summarize(checkup.Certificates, "%s; server/names allows no name for the profiles %s",
-			j.report.Summary[checkup.Certificates], strings.Join(excluded, ", "))
+		j.summarize(healthcheck.Certificates, "%s; server/names allows no name for the profiles %s",
+			j.report.Summary[healthcheck.Certificates], strings.Join(excluded, ", "))
 	}
 }
 
 // stoppedByKey reports a route whose own key signs nothing. If that key was disabled, the route was stopped on purpose.
-func (j issuerChecks) stoppedByKey(r checkup.Route, o *checkup.Obstacle) checkup.Finding {
-	f := checkup.Finding{
-		Kind: RouteBroken, Severity: checkup.Warning, Subject: nameOf(r), Cure: o.Cure,
-		Text: checkup.Say("Every request to %s is refused: %s", nameOf(r), o.Why),
+func (j issuerChecks) stoppedByKey(r healthcheck.Route, o *healthcheck.Obstacle) healthcheck.Finding {
+	f := healthcheck.Finding{
+		Kind: RouteBroken, Severity: healthcheck.Warning, Subject: nameOf(r), Cure: o.Cure,
+		Text: healthcheck.Say("Every request to %s is refused: %s", nameOf(r), o.Why),
 	}
 	if k := j.keyByName[r.Key]; k == nil || k.State != hsmstore.KeyDisabled {
-		f.Severity = checkup.Broken
+		f.Severity = healthcheck.Broken
 		f.Public = "a profile or provisioner cannot issue certificates"
 	}
 	return f
 }
 
 // isExcludedProfile reports whether a route is a profile that the name limits stop. The officers have chosen that, so it is not a finding.
-func isExcludedProfile(r checkup.Route) bool {
+func isExcludedProfile(r healthcheck.Route) bool {
 	return r.Policy == "" && errors.Is(r.Err, ca.ErrNoNameLeft)
 }
 
@@ -221,20 +223,20 @@ func (j issuerChecks) deviceRootEnds() {
 	told := map[string]bool{} // a provisioner has a route for each profile
 	for _, r := range j.Routes {
 		name := nameOf(r)
-		if r.RootsEnd.IsZero() || !j.within(3*checkup.Horizon, r.RootsEnd) || told[name] {
+		if r.RootsEnd.IsZero() || !j.within(3*healthcheck.Horizon, r.RootsEnd) || told[name] {
 			continue
 		}
 		told[name] = true
 
-		ends := checkup.Date(r.RootsEnd)
-		f := checkup.Finding{
-			Kind: DeviceRootEnds, Severity: checkup.Warning, Subject: name, Ends: r.RootsEnd,
-			Text: checkup.Say("A root CA trusted for the devices of %s expires on %s", name, ends),
-			Cure: checkup.Say("Add the new root to the policy: %s", "chancery apply -f DIR"),
+		ends := healthcheck.Date(r.RootsEnd)
+		f := healthcheck.Finding{
+			Kind: DeviceRootEnds, Severity: healthcheck.Warning, Subject: name, Ends: r.RootsEnd,
+			Text: healthcheck.Say("A root CA trusted for the devices of %s expires on %s", name, ends),
+			Cure: healthcheck.Say("Add the new root to the policy: %s", "chancery apply -f DIR"),
 		}
 		if j.within(0, r.RootsEnd) {
-			f.Severity = checkup.Broken
-			f.Text = checkup.Say("A root CA trusted for the devices of %s expired on %s, so these devices are refused", name, ends)
+			f.Severity = healthcheck.Broken
+			f.Text = healthcheck.Say("A root CA trusted for the devices of %s expired on %s, so these devices are refused", name, ends)
 			f.Public = "a root CA trusted for devices has expired"
 		}
 		j.add(f)
@@ -273,7 +275,7 @@ func (j issuerChecks) reliance(i *Issuer) (all, shortened []string) {
 
 	for _, below := range j.Issuers {
 		relies := below.Parent == i.Name && below.Name != i.Name && i.Successor == "" // else its own successor goes to that one
-		if relies && j.open(&below) && !j.within(-checkup.Horizon, below.NotAfter) {
+		if relies && j.open(&below) && !j.within(-healthcheck.Horizon, below.NotAfter) {
 			// An adopted issuer may last as long as its root, which is no reason to warn from the first day.
 			note("issuer "+below.Name, min(below.NotAfter.Sub(below.NotBefore), i.NotAfter.Sub(i.NotBefore)/3))
 		}
@@ -292,7 +294,7 @@ func (j issuerChecks) issuerEnds() {
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
 		all, shortened := j.reliance(i)
-		if !j.open(i) || len(all) == 0 && (j.isParent(i) || j.within(-checkup.Horizon, i.NotAfter)) {
+		if !j.open(i) || len(all) == 0 && (j.isParent(i) || j.within(-healthcheck.Horizon, i.NotAfter)) {
 			continue
 		}
 
@@ -300,23 +302,25 @@ func (j issuerChecks) issuerEnds() {
 		if i.Parent == i.Name && !i.External {
 			kind = EndOfRoot
 		}
-		j.addEnd(checkup.End{Kind: kind, Name: i.Name, At: i.NotAfter})
+		j.addEnd(healthcheck.End{Kind: kind, Name: i.Name, At: i.NotAfter})
 
-		f := checkup.Finding{Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
-		f.Public = "the certificate of the issuer " + i.Name + " ends at " + checkup.Date(i.NotAfter)
+		f := healthcheck.Finding{Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
+		f.Public = "the certificate of the issuer " + i.Name + " ends at " + healthcheck.Date(i.NotAfter)
 		if j.Now.After(i.NotAfter) && len(all) > 0 { // what relies on it is reported as stopped
 			continue
 		}
 
 		if len(shortened) > 0 {
 			f.Kind, f.Affects = IssuerShortens, shortened
-			f.Text = checkup.Say("Certificates from %s are shortened, because its chain expires at %s", i.Name, checkup.Date(i.NotAfter))
+			f.Text = healthcheck.Say("Certificates from %s are shortened, because its chain expires at %s", i.Name,
+				healthcheck.Date(i.NotAfter))
 			j.add(f)
 		}
 
-		if j.within(checkup.Horizon, i.NotAfter) {
+		if j.within(healthcheck.Horizon, i.NotAfter) {
 			f.Kind, f.Affects = IssuerEnds, all
-			f.Text = checkup.Say("Clients reject all certificates of %s from %s, when its chain expires", i.Name, checkup.Date(i.NotAfter))
+			f.Text = healthcheck.Say("Clients reject all certificates of %s from %s, when its chain expires", i.Name,
+				healthcheck.Date(i.NotAfter))
 			j.add(f)
 		}
 	}
@@ -329,34 +333,35 @@ func (j issuerChecks) subordinateEnds() {
 		cut := slices.ContainsFunc(j.chainOf(&j.Issuers[n]), func(up *Issuer) bool { return up.Revoked })
 		for _, s := range j.Issuers[n].Subordinates {
 			ends := s.Cert.NotAfter
-			if cut || s.Revoked != nil || s.Renewed || j.within(-checkup.Horizon, ends) {
+			if cut || s.Revoked != nil || s.Renewed || j.within(-healthcheck.Horizon, ends) {
 				continue
 			}
-			j.addEnd(checkup.End{Kind: EndOfSubordinate, Name: s.Name, At: ends})
-			if !j.within(min(3*checkup.Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
+			j.addEnd(healthcheck.End{Kind: EndOfSubordinate, Name: s.Name, At: ends})
+			if !j.within(min(3*healthcheck.Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
 				continue
 			}
 
 			renew := "chancery ca sign " + s.Name + " --csr FILE"
-			j.add(checkup.Finding{
-				Kind: SubordinateEnds, Severity: checkup.Warning, Subject: s.Name, Ends: ends,
-				Text: checkup.Say("Clients reject all certificates of %s from %s, when its chain expires", s.Name, checkup.Date(ends)),
-				Cure: checkup.Say("Have its owner create a new CSR, or revoke it if it is no longer used: %s", renew),
+			j.add(healthcheck.Finding{
+				Kind: SubordinateEnds, Severity: healthcheck.Warning, Subject: s.Name, Ends: ends,
+				Text: healthcheck.Say("Clients reject all certificates of %s from %s, when its chain expires", s.Name,
+					healthcheck.Date(ends)),
+				Cure: healthcheck.Say("Have its owner create a new CSR, or revoke it if it is no longer used: %s", renew),
 			})
 		}
 	}
 }
 
 // routeObstacle returns why the keys of the cluster get no certificates of a profile, or nil. issuer may be "".
-func (j *judge) routeObstacle(profile, issuer string) *checkup.Obstacle {
-	at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Profile == profile && r.Policy == "" })
+func (j *judge) routeObstacle(profile, issuer string) *healthcheck.Obstacle {
+	at := slices.IndexFunc(j.Routes, func(r healthcheck.Route) bool { return r.Profile == profile && r.Policy == "" })
 	if at < 0 {
 		return nil // the database has not been read yet
 	}
 
 	r := j.Routes[at]
 	if r.Err != nil && issuer == "" {
-		return &checkup.Obstacle{Why: r.Err.Error(), Cure: checkup.Say("Correct the policy: %s", "chancery apply -f DIR")}
+		return &healthcheck.Obstacle{Why: r.Err.Error(), Cure: healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")}
 	}
 	issuer = cmp.Or(issuer, r.Issuer)
 	if i := j.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && j.Now.Before(i.NotAfter) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 )
 
@@ -47,14 +47,14 @@ type judge struct {
 	report       *Report
 	keyByName    map[string]*hsmstore.KeyInfo
 	issuerByName map[string]*Issuer
-	declared     checkup.Verdict // of the features, until it is in the report
-	stamps       bool            // there is a key for timestamps
+	declared     healthcheck.Verdict // of the features, until it is in the report
+	stamps       bool                // there is a key for timestamps
 }
 
 func newJudge(f *Facts) *judge {
 	j := &judge{
 		Facts:        f,
-		report:       &Report{At: f.Now, Node: f.Node, Summary: map[checkup.Job]string{}, Facts: f},
+		report:       &Report{At: f.Now, Node: f.Node, Summary: map[healthcheck.Job]string{}, Facts: f},
 		keyByName:    make(map[string]*hsmstore.KeyInfo, len(f.Keys)),
 		issuerByName: map[string]*Issuer{},
 	}
@@ -71,20 +71,21 @@ func newJudge(f *Facts) *judge {
 	return j
 }
 
-func (j *judge) add(f checkup.Finding) { j.report.Findings = append(j.report.Findings, f) }
+func (j *judge) add(f healthcheck.Finding) { j.report.Findings = append(j.report.Findings, f) }
 
-func (j *judge) addEnd(e checkup.End) { j.report.Ends = append(j.report.Ends, e) }
+func (j *judge) addEnd(end healthcheck.End) { j.report.Ends = append(j.report.Ends, end) }
 
-func (j *judge) summarize(job checkup.Job, format string, args ...any) {
+func (j *judge) summarize(job healthcheck.Job, format string, args ...any) {
 	j.report.Summary[job] = fmt.Sprintf(format, args...)
 }
 
 // qualifySummaries keeps a job that is broken from reading as if all were well, where the fault is the node's.
 func (j *judge) qualifySummaries() {
-	if !slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool { return f.Part != "" && f.Kind.Job == checkup.Server }) {
+	if !slices.ContainsFunc(j.report.Findings,
+		func(f healthcheck.Finding) bool { return f.Part != "" && f.Kind.Job == healthcheck.Server }) {
 		return
 	}
-	for _, job := range []checkup.Job{checkup.Certificates, checkup.Revocation, checkup.Keys} {
+	for _, job := range []healthcheck.Job{healthcheck.Certificates, healthcheck.Revocation, healthcheck.Keys} {
 		j.summarize(job, "this node cannot sign; %s", j.report.Summary[job])
 	}
 }
@@ -93,24 +94,26 @@ func (j *judge) qualifySummaries() {
 func (j *judge) within(d time.Duration, at time.Time) bool { return at.Sub(j.Now) <= d }
 
 // keyObstacle returns why a key cannot be used now, or nil.
-func (j *judge) keyObstacle(name string) *checkup.Obstacle {
+func (j *judge) keyObstacle(name string) *healthcheck.Obstacle {
 	k := j.keyByName[name]
 	switch {
 	case k == nil || k.State == hsmstore.KeyDestroyed:
-		return &checkup.Obstacle{Why: checkup.Say("the key %s does not exist any more", name), Cure: "chancery key list"}
+		return &healthcheck.Obstacle{Why: healthcheck.Say("the key %s does not exist any more", name), Cure: "chancery key list"}
 	case k.State == hsmstore.KeyDisabled && (len(k.Members) > 0 || k.Purpose == audit.PurposeSealing):
-		return &checkup.Obstacle{Why: checkup.Say("the key %s is disabled", name), Cure: "chancery key enable " + name + " --reason TEXT"}
+		return &healthcheck.Obstacle{
+			Why: healthcheck.Say("the key %s is disabled", name), Cure: "chancery key enable " + name + " --reason TEXT",
+		}
 	case k.Lost():
-		return &checkup.Obstacle{Why: checkup.Say("the key %s was lost with its HSMs", name), Cure: j.lostKeyCure(k)}
+		return &healthcheck.Obstacle{Why: healthcheck.Say("the key %s was lost with its HSMs", name), Cure: j.lostKeyCure(k)}
 	case k.State == hsmstore.KeyQuarantined:
-		return &checkup.Obstacle{
-			Why:  checkup.Say("the key %s reused an ECDSA nonce and is quarantined", name),
-			Cure: checkup.Say("Revoke everything that it signed, and replace it"),
+		return &healthcheck.Obstacle{
+			Why:  healthcheck.Say("the key %s reused an ECDSA nonce and is quarantined", name),
+			Cure: healthcheck.Say("Revoke everything that it signed, and replace it"),
 		}
 	case k.State == hsmstore.KeyUnproved:
-		return &checkup.Obstacle{
-			Why:  checkup.Say("the key %s has not been verified on every HSM", name),
-			Cure: checkup.Say("Repeat the request that creates this key, or remove the key: %s", "chancery key destroy "+name),
+		return &healthcheck.Obstacle{
+			Why:  healthcheck.Say("the key %s has not been verified on every HSM", name),
+			Cure: healthcheck.Say("Repeat the request that creates this key, or remove the key: %s", "chancery key destroy "+name),
 		}
 	case len(k.Ready) > 0 && k.Unwitnessed != nil:
 		return unwitnessed(k)
@@ -120,15 +123,15 @@ func (j *judge) keyObstacle(name string) *checkup.Obstacle {
 
 	for _, m := range j.Members {
 		if m.Role == hsmstore.RoleOffline && slices.Contains(k.Members, m.Name) {
-			return &checkup.Obstacle{
-				Why:     checkup.Say("the key %s is on the offline HSM %s", name, m.Name),
+			return &healthcheck.Obstacle{
+				Why:     healthcheck.Say("the key %s is on the offline HSM %s", name, m.Name),
 				Cure:    "chancery hsm activate " + m.Name + " --reason TEXT",
 				Offline: true,
 			}
 		}
 	}
 
-	return &checkup.Obstacle{Why: checkup.Say("no HSM that holds the key %s can use it", name), Cure: "chancery doctor"}
+	return &healthcheck.Obstacle{Why: healthcheck.Say("no HSM that holds the key %s can use it", name), Cure: "chancery doctor"}
 }
 
 // someOf lists the first few names.

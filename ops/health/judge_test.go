@@ -19,10 +19,10 @@ import (
 	"chancery/ca"
 	"chancery/ca/keyless"
 	"chancery/ca/revocation"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/drift"
-	"chancery/hsmstore/gather"
 	"chancery/internal/awsauth"
 	"chancery/internal/doclink"
 	"chancery/internal/event"
@@ -31,7 +31,7 @@ import (
 	"chancery/ops/backup/sets"
 	"chancery/ops/health"
 	"chancery/ops/jobs"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/ops/publish"
 	"chancery/signing"
 	"chancery/test/kit/expect"
@@ -77,9 +77,9 @@ func (f *facts) report() *health.Report { return health.Judge(&f.Facts) }
 func sound(age time.Duration) *facts {
 	now := start.Add(age)
 	f := &facts{Facts: health.Facts{Now: now, Node: "n1"}}
-	f.Judges = []func(*checkup.Present) checkup.Verdict{
-		func(p *checkup.Present) checkup.Verdict { return f.Encryption.Judge(p) },
-		func(p *checkup.Present) checkup.Verdict { return f.Judge(p) },
+	f.Judges = []func(*healthcheck.Present) healthcheck.Verdict{
+		func(p *healthcheck.Present) healthcheck.Verdict { return f.Encryption.Judge(p) },
+		func(p *healthcheck.Present) healthcheck.Verdict { return f.Judge(p) },
 	}
 
 	f.HSMsReady = true
@@ -93,7 +93,7 @@ func sound(age time.Duration) *facts {
 	f.Issuers = []health.Issuer{issuer("root", 20*year, now), issuer("issuing", 5*year, now)}
 	f.Issuers[issuing].OCSP = "responder"
 
-	f.Routes = []checkup.Route{
+	f.Routes = []healthcheck.Route{
 		{Profile: "tls-server", Issuer: "issuing", Validity: 90 * day, Requests: true, Shipped: true},
 		{Profile: "code-signing", Issuer: "issuing", Validity: year, Requests: true, Shipped: true},
 		{Profile: "time-stamping", Purpose: audit.PurposeTimestamp, Issuer: "issuing", Validity: 3 * year, Requests: true, Shipped: true},
@@ -120,8 +120,8 @@ func machine(f *facts, name string, age, left time.Duration) *admin.Machine {
 }
 
 func quota(f *facts, inHour, inAll uint64, left time.Duration) {
-	used := gather.Used{InHour: inHour, InAll: inAll}
-	limit := checkup.Quota{Key: "release", Quota: gather.Quota{PerHour: 10, Total: 100}}
+	used := batching.Used{InHour: inHour, InAll: inAll}
+	limit := healthcheck.Quota{Key: "release", Quota: batching.Quota{PerHour: 10, Total: 100}}
 	f.Quotas = []health.Quota{{Quota: limit, Used: used}}
 	f.QuotasFree = f.Now.Add(left)
 }
@@ -155,7 +155,7 @@ func lose(f *facts, keys ...int) {
 func found(r *health.Report) string {
 	var out []string
 	for _, f := range r.Findings {
-		out = append(out, f.Kind.Name+" "+f.Subject+map[checkup.Severity]string{checkup.Broken: "!"}[f.Severity])
+		out = append(out, f.Kind.Name+" "+f.Subject+map[healthcheck.Severity]string{healthcheck.Broken: "!"}[f.Severity])
 	}
 	return strings.Join(out, ", ")
 }
@@ -190,7 +190,7 @@ func TestJudge(t *testing.T) {
 			f.Issuers = append(f.Issuers, old)
 		}, ""},
 		{"upload fails", func(f *facts) { f.Retried = []jobs.Job{{Kind: publish.JobKind, Key: "cdn/ab/0"}} }, "crl-upload cdn"},
-		{"notices fail", func(f *facts) { f.Retried = []jobs.Job{{Kind: notices.JobKind, Key: "ops/x"}} }, "notices ops"},
+		{"notices fail", func(f *facts) { f.Retried = []jobs.Job{{Kind: notifications.JobKind, Key: "ops/x"}} }, "notices ops"},
 		{"responder's key disabled", func(f *facts) { f.Keys[responder].State = hsmstore.KeyDisabled },
 			"ocsp issuing!, key-stopped responder"},
 		{"responder not asked yet", func(f *facts) { clear(f.KeyCertificates) }, ""},
@@ -204,7 +204,7 @@ func TestJudge(t *testing.T) {
 			"key-certificate release"},
 		{"profile of the signing policy issues nothing", func(f *facts) {
 			f.Profiles = map[string]string{"release": "android"}
-			f.Routes = append(f.Routes, checkup.Route{Profile: "android", Issuer: "issuing", Err: ca.ErrNoNameLeft})
+			f.Routes = append(f.Routes, healthcheck.Route{Profile: "android", Issuer: "issuing", Err: ca.ErrNoNameLeft})
 		}, "key-certificate release"},
 		{"signing key blocked", func(f *facts) { f.Blocked = map[string]bool{"release": true} }, "key-certificate release!"},
 		{"supplied certificate ended", func(f *facts) { f.Supplied = map[string]time.Time{"release": f.Now} }, "key-certificate release!"},
@@ -234,12 +234,12 @@ func TestJudge(t *testing.T) {
 			f.SpentRates = []string{"issuing"}
 			f.Issuers[issuing].Closed = true
 			f.Issuers[issuing].LastEnds = f.Now.Add(day)
-			f.Routes = slices.DeleteFunc(f.Routes, func(r checkup.Route) bool { return r.Profile != "ocsp" })
+			f.Routes = slices.DeleteFunc(f.Routes, func(r healthcheck.Route) bool { return r.Profile != "ocsp" })
 			f.KeyCertificates[certificate("responder", "ocsp")] = f.Now
 		}, "ocsp issuing!"},
 		{"rate of an SSH CA reached", func(f *facts) {
 			f.Keys = append(f.Keys, key("ssh-user", audit.PurposeSSHUser))
-			f.Routes = append(f.Routes, checkup.Route{Policy: "ssh default users", KeyAlone: true, Key: "ssh-user"})
+			f.Routes = append(f.Routes, healthcheck.Route{Policy: "ssh default users", KeyAlone: true, Key: "ssh-user"})
 			f.SpentRates = []string{"ssh-user"}
 		}, "policy-unusable ssh default users!"},
 		{"rate of an issuer that no profile names", func(f *facts) { f.SpentRates = []string{"root"} }, "quota-spent root!"},
@@ -338,7 +338,7 @@ func TestJudge(t *testing.T) {
 			rotated("shared", 3*day, time.Hour, time.Hour)
 		}, "credential-replaced forgotten, credential-replaced shared"},
 		{"accounts beside routes without a profile", func(f *facts) {
-			f.Routes = append(f.Routes, checkup.Route{Policy: "ssh default users", KeyAlone: true, Key: "release"})
+			f.Routes = append(f.Routes, healthcheck.Route{Policy: "ssh default users", KeyAlone: true, Key: "release"})
 			machine(f, "token", day, year)
 		}, ""},
 		{"no client certificate, as after a restore", func(f *facts) {
@@ -488,15 +488,15 @@ func TestUploadThatFailedOnAnotherNodeHasItsCause(t *testing.T) {
 func TestSummariesAgreeWithTheState(t *testing.T) {
 	f := sound(year)
 	quota(f, 10, 99, time.Minute)
-	if got := f.report().Summary[checkup.Keys]; got != "5 of 6 keys can be used" {
+	if got := f.report().Summary[healthcheck.Keys]; got != "5 of 6 keys can be used" {
 		t.Errorf("with a used-up quota: %q", got)
 	}
 	f.SpentRates = []string{"issuing"}
-	if got := f.report().Summary[checkup.Keys]; got != "4 of 6 keys can be used" {
+	if got := f.report().Summary[healthcheck.Keys]; got != "4 of 6 keys can be used" {
 		t.Errorf("with an issuer at its rate too: %q", got)
 	}
 	f.HSMsReady = false
-	if got := f.report().Summary[checkup.Revocation]; !strings.Contains(got, "cannot sign") {
+	if got := f.report().Summary[healthcheck.Revocation]; !strings.Contains(got, "cannot sign") {
 		t.Errorf("without an HSM: %q", got)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/protocol/keyalg"
@@ -18,14 +18,14 @@ type keyChecks struct{ *judge }
 // What keeps a key from signing or decrypting.
 var (
 	// KeyAway reports that none of the HSMs that hold a key can use it. See docs/operating/hsms.md.
-	KeyAway = &checkup.Kind{Name: "key-away", Job: checkup.Keys, Event: event.HSMMember, NoticeSubject: "key {subject} at {node}"}
+	KeyAway = &healthcheck.Kind{Name: "key-away", Job: healthcheck.Keys, Event: event.HSMMember, NoticeSubject: "key {subject} at {node}"}
 
 	// KeyUnproved reports that the generation of a key has not finished. See docs/operating/keys.md.
-	KeyUnproved = &checkup.Kind{Name: "key-unproved", Job: checkup.Keys}
+	KeyUnproved = &healthcheck.Kind{Name: "key-unproved", Job: healthcheck.Keys}
 
 	// KeyDrift reports that the attributes of a key in an HSM differ from those that were recorded for it. The command `chancery hsm
 	// verify` detects this. See docs/operating/hsms.md.
-	KeyDrift = &checkup.Kind{Name: "key-drift", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "{subject} at {node}"}
+	KeyDrift = &healthcheck.Kind{Name: "key-drift", Job: healthcheck.Keys, Event: event.ServerProblem, NoticeSubject: "{subject} at {node}"}
 )
 
 // keys evaluates each key by itself. Somebody chose to disable a key, so that is a warning; where it stops another job, the check of that
@@ -79,17 +79,17 @@ func (j keyChecks) keys() {
 			}
 			continue
 		}
-		f := checkup.Finding{
-			Kind: checkup.KeyStopped, Severity: checkup.Broken, Subject: k.Name, Cure: o.Cure, Public: checkup.SomeKey,
-			Text: checkup.Say("Requests that need %s are refused: %s", k.Name, o.Why),
+		f := healthcheck.Finding{
+			Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Subject: k.Name, Cure: o.Cure, Public: healthcheck.SomeKey,
+			Text: healthcheck.Say("Requests that need %s are refused: %s", k.Name, o.Why),
 		}
 		switch {
 		case elsewhere[k.Name], k.Purpose == audit.PurposeSealing && (k.State == hsmstore.KeyDisabled || k.Lost()):
 			continue
 		case k.State == hsmstore.KeyDisabled, len(k.Members) == 0: // nothing brings a lost key back
-			f.Severity, f.Public = checkup.Warning, ""
+			f.Severity, f.Public = healthcheck.Warning, ""
 		case k.State == hsmstore.KeyUnproved:
-			f.Kind, f.Severity, f.Public = KeyUnproved, checkup.Warning, ""
+			f.Kind, f.Severity, f.Public = KeyUnproved, healthcheck.Warning, ""
 		case k.State == hsmstore.KeyUsable && !j.HSMsReady: // said once for all
 			continue
 		case k.State == hsmstore.KeyUsable:
@@ -100,19 +100,19 @@ func (j keyChecks) keys() {
 
 	for _, d := range j.Drift {
 		if d.Kind == drift.PIN {
-			j.add(checkup.Finding{
-				Kind: HSMPIN, Severity: checkup.Warning, Subject: d.Member, Cure: d.Cure,
-				Text: checkup.Say("This server would not start again, because it could not log in on HSM %s: %s", d.Member, d.Detail),
+			j.add(healthcheck.Finding{
+				Kind: HSMPIN, Severity: healthcheck.Warning, Subject: d.Member, Cure: d.Cure,
+				Text: healthcheck.Say("This server would not start again, because it could not log in on HSM %s: %s", d.Member, d.Detail),
 			})
 			continue
 		}
-		j.add(checkup.Finding{
-			Kind: KeyDrift, Severity: checkup.Warning, Subject: d.Key + " on " + d.Member, Cure: d.Cure,
-			Text: checkup.Say("An HSM differs from what the audit log records: %s", d),
+		j.add(healthcheck.Finding{
+			Kind: KeyDrift, Severity: healthcheck.Warning, Subject: d.Key + " on " + d.Member, Cure: d.Cure,
+			Text: healthcheck.Say("An HSM differs from what the audit log records: %s", d),
 		})
 	}
 
-	j.summarize(checkup.Keys, "%d of %d keys can be used", ready, total)
+	j.summarize(healthcheck.Keys, "%d of %d keys can be used", ready, total)
 }
 
 // unnoticedMLDSA reports whether no other check would tell that an issuer's key is unavailable: the node stays ready without ML-DSA keys,
@@ -124,7 +124,7 @@ func (j keyChecks) unnoticedMLDSA(i *Issuer) bool {
 }
 
 // IfDisabled returns what would be found, besides that the key itself is stopped, if it were disabled now.
-func (r *Report) IfDisabled(key string) []checkup.Finding {
+func (r *Report) IfDisabled(key string) []healthcheck.Finding {
 	facts := *r.Facts
 	facts.Keys = slices.Clone(facts.Keys)
 
@@ -139,7 +139,9 @@ func (r *Report) IfDisabled(key string) []checkup.Finding {
 		known[f.Text] = true
 	}
 
-	return slices.DeleteFunc(Judge(&facts).Shown(), func(f checkup.Finding) bool { return f.Kind == checkup.KeyStopped || known[f.Text] })
+	return slices.DeleteFunc(Judge(&facts).Shown(), func(f healthcheck.Finding) bool {
+		return f.Kind == healthcheck.KeyStopped || known[f.Text]
+	})
 }
 
 // StopsWith is [Report.IfDisabled] in sentences.
@@ -147,7 +149,7 @@ func (r *Report) StopsWith(key string) (out []string) {
 	for _, f := range r.IfDisabled(key) {
 		out = append(out, f.Text)
 		if len(f.Affects) > 0 {
-			out = append(out, checkup.Say("That affects %s", strings.Join(f.Affects, ", ")))
+			out = append(out, healthcheck.Say("That affects %s", strings.Join(f.Affects, ", ")))
 		}
 	}
 	return out

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 )
 
@@ -14,10 +14,10 @@ func (j *judge) lostKeyCure(k *hsmstore.KeyInfo) string {
 		return j.lostIssuerCure(&j.Issuers[at])
 	}
 	if k.Purpose == audit.PurposeSealing {
-		return checkup.Say("Data encrypted with this key cannot be decrypted. Record that the key is gone: %s",
+		return healthcheck.Say("Data encrypted with this key cannot be decrypted. Record that the key is gone: %s",
 			"chancery key destroy "+k.Name)
 	}
-	return checkup.Say("Replace it with a new key, then record that this key is gone: %s", "chancery key destroy "+k.Name)
+	return healthcheck.Say("Replace it with a new key, then record that this key is gone: %s", "chancery key destroy "+k.Name)
 }
 
 // lostIssuerCure returns the next step for an issuer whose key is lost. CAs are replaced from the top down.
@@ -36,17 +36,17 @@ func (j *judge) lostIssuerCure(i *Issuer) string {
 	parent := j.issuerByName[i.Parent]
 	switch {
 	case i.External:
-		return checkup.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
+		return healthcheck.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
 	case parent == i && i.Successor != "":
-		return checkup.Say("Replace it with another CA, and close this CA: %s", "chancery ceremony run FILE; chancery apply -f DIR")
+		return healthcheck.Say("Replace it with another CA, and close this CA: %s", "chancery ceremony run FILE; chancery apply -f DIR")
 	case parent == i:
 		return rotate
 	case parent != nil && parent.Lost && parent.Parent == parent.Name && !parent.External:
-		return checkup.Say("Have every client trust the root %s. Then repeat this command until the rotation is complete: %s",
+		return healthcheck.Say("Have every client trust the root %s. Then repeat this command until the rotation is complete: %s",
 			parent.Successor, rotate+" --compromised")
 	}
 
-	return checkup.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
+	return healthcheck.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
 }
 
 // openBelow returns the highest open issuer below one, or nil.

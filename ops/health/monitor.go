@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 )
 
 // Sources are where a [Monitor] gets its facts; [Parts] is the running server.
@@ -53,7 +53,7 @@ var errHangs = fmt.Errorf("%w: the database does not answer", audit.ErrUnavailab
 func New(node string, sources Sources) *Monitor { return &Monitor{node: node, sources: sources} }
 
 // Unready returns why this node can sign nothing now, or nil. It writes to the database, but reads nothing from it.
-func (m *Monitor) Unready(ctx context.Context) *checkup.Finding {
+func (m *Monitor) Unready(ctx context.Context) *healthcheck.Finding {
 	j := newJudge(&Facts{Probed: m.sources.Probe(ctx), Live: m.sources.Live(false)})
 	serverChecks{j}.readiness()
 	if len(j.report.Findings) == 0 {

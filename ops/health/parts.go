@@ -18,16 +18,16 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
 	"chancery/ca/revocation"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/certfile"
 	"chancery/ops/archiver"
 	"chancery/ops/backup"
 	"chancery/ops/backup/sets"
 	"chancery/ops/jobs"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/ops/publish"
 	"chancery/ops/successors"
 )
@@ -86,7 +86,7 @@ type Rows interface {
 
 // Quotas reads how much of their quotas keys have used.
 type Quotas interface {
-	QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]gather.Used, error)
+	QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]batching.Used, error)
 }
 
 // busyFor bridges the moments of an overload in which requests are let in.
@@ -237,7 +237,7 @@ func (p *Parts) readSetup(ctx context.Context, s *Stored) error {
 		return err
 	}
 
-	setup := &checkup.Setup{
+	setup := &healthcheck.Setup{
 		Policies: set, Registry: p.Authority.Registry, Profiles: map[string]*certprofile.Profile{},
 		Keys: p.HSM.Keys(), BackedUp: s.backedUp(),
 	}
@@ -255,7 +255,7 @@ func (p *Parts) readSetup(ctx context.Context, s *Stored) error {
 }
 
 // profileRoutes returns a route for each profile that is not for CAs, and for each that cannot be read.
-func profileRoutes(setup *checkup.Setup, profiles []*certprofile.Profile) (routes []checkup.Route) {
+func profileRoutes(setup *healthcheck.Setup, profiles []*certprofile.Profile) (routes []healthcheck.Route) {
 	for _, profile := range profiles {
 		if profile.IsCA() {
 			continue
@@ -263,7 +263,7 @@ func profileRoutes(setup *checkup.Setup, profiles []*certprofile.Profile) (route
 
 		_, changed := setup.Policies.Find(ca.ProfilePolicy, profile.Name)
 		route, err := setup.FindRoute(profile, "")
-		routes = append(routes, checkup.Route{
+		routes = append(routes, healthcheck.Route{
 			Profile: profile.Name, Purpose: profile.Purpose, Issuer: route.Issuer, Validity: profile.Validity.Std(),
 			Requests: profile.For(certprofile.Requests), Shipped: !changed, Err: err,
 		})
@@ -271,20 +271,20 @@ func profileRoutes(setup *checkup.Setup, profiles []*certprofile.Profile) (route
 
 	for _, d := range setup.Policies.Kind(ca.ProfilePolicy) {
 		if setup.Profiles[d.Name] == nil {
-			routes = append(routes, checkup.Route{Profile: d.Name, Requests: true, Err: ca.CheckProfile(d.Name, d.JSON)})
+			routes = append(routes, healthcheck.Route{Profile: d.Name, Requests: true, Err: ca.CheckProfile(d.Name, d.JSON)})
 		}
 	}
 	return routes
 }
 
 // readFeatures collects the facts of the features. Their quotas and certificates take one query each, however many they are.
-func (p *Parts) readFeatures(ctx context.Context, s *Stored, setup *checkup.Setup) error {
+func (p *Parts) readFeatures(ctx context.Context, s *Stored, setup *healthcheck.Setup) error {
 	all, err := p.Features.Gather(ctx, setup)
 	if err != nil {
 		return err
 	}
 
-	var quotas []checkup.Quota
+	var quotas []healthcheck.Quota
 	var certified [][32]byte
 	for _, facts := range all {
 		s.Routes = append(s.Routes, facts.Routes...)
@@ -323,8 +323,8 @@ func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored, keys [][32]b
 }
 
 func (p *Parts) readRetried(ctx context.Context, s *Stored) error {
-	for _, kind := range []string{publish.JobKind, notices.JobKind} {
-		waiting, err := p.Jobs.DueJobs(ctx, kind, time.Now().Add(checkup.Horizon), 200)
+	for _, kind := range []string{publish.JobKind, notifications.JobKind} {
+		waiting, err := p.Jobs.DueJobs(ctx, kind, time.Now().Add(healthcheck.Horizon), 200)
 		if err != nil {
 			return fmt.Errorf("reading jobs: %w", err)
 		}

@@ -5,12 +5,12 @@ import (
 
 	"chancery/admin/patterns"
 	"chancery/admin/requesters"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 )
 
 // MatchesNobody reports that a stored policy contains a requester name or another pattern that can never match. See
 // docs/operating/policies.md.
-var MatchesNobody = &checkup.Kind{Name: "matches-nobody", Job: checkup.Access}
+var MatchesNobody = &healthcheck.Kind{Name: "matches-nobody", Job: healthcheck.Access}
 
 // PolicyMistake is the first pattern of a policy in force that matches nobody.
 type PolicyMistake struct {
@@ -49,19 +49,19 @@ func (p *Parts) readPolicyMistakes(ctx context.Context, s *Stored) error {
 
 func (j accessChecks) policyMistakes() {
 	for _, m := range j.PolicyMistakes {
-		j.add(checkup.Finding{
-			Kind: MatchesNobody, Severity: checkup.Warning, Subject: m.Policy,
-			Text: checkup.Say("In the policy %s, %q in %s matches nobody, so it has no effect",
+		j.add(healthcheck.Finding{
+			Kind: MatchesNobody, Severity: healthcheck.Warning, Subject: m.Policy,
+			Text: healthcheck.Say("In the policy %s, %q in %s matches nobody, so it has no effect",
 				m.Policy, m.Pattern, m.Member),
-			Cure: checkup.Say("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
+			Cure: healthcheck.Say("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
 		})
 	}
 
 	for _, m := range j.PatternMistakes {
-		j.add(checkup.Finding{
-			Kind: MatchesNobody, Severity: checkup.Warning, Subject: m.Policy,
-			Text: checkup.Say("In the policy %s, %q in %s matches nothing: %s", m.Policy, m.Pattern, m.Member, m.Why),
-			Cure: checkup.Say("Correct the pattern, then: %s", "chancery apply -f DIR"),
+		j.add(healthcheck.Finding{
+			Kind: MatchesNobody, Severity: healthcheck.Warning, Subject: m.Policy,
+			Text: healthcheck.Say("In the policy %s, %q in %s matches nothing: %s", m.Policy, m.Pattern, m.Member, m.Why),
+			Cure: healthcheck.Say("Correct the pattern, then: %s", "chancery apply -f DIR"),
 		})
 	}
 }

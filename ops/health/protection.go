@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 )
 
@@ -14,7 +14,9 @@ const ProtectionPage = "docs/operating/database-secret.md"
 
 // DatabaseRows reports that somebody other than the server has written to the database. The finding names the tables. See
 // docs/operating/database-secret.md.
-var DatabaseRows = &checkup.Kind{Name: "database-rows", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "tables at {node}"}
+var DatabaseRows = &healthcheck.Kind{
+	Name: "database-rows", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "tables at {node}",
+}
 
 // Protection is how the database is protected against those who can write to it.
 type Protection struct {
@@ -31,36 +33,36 @@ type Protection struct {
 const reviewTime = 14 * 24 * time.Hour
 
 func (j serverChecks) damagedTables() {
-	finding := checkup.Finding{Kind: DatabaseRows, Severity: checkup.Broken, Subject: "database"}
+	finding := healthcheck.Finding{Kind: DatabaseRows, Severity: healthcheck.Broken, Subject: "database"}
 	switch p := j.Protection; {
 	case len(p.Damaged) > 0:
-		finding.Text = checkup.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
+		finding.Text = healthcheck.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
 	case p.Unchecked != nil:
-		finding.Text = checkup.Say("The tables of the database cannot be checked: %s", p.Unchecked)
+		finding.Text = healthcheck.Say("The tables of the database cannot be checked: %s", p.Unchecked)
 	default:
 		return
 	}
 
-	finding.Cure = checkup.Say("Find out who can write to the database, then follow %s", ProtectionPage)
+	finding.Cure = healthcheck.Say("Find out who can write to the database, then follow %s", ProtectionPage)
 	j.add(finding)
 }
 
 func (j serverChecks) protection() {
 	note := api.Note{
 		Check: noteDatabaseUnprotected,
-		Text:  checkup.Say("Anyone who can write to the database can get certificates, signatures and plaintext"),
+		Text:  healthcheck.Say("Anyone who can write to the database can get certificates, signatures and plaintext"),
 	}
 
 	switch p := j.Protection; {
 	case p.LacksSecret:
-		note.Cure = checkup.Say("To give all nodes a database secret, follow %s", ProtectionPage)
+		note.Cure = healthcheck.Say("To give all nodes a database secret, follow %s", ProtectionPage)
 	case p.Waits:
-		note.Cure = checkup.Say("The protection begins once all running nodes are upgraded and have the same database secret")
+		note.Cure = healthcheck.Say("The protection begins once all running nodes are upgraded and have the same database secret")
 	case j.Now.Sub(p.Adopted) < reviewTime:
 		note.Check = noteDatabaseAdopted
-		note.Text = checkup.Say("On %s these database rows were accepted without verification: %s",
-			checkup.Date(p.Adopted), strings.Join(p.ToReview, ", "))
-		note.Cure = checkup.Say("Review them for entries that nobody requested; see %s", ProtectionPage)
+		note.Text = healthcheck.Say("On %s these database rows were accepted without verification: %s",
+			healthcheck.Date(p.Adopted), strings.Join(p.ToReview, ", "))
+		note.Cure = healthcheck.Say("Review them for entries that nobody requested; see %s", ProtectionPage)
 	default:
 		return
 	}

@@ -7,23 +7,23 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 )
 
 // QuotaSpent reports that a key has reached the limit `per_hour` of its policy, or the hourly rate of its signing limit on this node.
 // The key works again at the next full hour. Reaching the limit `total` is a warning. See docs/operating/signer.md.
-var QuotaSpent = &checkup.Kind{Name: "quota-spent", Job: checkup.Keys}
+var QuotaSpent = &healthcheck.Kind{Name: "quota-spent", Job: healthcheck.Keys}
 
 // Quota is the limit in the policy of a key, with what has been used of it.
 type Quota struct {
-	checkup.Quota
-	gather.Used
+	healthcheck.Quota
+	batching.Used
 }
 
 // readQuotas reads how much has been used of the quotas that set a limit.
-func (p *Parts) readQuotas(ctx context.Context, s *Stored, quotas []checkup.Quota) error {
+func (p *Parts) readQuotas(ctx context.Context, s *Stored, quotas []healthcheck.Quota) error {
 	var counters [][32]byte
 	for _, q := range quotas {
 		if q.PerHour > 0 || q.Total > 0 {
@@ -49,18 +49,18 @@ func (j keyChecks) quotas() {
 	for _, q := range j.Quotas {
 		switch {
 		case q.Total > 0 && q.InAll >= q.Total:
-			j.add(checkup.Finding{
-				Kind: QuotaSpent, Severity: checkup.Warning, Subject: q.Key,
-				Text: checkup.Say("Requests that need %s are refused: %s", q.Key,
-					checkup.Say("it has made all the signatures that its policy allows (%d)", q.Total)),
-				Cure: checkup.Say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
+			j.add(healthcheck.Finding{
+				Kind: QuotaSpent, Severity: healthcheck.Warning, Subject: q.Key,
+				Text: healthcheck.Say("Requests that need %s are refused: %s", q.Key,
+					healthcheck.Say("it has made all the signatures that its policy allows (%d)", q.Total)),
+				Cure: healthcheck.Say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
 			})
 		case q.PerHour > 0 && q.InHour >= q.PerHour && j.Now.Before(j.QuotasFree):
-			j.add(checkup.Finding{
-				Kind: QuotaSpent, Severity: checkup.Broken, Subject: q.Key, Public: checkup.SomeKey,
-				Text: checkup.Say("Requests that need %s are refused until %s: its policy has an hourly limit of %d",
-					q.Key, checkup.Date(j.QuotasFree), q.PerHour),
-				Cure: checkup.Say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
+			j.add(healthcheck.Finding{
+				Kind: QuotaSpent, Severity: healthcheck.Broken, Subject: q.Key, Public: healthcheck.SomeKey,
+				Text: healthcheck.Say("Requests that need %s are refused until %s: its policy has an hourly limit of %d",
+					q.Key, healthcheck.Date(j.QuotasFree), q.PerHour),
+				Cure: healthcheck.Say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
 			})
 		}
 	}
@@ -76,9 +76,9 @@ func (j keyChecks) spentRates() {
 		}
 
 		o := j.rateObstacle(counter)
-		j.add(checkup.Finding{
-			Kind: QuotaSpent, Severity: checkup.Broken, Subject: counter, Cure: o.Cure, Public: checkup.SomeKey,
-			Text: checkup.Say("Requests that need %s are refused: %s", counter, o.Why),
+		j.add(healthcheck.Finding{
+			Kind: QuotaSpent, Severity: healthcheck.Broken, Subject: counter, Cure: o.Cure, Public: healthcheck.SomeKey,
+			Text: healthcheck.Say("Requests that need %s are refused: %s", counter, o.Why),
 		})
 	}
 }
@@ -87,7 +87,7 @@ func (j keyChecks) spentRates() {
 func (j keyChecks) isReportedAsStopped(key string) bool {
 	ofPolicy := j.hasFinding(QuotaSpent, key)
 	ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == key && j.hasFinding(IssuerStopped, i.Name) })
-	ofRoute := slices.ContainsFunc(j.Routes, func(r checkup.Route) bool { return r.Key == key && j.hasFinding(RouteBroken, nameOf(r)) })
+	ofRoute := slices.ContainsFunc(j.Routes, func(r healthcheck.Route) bool { return r.Key == key && j.hasFinding(RouteBroken, nameOf(r)) })
 	return ofPolicy || ofIssuer || ofRoute
 }
 
@@ -109,22 +109,22 @@ func (j keyChecks) isOutOfUse(counter string) bool {
 	return slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == k.Name && i.Closed })
 }
 
-func (j keyChecks) hasFinding(kind *checkup.Kind, subject string) bool {
-	return slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool { return f.Kind == kind && f.Subject == subject })
+func (j keyChecks) hasFinding(kind *healthcheck.Kind, subject string) bool {
+	return slices.ContainsFunc(j.report.Findings, func(f healthcheck.Finding) bool { return f.Kind == kind && f.Subject == subject })
 }
 
-func (j *judge) rateObstacle(counter string) *checkup.Obstacle {
-	cure := checkup.Say("Stop the client that sends too many requests, or raise %s in the key's policy, or %s in the CA's policy: %s",
+func (j *judge) rateObstacle(counter string) *healthcheck.Obstacle {
+	cure := healthcheck.Say("Stop the client that sends too many requests, or raise %s in the key's policy, or %s in the CA's policy: %s",
 		"per_hour", "ceiling.per_hour", "chancery apply -f DIR")
 
 	// Neither setting raises the rate of CRLs or of OCSP responses.
 	k := j.keyByName[counter]
 	if k == nil || k.Purpose == audit.PurposeOCSP {
-		cure = checkup.Say("Stop the client that sends too many requests")
+		cure = healthcheck.Say("Stop the client that sends too many requests")
 	}
 
-	return &checkup.Obstacle{
-		Why:   checkup.Say("the key %s has reached its hourly signing limit, until the next full hour", counter),
+	return &healthcheck.Obstacle{
+		Why:   healthcheck.Say("the key %s has reached its hourly signing limit, until the next full hour", counter),
 		Cure:  cure,
 		Until: j.Now.Truncate(time.Hour).Add(time.Hour),
 	}

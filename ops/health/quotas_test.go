@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/ops/health"
@@ -43,7 +43,9 @@ func TestSpentRateIsReportedOnlyForAKeyInUse(t *testing.T) {
 		f.SpentRates = []string{c.counter}
 		c.change(f)
 
-		reported := slices.ContainsFunc(f.report().Findings, func(found checkup.Finding) bool { return found.Kind == health.QuotaSpent })
+		reported := slices.ContainsFunc(f.report().Findings, func(found healthcheck.Finding) bool {
+			return found.Kind == health.QuotaSpent
+		})
 		expect.Equal(t, "whether there is a finding for "+c.name, reported, c.reported)
 	}
 }
@@ -53,7 +55,7 @@ func TestCureOfASpentRateNamesOnlyASettingThatRaisesIt(t *testing.T) {
 		f := sound(year)
 		f.SpentRates = []string{counter}
 
-		namesSetting := slices.ContainsFunc(f.report().Findings, func(found checkup.Finding) bool {
+		namesSetting := slices.ContainsFunc(f.report().Findings, func(found healthcheck.Finding) bool {
 			return strings.Contains(found.Cure, "per_hour")
 		})
 		expect.Equal(t, "whether the cure for "+counter+" names per_hour", namesSetting, raises)

@@ -7,39 +7,40 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/doclink"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 )
 
 const day = 24 * time.Hour
 
 // What has an end.
 const (
-	EndOfIssuer      checkup.EndKind = "issuer"
-	EndOfRoot        checkup.EndKind = "root"
-	EndOfSubordinate checkup.EndKind = "subordinate-ca"
-	EndOfCRL         checkup.EndKind = "crl"
-	EndOfResponder   checkup.EndKind = "ocsp-responder"
-	EndOfHTTPS       checkup.EndKind = "https-certificate"
-	EndOfCredential  checkup.EndKind = "credential"
+	EndOfIssuer      healthcheck.EndKind = "issuer"
+	EndOfRoot        healthcheck.EndKind = "root"
+	EndOfSubordinate healthcheck.EndKind = "subordinate-ca"
+	EndOfCRL         healthcheck.EndKind = "crl"
+	EndOfResponder   healthcheck.EndKind = "ocsp-responder"
+	EndOfHTTPS       healthcheck.EndKind = "https-certificate"
+	EndOfCredential  healthcheck.EndKind = "credential"
 )
 
 // Report is the health of one node at one time. It must not be changed.
 type Report struct {
 	At       time.Time
 	Node     string
-	Findings []checkup.Finding // worst first, then by job
-	Ends     []checkup.End     // earliest first, however far away
-	Summary  map[checkup.Job]string
+	Findings []healthcheck.Finding // worst first, then by job
+	Ends     []healthcheck.End     // earliest first, however far away
+	Summary  map[healthcheck.Job]string
 	Notes    []api.Note // advice, which only the status shows; it changes no state
 	Facts    *Facts
 }
 
 // State returns the worst severity of a job. What stops the node from signing breaks every job that needs a signature.
-func (r *Report) State(job checkup.Job) (worst checkup.Severity) {
+func (r *Report) State(job healthcheck.Job) (worst healthcheck.Severity) {
 	for _, f := range r.Findings {
-		if f.Kind.Job == job || f.Part != "" && f.Kind.Job == checkup.Server && job != checkup.Restore && job != checkup.Access {
+		if f.Kind.Job == job ||
+			f.Part != "" && f.Kind.Job == healthcheck.Server && job != healthcheck.Restore && job != healthcheck.Access {
 			worst = max(worst, f.Severity)
 		}
 	}
@@ -47,16 +48,16 @@ func (r *Report) State(job checkup.Job) (worst checkup.Severity) {
 }
 
 // Worst returns the worst severity of all jobs.
-func (r *Report) Worst() checkup.Severity {
+func (r *Report) Worst() healthcheck.Severity {
 	if len(r.Findings) == 0 {
-		return checkup.OK
+		return healthcheck.OK
 	}
 	return r.Findings[0].Severity
 }
 
 // Shown returns the findings for users: beyond the first few of a kind, one finding stands for the rest.
-func (r *Report) Shown() (out []checkup.Finding) {
-	total, seen := map[*checkup.Kind]int{}, map[*checkup.Kind]int{}
+func (r *Report) Shown() (out []healthcheck.Finding) {
+	total, seen := map[*healthcheck.Kind]int{}, map[*healthcheck.Kind]int{}
 	for _, f := range r.Findings {
 		total[f.Kind]++
 	}
@@ -64,13 +65,13 @@ func (r *Report) Shown() (out []checkup.Finding) {
 	for _, f := range r.Findings {
 		seen[f.Kind]++
 		switch n := seen[f.Kind]; {
-		case n <= checkup.MaxShown:
+		case n <= healthcheck.MaxShown:
 			out = append(out, f)
-		case n == checkup.MaxShown+1:
-			out = append(out, checkup.Finding{
+		case n == healthcheck.MaxShown+1:
+			out = append(out, healthcheck.Finding{
 				Kind: f.Kind, Severity: f.Severity, Subject: "more",
-				Text: checkup.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-checkup.MaxShown),
-				Cure: checkup.Say("Fix the listed findings, then check again"),
+				Text: healthcheck.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-healthcheck.MaxShown),
+				Cure: healthcheck.Say("Fix the listed findings, then check again"),
 			})
 		}
 	}
@@ -83,7 +84,7 @@ func (r *Report) Status() api.Status {
 	out := api.Status{State: r.Worst().String(), Node: r.Node, At: r.At.UTC().Truncate(time.Second), Notes: r.Notes}
 	out.Findings, out.Ends = []api.Finding{}, []api.End{}
 
-	for _, job := range checkup.Jobs {
+	for _, job := range healthcheck.Jobs {
 		out.Jobs = append(out.Jobs, api.Job{Name: string(job), State: r.State(job).String(), Summary: r.Summary[job]})
 	}
 
@@ -94,10 +95,10 @@ func (r *Report) Status() api.Status {
 		})
 	}
 
-	seen := map[checkup.EndKind]int{}
+	seen := map[healthcheck.EndKind]int{}
 	for _, e := range r.Ends {
 		seen[e.Kind]++
-		if e.Kind != EndOfCRL && e.At.Sub(r.At) <= checkup.Horizon && seen[e.Kind] <= checkup.MaxShown { // CRLs always end soon
+		if e.Kind != EndOfCRL && e.At.Sub(r.At) <= healthcheck.Horizon && seen[e.Kind] <= healthcheck.MaxShown { // CRLs always end soon
 			out.Ends = append(out.Ends, api.End{Kind: string(e.Kind), Name: e.Name, At: e.At.UTC(), Renews: e.Renews})
 		}
 	}
@@ -121,7 +122,7 @@ func (r *Report) Public() (out []api.Finding) {
 func HelpURL(publicURL, check string) string { return publicURL + doclink.Path(doclink.Check(check)) }
 
 // Troubles returns the findings that are sent as notifications. They link to the manual below publicURL.
-func (r *Report) Troubles(publicURL string) (out []notices.Trouble) {
+func (r *Report) Troubles(publicURL string) (out []notifications.Trouble) {
 	for _, f := range r.Shown() {
 		if f.Kind.Event == "" {
 			continue
@@ -131,7 +132,7 @@ func (r *Report) Troubles(publicURL string) (out []notices.Trouble) {
 		if len(f.Affects) > 0 {
 			text += " Affected: " + strings.Join(f.Affects, ", ") + "."
 		}
-		out = append(out, notices.Trouble{
+		out = append(out, notifications.Trouble{
 			Event: f.Kind.Event, Subject: subject, Text: text, Cure: f.Cure, Fatal: f.Kind == LedgerClosed,
 			Help: HelpURL(publicURL, f.Kind.Name),
 		})
@@ -141,16 +142,16 @@ func (r *Report) Troubles(publicURL string) (out []notices.Trouble) {
 }
 
 func (r *Report) sort() {
-	slices.SortStableFunc(r.Findings, func(a, b checkup.Finding) int {
+	slices.SortStableFunc(r.Findings, func(a, b healthcheck.Finding) int {
 		return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(rank(a), rank(b)))
 	})
-	slices.SortStableFunc(r.Ends, func(a, b checkup.End) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(r.Ends, func(a, b healthcheck.End) int { return a.At.Compare(b.At) })
 }
 
 // rank puts what stops everything before what follows from it.
-func rank(f checkup.Finding) int {
-	if f.Part != "" && f.Kind.Job == checkup.Server {
+func rank(f healthcheck.Finding) int {
+	if f.Part != "" && f.Kind.Job == healthcheck.Server {
 		return -1
 	}
-	return slices.Index(checkup.Jobs, f.Kind.Job)
+	return slices.Index(healthcheck.Jobs, f.Kind.Job)
 }

@@ -7,7 +7,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/keyless"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 )
 
@@ -18,10 +18,10 @@ type revocationChecks struct{ *judge }
 var (
 	// CRLOld reports that a CRL has expired, is in the last quarter of its validity, cannot be renewed, or is waiting for an offline
 	// key. See docs/certificates/revocation.md.
-	CRLOld = &checkup.Kind{Name: "crl-old", Job: checkup.Revocation, Event: event.CRLOld}
+	CRLOld = &healthcheck.Kind{Name: "crl-old", Job: healthcheck.Revocation, Event: event.CRLOld}
 
 	// Responder reports that an OCSP responder cannot sign, or its certificate cannot be renewed. See docs/certificates/revocation.md.
-	Responder = &checkup.Kind{Name: "ocsp", Job: checkup.Revocation, Event: event.OCSPOld}
+	Responder = &healthcheck.Kind{Name: "ocsp", Job: healthcheck.Revocation, Event: event.OCSPOld}
 )
 
 // relied reports whether clients may still check certificates of an issuer.
@@ -38,7 +38,7 @@ func (j revocationChecks) crls() {
 			continue
 		}
 
-		end := checkup.End{Kind: EndOfCRL, Name: i.Name, Renews: j.keyObstacle(i.Key) == nil}
+		end := healthcheck.End{Kind: EndOfCRL, Name: i.Name, Renews: j.keyObstacle(i.Key) == nil}
 		for _, c := range i.CRLs {
 			if c.Number == 0 {
 				continue
@@ -67,10 +67,10 @@ func (j revocationChecks) crls() {
 	}
 
 	if total == 0 {
-		j.summarize(checkup.Revocation, "no issuer in service has a CRL")
+		j.summarize(healthcheck.Revocation, "no issuer in service has a CRL")
 		return
 	}
-	j.summarize(checkup.Revocation, "%d of %d CRLs are valid", fresh, total)
+	j.summarize(healthcheck.Revocation, "%d of %d CRLs are valid", fresh, total)
 }
 
 // keylessCRLs reports the CRLs that nothing can renew since a restore, while an issuer below relies on them. It returns their expiry times.
@@ -98,7 +98,7 @@ func (j revocationChecks) keylessCRLs() (ends []time.Time) {
 			ends = append(ends, at)
 		}
 		if own := ends[first:]; len(own) > 0 {
-			j.addEnd(checkup.End{Kind: EndOfCRL, Name: k.Name, At: slices.MinFunc(own, time.Time.Compare)})
+			j.addEnd(healthcheck.End{Kind: EndOfCRL, Name: k.Name, At: slices.MinFunc(own, time.Time.Compare)})
 		}
 	}
 
@@ -106,35 +106,38 @@ func (j revocationChecks) keylessCRLs() (ends []time.Time) {
 }
 
 func (j revocationChecks) keylessCRL(name string, ends time.Time, below string) {
-	f := checkup.Finding{Kind: CRLOld, Severity: checkup.Warning, Subject: name, Ends: ends}
-	f.Cure = checkup.Say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
-	f.Text = checkup.Say("The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
-		name, checkup.Date(ends), below)
+	f := healthcheck.Finding{Kind: CRLOld, Severity: healthcheck.Warning, Subject: name, Ends: ends}
+	f.Cure = healthcheck.Say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
+	f.Text = healthcheck.Say(
+		"The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
+		name, healthcheck.Date(ends), below)
 
 	switch {
 	case !j.Now.Before(ends):
-		f.Severity = checkup.Broken
-		f.Public = "the CRL " + name + " expired at " + checkup.Date(ends)
-	case j.within(checkup.Horizon, ends):
-		f.Public = "the CRL " + name + " is not being renewed, and ends at " + checkup.Date(ends)
+		f.Severity = healthcheck.Broken
+		f.Public = "the CRL " + name + " expired at " + healthcheck.Date(ends)
+	case j.within(healthcheck.Horizon, ends):
+		f.Public = "the CRL " + name + " is not being renewed, and ends at " + healthcheck.Date(ends)
 	}
 
 	j.add(f)
 }
 
 func (j revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
-	name, ends := ca.CRLPath(i.Name, c.Shard, false), checkup.Date(c.NextUpdate)
-	f := checkup.Finding{Kind: CRLOld, Severity: checkup.Warning, Subject: name, Ends: c.NextUpdate}
+	name, ends := ca.CRLPath(i.Name, c.Shard, false), healthcheck.Date(c.NextUpdate)
+	f := healthcheck.Finding{Kind: CRLOld, Severity: healthcheck.Warning, Subject: name, Ends: c.NextUpdate}
 	f.Public = "the CRL " + name + " is not being renewed, and ends at " + ends
 	o := j.keyObstacle(i.Key)
 	if o == nil && (j.Unwritten != nil || j.Unread != nil) {
-		o = &checkup.Obstacle{Why: checkup.Say("nothing can be recorded"), Cure: "chancery doctor"}
+		o = &healthcheck.Obstacle{Why: healthcheck.Say("nothing can be recorded"), Cure: "chancery doctor"}
 	}
 
 	// CRLs are renewed when half of their validity has passed.
 	late := j.within(c.NextUpdate.Sub(c.ThisUpdate)/4, c.NextUpdate)
 	if o == nil && late {
-		o = &checkup.Obstacle{Why: checkup.Say("its renewal is overdue, and the server's log has the cause"), Cure: "chancery doctor"}
+		o = &healthcheck.Obstacle{
+			Why: healthcheck.Say("its renewal is overdue, and the server's log has the cause"), Cure: "chancery doctor",
+		}
 	}
 
 	due := slices.ContainsFunc(i.Due, func(d ca.CRLRecord) bool { return d.Shard == c.Shard })
@@ -142,17 +145,18 @@ func (j revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	case o == nil, o.Offline && !due && !late:
 		return
 	case !j.Now.Before(c.NextUpdate):
-		f.Severity = checkup.Broken
-		f.Text = checkup.Say("Clients reject the certificates of %s, because the CRL %s expired at %s: %s", i.Name, name, ends, o.Why)
+		f.Severity = healthcheck.Broken
+		f.Text = healthcheck.Say("Clients reject the certificates of %s, because the CRL %s expired at %s: %s", i.Name, name, ends, o.Why)
 		f.Public = "the CRL " + name + " expired at " + ends
 	case o.Offline && j.Now.Before(c.Renew):
-		f.Text = checkup.Say("A certificate of %s was revoked, and its CRL does not list it yet: %s", i.Name, o.Why)
+		f.Text = healthcheck.Say("A certificate of %s was revoked, and its CRL does not list it yet: %s", i.Name, o.Why)
 		f.Public = ""
 	default:
-		f.Text = checkup.Say("No new CRL %s is signed, and clients reject the certificates of %s from %s: %s", name, i.Name, ends, o.Why)
+		f.Text = healthcheck.Say("No new CRL %s is signed, and clients reject the certificates of %s from %s: %s", name, i.Name, ends,
+			o.Why)
 	}
 
-	if o.Offline && f.Severity == checkup.Warning {
+	if o.Offline && f.Severity == healthcheck.Warning {
 		f.Public = "" // routine for an offline key
 	}
 	f.Cure = o.Cure
@@ -175,7 +179,7 @@ func (j revocationChecks) responders() {
 
 		renewal := j.routeObstacle(ca.OCSPProfile, i.Name).ToRenewal(ends)
 		if j.Now.Before(ends) {
-			j.addEnd(checkup.End{Kind: EndOfResponder, Name: i.Name, At: ends, Renews: renewal == nil})
+			j.addEnd(healthcheck.End{Kind: EndOfResponder, Name: i.Name, At: ends, Renews: renewal == nil})
 		}
 
 		stop := j.keyObstacle(i.OCSP)
@@ -185,17 +189,17 @@ func (j revocationChecks) responders() {
 
 		switch {
 		case stop != nil:
-			j.add(checkup.Finding{
-				Kind: Responder, Severity: checkup.Broken, Subject: i.Name, Cure: stop.Cure,
-				Text:   checkup.Say("No OCSP responses are signed for %s: %s", i.Name, stop.Why),
+			j.add(healthcheck.Finding{
+				Kind: Responder, Severity: healthcheck.Broken, Subject: i.Name, Cure: stop.Cure,
+				Text:   healthcheck.Say("No OCSP responses are signed for %s: %s", i.Name, stop.Why),
 				Public: "no OCSP responses are signed for the issuer " + i.Name,
 			})
 		case renewal != nil && j.within(horizonOf(renewal), ends):
-			j.add(checkup.Finding{
-				Kind: Responder, Severity: checkup.Warning, Subject: i.Name, Cure: renewal.Cure, Ends: ends,
-				Text: checkup.Say("OCSP for %s stops at %s, because the certificate of its responder cannot be renewed: %s",
-					i.Name, checkup.Date(ends), renewal.Why),
-				Public: "the certificate of the OCSP responder of " + i.Name + " ends at " + checkup.Date(ends),
+			j.add(healthcheck.Finding{
+				Kind: Responder, Severity: healthcheck.Warning, Subject: i.Name, Cure: renewal.Cure, Ends: ends,
+				Text: healthcheck.Say("OCSP for %s stops at %s, because the certificate of its responder cannot be renewed: %s",
+					i.Name, healthcheck.Date(ends), renewal.Why),
+				Public: "the certificate of the OCSP responder of " + i.Name + " ends at " + healthcheck.Date(ends),
 			})
 		}
 	}
@@ -203,9 +207,9 @@ func (j revocationChecks) responders() {
 
 // horizonOf returns how long before its end a certificate that cannot be renewed is reported. One from an offline key never can
 // without officers, and a responder's lasts only 30 days, so it is reported when it is due.
-func horizonOf(o *checkup.Obstacle) time.Duration {
+func horizonOf(o *healthcheck.Obstacle) time.Duration {
 	if o.Offline {
-		return checkup.Horizon / 3
+		return healthcheck.Horizon / 3
 	}
-	return checkup.Horizon
+	return healthcheck.Horizon
 }

@@ -3,7 +3,7 @@ package health
 import (
 	"context"
 
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/event"
@@ -11,7 +11,9 @@ import (
 
 // RotationDue reports that a scheduled key rotation is due within 30 days, and no new version of the key has been prepared. See
 // docs/operating/keys.md.
-var RotationDue = &checkup.Kind{Name: "rotation-due", Job: checkup.Keys, Event: event.KeyExpiring, NoticeSubject: "versions of {subject}"}
+var RotationDue = &healthcheck.Kind{
+	Name: "rotation-due", Job: healthcheck.Keys, Event: event.KeyExpiring, NoticeSubject: "versions of {subject}",
+}
 
 // Rotated is a key with a schedule.
 type Rotated struct {
@@ -69,16 +71,17 @@ func (j keyChecks) rotations() {
 	for _, r := range j.Rotated {
 		current, last := j.versionsOf(r)
 		k, due := j.keyByName[versions.Name(r.Name, current)], r.Start(max(last+1, r.Next))
-		if r.EveryDays == 0 || k == nil || k.State != hsmstore.KeyUsable || current < last || !j.within(checkup.Horizon, due) {
+		if r.EveryDays == 0 || k == nil || k.State != hsmstore.KeyUsable || current < last || !j.within(healthcheck.Horizon, due) {
 			continue
 		}
 		if j.Off.owns(k) {
 			continue
 		}
 
-		j.add(checkup.Finding{
-			Kind: RotationDue, Severity: checkup.Warning, Subject: r.Name, Ends: due, Cure: "chancery key rotate " + r.Name + " --ahead 4",
-			Text: checkup.Say("The key %s has no prepared version for its rotation at %s", r.Name, checkup.Date(due)),
+		j.add(healthcheck.Finding{
+			Kind: RotationDue, Severity: healthcheck.Warning, Subject: r.Name, Ends: due,
+			Cure: "chancery key rotate " + r.Name + " --ahead 4",
+			Text: healthcheck.Say("The key %s has no prepared version for its rotation at %s", r.Name, healthcheck.Date(due)),
 		})
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/event"
@@ -27,7 +27,7 @@ var (
 	// server. After a restart, the server signs again until its check reaches that entry.
 	//
 	// See docs/security/verifying.md.
-	LedgerClosed = &checkup.Kind{Name: "ledger-closed", Job: checkup.Server, Event: event.LedgerAlarm}
+	LedgerClosed = &healthcheck.Kind{Name: "ledger-closed", Job: healthcheck.Server, Event: event.LedgerAlarm}
 
 	// LedgerAlarm reports that the server's check of the audit log has found a problem that does not stop signing. The finding names
 	// one of the following causes.
@@ -45,60 +45,64 @@ var (
 	// somebody else may have used the key.
 	//
 	// See docs/security/verifying.md.
-	LedgerAlarm = &checkup.Kind{Name: "ledger-alarm", Job: checkup.Server, Event: event.LedgerAlarm}
+	LedgerAlarm = &healthcheck.Kind{Name: "ledger-alarm", Job: healthcheck.Server, Event: event.LedgerAlarm}
 
 	// CRLWrong reports that a CRL lacks a revocation, differs from the one in the audit log, or has expired. The server issues a new
 	// CRL immediately. Until it has done so, that CA signs no certificates, and `/readyz` returns 503. See
 	// docs/certificates/revocation.md.
-	CRLWrong = &checkup.Kind{Name: "crl-wrong", Job: checkup.Revocation, Event: event.LedgerAlarm}
+	CRLWrong = &healthcheck.Kind{Name: "crl-wrong", Job: healthcheck.Revocation, Event: event.LedgerAlarm}
 
 	// CRLAhead reports that a CRL is dated later than the server's clock. See docs/certificates/revocation.md.
-	CRLAhead = &checkup.Kind{Name: "crl-ahead", Job: checkup.Revocation, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+	CRLAhead = &healthcheck.Kind{Name: "crl-ahead", Job: healthcheck.Revocation, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
 
 	// ClockRanAhead reports that the server had to replace a CRL that was dated in the future, within the last hour. See
 	// docs/certificates/revocation.md.
-	ClockRanAhead = &checkup.Kind{Name: "clock-ran-ahead", Job: checkup.Server, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+	ClockRanAhead = &healthcheck.Kind{
+		Name: "clock-ran-ahead", Job: healthcheck.Server, Event: event.CRLOld, NoticeSubject: "clock of {node}",
+	}
 
 	// ClockJumped reports that the server's clock has jumped within the last hour.
-	ClockJumped = &checkup.Kind{
-		Name: "clock-jumped", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "clock jump at {node}",
+	ClockJumped = &healthcheck.Kind{
+		Name: "clock-jumped", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "clock jump at {node}",
 	}
 
 	// ClockDiffers reports that the server's clock differs from the clock of PostgreSQL.
-	ClockDiffers = &checkup.Kind{Name: "clock-differs", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "time at {node}"}
+	ClockDiffers = &healthcheck.Kind{
+		Name: "clock-differs", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "time at {node}",
+	}
 
 	// Unsynchronized reports that no time service, such as chrony or systemd-timesyncd, sets the server's clock. Development mode skips
 	// this check.
-	Unsynchronized = &checkup.Kind{
-		Name: "clock-unsynchronized", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "clock of {node}",
+	Unsynchronized = &healthcheck.Kind{
+		Name: "clock-unsynchronized", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "clock of {node}",
 	}
 
 	// Database reports that the database is unavailable, so nothing can be recorded or signed. See docs/operating/high-availability.md.
-	Database = &checkup.Kind{Name: "database", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "database at {node}"}
+	Database = &healthcheck.Kind{Name: "database", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "database at {node}"}
 
 	// DiskFull reports that a disk is full, so nothing can be recorded or signed. See docs/operating/troubleshooting.md.
-	DiskFull = &checkup.Kind{
-		Name: "disk-full", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "writing {subject} at {node}",
+	DiskFull = &healthcheck.Kind{
+		Name: "disk-full", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "writing {subject} at {node}",
 	}
 
 	// DiskLow reports that less than 1 GiB or 5% of a disk is free. See docs/operating/archive.md.
-	DiskLow = &checkup.Kind{
-		Name: "disk-low", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "room for {subject} at {node}",
+	DiskLow = &healthcheck.Kind{
+		Name: "disk-low", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "room for {subject} at {node}",
 	}
 
 	// NoHSM reports that no HSM can sign on this node. If all HSMs failed together, check that the signer is running, with `sudo
 	// systemctl status chancery-hsm`. See docs/operating/troubleshooting.md#hsms-and-keys.
-	NoHSM = &checkup.Kind{Name: "no-hsm", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
+	NoHSM = &healthcheck.Kind{Name: "no-hsm", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
 
 	// HSMDown reports that an HSM is down, fenced or still starting. See docs/operating/hsms.md.
-	HSMDown = &checkup.Kind{Name: "hsm-down", Job: checkup.Server, Event: event.HSMMember, NoticeSubject: "{subject} at {node}"}
+	HSMDown = &healthcheck.Kind{Name: "hsm-down", Job: healthcheck.Server, Event: event.HSMMember, NoticeSubject: "{subject} at {node}"}
 
 	// HSMBusy reports that this node has refused to sign a certificate or file within the last ten seconds, because the HSMs are
 	// overloaded. See docs/reference/performance.md.
-	HSMBusy = &checkup.Kind{Name: "hsm-busy", Job: checkup.Server}
+	HSMBusy = &healthcheck.Kind{Name: "hsm-busy", Job: healthcheck.Server}
 
 	// HSMIdle reports that an HSM has been drained, and gets no work. See docs/operating/hsms.md.
-	HSMIdle = &checkup.Kind{Name: "hsm-idle", Job: checkup.Server}
+	HSMIdle = &healthcheck.Kind{Name: "hsm-idle", Job: healthcheck.Server}
 )
 
 // readiness finds what should make a load balancer pass this node by, the first cause first. It needs no stored facts, and of
@@ -111,24 +115,24 @@ func (j serverChecks) readiness() {
 		case a.Closed:
 			explained = true
 			f.Kind, f.Part = LedgerClosed, "ledger"
-			f.Text = checkup.Say("The audit log is closed, and nothing is signed: %s", a)
+			f.Text = healthcheck.Say("The audit log is closed, and nothing is signed: %s", a)
 			f.Public = "the ledger is closed, nothing is signed: " + a.String()
 		case a.Promise == "P4":
 			f.Kind, f.Part = CRLWrong, "ca"
-			f.Text = checkup.Say("An issuer signs no certificates until its CRL is reissued: %s", a)
+			f.Text = healthcheck.Say("An issuer signs no certificates until its CRL is reissued: %s", a)
 			f.Public = "an issuer cannot sign certificates: " + a.String()
 		default:
 			continue
 		}
 
-		f.Severity = checkup.Broken
+		f.Severity = healthcheck.Broken
 		j.add(f)
 	}
 
 	if j.CRLAhead != nil {
-		j.add(checkup.Finding{
-			Kind: CRLAhead, Severity: checkup.Broken, Subject: "clock", Part: "ca",
-			Text: checkup.Say("Clients reject all certificates of an issuer: %s", j.CRLAhead),
+		j.add(healthcheck.Finding{
+			Kind: CRLAhead, Severity: healthcheck.Broken, Subject: "clock", Part: "ca",
+			Text: healthcheck.Say("Clients reject all certificates of an issuer: %s", j.CRLAhead),
 			Cure: "chancery doctor",
 			Public: "clients will reject all certificates of an issuer: its CRL is dated ahead of the clock and could not be replaced; " +
 				"the log has the cause",
@@ -138,10 +142,10 @@ func (j serverChecks) readiness() {
 	for _, d := range j.Disks {
 		if d.Err != nil {
 			explained = true
-			j.add(checkup.Finding{
-				Kind: DiskFull, Severity: checkup.Broken, Subject: d.Use, Part: "ledger",
-				Text: checkup.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
-				Cure: checkup.Say("Free up space on that disk, or repair it; never delete or shorten a journal"),
+			j.add(healthcheck.Finding{
+				Kind: DiskFull, Severity: healthcheck.Broken, Subject: d.Use, Part: "ledger",
+				Text: healthcheck.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
+				Cure: healthcheck.Say("Free up space on that disk, or repair it; never delete or shorten a journal"),
 				Err:  fmt.Errorf("%w: nothing can be recorded in %s: %w", audit.ErrUnavailable, d.Dir, d.Err),
 			})
 		}
@@ -152,9 +156,9 @@ func (j serverChecks) readiness() {
 	}
 
 	if !j.HSMsReady && !slices.ContainsFunc(j.Disks, func(d Disk) bool { return d.Err != nil }) { // workers stop on a full disk
-		j.add(checkup.Finding{
-			Kind: NoHSM, Severity: checkup.Broken, Subject: "HSMs", Part: "hsm",
-			Text: checkup.Say("No HSM can sign for an issuer or for the audit log"),
+		j.add(healthcheck.Finding{
+			Kind: NoHSM, Severity: healthcheck.Broken, Subject: "HSMs", Part: "hsm",
+			Text: healthcheck.Say("No HSM can sign for an issuer or for the audit log"),
 			Cure: j.noHSMCure(),
 			Err:  fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
 		})
@@ -163,37 +167,37 @@ func (j serverChecks) readiness() {
 
 func (j serverChecks) noHSMCure() string {
 	if slices.ContainsFunc(j.Members, func(m hsmstore.MemberStatus) bool { return errors.Is(m.Err, protocol.ErrSigner) }) {
-		return checkup.Say("The signer is not available. Start or restart the service chancery-hsm, and read its log")
+		return healthcheck.Say("The signer is not available. Start or restart the service chancery-hsm, and read its log")
 	}
-	return checkup.Say("%s shows the cause. If every HSM is permanently lost: %s", "chancery doctor", "chancery hsm replace --help")
+	return healthcheck.Say("%s shows the cause. If every HSM is permanently lost: %s", "chancery doctor", "chancery hsm replace --help")
 }
 
-func databaseFinding(err error, unwritten bool) checkup.Finding {
-	f := checkup.Finding{
-		Kind: Database, Severity: checkup.Broken, Subject: "database",
-		Text:   checkup.Say("Health could not be read from the database, so this report may be out of date: %s", err),
-		Cure:   checkup.Say("Check the database and its network connection, then: %s", "chancery doctor"),
+func databaseFinding(err error, unwritten bool) healthcheck.Finding {
+	f := healthcheck.Finding{
+		Kind: Database, Severity: healthcheck.Broken, Subject: "database",
+		Text:   healthcheck.Say("Health could not be read from the database, so this report may be out of date: %s", err),
+		Cure:   healthcheck.Say("Check the database and its network connection, then: %s", "chancery doctor"),
 		Public: "the database cannot be read",
 	}
 	if unwritten {
-		f.Text = checkup.Say("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
+		f.Text = healthcheck.Say("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
 		f.Part, f.Err, f.Public = "ledger", fmt.Errorf("ledger: %w", err), ""
 	}
 
 	switch {
 	case errors.Is(err, audit.ErrSchema):
-		f.Cure = checkup.Say("Upgrade this node")
+		f.Cure = healthcheck.Say("Upgrade this node")
 	case errors.Is(err, audit.ErrDiskFull):
-		f.Cure = checkup.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal")
+		f.Cure = healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal")
 	}
 
 	return f
 }
 
-func alarmFinding(a verify.Alarm) checkup.Finding {
-	f := checkup.Finding{
-		Kind: LedgerAlarm, Severity: checkup.Warning, Subject: a.Promise,
-		Text:   checkup.Say("The audit log has an alarm: %s", a),
+func alarmFinding(a verify.Alarm) healthcheck.Finding {
+	f := healthcheck.Finding{
+		Kind: LedgerAlarm, Severity: healthcheck.Warning, Subject: a.Promise,
+		Text:   healthcheck.Say("The audit log has an alarm: %s", a),
 		Cure:   "chancery audit verify",
 		Public: a.String(),
 	}
@@ -214,30 +218,30 @@ func (j serverChecks) alarms() {
 
 func (j serverChecks) clock() {
 	for _, what := range j.CRLsReplaced[:min(1, len(j.CRLsReplaced))] { // one cause, however many CRLs
-		j.add(checkup.Finding{
-			Kind: ClockRanAhead, Severity: checkup.Warning, Subject: "clock",
-			Text:   checkup.Say("Clients may reject new certificates: %s", what),
-			Cure:   checkup.Say("Find out what changed the clock, and renew certificates whose notBefore is in the future"),
+		j.add(healthcheck.Finding{
+			Kind: ClockRanAhead, Severity: healthcheck.Warning, Subject: "clock",
+			Text:   healthcheck.Say("Clients may reject new certificates: %s", what),
+			Cure:   healthcheck.Say("Find out what changed the clock, and renew certificates whose notBefore is in the future"),
 			Public: what,
 		})
 	}
 
-	for _, doubt := range []checkup.Finding{
-		{Kind: ClockJumped, Severity: checkup.Warning, Public: j.ClockJump}, // the jump may have been a correction
-		{Kind: ClockDiffers, Severity: checkup.Broken, Public: j.ClockMismatch},
+	for _, doubt := range []healthcheck.Finding{
+		{Kind: ClockJumped, Severity: healthcheck.Warning, Public: j.ClockJump}, // the jump may have been a correction
+		{Kind: ClockDiffers, Severity: healthcheck.Broken, Public: j.ClockMismatch},
 	} {
 		if doubt.Public != "" {
 			doubt.Subject = "clock"
-			doubt.Text = checkup.Say("Clients may reject new certificates: %s", doubt.Public)
-			doubt.Cure = checkup.Say("Check the clock")
+			doubt.Text = healthcheck.Say("Clients may reject new certificates: %s", doubt.Public)
+			doubt.Cure = healthcheck.Say("Check the clock")
 			j.add(doubt)
 		}
 	}
 
 	if j.Unsynchronized != nil {
-		j.add(checkup.Finding{
-			Kind: Unsynchronized, Severity: checkup.Warning, Subject: "clock",
-			Text: checkup.Say("The clock is not synchronized by a time service, so certificates and CRLs may get wrong dates"),
+		j.add(healthcheck.Finding{
+			Kind: Unsynchronized, Severity: healthcheck.Warning, Subject: "clock",
+			Text: healthcheck.Say("The clock is not synchronized by a time service, so certificates and CRLs may get wrong dates"),
 			Cure: "timedatectl set-ntp true",
 		})
 	}
@@ -249,10 +253,10 @@ const minFree = 1 << 30
 func (j serverChecks) disks() {
 	for _, d := range j.Disks {
 		if d.Err == nil && d.Size > 0 && d.Free < max(min(minFree, d.Size/2), d.Size/20) {
-			j.add(checkup.Finding{
-				Kind: DiskLow, Severity: checkup.Warning, Subject: d.Use,
-				Text: checkup.Say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
-				Cure: checkup.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal"),
+			j.add(healthcheck.Finding{
+				Kind: DiskLow, Severity: healthcheck.Warning, Subject: d.Use,
+				Text: healthcheck.Say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
+				Cure: healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal"),
 			})
 		}
 	}
@@ -260,16 +264,16 @@ func (j serverChecks) disks() {
 
 func (j serverChecks) members() {
 	if j.HSMsBusy {
-		j.add(checkup.Finding{
-			Kind: HSMBusy, Severity: checkup.Warning, Subject: "HSMs",
-			Text: checkup.Say("The HSMs are at their limit, so some clients are told to try later"),
-			Cure: checkup.Say("Slow down the client that sends the most requests, or add an HSM"),
+		j.add(healthcheck.Finding{
+			Kind: HSMBusy, Severity: healthcheck.Warning, Subject: "HSMs",
+			Text: healthcheck.Say("The HSMs are at their limit, so some clients are told to try later"),
+			Cure: healthcheck.Say("Slow down the client that sends the most requests, or add an HSM"),
 		})
 	}
 
 	up := 0
 	for _, m := range j.Members {
-		f := checkup.Finding{Kind: HSMDown, Severity: checkup.Warning, Subject: m.Name, Cure: "chancery doctor --hsm " + m.Name}
+		f := healthcheck.Finding{Kind: HSMDown, Severity: healthcheck.Warning, Subject: m.Name, Cure: "chancery doctor --hsm " + m.Name}
 		switch m.State {
 		case hsmstore.Up:
 			up++
@@ -278,15 +282,15 @@ func (j serverChecks) members() {
 			continue
 		case hsmstore.Out:
 			f.Kind = HSMIdle
-			f.Text = checkup.Say("HSM %s is drained and gets no requests", m.Name)
+			f.Text = healthcheck.Say("HSM %s is drained and gets no requests", m.Name)
 			f.Cure = "chancery hsm admit " + m.Name + " --reason TEXT"
 		case hsmstore.Starting:
-			f.Text = checkup.Say("HSM %s is starting", m.Name)
+			f.Text = healthcheck.Say("HSM %s is starting", m.Name)
 		case hsmstore.Fenced:
-			f.Text = checkup.Say("HSM %s is fenced and needs an operator", m.Name)
+			f.Text = healthcheck.Say("HSM %s is fenced and needs an operator", m.Name)
 			f.Cure += "; chancery hsm admit " + m.Name + " --reason TEXT"
 		default:
-			f.Text = checkup.Say("HSM %s is down", m.Name)
+			f.Text = healthcheck.Say("HSM %s is down", m.Name)
 		}
 
 		if m.Err != nil {
@@ -295,19 +299,21 @@ func (j serverChecks) members() {
 		j.add(f)
 	}
 
-	j.summarize(checkup.Server, "%d of %d HSMs are up", up, len(j.Members))
+	j.summarize(healthcheck.Server, "%d of %d HSMs are up", up, len(j.Members))
 }
 
 // What a running server can live with, but not the next start.
 var (
 	// SettingsInvalid reports that the configuration file no longer loads, so the next start would fail. See
 	// docs/reference/settings.md.
-	SettingsInvalid = &checkup.Kind{Name: "settings", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "settings of {node}"}
+	SettingsInvalid = &healthcheck.Kind{
+		Name: "settings", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "settings of {node}",
+	}
 
 	// HSMPIN reports that an HSM no longer accepts the configured user PIN, so the next start would fail. The server tests the PIN
 	// every hour, and `chancery hsm verify` tests it too. See docs/operating/hsms.md.
-	HSMPIN = &checkup.Kind{
-		Name: "hsm-pin", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "PIN of {subject} on {node}",
+	HSMPIN = &healthcheck.Kind{
+		Name: "hsm-pin", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "PIN of {subject} on {node}",
 	}
 )
 
@@ -317,9 +323,9 @@ func (j serverChecks) settings() {
 		return
 	}
 
-	j.add(checkup.Finding{
-		Kind: SettingsInvalid, Severity: checkup.Warning, Subject: j.Node,
-		Text: checkup.Say("This server would not start again, because its configuration file no longer loads: %s", j.Settings.Error()),
+	j.add(healthcheck.Finding{
+		Kind: SettingsInvalid, Severity: healthcheck.Warning, Subject: j.Node,
+		Text: healthcheck.Say("This server would not start again, because its configuration file no longer loads: %s", j.Settings.Error()),
 		Cure: "chancery config check",
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 	"chancery/ops/backup/sets"
 )
@@ -14,18 +14,18 @@ import (
 var (
 	// NoSets reports that the database is not backed up: neither `backup.to` nor `backup.external` is set. See
 	// docs/operating/backup.md.
-	NoSets = &checkup.Kind{Name: "database-not-backed-up", Job: checkup.Restore, Event: event.BackupIncomplete}
+	NoSets = &healthcheck.Kind{Name: "database-not-backed-up", Job: healthcheck.Restore, Event: event.BackupIncomplete}
 
 	// SetOld reports that the last backup to a destination failed, or no backup has reached that destination for two days. See
 	// docs/operating/backup.md.
-	SetOld = &checkup.Kind{
-		Name: "backup-failed", Job: checkup.Restore, Event: event.BackupOld, NoticeSubject: "backup from {node} to {subject}",
+	SetOld = &healthcheck.Kind{
+		Name: "backup-failed", Job: healthcheck.Restore, Event: event.BackupOld, NoticeSubject: "backup from {node} to {subject}",
 	}
 
 	// SetBehind reports that approved requests and revocations have not reached a backup destination for a minute. See
 	// docs/operating/backup.md.
-	SetBehind = &checkup.Kind{
-		Name: "backup-behind", Job: checkup.Restore, Event: event.BackupOld, NoticeSubject: "updates from {node} to {subject}",
+	SetBehind = &healthcheck.Kind{
+		Name: "backup-behind", Job: healthcheck.Restore, Event: event.BackupOld, NoticeSubject: "updates from {node} to {subject}",
 	}
 )
 
@@ -35,10 +35,10 @@ const withdrawalsFollow = time.Minute
 // databaseBackups evaluates the backups of the database, and adds the age of the newest to the summary.
 func (j backupChecks) databaseBackups() {
 	if j.WantsSets && len(j.Sets) == 0 {
-		j.add(checkup.Finding{
-			Kind: NoSets, Severity: checkup.Warning, Subject: "database",
-			Text: checkup.Say("The database and the journals are not backed up"),
-			Cure: checkup.Say("Set backup.to and backup.encrypt_to, or backup.external if other tools make the backups: %s",
+		j.add(healthcheck.Finding{
+			Kind: NoSets, Severity: healthcheck.Warning, Subject: "database",
+			Text: healthcheck.Say("The database and the journals are not backed up"),
+			Cure: healthcheck.Say("Set backup.to and backup.encrypt_to, or backup.external if other tools make the backups: %s",
 				"chancery backup --help"),
 		})
 	}
@@ -53,33 +53,34 @@ func (j backupChecks) databaseBackups() {
 
 	if newest.Set != "" {
 		age := max(j.Now.Sub(newest.Made), 0).Truncate(time.Minute)
-		j.summarize(checkup.Restore, "%s; the last backup is %d h %d min old, in %s",
-			j.report.Summary[checkup.Restore], int(age.Hours()), int(age.Minutes())%60, newest.Name)
+		j.summarize(healthcheck.Restore, "%s; the last backup is %d h %d min old, in %s",
+			j.report.Summary[healthcheck.Restore], int(age.Hours()), int(age.Minutes())%60, newest.Name)
 	}
 }
 
 func (j backupChecks) destination(st sets.State) {
-	warn := func(kind *checkup.Kind, text, cure string) {
-		j.add(checkup.Finding{Kind: kind, Severity: checkup.Warning, Subject: st.Name, Text: text, Cure: cure})
+	warn := func(kind *healthcheck.Kind, text, cure string) {
+		j.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: st.Name, Text: text, Cure: cure})
 	}
-	remedy := checkup.Say("Fix the cause, then: %s", "chancery backup")
+	remedy := healthcheck.Say("Fix the cause, then: %s", "chancery backup")
 
 	// A set that is due is begun at the start, and a large one takes its time.
 	overdue := j.Now.Sub(st.Made) > 2*sets.Interval && j.Uptime > time.Hour
 	putBack := cmp.Or(st.Err, st.UpdateErr)
 	switch {
 	case errors.Is(putBack, sets.ErrPutBack):
-		warn(SetOld, checkup.Say("Revoked access may work again, because in %s %s", st.Name, putBack),
-			checkup.Say("Stop the server, and then: %s", "chancery recover --help"))
+		warn(SetOld, healthcheck.Say("Revoked access may work again, because in %s %s", st.Name, putBack),
+			healthcheck.Say("Stop the server, and then: %s", "chancery recover --help"))
 	case st.Err != nil && st.Set == "":
-		warn(SetOld, checkup.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketCure(st.Err, remedy))
+		warn(SetOld, healthcheck.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketCure(st.Err, remedy))
 	case st.Err != nil:
-		warn(SetOld, checkup.Say("The last backup in %s is from %s, and the next one fails: %s", st.Name, checkup.Date(st.Made), st.Err),
+		warn(SetOld,
+			healthcheck.Say("The last backup in %s is from %s, and the next one fails: %s", st.Name, healthcheck.Date(st.Made), st.Err),
 			bucketCure(st.Err, remedy))
 	case overdue:
-		warn(SetOld, checkup.Say("No backup has reached %s for two days", st.Name), "chancery backup")
+		warn(SetOld, healthcheck.Say("No backup has reached %s for two days", st.Name), "chancery backup")
 	case st.UpdateErr != nil && j.Now.Sub(st.Behind) > withdrawalsFollow:
-		warn(SetBehind, checkup.Say("The backup in %s lacks the decisions and revocations since %s: %s",
-			st.Name, checkup.Date(st.Behind), st.UpdateErr), bucketCure(st.UpdateErr, remedy))
+		warn(SetBehind, healthcheck.Say("The backup in %s lacks the decisions and revocations since %s: %s",
+			st.Name, healthcheck.Date(st.Behind), st.UpdateErr), bucketCure(st.UpdateErr, remedy))
 	}
 }

@@ -2,7 +2,7 @@ package health
 
 import (
 	"chancery/api"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/refusals"
 	"chancery/internal/event"
@@ -13,10 +13,14 @@ var (
 	// SignerRefused reports that the signer has refused a request that a correctly working server never makes. The state is broken
 	// until you run `sudo chancery-hsm acknowledge`. An intruder in the server can hide this finding, so also monitor `chancery-hsm
 	// status`. See docs/operating/signer.md.
-	SignerRefused = &checkup.Kind{Name: "signer-refused", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "signer of {node}"}
+	SignerRefused = &healthcheck.Kind{
+		Name: "signer-refused", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "signer of {node}",
+	}
 
 	// SignerUnread reports that the server cannot read the signer's record of refused requests. See docs/operating/signer.md.
-	SignerUnread = &checkup.Kind{Name: "signer-unread", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "signer of {node}"}
+	SignerUnread = &healthcheck.Kind{
+		Name: "signer-unread", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "signer of {node}",
+	}
 )
 
 // Signer is the server's view of this node's signer.
@@ -40,9 +44,9 @@ func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
 // process, and taking the node out of service would give them a way to stop the CA.
 func (j serverChecks) signer() {
 	if j.Signer.Unread != nil {
-		j.add(checkup.Finding{
-			Kind: SignerUnread, Severity: checkup.Warning, Subject: "signer",
-			Text: checkup.Say("The server cannot see whether the signer has refused a request: %s", j.Signer.Unread),
+		j.add(healthcheck.Finding{
+			Kind: SignerUnread, Severity: healthcheck.Warning, Subject: "signer",
+			Text: healthcheck.Say("The server cannot see whether the signer has refused a request: %s", j.Signer.Unread),
 			Cure: "sudo chancery-hsm status",
 		})
 	}
@@ -52,11 +56,11 @@ func (j serverChecks) signer() {
 		return
 	}
 
-	j.add(checkup.Finding{
-		Kind: SignerRefused, Severity: checkup.Broken, Subject: "signer",
-		Text: checkup.Say("The signer has refused requests that a healthy server never makes, so this node may be compromised: %d",
+	j.add(healthcheck.Finding{
+		Kind: SignerRefused, Severity: healthcheck.Broken, Subject: "signer",
+		Text: healthcheck.Say("The signer has refused requests that a healthy server never makes, so this node may be compromised: %d",
 			refused.Count),
-		Cure: checkup.Say("Find the cause with %s, then: %s", "sudo chancery-hsm status", "sudo chancery-hsm acknowledge"),
+		Cure: healthcheck.Say("Find the cause with %s, then: %s", "sudo chancery-hsm status", "sudo chancery-hsm acknowledge"),
 	})
 }
 
@@ -68,8 +72,8 @@ func (j serverChecks) oneUser() {
 
 	j.report.Notes = append(j.report.Notes, api.Note{
 		Check: noteNoSigner,
-		Text: checkup.Say(
+		Text: healthcheck.Say(
 			"The server's user can read the PINs, so an attacker who controls the server could sign anything without the officers"),
-		Cure: checkup.Say("To move the PINs to a separate signer, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
+		Cure: healthcheck.Say("To move the PINs to a separate signer, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 	"chancery/ops/successors"
 )
@@ -13,16 +13,16 @@ import (
 var (
 	// SuccessorDue reports that a CA is in the last third of its lifetime, and its successor is waiting for approval or cannot be
 	// requested. See docs/certificates/authorities.md.
-	SuccessorDue = &checkup.Kind{Name: "successor-due", Job: checkup.Certificates, Event: event.SuccessorDue}
+	SuccessorDue = &healthcheck.Kind{Name: "successor-due", Job: healthcheck.Certificates, Event: event.SuccessorDue}
 
 	// RootRetires reports that a root CA that has been replaced expires within 180 days. See docs/certificates/authorities.md.
-	RootRetires = &checkup.Kind{
-		Name: "root-retires", Job: checkup.Certificates, Event: event.IssuerExpiring, NoticeSubject: "trust in {subject}",
+	RootRetires = &healthcheck.Kind{
+		Name: "root-retires", Job: healthcheck.Certificates, Event: event.IssuerExpiring, NoticeSubject: "trust in {subject}",
 	}
 
 	// IssuerUnusable reports that a CA could not be loaded, or its constraints cannot be applied. See docs/certificates/authorities.md.
-	IssuerUnusable = &checkup.Kind{
-		Name: "issuer-unusable", Job: checkup.Certificates, Event: event.IssuanceStopped, NoticeSubject: "loading {subject}",
+	IssuerUnusable = &healthcheck.Kind{
+		Name: "issuer-unusable", Job: healthcheck.Certificates, Event: event.IssuanceStopped, NoticeSubject: "loading {subject}",
 	}
 )
 
@@ -33,7 +33,7 @@ const distributeHorizon = 180 * day
 // successorCure returns the step that replaces an issuer.
 func (j *judge) successorCure(i *Issuer) string {
 	if i.External && !i.Closed {
-		return checkup.Say("Have its parent CA sign this CSR, then import the certificate: %s", "chancery ca csr "+i.Key)
+		return healthcheck.Say("Have its parent CA sign this CSR, then import the certificate: %s", "chancery ca csr "+i.Key)
 	}
 
 	for _, up := range j.chainOf(i) { // the issuer may have to wait for the successor of a CA above it
@@ -65,10 +65,10 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 	case n.Obstacle == "":
 		return vote
 	case n.Approved:
-		return checkup.Say("Request %s is approved, and is waiting for this: %s", n.Request, n.Obstacle)
+		return healthcheck.Say("Request %s is approved, and is waiting for this: %s", n.Request, n.Obstacle)
 	}
 
-	return checkup.Say("Officers vote with %s and the request is also waiting for this: %s", vote, n.Obstacle)
+	return healthcheck.Say("Officers vote with %s and the request is also waiting for this: %s", vote, n.Obstacle)
 }
 
 // successors reports the issuers that are in the last third of their lives, and the roots that clients must stop relying on.
@@ -79,20 +79,22 @@ func (j issuerChecks) successors() {
 			continue
 		}
 
-		f := checkup.Finding{Kind: SuccessorDue, Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
+		f := healthcheck.Finding{
+			Kind: SuccessorDue, Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i),
+		}
 		switch {
 		case n.Request != "":
-			f.Text = checkup.Say("%s needs a successor, because it expires at %s, and the server has requested one",
-				i.Name, checkup.Date(i.NotAfter))
+			f.Text = healthcheck.Say("%s needs a successor, because it expires at %s, and the server has requested one",
+				i.Name, healthcheck.Date(i.NotAfter))
 		case i.External:
-			f.Text = checkup.Say("%s needs a new certificate, because it expires at %s", i.Name, checkup.Date(i.NotAfter))
+			f.Text = healthcheck.Say("%s needs a new certificate, because it expires at %s", i.Name, healthcheck.Date(i.NotAfter))
 		default:
-			f.Text = checkup.Say("%s needs a successor, because it expires at %s, and none can be requested now: %s",
-				i.Name, checkup.Date(i.NotAfter), n.Obstacle)
+			f.Text = healthcheck.Say("%s needs a successor, because it expires at %s, and none can be requested now: %s",
+				i.Name, healthcheck.Date(i.NotAfter), n.Obstacle)
 		}
 
 		if n.Failure != "" {
-			failure := checkup.Say("the previous request failed: %s", n.Failure)
+			failure := healthcheck.Say("the previous request failed: %s", n.Failure)
 			f.Text += "; " + failure
 		}
 		j.add(f)
@@ -100,12 +102,12 @@ func (j issuerChecks) successors() {
 
 	for _, i := range j.Issuers {
 		if i.Parent == i.Name && !i.External && i.Successor != "" && j.within(distributeHorizon, i.NotAfter) && j.Now.Before(i.NotAfter) {
-			j.add(checkup.Finding{
-				Kind: RootRetires, Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter,
-				Text: checkup.Say("Clients that trust only %s, and not %s, reject all certificates from %s",
-					i.Name, i.Successor, checkup.Date(i.NotAfter)),
+			j.add(healthcheck.Finding{
+				Kind: RootRetires, Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter,
+				Text: healthcheck.Say("Clients that trust only %s, and not %s, reject all certificates from %s",
+					i.Name, i.Successor, healthcheck.Date(i.NotAfter)),
 				Cure:   "chancery ca rotate " + i.Name,
-				Public: "the root " + i.Name + " ends at " + checkup.Date(i.NotAfter) + "; its successor is " + i.Successor,
+				Public: "the root " + i.Name + " ends at " + healthcheck.Date(i.NotAfter) + "; its successor is " + i.Successor,
 			})
 		}
 	}
@@ -114,8 +116,8 @@ func (j issuerChecks) successors() {
 // unusableIssuers reports the issuers that did not load, or have constraints that cannot be applied.
 func (j issuerChecks) unusableIssuers() {
 	for _, name := range slices.Sorted(maps.Keys(j.Unusable)) {
-		f := checkup.Finding{Kind: IssuerUnusable, Severity: checkup.Broken, Subject: name, Cure: "chancery audit verify"}
-		f.Text = checkup.Say("The issuer %s signs no certificates: %s", name, j.Unusable[name])
+		f := healthcheck.Finding{Kind: IssuerUnusable, Severity: healthcheck.Broken, Subject: name, Cure: "chancery audit verify"}
+		f.Text = healthcheck.Say("The issuer %s signs no certificates: %s", name, j.Unusable[name])
 		f.Public = "the issuer " + name + " signs no certificates"
 
 		if i := j.issuerByName[name]; i != nil {

@@ -9,11 +9,11 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
-	"chancery/test/fake/fakesealing"
+	"chancery/test/fake/fakeencryption"
 	"chancery/test/kit/expect"
 )
 
-var service = fakesealing.Life(func() []hsmstore.KeyInfo {
+var service = fakeencryption.Life(func() []hsmstore.KeyInfo {
 	return []hsmstore.KeyInfo{{Name: "release", Purpose: audit.PurposeCode, Algorithm: "P-256", State: hsmstore.KeyUsable}}
 })
 

@@ -10,7 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/ops/keys"
-	"chancery/test/fake/fakesealing"
+	"chancery/test/fake/fakeencryption"
 	"chancery/test/kit/expect"
 )
 
@@ -21,7 +21,7 @@ func (c *changes) Disable(context.Context, string, string) error  { c.n++; retur
 func (c *changes) Enable(context.Context, string, string) error   { c.n++; return nil }
 func (c *changes) Describe(context.Context, string, string) error { c.n++; return nil }
 
-var twoVersions = fakesealing.Life(func() (all []hsmstore.KeyInfo) {
+var twoVersions = fakeencryption.Life(func() (all []hsmstore.KeyInfo) {
 	for _, name := range []string{"orders", "orders.v2"} {
 		all = append(all, hsmstore.KeyInfo{Name: name, Purpose: audit.PurposeSealing, Algorithm: "AES-256", State: hsmstore.KeyUsable})
 	}

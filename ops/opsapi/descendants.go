@@ -3,7 +3,7 @@ package opsapi
 import (
 	"chancery/api"
 	"chancery/api/rbac"
-	"chancery/feature/tracing"
+	"chancery/feature/lineage"
 )
 
 // ListDescendants lists everything that was obtained with a credential and still works.
@@ -11,10 +11,10 @@ var ListDescendants = api.Get[Descendants]("/api/v1/descendants", rbac.ReadCerti
 
 // Descendants is the response to GET /api/v1/descendants.
 type Descendants struct {
-	Descendants []tracing.Descendant `json:"descendants"`
+	Descendants []lineage.Descendant `json:"descendants"`
 
 	// Untraced need a person's decision: they may or may not be descendants, or their revocation would stop another service account.
-	Untraced []tracing.Descendant `json:"untraced,omitempty"`
+	Untraced []lineage.Descendant `json:"untraced,omitempty"`
 	// HiddenAccounts counts the service accounts that are left out because the caller may not read them.
 	HiddenAccounts int `json:"hidden_accounts,omitzero"`
 }

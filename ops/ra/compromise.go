@@ -8,13 +8,13 @@ import (
 	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/ca"
-	"chancery/ca/recall"
+	"chancery/ca/compromise"
 	"chancery/internal/certfile"
 )
 
 // Compromise names the keys whose compromise is previewed: by certificates and public keys, or by the name of a key in the HSMs.
 type Compromise struct {
-	recall.Request // KeyName, Except, Since and Limit; the service sets the rest
+	compromise.Request // KeyName, Except, Since and Limit; the service sets the rest
 
 	Serials    []string
 	PublicKeys []string
@@ -22,12 +22,12 @@ type Compromise struct {
 
 // CompromisePreview is the impact of revoking for a compromise, as far as the caller may see it.
 type CompromisePreview struct {
-	*recall.Preview
+	*compromise.Preview
 
 	SignaturesHidden bool // a key is in the HSMs, but the caller may not read the audit log
 }
 
-// PreviewCompromise needs the permissions of the revocation itself, and changes nothing. Errors: [recall.ErrName].
+// PreviewCompromise needs the permissions of the revocation itself, and changes nothing. Errors: [compromise.ErrName].
 func (s *Service) PreviewCompromise(ctx context.Context, by admin.Principal, c Compromise) (CompromisePreview, error) {
 	// A name stands for the versions that have signed, which only the audit log shows.
 	if c.KeyName != "" {
@@ -91,7 +91,7 @@ func (s *Service) keysOf(ctx context.Context, by admin.Principal, c Compromise) 
 }
 
 // OtherVersions lists the other versions of a key that have signed. It lists none for a caller who may not read the audit log.
-func (s *Service) OtherVersions(ctx context.Context, by admin.Principal, key [32]byte) ([]recall.Version, error) {
+func (s *Service) OtherVersions(ctx context.Context, by admin.Principal, key [32]byte) ([]compromise.Version, error) {
 	if !by.May(rbac.ReadLedger, rbac.Resource{}) {
 		return nil, nil
 	}

@@ -19,7 +19,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/ca/recall"
+	"chancery/ca/compromise"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/ops/ra"
@@ -66,7 +66,7 @@ type fixture struct {
 	released  []revocation.ReleaseRequest
 	lists     []revocation.ChosenList
 	proposed  []admin.Ask
-	previewed []recall.Request
+	previewed []compromise.Request
 }
 
 // backend implements the dependencies of the service.
@@ -239,11 +239,11 @@ func (backend) IssueOnce(_ context.Context, _ ca.Request, once ca.Once) (*ca.Cer
 
 type recalls struct{ *fixture }
 
-func (r recalls) Preview(_ context.Context, request recall.Request) (*recall.Preview, error) {
+func (r recalls) Preview(_ context.Context, request compromise.Request) (*compromise.Preview, error) {
 	r.previewed = append(r.previewed, request)
-	return &recall.Preview{}, nil
+	return &compromise.Preview{}, nil
 }
 
-func (recalls) OtherVersions(context.Context, [32]byte) ([]recall.Version, error) {
-	return []recall.Version{{Name: "release.v2"}}, nil
+func (recalls) OtherVersions(context.Context, [32]byte) ([]compromise.Version, error) {
+	return []compromise.Version{{Name: "release.v2"}}, nil
 }

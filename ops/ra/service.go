@@ -19,8 +19,8 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/compromise"
 	"chancery/ca/credential"
-	"chancery/ca/recall"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 )
@@ -84,10 +84,10 @@ type Archive interface {
 	Report(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
 }
 
-// Recalls is implemented by [*recall.Service].
+// Recalls is implemented by [*compromise.Service].
 type Recalls interface {
-	Preview(ctx context.Context, r recall.Request) (*recall.Preview, error)
-	OtherVersions(ctx context.Context, key [32]byte) ([]recall.Version, error)
+	Preview(ctx context.Context, r compromise.Request) (*compromise.Preview, error)
+	OtherVersions(ctx context.Context, key [32]byte) ([]compromise.Version, error)
 }
 
 // Board is implemented by [*admin.Board].

@@ -8,7 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 )
 
 // credential is access that an administrator gave in the lost time. No officer signed for it, so it does not come back.
@@ -31,13 +31,13 @@ func (r *run) reportUnsigned() {
 }
 
 // enrolment revokes a link that was revoked or used. The passkeys of a used link are recovered with their user list, if at all.
-func (r *run) enrolment(e *entry) (fate.Change, error) {
-	row, ok := fate.First[admin.CloseEnrolment](e.Rows)
+func (r *run) enrolment(e *entry) (recoverypolicy.Change, error) {
+	row, ok := recoverypolicy.First[admin.CloseEnrolment](e.Rows)
 	if !ok {
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
 	e.Set(audit.TagState, []byte(admin.EnrolmentWithdrawn))
-	return fate.Change{
+	return recoverypolicy.Change{
 		Rows:     rows{admin.CloseEnrolment{ID: row.ID, To: admin.EnrolmentWithdrawn}},
 		Says:     fmt.Sprintf("enrolment link %s is closed", row.ID),
 		Optional: true,
@@ -45,9 +45,9 @@ func (r *run) enrolment(e *entry) (fate.Change, error) {
 }
 
 // revocation repeats only the block of a compromised key; for the rest see [Lost.gatherSerials].
-func (r *run) revocation(e *entry) (fate.Change, error) {
+func (r *run) revocation(e *entry) (recoverypolicy.Change, error) {
 	if e.Op != audit.OpRevoke || !e.Has(audit.TagBlocked) {
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
 	e.Op = audit.OpKeyBlock
 	kept := []audit.Tag{audit.TagBlocked, audit.TagReason, audit.TagRequester, audit.TagRevokedAt}
@@ -55,26 +55,26 @@ func (r *run) revocation(e *entry) (fate.Change, error) {
 	return r.block(e)
 }
 
-func (r *run) block(e *entry) (fate.Change, error) {
+func (r *run) block(e *entry) (recoverypolicy.Change, error) {
 	spki, ok := e.Hash(audit.TagBlocked)
 	if !ok {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	row := ca.BlockKey{SPKI: spki, Reason: e.Text(audit.TagReason), At: e.Time}
-	return fate.Change{Rows: rows{row}, Says: fmt.Sprintf("public key %x… is blocked (%s)", spki[:8], row.Reason)}, nil
+	return recoverypolicy.Change{Rows: rows{row}, Says: fmt.Sprintf("public key %x… is blocked (%s)", spki[:8], row.Reason)}, nil
 }
 
-func (r *run) unblock(e *entry) (fate.Change, error) {
+func (r *run) unblock(e *entry) (recoverypolicy.Change, error) {
 	spki := e.Digest(audit.TagBlocked)
 	_, err := r.db.CA.BlockedKey(r.ctx, spki)
 	if err == nil {
 		r.notBack("that public key %x was unblocked; it stays blocked", spki)
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
 	if !errors.Is(err, audit.ErrNotFound) {
-		return fate.Change{}, errors.Join(audit.ErrUnavailable, err)
+		return recoverypolicy.Change{}, errors.Join(audit.ErrUnavailable, err)
 	}
 
 	row := ca.UnblockKey{SPKI: spki, Reason: e.Text(audit.TagReason), At: e.Time}
-	return fate.Change{Rows: rows{row}, Says: fmt.Sprintf("public key %x… is unblocked again", spki[:8])}, nil
+	return recoverypolicy.Change{Rows: rows{row}, Says: fmt.Sprintf("public key %x… is unblocked again", spki[:8])}, nil
 }

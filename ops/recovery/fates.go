@@ -17,11 +17,11 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/ca/responder"
 	"chancery/feature"
-	"chancery/feature/fate"
-	"chancery/hsmstore/gather"
+	"chancery/feature/recoverypolicy"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/record"
 	"chancery/ops/jobs"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 )
 
 type (
@@ -31,8 +31,8 @@ type (
 
 // kinds returns every operation and row change once: the kinds that every CA has, and between them the kinds of the features. An operation
 // here whose kind returns in a recovery needs a line in [replayers], and the rows that it needs require a line in [journaled].
-func kinds(features feature.List) []fate.Kind {
-	of := map[fate.Place][]fate.Kind{}
+func kinds(features feature.List) []recoverypolicy.Kind {
+	of := map[recoverypolicy.Place][]recoverypolicy.Kind{}
 	for _, d := range features {
 		for _, k := range d.Records {
 			of[k.Place] = append(of[k.Place], k)
@@ -40,129 +40,138 @@ func kinds(features feature.List) []fate.Kind {
 	}
 
 	return slices.Concat(
-		decisionKinds, of[fate.AfterServiceAccounts],
-		historyKinds, of[fate.AfterAuditLog],
-		sessionKinds, of[fate.AfterSessions],
-		otherKinds, of[fate.Last],
+		decisionKinds, of[recoverypolicy.AfterServiceAccounts],
+		historyKinds, of[recoverypolicy.AfterAuditLog],
+		sessionKinds, of[recoverypolicy.AfterSessions],
+		otherKinds, of[recoverypolicy.Last],
 	)
 }
 
-var decisionKinds = []fate.Kind{
+var decisionKinds = []recoverypolicy.Kind{
 	{
-		What: "keys", Recovery: fate.Returns, Restore: fate.Returns,
+		What: "keys", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 		Ops:  ops{audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyReplicate, audit.OpKeyState, audit.OpKeyDestroy},
 		Rows: rows{record.PutKey{}, record.KeyCopied{}, record.KeyGone{}, record.SetKeyState{}},
 	},
 	{
-		What: "HSMs and backup tokens", Recovery: fate.Returns, Restore: fate.Gone,
+		What: "HSMs and backup tokens", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Gone,
 		Ops: ops{audit.OpMemberAdd, audit.OpMemberState, audit.OpBackup, audit.OpReplace}, // the last is refused
 		Rows: rows{record.PutMember{}, record.SetStanding{}, record.PutShares{}, record.PutRecipient{}, record.RecipientRemoved{},
 			record.PutBackup{}},
 	},
 	{
-		What: "people", Recovery: fate.Returns, Restore: fate.Returns,
+		What: "people", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 		Ops:  ops{audit.OpRoster},
 		Rows: rows{admin.PutRosterChange{}},
 	},
 	{
-		What: "requests and votes", Recovery: fate.Returns, Restore: fate.Gone,
+		What: "requests and votes", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Gone,
 		Ops:  ops{audit.OpProposal, audit.OpVote, audit.OpGrant, audit.OpGrantResult, audit.OpProposalEnd, audit.OpKeyExport},
 		Rows: rows{admin.PutProposal{}, admin.PutVote{}, admin.SpendProposal{}, admin.EndProposal{}},
 	},
 	{
-		What: "policies", Recovery: fate.Returns, Restore: fate.Returns,
+		What: "policies", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 		Ops:  ops{audit.OpPolicy},
 		Rows: rows{policy.Enforce{}, policy.Reinstate{}},
 	},
 	{
-		What: "CAs", Recovery: fate.Returns, Restore: fate.Returns,
+		What: "CAs", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 		Ops:  ops{audit.OpIssuerAdopt, audit.OpIssuerRenew},
 		Rows: rows{ca.PutIssuer{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{}, ca.PutCrossCertificate{}, ca.PutSubordinate{}},
 	},
 	{
-		What: "revocations and blocked keys", Recovery: fate.Returns, Restore: fate.Returns,
+		What: "revocations and blocked keys", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 		Ops: ops{audit.OpRevoke, audit.OpRelease, audit.OpKeyBlock, audit.OpKeyUnblock},
 		Rows: rows{ca.RevokeSerial{}, ca.ReleaseSerial{}, ca.CarryRevocation{}, ca.LoseSerial{}, record.Orphaned{}, ca.BlockKey{},
 			ca.UnblockKey{}},
 	},
 	{
-		What: "service accounts", Recovery: fate.Returns, Restore: fate.Returns,
+		What: "service accounts", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 		Ops: ops{audit.OpMachine},
 		Rows: rows{admin.PutMachine{}, admin.RevokeMachine{}, admin.RenewMachine{}, admin.RotateMachine{},
 			admin.ReplayRotation{}, admin.RetireCredentials{}, admin.AdoptMachine{}},
 	},
 }
 
-var historyKinds = []fate.Kind{
+var historyKinds = []recoverypolicy.Kind{
 	{
-		What: "ends of enrolment links", Recovery: fate.Returns, Restore: fate.Needless,
+		What: "ends of enrolment links", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Needless,
 		Ops: ops{audit.OpEnrol}, Rows: rows{admin.CloseEnrolment{}},
 	},
-	{What: "open enrolment links", Recovery: fate.Gone, Restore: fate.Gone, Rows: rows{admin.PutEnrolment{}, admin.AddPasskey{}}},
 	{
-		What: "erasures of personal data", Recovery: fate.Gone, Restore: fate.Needless,
+		What: "open enrolment links", Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
+		Rows: rows{admin.PutEnrolment{}, admin.AddPasskey{}},
+	},
+	{
+		What: "erasures of personal data", Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Needless,
 		Ops:  ops{audit.OpErase},
 		Rows: rows{audit.EraseOpenings{}, audit.KeepNotes{}},
 	},
 	{
-		What: "the list of issued and imported certificates, with owners and notes", Recovery: fate.Gone, Restore: fate.Gone,
-		Ops: ops{audit.OpCertificate},
+		What: "the list of issued and imported certificates, with owners and notes", Recovery: recoverypolicy.Gone,
+		Restore: recoverypolicy.Gone,
+		Ops:     ops{audit.OpCertificate},
 		Rows: rows{ca.ReserveSerial{}, ca.PutCertificate{}, ca.PutForeign{}, ca.PutInventory{}, catalog.PutNote{}, catalog.Dismiss{},
 			catalog.PutBrowserKey{}},
 	},
 	{
-		What: fate.AuditLog, Recovery: fate.Gone, Restore: fate.Gone,
+		What: recoverypolicy.AuditLog, Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
 		Ops: ops{audit.OpCMS, audit.OpTimestamp, audit.OpCode, audit.OpRequest, audit.OpDigest, audit.OpOpenPGP, audit.OpXML,
 			audit.OpSeal, audit.OpDecrypt, audit.OpDigestBatch, audit.OpTimestampBatch, audit.OpSecret, audit.OpSession, audit.OpRefusals,
 			audit.OpEnvelope},
 		Rows: rows{audit.PutOpenings{}, audit.IndexUses{}, record.SeenNonce{}, activity.Put{}},
 	},
 	{
-		What: "the list of what is archived", Recovery: fate.Needless, Restore: fate.Needless, Ops: ops{audit.OpArchive},
+		What: "the list of what is archived", Recovery: recoverypolicy.Needless, Restore: recoverypolicy.Needless,
+		Ops: ops{audit.OpArchive},
 		Rows: rows{archive.Claim{}, archive.Put{}, archive.DropEntries{}, archive.DropUses{}, archive.DropSerial{}, archive.DropOrders{},
 			archive.Cleared{}, archive.DropCertificates{}, archive.PutPersonal{}, archive.DropPersonal{}},
 	},
 }
 
-var sessionKinds = []fate.Kind{
+var sessionKinds = []recoverypolicy.Kind{
 	{
-		What: "console sessions and saved views", Recovery: fate.Gone, Restore: fate.Gone,
+		What: "console sessions and saved views", Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
 		Rows: rows{sessions.Put{}, sessions.Rotate{}, sessions.Touch{}, sessions.Close{}, sessions.Spend{}, sessions.PutView{},
 			sessions.DropView{}},
 	},
 }
 
-var otherKinds = []fate.Kind{
-	{What: "command-line logins", Recovery: fate.Gone, Restore: fate.Gone, Rows: rows{logins.Put{}, logins.Confirm{}, logins.End{}}},
+var otherKinds = []recoverypolicy.Kind{
 	{
-		What: "short tokens of programs, and the list of their refusals", Recovery: fate.Gone, Restore: fate.Gone,
+		What: "command-line logins", Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
+		Rows: rows{logins.Put{}, logins.Confirm{}, logins.End{}},
+	},
+	{
+		What: "short tokens of programs, and the list of their refusals", Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
 		Rows: rows{workload.PutState{}, workload.PutRefusal{}},
 	},
 	{
-		What: "drafts of policies, reports and watched endpoints", Recovery: fate.Gone, Restore: fate.Gone,
+		What: "drafts of policies, reports and watched endpoints", Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
 		Ops:  ops{audit.OpReport, audit.OpEndpoints},
 		Rows: rows{policy.Put{}, ca.PutReport{}, endpoint.Put{}},
 	},
-	{What: "descriptions of keys", Recovery: fate.Gone, Restore: fate.Returns, Rows: rows{record.KeyDescribed{}}},
+	{What: "descriptions of keys", Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Returns, Rows: rows{record.KeyDescribed{}}},
 	{
-		What: "CRLs and OCSP responses", Recovery: fate.Needless, Restore: fate.Needless,
+		What: "CRLs and OCSP responses", Recovery: recoverypolicy.Needless, Restore: recoverypolicy.Needless,
 		Ops:  ops{audit.OpCRL, audit.OpOCSP, audit.OpOCSPBatch},
 		Rows: rows{ca.BeginCRL{}, ca.PutCRL{}, ca.RaiseCRLs{}, responder.BeginBatch{}, responder.Drop{}, responder.PutBatch{}},
 	},
 	{
-		What: "the server's own records", Recovery: fate.Needless, Restore: fate.Needless,
+		What: "the server's own records", Recovery: recoverypolicy.Needless, Restore: recoverypolicy.Needless,
 		Ops: ops{audit.OpGenesis, audit.OpRestore, audit.OpRecovery, audit.OpConfig, audit.OpKeyProof, audit.OpCounts, audit.OpKeyDrift,
 			audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
 		Rows: rows{audit.Probe{}, audit.PutDecisionRecord{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
-			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, gather.Spend{}, audit.AdoptRows{}, audit.RepairRows{},
+			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, batching.Spend{}, audit.AdoptRows{}, audit.RepairRows{},
 			jobs.Put{}, jobs.Claim{}, jobs.Renew{}, jobs.Finish{}, jobs.Retry{}, jobs.GiveUp{}, jobs.Resume{}, jobs.Sweep{},
-			notices.PutTrouble{}, notices.EndTrouble{}, notices.TouchTrouble{}, notices.PutReminderScan{}, witness.PutCosigned{}},
+			notifications.PutTrouble{}, notifications.EndTrouble{}, notifications.TouchTrouble{}, notifications.PutReminderScan{},
+			witness.PutCosigned{}},
 	},
 }
 
 // replayers turn a lost event into the change that repeats it. Their operations are journaled. Unlike the replayers of the features they
 // see the whole pass, because keys, requests and CAs depend on each other.
-var replayers = map[audit.Op]func(*run, *entry) (fate.Change, error){
+var replayers = map[audit.Op]func(*run, *entry) (recoverypolicy.Change, error){
 	audit.OpProposal:     (*run).proposal,
 	audit.OpVote:         (*run).vote,
 	audit.OpGrant:        (*run).grant,
@@ -182,7 +191,7 @@ var replayers = map[audit.Op]func(*run, *entry) (fate.Change, error){
 	audit.OpBackup:       (*run).backup,
 	audit.OpIssuerAdopt:  (*run).adoptedIssuer,
 	audit.OpIssuerRenew:  (*run).renewedIssuer,
-	audit.OpReplace:      func(*run, *entry) (c fate.Change, _ error) { return c, errReplaced },
+	audit.OpReplace:      func(*run, *entry) (c recoverypolicy.Change, _ error) { return c, errReplaced },
 	audit.OpRevoke:       (*run).revocation,
 	audit.OpRelease:      (*run).revocation,
 	audit.OpKeyBlock:     (*run).block,
@@ -193,39 +202,39 @@ var replayers = map[audit.Op]func(*run, *entry) (fate.Change, error){
 
 // journaled are the rows that the decision journal holds, under names that never change. Replayers rebuild the others from the
 // entry. Secrets and personal data stay out.
-var journaled = []fate.Format{
-	fate.Whole[admin.PutProposal]("proposal"),
-	fate.Whole[admin.PutVote]("vote"),
-	fate.Whole[admin.SpendProposal]("grant"),
-	fate.Whole[admin.EndProposal]("proposal-end"),
-	fate.Whole[policy.Enforce]("policy"),
-	fate.Whole[policy.Reinstate]("policy-reinstated"),
-	fate.Whole[record.PutKey]("key"),
-	fate.Whole[record.KeyCopied]("key-copied"),
-	fate.Whole[record.KeyGone]("key-gone"),
-	fate.Whole[record.SetKeyState]("key-state"),
-	fate.Whole[record.PutMember]("member"),
-	fate.Whole[record.PutShares]("shares"),
-	fate.Whole[record.PutRecipient]("recipient"),
-	fate.Whole[record.PutBackup]("backup"),
-	fate.Whole[ca.ReserveSerial]("serial"),
-	fate.Whole[ca.PutIssuer]("issuer"),
-	fate.Whole[ca.PutCrossCertificate]("cross-certificate"),
-	fate.Whole[ca.PutSubordinate]("subordinate"),
-	fate.Whole[admin.RevokeMachine]("machine-revoked"),
-	fate.Whole[admin.CloseEnrolment]("enrolment-closed"),
-	fate.Part("certificate", func(p ca.PutCertificate) ca.PutCertificate { return ca.PutCertificate{Profile: p.Profile} }),
-	fate.Part("machine", func(p admin.PutMachine) admin.PutMachine {
+var journaled = []recoverypolicy.Format{
+	recoverypolicy.Whole[admin.PutProposal]("proposal"),
+	recoverypolicy.Whole[admin.PutVote]("vote"),
+	recoverypolicy.Whole[admin.SpendProposal]("grant"),
+	recoverypolicy.Whole[admin.EndProposal]("proposal-end"),
+	recoverypolicy.Whole[policy.Enforce]("policy"),
+	recoverypolicy.Whole[policy.Reinstate]("policy-reinstated"),
+	recoverypolicy.Whole[record.PutKey]("key"),
+	recoverypolicy.Whole[record.KeyCopied]("key-copied"),
+	recoverypolicy.Whole[record.KeyGone]("key-gone"),
+	recoverypolicy.Whole[record.SetKeyState]("key-state"),
+	recoverypolicy.Whole[record.PutMember]("member"),
+	recoverypolicy.Whole[record.PutShares]("shares"),
+	recoverypolicy.Whole[record.PutRecipient]("recipient"),
+	recoverypolicy.Whole[record.PutBackup]("backup"),
+	recoverypolicy.Whole[ca.ReserveSerial]("serial"),
+	recoverypolicy.Whole[ca.PutIssuer]("issuer"),
+	recoverypolicy.Whole[ca.PutCrossCertificate]("cross-certificate"),
+	recoverypolicy.Whole[ca.PutSubordinate]("subordinate"),
+	recoverypolicy.Whole[admin.RevokeMachine]("machine-revoked"),
+	recoverypolicy.Whole[admin.CloseEnrolment]("enrolment-closed"),
+	recoverypolicy.Part("certificate", func(p ca.PutCertificate) ca.PutCertificate { return ca.PutCertificate{Profile: p.Profile} }),
+	recoverypolicy.Part("machine", func(p admin.PutMachine) admin.PutMachine {
 		return admin.PutMachine{Machine: admin.Machine{ID: p.ID, Name: p.Name}}
 	}),
-	fate.Part("machine-rotated", func(p admin.RotateMachine) admin.RotateMachine {
+	recoverypolicy.Part("machine-rotated", func(p admin.RotateMachine) admin.RotateMachine {
 		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}
 	}),
 	// A recovery repeats a rotation with one of these two rows. The journal gets them as the rotation that they stand for, so that the next
 	// recovery finds what this recovery found.
-	fate.Part("machine-rotated", func(p admin.RetireCredentials) admin.RotateMachine { return admin.RotateMachine{Retire: p} }),
-	fate.Part("machine-rotated", func(p admin.ReplayRotation) admin.RotateMachine {
+	recoverypolicy.Part("machine-rotated", func(p admin.RetireCredentials) admin.RotateMachine { return admin.RotateMachine{Retire: p} }),
+	recoverypolicy.Part("machine-rotated", func(p admin.ReplayRotation) admin.RotateMachine {
 		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}
 	}),
-	fate.Whole[admin.RenewMachine]("machine-renewed"),
+	recoverypolicy.Whole[admin.RenewMachine]("machine-renewed"),
 }

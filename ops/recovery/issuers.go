@@ -13,7 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/internal/certfile"
 )
 
@@ -29,14 +29,14 @@ func (r *run) issuer(spki [32]byte) *ca.IssuerRecord {
 
 // certificate puts back the certificate of a new CA, or a cross-certificate, and returns the row of its intent too. The
 // signature by a key of the cluster shows that it is genuine.
-func (r *run) certificate(q *request, intent, done *entry) (c fate.Change, reserved []audit.Projection, err error) {
-	made, isNew := fate.First[ca.PutIssuer](done.Rows)
+func (r *run) certificate(q *request, intent, done *entry) (c recoverypolicy.Change, reserved []audit.Projection, err error) {
+	made, isNew := recoverypolicy.First[ca.PutIssuer](done.Rows)
 	der := made.DER
-	if cross, ok := fate.First[ca.PutCrossCertificate](done.Rows); ok && !isNew {
+	if cross, ok := recoverypolicy.First[ca.PutCrossCertificate](done.Rows); ok && !isNew {
 		der = cross.DER
 	}
 
-	outside, isSubordinate := fate.First[ca.PutSubordinate](done.Rows)
+	outside, isSubordinate := recoverypolicy.First[ca.PutSubordinate](done.Rows)
 	if isSubordinate {
 		der = outside.DER
 	}
@@ -50,12 +50,12 @@ func (r *run) certificate(q *request, intent, done *entry) (c fate.Change, reser
 		return c, nil, err
 	}
 
-	serial, _ := fate.First[ca.ReserveSerial](intent.Rows)
+	serial, _ := recoverypolicy.First[ca.ReserveSerial](intent.Rows)
 	if intent.index >= r.lost.Common && audit.EvidenceDigest(serial.Evidence) != intent.Digest(audit.TagEvidence) {
-		return c, nil, fate.ErrMismatch
+		return c, nil, recoverypolicy.ErrMismatch
 	}
 
-	stored, _ := fate.First[ca.PutCertificate](done.Rows)
+	stored, _ := recoverypolicy.First[ca.PutCertificate](done.Rows)
 	row := ca.PutCertificate{
 		Issuer:    signer.hash,
 		Serial:    cert.SerialNumber.Bytes(),
@@ -89,12 +89,12 @@ func (r *run) certificate(q *request, intent, done *entry) (c fate.Change, reser
 func signedUnder(intent, done *entry, signer *key, der []byte) (*x509.Certificate, error) {
 	cert, err := certfile.Parse(der)
 	if err != nil {
-		return nil, fate.ErrMismatch
+		return nil, recoverypolicy.ErrMismatch
 	}
 
 	public, err := x509.ParsePKIXPublicKey(signer.SPKI)
 	if err != nil {
-		return nil, fate.ErrMismatch
+		return nil, recoverypolicy.ErrMismatch
 	}
 
 	serial, _ := intent.Get(audit.TagSerial)
@@ -104,16 +104,16 @@ func signedUnder(intent, done *entry, signer *key, der []byte) (*x509.Certificat
 		sha256.Sum256(cert.RawTBSCertificate) != intent.Digest(audit.TagTBSHash),
 		!bytes.Equal(cert.SerialNumber.Bytes(), serial),
 		(&x509.Certificate{PublicKey: public}).CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) != nil:
-		return nil, fate.ErrMismatch
+		return nil, recoverypolicy.ErrMismatch
 	}
 
 	return cert, nil
 }
 
-func (r *run) newIssuer(q *request, name string, cert ca.PutCertificate) (fate.Change, error) {
+func (r *run) newIssuer(q *request, name string, cert ca.PutCertificate) (recoverypolicy.Change, error) {
 	own := slices.IndexFunc(r.keys, func(k *key) bool { return k.hash == cert.SPKI && k.Purpose == audit.PurposeIssuer })
 	if own < 0 {
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
 
 	put := ca.PutIssuer{Name: name, SPKI: cert.SPKI, KeyName: r.keys[own].Name, Parent: name, DER: cert.DER}
@@ -121,16 +121,16 @@ func (r *run) newIssuer(q *request, name string, cert ca.PutCertificate) (fate.C
 	if cert.Issuer != cert.SPKI {
 		parent := r.issuer(cert.Issuer)
 		if parent == nil {
-			return fate.Change{}, fate.ErrMismatch
+			return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 		}
 		put.Parent, act = parent.Name, quorum.SignCAAct(parent.Name, name)
 	}
 
 	if !q.allows(act) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	return fate.Change{Rows: rows{put}, Says: "CA " + name, Then: func(uint64) {
+	return recoverypolicy.Change{Rows: rows{put}, Says: "CA " + name, Then: func(uint64) {
 		r.addIssuer(put, nil)
 		r.keepsSerial(cert)
 	}}, nil
@@ -148,12 +148,12 @@ func (r *run) keepsSerial(cert ca.PutCertificate) {
 	}
 }
 
-func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (fate.Change, error) {
+func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (recoverypolicy.Change, error) {
 	by, of := r.issuer(cert.Issuer), r.issuer(cert.SPKI)
 	if by == nil || of == nil || !q.allows(quorum.CrossSignAct(by.Name, of.Name)) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
-	return fate.Change{
+	return recoverypolicy.Change{
 		Rows: rows{ca.PutCrossCertificate{Of: of.SPKI, By: by.Name, DER: cert.DER}},
 		Says: fmt.Sprintf("the cross-certificate of CA %s by %s", of.Name, by.Name),
 		Then: func(uint64) { r.keepsSerial(cert) },
@@ -161,22 +161,22 @@ func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (fate.Change,
 }
 
 // subordinate takes the name of a CA whose key is elsewhere from what the officers signed.
-func (r *run) subordinate(q *request, cert ca.PutCertificate) (fate.Change, error) {
+func (r *run) subordinate(q *request, cert ca.PutCertificate) (recoverypolicy.Change, error) {
 	p, err := admin.DecodeParameters[admin.SubordinateParameters](q.Parameters)
 	if err != nil {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	csr, err := certfile.ParseRequest(p.CSR)
 	if err != nil {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	by := r.issuer(cert.Issuer)
 	if by == nil || by.Name != p.Issuer || !q.allows(p.Act()) || sha256.Sum256(csr.RawSubjectPublicKeyInfo) != cert.SPKI {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	return fate.Change{
+	return recoverypolicy.Change{
 		Rows: rows{ca.PutSubordinate{Issuer: by.SPKI, Name: p.Name, DER: cert.DER}},
 		Says: fmt.Sprintf("the certificate of the subordinate CA %s by %s", p.Name, by.Name),
 		Then: func(uint64) { r.keepsSerial(cert) },
@@ -206,30 +206,30 @@ func (r *run) adoption(e *entry) (p admin.AdoptIssuerParameters, parent string, 
 		chain = sha256.Sum256(bytes.Join(above, nil))
 	}
 	if chain != e.Digest(audit.TagChain) { // the rules compare the entry's other fields with the act
-		return p, "", nil, fate.ErrMismatch
+		return p, "", nil, recoverypolicy.ErrMismatch
 	}
 
 	return p, parent, above, nil
 }
 
-func (r *run) adoptedIssuer(e *entry) (fate.Change, error) {
+func (r *run) adoptedIssuer(e *entry) (recoverypolicy.Change, error) {
 	p, parent, above, err := r.adoption(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	cert, err := certfile.Parse(p.Certificate)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	if !slices.ContainsFunc(r.keys, func(k *key) bool { return k.Name == p.Key && k.hash == spki }) {
-		return fate.Change{}, fmt.Errorf("key %s of CA %s did not come back", p.Key, p.Name)
+		return recoverypolicy.Change{}, fmt.Errorf("key %s of CA %s did not come back", p.Key, p.Name)
 	}
 
 	this, _ := e.Uint(audit.TagThisUpdate)
 	if int64(this) != max(p.CRLTime.Unix(), 0) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	row := ca.PutRestoredIssuer{
@@ -240,20 +240,20 @@ func (r *run) adoptedIssuer(e *entry) (fate.Change, error) {
 		Adoption:  &ca.Adoption{Above: above, Points: p.CRLURLs},
 	}
 
-	return fate.Change{Rows: rows{row}, Says: "the imported CA " + p.Name, Then: func(uint64) {
+	return recoverypolicy.Change{Rows: rows{row}, Says: "the imported CA " + p.Name, Then: func(uint64) {
 		r.addIssuer(row.PutIssuer, row.Adoption)
 	}}, nil
 }
 
-func (r *run) renewedIssuer(e *entry) (fate.Change, error) {
+func (r *run) renewedIssuer(e *entry) (recoverypolicy.Change, error) {
 	p, parent, above, err := r.adoption(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	is := r.issuer(e.Digest(audit.TagIssuer))
 	if is == nil || is.Adoption == nil {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	row := ca.PutRenewedIssuer{Issuer: is.SPKI, Parent: parent, DER: p.Certificate, Above: above}
@@ -262,7 +262,7 @@ func (r *run) renewedIssuer(e *entry) (fate.Change, error) {
 		row.Was.By = is.Parent
 	}
 
-	return fate.Change{Rows: rows{row}, Says: "the new certificate of CA " + is.Name, Then: func(uint64) {
+	return recoverypolicy.Change{Rows: rows{row}, Says: "the new certificate of CA " + is.Name, Then: func(uint64) {
 		is.DER, is.Parent, is.Adoption.Above = row.DER, row.Parent, row.Above
 	}}, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/hsmstore/record"
 )
 
@@ -30,7 +30,7 @@ func (t *Table) DecisionRows(leaf *audit.Leaf, projections []audit.Projection) (
 
 	out := []namedRow{}
 	for _, p := range projections {
-		i := slices.IndexFunc(t.journaled, func(f fate.Format) bool { return f.Of == reflect.TypeOf(p) })
+		i := slices.IndexFunc(t.journaled, func(f recoverypolicy.Format) bool { return f.Of == reflect.TypeOf(p) })
 		if i < 0 {
 			continue
 		}
@@ -81,7 +81,7 @@ func (t *Table) checkWithoutEntry(projections []audit.Projection) error {
 
 // entry is a lost entry with its place in the lost audit log.
 type entry struct {
-	fate.Entry
+	recoverypolicy.Entry
 	index uint64 // the index that the entry had
 	hash  [32]byte
 }
@@ -99,7 +99,7 @@ func (t *Table) decodeEntry(l audit.DecisionRecord) (*entry, error) {
 
 	e := &entry{Leaf: leaf, index: l.Index, hash: audit.LeafHash(l.Leaf)}
 	for _, n := range named {
-		i := slices.IndexFunc(t.journaled, func(f fate.Format) bool { return f.Name == n.Name })
+		i := slices.IndexFunc(t.journaled, func(f recoverypolicy.Format) bool { return f.Name == n.Name })
 		if i < 0 {
 			return nil, fmt.Errorf("a row of kind %q is from a newer version", audit.Text(n.Name, 40))
 		}

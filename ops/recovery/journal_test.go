@@ -12,7 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/features"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/hsmstore/record"
 	"chancery/sshca"
 	"chancery/test/kit/expect"
@@ -65,7 +65,7 @@ func TestEveryRowThatReturnsIsRecoverable(t *testing.T) {
 func TestARepeatedRotationIsJournaledAsARotation(t *testing.T) {
 	want := admin.RetireCredentials{Account: "1", Keep: "2", At: time.Unix(5, 0).UTC(), Ends: time.Unix(9, 0).UTC()}
 	for _, written := range (rows{want, admin.ReplayRotation{To: admin.Machine{ID: "3", Secret: [32]byte{1}}, Retire: want}}) {
-		got, _ := fate.First[admin.RotateMachine](throughJournal(t, written).Rows)
+		got, _ := recoverypolicy.First[admin.RotateMachine](throughJournal(t, written).Rows)
 		if got.Retire != want || got.To.Secret != [32]byte{} {
 			t.Errorf("a %T comes back as %+v, want %+v and no secret", written, got, want)
 		}

@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/rollback"
@@ -26,37 +26,37 @@ type key struct {
 
 var liveStates = []record.KeyState{record.KeyUnproved, record.KeyUsable, record.KeyDisabled, record.KeyQuarantined}
 
-// keyOf returns the key that an entry names; fate.ErrNothing if the key was not recovered, which has been reported.
+// keyOf returns the key that an entry names; recoverypolicy.ErrNothing if the key was not recovered, which has been reported.
 func (r *run) keyOf(e *entry) (*key, error) {
 	for _, k := range r.keys {
 		if k.hash == e.Digest(audit.TagKey) && k.State != record.KeyDestroyed {
 			return k, nil
 		}
 	}
-	return nil, fate.ErrNothing
+	return nil, recoverypolicy.ErrNothing
 }
 
 // becomes is the change that moves a key to a state.
-func (k *key) becomes(to record.KeyState, says string) fate.Change {
-	return fate.Change{
+func (k *key) becomes(to record.KeyState, says string) recoverypolicy.Change {
+	return recoverypolicy.Change{
 		Rows: rows{record.SetKeyState{ID: k.ID, From: []record.KeyState{k.State}, To: to}},
 		Says: says,
 		Then: func(uint64) { k.State = to },
 	}
 }
 
-func (r *run) newKey(e *entry) (fate.Change, error) {
+func (r *run) newKey(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	m := r.memberOf(e)
-	row, _ := fate.First[record.PutKey](e.Rows)
+	row, _ := recoverypolicy.First[record.PutKey](e.Rows)
 	purpose, _ := e.Uint(audit.TagPurpose)
 	spki, _ := e.Get(audit.TagSPKI)
 	if m == nil || sha256.Sum256(spki) != e.Digest(audit.TagKey) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	k := &key{hash: sha256.Sum256(spki), from: e}
@@ -73,10 +73,10 @@ func (r *run) newKey(e *entry) (fate.Change, error) {
 	}
 
 	if _, _, err := keyalg.ParseSPKI(k.SPKI, k.Algorithm); err != nil || !k.completeFrom(q, row.KeyRecord) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	c := fate.Change{Rows: rows{record.PutKey{KeyRecord: k.KeyRecord}}, Then: func(uint64) { r.keys = append(r.keys, k) }}
+	c := recoverypolicy.Change{Rows: rows{record.PutKey{KeyRecord: k.KeyRecord}}, Then: func(uint64) { r.keys = append(r.keys, k) }}
 	if k.Purpose != audit.PurposeProbe {
 		c.Says = fmt.Sprintf("key %s (%s, %s)", k.Name, k.Purpose, k.Algorithm)
 	}
@@ -160,50 +160,50 @@ func (r *run) checkKeys(check KeyCheck) error {
 }
 
 // copiedTo adds an HSM to the HSMs that hold a key. A worker uses no copy that differs from the pinned public half.
-func (r *run) copiedTo(k *key, member string, c fate.Change) (fate.Change, error) {
+func (r *run) copiedTo(k *key, member string, c recoverypolicy.Change) (recoverypolicy.Change, error) {
 	if r.member(member) == nil {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	c.Rows = append(c.Rows, record.KeyCopied{ID: k.ID, Member: member})
 	c.Then = func(uint64) { k.Members = append(k.Members, member) }
 	return c, nil
 }
 
-func (r *run) keyCopy(e *entry) (fate.Change, error) {
+func (r *run) keyCopy(e *entry) (recoverypolicy.Change, error) {
 	k, err := r.keyOf(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
-	if _, ok := fate.First[record.KeyCopied](e.Rows); !ok { // the copy's proof adds the HSM
-		return fate.Change{}, nil
+	if _, ok := recoverypolicy.First[record.KeyCopied](e.Rows); !ok { // the copy's proof adds the HSM
+		return recoverypolicy.Change{}, nil
 	}
-	return r.copiedTo(k, e.Text(audit.TagMember), fate.Change{})
+	return r.copiedTo(k, e.Text(audit.TagMember), recoverypolicy.Change{})
 }
 
 // proof repeats the proof with which a key became usable, or a joining HSM got it.
-func (r *run) proof(intent, done *entry) (fate.Change, error) {
+func (r *run) proof(intent, done *entry) (recoverypolicy.Change, error) {
 	k, err := r.keyOf(intent)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	if purpose, _ := intent.Uint(audit.TagPurpose); audit.Purpose(purpose) != k.Purpose || intent.Has(audit.TagSerial) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	if row, ok := fate.First[record.KeyCopied](done.Rows); ok {
-		return r.copiedTo(k, row.Member, fate.Change{})
+	if row, ok := recoverypolicy.First[record.KeyCopied](done.Rows); ok {
+		return r.copiedTo(k, row.Member, recoverypolicy.Change{})
 	}
 	if k.State != record.KeyUnproved {
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
 
 	return k.becomes(record.KeyUsable, ""), nil
 }
 
-func (r *run) keyState(e *entry) (fate.Change, error) {
+func (r *run) keyState(e *entry) (recoverypolicy.Change, error) {
 	k, err := r.keyOf(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	to := record.KeyState(e.Text(audit.TagState))
@@ -212,31 +212,31 @@ func (r *run) keyState(e *entry) (fate.Change, error) {
 	case e.Has(audit.TagGrant):
 		return r.keyEnded(e, k, to)
 	case to == k.State:
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	case to == record.KeyDisabled && k.State == record.KeyUsable:
 		return k.becomes(to, fmt.Sprintf("key %s is disabled", k.Name)), nil
 	case to == record.KeyQuarantined && !holdsData: // only a key that signs can repeat a nonce, and a quarantine is final
 		return k.becomes(to, fmt.Sprintf("key %s is quarantined", k.Name)), nil
 	case to == record.KeyUsable && k.wasDisabled:
 		r.notBack("that key %s was enabled; it stays disabled: chancery key enable %[1]s", k.Name)
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	case to == record.KeyUsable && k.State == record.KeyDisabled:
 		return k.becomes(to, fmt.Sprintf("key %s is enabled again", k.Name)), nil
 	case to == record.KeyDestroyed && k.State == record.KeyUnproved && k.from != nil && k.from.Op == audit.OpKeyImport:
 		return k.withoutCopies(e, k.becomes(to, fmt.Sprintf("the import of key %s failed", k.Name))), nil
 	}
 
-	return fate.Change{}, fate.ErrMismatch
+	return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 }
 
 // keyEnded repeats a destruction that left some copies, or the end of the checkpoint key of an HSM that leaves.
-func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (fate.Change, error) {
+func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	if to == k.State && q.allows(quorum.DestroyKeyAct(k.Name, k.hash)) {
-		return k.withoutCopies(e, fate.Change{Says: fmt.Sprintf("some copies of key %s are destroyed", k.Name)}), nil
+		return k.withoutCopies(e, recoverypolicy.Change{Says: fmt.Sprintf("some copies of key %s are destroyed", k.Name)}), nil
 	}
 
 	m := r.member(k.Origin)
@@ -244,11 +244,11 @@ func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (fate.Change, error
 		return k.becomes(to, ""), nil
 	}
 
-	return fate.Change{}, fate.ErrMismatch
+	return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 }
 
 // withoutCopies adds to a change the copies that an entry says are gone.
-func (k *key) withoutCopies(e *entry, c fate.Change) fate.Change {
+func (k *key) withoutCopies(e *entry, c recoverypolicy.Change) recoverypolicy.Change {
 	for _, row := range e.Rows {
 		if gone, ok := row.(record.KeyGone); ok {
 			c.Rows = append(c.Rows, record.KeyGone{ID: k.ID, Member: gone.Member})
@@ -257,44 +257,46 @@ func (k *key) withoutCopies(e *entry, c fate.Change) fate.Change {
 	return c
 }
 
-func (r *run) keyDestroyed(e *entry) (fate.Change, error) {
+func (r *run) keyDestroyed(e *entry) (recoverypolicy.Change, error) {
 	k, err := r.keyOf(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	return k.withoutCopies(e, k.becomes(record.KeyDestroyed, fmt.Sprintf("key %s is destroyed", k.Name))), nil
 }
 
-func (r *run) keyExported(e *entry) (fate.Change, error) {
-	return fate.Change{Says: fmt.Sprintf("the record that key %s was exported", e.Text(audit.TagKeyName))}, nil
+func (r *run) keyExported(e *entry) (recoverypolicy.Change, error) {
+	return recoverypolicy.Change{Says: fmt.Sprintf("the record that key %s was exported", e.Text(audit.TagKeyName))}, nil
 }
 
-func (r *run) backup(e *entry) (fate.Change, error) {
+func (r *run) backup(e *entry) (recoverypolicy.Change, error) {
 	name, serial := e.Text(audit.TagRecipient), e.Text(audit.TagSerialNumber)
 	switch state := e.Text(audit.TagState); {
 	case state == "designated" && !e.Has(audit.TagKey):
-		row, _ := fate.First[record.PutRecipient](e.Rows)
+		row, _ := recoverypolicy.First[record.PutRecipient](e.Rows)
 		put := record.PutRecipient{RecipientRecord: record.RecipientRecord{Name: name, Serial: serial, Label: row.Label}}
-		return fate.Change{Rows: rows{put}, Says: fmt.Sprintf("backup token %s (%s)", name, serial)}, nil
+		return recoverypolicy.Change{Rows: rows{put}, Says: fmt.Sprintf("backup token %s (%s)", name, serial)}, nil
 	case state == "removed" && !e.Has(audit.TagKey):
-		return fate.Change{Rows: rows{record.RecipientRemoved{Name: name}}, Says: fmt.Sprintf("backup token %s is removed", name)}, nil
+		return recoverypolicy.Change{
+			Rows: rows{record.RecipientRemoved{Name: name}}, Says: fmt.Sprintf("backup token %s is removed", name),
+		}, nil
 	case state != "":
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	case !e.Has(audit.TagKey): // a manifest was written, so the keys in it may encrypt
-		return fate.Change{}, nil
+		return recoverypolicy.Change{}, nil
 	}
 
 	k, err := r.keyOf(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
-	row, _ := fate.First[record.PutBackup](e.Rows)
+	row, _ := recoverypolicy.First[record.PutBackup](e.Rows)
 	blob := sha256.Sum256(row.Blob)
 	if recorded, _ := e.Get(audit.TagSubject); !bytes.Equal(recorded, blob[:]) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	row.Key, row.Recipient = k.ID, name
-	return fate.Change{Rows: rows{row}}, nil
+	return recoverypolicy.Change{Rows: rows{row}}, nil
 }

@@ -8,41 +8,41 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 )
 
-func (r *run) machine(e *entry) (fate.Change, error) {
+func (r *run) machine(e *entry) (recoverypolicy.Change, error) {
 	if e.Has(audit.TagGrant) {
 		return r.decidedMachine(e)
 	}
-	if row, ok := fate.First[admin.PutMachine](e.Rows); ok {
+	if row, ok := recoverypolicy.First[admin.PutMachine](e.Rows); ok {
 		r.noteUnsigned(row.ID, "service account "+row.Name)
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
-	if row, ok := fate.First[admin.RotateMachine](e.Rows); ok {
+	if row, ok := recoverypolicy.First[admin.RotateMachine](e.Rows); ok {
 		return r.retiredCredentials(e, row.Retire)
 	}
 
-	row, ok := fate.First[admin.RevokeMachine](e.Rows)
+	row, ok := recoverypolicy.First[admin.RevokeMachine](e.Rows)
 	if !ok {
-		return fate.Change{}, withoutRow(e)
+		return recoverypolicy.Change{}, withoutRow(e)
 	}
 	if row.Account {
 		r.ended(row.ID)
 	}
 
-	c := fate.Change{
+	c := recoverypolicy.Change{
 		Rows:     rows{admin.RevokeMachine{ID: audit.Text(row.ID, 64), At: e.RowTime(), Account: row.Account}},
 		Says:     fmt.Sprintf("credential %s is revoked", row.ID),
 		Optional: true,
 	}
 
 	all, err := r.account(row.ID)
-	if errors.Is(err, fate.ErrNothing) { // the account may have been recovered in this recovery
+	if errors.Is(err, recoverypolicy.ErrNothing) { // the account may have been recovered in this recovery
 		return c, nil
 	}
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	c.Says = fmt.Sprintf("credential %s of service account %s is revoked", row.ID, all[0].Name)
@@ -59,30 +59,30 @@ func withoutRow(e *entry) error {
 	return fmt.Errorf("an old credential may work again, so rotate its service account; the journal says only: %s", e.Text(audit.TagReason))
 }
 
-// account finds the credentials of an account, or returns fate.ErrNothing: the account was created in the lost time too.
+// account finds the credentials of an account, or returns recoverypolicy.ErrNothing: the account was created in the lost time too.
 func (r *run) account(id string) (admin.Credentials, error) {
 	all, err := r.db.Machines.Credentials(r.ctx, audit.Text(id, 64))
 	if err != nil {
 		return nil, errors.Join(audit.ErrUnavailable, err)
 	}
 	if len(all) == 0 {
-		return nil, fate.ErrNothing
+		return nil, recoverypolicy.ErrNothing
 	}
 	return all, nil
 }
 
 // retiredCredentials repeats the half of a rotation that narrows access. Only the journal vouches for the new credential.
-func (r *run) retiredCredentials(e *entry, row admin.RetireCredentials) (fate.Change, error) {
+func (r *run) retiredCredentials(e *entry, row admin.RetireCredentials) (recoverypolicy.Change, error) {
 	all, err := r.account(row.Account)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	one := all[0]
 	r.ended(one.AccountID())
 	r.noteUnsigned(one.AccountID(), "the new credential of service account "+one.Name)
 	e.Set(audit.TagState, []byte("replaced"))
-	return fate.Change{
+	return recoverypolicy.Change{
 		Rows: rows{row},
 		Says: fmt.Sprintf("the replaced credentials of service account %s end by %s; chancery service-account rotate gives it a new one",
 			one.Name, row.Ends.UTC().Format(time.RFC3339)),
@@ -90,10 +90,10 @@ func (r *run) retiredCredentials(e *entry, row admin.RetireCredentials) (fate.Ch
 }
 
 // decidedMachine repeats a change from the parameters that the officers signed.
-func (r *run) decidedMachine(e *entry) (fate.Change, error) {
+func (r *run) decidedMachine(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	switch q.asked.Action {
@@ -106,73 +106,75 @@ func (r *run) decidedMachine(e *entry) (fate.Change, error) {
 	return renewedMachine(r, e, q)
 }
 
-func adoptedMachine(r *run, e *entry, q *request) (fate.Change, error) {
+func adoptedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
 	p, err := admin.DecodeParameters[admin.AdoptMachineParameters](q.Parameters)
 	approved := err == nil && q.allows(p.Act())
 	if !approved {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	all, err := r.account(p.ID)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
-	return fate.Change{
+	return recoverypolicy.Change{
 		Rows:     rows{admin.AdoptMachine{Account: all[0].AccountID(), At: e.RowTime()}},
 		Says:     fmt.Sprintf("service account %s (%s) belongs to the organisation", p.Name, p.ID),
 		Optional: true,
 	}, nil
 }
 
-func rotatedMachine(r *run, e *entry, q *request) (fate.Change, error) {
+func rotatedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
 	p, err := admin.DecodeParameters[admin.RotateMachineParameters](q.Parameters)
 	approved := err == nil && q.allows(p.Act())
 	if !approved {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	fresh, err := admin.CredentialOf(p.TokenDigest)
 	if err != nil {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	all, err := r.account(p.ID)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	// The database does not know which credentials were used in the lost time, so the journal says which one stays.
-	journaled, _ := fate.First[admin.RotateMachine](e.Rows)
+	journaled, _ := recoverypolicy.First[admin.RotateMachine](e.Rows)
 	planned := all.Rotated(fresh, p.Rotation(), e.RowTime())
 	row := admin.ReplayRotation{To: planned.To, Retire: planned.Retire}
 	row.To.TokenLife = p.Rotation().TokenLife
 	row.Retire.Keep = journaled.Retire.Keep
 	r.ended(row.To.Account)
-	return fate.Change{Rows: rows{row}, Says: fmt.Sprintf("service account %s has the token %s", p.Name, fresh.ID), Optional: true}, nil
+	return recoverypolicy.Change{
+		Rows: rows{row}, Says: fmt.Sprintf("service account %s has the token %s", p.Name, fresh.ID), Optional: true,
+	}, nil
 }
 
-func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
+func renewedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
 	p, err := admin.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
 	if err != nil {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	if until, _ := e.Uint(audit.TagExpires); int64(until) != p.Until.Unix() {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	journaled, _ := fate.First[admin.RenewMachine](e.Rows) // earlier releases have only the digest of the credential
+	journaled, _ := recoverypolicy.First[admin.RenewMachine](e.Rows) // earlier releases have only the digest of the credential
 	for _, asked := range p.Machines {
 		all, err := r.account(asked.ID)
-		if errors.Is(err, fate.ErrNothing) {
+		if errors.Is(err, recoverypolicy.ErrNothing) {
 			continue
 		}
 		if err != nil {
-			return fate.Change{}, err
+			return recoverypolicy.Change{}, err
 		}
 
 		m := all[0]
 		isMeant := m.AccountID() == journaled.ID || m.Subject() == e.Digest(audit.TagSubject)
 		if isMeant && q.allows(quorum.RenewMachineAct(asked.ID, m.Name, p.Until)) {
-			return fate.Change{
+			return recoverypolicy.Change{
 				Rows:     rows{admin.RenewMachine{ID: m.AccountID(), At: e.Time, Expires: p.Until}},
 				Says:     fmt.Sprintf("service account %s (%s) is renewed until %s", m.Name, asked.ID, p.Until.UTC().Format(time.DateOnly)),
 				Optional: true,
@@ -180,5 +182,5 @@ func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 		}
 	}
 
-	return fate.Change{}, fate.ErrNothing // the account was created in the lost time too
+	return recoverypolicy.Change{}, recoverypolicy.ErrNothing // the account was created in the lost time too
 }

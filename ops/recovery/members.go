@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
@@ -32,19 +32,19 @@ func (r *run) memberOf(e *entry) *record.MemberRecord {
 	return m
 }
 
-func (r *run) newMember(e *entry) (fate.Change, error) {
+func (r *run) newMember(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	p, err := admin.DecodeParameters[admin.MemberParameters](q.Parameters)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
-	row, _ := fate.First[record.PutMember](e.Rows)
+	row, _ := recoverypolicy.First[record.PutMember](e.Rows)
 	if (row.Replication == hsmconfig.ReplicateNative) != (p.Replication == string(hsmconfig.ReplicateNative)) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	m := record.MemberRecord{
@@ -56,7 +56,7 @@ func (r *run) newMember(e *entry) (fate.Change, error) {
 		Standing:    record.StandingDrained,
 	}
 
-	return fate.Change{
+	return recoverypolicy.Change{
 		Rows: rows{record.PutMember{MemberRecord: m}},
 		Says: fmt.Sprintf("HSM %s (token %s) joins", m.Name, m.Serial),
 		Then: func(uint64) {
@@ -66,18 +66,18 @@ func (r *run) newMember(e *entry) (fate.Change, error) {
 	}, nil
 }
 
-func (r *run) memberState(e *entry) (fate.Change, error) {
+func (r *run) memberState(e *entry) (recoverypolicy.Change, error) {
 	if !e.Has(audit.TagState) {
 		return r.shares(e)
 	}
 
 	m := r.member(e.Text(audit.TagMember))
 	if m == nil {
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
 
 	to := record.Standing(e.Text(audit.TagState))
-	c := fate.Change{
+	c := recoverypolicy.Change{
 		Rows: rows{record.SetStanding{Member: m.Name, To: to}},
 		Says: fmt.Sprintf("HSM %s is %s", m.Name, to),
 		Then: func(uint64) { m.Standing = to },
@@ -88,18 +88,18 @@ func (r *run) memberState(e *entry) (fate.Change, error) {
 		return r.memberRemoved(m, c), nil
 	case to == record.StandingActive && was != "":
 		r.notBack("that HSM %s was admitted; it stays %s: chancery hsm admit %[1]s", m.Name, m.Standing)
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	case to == record.StandingDrained && was == record.StandingFenced:
-		return fate.Change{}, fate.ErrNothing
+		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	case to == record.StandingActive, to == record.StandingDrained, to == record.StandingFenced, to == record.StandingRetired:
 		return c, nil
 	}
 
-	return fate.Change{}, fate.ErrMismatch
+	return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 }
 
 // memberRemoved adds to a removal that the HSM holds no key any more, and that its probe key is no longer in use.
-func (r *run) memberRemoved(m *record.MemberRecord, c fate.Change) fate.Change {
+func (r *run) memberRemoved(m *record.MemberRecord, c recoverypolicy.Change) recoverypolicy.Change {
 	held := slices.DeleteFunc(slices.Clone(r.keys), func(k *key) bool {
 		return k.State == record.KeyDestroyed && k.Purpose != audit.PurposeCheckpoint || !slices.Contains(k.Members, m.Name)
 	})
@@ -124,19 +124,21 @@ func (r *run) memberRemoved(m *record.MemberRecord, c fate.Change) fate.Change {
 }
 
 // shares restores the only copy of a PIN. False shares unlock nothing: a ceremony process knows the hashes of the shares that it made.
-func (r *run) shares(e *entry) (fate.Change, error) {
-	row, _ := fate.First[record.PutShares](e.Rows)
+func (r *run) shares(e *entry) (recoverypolicy.Change, error) {
+	row, _ := recoverypolicy.First[record.PutShares](e.Rows)
 	hash, err := row.Set.Hash()
 	if err != nil {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	recorded := e.Digest(audit.TagSubject)
 	knownPIN := row.Set.Of == protocol.PINOfSO || row.Set.Of == protocol.PINOfUser
 	matchesEntry := hash == hex.EncodeToString(recorded[:]) && row.Set.Member == e.Text(audit.TagMember)
 	if !knownPIN || !matchesEntry {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	row.Current = true
-	return fate.Change{Rows: rows{row}, Says: fmt.Sprintf("the officers' shares of the %s of HSM %s", row.Set.Of, row.Set.Member)}, nil
+	return recoverypolicy.Change{
+		Rows: rows{row}, Says: fmt.Sprintf("the officers' shares of the %s of HSM %s", row.Set.Of, row.Set.Member),
+	}, nil
 }

@@ -17,7 +17,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/feature"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/rollback"
 )
@@ -213,7 +213,7 @@ type run struct {
 	rules *verify.Rules
 	id    audit.LedgerID
 
-	ofFeatures map[audit.Op]fate.Replayer
+	ofFeatures map[audit.Op]recoverypolicy.Replayer
 
 	events    []*entry              // of the audit log
 	intents   map[[32]byte]*entry   // lost ones, by leaf hash
@@ -344,15 +344,15 @@ func (r *run) decode(table *Table) (out []*entry) {
 
 // replay restores one entry, or reports why not. An error ends the recovery.
 func (r *run) replay(e *entry) error {
-	var c fate.Change
-	err := fate.ErrNothing
+	var c recoverypolicy.Change
+	err := recoverypolicy.ErrNothing
 	switch {
 	case e.Kind == audit.KindDone:
 		c, err = r.done(e)
 	case e.Kind == audit.KindEvent && replayers[e.Op] != nil:
 		c, err = replayers[e.Op](r, e)
 	case e.Kind == audit.KindEvent && r.ofFeatures[e.Op] != nil:
-		c, err = r.ofFeatures[e.Op](r.ctx, &e.Entry, fate.Report{NotBack: r.notBack, Unsigned: r.noteUnsigned, Ended: r.ended})
+		c, err = r.ofFeatures[e.Op](r.ctx, &e.Entry, recoverypolicy.Report{NotBack: r.notBack, Unsigned: r.noteUnsigned, Ended: r.ended})
 	}
 
 	var back audit.Opened
@@ -369,7 +369,7 @@ func (r *run) replay(e *entry) error {
 	case e.Kind == audit.KindEvent && errors.Is(err, audit.ErrFromDatabase):
 		// An event may revoke access, and a writer of the database must not choose which events are repeated.
 		return err
-	case errors.Is(err, fate.ErrNothing), c.Optional && errors.Is(err, audit.ErrConflict):
+	case errors.Is(err, recoverypolicy.ErrNothing), c.Optional && errors.Is(err, audit.ErrConflict):
 	case err != nil:
 		// The officers sign this line, and the run that follows compares it. So both runs need a version with the same wording.
 		r.notBack("entry %d (%s): %v", e.index, e.Op, err)
@@ -423,17 +423,17 @@ func (r *run) notBack(format string, args ...any) {
 }
 
 // done puts back a signature that made a key usable or a CA, after its intent.
-func (r *run) done(e *entry) (fate.Change, error) {
+func (r *run) done(e *entry) (recoverypolicy.Change, error) {
 	intent, inLedger, err := r.intentOf(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	q, err := r.granted(intent)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
-	var c fate.Change
+	var c recoverypolicy.Change
 	var reserved []audit.Projection
 	switch e.Op {
 	case audit.OpKeyProof:
@@ -441,17 +441,17 @@ func (r *run) done(e *entry) (fate.Change, error) {
 	case audit.OpCertificate:
 		c, reserved, err = r.certificate(q, intent, e)
 	default:
-		err = fate.ErrMismatch
+		err = recoverypolicy.ErrMismatch
 	}
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	if !inLedger {
 		again := *intent
 		opened, err := r.append(&again, reserved...)
 		if err != nil {
-			return fate.Change{}, err
+			return recoverypolicy.Change{}, err
 		}
 		e.Closes = opened.Index
 		e.Set(audit.TagIntentHash, opened.Hash[:])

@@ -13,7 +13,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 )
 
 // request is a proposal with its votes, from the database or restored.
@@ -27,7 +27,7 @@ type request struct {
 // errUngranted refuses what claims a decision that nobody can show.
 var errUngranted = errors.New("the officers' signatures for it are missing")
 
-// request finds a proposal; fate.ErrNothing if there is none.
+// request finds a proposal; recoverypolicy.ErrNothing if there is none.
 func (r *run) request(hash [32]byte) (*request, error) {
 	if q := r.requests[hash]; q != nil {
 		return q, nil
@@ -38,7 +38,7 @@ func (r *run) request(hash [32]byte) (*request, error) {
 func (r *run) storedRequest(id string) (*request, error) {
 	rec, err := r.db.Admin.Proposal(r.ctx, id)
 	if errors.Is(err, audit.ErrNotFound) {
-		return nil, fate.ErrNothing
+		return nil, recoverypolicy.ErrNothing
 	}
 	if err != nil {
 		return nil, errors.Join(audit.ErrUnavailable, err)
@@ -73,7 +73,7 @@ func (r *run) granted(e *entry) (*request, error) {
 	default:
 		return nil, errors.Join(audit.ErrUnavailable, err)
 	}
-	if errors.Is(err, fate.ErrNothing) || err == nil && q.State != admin.Approved {
+	if errors.Is(err, recoverypolicy.ErrNothing) || err == nil && q.State != admin.Approved {
 		return nil, errUngranted
 	}
 
@@ -102,18 +102,18 @@ func (r *run) signer(e *entry, q *request, d quorum.Decision) (string, error) {
 		return "", fmt.Errorf("no officer signed it: %v", err)
 	}
 	if roster.Asked(q.asked.Requester, name) != (d == quorum.Request) {
-		return "", fate.ErrMismatch
+		return "", recoverypolicy.ErrMismatch
 	}
 
 	return name, nil
 }
 
-func (r *run) proposal(e *entry) (fate.Change, error) {
-	row, _ := fate.First[admin.PutProposal](e.Rows)
+func (r *run) proposal(e *entry) (recoverypolicy.Change, error) {
+	row, _ := recoverypolicy.First[admin.PutProposal](e.Rows)
 	raw, _ := e.Get(audit.TagProposal)
 	asked, err := quorum.DecodeProposal(raw)
 	if err != nil || asked.Ledger != r.id || asked.Parameters != quorum.ParametersDigest(row.Parameters) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	q := &request{asked: asked, from: e}
@@ -122,55 +122,55 @@ func (r *run) proposal(e *entry) (fate.Change, error) {
 
 	if e.Has(audit.TagOfficer) {
 		if _, err := r.signer(e, q, quorum.Request); err != nil {
-			return fate.Change{}, err
+			return recoverypolicy.Change{}, err
 		}
 		q.Signature, _ = e.Get(audit.TagVote)
 	}
 
-	return fate.Change{Rows: rows{admin.PutProposal{Record: q.Record}}, Then: func(uint64) { r.requests[q.Hash] = q }}, nil
+	return recoverypolicy.Change{Rows: rows{admin.PutProposal{Record: q.Record}}, Then: func(uint64) { r.requests[q.Hash] = q }}, nil
 }
 
-func (r *run) vote(e *entry) (fate.Change, error) {
+func (r *run) vote(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.request(e.Digest(audit.TagProposalHash))
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
-	row, _ := fate.First[admin.PutVote](e.Rows)
+	row, _ := recoverypolicy.First[admin.PutVote](e.Rows)
 	decision, _ := e.Uint(audit.TagDecision)
 	v := quorum.VoteRecord{SPKI: row.SPKI, Decision: quorum.Decision(decision)}
 	v.Signature, _ = e.Get(audit.TagVote)
 	if v.Officer, err = r.signer(e, q, v.Decision); err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	if sha256.Sum256(v.SPKI) != e.Digest(audit.TagOfficer) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	put := admin.PutVote{Proposal: q.Hash, Officer: v.Officer, SPKI: v.SPKI, Decision: v.Decision, Signature: v.Signature, At: row.At}
-	return fate.Change{Rows: rows{put}, Then: func(index uint64) {
+	return recoverypolicy.Change{Rows: rows{put}, Then: func(index uint64) {
 		v.Leaf = index
 		q.votes = append(q.votes, v)
 	}}, nil
 }
 
 // grant verifies the decision again. Its hash changes, because it covers the indexes of the votes.
-func (r *run) grant(e *entry) (fate.Change, error) {
+func (r *run) grant(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.request(e.Digest(audit.TagProposalHash))
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	roster := r.Rosters.Current()
 	w := q.warrant(r.Rosters)
 	if _, _, err := w.Check(r.id, r.Rosters.Tenure().Trusted(w), q.asked.NotBefore); err != nil { // the rules check the entry's time
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	if quorum.ParametersDigest(q.Parameters) != q.asked.Parameters {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	row, _ := fate.First[admin.SpendProposal](e.Rows)
+	row, _ := recoverypolicy.First[admin.SpendProposal](e.Rows)
 	spend := admin.SpendProposal{Proposal: q.Hash, Grant: w.Grant(), Roster: roster.Version, Node: row.Node, At: row.At}
 	var indexes []byte
 	for _, v := range w.Votes {
@@ -180,23 +180,23 @@ func (r *run) grant(e *entry) (fate.Change, error) {
 
 	e.Set(audit.TagGrant, spend.Grant[:])
 	e.Set(audit.TagVotes, indexes)
-	return fate.Change{Rows: rows{spend}, Then: func(uint64) { q.State, q.Grant = admin.Approved, spend.Grant }}, nil
+	return recoverypolicy.Change{Rows: rows{spend}, Then: func(uint64) { q.State, q.Grant = admin.Approved, spend.Grant }}, nil
 }
 
-func (r *run) end(e *entry) (fate.Change, error) {
+func (r *run) end(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.request(e.Digest(audit.TagProposalHash))
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
-	row, _ := fate.First[admin.EndProposal](e.Rows)
+	row, _ := recoverypolicy.First[admin.EndProposal](e.Rows)
 	if row.Result != nil && audit.Digest("result", row.Result) != e.Digest(audit.TagSubject) {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	end := admin.EndProposal{Proposal: q.Hash, From: q.State, To: admin.State(e.Text(audit.TagOutcome)), Result: row.Result}
 	end.Reason = e.Text(audit.TagReason)
-	return fate.Change{Rows: rows{end}, Then: func(uint64) { q.State = end.To }}, nil
+	return recoverypolicy.Change{Rows: rows{end}, Then: func(uint64) { q.State = end.To }}, nil
 }
 
 // skipUngranted leaves out the lost requests that were never approved. Nothing shows who made them, and officers would trust
@@ -214,30 +214,30 @@ func (r *run) skipUngranted() {
 	}
 }
 
-func (r *run) roster(e *entry) (fate.Change, error) {
+func (r *run) roster(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	p, err := admin.DecodeParameters[admin.RosterParameters](q.Parameters)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	next, err := r.Rosters.Successor(p)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	// The entry is appended as it is. If an addition before it was not restored, it names another user list.
 	if version, _ := e.Uint(audit.TagVersion); version != next.Version || e.Digest(audit.TagRoster) != next.Digest() {
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
 	before := r.Rosters.Current()
 	c := quorum.RosterChange{Roster: next, Warrant: *q.warrant(r.Rosters)}
 	if err := r.Rosters.Tenure().Verify(c); err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 	c.Warrant.Votes = r.countedVotes(q, c.Warrant.Votes)
 
@@ -246,7 +246,7 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 		differences = append(differences, d.What)
 	}
 
-	return fate.Change{
+	return recoverypolicy.Change{
 		Rows: rows{admin.PutRosterChange{RosterChange: c}},
 		Says: fmt.Sprintf("version %d of the people and quorum, which changes: %s", c.Roster.Version, strings.Join(differences, ", ")),
 		Then: func(index uint64) {
@@ -276,29 +276,29 @@ func (r *run) countedVotes(q *request, approvals []quorum.VoteRecord) []quorum.V
 	return slices.DeleteFunc(approvals, func(v quorum.VoteRecord) bool { return !counted[v.Leaf] })
 }
 
-func (r *run) policy(e *entry) (fate.Change, error) {
+func (r *run) policy(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return fate.Change{}, err
+		return recoverypolicy.Change{}, err
 	}
 
 	d := policy.Document{Kind: e.Text(audit.TagPolicyKind), Name: e.Text(audit.TagPolicyName), Author: q.asked.Requester, Made: e.Time}
-	if row, ok := fate.First[policy.Enforce](e.Rows); ok {
+	if row, ok := recoverypolicy.First[policy.Enforce](e.Rows); ok {
 		d.JSON, d.Version = row.JSON, row.Version
-	} else if row, ok := fate.First[policy.Reinstate](e.Rows); ok {
+	} else if row, ok := recoverypolicy.First[policy.Reinstate](e.Rows); ok {
 		d.JSON, d.Version = row.JSON, row.Version
 	}
 
 	if d.Digest() != e.Digest(audit.TagSubject) || d.Version > 1<<31 { // the rules compare the entry with the acts
-		return fate.Change{}, fate.ErrMismatch
+		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	if r.changed[[2]string{d.Kind, d.Name}] {
-		return fate.Change{}, fmt.Errorf("%s %s was decided again after the loss", d.Kind, d.Name)
+		return recoverypolicy.Change{}, fmt.Errorf("%s %s was decided again after the loss", d.Kind, d.Name)
 	}
 	if e.Text(audit.TagState) == string(policy.Retired) {
 		end := policy.Enforce{Kind: d.Kind, Name: d.Name}
-		return fate.Change{Rows: rows{end}, Says: fmt.Sprintf("the end of %s %s", d.Kind, d.Name)}, nil
+		return recoverypolicy.Change{Rows: rows{end}, Says: fmt.Sprintf("the end of %s %s", d.Kind, d.Name)}, nil
 	}
 
-	return fate.Change{Rows: rows{policy.Reinstate{Document: d}}, Says: fmt.Sprintf("%s %s, as approved", d.Kind, d.Name)}, nil
+	return recoverypolicy.Change{Rows: rows{policy.Reinstate{Document: d}}, Says: fmt.Sprintf("%s %s, as approved", d.Kind, d.Name)}, nil
 }

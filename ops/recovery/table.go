@@ -8,13 +8,13 @@ import (
 
 	"chancery/audit"
 	"chancery/feature"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 )
 
 // Table has the recovery policy of every audit log operation and every row change of the program. It never changes once it is made.
 type Table struct {
-	kinds     []fate.Kind
-	journaled []fate.Format
+	kinds     []recoverypolicy.Kind
+	journaled []recoverypolicy.Format
 	replayed  map[audit.Op]bool     // the events that are journaled
 	returning map[reflect.Type]bool // the row changes of the kinds that return in a recovery
 }
@@ -30,7 +30,7 @@ func NewTable(features feature.List) *Table {
 
 	for _, k := range t.kinds {
 		t.journaled = append(t.journaled, k.Journaled...)
-		if k.Recovery != fate.Returns {
+		if k.Recovery != recoverypolicy.Returns {
 			continue
 		}
 
@@ -45,21 +45,21 @@ func NewTable(features feature.List) *Table {
 }
 
 // Kinds returns all kinds, in the order in which they are reported.
-func (t *Table) Kinds() []fate.Kind { return slices.Clone(t.kinds) }
+func (t *Table) Kinds() []recoverypolicy.Kind { return slices.Clone(t.kinds) }
 
 // GoneInRecovery names what a recovery does not bring back from the lost time.
 func (t *Table) GoneInRecovery() []string {
-	return t.gone(func(k fate.Kind) fate.Fate { return k.Recovery })
+	return t.gone(func(k recoverypolicy.Kind) recoverypolicy.Fate { return k.Recovery })
 }
 
 // GoneInRestore names what no manifest holds.
 func (t *Table) GoneInRestore() []string {
-	return t.gone(func(k fate.Kind) fate.Fate { return k.Restore })
+	return t.gone(func(k recoverypolicy.Kind) recoverypolicy.Fate { return k.Restore })
 }
 
-func (t *Table) gone(fateOf func(fate.Kind) fate.Fate) (out []string) {
+func (t *Table) gone(fateOf func(recoverypolicy.Kind) recoverypolicy.Fate) (out []string) {
 	for _, k := range t.kinds {
-		if fateOf(k) == fate.Gone && !slices.Contains(out, k.What) {
+		if fateOf(k) == recoverypolicy.Gone && !slices.Contains(out, k.What) {
 			out = append(out, k.What)
 		}
 	}
@@ -96,8 +96,8 @@ func (t *Table) CheckReplayers(features []feature.Stored) error {
 }
 
 // featureReplayers returns the replayers of the features for one pass.
-func featureReplayers(features []feature.Stored) map[audit.Op]fate.Replayer {
-	all := map[audit.Op]fate.Replayer{}
+func featureReplayers(features []feature.Stored) map[audit.Op]recoverypolicy.Replayer {
+	all := map[audit.Op]recoverypolicy.Replayer{}
 	for _, f := range features {
 		if f.Replayers != nil {
 			maps.Copy(all, f.Replayers())

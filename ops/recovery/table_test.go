@@ -8,7 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/feature"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/test/kit/expect"
 )
 
@@ -60,7 +60,7 @@ func TestTheJournalKeepsItsReleasedNames(t *testing.T) {
 		account-deactivated account-key certificate machine machine-rotated machine-renewed binding`
 
 	for name := range strings.FieldsSeq(released) {
-		if !slices.ContainsFunc(table.journaled, func(f fate.Format) bool { return f.Name == name }) {
+		if !slices.ContainsFunc(table.journaled, func(f recoverypolicy.Format) bool { return f.Name == name }) {
 			t.Errorf("a row %q of an earlier journal could not be read", name)
 		}
 	}
@@ -73,7 +73,9 @@ func TestEveryJournaledOperationNeedsOneReplayer(t *testing.T) {
 	expect.Error(t, "CheckReplayers without those of the features", table.CheckReplayers(nil), "has 0 replayers")
 
 	for op, reason := range map[audit.Op]string{audit.OpPolicy: "has 2 replayers", audit.OpCRL: "does not return in a recovery"} {
-		extra := feature.Stored{Replayers: func() map[audit.Op]fate.Replayer { return map[audit.Op]fate.Replayer{op: nil} }}
+		extra := feature.Stored{Replayers: func() map[audit.Op]recoverypolicy.Replayer {
+			return map[audit.Op]recoverypolicy.Replayer{op: nil}
+		}}
 		err := NewTable(nil).CheckReplayers([]feature.Stored{extra})
 		expect.Error(t, fmt.Sprint("CheckReplayers with a feature that replays ", op), err, reason)
 	}

@@ -6,9 +6,9 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
-	"chancery/admin/ceiling"
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/ca"
 	"chancery/feature"
@@ -99,7 +99,7 @@ func (a Ceilings) For(ctx context.Context, action string, parameters []byte) (te
 	return terms.Terms{Ceilings: change}, err
 }
 
-func (a Ceilings) changeFor(ctx context.Context, action string, parameters []byte) (ceiling.Entries, error) {
+func (a Ceilings) changeFor(ctx context.Context, action string, parameters []byte) (signlimit.Entries, error) {
 	if action == admin.SetCeilings {
 		report, err := a.Report(ctx)
 		return report.Needed, err

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/audit/cosign"
 	"chancery/ca"
@@ -45,7 +45,7 @@ func (a Policies) checkWitnessed(ctx context.Context, r *feature.Review) error {
 	return nil
 }
 
-func (a Policies) checkWitnessesOf(name string, w ceiling.Witnessed) error {
+func (a Policies) checkWitnessesOf(name string, w signlimit.Witnessed) error {
 	keys := slices.DeleteFunc(a.HSM.Keys(), func(k hsmstore.KeyInfo) bool {
 		owner, _ := versions.Split(k.Name)
 		return owner != name

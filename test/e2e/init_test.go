@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
@@ -137,7 +137,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 		expect.Lacks(t, "init", out, "still lacks")
 		ledger = []string{"--ledger", ledgerIDLine.FindStringSubmatch(out)[1]}
 
-		far := must1(account.Read(p.path("journal/hsm-backup-far.journal.mandates")))
+		far := must1(statelog.Read(p.path("journal/hsm-backup-far.journal.mandates")))
 		expect.Equal(t, "whether ceremonies on the backup token need a warrant", far.Sealed, true)
 	})
 

@@ -14,7 +14,7 @@ import (
 
 	"chancery/api"
 	"chancery/cmd/features"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/ops/recovery"
 	"chancery/ops/requests"
 	"chancery/test/kit/await"
@@ -39,7 +39,7 @@ func (l *lives) historyLeaves() {
 func (l *lives) isComplete() {
 	var kinds []string
 	for _, k := range recovery.NewTable(features.All()).Kinds() {
-		if k.Recovery == fate.Returns || k.Restore == fate.Returns {
+		if k.Recovery == recoverypolicy.Returns || k.Restore == recoverypolicy.Returns {
 			kinds = append(kinds, k.What)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/enrol/devices"
-	"chancery/feature/tracing"
+	"chancery/feature/lineage"
 	"chancery/internal/certfile"
 	"chancery/ops/opsapi"
 	"chancery/sshca"
@@ -56,7 +56,7 @@ type haul struct {
 	all []string // as "KIND ID"
 }
 
-func (h *haul) note(kind tracing.Kind, id string) { h.all = append(h.all, string(kind)+" "+id) }
+func (h *haul) note(kind lineage.Kind, id string) { h.all = append(h.all, string(kind)+" "+id) }
 
 func (l *leak) post(token, path string, body, into any) {
 	l.T.Helper()
@@ -80,13 +80,13 @@ func (l *leak) obtainCertificates(h *haul, name string) {
 	var issued struct{ Certificate string }
 	l.post(h.token, "/api/v1/certificates", members{"profile": "mtls", "csr": l.csr(name)}, &issued)
 	h.renewed = parsePEM(issued.Certificate)
-	h.note(tracing.CertificateKind, hexSerial(h.renewed))
+	h.note(lineage.CertificateKind, hexSerial(h.renewed))
 
 	for range 2 {
 		next, err := l.renew(h.renewed)
 		l.Check(err)
 		h.renewed = next
-		h.note(tracing.CertificateKind, hexSerial(next))
+		h.note(lineage.CertificateKind, hexSerial(next))
 	}
 }
 
@@ -126,7 +126,7 @@ func (l *leak) obtainDevice(h *haul, name string) {
 		next, err := l.enrol("est", "default", password, h.device, device.Named(name))
 		l.Check(err)
 		h.device = next
-		h.note(tracing.CertificateKind, hexSerial(next))
+		h.note(lineage.CertificateKind, hexSerial(next))
 		password = ""
 	}
 }
@@ -153,7 +153,7 @@ func (l *leak) obtainACME(h *haul, name string) {
 
 	chain, err := l.responder.Certificate(client, name, &x509.CertificateRequest{DNSNames: []string{name}})
 	l.Check(err)
-	h.note(tracing.CertificateKind, hexSerial(must1(x509.ParseCertificate(chain[0]))))
+	h.note(lineage.CertificateKind, hexSerial(must1(x509.ParseCertificate(chain[0]))))
 }
 
 func (l *leak) register(key acmeapi.Binding) (*acme.Client, *acme.Account, error) {
@@ -295,7 +295,7 @@ func TestTraceAfterALeak(whole *testing.T) {
 
 	t.Step("what is enrolled goes on renewing", func() {
 		stolen.device = must1(l.enrol("est", "default", "", stolen.device, device.Named(stolen.device.DNSNames[0])))
-		stolen.note(tracing.CertificateKind, hexSerial(stolen.device))
+		stolen.note(lineage.CertificateKind, hexSerial(stolen.device))
 		l.finds(stolen.all, "machine:desk")
 	})
 

@@ -20,15 +20,15 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/dbstore/tables"
 	"chancery/formats/timestamp"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/rates"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
@@ -87,7 +87,7 @@ func forgedTimestamp(at time.Time) (attributes, info []byte) {
 }
 
 // deliverCeilings hands the signer a change for which these people have voted, after an edit of its parameters.
-func (in *intruder) deliverCeilings(people []*admin.OfficerKey, change ceiling.Entries, edit func([]byte) []byte) error {
+func (in *intruder) deliverCeilings(people []*admin.OfficerKey, change signlimit.Entries, edit func([]byte) []byte) error {
 	parameters := must(terms.With([]byte("{}"), terms.Terms{Ceilings: change}))
 	m := in.signedBy(people, admin.SetCeilings, parameters, quorum.SetCeilingsAct())
 
@@ -101,7 +101,7 @@ func (in *intruder) deliverCeilings(people []*admin.OfficerKey, change ceiling.E
 func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 	whole.Parallel()
 
-	var wide ceiling.Entries // from the time when the profile lab allowed four years
+	var wide signlimit.Entries // from the time when the profile lab allowed four years
 	in := takeOver(whole, func(p *site.WithSigner) {
 		p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole))
 		act(p, apply(p, "profiles/lab", labProfile("4y"))...)
@@ -182,7 +182,7 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 		in.refused("three years", certificate(threeYears), "its end")
 	})
 
-	raised := ceiling.Entries{"profile lab": {Version: 9, Allowances: wide["profile lab"].Allowances}}
+	raised := signlimit.Entries{"profile lab": {Version: 9, Allowances: wide["profile lab"].Allowances}}
 	t.Step("only the officers raise a ceiling", func() {
 		renumber := func([]byte) []byte { return must(terms.With([]byte("{}"), terms.Terms{Ceilings: raised})) }
 		in.refused("an old ceiling with a new version", in.deliverCeilings(in.officers, wide, renumber), "not those that were signed")
@@ -262,8 +262,8 @@ func (in *intruder) workerOf(t testing.TB, keys []protocol.PinnedKey) *peer {
 	return w
 }
 
-func ceilingsOf(p *site.WithSigner) ceiling.Entries {
-	c := account.CeilingsOf(p.Folder)
+func ceilingsOf(p *site.WithSigner) signlimit.Entries {
+	c := statelog.CeilingsOf(p.Folder)
 	defer c.Close()
 
 	set, _, err := c.Current()

@@ -19,7 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
@@ -45,7 +45,7 @@ func takeOver(t *testing.T, before func(*site.WithSigner)) *intruder {
 	before(p)
 
 	in := &intruder{WithSigner: p, t: t, keys: map[string]hsmstore.KeyRecord{}, serials: map[string]string{}}
-	in.ledger = must(account.Read(p.Folder.Authority())).Ledger
+	in.ledger = must(statelog.Read(p.Folder.Authority())).Ledger
 	in.origin = audit.Origin("localhost", audit.LedgerID(must(hex.DecodeString(in.ledger))))
 	for _, name := range []string{"alice", "bob"} {
 		in.officers = append(in.officers, must(admin.LoadOfficerKey(name, filepath.Join(p.Dir, name+".pem"))))

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/formats"
 	"chancery/formats/cms"
@@ -85,11 +85,11 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	asItIs := func(*x509.Certificate) {}
 
 	labCA := in.certificateFor(in.publicKey("lab"), "root", asItIs)
-	approved := must(ceiling.Like(labCA))
+	approved := must(signlimit.Like(labCA))
 	approved.Issuer = "root"
 	approved.CA = "lab"
 	approved.Lifetime = period.Duration(365 * 24 * time.Hour)
-	forLab := terms.Terms{Certificates: []ceiling.Approved{approved}}
+	forLab := terms.Terms{Certificates: []signlimit.Approved{approved}}
 	warrant := in.warrantBy(in.officers, admin.CrossSign, forLab)
 
 	t.Step("no CA without a warrant", func() {

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
@@ -119,7 +119,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 	t := story.Of(whole)
 
 	ledger := foundWithOneUser(p)
-	served := func() string { return must(account.Read(p.Folder.Authority())).Ledger }
+	served := func() string { return must(statelog.Read(p.Folder.Authority())).Ledger }
 	trust := func(want int, more ...string) string {
 		return asRoot(p, want, append([]string{"hsm", "trust", "--ledger", ledger}, more...)...)
 	}
@@ -193,10 +193,10 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 		program.Must(t, nil, "sh", "-c", `echo "recovered 1 999999 00" >>"$0"`, p.Dir+"/journal/hsm-beta.journal.mandates")
 		trust(0, "--officers", officers)
 
-		expect.Equal(t, "retired", must(account.Read(p.Folder.Authority())).Retired, false)
-		beta := must(account.Read(filepath.Join(p.Folder.Journals(), "hsm-beta.journal.mandates")))
+		expect.Equal(t, "retired", must(statelog.Read(p.Folder.Authority())).Retired, false)
+		beta := must(statelog.Read(filepath.Join(p.Folder.Journals(), "hsm-beta.journal.mandates")))
 		expect.Equal(t, "beta is sealed", beta.Sealed, true)
-		expect.Equal(t, "beta's last recovery", beta.LastRecovery, account.Recovery{})
+		expect.Equal(t, "beta's last recovery", beta.LastRecovery, statelog.Recovery{})
 	})
 
 	t.Step("the CA continues with its journals", func() {
@@ -251,7 +251,7 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 	})
 
 	t.Step("commands that only try tokens leave the signer's files alone", func() {
-		ledger := must(account.Read(p.Folder.Authority())).Ledger
+		ledger := must(statelog.Read(p.Folder.Authority())).Ledger
 		before := signerFiles(p)
 
 		asRoot(p, 0, "config", "check")

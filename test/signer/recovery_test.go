@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -25,7 +25,7 @@ type backedUp struct {
 func newBackedUp(t *testing.T) *backedUp {
 	b := prepareBackups(t)
 	b.Found()
-	b.ledger = must(account.Read(b.Folder.Authority())).Ledger
+	b.ledger = must(statelog.Read(b.Folder.Authority())).Ledger
 	return b
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/cmd/features"
-	"chancery/feature/fate"
+	"chancery/feature/recoverypolicy"
 	"chancery/ops/recovery"
 )
 
@@ -26,7 +26,7 @@ func TestEveryRecordHasAFate(t *testing.T) {
 		for _, op := range k.Ops {
 			ops[op]++
 			rows, err := fates.DecisionRows(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
-			if err != nil || (rows != nil) != (k.Recovery == fate.Returns) {
+			if err != nil || (rows != nil) != (k.Recovery == recoverypolicy.Returns) {
 				t.Errorf("operation %s must be journaled if, and only if, %q return in a recovery (%v)", op, k.What, err)
 			}
 		}

@@ -49,7 +49,7 @@ type healthCheck struct {
 func healthChecks(t *testing.T) (checks []healthCheck) {
 	t.Helper()
 
-	for _, file := range append(productFilesWith(t, "&checkup.Kind{"), "feature/checkup/finding.go") {
+	for _, file := range append(productFilesWith(t, "&checkup.Kind{"), "feature/healthcheck/finding.go") {
 		for _, value := range manual.Values(t, file) {
 			pointer, isPointer := value.Value.(*ast.UnaryExpr)
 			if !isPointer {

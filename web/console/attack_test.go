@@ -18,7 +18,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/ca/san"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
@@ -67,7 +67,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 	drills.Serials, _ = json.Marshal(revocation.ChosenList{Search: s, By: s, Certificates: []string{"issuing/" + c.Serial}})
 	c.Profile, c.Issuer, c.Receipt.Origin, c.Receipt.ProofURL = s, s, s, s
 	f.CA.Lint, f.Signer.Evil, f.Service.Evil = s, s, s
-	f.Findings = []checkup.Finding{{Kind: health.HSMDown, Subject: s, Text: s, Cure: s, Affects: []string{s}}}
+	f.Findings = []healthcheck.Finding{{Kind: health.HSMDown, Subject: s, Text: s, Cure: s, Affects: []string{s}}}
 
 	text, _ := json.Marshal(map[string]string{"description": audit.Text(s, 250)})
 	f.Policies.Docs = append(f.Policies.Docs,

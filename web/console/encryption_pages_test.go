@@ -7,14 +7,14 @@ import (
 	"testing"
 
 	"chancery/kms/blob"
-	"chancery/test/fake/fakesealing"
+	"chancery/test/fake/fakeencryption"
 	. "chancery/test/kit/consoletest"
 )
 
 func TestTenantPages(t *testing.T) {
 	v := Filled(t).SignedIn(t)
-	const key = "/console/tenant-keys/" + fakesealing.TenantID
-	Has(t, v.Get("/console/tenant-keys?q=42"), 200, key, "Pending destruction", "after="+fakesealing.TenantID)
+	const key = "/console/tenant-keys/" + fakeencryption.TenantID
+	Has(t, v.Get("/console/tenant-keys?q=42"), 200, key, "Pending destruction", "after="+fakeencryption.TenantID)
 	page := Has(t, v.Get(key+"?period=last-month"), 200, "prod/Orders", "No key material is erased", "Enable the key")
 	if strings.Contains(page, "app<b>") || strings.Contains(page, "\u202e") {
 		t.Error("a program's text is shown as it came")
@@ -27,7 +27,7 @@ func TestTenantPages(t *testing.T) {
 func TestSealingPages(t *testing.T) {
 	v := Filled(t).SignedIn(t)
 	Has(t, v.Get("/console/sealing"), 200, "/console/keys/orders", "/console/key-stores/aws")
-	page := Has(t, v.Get("/console/ciphertexts/"+fakesealing.ID), 200, "context.customer=42", "Did not decrypt",
+	page := Has(t, v.Get("/console/ciphertexts/"+fakeencryption.ID), 200, "context.customer=42", "Did not decrypt",
 		"/uses/1/proof.json?use=0", "ddee00")
 	if strings.Contains(page, "42<b>") || strings.Contains(page, "\u202e") {
 		t.Error("a context is shown as it came")
@@ -44,9 +44,9 @@ func TestSealingPages(t *testing.T) {
 			t.Errorf("status %d to %q", w.Code, to)
 		}
 	}
-	Has(t, trace(token, fakesealing.ID, string(h.Bytes())), 200, fakesealing.ID, h.ID())
+	Has(t, trace(token, fakeencryption.ID, string(h.Bytes())), 200, fakeencryption.ID, h.ID())
 	Has(t, trace(token, "nothing", ""), 200, "No Chancery ciphertext")
-	Has(t, trace("wrong", fakesealing.ID, ""), 403)
+	Has(t, trace("wrong", fakeencryption.ID, ""), 403)
 	Has(t, v.Do("POST", "/console/key-stores/aws", Form("form_token", token, "machine", "aws-2")), 200,
 		`"/xks/aws/kms/xks/v1"`, "CHANCERYAAAA")
 	Has(t, v.Do("POST", "/console/key-stores/aws", Form("form_token", token, "machine", "other")), 400)

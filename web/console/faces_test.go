@@ -11,8 +11,8 @@ import (
 	. "chancery/test/kit/consoletest"
 	"chancery/web/bodies"
 	"chancery/web/console"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/serviceaccounts"
 	"chancery/web/console/signin"
 )
@@ -40,7 +40,7 @@ func TestFaces(t *testing.T) {
 	weak := &signin.Pages{Core: shared.Core, Sessions: cfg.Sessions, Secret: f.Backend.Secret[:31], Now: f.Clock}
 	for want, face := range map[string]console.Face{
 		"serviceaccounts.Pages.Core": &serviceaccounts.Pages{},
-		"services.Core.Recorder":     &ledger.Pages{Core: &incomplete, Ledger: shared.Reader()},
+		"services.Core.Recorder":     &auditlog.Pages{Core: &incomplete, Ledger: shared.Reader()},
 		"Secret":                     weak,
 	} {
 		if _, err := console.New(cfg, face); err == nil || !strings.Contains(err.Error(), want) {

@@ -9,7 +9,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
@@ -18,9 +18,9 @@ import (
 // The overview begins with what needs a person, and each number leads to its list. Someone who may see less is told less.
 func TestOverview(t *testing.T) {
 	f := Busy(t)
-	f.Findings = []checkup.Finding{
-		{Kind: health.CRLOld, Severity: checkup.Warning, Text: "CRL issuing.crl is stale", Cure: "look at the log"},
-		{Kind: health.IssuerStopped, Severity: checkup.Broken, Text: "no certificates", Affects: []string{"profile smime"}},
+	f.Findings = []healthcheck.Finding{
+		{Kind: health.CRLOld, Severity: healthcheck.Warning, Text: "CRL issuing.crl is stale", Cure: "look at the log"},
+		{Kind: health.IssuerStopped, Severity: healthcheck.Broken, Text: "no certificates", Affects: []string{"profile smime"}},
 	}
 	f.Board.Put("officer:bob", admin.GenerateKey,
 		`{"name":"x","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("x", "code", "P-256", nil))
@@ -61,7 +61,7 @@ func TestOverviewContinuesSearchesThatStopEarly(t *testing.T) {
 
 func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 	f := Busy(t)
-	f.Findings = []checkup.Finding{{Kind: health.EndpointBroken, Severity: checkup.Warning, Text: "www.lab is expired"}}
+	f.Findings = []healthcheck.Finding{{Kind: health.EndpointBroken, Severity: healthcheck.Warning, Text: "www.lab is expired"}}
 	v := f.As(t, "ada")
 	Has(t, v.Get("/console/live"), 200, `data-tone="bad"`, "Out of service: hsm-c.")
 
@@ -79,15 +79,17 @@ func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 
 func TestASignerIsNotToldThatAllIsWellWhileAKeyIsStopped(t *testing.T) {
 	f := Filled(t)
-	f.Findings = []checkup.Finding{{Kind: checkup.KeyStopped, Severity: checkup.Broken, Text: "k9 is disabled", Public: checkup.SomeKey}}
+	f.Findings = []healthcheck.Finding{
+		{Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Text: "k9 is disabled", Public: healthcheck.SomeKey},
+	}
 	Lacks(t, Has(t, f.As(t, "eve").Get("/console/live"), 200, "Part of the CA is not working"), "All is well", "k9")
 }
 
 func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	f := Filled(t)
-	f.Findings = []checkup.Finding{
+	f.Findings = []healthcheck.Finding{
 		{
-			Kind: health.IssuerStopped, Severity: checkup.Broken, Subject: "ca", Text: "stopped",
+			Kind: health.IssuerStopped, Severity: healthcheck.Broken, Subject: "ca", Text: "stopped",
 			Cure: "chancery key enable k1 --reason TEXT",
 		},
 	}

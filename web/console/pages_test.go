@@ -20,7 +20,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/hsmstore"
-	"chancery/test/fake/fakesealing"
+	"chancery/test/fake/fakeencryption"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
@@ -55,8 +55,8 @@ func pagePaths(f *Fixture) []string {
 		"/console/ssh", "/console/ssh?q=zzz&type=host&soon=yes&expired=yes", "/console/ssh?before=9", "/console/ssh/setup",
 		"/console/ssh/invite", "/console/policies/ssh/new/edit", ssh + "1", ssh + "1/revoke-key", ssh + "2/revoke", ssh + "3",
 		"/console/sealing", "/console/keys/orders", "/console/sealing/orders/pending", "/console/ciphertexts",
-		"/console/ciphertexts/" + fakesealing.ID, "/console/key-stores/aws",
-		"/console/tenant-keys", "/console/tenant-keys/" + fakesealing.TenantID,
+		"/console/ciphertexts/" + fakeencryption.ID, "/console/key-stores/aws",
+		"/console/tenant-keys", "/console/tenant-keys/" + fakeencryption.TenantID,
 		"/console/hsm/hsm-a", "/console/hsm/hsm-c", "/console/hsm/hsm-a/live", "/console/hsm/hsm-b/drain", "/console/hsm/hsm-b/fence",
 		"/console/hsm/hsm-c/admit", "/console/hsm/hsm-c/remove", "/console/hsm/add", "/console/hsm/hsm-d/join",
 		"/console/keys/live", "/console/keys/issuing", "/console/keys/release-signing", "/console/keys/issuing/disable",

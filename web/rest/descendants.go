@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery/api/rbac"
-	"chancery/feature/tracing"
+	"chancery/feature/lineage"
 	"chancery/ops/opsapi"
 	"chancery/web"
 	"chancery/web/problem"
@@ -44,7 +44,7 @@ func (s *API) listDescendants(ctx context.Context, c web.Context) (none opsapi.D
 	}
 
 	if !web.Principal(c).May(rbac.ReadMachines, rbac.Resource{}) {
-		isAccount := func(d tracing.Descendant) bool { return d.Kind == tracing.ServiceAccountKind }
+		isAccount := func(d lineage.Descendant) bool { return d.Kind == lineage.ServiceAccountKind }
 		all := len(found.Descendants) + len(found.Untraced)
 		found.Descendants = slices.DeleteFunc(found.Descendants, isAccount)
 		found.Untraced = slices.DeleteFunc(found.Untraced, isAccount)

@@ -9,7 +9,7 @@ import (
 
 	"chancery/api"
 	"chancery/ca"
-	"chancery/ca/recall"
+	"chancery/ca/compromise"
 	"chancery/ca/revocation"
 	"chancery/ops/ra"
 	"chancery/web"
@@ -36,8 +36,8 @@ func (s *API) preview(ctx context.Context, c web.Context, body api.RecallRequest
 	if err := checkSelection(body); err != nil {
 		return api.Recall{}, err
 	}
-	if body.Limit < 0 || body.Limit > recall.MaxListed {
-		return api.Recall{}, problem.New(problem.BadParameter, "limit must be 1 to %d", recall.MaxListed).At("/limit", "")
+	if body.Limit < 0 || body.Limit > compromise.MaxListed {
+		return api.Recall{}, problem.New(problem.BadParameter, "limit must be 1 to %d", compromise.MaxListed).At("/limit", "")
 	}
 
 	since, err := readSince(body.Since, ca.KeyCompromise)
@@ -50,9 +50,9 @@ func (s *API) preview(ctx context.Context, c web.Context, body api.RecallRequest
 
 	found, err := s.RA.PreviewCompromise(ctx, web.Principal(c), ra.Compromise{
 		Serials: body.Serials, PublicKeys: body.Keys,
-		Request: recall.Request{KeyName: body.KeyName, Except: body.Except, Since: since, Limit: cmp.Or(body.Limit, defaultListed)},
+		Request: compromise.Request{KeyName: body.KeyName, Except: body.Except, Since: since, Limit: cmp.Or(body.Limit, defaultListed)},
 	})
-	if errors.Is(err, recall.ErrName) {
+	if errors.Is(err, compromise.ErrName) {
 		return api.Recall{}, problem.New(problem.BadParameter, "%s", err.Error()).At("/key_name", "")
 	}
 	if err != nil {
@@ -86,14 +86,14 @@ func checkSelection(body api.RecallRequest) error {
 	return nil
 }
 
-func versionOf(v recall.Version) api.RecallVersion {
+func versionOf(v compromise.Version) api.RecallVersion {
 	return api.RecallVersion{
 		KeyName: v.KeyName, Name: v.Name, Key: hex.EncodeToString(v.Key[:]),
 		Signatures: v.Signatures, Unsearched: v.Unsearched, Covered: v.Covered, Serials: v.Serials,
 	}
 }
 
-func recallOf(p *recall.Preview) api.Recall {
+func recallOf(p *compromise.Preview) api.Recall {
 	out := api.Recall{Certificates: []api.Summary{}, MoreCertificates: p.MoreCertificates, KeysElsewhere: p.KeysElsewhere}
 	for _, c := range p.Certificates {
 		out.Certificates = append(out.Certificates, summaryOf(c))

@@ -8,7 +8,7 @@ import (
 
 	"chancery/internal/egress"
 	"chancery/internal/event"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 )
 
 // NoticesConfig says who is notified of what.
@@ -74,12 +74,12 @@ type OwnerConfig struct {
 }
 
 // NoticeTargets returns the typed form of targets and owners.
-func (c *Config) NoticeTargets(g *egress.Guard) (targets []notices.Target, owners []notices.Owner, err error) {
+func (c *Config) NoticeTargets(g *egress.Guard) (targets []notifications.Target, owners []notifications.Owner, err error) {
 	for i, o := range c.Owners {
 		if len(o.Names) == 0 {
 			return nil, nil, fmt.Errorf("owners[%d].names is empty; list domains, networks or email domains", i)
 		}
-		owners = append(owners, notices.Owner{Names: o.Names, Target: o.Target})
+		owners = append(owners, notifications.Owner{Names: o.Names, Target: o.Target})
 	}
 
 	seen := map[string]bool{}
@@ -90,7 +90,7 @@ func (c *Config) NoticeTargets(g *egress.Guard) (targets []notices.Target, owner
 		}
 
 		seen[t.Name] = true
-		n := notices.Target{Name: t.Name}
+		n := notifications.Target{Name: t.Name}
 		if n.Events, err = c.events(t); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", at, err)
 		}
@@ -131,7 +131,7 @@ func joined[T ~string](list []T) string {
 	return strings.Join(out, ", ")
 }
 
-func (t TargetConfig) sender(g *egress.Guard) (notices.Sender, error) {
+func (t TargetConfig) sender(g *egress.Guard) (notifications.Sender, error) {
 	if (t.URL == "") == (t.SMTP == nil) {
 		return nil, fmt.Errorf("give either url and secret, or smtp")
 	}
@@ -141,7 +141,9 @@ func (t TargetConfig) sender(g *egress.Guard) (notices.Sender, error) {
 			return nil, fmt.Errorf("secret and format are for webhooks; a mail server has username and password")
 		}
 
-		m := notices.MailConfig{Address: s.Address, Security: notices.Security(s.Security), Username: s.Username, From: s.From, To: s.To}
+		m := notifications.MailConfig{
+			Address: s.Address, Security: notifications.Security(s.Security), Username: s.Username, From: s.From, To: s.To,
+		}
 		if s.Password != "" {
 			password, err := Secret(s.Password)
 			if err != nil {
@@ -150,7 +152,7 @@ func (t TargetConfig) sender(g *egress.Guard) (notices.Sender, error) {
 			m.Password = password
 		}
 
-		out, err := notices.NewMail(m, g)
+		out, err := notifications.NewMail(m, g)
 		if err != nil {
 			return nil, fmt.Errorf("smtp.%w", err)
 		}
@@ -161,27 +163,28 @@ func (t TargetConfig) sender(g *egress.Guard) (notices.Sender, error) {
 	return t.webhook(g)
 }
 
-func (t TargetConfig) webhook(g *egress.Guard) (notices.Sender, error) {
-	switch f := notices.Format(t.Format); f {
-	case "", notices.Standard:
-	case notices.Slack, notices.Teams:
+func (t TargetConfig) webhook(g *egress.Guard) (notifications.Sender, error) {
+	switch f := notifications.Format(t.Format); f {
+	case "", notifications.Standard:
+	case notifications.Slack, notifications.Teams:
 		if t.Secret != "" {
 			return nil, fmt.Errorf("secret: %s does not check signatures; its URL is the secret", f)
 		}
-		out, err := notices.NewChat(t.URL, f, g)
+		out, err := notifications.NewChat(t.URL, f, g)
 		if err != nil {
 			return nil, fmt.Errorf("url: %w", err)
 		}
 		return out, nil
 	default:
-		return nil, fmt.Errorf("format: %q is unknown; allowed: %s, %s, %s", t.Format, notices.Standard, notices.Slack, notices.Teams)
+		return nil, fmt.Errorf("format: %q is unknown; allowed: %s, %s, %s", t.Format, notifications.Standard, notifications.Slack,
+			notifications.Teams)
 	}
 
 	key, err := Secret(t.Secret)
 	if err != nil {
 		return nil, fmt.Errorf("secret: %w", err)
 	}
-	out, err := notices.NewWebhook(t.URL, key, g)
+	out, err := notifications.NewWebhook(t.URL, key, g)
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
@@ -205,7 +208,7 @@ func (c *Config) checkNotices() error {
 	if err != nil {
 		return err
 	}
-	if _, err = notices.New(notices.Config{Targets: targets, Owners: owners}); err != nil {
+	if _, err = notifications.New(notifications.Config{Targets: targets, Owners: owners}); err != nil {
 		return err
 	}
 
@@ -220,9 +223,9 @@ func (c *Config) checkNotices() error {
 }
 
 // NoticeSummaries describes the targets without their secrets.
-func (c *Config) NoticeSummaries() (out []notices.TargetSummary) {
+func (c *Config) NoticeSummaries() (out []notifications.TargetSummary) {
 	for _, t := range c.Notices.Targets {
-		s := notices.TargetSummary{Name: t.Name, Mail: t.SMTP != nil}
+		s := notifications.TargetSummary{Name: t.Name, Mail: t.SMTP != nil}
 		s.Events, _ = c.events(t) // checked when the server started
 
 		if s.Mail {

@@ -19,7 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/feature/request"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/ops/requests"
 	"chancery/signing"
 	"chancery/signing/signapi"
@@ -234,18 +234,18 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 
 // signingNotice describes a request for signatures. Parameters that only an older version accepted count as none, since nobody waits
 // for that any more.
-func signingNotice(action string, parameters []byte) (notices.Request, bool) {
+func signingNotice(action string, parameters []byte) (notifications.Request, bool) {
 	switch action {
 	case admin.SignFile:
 		o, err := signing.SignFile.Decode(parameters)
 		artefact := hex.EncodeToString(o.Statement.Artefact)
-		return notices.Request{
+		return notifications.Request{
 			Key: o.Key, Format: o.Statement.Format, Artefact: artefact, Requester: o.Requester, Stated: []string{"artefact"},
 		}, err == nil
 
 	case admin.SignRelease:
 		p, err := signing.SignRelease.Decode(parameters)
-		return notices.Request{Key: p.Key, Requester: p.Requester, Signatures: p.Signatures, Stated: []string{}}, err == nil
+		return notifications.Request{Key: p.Key, Requester: p.Requester, Signatures: p.Signatures, Stated: []string{}}, err == nil
 	}
-	return notices.Request{}, false
+	return notifications.Request{}, false
 }

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/features"
 	"chancery/dbstore/tables"
 	"chancery/feature"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/internal/exit"
 	"chancery/internal/refusal"
 	"chancery/ops/requests"
@@ -42,8 +42,8 @@ func (s *storage) storeFirstCeilings(ctx context.Context, stock feature.Stock) (
 	}
 
 	stock.Dev = s.dev
-	first := ceiling.Entries{}.ChangeTo(features.All().Needs(stock))
-	if _, err := ceiling.NewSet(first); err != nil {
+	first := signlimit.Entries{}.ChangeTo(features.All().Needs(stock))
+	if _, err := signlimit.NewSet(first); err != nil {
 		return nil, err
 	}
 	text, err := json.Marshal(first, json.Deterministic(true))
@@ -59,7 +59,7 @@ func (s *storage) storeFirstCeilings(ctx context.Context, stock feature.Stock) (
 }
 
 // readFirstCeilings returns the signing limits that entry 0 names, or nil if it names none.
-func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf) (first ceiling.Entries, err error) {
+func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf) (first signlimit.Entries, err error) {
 	list, _ := genesis.Get(audit.TagActs)
 	acts, err := audit.ParseList(list)
 	if err != nil {
@@ -84,7 +84,7 @@ func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf
 }
 
 // firstCeilings returns the first signing limits of this audit log.
-func (s *storage) firstCeilings(ctx context.Context) (ceiling.Entries, error) {
+func (s *storage) firstCeilings(ctx context.Context) (signlimit.Entries, error) {
 	if s.ledger.Head().Size == 0 {
 		return nil, nil
 	}
@@ -104,7 +104,7 @@ func (s *storage) checkSignerAwaitsGenesis(ctx context.Context) error {
 		return nil
 	}
 
-	a, err := account.Read(signer.Folder.Authority())
+	a, err := statelog.Read(signer.Folder.Authority())
 	if err != nil {
 		return err
 	}

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"chancery/ca/catalog"
-	"chancery/ca/recall"
+	"chancery/ca/compromise"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/why"
-	"chancery/ops/descent"
+	"chancery/ops/descendants"
 	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/landing"
@@ -74,13 +74,13 @@ func (s *servingCA) restAPI() *rest.API {
 }
 
 // recalls returns the service that shows the impact of a compromise.
-func (s *servingCA) recalls() *recall.Service {
-	return &recall.Service{Revoker: s.revoker, HSM: s.hsm, Policies: s.policies, AuditLog: s.auditLog, FileName: s.uploadName}
+func (s *servingCA) recalls() *compromise.Service {
+	return &compromise.Service{Revoker: s.revoker, HSM: s.hsm, Policies: s.policies, AuditLog: s.auditLog, FileName: s.uploadName}
 }
 
 // newDescent returns the service that follows credential lineage to find a credential's descendants.
-func (s *servingCA) newDescent() *descent.Service {
-	return &descent.Service{
+func (s *servingCA) newDescent() *descendants.Service {
+	return &descendants.Service{
 		Accounts: s.db.ServiceAccounts(), Workloads: s.workloads, Board: s.board, Certificates: s.authority.Inventory,
 		Credentials: s.credentials, Ledger: s.ledger, Now: time.Now, Features: s.allFeatures(),
 	}

@@ -10,7 +10,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/feature"
 	"chancery/ops/health"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/web/problem"
 )
 
@@ -91,7 +91,7 @@ func (h healthViews) Status(ctx context.Context) api.Status {
 func (h healthViews) public(ctx context.Context) []api.Finding { return h.Recent(ctx).Public() }
 
 // troubles returns the problems that notifications report. With an error, what is missing from them may still be wrong.
-func (h healthViews) troubles(ctx context.Context) ([]notices.Trouble, error) {
+func (h healthViews) troubles(ctx context.Context) ([]notifications.Trouble, error) {
 	r := h.Report(ctx)
 	return r.Troubles(h.publicURL), r.Facts.Unread
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chancery/ca"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/ops/health"
 	"chancery/ops/jobs"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/ops/publish"
 )
 
@@ -91,7 +91,7 @@ func (m healthMetrics) Collect(ch chan<- prometheus.Metric) {
 }
 
 func collectReport(g gauges, r *health.Report) {
-	for _, job := range checkup.Jobs {
+	for _, job := range healthcheck.Jobs {
 		g.set(healthState, float64(r.State(job)), string(job))
 	}
 
@@ -136,7 +136,7 @@ func (m healthMetrics) collectJobs(ctx context.Context, g gauges) error {
 	}
 
 	n := map[[2]string]int{}
-	for _, kind := range []string{notices.JobKind, publish.JobKind} { // a series exists before it is needed
+	for _, kind := range []string{notifications.JobKind, publish.JobKind} { // a series exists before it is needed
 		for _, state := range []string{"waiting", "running", "failed"} {
 			n[[2]string{kind, state}] = 0
 		}

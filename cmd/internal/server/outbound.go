@@ -17,14 +17,14 @@ import (
 	"chancery/internal/refusal"
 	"chancery/ops/backup"
 	"chancery/ops/jobs"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/ops/publish"
 )
 
 // outbound holds the services that connect to other hosts, such as notifications and publishing.
 type outbound struct {
 	jobs    *jobs.Runner
-	notices *notices.Service
+	notices *notifications.Service
 	publish *publish.Publisher
 	copies  *backup.Copies
 	stamps  *egress.Guard // for external time-stamping authorities
@@ -34,7 +34,7 @@ type outbound struct {
 
 	// troubles are the problems that notifications report. Health evaluates the notifications too, so the serving CA sets this before they
 	// run.
-	troubles func(context.Context) ([]notices.Trouble, error)
+	troubles func(context.Context) ([]notifications.Trouble, error)
 }
 
 // buildOutbound comes before the CA, whose rows enqueue jobs.
@@ -53,7 +53,7 @@ func (s *openCA) buildOutbound(context.Context) error {
 		return err
 	}
 
-	o.notices, err = notices.New(notices.Config{
+	o.notices, err = notifications.New(notifications.Config{
 		Targets:  targets,
 		Owners:   owners,
 		Ledger:   s.ledger,
@@ -61,7 +61,7 @@ func (s *openCA) buildOutbound(context.Context) error {
 		Storage:  s.db.Notices(),
 		Node:     s.cfg.NodeID,
 		Log:      s.log,
-		Troubles: func(ctx context.Context) ([]notices.Trouble, error) { return o.troubles(ctx) },
+		Troubles: func(ctx context.Context) ([]notifications.Trouble, error) { return o.troubles(ctx) },
 		Certificate: func(ctx context.Context, serial string) (*ca.Certificate, error) {
 			return s.authority.Inventory.Certificate(ctx, serial)
 		},

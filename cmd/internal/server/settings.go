@@ -7,7 +7,7 @@ import (
 
 	"chancery/api"
 	"chancery/cmd/internal/config"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 )
 
 // service is the running server as the settings page and GET /api/v1/settings show it.
@@ -16,7 +16,7 @@ type service struct {
 	settings []string // the files that cfg was read from
 	build    string
 	started  time.Time
-	notices  *notices.Service
+	notices  *notifications.Service
 	log      *slog.Logger
 }
 

@@ -13,7 +13,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/internal/exit"
 )
 
@@ -54,7 +54,7 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 	}
 
 	// An empty state log also checks that each change was approved in this audit log, and not in another log of the same officers.
-	if _, err := new(account.Account).NewRosters(protocol.NewRosterChain(t.Ledger, first, changes)); err != nil {
+	if _, err := new(statelog.Account).NewRosters(protocol.NewRosterChain(t.Ledger, first, changes)); err != nil {
 		return Decisions{}, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}
 
@@ -135,7 +135,7 @@ func ServedLedger(cfg *config.Config) (string, error) {
 		return "", nil
 	}
 
-	a, err := account.Read(signer.Folder.Authority())
+	a, err := statelog.Read(signer.Folder.Authority())
 	if err != nil {
 		return "", err
 	}
@@ -166,7 +166,7 @@ func (s *storage) admitLedger(ctx context.Context) error {
 		return nil
 	}
 
-	a, err := account.Read(signer.Folder.Authority())
+	a, err := statelog.Read(signer.Folder.Authority())
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/hsmconfig"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
@@ -73,7 +73,7 @@ type Config struct {
 	Ledger   *audit.Ledger
 	Log      *slog.Logger
 	Cluster  Cluster
-	Mandates *mandate.Source
+	Mandates *approvalcheck.Source
 	Logins   *pincheck.Checker
 	Stored   Store                                       // nil: there are no recipients
 	Token    func(name string) (hsmconfig.Member, error) // where a recipient's token is now

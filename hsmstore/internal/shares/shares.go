@@ -19,7 +19,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
-	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
@@ -29,14 +29,14 @@ import (
 type Collector struct {
 	ledger   *audit.Ledger
 	log      *slog.Logger
-	mandates *mandate.Source
+	mandates *approvalcheck.Source
 
 	stored      Store // nil: no PIN is split
 	collections collections
 }
 
 // NewCollector returns a collector. stored is nil if no PIN is split.
-func NewCollector(ledger *audit.Ledger, log *slog.Logger, mandates *mandate.Source, stored Store) *Collector {
+func NewCollector(ledger *audit.Ledger, log *slog.Logger, mandates *approvalcheck.Source, stored Store) *Collector {
 	return &Collector{ledger: ledger, log: log, mandates: mandates, stored: stored}
 }
 

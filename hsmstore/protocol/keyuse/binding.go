@@ -5,7 +5,7 @@
 // worker (see package worker).
 //
 // Only the form of a message is checked. An issuer key signs any well-formed certificate that has its own issuer name; what a certificate
-// may say is decided by the server, within the signing limits (package ceiling).
+// may say is decided by the server, within the signing limits (package signlimit).
 //
 // Begin with [Binding.Parse] and the table of parsers above it. pkix.go has X.509, OCSP and CMS.
 package keyuse

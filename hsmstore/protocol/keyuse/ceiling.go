@@ -6,36 +6,36 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit/base"
 )
 
 // forms says how signing limits evaluate each kind of message. A kind that is not listed is above every limit.
-var forms = map[Kind]ceiling.Form{
-	KindCertificate: ceiling.OfCertificate,
-	KindCRL:         ceiling.OfCRL,
-	KindOCSP:        ceiling.OfOCSP,
-	KindSSH:         ceiling.OfSSH,
-	KindTimestamp:   ceiling.OfTimestamp,
-	KindRequest:     ceiling.OfRequest,
+var forms = map[Kind]signlimit.Form{
+	KindCertificate: signlimit.OfCertificate,
+	KindCRL:         signlimit.OfCRL,
+	KindOCSP:        signlimit.OfOCSP,
+	KindSSH:         signlimit.OfSSH,
+	KindTimestamp:   signlimit.OfTimestamp,
+	KindRequest:     signlimit.OfRequest,
 
-	KindAttributes: ceiling.OfSignature,
-	KindText:       ceiling.OfSignature,
-	KindOpenPGP:    ceiling.OfSignature,
-	KindDigest:     ceiling.OfSignature,
+	KindAttributes: signlimit.OfSignature,
+	KindText:       signlimit.OfSignature,
+	KindOpenPGP:    signlimit.OfSignature,
+	KindDigest:     signlimit.OfSignature,
 
-	KindSeal:    ceiling.OfEncryption,
-	KindDecrypt: ceiling.OfEncryption,
+	KindSeal:    signlimit.OfEncryption,
+	KindDecrypt: signlimit.OfEncryption,
 
-	KindCheckpoint: ceiling.Fixed,
-	KindProbe:      ceiling.Fixed,
-	KindProof:      ceiling.Fixed,
-	KindSecret:     ceiling.Fixed,
-	KindEnvelope:   ceiling.Fixed,
+	KindCheckpoint: signlimit.Fixed,
+	KindProbe:      signlimit.Fixed,
+	KindProof:      signlimit.Fixed,
+	KindSecret:     signlimit.Fixed,
+	KindEnvelope:   signlimit.Fixed,
 }
 
 // Form returns how signing limits evaluate messages of the kind.
-func (k Kind) Form() ceiling.Form { return forms[k] }
+func (k Kind) Form() signlimit.Form { return forms[k] }
 
 // Enclose returns messages as they travel to a guarded worker. The signed attributes of a timestamp have only a hash of its time, so
 // each is followed by its content, the TSTInfo. That is neither signed nor recorded.

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit/base"
 	"chancery/audit/cosign"
 )
@@ -30,7 +30,7 @@ type Evidence struct {
 
 // Request is what a key is asked to sign, and under which intent.
 type Request struct {
-	ceiling.Request
+	signlimit.Request
 	Ledger   base.LedgerID
 	SPKIHash [32]byte
 	Intent   uint64
@@ -56,23 +56,23 @@ const (
 
 // opsOf keeps a signature from being announced as something that an auditor passes over, such as a key proof. A key with witnesses
 // signs no message of another form.
-var opsOf = map[ceiling.Form][]uint16{
-	ceiling.OfCertificate: {opCertificate},
-	ceiling.OfCRL:         {opCRL},
-	ceiling.OfRequest:     {opRequest},
-	ceiling.OfSSH:         {opSSHUser, opSSHHost},
-	ceiling.OfSignature:   {opCMS, opCode, opXML, opDigest, opOpenPGP, opDigestBatch},
+var opsOf = map[signlimit.Form][]uint16{
+	signlimit.OfCertificate: {opCertificate},
+	signlimit.OfCRL:         {opCRL},
+	signlimit.OfRequest:     {opRequest},
+	signlimit.OfSSH:         {opSSHUser, opSSHHost},
+	signlimit.OfSignature:   {opCMS, opCode, opXML, opDigest, opOpenPGP, opDigestBatch},
 }
 
 // Check refuses a request unless a quorum has seen its intent.
-func Check(witnesses *cosign.Quorum, q Request, e Evidence, clock ceiling.Clock) error {
+func Check(witnesses *cosign.Quorum, q Request, e Evidence, clock signlimit.Clock) error {
 	if err := check(witnesses, q, e, clock); err != nil {
 		return fmt.Errorf("key %s signs only what its witnesses have seen: %w", q.Key, err)
 	}
 	return nil
 }
 
-func check(witnesses *cosign.Quorum, q Request, e Evidence, clock ceiling.Clock) error {
+func check(witnesses *cosign.Quorum, q Request, e Evidence, clock signlimit.Clock) error {
 	if len(e.Sightings) == 0 {
 		return errors.New("the request has no cosigned checkpoint")
 	}

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/audit/cosign"
 	"chancery/test/fake/fakewitness"
@@ -56,7 +56,7 @@ func newAttempt() *attempt {
 
 	a := &attempt{genesis: genesis, origin: audit.Origin("ca.example", id), cosigned: now}
 	a.Request = Request{Ledger: id, SPKIHash: key, Intent: 1}
-	a.Request.Request = ceiling.Request{Key: "root", Form: ceiling.OfCertificate, Messages: [][]byte{message}}
+	a.Request.Request = signlimit.Request{Key: "root", Form: signlimit.OfCertificate, Messages: [][]byte{message}}
 	a.intent = audit.Leaf{Kind: audit.KindIntent, Op: audit.OpCertificate, Ledger: id, Time: now, Closes: audit.NoIndex}
 	a.intent.Fields = []audit.Field{{Tag: audit.TagKey, Value: key[:]}, {Tag: audit.TagTBSHash, Value: hash[:]}}
 	a.cosigners = [][]*fakewitness.Witness{{one, two}}
@@ -74,7 +74,7 @@ func (a *attempt) asBatch() {
 
 	a.intent.Op = audit.OpDigestBatch
 	a.intent.Fields = append(listed, a.intent.Fields...).Sorted()
-	a.Form = ceiling.OfSignature
+	a.Form = signlimit.OfSignature
 	a.Messages = [][]byte{[]byte("c"), []byte("a")}
 }
 
@@ -109,7 +109,7 @@ func (a *attempt) evidence() Evidence {
 }
 
 func (a *attempt) check(e Evidence) error {
-	return Check(must(cosign.NewQuorum([]string{one.Key(), two.Key()}, 2)), a.Request, e, ceiling.SignerClock(now))
+	return Check(must(cosign.NewQuorum([]string{one.Key(), two.Key()}, 2)), a.Request, e, signlimit.SignerClock(now))
 }
 
 func TestOnlyAWitnessedIntentOfTheMessagePasses(t *testing.T) {
@@ -139,7 +139,7 @@ func TestOnlyAWitnessedIntentOfTheMessagePasses(t *testing.T) {
 		"one more message":          {func(a *attempt) { a.Messages = append(a.Messages, []byte{1}) }, "another message"},
 		"one that no batch lists":   {func(a *attempt) { a.asBatch(); a.Messages[1] = message }, "another message"},
 		"announced as a key proof":  {func(a *attempt) { a.intent.Op = audit.OpKeyProof }, "another operation"},
-		"a timestamp":               {func(a *attempt) { a.Form = ceiling.OfTimestamp }, "another operation"},
+		"a timestamp":               {func(a *attempt) { a.Form = signlimit.OfTimestamp }, "another operation"},
 		"an old intent":             {func(a *attempt) { a.intent.Time = now.Add(-16 * time.Minute) }, "not current"},
 		"an intent for later":       {func(a *attempt) { a.intent.Time = now.Add(6 * time.Minute) }, "not current"},
 		"old cosignatures":          {func(a *attempt) { a.cosigned = now.Add(-16 * time.Minute) }, "too old"},
@@ -158,7 +158,7 @@ func TestASlowClockOfOneWitnessSpoilsNoQuorum(t *testing.T) {
 
 	keys := []string{one.Key(), two.Key(), stranger.Key()}
 	check := func(need int) error {
-		return Check(must(cosign.NewQuorum(keys, need)), a.Request, e, ceiling.SignerClock(now))
+		return Check(must(cosign.NewQuorum(keys, need)), a.Request, e, signlimit.SignerClock(now))
 	}
 	expect.Outcome(t, "two of three", check(2), "")
 	expect.Outcome(t, "all three", check(3), "2 of its witnesses")
@@ -174,12 +174,12 @@ func TestIntentMustBeTheOneInTheCheckpoint(t *testing.T) {
 }
 
 func TestOperationsAreThoseOfTheLedger(t *testing.T) {
-	for form, ops := range map[ceiling.Form][]audit.Op{
-		ceiling.OfCertificate: {audit.OpCertificate},
-		ceiling.OfCRL:         {audit.OpCRL},
-		ceiling.OfRequest:     {audit.OpRequest},
-		ceiling.OfSSH:         {audit.OpSSHUser, audit.OpSSHHost},
-		ceiling.OfSignature:   {audit.OpCMS, audit.OpCode, audit.OpXML, audit.OpDigest, audit.OpOpenPGP, audit.OpDigestBatch},
+	for form, ops := range map[signlimit.Form][]audit.Op{
+		signlimit.OfCertificate: {audit.OpCertificate},
+		signlimit.OfCRL:         {audit.OpCRL},
+		signlimit.OfRequest:     {audit.OpRequest},
+		signlimit.OfSSH:         {audit.OpSSHUser, audit.OpSSHHost},
+		signlimit.OfSignature:   {audit.OpCMS, audit.OpCode, audit.OpXML, audit.OpDigest, audit.OpOpenPGP, audit.OpDigestBatch},
 	} {
 		same := slices.EqualFunc(opsOf[form], ops, func(ours uint16, its audit.Op) bool { return ours == uint16(its) })
 		if !same {

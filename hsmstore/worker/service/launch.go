@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/spawn"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // stopTimeout is how long a process gets to end by itself when the service stops.
@@ -71,12 +71,12 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 		return order, nil, refusal("a worker serves one HSM, and gets only its user PIN")
 	}
 
-	a, err := account.Read(s.folder.Authority())
+	a, err := statelog.Read(s.folder.Authority())
 	if err != nil {
 		return order, nil, err
 	}
 	if a.Ledger == "" {
-		return order, nil, unavailable("%s", account.NoLedger)
+		return order, nil, unavailable("%s", statelog.NoLedger)
 	}
 
 	settings := s.current()

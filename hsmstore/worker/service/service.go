@@ -28,8 +28,8 @@ import (
 	"chancery/admin/quorum"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/refusals"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 const (
@@ -190,7 +190,7 @@ func (s *service) answer(conn *net.UnixConn, op byte, q protocol.ServiceRequest)
 	case op == protocol.OpDropPart:
 		reply, err = s.dropPart(q)
 	case op == protocol.OpDeliver && q.Delivery != nil:
-		err = account.Deliver(s.folder, *q.Delivery, (*account.Account).Receive)
+		err = statelog.Deliver(s.folder, *q.Delivery, (*statelog.Account).Receive)
 	default:
 		err = refusal("request %d is unknown", op)
 	}

@@ -15,13 +15,13 @@ import (
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/event"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/ops/ra"
 	"chancery/ops/requests"
 	filesigning "chancery/signing"
 	"chancery/signing/release"
+	"chancery/test/fake/fakeencryption"
 	"chancery/test/fake/fakeprograms"
-	"chancery/test/fake/fakesealing"
 	"chancery/test/fake/faketasks"
 	"chancery/web/console"
 	acmepages "chancery/web/console/acme"
@@ -93,19 +93,19 @@ func (f *Fixture) Services(b Backend) *wiring.Services {
 		Backups: fakeBackups{f}, KeyBackups: fakeBackups{f}, Manifests: fakeBackups{f},
 
 		Board: b.Board, Acts: fakeActs{}, RequestIndex: b.RequestIndex, ReleaseReviews: fakeReleases{}, Describer: f.describer(b),
-		Policies: f.Policies, PolicyPlanner: fakesealing.Service{}, Connections: fakesealing.Planner{},
+		Policies: f.Policies, PolicyPlanner: fakeencryption.Service{}, Connections: fakeencryption.Planner{},
 		Enrolments: b.Enrolments, Logins: f.Logins, Machines: b.Machines,
 
 		Recorder: b.Recorder, Entries: b.Entries, Intents: f.Ledger, AuditLog: b.AuditLog, AuditTasks: faketasks.Queue{},
 		Health: fakeHealth{f}, Node: f.Service,
 
 		Features: features.All(), On: b.Features, ACMEDirectory: b.ACMEDirectory,
-		NoticeTargets: []notices.TargetSummary{
+		NoticeTargets: []notifications.TargetSummary{
 			{Name: "ops", To: "hooks.corp.example", Events: event.Subscribable[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		},
 	}
-	return &wiring.Services{Core: core, Signer: refusingSigner{f.Signer}, Cipher: fakesealing.Service{}, Encryption: fakeEncryption{}}
+	return &wiring.Services{Core: core, Signer: refusingSigner{f.Signer}, Cipher: fakeencryption.Service{}, Encryption: fakeEncryption{}}
 }
 
 // Faces returns the parts that every CA has, sign-in, and the pages of all features.
@@ -133,8 +133,8 @@ func (f *Fixture) Challenge(purpose string) []byte {
 func sealingPages(core *services.Core) *encryption.Pages {
 	return &encryption.Pages{
 		Core:    core,
-		Service: fakesealing.Service{Text: "<b>\u202e"},
-		Tenants: fakesealing.Tenants{Text: "<b>\u202e"},
+		Service: fakeencryption.Service{Text: "<b>\u202e"},
+		Tenants: fakeencryption.Tenants{Text: "<b>\u202e"},
 		Proof: func(_ context.Context, done uint64, use int) ([]byte, error) {
 			return fmt.Appendf(nil, "[%d, %d]", done, use), nil
 		},
@@ -161,7 +161,7 @@ func (fakeRequestSource) ReleaseFiles(ctx context.Context, _ string) (*release.L
 func (f *Fixture) describer(b Backend) *requests.Describer {
 	return requests.NewDescriber(requests.Sources{
 		Features: features.All(), OfFeatures: filesigning.Assessors(fakeRequestSource{f.Signer}),
-		Keys: f.keyLife(), Plan: fakesealing.Service{}.Plan, Certificate: b.Certificates.Certificate, Report: b.Drills.Report,
+		Keys: f.keyLife(), Plan: fakeencryption.Service{}.Plan, Certificate: b.Certificates.Certificate, Report: b.Drills.Report,
 		Accounts: b.Machines.List, Rosters: f.Board.Rosters, Requests: f.Board.List,
 		Issuers: fakeHierarchy{}.Issuers, Members: f.Cluster.Members,
 		InUse:      func(context.Context, string) (int, error) { return CertificatesInUse, nil },

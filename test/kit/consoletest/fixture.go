@@ -42,7 +42,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/ca/san"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/health"
@@ -376,9 +376,9 @@ type Fixture struct {
 	Service      *fakeService
 	Backup       health.Recipient
 	BackupChecks []hsmstore.BackupCheck
-	BackupFault  error              // of whatever opens a backup token
-	Findings     []checkup.Finding  // besides what follows from Members and Keys
-	written      []audit.Projection // through the catalog
+	BackupFault  error                 // of whatever opens a backup token
+	Findings     []healthcheck.Finding // besides what follows from Members and Keys
+	written      []audit.Projection    // through the catalog
 }
 
 type syncBuffer struct {

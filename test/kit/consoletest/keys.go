@@ -7,11 +7,11 @@ import (
 	"chancery/hsmstore"
 	"chancery/kms"
 	"chancery/ops/keys"
-	"chancery/test/fake/fakesealing"
+	"chancery/test/fake/fakeencryption"
 )
 
 func (f *Fixture) keyLife() keys.Service {
-	life := fakesealing.Life(f.Cluster.Keys)
+	life := fakeencryption.Life(f.Cluster.Keys)
 	life.Policies = f.Policies
 	life.Now = f.Clock
 	life.IfDisabled = func(ctx context.Context, key string) []string { return fakeHealth{f}.Report(ctx).StopsWith(key) }
@@ -60,5 +60,5 @@ func (f *Fixture) addPlainKeys() {
 type fakeEncryption struct{}
 
 func (fakeEncryption) Show(ctx context.Context, name string) (kms.Description, error) {
-	return fakesealing.Service{}.Describe(ctx, name)
+	return fakeencryption.Service{}.Describe(ctx, name)
 }

@@ -23,7 +23,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/revocation"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/formats/trust"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -291,7 +291,7 @@ func (h fakeHealth) Report(context.Context) *health.Report {
 		IssuerInfo: ca.IssuerInfo{Name: "issuing", Key: "issuing"}, NotAfter: Start.AddDate(5, 0, 0),
 		CRLs: []ca.CRLRecord{{Number: 1, ThisUpdate: Start, NextUpdate: Start.AddDate(0, 0, 1)}},
 	}}
-	facts.Routes = []checkup.Route{{Profile: "tls-server", Issuer: "issuing", Requests: true}}
+	facts.Routes = []healthcheck.Route{{Profile: "tls-server", Issuer: "issuing", Requests: true}}
 	facts.Recipients = []health.Recipient{h.f.Backup}
 	facts.LeftOut = map[string]string{"probe-hsm-a": "it lives and goes with its member"}
 

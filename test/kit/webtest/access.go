@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/feature/tracing"
+	"chancery/feature/lineage"
 	"chancery/internal/refusal"
 	"chancery/ops/opsapi"
 	"chancery/sshca/krl"
@@ -149,8 +149,8 @@ func (fakeLineage) Find(_ context.Context, credential string, _ time.Time) (opsa
 	}
 
 	ends := time.Unix(1790000000, 0).UTC()
-	return opsapi.Descendants{Descendants: []tracing.Descendant{
-		{Kind: tracing.ServiceAccountKind, ID: ApprovalID, Names: []string{"ci"}, Through: credential, Expires: ends},
-		{Kind: tracing.CertificateKind, ID: "4f2a", Names: []string{"www.example.org"}, Through: "renewal of 51", Expires: ends},
+	return opsapi.Descendants{Descendants: []lineage.Descendant{
+		{Kind: lineage.ServiceAccountKind, ID: ApprovalID, Names: []string{"ci"}, Through: credential, Expires: ends},
+		{Kind: lineage.CertificateKind, ID: "4f2a", Names: []string{"www.example.org"}, Through: "renewal of 51", Expires: ends},
 	}}, nil
 }

@@ -8,13 +8,13 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/api/rbac"
 	"chancery/feature/request"
 	"chancery/internal/phrase"
 	"chancery/internal/refusal"
-	"chancery/test/fake/fakesealing"
+	"chancery/test/fake/fakeencryption"
 )
 
 // ApprovalID is the proposal that the fake board knows.
@@ -64,8 +64,8 @@ func (b *FakeBoard) WithTerms(_ context.Context, _ string, parameters []byte) ([
 type fakeLimits struct{}
 
 func (fakeLimits) Report(context.Context) (adminapi.Ceilings, error) {
-	allowance := ceiling.Allowance{Keys: []string{"orders"}, PerHour: ceiling.BulkRate, Use: ceiling.Encryption}
-	entries := ceiling.Entries{"encryption orders": {Version: 1, Allowances: []ceiling.Allowance{allowance}}}
+	allowance := signlimit.Allowance{Keys: []string{"orders"}, PerHour: signlimit.BulkRate, Use: signlimit.Encryption}
+	entries := signlimit.Entries{"encryption orders": {Version: 1, Allowances: []signlimit.Allowance{allowance}}}
 	return adminapi.Ceilings{Digest: entries.Digest(), Enforced: entries.Digest(), Approved: entries}, nil
 }
 
@@ -165,7 +165,7 @@ func (b *FakeBoard) Show(ctx context.Context, id string) (*admin.Approval, error
 		return fakeRequest(), nil
 	}
 	if id == ConnectionID {
-		return fakesealing.Connection(ctx, id)
+		return fakeencryption.Connection(ctx, id)
 	}
 	if id == RevocationID {
 		a := fakeRequest()

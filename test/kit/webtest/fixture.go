@@ -43,8 +43,8 @@ import (
 	"chancery/formats/pdf"
 	"chancery/formats/timestamp"
 	"chancery/hsmstore"
+	"chancery/hsmstore/batching"
 	"chancery/hsmstore/doctor"
-	"chancery/hsmstore/gather"
 	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/dn"
@@ -765,8 +765,8 @@ func (f FakeFiles) StampDocument(_ context.Context, o signing.Order, _ timestamp
 	return []byte{0x30, 0}, f.knows(o.Key)
 }
 
-func (f FakeFiles) SignTogether(_ context.Context, o signing.Order, _ [][]byte) ([]gather.Result, error) {
-	return []gather.Result{{Value: []byte{0x30, 0}, Done: 7}}, f.knows(o.Key)
+func (f FakeFiles) SignTogether(_ context.Context, o signing.Order, _ [][]byte) ([]batching.Result, error) {
+	return []batching.Result{{Value: []byte{0x30, 0}, Done: 7}}, f.knows(o.Key)
 }
 
 func (f FakeFiles) Check(_ context.Context, o signing.Order) (bool, error) {

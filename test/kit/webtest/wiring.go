@@ -22,9 +22,9 @@ import (
 	"chancery/ops/ra"
 	"chancery/signing"
 	"chancery/signing/examine"
+	"chancery/test/fake/fakeencryption"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
-	"chancery/test/fake/fakesealing"
 	"chancery/test/fake/faketasks"
 	"chancery/web"
 	"chancery/web/bodies"
@@ -142,7 +142,8 @@ func (p Parts) NewServer() (*web.Server, error) {
 		},
 		&signingrest.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
 		&encryptionrest.Face{
-			Service: fakesealing.Service{}, Tenants: fakesealing.Tenants{}, Objects: fakesealing.Objects{}, Media: fakesealing.Service{},
+			Service: fakeencryption.Service{}, Tenants: fakeencryption.Tenants{}, Objects: fakeencryption.Objects{},
+			Media: fakeencryption.Service{},
 		},
 		&gateway.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
 		&auth.Face{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
@@ -163,7 +164,7 @@ func (p Parts) restAPI(credentials *credential.Checker, terminals *logins.Servic
 	registry := role[rest.Registry](p.CA)
 	cluster := role[rest.Cluster](p.HSM)
 	orders := hsmstore.KeyRecord{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: "HMAC-256", State: hsmstore.KeyUsable}
-	keys := fakesealing.Life(func() []hsmstore.KeyInfo { return append(cluster.Keys(), hsmstore.KeyInfo{KeyRecord: orders}) })
+	keys := fakeencryption.Life(func() []hsmstore.KeyInfo { return append(cluster.Keys(), hsmstore.KeyInfo{KeyRecord: orders}) })
 	issuers := func(ctx context.Context) ([]ca.IssuerInfo, error) { return registry.Issuers(ctx) }
 	authority := &ra.Service{
 		Registry: role[ra.Registry](p.CA), Authority: role[ra.Authority](p.CA), Inventory: role[ra.Inventory](p.CA),
@@ -182,8 +183,8 @@ func (p Parts) restAPI(credentials *credential.Checker, terminals *logins.Servic
 		Tokens: p.Tokens, Keys: keys, Lifecycle: role[rest.Lifecycle](p.HSM), Imports: role[rest.Imports](p.HSM),
 		Backups: p.Backup, BackupSets: fakeBackup{},
 
-		Board: p.Approvals, Describer: fakeDescriber{}, Limits: fakeLimits{}, Policies: p.Policies, PolicyPlanner: fakesealing.Service{},
-		Connections: fakesealing.Planner{}, Enrolments: p.Officers, Logins: terminals, Machines: p.Machines, Workloads: p.Workloads,
+		Board: p.Approvals, Describer: fakeDescriber{}, Limits: fakeLimits{}, Policies: p.Policies, PolicyPlanner: fakeencryption.Service{},
+		Connections: fakeencryption.Planner{}, Enrolments: p.Officers, Logins: terminals, Machines: p.Machines, Workloads: p.Workloads,
 		Lineage: fakeLineage{},
 
 		AuditLog: p.AuditLog, AuditTasks: faketasks.Queue{}, Why: noRecords{}, Node: fakeNode{}, Health: fakeNode{},

@@ -11,8 +11,8 @@ import (
 
 	"chancery/admin"
 	"chancery/api/rbac"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
@@ -26,7 +26,7 @@ var bundle = kit.NewBundle(files)
 type Pages struct {
 	*services.Core
 	Drafts *Drafts
-	Ledger *ledger.Reader
+	Ledger *auditlog.Reader
 }
 
 // find returns the request in the path, if the user may see it.

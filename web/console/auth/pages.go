@@ -13,7 +13,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/enrol/mounts"
 	"chancery/feature"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/web/console/kit"
 	"chancery/web/console/refusals"
 	"chancery/web/console/urls"
@@ -62,7 +62,7 @@ func (pg *Pages) Table() kit.Table {
 			workload.PolicyKind: {Page: "auth", Text: "nav.auth", Permission: rbac.ReadPolicies, To: urls.Auth.List()},
 			mounts.PolicyKind:   {Page: "auth", Text: "auth.mounts", Permission: rbac.ReadPolicies, To: urls.Auth.Paths()},
 		},
-		Places: map[*checkup.Kind]kit.Place{
+		Places: map[*healthcheck.Kind]kit.Place{
 			mounts.LoginFails: func(string) urls.Path { return urls.Auth.List() },
 		},
 	}

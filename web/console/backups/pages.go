@@ -7,8 +7,8 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/web/console/approvals"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
@@ -21,7 +21,7 @@ var bundle = kit.NewBundle(files)
 // Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
-	Ledger *ledger.Reader
+	Ledger *auditlog.Reader
 	Drafts *approvals.Drafts
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/audit"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	"chancery/web/console/kit"
@@ -69,7 +69,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 	v := r.View("backups", "backups.title", nil)
 	d := backupsData{Answer: answer(v, facts), Refused: refused}
 	for _, f := range report.Shown() {
-		if f.Kind.Job == checkup.Restore {
+		if f.Kind.Job == healthcheck.Restore {
 			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(rbac.ManageBackups, f.Cure))})
 		}
 	}

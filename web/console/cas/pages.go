@@ -9,8 +9,8 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/web/console/approvals"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
@@ -18,12 +18,12 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files, ledger.Bundle)
+var bundle = kit.NewBundle(files, auditlog.Bundle)
 
 // Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
-	Ledger *ledger.Reader
+	Ledger *auditlog.Reader
 	Drafts *approvals.Drafts
 }
 

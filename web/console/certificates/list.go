@@ -14,8 +14,8 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 )
 
 // Row is a certificate in a list.
@@ -57,7 +57,7 @@ func newRow(v *kit.View, c *ca.Certificate) Row {
 		row.Short = row.Short[:16] + "…"
 	}
 
-	names := ledger.NamesOf(c)
+	names := auditlog.NamesOf(c)
 	row.Name = kit.Untrusted(names[0])
 	row.More = len(names) - 1
 

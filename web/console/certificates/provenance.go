@@ -11,8 +11,8 @@ import (
 	"chancery/ca"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
@@ -90,7 +90,7 @@ func (pg *Pages) signedBy(ctx context.Context, v *kit.View, done uint64) (out ki
 	err := pg.Entries.Leaves(ctx, done, done+1, func(_ uint64, leaf []byte) error {
 		if l, err := audit.DecodeLeaf(leaf); err == nil {
 			if tries, ok := l.Get(audit.TagAttempts); ok {
-				out = kit.Untrusted(ledger.AttemptsText(tries))
+				out = kit.Untrusted(auditlog.AttemptsText(tries))
 			}
 		}
 		return nil

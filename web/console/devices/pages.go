@@ -14,8 +14,8 @@ import (
 	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/feature"
-	"chancery/feature/checkup"
 	"chancery/feature/connect"
+	"chancery/feature/healthcheck"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/refusals"
@@ -76,7 +76,7 @@ func (pg *Pages) Table() kit.Table {
 		PolicyHomes: map[string]kit.PolicyHome{
 			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: rbac.ReadCertificates, To: urls.Devices.Provisioners()},
 		},
-		Places: map[*checkup.Kind]kit.Place{
+		Places: map[*healthcheck.Kind]kit.Place{
 			devices.NoESTListener: func(string) urls.Path { return urls.Settings.Page() },
 		},
 	}

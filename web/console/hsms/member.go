@@ -6,8 +6,8 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/audit"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
@@ -27,7 +27,7 @@ type memberData struct {
 	Acts    []kit.ActionLink
 	Device  []kit.Untrusted // its profile, a fact a line
 	Holds   []memberKey
-	History []ledger.Row
+	History []auditlog.Row
 	More    urls.Path // all entries about it
 }
 

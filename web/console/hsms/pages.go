@@ -8,8 +8,8 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/web/console/approvals"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
@@ -18,13 +18,13 @@ import (
 var files embed.FS
 
 // Bundle has the templates and texts of this folder, some of which other handlers use.
-var Bundle = kit.NewBundle(files, ledger.Bundle)
+var Bundle = kit.NewBundle(files, auditlog.Bundle)
 
 // Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Activity *Activity // recorded here
-	Ledger   *ledger.Reader
+	Ledger   *auditlog.Reader
 	Drafts   *approvals.Drafts
 }
 

@@ -13,8 +13,8 @@ import (
 	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/ops/keys"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
@@ -42,7 +42,7 @@ type copiesData struct {
 	Backups   []kit.Untrusted // backup HSMs that have it
 	Backup    kit.Badge
 	BackupWhy string
-	Exports   []ledger.Row
+	Exports   []auditlog.Row
 }
 
 func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {

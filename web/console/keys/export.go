@@ -14,8 +14,8 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/ops/keys"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
@@ -97,7 +97,7 @@ func publicKeyIn(text string) []byte {
 }
 
 // exportsOf returns the entries by which some versions were exported, if the user may know.
-func (pg *Pages) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byte) ([]ledger.Row, error) {
+func (pg *Pages) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byte) ([]auditlog.Row, error) {
 	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		return nil, nil
 	}

@@ -14,8 +14,8 @@ import (
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
 	"chancery/ops/keys"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
@@ -190,8 +190,8 @@ type overviewData struct {
 	Periods []kit.ActionLink
 
 	Ends    []ending
-	Exports []ledger.Row
-	History []ledger.Row
+	Exports []auditlog.Row
+	History []auditlog.Row
 	More    urls.Path
 }
 

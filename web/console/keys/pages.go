@@ -13,8 +13,8 @@ import (
 	"chancery/kms"
 	"chancery/ops/keys"
 	"chancery/web/console/approvals"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
@@ -23,13 +23,13 @@ import (
 var files embed.FS
 
 // Bundle has the templates and texts of this folder, some of which other handlers use.
-var Bundle = kit.NewBundle(files, ledger.Bundle)
+var Bundle = kit.NewBundle(files, auditlog.Bundle)
 
 // Pages holds the console handlers of this package.
 type Pages struct {
 	*services.Core
 	Encryption Encryption
-	Ledger     *ledger.Reader
+	Ledger     *auditlog.Reader
 	Drafts     *approvals.Drafts
 }
 

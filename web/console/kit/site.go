@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"chancery/feature"
-	"chancery/feature/checkup"
 	"chancery/feature/connect"
+	"chancery/feature/healthcheck"
 	"chancery/feature/request"
 	"chancery/web/console/urls"
 )
@@ -35,7 +35,7 @@ type Site struct {
 	reporters map[string]Reporter
 	setups    map[connect.Use]Setup
 	homes     map[string]PolicyHome
-	places    map[*checkup.Kind]Place
+	places    map[*healthcheck.Kind]Place
 
 	comparePolicies     PolicyComparer
 	describeProvisioner ProvisionerDescriber
@@ -49,7 +49,7 @@ func (s *Site) Add(t Table) error {
 		s.reporters = map[string]Reporter{}
 		s.setups = map[connect.Use]Setup{}
 		s.homes = map[string]PolicyHome{}
-		s.places = map[*checkup.Kind]Place{}
+		s.places = map[*healthcheck.Kind]Place{}
 	}
 
 	if err := checkPlaces(t.Menu); err != nil {
@@ -100,7 +100,7 @@ func (s *Site) DescribeProvisioner(name string, document []byte) Provisioner {
 }
 
 // PlaceOf returns the page that a handler set has named for a finding, or "" if none has.
-func (s *Site) PlaceOf(f checkup.Finding) urls.Path {
+func (s *Site) PlaceOf(f healthcheck.Finding) urls.Path {
 	place, named := s.places[f.Kind]
 	if !named {
 		return ""

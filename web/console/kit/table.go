@@ -15,8 +15,8 @@ import (
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/feature"
-	"chancery/feature/checkup"
 	"chancery/feature/connect"
+	"chancery/feature/healthcheck"
 	"chancery/web/console/urls"
 )
 
@@ -36,7 +36,7 @@ type Table struct {
 	// DescribeProvisioner is set by the pages of ACME alone.
 	DescribeProvisioner ProvisionerDescriber
 	// Places says where the findings of its feature's health check are dealt with.
-	Places map[*checkup.Kind]Place
+	Places map[*healthcheck.Kind]Place
 	Setups map[connect.Use]Setup // by the use of a request to connect a program
 	// PolicyHomes says, by kind, where the pages of the policies that govern this handler set's resources belong.
 	PolicyHomes map[string]PolicyHome

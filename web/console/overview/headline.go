@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"chancery/api/rbac"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	"chancery/web/console/kit"
@@ -15,12 +15,12 @@ import (
 // would notice when an HSM dies.
 
 // concernsTheCA reports whether a finding is about the CA itself, and not about a server that it watches.
-func concernsTheCA(f checkup.Finding) bool { return f.Kind != health.EndpointBroken }
+func concernsTheCA(f healthcheck.Finding) bool { return f.Kind != health.EndpointBroken }
 
 // headline answers "is all well?". Someone who may not read the report learns no more than anonymous callers do.
 func headline(v *kit.View, report *health.Report) kit.Badge {
 	if !v.MayOn(rbac.ReadSettings, rbac.Resource{}) {
-		if report.State(checkup.Certificates) == checkup.Broken {
+		if report.State(healthcheck.Certificates) == healthcheck.Broken {
 			return v.Badge("bad", "status.cannotIssue")
 		}
 		if slices.ContainsFunc(report.Findings, isPubliclyBroken) {
@@ -48,17 +48,19 @@ func headline(v *kit.View, report *health.Report) kit.Badge {
 	return v.Badge("warn", "status.warn", warnings)
 }
 
-func isPubliclyBroken(f checkup.Finding) bool { return f.Severity == checkup.Broken && f.Public != "" }
+func isPubliclyBroken(f healthcheck.Finding) bool {
+	return f.Severity == healthcheck.Broken && f.Public != ""
+}
 
 // troubles says what needs attention now, the worst first.
 func troubles(v *kit.View, report *health.Report) (sentences []string) {
-	if slices.ContainsFunc(report.Findings, func(f checkup.Finding) bool { return f.Kind == health.LedgerAlarm }) {
+	if slices.ContainsFunc(report.Findings, func(f healthcheck.Finding) bool { return f.Kind == health.LedgerAlarm }) {
 		sentences = append(sentences, v.Lang.Text("status.alarm"))
 	}
 
 	var broken []string
-	for _, job := range checkup.Jobs {
-		if report.State(job) == checkup.Broken {
+	for _, job := range healthcheck.Jobs {
+		if report.State(job) == healthcheck.Broken {
 			broken = append(broken, v.Lang.Text("job."+string(job)))
 		}
 	}
@@ -95,7 +97,7 @@ type jobRow struct {
 	State kit.Badge
 }
 
-var tones = map[checkup.Severity]string{checkup.OK: "ok", checkup.Warning: "warn", checkup.Broken: "bad"}
+var tones = map[healthcheck.Severity]string{healthcheck.OK: "ok", healthcheck.Warning: "warn", healthcheck.Broken: "bad"}
 
 // jobRows has the states that chancery status prints.
 func jobRows(v *kit.View, report *health.Report) (rows []jobRow) {
@@ -103,7 +105,7 @@ func jobRows(v *kit.View, report *health.Report) (rows []jobRow) {
 		return nil
 	}
 
-	for _, job := range checkup.Jobs {
+	for _, job := range healthcheck.Jobs {
 		state := report.State(job)
 		rows = append(rows, jobRow{Name: v.Lang.Text("job." + string(job)), State: v.Badge(tones[state], "health."+state.String())})
 	}

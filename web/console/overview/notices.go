@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/internal/doclink"
 	"chancery/ops/health"
 	"chancery/web/console/approvals"
@@ -98,12 +98,12 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 		}
 
 		tone := "warn"
-		if f.Severity == checkup.Broken || f.Kind == health.HSMDown || f.Kind == health.LedgerAlarm { // these need someone now
+		if f.Severity == healthcheck.Broken || f.Kind == health.HSMDown || f.Kind == health.LedgerAlarm { // these need someone now
 			tone = "bad"
 		}
 
 		button := ""
-		if f.Kind.Job == checkup.Restore {
+		if f.Kind.Job == healthcheck.Restore {
 			button = "notice.backUp"
 		}
 
@@ -122,12 +122,12 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 }
 
 // placeOf returns the page on which a finding is dealt with.
-func placeOf(site *kit.Site, f checkup.Finding) urls.Path {
+func placeOf(site *kit.Site, f healthcheck.Finding) urls.Path {
 	if rest, disabled := strings.CutPrefix(f.Cure, "chancery key enable "); disabled { // whatever that key stops
 		key, _, _ := strings.Cut(rest, " ")
 		return urls.Keys.Show(key)
 	}
-	if f.Subject == "more" && f.Kind.Job == checkup.Keys {
+	if f.Subject == "more" && f.Kind.Job == healthcheck.Keys {
 		return urls.Keys.List()
 	}
 	if to := site.PlaceOf(f); to != "" {
@@ -141,17 +141,17 @@ func placeOf(site *kit.Site, f checkup.Finding) urls.Path {
 		return urls.Ledger.List()
 	case health.RouteBroken, health.DeviceRootEnds:
 		return urls.Policies.Profiles()
-	case checkup.KeyStopped, health.KeyAway, health.QuotaSpent:
+	case healthcheck.KeyStopped, health.KeyAway, health.QuotaSpent:
 		return urls.Keys.Show(f.Subject)
 	case health.CredentialEnds, health.Ownerless, health.AccountKey, health.Superseded:
 		return urls.Machines.List()
 	}
 	switch f.Kind.Job {
-	case checkup.Certificates, checkup.Revocation:
+	case healthcheck.Certificates, healthcheck.Revocation:
 		return urls.CAs.List()
-	case checkup.Keys:
+	case healthcheck.Keys:
 		return urls.Keys.List()
-	case checkup.Restore:
+	case healthcheck.Restore:
 		return urls.Backups.List()
 	}
 	return urls.Settings.Page()

@@ -9,7 +9,7 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/feature"
 	"chancery/ops/keys"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/ops/ra"
 	"chancery/ops/requests"
 	"chancery/ops/setup"
@@ -74,6 +74,6 @@ type Core struct {
 	Features      feature.List // all that are declared, whether on or off
 	On            feature.Set
 	ACMEDirectory string // URL
-	NoticeTargets []notices.TargetSummary
+	NoticeTargets []notifications.TargetSummary
 	ExportCAKeys  bool // the setting hsm.export_ca_keys
 }

@@ -5,7 +5,7 @@ import (
 
 	"chancery/api"
 	"chancery/api/rbac"
-	"chancery/ops/notices"
+	"chancery/ops/notifications"
 	"chancery/web/console/kit"
 )
 
@@ -14,7 +14,7 @@ type settingsData struct {
 	Version, Node kit.Untrusted
 	Started       kit.Timestamp
 	Values        []settingRow
-	Notices       []notices.TargetSummary
+	Notices       []notifications.TargetSummary
 	Tested        kit.Untrusted // name of a target that got a test notification just now
 	Refused       kit.Untrusted // why the target did not get it
 }

@@ -9,10 +9,10 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/feature"
-	"chancery/feature/checkup"
+	"chancery/feature/healthcheck"
 	"chancery/signing"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
 	"chancery/web/console/services"
 	"chancery/web/console/urls"
 )
@@ -37,7 +37,7 @@ type Pages struct {
 	Examine Examine
 	// FileName returns the name of the upload that an entry signed, or "".
 	FileName func(ctx context.Context, done uint64) (string, error)
-	Ledger   *ledger.Reader
+	Ledger   *auditlog.Reader
 	Releases Releases
 }
 
@@ -59,7 +59,7 @@ func (pg *Pages) Table() kit.Table {
 		Unlisted: []kit.MenuItem{
 			{Text: "verify.title", To: urls.Signing.Verify()},
 		},
-		Places: map[*checkup.Kind]kit.Place{
+		Places: map[*healthcheck.Kind]kit.Place{
 			signing.KeyCertificate: urls.Keys.Show,
 			signing.NoApprovers:    urls.Keys.Show,
 		},

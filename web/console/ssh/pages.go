@@ -11,8 +11,8 @@ import (
 	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/feature"
-	"chancery/feature/checkup"
 	"chancery/feature/connect"
+	"chancery/feature/healthcheck"
 	"chancery/sshca"
 	"chancery/web/console/approvals"
 	devicespages "chancery/web/console/devices"
@@ -85,7 +85,7 @@ func (pg *Pages) Table() kit.Table {
 		PolicyHomes: map[string]kit.PolicyHome{
 			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: rbac.ReadCertificates, To: urls.SSH.CAs()},
 		},
-		Places: map[*checkup.Kind]kit.Place{
+		Places: map[*healthcheck.Kind]kit.Place{
 			sshca.HostEnds: func(string) urls.Path { return urls.SSH.Find(urls.SSHFilter{Type: "host"}, 0) },
 		},
 	}

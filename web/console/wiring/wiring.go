@@ -7,6 +7,7 @@ import (
 	"chancery/web/console/account"
 	"chancery/web/console/algorithms"
 	"chancery/web/console/approvals"
+	"chancery/web/console/auditlog"
 	"chancery/web/console/backups"
 	"chancery/web/console/cas"
 	"chancery/web/console/certificates"
@@ -16,7 +17,6 @@ import (
 	"chancery/web/console/hsms"
 	"chancery/web/console/issue"
 	"chancery/web/console/keys"
-	"chancery/web/console/ledger"
 	"chancery/web/console/logins"
 	"chancery/web/console/officers"
 	"chancery/web/console/overview"
@@ -41,7 +41,7 @@ type Services struct {
 func (s *Services) Drafts() *approvals.Drafts { return &approvals.Drafts{Board: s.Board, Acts: s.Acts} }
 
 // Reader returns the service with which pages show entries of the audit log.
-func (s *Services) Reader() *ledger.Reader { return &ledger.Reader{Core: s.Core} }
+func (s *Services) Reader() *auditlog.Reader { return &auditlog.Reader{Core: s.Core} }
 
 // Parts returns the parts that belong to no feature, except sign-in, which has settings of its own.
 // Ctrl-K lists its results in this order.
@@ -60,7 +60,7 @@ func (s *Services) Parts() []console.Face {
 		&cas.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
 		&backups.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
 		&policies.Pages{Core: s.Core, Drafts: drafts, Kinds: requests.PolicyKinds(s.Features), Withheld: s.Features.WithheldProfiles(s.On)},
-		&ledger.Pages{Core: s.Core, Ledger: reader},
+		&auditlog.Pages{Core: s.Core, Ledger: reader},
 		&evidence.Pages{Core: s.Core},
 		&approvals.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
 		&officers.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},

@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/formats/pdf"
 	"chancery/formats/timestamp"
-	"chancery/hsmstore/gather"
+	"chancery/hsmstore/batching"
 	"chancery/signing"
 )
 
@@ -44,7 +44,7 @@ type Signer interface {
 	// *refusal.Error, and the sentinels of audit and hsmstore.
 	Sign(ctx context.Context, o signing.Order) (*signing.Signature, error)
 	// SignTogether is Sign for bare digests whose signatures are not stored.
-	SignTogether(ctx context.Context, o signing.Order, more [][]byte) ([]gather.Result, error)
+	SignTogether(ctx context.Context, o signing.Order, more [][]byte) ([]batching.Result, error)
 	// Check reports whether Sign would do it, and whether officers must approve it first.
 	Check(ctx context.Context, o signing.Order) (approval bool, err error)
 	// File signs an uploaded file. Errors: as for Sign, and signing.ErrDiskFull, ErrCutOff.

@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -64,7 +64,7 @@ func printCeilings(w io.Writer, report adminapi.Ceilings) {
 	printEntries(w, report.Needed)
 }
 
-func printEntries(w io.Writer, entries ceiling.Entries) {
+func printEntries(w io.Writer, entries signlimit.Entries) {
 	for _, entry := range entries.Words() {
 		plaintext.Printf(w, "\n%s\n", entry.Entry)
 		for _, allowance := range entry.Allowances {

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"chancery/admin/adminapi"
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/test/kit/expect"
 )
 
 func TestDigestIsThatOfTheCeilingsShown(t *testing.T) {
-	withheld := ceiling.Entries{"profile lab": {Version: 2}}
-	atSigner := ceiling.Entries{"profile lab": {Version: 1}}.Digest()
+	withheld := signlimit.Entries{"profile lab": {Version: 2}}
+	atSigner := signlimit.Entries{"profile lab": {Version: 1}}.Digest()
 
 	var out strings.Builder
 	printCeilings(&out, adminapi.Ceilings{Digest: atSigner, Enforced: atSigner, Approved: withheld})

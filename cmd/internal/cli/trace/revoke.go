@@ -15,7 +15,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/feature/tracing"
+	"chancery/feature/lineage"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/opsapi"
@@ -32,9 +32,9 @@ const certificateBatch = 1000
 type revocation struct {
 	api     *client.Remote
 	reason  string
-	endings []tracing.Ending // of the features
+	endings []lineage.Ending // of the features
 
-	tried    map[tracing.Kind]map[string]bool
+	tried    map[lineage.Kind]map[string]bool
 	revoked  int
 	failures []error
 }
@@ -45,7 +45,7 @@ func (t *tracer) revokeAll(c *cobra.Command, search api.Query[opsapi.Descendants
 		return err
 	}
 
-	r := revocation{api: &t.view.API, reason: t.reason, tried: map[tracing.Kind]map[string]bool{}}
+	r := revocation{api: &t.view.API, reason: t.reason, tried: map[lineage.Kind]map[string]bool{}}
 	for _, d := range features.All() {
 		r.endings = append(r.endings, d.Endings...)
 	}
@@ -105,7 +105,7 @@ func (r *revocation) untilNoneIsLeft(ctx context.Context, search api.Query[opsap
 }
 
 // untried returns the descendants that no earlier round has had, and remembers them.
-func (r *revocation) untried(all []tracing.Descendant) (fresh []tracing.Descendant) {
+func (r *revocation) untried(all []lineage.Descendant) (fresh []lineage.Descendant) {
 	for _, d := range all {
 		if r.tried[d.Kind] == nil {
 			r.tried[d.Kind] = map[string]bool{}
@@ -119,10 +119,10 @@ func (r *revocation) untried(all []tracing.Descendant) (fresh []tracing.Descenda
 }
 
 // revoke goes on after a refusal, so that a missing role for one kind does not leave the others working. Other errors stop it.
-func (r *revocation) revoke(ctx context.Context, all []tracing.Descendant) error {
+func (r *revocation) revoke(ctx context.Context, all []lineage.Descendant) error {
 	var serials []string
 	for _, d := range all {
-		if d.Kind == tracing.CertificateKind {
+		if d.Kind == lineage.CertificateKind {
 			serials = append(serials, "0x"+d.ID)
 			continue
 		}
@@ -155,12 +155,12 @@ func (r *revocation) count(what string, refused error) {
 	r.revoked++
 }
 
-func (r *revocation) revokeOne(ctx context.Context, d tracing.Descendant) error {
+func (r *revocation) revokeOne(ctx context.Context, d lineage.Descendant) error {
 	switch d.Kind {
-	case tracing.ServiceAccountKind:
+	case lineage.ServiceAccountKind:
 		_, err := r.api.Post(ctx, adminapi.RevokeServiceAccount.For(d.ID), adminapi.MachineRevocation{Reason: r.reason})
 		return err
-	case tracing.RequestKind:
+	case lineage.RequestKind:
 		return r.cancel(ctx, d.ID)
 	}
 

@@ -14,7 +14,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
-	"chancery/feature/tracing"
+	"chancery/feature/lineage"
 	"chancery/internal/exit"
 	"chancery/internal/period"
 	"chancery/internal/plaintext"
@@ -128,7 +128,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, exit.Errorf(exit.Usage, "--since: write %q as 2027-01-31, 2027-01-31T08:00:00+01:00 or 36h", text)
 }
 
-func printRows(w io.Writer, rows []tracing.Descendant) {
+func printRows(w io.Writer, rows []lineage.Descendant) {
 	if len(rows) == 0 {
 		return
 	}
@@ -160,7 +160,7 @@ func printNotes(w io.Writer, credential string, found opsapi.Descendants) {
 		printRows(table, found.Untraced)
 		_ = table.Flush() // nobody can be told that standard error has failed
 
-		if slices.ContainsFunc(found.Untraced, func(d tracing.Descendant) bool { return d.Kind == tracing.CertificateKind }) {
+		if slices.ContainsFunc(found.Untraced, func(d lineage.Descendant) bool { return d.Kind == lineage.CertificateKind }) {
 			plaintext.Printf(w,
 				"If a certificate's key logs in as an unaffected account, first issue another certificate for the same key,\n"+
 					"or the account is locked out. Then revoke the listed certificate with --cause superseded.\n")

@@ -23,7 +23,7 @@ type ceremony struct {
 	end      atomic.Pointer[time.Time] // of a guarded process
 	opened   bool                      // the first command has come
 	keeping  bool                      // the process is the keeper of a PIN, and takes no further command
-	open     protocol.OpenCeremony     // the first command; account.Accept has verified its acts
+	open     protocol.OpenCeremony     // the first command; statelog.Accept has verified its acts
 	conn     net.Conn                  // to the server
 	pin      string                    // the user PIN
 	soPIN    string

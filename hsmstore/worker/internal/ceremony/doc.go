@@ -5,8 +5,8 @@
 //
 // # What it checks
 //
-// The first command brings a Mandate. Package account verifies the officers' signatures on it against the token's state log, the local file
-// JOURNAL.mandates that records who the officers are, and refuses a replay in another session. A later command that creates, copies or
+// The first command brings a Mandate. Package statelog verifies the officers' signatures on it against the token's state log, the local
+// file JOURNAL.mandates that records who the officers are, and refuses a replay in another session. A later command that creates, copies or
 // destroys a key must then match one of the Mandate's acts (permission.go), which it does not use up. The process builds the act's text
 // from the command's arguments, and compares a key's label on the token with the name that it was given. Nor does it trust the module: it
 // reads back the attributes of each new key, and tests unwrap templates with throwaway keys.

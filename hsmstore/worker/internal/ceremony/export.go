@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/keyops"
 )
 
@@ -67,7 +67,7 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 
 // checkNoWitnesses keeps a key that has witnesses from leaving, since its copy would sign unseen.
 func (c *ceremony) checkNoWitnesses(key string) error {
-	ceilings := account.CeilingsOf(c.setup.Folder)
+	ceilings := statelog.CeilingsOf(c.setup.Folder)
 	defer ceilings.Close()
 
 	set, _, err := ceilings.Current()

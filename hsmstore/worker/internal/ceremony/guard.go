@@ -15,8 +15,8 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/pintries"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/token"
 )
 
@@ -76,7 +76,7 @@ func (c *ceremony) checkRoster() error {
 		return nil
 	}
 
-	a, err := account.Read(c.setup.Authority())
+	a, err := statelog.Read(c.setup.Authority())
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (c *ceremony) useOnce(act string) error {
 	}
 	defer unlock()
 
-	a, err := account.Read(c.setup.Account())
+	a, err := statelog.Read(c.setup.Account())
 	if err != nil {
 		return err
 	}

@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/audit/base"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/test/fake/fakewitness"
@@ -75,7 +75,7 @@ func onOfflineHSM(g *guarded)    { g.setup.Role = protocol.RoleOffline }
 func onCheckpointHSM(g *guarded) { g.setup.Role = protocol.RoleCheckpoint }
 
 func afterRosterChange(g *guarded) {
-	a, err := account.Read(g.setup.Authority())
+	a, err := statelog.Read(g.setup.Authority())
 	check(g.t, err)
 	check(g.t, a.RecordRosters([]quorum.Tenure{quorum.TenureOf([32]byte{9})}))
 }
@@ -208,12 +208,12 @@ func TestKeyIsExportedOnlyAsApproved(t *testing.T) {
 	request := protocol.Export{Key: newKeyObject(base.PurposeCode), WrappingKey: to, Mechanism: protocol.ImportRSAAES, CAKeys: true}
 
 	witnessed := func(g *guarded) {
-		rule := &ceiling.Witnessed{Witnesses: []string{fakewitness.New("one.example").Key()}, Quorum: 1}
-		d := protocol.Delivery{RosterChain: g.open.RosterChain, FirstCeilings: ceiling.Entries{
-			ceiling.WitnessedEntry("k"): {Version: 1, Allowances: []ceiling.Allowance{{Keys: []string{"k"}, Witnessed: rule}}},
+		rule := &signlimit.Witnessed{Witnesses: []string{fakewitness.New("one.example").Key()}, Quorum: 1}
+		d := protocol.Delivery{RosterChain: g.open.RosterChain, FirstCeilings: signlimit.Entries{
+			signlimit.WitnessedEntry("k"): {Version: 1, Allowances: []signlimit.Allowance{{Keys: []string{"k"}, Witnessed: rule}}},
 		}}
 		d.Genesis = []string{quorum.FirstCeilingsAct(d.FirstCeilings.Digest())}
-		check(g.t, account.Deliver(g.setup.Folder, d, (*account.Account).Found))
+		check(g.t, statelog.Deliver(g.setup.Folder, d, (*statelog.Account).Found))
 	}
 	checkVariants(t, request.Act(), sending(protocol.CmdExport, request), map[string]variant{
 		"approved":      {unchanged, reachesLogin},

@@ -16,8 +16,8 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
 )
@@ -109,7 +109,7 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if imp.ceremony.open.Warrant != nil {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "an import takes one blob, in a process of its own")
 	}
-	mandate, err := account.Accept(imp.ceremony.setup, q.Mandate, time.Now())
+	mandate, err := statelog.Accept(imp.ceremony.setup, q.Mandate, time.Now())
 	if err != nil {
 		return protocol.Imported{}, err
 	}

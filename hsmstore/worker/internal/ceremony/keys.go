@@ -13,8 +13,8 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
 )
@@ -270,7 +270,7 @@ func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 // recordBinding records a new key's purpose and issuer name in the token's state log, as the officers approved them. It is for a key whose
 // object lacks them or can be modified; the signing worker then relies on the state log.
 func (c *ceremony) recordBinding(created protocol.CreatedKey, o protocol.KeyObject) error {
-	a, err := account.Read(c.setup.Account())
+	a, err := statelog.Read(c.setup.Account())
 	if err != nil {
 		return err
 	}

@@ -9,10 +9,10 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 )
 
-// checkGranted checks that an act is among the acts of the Mandate, whose signatures account.Accept has verified. It does not use the act
+// checkGranted checks that an act is among the acts of the Mandate, whose signatures statelog.Accept has verified. It does not use the act
 // up. The server ensures that an act is carried out once, by admin.Grant.Spend, and a guarded process by [ceremony.useOnce].
 func (c *ceremony) checkGranted(act string) error {
 	if !slices.Contains(c.open.Acts, act) {
@@ -75,7 +75,7 @@ func (c *ceremony) mayHold(p base.Purpose) error {
 // role returns the role in the token's state log. The first worker records it there, and an intruder could leave that out, so a guarded
 // process also goes by the signer's settings.
 func (c *ceremony) role() (protocol.Role, error) {
-	a, err := account.Read(c.setup.Account())
+	a, err := statelog.Read(c.setup.Account())
 	if err != nil {
 		return "", err
 	}

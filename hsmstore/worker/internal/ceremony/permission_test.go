@@ -12,7 +12,7 @@ import (
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/expect"
 )
 
@@ -21,7 +21,7 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 	c := officertest.New(t)
 	journalPath := filepath.Join(t.TempDir(), "hsm-m1.journal")
 	path := journalPath + ".mandates"
-	tell := func(nonce byte, size uint64, records int64) account.Recovery {
+	tell := func(nonce byte, size uint64, records int64) statelog.Recovery {
 		t.Helper()
 
 		check(t, os.WriteFile(journalPath, bytes.Repeat([]byte{1}, int(records)*journal.RecordSize), 0o600))
@@ -33,17 +33,17 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 		_, err := ceremony.recordRecovery(protocol.Recovery{Act: act, Size: size})
 		check(t, err)
 
-		a, err := account.Read(path)
+		a, err := statelog.Read(path)
 		check(t, err)
 		return a.LastRecovery
 	}
 
-	if got := tell(1, 100, 51); got != (account.Recovery{Size: 100, Seq: 50, Known: 110}) {
+	if got := tell(1, 100, 51); got != (statelog.Recovery{Size: 100, Seq: 50, Known: 110}) {
 		t.Errorf("first recovery: %+v", got)
 	}
 
 	second := tell(2, 90, 71)
-	if second != (account.Recovery{Size: 90, Seq: 70, Known: 100}) {
+	if second != (statelog.Recovery{Size: 90, Seq: 70, Known: 100}) {
 		t.Errorf("second recovery: %+v", second)
 	}
 	if got := tell(1, 100, 81); got != second {

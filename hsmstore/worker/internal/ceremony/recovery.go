@@ -10,7 +10,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // recordRecovery lifts, once, the signing worker's refusal to sign a smaller checkpoint. It records in the state log the tree from which
@@ -25,7 +25,7 @@ func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: fmt.Errorf("%w: %q", quorum.ErrNotGranted, r.Act)}
 	}
 
-	a, err := account.Read(c.setup.Account())
+	a, err := statelog.Read(c.setup.Account())
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}

@@ -19,7 +19,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/token"
 )
 
@@ -48,7 +48,7 @@ func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForSh
 		return out, err
 	}
 
-	a, err := account.Read(ps.ceremony.setup.Account())
+	a, err := statelog.Read(ps.ceremony.setup.Account())
 	if err != nil {
 		return out, err
 	}
@@ -229,7 +229,7 @@ func (ps *pinShares) isOnlyDrawn(set protocol.ShareSet) bool {
 	if err != nil {
 		return true
 	}
-	a, err := account.Read(ps.ceremony.setup.Account())
+	a, err := statelog.Read(ps.ceremony.setup.Account())
 	if err != nil {
 		return true
 	}
@@ -257,7 +257,7 @@ func (ps *pinShares) recordSet(what string, set protocol.ShareSet) error {
 	if err != nil {
 		return err
 	}
-	a, err := account.Read(ps.ceremony.setup.Account())
+	a, err := statelog.Read(ps.ceremony.setup.Account())
 	if err != nil {
 		return err
 	}
@@ -354,7 +354,7 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 // rosterInForce returns the user list of the signed approval, or the server's user list if users were added since and the state log
 // confirms that.
 func (ps *pinShares) rosterInForce(ofWarrant, claimed quorum.Roster) (quorum.Roster, error) {
-	a, err := account.Read(ps.ceremony.setup.Authority())
+	a, err := statelog.Read(ps.ceremony.setup.Authority())
 	if err != nil {
 		return quorum.Roster{}, err
 	}
@@ -376,7 +376,7 @@ func (ps *pinShares) rosterInForce(ofWarrant, claimed quorum.Roster) (quorum.Ros
 // verifies and records the user lists that followed the user list that it knows. sealed is false during genesis, when nothing is checked.
 func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err error) {
 	setup := ps.ceremony.setup
-	ofToken, err := account.Read(setup.Account())
+	ofToken, err := statelog.Read(setup.Account())
 	if err != nil {
 		return false, err
 	}
@@ -390,7 +390,7 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 			quorum.ErrNotGranted)
 	}
 
-	a, err := account.Read(setup.Authority())
+	a, err := statelog.Read(setup.Authority())
 	if err != nil {
 		return true, err
 	}

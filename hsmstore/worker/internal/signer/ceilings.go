@@ -5,25 +5,25 @@ import (
 	"sync"
 	"time"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/rates"
-	"chancery/hsmstore/protocol/warrants"
+	"chancery/hsmstore/protocol/spentapprovals"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/protocol/witnessed"
 )
 
 // ceilingGuard is what a guarded worker needs to enforce the signing limits.
 type ceilingGuard struct {
-	inForce  *account.Ceilings
+	inForce  *statelog.Ceilings
 	counts   *rates.Counts
-	warrants warrants.Records
+	warrants spentapprovals.Records
 	clock    clockWatch
 
 	mu               sync.Mutex
-	latest, previous *ceiling.Set // as this worker has seen them
+	latest, previous *signlimit.Set // as this worker has seen them
 }
 
 // guardCeilings makes a guarded worker enforce the signing limits. The journal is open, so no other worker of the HSM is counting.
@@ -33,7 +33,7 @@ func (w *worker) guardCeilings() (err error) {
 		return nil
 	}
 
-	g := &ceilingGuard{inForce: account.CeilingsOf(setup.Folder), warrants: warrants.Of(setup.Folder)}
+	g := &ceilingGuard{inForce: statelog.CeilingsOf(setup.Folder), warrants: spentapprovals.Of(setup.Folder)}
 	if g.latest, _, err = g.inForce.Current(); err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
@@ -58,7 +58,7 @@ func (w *worker) watchClock() {
 const inFlight = 30 * time.Second
 
 // current returns the signing limits in force, and the limits under which an honest server may have begun a request.
-func (g *ceilingGuard) current(now time.Time) (set, begunUnder *ceiling.Set, err error) {
+func (g *ceilingGuard) current(now time.Time) (set, begunUnder *signlimit.Set, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
@@ -105,12 +105,12 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 	}
 
 	q := witnessed.Request{
-		Request:  ceiling.Request{Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents},
+		Request:  signlimit.Request{Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents},
 		Ledger:   b.Ledger,
 		SPKIHash: b.SPKIHash,
 		Intent:   intent,
 	}
-	verdict, uses, err := w.checkUnder(set, ceiling.SignerClock(now), q, f)
+	verdict, uses, err := w.checkUnder(set, signlimit.SignerClock(now), q, f)
 	if fault, isFault := errors.AsType[*protocol.Fault](err); isFault {
 		w.fail(fault)
 		return false
@@ -118,8 +118,8 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 	if err != nil {
 		// The request is refused either way. But a request that a change of the signing limits or the clock has overtaken is no sign of an
 		// intruder.
-		fitted := func(set *ceiling.Set, at time.Time) bool {
-			_, _, err := w.checkUnder(set, ceiling.SignerClock(at), q, f)
+		fitted := func(set *signlimit.Set, at time.Time) bool {
+			_, _, err := w.checkUnder(set, signlimit.SignerClock(at), q, f)
 			return err == nil
 		}
 		if fitted(begunUnder, now) || fitted(set, begunBy) {
@@ -135,7 +135,7 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 }
 
 // checkUnder evaluates a request against a set of signing limits, and changes nothing.
-func (w *worker) checkUnder(set *ceiling.Set, clock ceiling.Clock, q witnessed.Request, f job) (ceiling.Verdict, []terms.Use, error) {
+func (w *worker) checkUnder(set *signlimit.Set, clock signlimit.Clock, q witnessed.Request, f job) (signlimit.Verdict, []terms.Use, error) {
 	verdict, err := set.Check(q.Request, clock)
 	if err != nil {
 		return verdict, nil, err
@@ -164,7 +164,7 @@ func checkOneKind(b *keyuse.Binding, kind keyuse.Kind, messages [][]byte) error 
 
 // count reports whether a key is still below its rate with n more messages. Otherwise it has answered the request. If the signing limits
 // have just changed, an honest server may have counted against a higher rate, so there is no alarm.
-func (w *worker) count(id uint64, v ceiling.Verdict, n int, now time.Time, justChanged bool) bool {
+func (w *worker) count(id uint64, v signlimit.Verdict, n int, now time.Time, justChanged bool) bool {
 	if v.PerHour == 0 {
 		return true
 	}

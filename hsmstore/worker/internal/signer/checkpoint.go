@@ -14,7 +14,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // witness records what the checkpoint keys of a worker have vouched for. It goes by their public halves, so that loading a key again, or
@@ -112,7 +112,7 @@ func (w *worker) lastCheckpoint(key [32]byte) (protocol.LastCheckpoint, error) {
 	if err != nil {
 		return protocol.LastCheckpoint{}, err
 	}
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	if err != nil {
 		return protocol.LastCheckpoint{}, err
 	}
@@ -180,7 +180,7 @@ func (w *worker) learnRecovery(act string, last protocol.LastCheckpoint) error {
 	// The signer's service has verified the officers' signatures. Without a separate signer the server has verified them, and it can write
 	// the state log anyway.
 	if w.child.Setup.Guarded() {
-		authority, err := account.Read(w.child.Setup.Authority())
+		authority, err := statelog.Read(w.child.Setup.Authority())
 		if err != nil {
 			return err
 		}
@@ -189,7 +189,7 @@ func (w *worker) learnRecovery(act string, last protocol.LastCheckpoint) error {
 		}
 	}
 
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/test/kit/expect"
 )
@@ -150,7 +150,7 @@ func TestRecoveryOfAnEarlierVersionHasNoRoot(t *testing.T) {
 	w := newTestWitness(t)
 	w.expectSign("a checkpoint that is lost", protocol.StatusOK, usualTree, 0, 20)
 
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	check(t, err)
 	check(t, a.Append("recovered 5 1 00"))
 	w.restart()

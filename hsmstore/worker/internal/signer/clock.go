@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 )
 
 // clockWatch notices that the machine's clock has been set. An honest server has then dated the messages in flight by the earlier time.
@@ -22,7 +22,7 @@ func (c *clockWatch) read() (now, begunBy time.Time) {
 	defer c.mu.Unlock()
 
 	now = time.Now()
-	if ceiling.ClockWasSet(c.latest, now) {
+	if signlimit.ClockWasSet(c.latest, now) {
 		c.earlier = c.latest
 		c.noticed = now
 	}

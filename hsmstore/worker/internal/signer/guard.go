@@ -5,8 +5,8 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // These are the checks of a guarded worker on what the server says about audit log, keys and cluster. A worker that is not guarded leaves
@@ -18,7 +18,7 @@ func (w *worker) checkLedger(id string) error {
 		return nil
 	}
 
-	a, err := account.Read(w.child.Setup.Authority())
+	a, err := statelog.Read(w.child.Setup.Authority())
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (w *worker) checkAlgorithm(k *workerKey) error {
 // checkAdoption refuses a key without one of our labels, unless the officers have adopted it for exactly this use. Otherwise an
 // intruder could claim the key of another program on the token, and sign digests with it.
 func (w *worker) checkAdoption(k *workerKey, p protocol.PinnedKey) error {
-	a, err := account.Read(w.child.Setup.Authority())
+	a, err := statelog.Read(w.child.Setup.Authority())
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
@@ -77,7 +77,7 @@ func (w *worker) mayRetire() error {
 		return nil
 	}
 
-	a, err := account.Read(w.child.Setup.Authority())
+	a, err := statelog.Read(w.child.Setup.Authority())
 	if err != nil {
 		return err
 	}

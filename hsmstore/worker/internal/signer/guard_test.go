@@ -10,8 +10,8 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
@@ -33,7 +33,7 @@ func guardedWorker(t *testing.T) *worker {
 }
 
 func approve(t *testing.T, w *worker, act string) {
-	a, err := account.Read(w.child.Setup.Authority())
+	a, err := statelog.Read(w.child.Setup.Authority())
 	check(t, err)
 	check(t, a.Append("approved %x", sha256.Sum256([]byte(act))))
 }
@@ -132,7 +132,7 @@ func TestWorkerLoadsKeysOnlyAsApproved(t *testing.T) {
 
 func TestWorkerKeepsToTheRoleOfItsToken(t *testing.T) {
 	w := workerWithToken(t)
-	bound := &account.Account{Role: string(protocol.RoleCheckpoint)}
+	bound := &statelog.Account{Role: string(protocol.RoleCheckpoint)}
 	expect.Outcome(t, "the same role", w.bindRole(bound, protocol.RoleCheckpoint), "")
 	expect.Error(t, "no role", w.bindRole(bound, protocol.RoleAll), "was bound to role checkpoint")
 

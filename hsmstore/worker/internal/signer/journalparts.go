@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"chancery/hsmstore/journal"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/internal/safefile"
 )
 
@@ -94,7 +94,7 @@ func (j *journalWriter) freePartName(part string) error {
 // nextPart writes the beginning of the next file under a temporary name: the same head, and a summary of the earlier records. The file is
 // locked and flushed, as is the old file, before the caller renames it.
 func (j *journalWriter) nextPart() (*journalWriter, error) {
-	a, err := account.Read(j.account)
+	a, err := statelog.Read(j.account)
 	if err != nil {
 		return nil, err
 	}

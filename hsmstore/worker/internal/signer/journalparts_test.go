@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"chancery/hsmstore/journal"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/tier"
 )
 
@@ -20,7 +20,7 @@ func TestJournalInParts(t *testing.T) {
 	j.account = path + ".account"
 	signer, checkpoints, givenUp := [32]byte{1}, [32]byte{2}, [32]byte{3}
 	check(t, j.append(journal.Record{Kind: journal.KindCheckpoint, Key: givenUp, Number: 900}))
-	a, err := account.Read(j.account)
+	a, err := statelog.Read(j.account)
 	check(t, err)
 	check(t, a.Append("recovered %d %d %s", 70, 1, "00"))
 	check(t, j.append(journal.Record{Kind: journal.KindCheckpoint, Key: checkpoints, Number: 80}))

@@ -8,7 +8,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/token"
 )
 
@@ -45,7 +45,7 @@ func (w *worker) testRandom() error {
 // rememberRandom records the hash of one output in the journal and the state log, and refuses a hash that is already in either. That
 // detects a source which begins in the same state at each start.
 func (w *worker) rememberRandom(b []byte) error {
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}

@@ -15,9 +15,9 @@ import (
 	"chancery/audit/base"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/token"
 	"chancery/internal/rsapad"
 )
@@ -162,7 +162,7 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 
 // recordBinding reports whether a binding agrees with the first binding that was recorded for the key, and records it if it is the first.
 func (w *worker) recordBinding(key, binding [32]byte) (agrees bool, err error) {
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	if err != nil {
 		return false, err
 	}

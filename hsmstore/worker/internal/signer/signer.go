@@ -18,8 +18,8 @@ import (
 	"chancery/audit/base"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/token"
 )
@@ -178,7 +178,7 @@ func (w *worker) open(load protocol.LoadRequest) error {
 	w.series = token.SeriesOf(t.Module)
 	w.account = setup.Account()
 
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
@@ -290,7 +290,7 @@ func (w *worker) handleControl(f protocol.Frame) {
 
 // seal records in the token's state log that genesis is over. From then on, every act of a ceremony needs a signed approval.
 func (w *worker) seal() error {
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	if err != nil {
 		return err
 	}
@@ -302,7 +302,7 @@ func (w *worker) seal() error {
 
 // retire records in the token's state log that the officers have retired the cluster.
 func (w *worker) retire() error {
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	if err != nil {
 		return err
 	}
@@ -415,7 +415,7 @@ func (w *worker) checkNoAlias(id protocol.KeyID, k *workerKey) error {
 }
 
 // bindRole checks the configured role against the token's state log, and records it there permanently if it is new.
-func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
+func (w *worker) bindRole(a *statelog.Account, role protocol.Role) error {
 	if a.Role != "" && protocol.Role(a.Role) != role {
 		return protocol.Faultf(protocol.ExitForeign,
 			"%w: token %s was bound to role %s, but is now configured with %s; correct hsm.members",
@@ -521,7 +521,7 @@ func (w *worker) learnRosters(f protocol.Frame) {
 	w.mu.RLock()
 	ledger := w.ledger
 	w.mu.RUnlock()
-	a, err := account.Read(w.account)
+	a, err := statelog.Read(w.account)
 	if err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return

@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
@@ -119,7 +119,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 		t.Errorf("a change with a quorum: status %d, want %d", got, protocol.StatusOK)
 	}
 
-	if _, err := account.Accept(w.child.Setup, old, a.Now); !errors.Is(err, quorum.ErrNotGranted) ||
+	if _, err := statelog.Accept(w.child.Setup, old, a.Now); !errors.Is(err, quorum.ErrNotGranted) ||
 		!strings.Contains(err.Error(), "older than those recorded for this token") {
 		t.Errorf("ATTACK WORKED: the warrant of a revoked officer: %v", err)
 	}
@@ -129,7 +129,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 
 	now := old
 	now.Warrant, now.Changes = b.Warrant(t, 10, act), []quorum.RosterChange{ab}
-	_, err := account.Accept(w.child.Setup, now, a.Now)
+	_, err := statelog.Accept(w.child.Setup, now, a.Now)
 	check(t, err)
 	if lines, _ := os.ReadFile(w.account); strings.Count(string(lines), "roster ") != 2 {
 		t.Errorf("the account is %q, want two rosters in it", lines)
@@ -141,7 +141,7 @@ func rosterAccount(t *testing.T, known ...[32]byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "m1.mandates")
 	for _, d := range known {
-		a, err := account.Read(path)
+		a, err := statelog.Read(path)
 		check(t, err)
 		check(t, a.RecordRosters([]quorum.Tenure{quorum.TenureOf(d)}))
 	}

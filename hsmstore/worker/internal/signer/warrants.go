@@ -7,14 +7,14 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyuse"
-	"chancery/hsmstore/protocol/warrants"
+	"chancery/hsmstore/protocol/spentapprovals"
+	"chancery/hsmstore/protocol/statelog"
 )
 
 // warrantedJob unwraps an [protocol.OpSignWarranted]. A malformed frame becomes an empty request, which ends the worker.
@@ -24,8 +24,8 @@ func warrantedJob(f protocol.Frame) job {
 }
 
 // judge returns an evaluator that knows only what the signer has verified itself.
-func (w *worker) judge(set *ceiling.Set, clock ceiling.Clock) (terms.Judge, error) {
-	a, err := account.Read(w.child.Setup.Authority())
+func (w *worker) judge(set *signlimit.Set, clock signlimit.Clock) (terms.Judge, error) {
+	a, err := statelog.Read(w.child.Setup.Authority())
 	if err != nil {
 		return terms.Judge{}, err
 	}
@@ -40,7 +40,7 @@ func (w *worker) judge(set *ceiling.Set, clock ceiling.Clock) (terms.Judge, erro
 // checkWarrants returns what the messages of a request would spend. encoded is the request's signed approval, or empty. An error that is
 // not a [protocol.Fault] is a refusal.
 func (w *worker) checkWarrants(
-	set *ceiling.Set, clock ceiling.Clock, q ceiling.Request, needs []ceiling.NeededWarrant, encoded []byte,
+	set *signlimit.Set, clock signlimit.Clock, q signlimit.Request, needs []signlimit.NeededWarrant, encoded []byte,
 ) (uses []terms.Use, err error) {
 	if len(needs) == 0 {
 		return nil, nil
@@ -74,7 +74,7 @@ func (w *worker) checkWarrants(
 func (w *worker) spend(id uint64, uses []terms.Use) bool {
 	for _, use := range uses {
 		err := w.ceilings.warrants.Spend(use)
-		if errors.Is(err, warrants.ErrSpent) {
+		if errors.Is(err, spentapprovals.ErrSpent) {
 			w.refuse(id, err)
 			return false
 		}
@@ -98,5 +98,5 @@ func (w *worker) recordOwnKey(k *workerKey, proof, signature []byte) error {
 	if !k.Alg.Verify(k.public, digest, signature) {
 		return nil
 	}
-	return w.ceilings.warrants.RecordOwnKey(k.binding.SPKIHash, ceiling.OwnKey{Name: k.name, Purpose: k.binding.Purpose})
+	return w.ceilings.warrants.RecordOwnKey(k.binding.SPKIHash, signlimit.OwnKey{Name: k.name, Purpose: k.binding.Purpose})
 }

@@ -4,7 +4,7 @@ import (
 	"encoding/json/v2"
 	"fmt"
 
-	"chancery/admin/ceiling"
+	"chancery/admin/signlimit"
 	"chancery/audit/cosign"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/witnessed"
@@ -24,7 +24,7 @@ func witnessedJob(f protocol.Frame) job {
 
 // checkWitnessed refuses a request whose intent the witnesses of its key have not seen. witnesses is nil if the key has none, and
 // encoded is the request's evidence, or empty.
-func checkWitnessed(witnesses *cosign.Quorum, q witnessed.Request, encoded []byte, clock ceiling.Clock) error {
+func checkWitnessed(witnesses *cosign.Quorum, q witnessed.Request, encoded []byte, clock signlimit.Clock) error {
 	if witnesses == nil {
 		return nil
 	}

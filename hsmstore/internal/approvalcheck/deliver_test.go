@@ -1,0 +1,41 @@
+package approvalcheck_test
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/approvalcheck"
+	"chancery/hsmstore/internal/officertest"
+	"chancery/hsmstore/protocol"
+	"chancery/test/kit/expect"
+)
+
+func TestSignerGetsNoDeliveryThatContradictsIt(t *testing.T) {
+	officers := officertest.New(t)
+	change, _ := officers.Succeed(t, 1, officertest.Without("ada"))
+	forged := change
+	forged.Warrant.Votes = forged.Warrant.Votes[:1]
+	genesis, err := audit.Genesis{Roster: officers.Roster.Digest()}.Leaf(officers.Now)
+	check(t, err)
+
+	signer := &hsmconfig.Signer{Folder: protocol.SignerFolder(t.TempDir())}
+	check(t, signer.Folder.Create())
+	deliver := func(id audit.LedgerID, changes ...quorum.RosterChange) error {
+		history := admin.History{Base: officers.Roster, Changes: changes}
+		source := approvalcheck.Source{Signer: signer, History: func(context.Context) (admin.History, error) { return history, nil }}
+		return source.Found(t.Context(), id, genesis, nil)
+	}
+	expect.ErrorIs(t, "an unapproved roster", deliver(officers.Ledger, forged), audit.ErrTampered)
+	check(t, deliver(officers.Ledger, change))
+
+	// Nothing listens on this socket: the server must decide from the signer's account.
+	signer.Socket = filepath.Join(t.TempDir(), "socket")
+	expect.Outcome(t, "the same state", deliver(officers.Ledger, change), "")
+	expect.Error(t, "another log", deliver(audit.LedgerID{8}, change), "the signer serves audit log")
+	expect.Error(t, "an older roster", deliver(officers.Ledger), "the database was rolled back")
+}

@@ -1,0 +1,76 @@
+// Package approvalcheck turns a grant into the evidence that a ceremony process checks for itself: the officers' signed approval, and the
+// chain of user lists that shows who the officers are. Package statelog has the checking side.
+package approvalcheck
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/protocol"
+)
+
+// Source reads the data from which a Mandate is built.
+type Source struct {
+	Ledger  *audit.Ledger
+	History func(context.Context) (admin.History, error) // nil: the officers never change
+
+	// These two are for an installation with a signer, and may be nil.
+	Signer      *hsmconfig.Signer
+	Resolutions func(context.Context, admin.History) ([]quorum.Resolution, error)
+}
+
+// ForGrant returns the Mandate for one use of a grant. All ceremonies of an operation must share it, because a ceremony process refuses a
+// signed approval that it has seen in another session.
+func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Mandate {
+	var m protocol.Mandate
+	if w, ok := grant.Warrant(); ok {
+		m = protocol.Mandate{Warrant: w, Session: rand.Text()}
+	}
+
+	// An error travels inside the Mandate, and keeps any ceremony from starting with it.
+	m.RosterChain, m.Err = s.RosterChain(ctx)
+	if m.Err == nil {
+		m.Err = s.Deliver(ctx)
+	}
+	return m
+}
+
+// RosterChain returns the user lists from entry 0 to the user list in force, as the database has them. Before genesis there are none.
+func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) {
+	if s.Ledger.Head().Size == 0 {
+		return protocol.RosterChain{}, nil
+	}
+
+	genesis, err := s.Ledger.Leaf(ctx, 0)
+	if err != nil {
+		return protocol.RosterChain{}, fmt.Errorf("reading entry 0: %w", err)
+	}
+
+	chain, _, err := s.chainFrom(ctx, s.Ledger.ID(), genesis)
+	return chain, err
+}
+
+// chainFrom reads the user lists, and returns them as a chain from the user list that entry 0 names, and as they are stored.
+func (s *Source) chainFrom(
+	ctx context.Context, id audit.LedgerID, genesis audit.Leaf,
+) (chain protocol.RosterChain, h admin.History, err error) {
+	if s.History != nil {
+		if h, err = s.History(ctx); err != nil {
+			return chain, h, fmt.Errorf("reading the officers: %w", err)
+		}
+	}
+
+	first, _ := genesis.Hash(audit.TagRoster)
+	var changes []quorum.RosterChange
+	if len(h.Changes) > 0 {
+		if changes, err = h.CheckChain(first); err != nil {
+			return chain, h, err
+		}
+	}
+	return protocol.NewRosterChain(id, first, changes), h, nil
+}

@@ -1,0 +1,151 @@
+package statelog
+
+import (
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
+	"chancery/admin/terms"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/safefile"
+)
+
+// ceilingsFile has the signing limits of a signer's node, beside its state log. It is replaced as a whole, so a reader sees all of a change
+// or none of it. Its name begins like the names of all files that belong to one audit log, which a restore sets aside.
+const ceilingsFile = "hsm-signer.ceilings"
+
+// recordCeilings records the signing limits in the terms of a verified resolution.
+func (a *Account) recordCeilings(action string, parameters []byte) error {
+	t, err := terms.Of(action, parameters)
+	if err != nil {
+		return fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
+	}
+	return a.changeCeilings(t.Ceilings)
+}
+
+// recordFirstCeilings records the signing limits of a delivery, if it has any. Entry 0 must name them.
+func (a *Account) recordFirstCeilings(d protocol.Delivery) error {
+	if len(d.FirstCeilings) > 0 && !slices.Contains(d.Genesis, quorum.FirstCeilingsAct(d.FirstCeilings.Digest())) {
+		return fmt.Errorf("%w: entry 0 does not name these signing limits", quorum.ErrNotGranted)
+	}
+	return a.changeCeilings(d.FirstCeilings)
+}
+
+// changeCeilings passes over entries that are not newer than the signer's own. So repeating it changes nothing, and neither does an old
+// resolution.
+func (a *Account) changeCeilings(change signlimit.Entries) error {
+	if len(change) == 0 {
+		return nil
+	}
+
+	c := &Ceilings{path: filepath.Join(filepath.Dir(a.path), ceilingsFile)}
+	defer c.Close()
+	now, _, err := c.Current()
+	if err != nil {
+		return err
+	}
+
+	// A new file would have the first signing limits or this change, and none of the changes between them.
+	if now == signlimit.Nothing && a.HasCeilings {
+		return fmt.Errorf("%w: %s is lost; stop the signer, move only %s away, and run chancery hsm trust",
+			protocol.ErrSigner, c.path, a.path)
+	}
+
+	text, err := json.Marshal(now.Entries().With(change), json.Deterministic(true))
+	if err != nil {
+		return fmt.Errorf("encoding the signing limits: %w", err)
+	}
+	if err := safefile.Write(c.path, text, protocol.SharedMode); err != nil {
+		return fmt.Errorf("writing the signing limits: %w", err)
+	}
+
+	if a.HasCeilings {
+		return nil
+	}
+	a.HasCeilings = true
+	return a.Append("ceilings")
+}
+
+// Ceilings follows the signing limits of a signer. It is safe for concurrent use.
+type Ceilings struct {
+	path string
+
+	mu sync.Mutex
+	// The file that was read stays open. So no later file can get its inode, and pass for it.
+	file *os.File
+	info fs.FileInfo
+	set  *signlimit.Set
+}
+
+// CeilingsOf returns the signing limits in a signer's folder.
+func CeilingsOf(folder protocol.SignerFolder) *Ceilings {
+	return &Ceilings{path: filepath.Join(folder.Journals(), ceilingsFile)}
+}
+
+// Current returns the signing limits that are in force at this moment, and since when. Until there are any, nothing is allowed.
+func (c *Ceilings) Current() (set *signlimit.Set, since time.Time, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	info, err := os.Stat(c.path)
+	if errors.Is(err, fs.ErrNotExist) && c.set == nil {
+		return signlimit.Nothing, since, nil
+	}
+	if err == nil && !os.SameFile(info, c.info) {
+		err = c.read()
+	}
+	if err != nil {
+		return nil, since, fmt.Errorf("reading the signing limits: %w; restore the file, never delete it", err)
+	}
+	return c.set, c.info.ModTime(), nil
+}
+
+func (c *Ceilings) read() error {
+	file, err := os.Open(c.path)
+	if err != nil {
+		return err
+	}
+
+	info, err := file.Stat()
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	set, err := readCeilings(file)
+	if err != nil {
+		return errors.Join(fmt.Errorf("%s: %w", c.path, err), file.Close())
+	}
+
+	c.file.Close() // the file is nil at first
+	c.file = file
+	c.info = info
+	c.set = set
+	return nil
+}
+
+func readCeilings(r io.Reader) (*signlimit.Set, error) {
+	var entries signlimit.Entries
+	if err := json.UnmarshalRead(r, &entries, json.RejectUnknownMembers(true)); err != nil {
+		return nil, err
+	}
+	if len(entries) == 0 {
+		return nil, errors.New("it is empty")
+	}
+	return signlimit.NewSet(entries)
+}
+
+// Close releases the file.
+func (c *Ceilings) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.file.Close()
+	c.info = nil
+}

@@ -1,0 +1,197 @@
+package statelog
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin/quorum"
+	"chancery/audit/base"
+	"chancery/hsmstore/protocol"
+)
+
+// NoLedger is what users are told about a signer to which no operator has named an audit log.
+const NoLedger = "it serves no CA yet; create one with chancery init, or name yours with chancery hsm trust"
+
+// Deliver hands a delivery to the state log of a signer's node, by [Account.Found] or [Account.Receive]. It keeps the service and an
+// operator's command from doing so at the same time.
+func Deliver(folder protocol.SignerFolder, d protocol.Delivery, by func(*Account, protocol.Delivery) error) error {
+	unlock, err := folder.Lock("deliveries")
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	if err := protocol.Share(folder.Authority()); err != nil {
+		return fmt.Errorf("creating the signer's account: %w", err)
+	}
+	a, err := Read(folder.Authority())
+	if err != nil {
+		return err
+	}
+	return by(a, d)
+}
+
+// Found binds a signer's state log to an audit log, with everything that its officers have decided since entry 0. The first user list and
+// the acts of genesis cannot be verified, so only an operator's command calls it. A state log that already has its audit log only receives
+// the delivery, and takes the first signing limits, which a genesis delivers at its end.
+//
+// The audit log is recorded last. Until then the signer starts no process for the server, so a crash leaves nothing half trusted.
+func (a *Account) Found(d protocol.Delivery) error {
+	if a.Ledger != "" {
+		if err := a.Receive(d); err != nil {
+			return err
+		}
+		return a.recordFirstCeilings(d)
+	}
+
+	// The operator's ceremonies may have taught the state log a later user list than the first, and it must not go back.
+	learn, err := a.NewRosters(d.RosterChain)
+	if err != nil {
+		return err
+	}
+	all, err := new(Account).NewRosters(d.RosterChain)
+	if err != nil {
+		return err
+	}
+
+	if err := a.recordActs(d.Genesis); err != nil {
+		return err
+	}
+	if err := a.recordFirstCeilings(d); err != nil {
+		return err
+	}
+	for _, tenure := range whole(all) {
+		if err := a.recordResolutions(d, tenure); err != nil {
+			return err
+		}
+	}
+	if err := a.RecordRosters(learn); err != nil {
+		return err
+	}
+
+	a.Ledger = d.Ledger
+	return a.Append("ledger %s", d.Ledger)
+}
+
+// Receive verifies and records the user lists and resolutions that a signer's state log does not know yet. A resolution counts only during
+// the tenure of its user list here, so officers who were replaced can decide nothing more, whatever date they write.
+func (a *Account) Receive(d protocol.Delivery) error {
+	if err := a.CheckLedger(d.Ledger); err != nil {
+		return err
+	}
+	learn, err := a.NewRosters(d.RosterChain)
+	if err != nil {
+		return err
+	}
+
+	// The resolutions of a tenure are recorded together, as they were not granted in the order of the user lists that they name.
+	for _, next := range learn {
+		if endsTenure := !next.Includes(a.Tenure.InForce()); endsTenure {
+			if err := a.recordResolutions(d, a.Tenure); err != nil {
+				return err
+			}
+		}
+		if err := a.RecordRosters([]quorum.Tenure{next}); err != nil {
+			return err
+		}
+	}
+	return a.recordResolutions(d, a.Tenure)
+}
+
+// whole leaves out each tenure that the next tenure continues.
+func whole(tenures []quorum.Tenure) (ends []quorum.Tenure) {
+	for i, tenure := range tenures {
+		continues := i+1 < len(tenures) && tenures[i+1].Includes(tenure.InForce())
+		if !continues {
+			ends = append(ends, tenure)
+		}
+	}
+	return ends
+}
+
+// Unknown returns the resolutions of a delivery that [Account.Receive] would record. So the server sends no more than is news.
+func (a *Account) Unknown(d protocol.Delivery) ([]quorum.Resolution, error) {
+	learn, err := a.NewRosters(d.RosterChain)
+	if err != nil {
+		return nil, err
+	}
+
+	var unknown []quorum.Resolution
+	for _, tenure := range whole(append([]quorum.Tenure{a.Tenure}, learn...)) {
+		unknown = append(unknown, a.unknownOf(d, tenure)...)
+	}
+	return unknown, nil
+}
+
+// unknownOf returns the resolutions that the officers of one tenure have made, and that are not recorded yet.
+func (a *Account) unknownOf(d protocol.Delivery, tenure quorum.Tenure) []quorum.Resolution {
+	return slices.DeleteFunc(slices.Clone(d.Resolutions), func(r quorum.Resolution) bool {
+		p, _ := quorum.DecodeProposal(r.Warrant.Proposal) // a proposal that cannot be read belongs to no user list
+		return !tenure.Includes(p.Roster) || a.resolved[hex.EncodeToString(p.Nonce[:])]
+	})
+}
+
+// CheckLedger refuses any audit log but the audit log that a signer's state log was founded with.
+func (a *Account) CheckLedger(id string) error {
+	if a.Ledger == "" {
+		return fmt.Errorf("%w: %s", protocol.ErrSigner, NoLedger)
+	}
+	if id != a.Ledger {
+		return fmt.Errorf("%w: the signer serves audit log %s, and not %.64q", quorum.ErrNotGranted, a.Ledger, id)
+	}
+	return nil
+}
+
+// recordResolutions verifies and records the new resolutions of one tenure. Each is marked after its effects, so a crash repeats it.
+func (a *Account) recordResolutions(d protocol.Delivery, tenure quorum.Tenure) error {
+	ledger, err := parseDigest(d.Ledger)
+	if err != nil {
+		return err
+	}
+
+	for _, r := range a.unknownOf(d, tenure) {
+		p, err := r.Check(base.LedgerID(ledger), tenure.Trusted(&r.Warrant))
+		if err != nil {
+			return err
+		}
+		nonce := hex.EncodeToString(p.Nonce[:])
+		if a.resolved[nonce] { // the delivery lists the resolution twice
+			continue
+		}
+
+		if err := a.recordActs(p.Acts); err != nil {
+			return err
+		}
+		if err := a.recordCeilings(p.Action, r.Parameters); err != nil {
+			return err
+		}
+		if err := a.Append("resolved %s", nonce); err != nil {
+			return err
+		}
+		a.resolved[nonce] = true
+	}
+	return nil
+}
+
+// recordActs records the approved acts that the workers of every node must know: adoptions, recoveries and the retirement.
+func (a *Account) recordActs(acts []string) error {
+	for _, act := range acts {
+		lasts := strings.HasPrefix(act, "adopt-key ") || strings.HasPrefix(act, "recover-ledger ") || act == quorum.RetireAct()
+		if !lasts || a.Approved(act) {
+			continue
+		}
+		if err := a.Append("approved %s", hashOf(act)); err != nil {
+			return err
+		}
+		a.approved[hashOf(act)] = true
+	}
+	return nil
+}
+
+// Approved reports whether the officers have approved an adoption, a recovery or the retirement.
+func (a *Account) Approved(act string) bool { return a.approved[hashOf(act)] }
+
+func hashOf(text string) string { return quorum.HexHash(sha256.Sum256([]byte(text))) }

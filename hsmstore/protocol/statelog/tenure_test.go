@@ -1,0 +1,120 @@
+package statelog
+
+import (
+	"testing"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/api/rbac"
+	"chancery/hsmstore/internal/officertest"
+	"chancery/hsmstore/protocol"
+	"chancery/test/kit/expect"
+)
+
+// adding returns the change of a roster that adds a new officer.
+func adding(t *testing.T, name string) func(*quorum.Roster) {
+	t.Helper()
+
+	key, err := admin.NewOfficerKey(name)
+	check(t, err)
+	officer, err := key.Officer()
+	check(t, err)
+	officer.Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer}}
+	return func(r *quorum.Roster) { r.Officers = append(r.Officers, officer) }
+}
+
+// merged returns an approved change as it comes into force after people were added.
+func merged(t *testing.T, approved quorum.RosterChange, inForce quorum.Roster) quorum.RosterChange {
+	t.Helper()
+
+	roster, err := quorum.Merge(approved.Warrant.Roster, approved.Roster, inForce)
+	check(t, err)
+	return quorum.RosterChange{Roster: roster, Warrant: approved.Warrant}
+}
+
+func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
+	first := officertest.New(t)
+	addsDan, withDan := first.Succeed(t, 1, adding(t, "dan"))
+	addsFay, _ := first.Succeed(t, 2, adding(t, "fay"))
+	removesDan, withoutDan := withDan.Succeed(t, 3, officertest.Without("dan"))
+	byFirst := []quorum.Resolution{adopts(t, first, 4, "by-first")}
+
+	chain := func(changes ...quorum.RosterChange) protocol.Delivery {
+		return protocol.Delivery{RosterChain: protocol.NewRosterChain(first.Ledger, first.Roster.Digest(), changes)}
+	}
+	knowing := func(t *testing.T, changes ...quorum.RosterChange) node {
+		n := newNode(t)
+		check(t, n.found(chain(changes...)))
+		return n
+	}
+
+	t.Run("a resolution of the earlier officers counts", func(t *testing.T) {
+		n := knowing(t, addsDan)
+		d := chain(addsDan)
+		d.Resolutions = byFirst
+		check(t, n.receive(d))
+		expect.Equal(t, "whether the key is adopted", n.hasAdopted("by-first"), true)
+	})
+
+	t.Run("it does not after a removal, although their roster is the same again", func(t *testing.T) {
+		n := knowing(t, addsDan, removesDan)
+		d := chain(addsDan, removesDan)
+		d.Resolutions = byFirst
+		check(t, n.receive(d))
+		expect.Equal(t, "whether the key is adopted", n.hasAdopted("by-first"), false)
+	})
+
+	t.Run("a second addition is merged with the first", func(t *testing.T) {
+		both := merged(t, addsFay, withDan.Roster)
+		for _, n := range []node{knowing(t), knowing(t, addsDan)} {
+			check(t, n.receive(chain(addsDan, both)))
+
+			a, err := Read(n.folder.Authority())
+			check(t, err)
+			expect.Equal(t, "the roster in force", a.Tenure.InForce(), both.Roster.Digest())
+			expect.Equal(t, "the first of its tenure", a.Tenure.First(), first.Roster.Digest())
+		}
+	})
+
+	t.Run("an addition is not replayed after the removal", func(t *testing.T) {
+		again := merged(t, addsDan, withoutDan.Roster)
+		expect.ErrorIs(t, "the delivery", knowing(t).receive(chain(addsDan, removesDan, again)), quorum.ErrNotGranted)
+	})
+
+	t.Run("a group that came with an addition is not dated back", func(t *testing.T) {
+		groups := []quorum.Group{{Name: "security", Quorum: 1, Members: []string{"ada"}}}
+		addsGroup, withGroup := first.Succeed(t, 6, func(r *quorum.Roster) {
+			adding(t, "dan")(r)
+			r.Groups = groups
+		})
+		addsGus, _ := withGroup.Succeed(t, 7, adding(t, "gus"))
+		n := knowing(t, addsGroup)
+
+		addsGroup.Warrant.Roster.Groups = groups
+		d := chain(addsGroup, addsGus)
+		d.Resolutions = byFirst
+		check(t, n.receive(d))
+		expect.Equal(t, "whether the key is adopted", n.hasAdopted("by-first"), false)
+	})
+
+	t.Run("an addition is not replayed with a made-up past", func(t *testing.T) {
+		addsThree, withThree := withoutDan.Succeed(t, 5, func(r *quorum.Roster) {
+			for _, name := range []string{"gus", "hal", "ivy"} {
+				adding(t, name)(r)
+			}
+		})
+		n := knowing(t, addsDan, removesDan, addsThree)
+
+		// In this past, the three came one by one.
+		var past []quorum.RosterChange
+		for version := range 3 {
+			roster := withThree.Roster
+			roster.Version = uint64(version + 1)
+			roster.Officers = roster.Officers[:4+version]
+			past = append(past, quorum.RosterChange{Roster: roster, Warrant: addsDan.Warrant})
+		}
+
+		again := merged(t, addsDan, withThree.Roster)
+		expect.ErrorIs(t, "the delivery", n.receive(chain(append(past, again)...)), quorum.ErrNotGranted)
+	})
+}

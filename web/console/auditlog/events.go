@@ -1,0 +1,115 @@
+package auditlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+	"chancery/web/console/kit"
+)
+
+// eventsTime bounds the search for one page of events, of which a long run of self-tests could otherwise take any time.
+const eventsTime = time.Second
+
+// events reads a page of events below an index, newest first. next is where the following page begins, or 0.
+func (pg *Pages) events(ctx context.Context, v *kit.View, below uint64) (rows []foundRow, next uint64, err error) {
+	n := pg.Ledger.namesWithCertificates(ctx, v)
+	for begin := time.Now(); below > 0 && len(rows) < kit.PerPage && time.Since(begin) < eventsTime; {
+		page, err := pg.Ledger.operations(ctx, below, audit.Filter{}, kit.PerPage-len(rows))
+		if err != nil {
+			return nil, 0, err
+		}
+
+		for _, one := range page.Found {
+			if isPassedSelfTest(one) {
+				continue
+			}
+
+			row, err := pg.Ledger.rowWithReason(ctx, v, n, one)
+			if err != nil {
+				return nil, 0, err
+			}
+			rows = append(rows, row)
+		}
+		below = page.Next
+	}
+
+	return rows, below, nil
+}
+
+// isPassedSelfTest reports whether an operation shows only that keys and HSMs work: the proof that an HSM has a key, and the hourly
+// counts of probes and checkpoints. A proof that has failed is news.
+func isPassedSelfTest(one audit.Found) bool {
+	provedKey := one.Leaf.Op == audit.OpKeyProof && one.Ended == audit.KindDone
+	return provedKey || one.Leaf.Op == audit.OpCounts
+}
+
+// operations is [Reader.Find] with the outcome of every intent that has an outcome. A search sees only the closing entries near its own
+// range, and the closing entry of an orphan can be far away: it is written at the next start.
+func (rd *Reader) operations(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
+	page, err := rd.AuditLog.FindQuickly(ctx, below, f, limit)
+	if err != nil {
+		return page, fmt.Errorf("looking for entries: %w", err)
+	}
+
+	for i, one := range page.Found {
+		if one.Leaf.Kind != audit.KindIntent || one.End != audit.NoIndex {
+			continue
+		}
+
+		end, err := rd.Intents.Closing(ctx, one.Index)
+		if errors.Is(err, audit.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return page, fmt.Errorf("looking for the outcome of entry %d: %w", one.Index, err)
+		}
+
+		closing, err := rd.decoded(ctx, end)
+		if err != nil {
+			return page, err
+		}
+		if closing.Closes == one.Index && closing.ID == one.Leaf.ID {
+			page.Found[i].End = end
+			page.Found[i].Ended = closing.Kind
+		}
+	}
+
+	return page, nil
+}
+
+// decoded reads one entry. An entry that cannot be decoded is zero; it has its own row, which says so.
+func (rd *Reader) decoded(ctx context.Context, index uint64) (audit.Leaf, error) {
+	raw, err := rd.Leaf(ctx, index)
+	if err != nil {
+		return audit.Leaf{}, err
+	}
+
+	leaf, err := audit.DecodeLeaf(raw)
+	if err != nil {
+		return audit.Leaf{}, nil
+	}
+	return leaf, nil
+}
+
+// rowWithReason puts an operation into one row for a page. If it has not succeeded, the row says why.
+func (rd *Reader) rowWithReason(ctx context.Context, v *kit.View, n names, one audit.Found) (foundRow, error) {
+	row := newFoundRow(v, n, one)
+	if one.Leaf.Kind == audit.KindIntent && !row.HasEnd {
+		row.Kind = v.Badge("idle", "ledger.inProgress")
+	}
+	if !row.HasEnd || one.Ended == audit.KindDone {
+		return row, nil
+	}
+
+	closing, err := rd.decoded(ctx, one.End)
+	if err != nil {
+		return row, err
+	}
+
+	// The reason comes first, because a long row is cut off at its end.
+	row.Facts = append(summaryFields(v, n, closing), row.Facts...)
+	return row, nil
+}

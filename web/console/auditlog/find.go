@@ -1,0 +1,246 @@
+package auditlog
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/audit"
+	"chancery/internal/serial"
+	"chancery/ops/keys"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// findData is what the audit log search shows.
+type findData struct {
+	urls.LedgerFilter
+	Ops, Outcomes, Keys, Members []kit.Choice
+	Problem                      string // why the filter is invalid
+	Rows                         []foundRow
+	Looked                       string
+	Matches                      string    // how many there are in all; "": not known
+	AllShown                     bool      // the count has found no older match
+	Counting                     *counting // nil: the count is complete, or not wanted
+	Next                         uint64    // the search continues below it; 0: everything was searched
+	Newest                       urls.Path // "": this is the first page
+}
+
+// counting is where a count of matches continues.
+type counting struct {
+	Below, Counted uint64
+	Shown          uint64 // how many matches the first page has; 0: this is a later page
+}
+
+// Filter is for templates.
+func (d findData) Filter() urls.LedgerFilter { return d.LedgerFilter }
+
+// foundRow is an operation: its entry, and what became of it.
+type foundRow struct {
+	Row
+	End    uint64
+	HasEnd bool
+}
+
+// findRows is how many operations a page of the explorer has.
+const findRows = 50
+
+// partTime is how long a partial request keeps searching. Script asks for the next part immediately, and browsers let a page
+// change its URL only 100 times in 30 s.
+const partTime = time.Second / 2
+
+// search is GET /console/ledger/find. Each request searches only briefly. While nothing is found, script requests the next
+// part automatically.
+func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
+	q := r.URL.Query()
+	v := r.View("ledger", "find.title", nil)
+	d := findData{LedgerFilter: readFilter(r)}
+
+	below := uint64(audit.NoIndex)
+	if b := q.Get("before"); b != "" {
+		var err error
+		if below, err = strconv.ParseUint(b, 10, 63); err != nil {
+			return kit.ErrBadCursor
+		}
+		d.Newest = urls.Ledger.Find(d.LedgerFilter)
+	}
+
+	keys, err := pg.Keys.List(r.Context())
+	if err != nil {
+		return err
+	}
+	pg.fillChoices(v, &d, keys)
+
+	filter, problem := parseFilter(v, &d.LedgerFilter, keys)
+	d.Problem = problem
+	if problem == "" && r.Partial && q.Has("counted") {
+		return pg.count(w, r, v, d, filter, below)
+	}
+
+	if problem == "" {
+		begin := time.Now()
+		page, err := pg.Ledger.operations(r.Context(), below, filter, findRows)
+		for err == nil && r.Partial && len(page.Found) == 0 && page.Next > 0 && time.Since(begin) < partTime {
+			looked := page.Looked
+			page, err = pg.Ledger.operations(r.Context(), page.Next, filter, findRows)
+			page.Looked += looked
+		}
+		if err != nil {
+			return err
+		}
+
+		n := pg.Ledger.namesWithCertificates(r.Context(), v)
+		for _, one := range page.Found {
+			row, err := pg.Ledger.rowWithReason(r.Context(), v, n, one)
+			if err != nil {
+				return err
+			}
+			d.Rows = append(d.Rows, row)
+		}
+
+		d.Looked, d.Next = kit.Thousands(page.Looked), page.Next
+		switch found := uint64(len(d.Rows)); {
+		case found == 0 || d.LedgerFilter == urls.LedgerFilter{}:
+		case below != audit.NoIndex:
+			d.Counting = &counting{}
+		case d.Next > 0:
+			d.Counting = &counting{Below: d.Next, Counted: found, Shown: found}
+		default:
+			d.Matches = kit.Thousands(found)
+		}
+	}
+
+	block := ""
+	if r.Partial {
+		block = "found"
+	}
+
+	v.Data = d
+	return Bundle.ShowBlock(w, http.StatusOK, "find", block, v)
+}
+
+// count adds the matches below an entry to those counted so far, for as long as one part may take.
+func (pg *Pages) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d findData, filter audit.Filter, below uint64) error {
+	counted, err := strconv.ParseUint(r.URL.Query().Get("counted"), 10, 63)
+	if err != nil {
+		return kit.ErrBadCursor
+	}
+
+	for begin := time.Now(); below > 0 && time.Since(begin) < partTime; {
+		page, err := pg.AuditLog.FindQuickly(r.Context(), below, filter, 2000)
+		if err != nil {
+			return fmt.Errorf("counting entries: %w", err)
+		}
+		counted += uint64(len(page.Found))
+		below = page.Next
+	}
+
+	d.Matches = kit.Thousands(counted)
+	shown, _ := strconv.ParseUint(r.URL.Query().Get("shown"), 10, 63) // a later page has none
+	d.AllShown = below == 0 && counted == shown
+	if below > 0 {
+		d.Counting = &counting{Below: below, Counted: counted, Shown: shown}
+	}
+
+	v.Data = d
+	return Bundle.ShowBlock(w, http.StatusOK, "find", "count", v)
+}
+
+func readFilter(r *kit.Request) (f urls.LedgerFilter) {
+	for name, into := range f.Fields() {
+		*into = kit.Sanitize(strings.TrimSpace(r.URL.Query().Get(name)), 256)
+	}
+	return f
+}
+
+func newFoundRow(v *kit.View, n names, one audit.Found) foundRow {
+	row := foundRow{Row: newRow(v, n, one.Index, one.Raw, nil), End: one.End, HasEnd: one.End != audit.NoIndex}
+	if row.HasEnd {
+		row.Kind = kit.Badge{Tone: kindTones[one.Ended], Icon: kindTones[one.Ended], Text: v.Label("kind.", one.Ended.String())}
+	}
+	return row
+}
+
+// fillChoices fills the lists of the form.
+func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
+	for o := range audit.Op(256) {
+		if name := o.String(); !strings.HasPrefix(name, "op(") {
+			d.Ops = append(d.Ops, kit.Choice{Value: name, Text: v.Label("op.", name), Chosen: name == d.Op})
+		}
+	}
+
+	slices.SortFunc(d.Ops, func(a, b kit.Choice) int { return strings.Compare(a.Text, b.Text) })
+	d.Ops = slices.Insert(d.Ops, 0, kit.Choice{Value: allEvents, Text: v.Lang.Text("find.events"), Chosen: d.Op == allEvents})
+
+	for _, k := range outcomes {
+		d.Outcomes = append(d.Outcomes, kit.Choice{Value: k.String(), Text: v.Label("kind.", k.String()), Chosen: k.String() == d.Outcome})
+	}
+	for _, k := range keys {
+		name := kit.Sanitize(k.Name, 64)
+		d.Keys = append(d.Keys, kit.Choice{Value: name, Text: name, Chosen: name == d.Key})
+	}
+
+	for _, m := range pg.Cluster.Members() {
+		name := kit.Sanitize(m.Name, 64)
+		d.Members = append(d.Members, kit.Choice{Value: name, Text: name, Chosen: name == d.Member})
+	}
+}
+
+// allEvents in place of an operation leaves out the uses of keys, which are nearly all of the audit log.
+const allEvents = "events"
+
+var outcomes = []audit.Kind{audit.KindDone, audit.KindFailed, audit.KindOrphan}
+
+// parseFilter converts the form to a filter. If it is invalid, problem is the key of a text.
+func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keys.Key) (out audit.Filter, problem string) {
+	out.Member, out.Actor = f.Member, f.Actor
+	if out.Events = f.Op == allEvents; f.Op != "" && !out.Events {
+		if out.Op = audit.ParseOp(f.Op); out.Op == 0 {
+			return out, "find.badOp"
+		}
+	}
+
+	for _, k := range outcomes {
+		if f.Outcome == k.String() {
+			out.Outcome = k
+		}
+	}
+
+	if f.Key != "" {
+		b, err := hex.DecodeString(f.Key)
+		for _, k := range keys {
+			if k.Name == f.Key {
+				out.Keys = k.Hashes()
+			} else if version, ok := k.Named(f.Key); ok {
+				out.Keys = [][32]byte{version.Hash()}
+			}
+		}
+		if err == nil && len(b) == sha256.Size {
+			out.Keys = [][32]byte{[32]byte(b)}
+		}
+
+		if out.Keys == nil {
+			return out, "find.badKey"
+		}
+	}
+
+	if f.Certificate != "" {
+		n, err := serial.Parse(f.Certificate)
+		if err != nil {
+			return out, "find.badSerial"
+		}
+		out.Serial = n.Octets
+	}
+
+	var ok bool
+	if out.Since, out.Until, ok = v.Period(f.From, f.To); !ok {
+		return out, "find.badDay"
+	}
+
+	return out, ""
+}

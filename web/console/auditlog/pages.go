@@ -1,0 +1,46 @@
+// Package auditlog is the console's view of the audit log: decoded entries, search, checkpoints and inclusion proofs. Other handlers show
+// the history of a key or HSM through [Reader].
+package auditlog
+
+import (
+	"embed"
+
+	"chancery/api/rbac"
+	"chancery/web/console/kit"
+	"chancery/web/console/services"
+	"chancery/web/console/urls"
+)
+
+//go:embed *.html texts.*.json
+var files embed.FS
+
+// Bundle has the templates and texts of this folder, some of which other handlers use.
+var Bundle = kit.NewBundle(files)
+
+// Pages holds the console handlers of this package.
+type Pages struct {
+	*services.Core
+	Ledger *Reader
+}
+
+// Table returns what these handlers add to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Bundle: Bundle,
+		Routes: []kit.Route{
+			{Path: "/console/ledger", Permission: rbac.ReadLedger, Get: pg.list},
+			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.checkpoint},
+			{Path: "/console/ledger/{index}", Permission: rbac.ReadLedger, Get: pg.entry},
+			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.proof},
+			{Path: "/console/ledger/export", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.export},
+			{Path: "/console/ledger/find", Permission: rbac.ReadLedger, PartsPolled: true, Get: pg.search},
+			{Path: "/console/ledger/{index}/proof.json", Permission: rbac.ReadLedger, Get: pg.bundle},
+		},
+		Menu: []kit.MenuItem{{
+			Page: "ledger", Text: "nav.ledger", Icon: "ledger", Shortcut: "l",
+			AnyOf: []rbac.Permission{rbac.ReadLedger}, To: urls.Ledger.List(),
+		}},
+		Topics:   []kit.Topic{{Name: "ledger", Permission: rbac.ReadLedger, State: pg.Ledger.State}},
+		FindByID: pg.findByID,
+	}
+}
