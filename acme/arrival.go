@@ -51,7 +51,8 @@ func refusalOf(i Incident, domains []string) *connect.Arrival {
 	}
 
 	if i.Problem.Type == RejectedIdentifier {
-		found.Cure = fmt.Sprintf("the provisioner was created for %s; ask for a full name below one of these", strings.Join(domains, ", "))
+		found.Remedy = fmt.Sprintf("the provisioner was created for %s; ask for a full name below one of these",
+			strings.Join(domains, ", "))
 	}
 	return found
 }
@@ -75,7 +76,7 @@ func (off *Office) failedOrder(ctx context.Context, filter OrderFilter) (*connec
 	}
 
 	found := arrivalOf(connect.Refused, timeline.Order)
-	found.Cure = timeline.Remedy.Text
+	found.Remedy = timeline.Remedy.Text
 	if problem = cmp.Or(problem, timeline.Order.Error); problem != nil {
 		found.Reason = problem.Detail
 	}

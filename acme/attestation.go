@@ -72,7 +72,7 @@ func (s *Server) answerAttestation(ctx context.Context, req *request, a Authz, c
 	}
 
 	steps := attestationSteps(attested, err)
-	var result audit.Projection = ChallengeValid{
+	var result audit.RowChange = ChallengeValid{
 		ID:        c.ID,
 		Authz:     a.ID,
 		Steps:     steps,

@@ -34,7 +34,7 @@ func (a authority) Prepare(ctx context.Context, r ca.Request) (Prepared, error) 
 	return p, nil
 }
 
-func (a authority) Issue(ctx context.Context, p Prepared, with ca.Projections) (*ca.Certificate, error) {
+func (a authority) Issue(ctx context.Context, p Prepared, with ca.RowChanges) (*ca.Certificate, error) {
 	prepared, ok := p.(*ca.Prepared)
 	if !ok {
 		return nil, fmt.Errorf("acme: %T was not prepared by this authority", p)

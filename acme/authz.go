@@ -86,7 +86,7 @@ func (s *Server) authz(ctx context.Context, req *request) (*reply, error) {
 
 	// The expiry that was read is no bound: it may come from an older copy of the row, or a validation may be about to extend it.
 	now := s.cfg.Now()
-	until := now.Add(s.cfg.OrderLife + s.cfg.AuthzLife)
+	until := now.Add(s.cfg.OrderLifetime + s.cfg.AuthzLifetime)
 	if err := s.cfg.Ledger.Write(ctx, DeactivateAuthz{ID: a.ID, Account: a.Account, Error: why, Now: now, Until: until}); err != nil {
 		return nil, fmt.Errorf("deactivating authorization: %w", err)
 	}

@@ -49,9 +49,9 @@ type RevokeBinding struct {
 	At time.Time
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutBinding) Projection()    {}
-func (RevokeBinding) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutBinding) RowChange()    {}
+func (RevokeBinding) RowChange() {}
 
 var macs = map[string]func() hash.Hash{"HS256": sha256.New, "HS384": sha512.New384, "HS512": sha512.New}
 

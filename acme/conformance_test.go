@@ -95,11 +95,11 @@ func TestAccountObject(t *testing.T) {
 	h := newHouse(t, with(printers), func(c *acme.Config) { c.TermsOfService = terms })
 	c := h.client()
 	bound := c.bind(h.binding(nil), nil, nil)
-	wish := header{
+	options := header{
 		"contact": []string{"mailto:a@b.c"}, "orders": "https://evil.example/", "status": "revoked", "surprise": 1,
 		"externalAccountBinding": bound,
 	}
-	a := c.post("/acme/new-account", wish)
+	a := c.post("/acme/new-account", options)
 	a.wants(t, 403, "userActionRequired")
 	if !strings.Contains(string(a.body), `"instance":"`+terms+`"`) {
 		t.Errorf("the problem is %s, want the instance %s", a.body, terms)
@@ -108,9 +108,9 @@ func TestAccountObject(t *testing.T) {
 		t.Errorf("the links are %q, want one to the terms of service", links)
 	}
 
-	wish["termsOfServiceAgreed"] = true
+	options["termsOfServiceAgreed"] = true
 	var got header
-	a = c.post("/acme/new-account", wish)
+	a = c.post("/acme/new-account", options)
 	a.into(t, 201, &got)
 	c.kid = a.header.Get("Location")
 
@@ -407,9 +407,9 @@ func TestAttack_ACME_27_CredentialOfAnotherInterface(t *testing.T) {
 	c.kid = ""
 	c.enrol(b)
 	for _, profile := range []string{"default", "printers", "tls-server", b.ID} { // tls-server is the provisioner's, but not offered
-		wish := dnsNames("a.lab")
-		wish["profile"] = profile
-		c.post("/acme/new-order", wish).wants(t, 400, "invalidProfile")
+		options := dnsNames("a.lab")
+		options["profile"] = profile
+		c.post("/acme/new-order", options).wants(t, 400, "invalidProfile")
 	}
 
 	if h.ca.prepared.Load() != 0 {

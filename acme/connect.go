@@ -21,10 +21,10 @@ import (
 // accountKeyDays is how long an external account key is valid, unless the request says otherwise. A client needs it only once.
 const accountKeyDays = 7
 
-// offer declares what one request to the officers sets up for ACME clients: a new provisioner, and an external account key for
+// template declares what one request to the officers sets up for ACME clients: a new provisioner, and an external account key for
 // it.
-func offer() connect.Offer {
-	return connect.Offer{
+func template() connect.Template {
+	return connect.Template{
 		Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct,
 		Describe:    describeOffer,
 		DefaultName: defaultName,
@@ -32,7 +32,7 @@ func offer() connect.Offer {
 }
 
 // defaultName is the first label of the first domain.
-func defaultName(w connect.Wish) string {
+func defaultName(w connect.Options) string {
 	for _, domain := range connect.Domains(w.Domains...) {
 		label, _, _ := strings.Cut(domain, ".")
 		if isProvisionerName(label) && !strings.ContainsAny(domain, "/:") {
@@ -151,7 +151,7 @@ func (off *Office) giveAccountKey(ctx context.Context, g *admin.Grant, p connect
 // and none once the key is lost, used, revoked or expired.
 func (off *Office) collectAccountKey(
 	ctx context.Context, s connect.Site, p connect.Parameters, r connect.Result,
-) ([]connect.Recipe, error) {
+) ([]connect.Snippet, error) {
 	if r.AccountKey == "" {
 		return nil, nil
 	}
@@ -169,7 +169,7 @@ func (off *Office) collectAccountKey(
 
 // BindingLines returns the lines with which each ACME client registers with an external account key, gets a certificate and renews it.
 // domains are the domains that the provisioner permits.
-func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe {
+func BindingLines(s connect.Site, b Binding, domains []string) []connect.Snippet {
 	host := exampleHost(s, domains)
 	if b.Reusable && s.DevDir == "" && !strings.Contains(host, "hostname") {
 		host = `"$(hostname -f)"` // the same lines serve each of many servers
@@ -186,10 +186,10 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 		Host: host, RootPath: connect.RootFile,
 		KeyID: b.ID, Key: base64.RawURLEncoding.EncodeToString(b.Key),
 	}
-	return []connect.Recipe{
-		connect.NewRecipe("certbot", "certbot", root, client.Certbot()),
-		connect.NewRecipe("lego5", "lego 5", root, client.Lego5()),
-		connect.NewRecipe("lego4", "lego 4", root, client.Lego4()),
+	return []connect.Snippet{
+		connect.NewSnippet("certbot", "certbot", root, client.Certbot()),
+		connect.NewSnippet("lego5", "lego 5", root, client.Lego5()),
+		connect.NewSnippet("lego4", "lego 4", root, client.Lego4()),
 	}
 }
 

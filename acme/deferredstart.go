@@ -18,7 +18,7 @@ type deferredStart struct {
 }
 
 // write stores the start, unless it is already stored, and the result, if there is one. With a nil l it stores only the result.
-func (l *deferredStart) write(ctx context.Context, to Ledger, result ...audit.Projection) error {
+func (l *deferredStart) write(ctx context.Context, to Ledger, result ...audit.RowChange) error {
 	if l == nil {
 		return to.Write(ctx, result...)
 	}
@@ -29,7 +29,7 @@ func (l *deferredStart) write(ctx context.Context, to Ledger, result ...audit.Pr
 	defer l.mu.Unlock()
 
 	if !l.stored {
-		result = append([]audit.Projection{l.change}, result...)
+		result = append([]audit.RowChange{l.change}, result...)
 	}
 	if len(result) == 0 {
 		return nil

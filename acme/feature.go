@@ -11,7 +11,7 @@ func Feature() feature.Declaration {
 		Name:        feature.ACME,
 		Profiles:    []string{"attested-device"},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
-		Offers:      []connect.Offer{offer()},
+		Templates:   []connect.Template{template()},
 		Records:     records(),
 		Manifest:    manifestMember(),
 		Endings:     endings(),
@@ -41,6 +41,6 @@ func (s *Server) Running() feature.Running {
 		Connect: connect.Handler{
 			Plan: s.Office.planConnection, Give: s.Office.giveAccountKey, Collect: s.Office.collectAccountKey, Arrival: s.Office.arrival,
 		},
-		Tracer: descent{s.cfg.Storage}.tracer(),
+		Tracer: descendants{s.cfg.Storage}.tracer(),
 	}
 }

@@ -214,7 +214,7 @@ type finalizer struct {
 // serial that it tried, even with an error, or "" if it did not get that far.
 func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalizer) (serial string, err error) {
 	// The storage remembers only until this deadline that an order has had its certificate.
-	deadline := o.Created.Add(s.cfg.OrderLife + resumeTime)
+	deadline := o.Created.Add(s.cfg.OrderLifetime + resumeTime)
 	if s.cfg.Now().After(deadline) {
 		return "", problem(http.StatusForbidden, Unauthorized, "the order has expired; create a new one")
 	}
@@ -257,8 +257,8 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalize
 		// Issue commits twice, and the order changes with each commit. With the intent, before an HSM is called, it becomes
 		// processing and stores the CSR, so that Run can issue it again after a crash. With the certificate it becomes valid. So
 		// there is never a recorded certificate without a valid order, nor the reverse.
-		c, err = s.cfg.Authority.Issue(ctx, p, ca.Projections{
-			Intent: []audit.Projection{OrderProcessing{
+		c, err = s.cfg.Authority.Issue(ctx, p, ca.RowChanges{
+			Intent: []audit.RowChange{OrderProcessing{
 				ID:          o.ID,
 				Account:     o.Account,
 				CSR:         csr,
@@ -270,7 +270,7 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalize
 				OldestAuthz: firstCreated(authzs),
 				Signer:      client.key,
 			}},
-			Done: []audit.Projection{OrderValid{ID: o.ID, Serial: p.Serial(), Deadline: deadline}},
+			Done: []audit.RowChange{OrderValid{ID: o.ID, Serial: p.Serial(), Deadline: deadline}},
 		})
 
 		// If the random serial was taken, nothing was committed, and Prepare picks another.

@@ -162,7 +162,7 @@ func run(t testing.TB, f func(context.Context), after func()) {
 // faultyLedger fails on purpose.
 type faultyLedger struct {
 	*audit.Ledger
-	fail atomic.Pointer[func(audit.Projection) error]
+	fail atomic.Pointer[func(audit.RowChange) error]
 
 	mu      sync.Mutex
 	refused []audit.Refusal
@@ -183,9 +183,9 @@ func (l *faultyLedger) counted() []audit.Refusal {
 	return out
 }
 
-func (l *faultyLedger) failOn(f func(audit.Projection) error) { l.fail.Store(&f) }
+func (l *faultyLedger) failOn(f func(audit.RowChange) error) { l.fail.Store(&f) }
 
-func (l *faultyLedger) fault(ps []audit.Projection) error {
+func (l *faultyLedger) fault(ps []audit.RowChange) error {
 	if f := l.fail.Load(); f != nil {
 		for _, p := range ps {
 			if err := (*f)(p); err != nil {
@@ -196,14 +196,14 @@ func (l *faultyLedger) fault(ps []audit.Projection) error {
 	return nil
 }
 
-func (l *faultyLedger) Write(ctx context.Context, ps ...audit.Projection) error {
+func (l *faultyLedger) Write(ctx context.Context, ps ...audit.RowChange) error {
 	if err := l.fault(ps); err != nil {
 		return err
 	}
 	return l.Ledger.Write(ctx, ps...)
 }
 
-func (l *faultyLedger) Append(ctx context.Context, e audit.Entry, ps ...audit.Projection) (audit.Appended, error) {
+func (l *faultyLedger) Append(ctx context.Context, e audit.Entry, ps ...audit.RowChange) (audit.Appended, error) {
 	if err := l.fault(ps); err != nil {
 		return audit.Appended{}, err
 	}

@@ -18,7 +18,7 @@ type health struct {
 
 func (s *Server) healthCheck() healthcheck.Check {
 	h := health{records: s.cfg.Storage.Inspector, names: s.cfg.Names}
-	return healthcheck.Check{Gather: h.gather, Used: h.hasAccount}
+	return healthcheck.Check{Gather: h.collect, Used: h.hasAccount}
 }
 
 // hasAccount reports whether a client has registered.
@@ -30,8 +30,8 @@ func (h health) hasAccount(ctx context.Context, _ *healthcheck.Setup) (bool, err
 	return len(accounts) > 0, nil
 }
 
-// gather returns a route for each profile that a provisioner offers.
-func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
+// collect returns a route for each profile that a provisioner offers.
+func (h health) collect(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	documents := setup.Policies.Kind(PolicyKind)
 	_, defined := setup.Policies.Find(PolicyKind, DefaultProvisioner)
 	if !defined {

@@ -33,8 +33,8 @@ type PutIncident struct {
 	Cost     []Charge
 }
 
-// Projection marks the change as one that package audit commits.
-func (PutIncident) Projection() {}
+// RowChange marks the change as one that package audit commits.
+func (PutIncident) RowChange() {}
 
 // routineProblems are the problems from which clients recover automatically. They are not stored.
 var routineProblems = map[ProblemType]bool{BadNonce: true, RateLimited: true}

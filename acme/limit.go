@@ -154,8 +154,8 @@ func (l *limiter) failureCost(dir directory, account string) []Charge {
 // Spend applies the charges of a request that changed nothing else.
 type Spend struct{ Cost []Charge }
 
-// Projection marks the change as one that package audit commits.
-func (Spend) Projection() {}
+// RowChange marks the change as one that package audit commits.
+func (Spend) RowChange() {}
 
 // finalizeCost returns what a finalization costs if it is refused: the order stays ready, and each attempt may query DNS for
 // a hundred names.

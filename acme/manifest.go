@@ -62,7 +62,7 @@ func (m manifestAccounts) Check() error { return nil }
 // Restore gives the predecessor's accounts their access again.
 func (m manifestAccounts) Restore(ctx context.Context, to feature.Restoration) error {
 	for page := range slices.Chunk(m, accountPage) {
-		var rows []audit.Projection
+		var rows []audit.RowChange
 		for _, a := range page {
 			rows = append(rows, CreateAccount{Account: Account{
 				ID: a.ID, Provisioner: a.Provisioner, Group: a.Group, Thumbprint: a.Thumbprint, JWK: []byte(a.JWK), Status: a.Status,

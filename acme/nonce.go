@@ -26,14 +26,14 @@ import (
 // why such nonces live for minutes only. At worst a replay restores older contacts or opens another order, because every
 // other change names the state that it starts from.
 const (
-	nonceLife     = time.Hour
-	foreignLife   = 10 * time.Minute // of a nonce that another process made
-	nonceSize     = 36
-	chunkBits     = 1 << 16 // nonces per chunk; 8 KiB
-	ownChunks     = 1 << 10 // the window for this process: the newest 2^26 nonces, in at most 8 MiB
-	foreignChunks = 1 << 6  // the window for each other process, in at most 512 KiB
-	maxProcesses  = 64      // other processes whose nonces are tracked at a time
-	nonceLength   = nonceSize * 4 / 3
+	nonceLifetime   = time.Hour
+	foreignLifetime = 10 * time.Minute // of a nonce that another process made
+	nonceSize       = 36
+	chunkBits       = 1 << 16 // nonces per chunk; 8 KiB
+	ownChunks       = 1 << 10 // the window for this process: the newest 2^26 nonces, in at most 8 MiB
+	foreignChunks   = 1 << 6  // the window for each other process, in at most 512 KiB
+	maxProcesses    = 64      // other processes whose nonces are tracked at a time
+	nonceLength     = nonceSize * 4 / 3
 )
 
 // nonces issues nonces, and remembers which have been spent in this process.
@@ -96,14 +96,14 @@ func (n *nonces) check(s string) (nonce, bool) {
 		return nonce{}, false
 	}
 
-	life := nonceLife
+	lifetime := nonceLifetime
 	if binary.BigEndian.Uint64(b) != n.epoch {
-		life = foreignLife
+		lifetime = foreignLifetime
 	}
 
 	// The clock of the node that made the nonce may be up to a minute ahead.
 	age := n.now().Sub(time.Unix(int64(binary.BigEndian.Uint32(b[8:])), 0))
-	return nonce(b[:20]), age < life && age > -time.Minute
+	return nonce(b[:20]), age < lifetime && age > -time.Minute
 }
 
 // spend marks a nonce as used. It reports true at most once for each nonce, and false whenever it cannot tell.
@@ -157,7 +157,9 @@ func (n *nonces) bitmapOf(epoch uint64) *spentNonces {
 	s := n.spent[epoch]
 	if s == nil {
 		// Another process is forgotten only when every nonce of it that was spent here has expired.
-		maps.DeleteFunc(n.spent, func(e uint64, s *spentNonces) bool { return e != n.epoch && now.Sub(s.used) > foreignLife+time.Minute })
+		maps.DeleteFunc(n.spent, func(e uint64, s *spentNonces) bool {
+			return e != n.epoch && now.Sub(s.used) > foreignLifetime+time.Minute
+		})
 		if len(n.spent) > maxProcesses && epoch != n.epoch {
 			return nil
 		}

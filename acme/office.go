@@ -37,8 +37,8 @@ func ledgerEntry(state, by, id string, more func(*audit.Fields)) audit.Entry {
 	return audit.Event(audit.OpACME, f)
 }
 
-// MaxBindingLife bounds how long an external account key can create accounts; the accounts do not expire.
-const MaxBindingLife = 366 * 24 * time.Hour
+// MaxBindingLifetime bounds how long an external account key can create accounts; the accounts do not expire.
+const MaxBindingLifetime = 366 * 24 * time.Hour
 
 const maxLabel = 200
 

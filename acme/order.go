@@ -200,7 +200,7 @@ func (s *Server) composeOrder(
 	o.Status = Ready
 	o.Names = names
 	o.Created = s.cfg.Now().UTC()
-	o.Expires = now.Add(s.cfg.OrderLife)
+	o.Expires = now.Add(s.cfg.OrderLifetime)
 
 	var fresh []Authz
 	for _, n := range names {
@@ -214,7 +214,7 @@ func (s *Server) composeOrder(
 				Granted: true,
 				Status:  Valid,
 				Created: now,
-				Expires: now.Add(s.cfg.OrderLife),
+				Expires: now.Add(s.cfg.OrderLifetime),
 			}
 
 			fresh = append(fresh, a)
@@ -242,7 +242,7 @@ func (s *Server) composeOrder(
 				a = fresh[i] // the authorization proves several names of the order
 				break
 			}
-			a = req.dir.newAuthz(req.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
+			a = req.dir.newAuthz(req.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLifetime))
 			fresh = append(fresh, a)
 
 		default:

@@ -34,8 +34,8 @@ func policyKind() feature.PolicyKind {
 		Implied:  func(name string) bool { return name == DefaultProvisioner },
 		Example:  `{}`,
 		Form: []feature.Field{
-			{Path: "profile", Control: feature.OneLine, Values: "tls-server", Offers: feature.ProfileNames},
-			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Offers: feature.IssuerNames},
+			{Path: "profile", Control: feature.OneLine, Values: "tls-server", Templates: feature.ProfileNames},
+			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Templates: feature.IssuerNames},
 			{Path: "names.permit", Control: feature.Lines, Values: "example.internal"},
 			{Path: "names.deny", Control: feature.Lines, Values: "admin.example.internal"},
 			{Path: "names.private_only", Control: feature.Flag},

@@ -17,8 +17,8 @@ type CreateAuthz struct {
 	Max   int // 0: any number
 }
 
-// Projection marks the change as one that package audit commits.
-func (CreateAuthz) Projection() {}
+// RowChange marks the change as one that package audit commits.
+func (CreateAuthz) RowChange() {}
 
 // newAuthz implements RFC 8555 §7.4.1: a name is proved before there is an order; with subdomainAuthAllowed its subdomains
 // are too (RFC 9444 §4.2).
@@ -63,7 +63,7 @@ func (s *Server) newAuthz(ctx context.Context, req *request) (*reply, error) {
 	}
 
 	now := s.cfg.Now().UTC()
-	a := req.dir.newAuthz(req.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
+	a := req.dir.newAuthz(req.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLifetime))
 	err = s.cfg.Ledger.Write(ctx, CreateAuthz{Authz: a, Max: s.cfg.MaxOpenOrders})
 	if many := (*TooManyOrders)(nil); errors.As(err, &many) {
 		p := problem(http.StatusTooManyRequests, RateLimited,

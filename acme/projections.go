@@ -141,17 +141,17 @@ type OrderInvalid struct {
 	Error  *Problem
 }
 
-// Projection marks the change as one that package audit commits.
-func (CreateAccount) Projection()       {}
-func (UpdateContact) Projection()       {}
-func (DeactivateAccount) Projection()   {}
-func (ChangeAccountKey) Projection()    {}
-func (CreateOrder) Projection()         {}
-func (PurgeOrders) Projection()         {}
-func (ChallengeProcessing) Projection() {}
-func (ChallengeValid) Projection()      {}
-func (ChallengeInvalid) Projection()    {}
-func (DeactivateAuthz) Projection()     {}
-func (OrderProcessing) Projection()     {}
-func (OrderValid) Projection()          {}
-func (OrderInvalid) Projection()        {}
+// RowChange marks the change as one that package audit commits.
+func (CreateAccount) RowChange()       {}
+func (UpdateContact) RowChange()       {}
+func (DeactivateAccount) RowChange()   {}
+func (ChangeAccountKey) RowChange()    {}
+func (CreateOrder) RowChange()         {}
+func (PurgeOrders) RowChange()         {}
+func (ChallengeProcessing) RowChange() {}
+func (ChallengeValid) RowChange()      {}
+func (ChallengeInvalid) RowChange()    {}
+func (DeactivateAuthz) RowChange()     {}
+func (OrderProcessing) RowChange()     {}
+func (OrderValid) RowChange()          {}
+func (OrderInvalid) RowChange()        {}

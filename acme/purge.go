@@ -42,7 +42,7 @@ func (p *purger) run(ctx context.Context) {
 // authorizations have expired too.
 func (p *purger) purge(ctx context.Context) (n int, err error) {
 	now := p.cfg.Now()
-	before := now.Add(-p.cfg.AuthzLife)
+	before := now.Add(-p.cfg.AuthzLifetime)
 	orders, err := p.cfg.Storage.Backlog.ACMEStaleOrders(ctx, before, purgeBatch)
 	if err != nil {
 		return 0, fmt.Errorf("listing expired orders: %w", err)

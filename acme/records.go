@@ -26,7 +26,7 @@ func records() []recoverypolicy.Kind {
 		{
 			What: "ends of ACME accounts and their keys", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 			Ops:  []audit.Op{audit.OpACME},
-			Rows: []audit.Projection{DeactivateAccount{}, ChangeAccountKey{}},
+			Rows: []audit.RowChange{DeactivateAccount{}, ChangeAccountKey{}},
 			Journaled: []recoverypolicy.Format{
 				recoverypolicy.Whole[DeactivateAccount]("account-deactivated"),
 				recoverypolicy.Part("account-key", func(p ChangeAccountKey) ChangeAccountKey { return ChangeAccountKey{ID: p.ID} }),
@@ -35,12 +35,12 @@ func records() []recoverypolicy.Kind {
 		{
 			What: "new ACME accounts", Place: recoverypolicy.AfterServiceAccounts, Recovery: recoverypolicy.Gone,
 			Restore: recoverypolicy.Returns,
-			Rows:    []audit.Projection{CreateAccount{}},
+			Rows:    []audit.RowChange{CreateAccount{}},
 		},
 		{
 			What: "external account keys", Place: recoverypolicy.AfterServiceAccounts, Recovery: recoverypolicy.Returns,
 			Restore: recoverypolicy.Gone,
-			Rows:    []audit.Projection{PutBinding{}, RevokeBinding{}},
+			Rows:    []audit.RowChange{PutBinding{}, RevokeBinding{}},
 			Journaled: []recoverypolicy.Format{
 				recoverypolicy.Part("binding", func(p PutBinding) PutBinding { return PutBinding{Binding: Binding{ID: p.ID}} }),
 				recoverypolicy.Whole[RevokeBinding]("binding-revoked"),
@@ -49,24 +49,24 @@ func records() []recoverypolicy.Kind {
 		{
 			What: "ACME orders, authorizations, contacts and early renewals", Place: recoverypolicy.AfterAuditLog,
 			Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
-			Rows: []audit.Projection{
+			Rows: []audit.RowChange{
 				UpdateContact{}, CreateOrder{}, CreateAuthz{}, PurgeOrders{}, ChallengeProcessing{}, ChallengeValid{}, ChallengeInvalid{},
 				DeactivateAuthz{}, OrderProcessing{}, OrderValid{}, OrderInvalid{}, PutIncident{}, SetWindow{},
 			},
 		},
-		{What: "ACME rate limits", Recovery: recoverypolicy.Needless, Restore: recoverypolicy.Needless, Rows: []audit.Projection{Spend{}}},
+		{What: "ACME rate limits", Recovery: recoverypolicy.Needless, Restore: recoverypolicy.Needless, Rows: []audit.RowChange{Spend{}}},
 	}
 }
 
 func replayers() map[audit.Op]recoverypolicy.Replayer {
-	return map[audit.Op]recoverypolicy.Replayer{audit.OpACME: replayWithdrawal}
+	return map[audit.Op]recoverypolicy.Replayer{audit.OpACME: replayRevocation}
 }
 
-// replayWithdrawal repeats, in a recovery, the end of an account or of an external account key. Nothing that gives access is
+// replayRevocation repeats, in a recovery, the end of an account or of an external account key. Nothing that gives access is
 // repeated, because no officer has signed it (P12: decisions survive the loss of the database).
-func replayWithdrawal(_ context.Context, e *recoverypolicy.Entry, report recoverypolicy.Report) (recoverypolicy.Change, error) {
-	repeat := func(row audit.Projection, says string) (recoverypolicy.Change, error) {
-		return recoverypolicy.Change{Rows: []audit.Projection{row}, Says: says, Optional: true}, nil
+func replayRevocation(_ context.Context, e *recoverypolicy.Entry, report recoverypolicy.Report) (recoverypolicy.Change, error) {
+	repeat := func(row audit.RowChange, says string) (recoverypolicy.Change, error) {
+		return recoverypolicy.Change{Rows: []audit.RowChange{row}, Says: says, Optional: true}, nil
 	}
 
 	if row, ok := recoverypolicy.First[RevokeBinding](e.Rows); ok {

@@ -32,8 +32,8 @@ type SetWindow struct {
 	Now     time.Time
 }
 
-// Projection marks the change as one that package audit commits.
-func (SetWindow) Projection() {}
+// RowChange marks the change as one that package audit commits.
+func (SetWindow) RowChange() {}
 
 // certID names a certificate as clients do (RFC 9773 §4.1).
 func certID(c *x509.Certificate) string {
@@ -106,8 +106,8 @@ func (rn *renewals) renewalInfo(ctx context.Context, id string) (*reply, error) 
 		Start string `json:"start"`
 		End   string `json:"end"`
 	}
-	life := cert.NotAfter.Sub(cert.NotBefore)
-	return &reply{retryAfter: min(6*time.Hour, max(life/100, time.Minute)), body: struct {
+	lifetime := cert.NotAfter.Sub(cert.NotBefore)
+	return &reply{retryAfter: min(6*time.Hour, max(lifetime/100, time.Minute)), body: struct {
 		Window window `json:"suggestedWindow"`
 		Why    string `json:"explanationURL,omitempty"`
 	}{window{timestamp(w.Start), timestamp(w.End)}, w.Why}}, nil
@@ -121,8 +121,8 @@ func (rn *renewals) window(ctx context.Context, c *ca.Certificate, cert *x509.Ce
 		return renewal.Window{Start: cert.NotBefore, End: cert.NotBefore.Add(time.Second)}, nil
 	}
 
-	life := cert.NotAfter.Sub(cert.NotBefore)
-	usual := renewal.Window{Start: cert.NotBefore.Add(life * 2 / 3), End: cert.NotBefore.Add(life*2/3 + life/20)}
+	lifetime := cert.NotAfter.Sub(cert.NotBefore)
+	usual := renewal.Window{Start: cert.NotBefore.Add(lifetime * 2 / 3), End: cert.NotBefore.Add(lifetime*2/3 + lifetime/20)}
 	set, err := rn.cfg.Storage.Orders.ACMEWindow(ctx, c.Serial, c.Issuer, cert.NotBefore)
 	switch {
 	case errors.Is(err, audit.ErrNotFound):

@@ -67,8 +67,8 @@ func TestRenewalInfo(t *testing.T) {
 	c := h.member()
 	cert, id := c.got("a.lab")
 	usual, _ := h.renewal(id)
-	life := cert.NotAfter.Sub(cert.NotBefore)
-	if w := usual.SuggestedWindow; w.Start.Sub(cert.NotBefore) < life/2 || !w.End.After(w.Start) || !w.End.Before(cert.NotAfter) {
+	lifetime := cert.NotAfter.Sub(cert.NotBefore)
+	if w := usual.SuggestedWindow; w.Start.Sub(cert.NotBefore) < lifetime/2 || !w.End.After(w.Start) || !w.End.Before(cert.NotAfter) {
 		t.Errorf("the window is %+v, want one inside the second half of %s to %s", w, cert.NotBefore, cert.NotAfter)
 	}
 

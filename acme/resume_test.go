@@ -18,8 +18,8 @@ import (
 	"chancery/test/kit/tier"
 )
 
-func on[P audit.Projection](err error) func(audit.Projection) error {
-	return func(p audit.Projection) error {
+func on[P audit.RowChange](err error) func(audit.RowChange) error {
+	return func(p audit.RowChange) error {
 		if _, ok := p.(P); ok {
 			return err
 		}
@@ -154,7 +154,7 @@ func TestResumeValidation(t *testing.T) {
 		c.provision(z.Challenges[0])
 
 		var tries atomic.Int64
-		h.ledger.failOn(func(p audit.Projection) error {
+		h.ledger.failOn(func(p audit.RowChange) error {
 			if _, ok := p.(acme.ChallengeValid); ok && tries.Add(1) == 1 {
 				return audit.ErrUnavailable
 			}
@@ -216,7 +216,7 @@ func TestUnavailable(t *testing.T) {
 	}
 
 	for _, fault := range []error{audit.ErrUnavailable, audit.ErrBusy} {
-		h.ledger.failOn(func(audit.Projection) error { return fmt.Errorf("%w: secret path", fault) })
+		h.ledger.failOn(func(audit.RowChange) error { return fmt.Errorf("%w: secret path", fault) })
 		check(h.client().post("/acme/new-account", header{}))
 		check(c.post("/acme/new-order", dnsNames("b.lab")))
 		check(c.post(ch.URL, header{}))
@@ -225,7 +225,7 @@ func TestUnavailable(t *testing.T) {
 		check(c.post(o.Authorizations[0], header{"status": "deactivated"}))
 	}
 
-	h.ledger.failOn(func(audit.Projection) error { return nil })
+	h.ledger.failOn(func(audit.RowChange) error { return nil })
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
 	o.mustBe(t, "valid")
 
@@ -285,7 +285,7 @@ func TestResumeLeavesRunningAlone(t *testing.T) {
 	<-begun
 
 	var tries atomic.Int64
-	h.ledger.failOn(func(p audit.Projection) error {
+	h.ledger.failOn(func(p audit.RowChange) error {
 		if _, ok := p.(acme.ChallengeValid); ok && tries.Add(1) == 1 {
 			return audit.ErrUnavailable
 		}

@@ -313,12 +313,12 @@ func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 	}
 
 	c := v.Challenge
-	var result audit.Projection = ChallengeValid{
+	var result audit.RowChange = ChallengeValid{
 		ID:        c.ID,
 		Authz:     c.Authz,
 		Steps:     r.Steps,
 		Validated: s.cfg.Now(),
-		Expires:   s.cfg.Now().Add(s.cfg.AuthzLife),
+		Expires:   s.cfg.Now().Add(s.cfg.AuthzLifetime),
 	}
 
 	if p != nil {

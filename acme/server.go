@@ -44,8 +44,8 @@ type Config struct {
 	Provisioner func(ctx context.Context, name string) (*Provisioner, error)
 	Validation  validation.Config
 
-	OrderLife time.Duration // to prove the names and finalize; 0: 7 days
-	AuthzLife time.Duration // of a valid authorization; 0: 30 days
+	OrderLifetime time.Duration // to prove the names and finalize; 0: 7 days
+	AuthzLifetime time.Duration // of a valid authorization; 0: 30 days
 
 	MaxOpenOrders int // pending and ready ones per account; 0: 1000, negative: unlimited
 
@@ -93,11 +93,11 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Profile == "" {
 		cfg.Profile = defaultProfile
 	}
-	if cfg.OrderLife == 0 {
-		cfg.OrderLife = 7 * 24 * time.Hour
+	if cfg.OrderLifetime == 0 {
+		cfg.OrderLifetime = 7 * 24 * time.Hour
 	}
-	if cfg.AuthzLife == 0 {
-		cfg.AuthzLife = 30 * 24 * time.Hour
+	if cfg.AuthzLifetime == 0 {
+		cfg.AuthzLifetime = 30 * 24 * time.Hour
 	}
 
 	if cfg.MaxOpenOrders == 0 {
@@ -363,7 +363,7 @@ func badNonce() *Problem {
 	return problem(http.StatusBadRequest, BadNonce,
 		"the nonce was not issued by this server, was already used, or is older than %s; repeat the request with the nonce in this "+
 			"response's Replay-Nonce header",
-		nonceLife)
+		nonceLifetime)
 }
 
 // resolveKID sets the account and the key of a request from its kid. The signature is not verified yet.

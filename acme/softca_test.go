@@ -82,7 +82,7 @@ func (c *softCA) Prepare(_ context.Context, r ca.Request) (acme.Prepared, error)
 	return &softPrepared{serial: fmt.Sprintf("%04x", c.serial.Add(1)), req: r, csr: csr}, nil
 }
 
-func (c *softCA) Issue(ctx context.Context, pp acme.Prepared, with ca.Projections) (*ca.Certificate, error) {
+func (c *softCA) Issue(ctx context.Context, pp acme.Prepared, with ca.RowChanges) (*ca.Certificate, error) {
 	p := pp.(*softPrepared)
 	if f := c.beforeIntent.Load(); f != nil {
 		(*f)()

@@ -140,7 +140,7 @@ type Authority interface {
 	// Issue signs what was prepared. with.Intent is durable before the key is used; with.Done commits with the certificate. When Issue
 	// returns a certificate, it is in the audit log permanently. When it returns an error, with.Intent may have been committed (then the
 	// serial is spent) and with.Done was not.
-	Issue(ctx context.Context, p Prepared, with ca.Projections) (*ca.Certificate, error)
+	Issue(ctx context.Context, p Prepared, with ca.RowChanges) (*ca.Certificate, error)
 	// Revoke returns when the revocation is durable. Errors: *refusal.Error.
 	Revoke(ctx context.Context, r revocation.Request) error
 	// CheckValidity refuses times that the profile does not allow; zero means not requested.
@@ -162,9 +162,9 @@ type Authority interface {
 type Ledger interface {
 	// Write commits all of p or nothing. When it returns nil, p survives a crash or power loss. Errors: audit.ErrConflict if a row change
 	// found an unexpected state, audit.ErrExists, audit.ErrUnavailable, audit.ErrBusy.
-	Write(ctx context.Context, p ...audit.Projection) error
+	Write(ctx context.Context, p ...audit.RowChange) error
 	// Append is Write with an entry of its own.
-	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
+	Append(ctx context.Context, e audit.Entry, p ...audit.RowChange) (audit.Appended, error)
 	// Refused counts a request that policy or authentication refused. It neither waits nor fails.
 	Refused(r audit.Refusal)
 }

@@ -26,11 +26,11 @@ func endings() []lineage.Ending {
 	}
 }
 
-// descent traces the lineage of a leaked credential. It finds external account keys by their creator, and accounts by the key with which
-// they were registered.
-type descent struct{ rows Storage }
+// descendants traces the lineage of a leaked credential. It finds external account keys by their creator, and accounts by the key with
+// which they were registered.
+type descendants struct{ rows Storage }
 
-func (d descent) tracer() lineage.Tracer {
+func (d descendants) tracer() lineage.Tracer {
 	return lineage.Tracer{
 		Stage: lineage.Accounts,
 		Forms: []lineage.Form{
@@ -41,7 +41,7 @@ func (d descent) tracer() lineage.Tracer {
 	}
 }
 
-func (d descent) startAtAccount(ctx context.Context, id string) (from lineage.Start, exists bool, err error) {
+func (d descendants) startAtAccount(ctx context.Context, id string) (from lineage.Start, exists bool, err error) {
 	if !IsID(id) {
 		return from, false, nil
 	}
@@ -49,7 +49,7 @@ func (d descent) startAtAccount(ctx context.Context, id string) (from lineage.St
 	return startIfFound(lineage.Start{Requester: "acme:" + id}, err)
 }
 
-func (d descent) startAtAccountKey(ctx context.Context, id string) (from lineage.Start, exists bool, err error) {
+func (d descendants) startAtAccountKey(ctx context.Context, id string) (from lineage.Start, exists bool, err error) {
 	if !IsID(id) {
 		return from, false, nil
 	}
@@ -64,7 +64,7 @@ func startIfFound(from lineage.Start, lookup error) (_ lineage.Start, exists boo
 	return from, lookup == nil, lookup
 }
 
-func (d descent) find(ctx context.Context, s lineage.Search) error {
+func (d descendants) find(ctx context.Context, s lineage.Search) error {
 	keys, err := d.findAccountKeys(ctx, s)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (d descent) find(ctx context.Context, s lineage.Search) error {
 }
 
 // findAccountKeys adds the external account keys that can still create an account. It returns all whose accounts may be descendants.
-func (d descent) findAccountKeys(ctx context.Context, s lineage.Search) (map[string]lineage.Certainty, error) {
+func (d descendants) findAccountKeys(ctx context.Context, s lineage.Search) (map[string]lineage.Certainty, error) {
 	keys := map[string]lineage.Certainty{}
 	for after := (Cursor{}); ; {
 		page, err := d.rows.Inspector.ACMEBindings(ctx, after, tracePage)
@@ -113,7 +113,7 @@ func (d descent) findAccountKeys(ctx context.Context, s lineage.Search) (map[str
 }
 
 // findAccounts adds the accounts that were registered with one of the keys.
-func (d descent) findAccounts(ctx context.Context, s lineage.Search, keys map[string]lineage.Certainty) error {
+func (d descendants) findAccounts(ctx context.Context, s lineage.Search, keys map[string]lineage.Certainty) error {
 	for after := (Cursor{}); ; {
 		page, err := d.rows.Inspector.ACMEAccounts(ctx, after, tracePage)
 		if err != nil {

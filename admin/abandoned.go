@@ -19,7 +19,7 @@ const abandonedAfter = 15 * time.Minute
 // failAbandoned ends the approved requests of other nodes that have stopped.
 //
 // The request may be half done, so operators must look at what exists before they ask again.
-func (b *Board) failAbandoned(ctx context.Context) error {
+func (b *Approvals) failAbandoned(ctx context.Context) error {
 	recs, err := b.cfg.Storage.Proposals(ctx, Approved, maxPending)
 	if err != nil {
 		return fmt.Errorf("listing proposals: %w", err)
@@ -44,7 +44,7 @@ func (b *Board) failAbandoned(ctx context.Context) error {
 
 // failIfNodeStopped ends an approved request as failed. It returns audit.ErrConflict if the request has ended, or its node runs. Should
 // that node come back with the grant still in its memory, its audit log refuses the remaining acts.
-func (b *Board) failIfNodeStopped(ctx context.Context, rec Record) error {
+func (b *Approvals) failIfNodeStopped(ctx context.Context, rec Record) error {
 	if b.cfg.HoldStoppedNode == nil || rec.Node == b.cfg.Ledger.Node() {
 		return audit.ErrConflict
 	}

@@ -13,12 +13,12 @@ type PrincipalKind string
 
 // The kinds of principals.
 const (
-	ByAdminToken PrincipalKind = "admin-token" // the token created at first start; not a person
-	ByOfficer    PrincipalKind = "officer"     // a person on the user list, with a passkey
-	ByMachine    PrincipalKind = "machine"     // an API token or a client certificate
-	ByOIDC       PrincipalKind = "oidc"        // a person whom an OpenID provider vouches for; never votes
-	ByWorkload   PrincipalKind = "workload"    // a build for which its CI system vouches; only signs
-	ByLogin      PrincipalKind = "login"       // a pod or job that has a role of a login policy
+	ByAdminToken     PrincipalKind = "admin-token" // the token created at first start; not a person
+	ByOfficer        PrincipalKind = "officer"     // a person on the user list, with a passkey
+	ByServiceAccount PrincipalKind = "machine"     // an API token or a client certificate
+	ByOIDC           PrincipalKind = "oidc"        // a person whom an OpenID provider vouches for; never votes
+	ByWorkload       PrincipalKind = "workload"    // a build for which its CI system vouches; only signs
+	ByLogin          PrincipalKind = "login"       // a pod or job that has a role of a login policy
 )
 
 // Principal is the authenticated caller. The zero value may do nothing.
@@ -37,7 +37,7 @@ type Principal struct {
 	User   string   // the value of that claim
 	Groups []string // the person's groups that have a role
 
-	OfOrganisation bool   // of a service account: see [Machine.OfOrganisation]
+	OfOrganisation bool   // of a service account: see [ServiceAccount.OfOrganisation]
 	Credential     string // of a service account: the ID of its token or certificate
 	Short          bool   // the caller presented a short token, which must not lead to a credential that lasts longer
 
@@ -74,8 +74,8 @@ func (p Principal) Following(l Lineage) Principal {
 // neverPermitted lists what a kind of principal may not do, whatever its roles. A caller without a passkey cannot create other
 // principals or request what an officer decides, because the caller could be that officer.
 var neverPermitted = map[PrincipalKind][]rbac.Permission{
-	ByOIDC:    {rbac.Propose, rbac.Vote, rbac.ManageOfficers, rbac.ManageMachines},
-	ByMachine: {rbac.ManageOfficers, rbac.ManageMachines},
+	ByOIDC:           {rbac.Propose, rbac.Vote, rbac.ManageOfficers, rbac.ManageServiceAccounts},
+	ByServiceAccount: {rbac.ManageOfficers, rbac.ManageServiceAccounts},
 }
 
 // NeedsPasskey reports whether single sign-on rules out a permission, so that no role would help.
@@ -93,7 +93,7 @@ func (p Principal) barred(perm rbac.Permission) bool {
 	case rbac.Vote:
 		// A login at the command line is only a bearer token.
 		return p.Login != ""
-	case rbac.ManageOfficers, rbac.ManageMachines:
+	case rbac.ManageOfficers, rbac.ManageServiceAccounts:
 		// The access that these create outlasts the caller's own, so an old login or a short token must not create it.
 		return p.Stale || p.Short
 	}
@@ -149,7 +149,7 @@ func (p Principal) Requester() string {
 		return quorum.AdminToken
 	case ByOfficer:
 		return quorum.OfficerRequester(p.Name)
-	case ByMachine:
+	case ByServiceAccount:
 		if p.Owner != "" {
 			return "machine:" + p.Name + "/" + p.Owner
 		}
@@ -193,7 +193,7 @@ func LoginProposer(officer string) string { return "machine:@cli/" + officer }
 func (p Principal) MustSign() bool { return p.Kind == ByOfficer && p.Login == "" }
 
 // PrincipalOf returns the principal of a signed-in officer.
-func PrincipalOf(r quorum.Roster, o quorum.Officer) Principal {
+func PrincipalOf(r quorum.UserList, o quorum.Officer) Principal {
 	p := Principal{Kind: ByOfficer, Name: o.Name, Assignments: o.Roles, Roster: r.Version}
 	if r.Version == 0 {
 		p.Assignments = []rbac.Assignment{{Role: rbac.CryptoOfficer}}
@@ -203,9 +203,9 @@ func PrincipalOf(r quorum.Roster, o quorum.Officer) Principal {
 
 // Administered reports whether someone who can admit others can sign in with a passkey: an administrator, or a crypto officer, whose
 // service account submits what others sign.
-func Administered(r quorum.Roster) bool {
+func Administered(r quorum.UserList) bool {
 	return slices.ContainsFunc(r.Officers, func(o quorum.Officer) bool {
 		p := PrincipalOf(r, o)
-		return len(o.Passkeys) > 0 && p.May(rbac.ManageMachines, rbac.Resource{})
+		return len(o.Passkeys) > 0 && p.May(rbac.ManageServiceAccounts, rbac.Resource{})
 	})
 }

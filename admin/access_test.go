@@ -15,7 +15,7 @@ import (
 )
 
 func TestKindOfCredentialLimitsPermissions(t *testing.T) {
-	sensitive := []rbac.Permission{rbac.Propose, rbac.Vote, rbac.ManageOfficers, rbac.ManageMachines}
+	sensitive := []rbac.Permission{rbac.Propose, rbac.Vote, rbac.ManageOfficers, rbac.ManageServiceAccounts}
 
 	for _, c := range []struct {
 		name   string
@@ -24,16 +24,19 @@ func TestKindOfCredentialLimitsPermissions(t *testing.T) {
 	}{
 		{"a passkey", admin.Principal{Kind: admin.ByOfficer}, nil},
 		{"single sign-on", admin.Principal{Kind: admin.ByOIDC}, sensitive},
-		{"a service account", admin.Principal{Kind: admin.ByMachine}, []rbac.Permission{rbac.ManageOfficers, rbac.ManageMachines}},
+		{
+			"a service account", admin.Principal{Kind: admin.ByServiceAccount},
+			[]rbac.Permission{rbac.ManageOfficers, rbac.ManageServiceAccounts},
+		},
 		{"a new CLI login", admin.Principal{Kind: admin.ByOfficer, Login: "1"}, []rbac.Permission{rbac.Vote}},
 		{
 			"an old CLI login", admin.Principal{Kind: admin.ByOfficer, Login: "1", Stale: true},
-			[]rbac.Permission{rbac.Vote, rbac.ManageOfficers, rbac.ManageMachines},
+			[]rbac.Permission{rbac.Vote, rbac.ManageOfficers, rbac.ManageServiceAccounts},
 		},
 		{"the admin token", admin.Principal{Kind: admin.ByAdminToken}, nil},
 		{
 			"a child of the admin token", admin.Principal{Kind: admin.ByAdminToken, Short: true},
-			[]rbac.Permission{rbac.ManageOfficers, rbac.ManageMachines},
+			[]rbac.Permission{rbac.ManageOfficers, rbac.ManageServiceAccounts},
 		},
 	} {
 		c.who.Assignments = role(rbac.Administrator)
@@ -52,7 +55,7 @@ func TestKindOfCredentialLimitsPermissions(t *testing.T) {
 func TestApproversSeeOnlyTheirOwnRequests(t *testing.T) {
 	request := &admin.Approval{Conditions: admin.Conditions{Panel: &quorum.Panel{People: []string{"rita"}, Need: 1}}}
 	rita := officer("rita", role(rbac.Approver))
-	account := admin.Principal{Kind: admin.ByMachine, Name: "rita", Assignments: rita.Assignments}
+	account := admin.Principal{Kind: admin.ByServiceAccount, Name: "rita", Assignments: rita.Assignments}
 
 	expect.Equal(t, "a listed approver", rita.MayReview(request), true)
 	expect.Equal(t, "a request for the officers", rita.MayReview(&admin.Approval{}), false)
@@ -79,7 +82,7 @@ func TestOfficerCannotApproveTheirOwnUnsignedRequest(t *testing.T) {
 	for name, who := range map[string]admin.Principal{
 		"a key":             {Kind: admin.ByOfficer, Name: "ada"},
 		"a CLI login":       {Kind: admin.ByOfficer, Name: "ada", Login: "1"},
-		"a service account": {Kind: admin.ByMachine, Name: "ci", Owner: "officer:ada"},
+		"a service account": {Kind: admin.ByServiceAccount, Name: "ci", Owner: "officer:ada"},
 	} {
 		expect.Equal(t, name+": MustSign", who.MustSign(), name == "a key")
 		expect.Equal(t, name+": ada's request", quorum.IsOwnRequest(who.VouchedProposer(), "ada"), true)
@@ -90,7 +93,7 @@ func TestOfficerCannotApproveTheirOwnUnsignedRequest(t *testing.T) {
 func TestDemotedOfficerCannotVote(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cy")
 	r.run()
-	r.complete(r.askToChange(func(next *quorum.Roster) { next.Officers[2].Roles = role(rbac.Administrator) }))
+	r.complete(r.askToChange(func(next *quorum.UserList) { next.Officers[2].Roles = role(rbac.Administrator) }))
 
 	request := r.propose("k1")
 	expect.Outcome(t, "the vote of ada", r.approve(0, request.ID, request.Proposal), "")

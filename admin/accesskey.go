@@ -27,11 +27,11 @@ func AccessKey(token string, pepper []byte) (id, secret string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	machine, err := hex.DecodeString(token[len(tokenPrefix):][:16])
+	serviceAccount, err := hex.DecodeString(token[len(tokenPrefix):][:16])
 	if err != nil {
 		return "", "", errors.New("the token is damaged")
 	}
-	return accessKeyPrefix + accessKeyEncoding.EncodeToString(machine), accessSecret(key, pepper), nil
+	return accessKeyPrefix + accessKeyEncoding.EncodeToString(serviceAccount), accessSecret(key, pepper), nil
 }
 
 func accessSecret(macKey, pepper []byte) string {
@@ -42,21 +42,21 @@ func accessSecret(macKey, pepper []byte) string {
 
 // ByAccessKey returns the principal of an access key ID, if signed reports that its secret made the request. An unknown ID
 // takes the same steps as a wrong signature. Errors: as for ByToken.
-func (m *Machines) ByAccessKey(ctx context.Context, id string, pepper []byte, signed func(secret string) bool) (Principal, error) {
+func (m *ServiceAccounts) ByAccessKey(ctx context.Context, id string, pepper []byte, signed func(secret string) bool) (Principal, error) {
 	// Encoding the ID again catches every malformed one, so the decoder's error is not needed.
-	machine, _ := accessKeyEncoding.DecodeString(strings.TrimPrefix(id, accessKeyPrefix))
-	wellFormed := id == accessKeyPrefix+accessKeyEncoding.EncodeToString(machine)
-	one, err := m.Storage.Machine(ctx, hex.EncodeToString(machine))
+	serviceAccount, _ := accessKeyEncoding.DecodeString(strings.TrimPrefix(id, accessKeyPrefix))
+	wellFormed := id == accessKeyPrefix+accessKeyEncoding.EncodeToString(serviceAccount)
+	one, err := m.Storage.ServiceAccount(ctx, hex.EncodeToString(serviceAccount))
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Principal{}, fmt.Errorf("reading a service account: %w", err)
 	}
-	isToken := err == nil && one.Kind == MachineToken
+	isToken := err == nil && one.Kind == ServiceAccountToken
 
 	// The signature is computed for an unknown ID too, so that timing does not reveal which IDs exist.
 	valid := signed(accessSecret(macKey(one.Secret), pepper))
 	known := wellFormed && isToken
 	if !known || !valid {
-		return Principal{}, ErrUnknownMachine
+		return Principal{}, ErrUnknownServiceAccount
 	}
 	return m.principal(ctx, one)
 }

@@ -11,8 +11,8 @@ import (
 // KeyOwners returns the name of the officer behind each key that was ever on the user list, by the SHA-256 of its SPKI.
 func (h History) KeyOwners() map[[32]byte]string {
 	owners := map[[32]byte]string{}
-	for _, c := range append([]quorum.RosterChange{{Roster: h.Base}}, h.Changes...) {
-		for _, o := range c.Roster.Officers {
+	for _, c := range append([]quorum.UserListChange{{UserList: h.Base}}, h.Changes...) {
+		for _, o := range c.UserList.Officers {
 			if o.SPKI != nil {
 				owners[sha256.Sum256(o.SPKI)] = o.Name
 			}

@@ -49,7 +49,7 @@ func TestSpendOnce(t *testing.T) {
 	}
 
 	for name, bad := range map[string]*admin.Grant{"nil": nil, "zero": {}, "other act": g} {
-		expect.ErrorIs(t, "Spend with the grant "+name, bad.Spend(quorum.AddMemberAct("m9", "0001", "")), quorum.ErrNotGranted)
+		expect.ErrorIs(t, "Spend with the grant "+name, bad.Spend(quorum.AddHSMAct("m9", "0001", "")), quorum.ErrNotGranted)
 	}
 }
 
@@ -123,15 +123,15 @@ func TestOfficerFile(t *testing.T) {
 }
 
 // The vector pins the encoding: a roster's digest is recorded in leaf 0 forever.
-func TestRosterDigestVector(t *testing.T) {
+func TestUserListDigestVector(t *testing.T) {
 	a, b := quorum.Officer{Name: "ada", SPKI: []byte{1, 2}}, quorum.Officer{Name: "bob", SPKI: []byte{3}}
-	d := quorum.RosterDigest([]quorum.Officer{b, a}, 2)
-	if d != quorum.RosterDigest([]quorum.Officer{a, b}, 2) || d == quorum.RosterDigest([]quorum.Officer{a, b}, 1) {
+	d := quorum.UserListDigest([]quorum.Officer{b, a}, 2)
+	if d != quorum.UserListDigest([]quorum.Officer{a, b}, 2) || d == quorum.UserListDigest([]quorum.Officer{a, b}, 1) {
 		t.Error("order matters, or the quorum does not")
 	}
-	if got := hex.EncodeToString(d[:]); got != rosterVector {
+	if got := hex.EncodeToString(d[:]); got != userListVector {
 		t.Errorf("digest is %s", got)
 	}
 }
 
-const rosterVector = "53320a5687ea7da42f21d4c64074d7939a2809bea7bf1512855bc4283a64bc47"
+const userListVector = "53320a5687ea7da42f21d4c64074d7939a2809bea7bf1512855bc4283a64bc47"

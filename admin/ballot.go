@@ -23,9 +23,9 @@ type Ballot struct {
 	Checked   bool   // the voter has derived the digests of a release from its files; see [Conditions]
 }
 
-// Vote records an officer's vote, which is final. If the vote completes the quorum, it also creates the grant, which [Board.Run] then
+// Vote records an officer's vote, which is final. If the vote completes the quorum, it also creates the grant, which [Approvals.Run] then
 // carries out. It returns a *refusal.Error for a vote that does not count, and otherwise the errors of the audit log.
-func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error) {
+func (b *Approvals) Vote(ctx context.Context, id string, v Ballot) (*Approval, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 }
 
 // mayVote checks a vote against the rules and verifies its signature. It returns the officer, and the public key that signed.
-func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key []byte, err error) {
+func (b *Approvals) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key []byte, err error) {
 	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
 		return o, nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
@@ -85,11 +85,11 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 	// The signature is verified last. The checks before it give a precise reason for a vote that could not count anyway.
 	now := b.cfg.Now()
 	conditions := conditionsOf(p.Action, rec.Parameters)
-	roster, inTenure := f.rosterOf(p)
-	deciding := roster.Deciding(conditions.Panel)
-	o, onRoster := deciding.Officer(v.Officer)
-	_, wasThere := roster.Officer(v.Officer)
-	_, isThere := f.roster.Officer(v.Officer)
+	userList, inTenure := f.userListOf(p)
+	deciding := userList.Deciding(conditions.Panel)
+	o, onUserList := deciding.Officer(v.Officer)
+	_, wasThere := userList.Officer(v.Officer)
+	_, isThere := f.userList.Officer(v.Officer)
 	switch {
 	case v.Decision != quorum.Approve && v.Decision != quorum.Reject:
 		return o, nil, refusal.New(refusal.BadProposal, "decision", "a vote must be approve or reject")
@@ -104,8 +104,8 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 	case !inTenure:
 		return o, nil, refusal.New(refusal.VoteRefused, "",
 			"the officers or the quorum have changed since the request was made; make a new one")
-	case p.Policy != roster.PolicyDigest():
-		// This policy is the rule of the quorum. [quorum.Roster.Policy] says what it adds to the user list's digest.
+	case p.Policy != userList.PolicyDigest():
+		// This policy is the rule of the quorum. [quorum.UserList.Policy] says what it adds to the user list's digest.
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the policy has changed since the request was made; make a new one")
 	case now.Before(p.NotBefore):
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the request is valid from %s; the server's time is %s",
@@ -116,10 +116,10 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 		return o, nil, refusal.New(refusal.VoteRefused, "officer",
 			"%s was added after this request was made; only the earlier officers can vote on it",
 			audit.Text(v.Officer, 64))
-	case !onRoster && conditions.Panel != nil:
+	case !onUserList && conditions.Panel != nil:
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not an approver of this key; its approvers are %s",
 			audit.Text(v.Officer, 64), strings.Join(conditions.Panel.People, ", "))
-	case !onRoster || !deciding.Votes(o):
+	case !onUserList || !deciding.Votes(o):
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not a voting officer of this CA", audit.Text(v.Officer, 64))
 	case quorum.IsOwnRequest(p.Requester, o.Name):
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "officer %s is the requester; others must decide", o.Name)
@@ -128,7 +128,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 			"check the files before you approve: choose them in the console, or give them to chancery approve sign with --file")
 	}
 
-	if key, err = roster.VerifyBallot(o, v.Passkey, v.Decision, rec.Proposal, v.Signature); err != nil {
+	if key, err = userList.VerifyBallot(o, v.Passkey, v.Decision, rec.Proposal, v.Signature); err != nil {
 		return o, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)
 	}
 
@@ -136,7 +136,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 }
 
 // objections reads the reasons of rejections from their audit log entries.
-func (b *Board) objections(ctx context.Context, votes []quorum.VoteRecord) (map[string]string, error) {
+func (b *Approvals) objections(ctx context.Context, votes []quorum.VoteRecord) (map[string]string, error) {
 	reasons := map[string]string{}
 	for _, v := range votes {
 		if v.Decision != quorum.Reject {

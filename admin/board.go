@@ -66,8 +66,8 @@ type Effort int
 
 // The efforts.
 const (
-	// Recall touches no HSM token and repeats the result of the last probe. It serves anyone who may read a request.
-	Recall Effort = iota
+	// Compromise touches no HSM token and repeats the result of the last probe. It serves anyone who may read a request.
+	Compromise Effort = iota
 	// Probe may try PINs on HSM tokens, including the SO's PINs. It is for a request that was just made, has its votes, or has met
 	// [ErrUnchecked], so it needs no approval. Package hsmstore/internal/pincheck limits the tries, so as not to lock a token.
 	Probe
@@ -79,16 +79,17 @@ type Nodes interface {
 	NodesBefore040(ctx context.Context) (int, error)
 }
 
-// Config configures a [Board]. Every field without a comment must be set.
+// Config configures a [Approvals]. Every field without a comment must be set.
 type Config struct {
-	Ledger  Ledger
-	Storage Storage
-	Rosters History           // the user lists up to the one in force; the caller checked it against the audit log, see [History.Check]
-	Actions map[string]Action // by Proposal.Action; the approvals service adds [quorum.ChangeRoster]
-	// RosterChanged notifies others of a user list that came into force; it may be nil. Its return value appears in the result of the act.
-	RosterChanged func(ctx context.Context, h History) error
+	Ledger    Ledger
+	Storage   Storage
+	UserLists History           // the user lists up to the one in force; the caller checked it against the audit log, see [History.Check]
+	Actions   map[string]Action // by Proposal.Action; the approvals service adds [quorum.ChangeUserList]
+	// UserListChanged notifies others of a user list that came into force; it may be nil. Its return value appears in the result of the
+	// act.
+	UserListChanged func(ctx context.Context, h History) error
 	// Ended returns row changes to commit when a proposal ends, such as notifications; it may be nil.
-	Ended func(rec Record, to State, reason string) []audit.Projection
+	Ended func(rec Record, to State, reason string) []audit.RowChange
 	// Proposed may vote on a new proposal before its requester is answered; it may be nil.
 	Proposed func(ctx context.Context, id string)
 	// RequesterWithdrawn reports whether a proposal was made by a service account that has since been revoked, or stopped by
@@ -107,28 +108,28 @@ type Config struct {
 	Now             func() time.Time // nil: time.Now
 }
 
-// Board is the approvals service, which records proposals and votes and carries out approved proposals. [Board.Run] must run.
-type Board struct {
+// Approvals is the approvals service, which records proposals and votes and carries out approved proposals. [Approvals.Run] must run.
+type Approvals struct {
 	cfg Config
 
 	// awaited is the index of the newest entry that ended a request on another node, and whose effects this node has waited for.
 	awaited atomic.Uint64
 
-	mu     sync.Mutex
-	roster inForce          // the newest user list that this process has verified
-	queue  []job            // grants that wait for [Board.Run]; they exist only here, so a crash loses them
-	made   map[[32]byte]int // by proposal: the grants that this process has made, or is making
+	mu       sync.Mutex
+	userList inForce          // the newest user list that this process has verified
+	queue    []job            // grants that wait for [Approvals.Run]; they exist only here, so a crash loses them
+	made     map[[32]byte]int // by proposal: the grants that this process has made, or is making
 
 	unrecorded []outcome     // outcomes of grants that have ended while the audit log took no entries; only Run uses it
-	queued     chan struct{} // wakes [Board.Run]
+	queued     chan struct{} // wakes [Approvals.Run]
 }
 
-// NewBoard checks cfg.
-func NewBoard(cfg Config) (*Board, error) {
+// NewApprovals checks cfg.
+func NewApprovals(cfg Config) (*Approvals, error) {
 	if cfg.Ledger == nil || cfg.Storage == nil {
 		return nil, errors.New("admin: Ledger and Storage must be set")
 	}
-	if err := cfg.Rosters.Current().Check(); err != nil {
+	if err := cfg.UserLists.Current().Check(); err != nil {
 		return nil, fmt.Errorf("officers: %w", err)
 	}
 
@@ -148,33 +149,33 @@ func NewBoard(cfg Config) (*Board, error) {
 		cfg.AwaitOtherNodes = func(context.Context) {}
 	}
 
-	b := &Board{cfg: cfg, roster: inForceOf(cfg.Rosters), made: map[[32]byte]int{}, queued: make(chan struct{}, 1)}
+	b := &Approvals{cfg: cfg, userList: inForceOf(cfg.UserLists), made: map[[32]byte]int{}, queued: make(chan struct{}, 1)}
 
 	// The approvals service owns the user list, so it adds that action itself, to a copy of the caller's map.
 	b.cfg.Actions = map[string]Action{}
 	maps.Copy(b.cfg.Actions, cfg.Actions)
-	rosterActs := func(_ context.Context, parameters []byte) ([]string, error) { return RosterActs(parameters) }
-	readRoster := func(parameters []byte) error {
-		_, err := RosterActs(parameters)
+	userListActs := func(_ context.Context, parameters []byte) ([]string, error) { return UserListActs(parameters) }
+	readUserList := func(parameters []byte) error {
+		_, err := UserListActs(parameters)
 		return err
 	}
-	b.cfg.Actions[quorum.ChangeRoster] = Action{Acts: rosterActs, Read: readRoster, Execute: b.changeRoster}
+	b.cfg.Actions[quorum.ChangeUserList] = Action{Acts: userListActs, Read: readUserList, Execute: b.changeUserList}
 	return b, nil
 }
 
 // Terms are the values to which a proposal is bound: the audit log, the user list in force, and the rule by which that user list decides.
 type Terms struct {
-	Ledger       audit.LedgerID
-	Roster       quorum.Roster
-	RosterDigest [32]byte
-	PolicyDigest [32]byte
-	// ForSigner means that a request may need terms for the signer too, which [Board.WithTerms] adds to its parameters.
+	Ledger         audit.LedgerID
+	UserList       quorum.UserList
+	UserListDigest [32]byte
+	PolicyDigest   [32]byte
+	// ForSigner means that a request may need terms for the signer too, which [Approvals.WithTerms] adds to its parameters.
 	ForSigner bool
 }
 
 // Terms returns the current terms for proposals. Errors: any from the storage, and audit.ErrTampered for a user list that the officers did
 // not approve.
-func (b *Board) Terms(ctx context.Context) (Terms, error) {
+func (b *Approvals) Terms(ctx context.Context) (Terms, error) {
 	f, err := b.refresh(ctx)
 	t := f.terms(b.cfg.Ledger.ID())
 	t.ForSigner = b.cfg.SignerTerms.InUse(ctx)
@@ -182,7 +183,7 @@ func (b *Board) Terms(ctx context.Context) (Terms, error) {
 }
 
 // Draft makes an unsigned proposal. An officer calls it on their own machine and signs the result; for other requesters
-// [Board.Propose] calls it. The parameters must be canonical, and a lifetime of 0 means [quorum.DefaultLifetime].
+// [Approvals.Propose] calls it. The parameters must be canonical, and a lifetime of 0 means [quorum.DefaultLifetime].
 func (t Terms) Draft(
 	action string, acts []string, parameters []byte, requester string, now time.Time, lifetime time.Duration,
 ) quorum.Proposal {
@@ -196,7 +197,7 @@ func (t Terms) Draft(
 		Parameters: quorum.ParametersDigest(parameters),
 		Acts:       acts,
 		Policy:     t.PolicyDigest,
-		Roster:     t.RosterDigest,
+		UserList:   t.UserListDigest,
 		Requester:  requester,
 		NotBefore:  now.UTC().Truncate(time.Second),
 	}

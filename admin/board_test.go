@@ -39,16 +39,16 @@ func TestMain(m *testing.M) {
 // room is a board on a real database and ledger.
 type room struct {
 	*college
-	t      *testing.T
-	url    string
-	db     *tables.Store
-	ledger *audit.Ledger
-	board  *admin.Board
-	now    atomic.Int64 // seconds since 1970
-	ran    atomic.Int32 // executions
-	spends atomic.Int32 // acts that could be spent
-	fail   error        // of the executor
-	close  func()
+	t         *testing.T
+	url       string
+	db        *tables.Store
+	ledger    *audit.Ledger
+	approvals *admin.Approvals
+	now       atomic.Int64 // seconds since 1970
+	ran       atomic.Int32 // executions
+	spends    atomic.Int32 // acts that could be spent
+	fail      error        // of the executor
+	close     func()
 
 	wrap func(admin.Ledger) admin.Ledger // what the next board sees of the ledger; nil: all
 }
@@ -62,12 +62,13 @@ func newRoom(t *testing.T, quorum int, names ...string) *room {
 	r.now.Store(1790000000)
 	r.open()
 	if err := r.ledger.Genesis(t.Context(), audit.Genesis{
-		Random: [32]byte{1}, Dev: true, Domain: "d.example", CheckpointKeys: [][]byte{{1}}, Roster: r.roster.Digest(), Acts: []string{"x"},
-	}, admin.PutRoster{History: admin.History{Base: r.roster}}); err != nil {
+		Random: [32]byte{1}, Dev: true, Domain: "d.example", CheckpointKeys: [][]byte{{1}}, UserList: r.userList.Digest(),
+		Acts: []string{"x"},
+	}, admin.PutUserList{History: admin.History{Base: r.userList}}); err != nil {
 		t.Fatal(err)
 	}
 
-	r.build(r.roster)
+	r.build(r.userList)
 	t.Cleanup(func() { r.close() })
 
 	return r
@@ -93,7 +94,7 @@ func (r *room) open() {
 }
 
 // build recreates the board, as a start does.
-func (r *room) build(roster quorum.Roster) {
+func (r *room) build(userList quorum.UserList) {
 	r.t.Helper()
 
 	var ledger admin.Ledger = r.ledger
@@ -102,8 +103,8 @@ func (r *room) build(roster quorum.Roster) {
 	}
 
 	var err error
-	r.board, err = admin.NewBoard(admin.Config{
-		Ledger: ledger, Storage: r.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
+	r.approvals, err = admin.NewApprovals(admin.Config{
+		Ledger: ledger, Storage: r.db.Users(), UserLists: admin.History{Base: userList}, Log: slog.New(slog.DiscardHandler),
 		Now: func() time.Time { return time.Unix(r.now.Load(), 0) }, Actions: map[string]admin.Action{
 			testAction: {Acts: checkTestAction, Execute: r.execute}, admin.SignFile: {Acts: checkTestAction, Execute: r.execute},
 		},
@@ -128,12 +129,12 @@ func testActs(parameters []byte) ([]string, error) {
 func (r *room) execute(_ context.Context, g *admin.Grant, parameters []byte) (any, error) {
 	r.ran.Add(1)
 	acts, _ := testActs(parameters)
-	w, ok := g.Warrant()
+	w, ok := g.SignedApproval()
 	if !ok {
 		return nil, errors.New("no signed approval")
 	}
 
-	if _, _, err := w.Check(r.ledger.ID(), r.roster.Digest(), time.Unix(r.now.Load(), 0)); err != nil {
+	if _, _, err := w.Check(r.ledger.ID(), r.userList.Digest(), time.Unix(r.now.Load(), 0)); err != nil {
 		return nil, err
 	}
 	if w.Grant() != g.Hash() {
@@ -151,7 +152,7 @@ func (r *room) execute(_ context.Context, g *admin.Grant, parameters []byte) (an
 func (r *room) run() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func(b *admin.Board) { done <- b.Run(ctx) }(r.board)
+	go func(b *admin.Approvals) { done <- b.Run(ctx) }(r.approvals)
 
 	stop = sync.OnceFunc(func() {
 		cancel()
@@ -166,7 +167,7 @@ func (r *room) run() (stop func()) {
 
 func (r *room) propose(name string) *admin.Approval {
 	r.t.Helper()
-	a, err := r.board.Propose(r.t.Context(), admin.Ask{Action: testAction, Parameters: fmt.Appendf(nil, `{"name": %q}`, name)})
+	a, err := r.approvals.Propose(r.t.Context(), admin.Ask{Action: testAction, Parameters: fmt.Appendf(nil, `{"name": %q}`, name)})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -175,7 +176,7 @@ func (r *room) propose(name string) *admin.Approval {
 
 // approve has officer i approve exactly what raw says, for the proposal id.
 func (r *room) approve(i int, id string, raw []byte) error {
-	_, err := r.board.Vote(r.t.Context(), id,
+	_, err := r.approvals.Vote(r.t.Context(), id,
 		admin.Ballot{Officer: r.keys[i].Name, Decision: quorum.Approve, Signature: must(r.keys[i].SignVote(quorum.Approve, raw))})
 	return err
 }
@@ -184,7 +185,7 @@ func (r *room) wait(id string, want admin.State) (a *admin.Approval) {
 	r.t.Helper()
 	await.Until(r.t, "the proposal is "+string(want), func() bool {
 		var err error
-		if a, err = r.board.Show(r.t.Context(), id); err != nil {
+		if a, err = r.approvals.Show(r.t.Context(), id); err != nil {
 			r.t.Fatal(err)
 		}
 		return a.State == want
@@ -254,7 +255,7 @@ func TestApprove(t *testing.T) {
 	if err := r.approve(1, a.ID, a.Proposal); !refused(err, refusal.Closed, "done") {
 		t.Errorf("a late vote: got %v, want the refusal that the request is done", err)
 	}
-	if l := must(r.board.List(t.Context(), admin.Done)); len(l) != 1 || l[0].ID != a.ID || len(l[0].Votes) != 2 {
+	if l := must(r.approvals.List(t.Context(), admin.Done)); len(l) != 1 || l[0].ID != a.ID || len(l[0].Votes) != 2 {
 		t.Errorf("List(Done) = %v, want only request %s, with 2 votes", l, a.ID)
 	}
 	r.verify()
@@ -268,8 +269,8 @@ func TestANodeAwaitsWhatAnotherHasCarriedOut(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	waits := 0
-	other := must(admin.NewBoard(admin.Config{
-		Ledger: otherNode{r.ledger}, Storage: r.db.People(), Rosters: admin.History{Base: r.roster},
+	other := must(admin.NewApprovals(admin.Config{
+		Ledger: otherNode{r.ledger}, Storage: r.db.Users(), UserLists: admin.History{Base: r.userList},
 		Now:             func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions:         map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
 		AwaitOtherNodes: func(context.Context) { waits++ },
@@ -307,12 +308,12 @@ func TestAttack_WEB_07_ForgedRequester(t *testing.T) {
 			`{"name": "release", "requester": "workload:ci.example/release", "claims": {"ref": "refs/tags/v1"}}`),
 		Requester: "machine:robot",
 	}
-	if a, err := r.board.Propose(t.Context(), ask); !refused(err, refusal.BadProposal, "who the requester is") {
+	if a, err := r.approvals.Propose(t.Context(), ask); !refused(err, refusal.BadProposal, "who the requester is") {
 		t.Errorf("ATTACK WORKED: %+v %v", a, err)
 	}
 
 	ask.Vouched = true
-	if _, err := r.board.Propose(t.Context(), ask); err != nil {
+	if _, err := r.approvals.Propose(t.Context(), ask); err != nil {
 		t.Error(err)
 	}
 }
@@ -345,7 +346,7 @@ func otherS(t *testing.T, sig []byte) []byte {
 // proposal can still be approved properly.
 func TestHSM11Quorum(t *testing.T) {
 	vote := func(r *room, id, officer string, key int, raw []byte) error {
-		_, err := r.board.Vote(t.Context(), id,
+		_, err := r.approvals.Vote(t.Context(), id,
 			admin.Ballot{Officer: officer, Decision: quorum.Approve, Signature: must(r.keys[key].SignVote(quorum.Approve, raw))})
 		return err
 	}
@@ -362,7 +363,7 @@ func TestHSM11Quorum(t *testing.T) {
 		},
 		"same signature in its other form": {attack: func(r *room, a *admin.Approval) error {
 			s := must(r.keys[0].SignVote(quorum.Approve, a.Proposal))
-			_, err := r.board.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: quorum.Approve, Signature: otherS(t, s)})
+			_, err := r.approvals.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: quorum.Approve, Signature: otherS(t, s)})
 			return err
 		}, code: refusal.VoteRefused, says: "has already voted"},
 		"same person under a second name": {
@@ -377,7 +378,7 @@ func TestHSM11Quorum(t *testing.T) {
 		},
 		"somebody else": {attack: func(r *room, a *admin.Approval) error {
 			k := must(admin.NewOfficerKey("eve"))
-			_, err := r.board.Vote(t.Context(), a.ID,
+			_, err := r.approvals.Vote(t.Context(), a.ID,
 				admin.Ballot{Officer: "eve", Decision: quorum.Approve, Signature: must(k.SignVote(quorum.Approve, a.Proposal))})
 			return err
 		}, code: refusal.VoteRefused, says: "not a voting officer"},
@@ -401,12 +402,12 @@ func TestHSM11Quorum(t *testing.T) {
 			return vote(r, a.ID, "bob", 1, must(p.Encode()))
 		}, code: refusal.VoteRefused, says: "not by officer bob"},
 		"rejection passed off as approval": {attack: func(r *room, a *admin.Approval) error {
-			_, err := r.board.Vote(t.Context(), a.ID,
+			_, err := r.approvals.Vote(t.Context(), a.ID,
 				admin.Ballot{Officer: "bob", Decision: quorum.Approve, Signature: must(r.keys[1].SignVote(quorum.Reject, a.Proposal))})
 			return err
 		}, code: refusal.VoteRefused, says: "not by officer bob"},
 		"request as a vote": {attack: func(r *room, a *admin.Approval) error {
-			_, err := r.board.Vote(t.Context(), a.ID,
+			_, err := r.approvals.Vote(t.Context(), a.ID,
 				admin.Ballot{Officer: "bob", Decision: quorum.Request, Signature: must(r.keys[1].SignVote(quorum.Request, a.Proposal))})
 			return err
 		}, code: refusal.BadProposal, says: "approve or reject"},
@@ -421,13 +422,13 @@ func TestHSM11Quorum(t *testing.T) {
 		}, code: refusal.VoteRefused, says: "is valid from"},
 		"M lowered by one person": {attack: func(r *room, a *admin.Approval) error {
 			exec(r, "UPDATE roster SET quorum = 1")
-			lowered := must(r.db.People().Rosters(t.Context()))
+			lowered := must(r.db.Users().UserLists(t.Context()))
 			if err := lowered.Check(t.Context(), r.ledger.Leaf); !errors.Is(err, audit.ErrTampered) {
 				t.Errorf("start with a lowered quorum: %v", err)
 			}
 
-			_, err := admin.NewBoard(admin.Config{
-				Ledger: r.ledger, Storage: r.db.People(), Rosters: lowered, Actions: map[string]admin.Action{"x": {}},
+			_, err := admin.NewApprovals(admin.Config{
+				Ledger: r.ledger, Storage: r.db.Users(), UserLists: lowered, Actions: map[string]admin.Action{"x": {}},
 			})
 			expect.Error(t, "NewBoard with a quorum of one", err, "a quorum of 1 of")
 			if err := vote(r, a.ID, "ada", 0, a.Proposal); !errors.Is(err, audit.ErrTampered) {
@@ -438,18 +439,18 @@ func TestHSM11Quorum(t *testing.T) {
 			return vote(r, a.ID, "ada", 0, a.Proposal)
 		}, code: refusal.VoteRefused, says: "has already voted"},
 		"cancelled": {attack: func(r *room, a *admin.Approval) error {
-			must(r.board.Cancel(t.Context(), a.ID))
+			must(r.approvals.Cancel(t.Context(), a.ID))
 			return r.approve(1, a.ID, a.Proposal)
 		}, code: refusal.Closed, says: "cancelled", dead: true},
 		"rejected by too many": {attack: func(r *room, a *admin.Approval) error {
-			must(r.board.Vote(t.Context(), a.ID,
+			must(r.approvals.Vote(t.Context(), a.ID,
 				admin.Ballot{Officer: "bob", Decision: quorum.Reject, Signature: must(r.keys[1].SignVote(quorum.Reject, a.Proposal))}))
-			must(r.board.Vote(t.Context(), a.ID,
+			must(r.approvals.Vote(t.Context(), a.ID,
 				admin.Ballot{Officer: "cyd", Decision: quorum.Reject, Signature: must(r.keys[2].SignVote(quorum.Reject, a.Proposal))}))
 			return r.approve(1, a.ID, a.Proposal)
 		}, code: refusal.Closed, says: "rejected", dead: true},
 		"reject after approval": {attack: func(r *room, a *admin.Approval) error {
-			_, err := r.board.Vote(t.Context(), a.ID,
+			_, err := r.approvals.Vote(t.Context(), a.ID,
 				admin.Ballot{Officer: "ada", Decision: quorum.Reject, Signature: must(r.keys[0].SignVote(quorum.Reject, a.Proposal))})
 			return err
 		}, code: refusal.VoteRefused, says: "has already voted"},
@@ -508,7 +509,8 @@ func TestHSM11ForgedRows(t *testing.T) {
 
 	r.run()
 	a := r.propose("k1")
-	exec(r, fmt.Sprintf("INSERT INTO vote SELECT 90, hash, 'cyd', x'%x', 1, x'3006020101020101' FROM proposal", r.roster.Officers[2].SPKI))
+	exec(r,
+		fmt.Sprintf("INSERT INTO vote SELECT 90, hash, 'cyd', x'%x', 1, x'3006020101020101' FROM proposal", r.userList.Officers[2].SPKI))
 	if err := r.approve(0, a.ID, a.Proposal); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("with a forged vote: %v", err)
 	}
@@ -529,7 +531,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 
 	ask := func(i int, edit func(*quorum.Proposal)) admin.Ask {
 		params := must(quorum.CanonicalParameters([]byte(`{"name":"k1"}`)))
-		p := must(r.board.Terms(t.Context())).Draft(testAction, must(testActs(params)), params, quorum.OfficerRequester(r.keys[i].Name),
+		p := must(r.approvals.Terms(t.Context())).Draft(testAction, must(testActs(params)), params, quorum.OfficerRequester(r.keys[i].Name),
 			time.Unix(r.now.Load(), 0), 0)
 		edit(&p)
 		raw := must(p.Encode())
@@ -541,7 +543,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 
 	same := func(*quorum.Proposal) {}
 	good := ask(0, same)
-	a, err := r.board.Propose(t.Context(), good)
+	a, err := r.approvals.Propose(t.Context(), good)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -549,11 +551,11 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 		t.Errorf("the requester approves: got %v, want the refusal that ada is the requester", err)
 	}
 
-	_, err = r.board.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: quorum.Approve, Signature: good.Signature})
+	_, err = r.approvals.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: quorum.Approve, Signature: good.Signature})
 	if !refused(err, refusal.VoteRefused, "is the requester") {
 		t.Errorf("the request's signature as a vote: got %v, want the refusal that ada is the requester", err)
 	}
-	if _, err := r.board.Propose(t.Context(), good); !refused(err, refusal.Closed, "already submitted") {
+	if _, err := r.approvals.Propose(t.Context(), good); !refused(err, refusal.Closed, "already submitted") {
 		t.Errorf("the same request again: %v", err)
 	}
 
@@ -567,7 +569,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 			"not for this audit log"},
 		"other acts":         {ask(0, func(p *quorum.Proposal) { p.Acts = []string{"sign-root root"} }), "not for this audit log"},
 		"other ledger":       {ask(0, func(p *quorum.Proposal) { p.Ledger[0]++ }), "not for this audit log"},
-		"other roster":       {ask(0, func(p *quorum.Proposal) { p.Roster[0]++ }), "not for this audit log"},
+		"other roster":       {ask(0, func(p *quorum.Proposal) { p.UserList[0]++ }), "not for this audit log"},
 		"other policy":       {ask(0, func(p *quorum.Proposal) { p.Policy[0]++ }), "not for this audit log"},
 		"as the admin token": {ask(0, func(p *quorum.Proposal) { p.Requester = quorum.AdminToken }), "not for this audit log"},
 		"long over": {ask(0, func(p *quorum.Proposal) {
@@ -584,7 +586,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 		"for a month":        {admin.Ask{Action: testAction, Parameters: []byte(`{"name":"k"}`), Lifetime: 31 * 24 * time.Hour}, "at most"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := r.board.Propose(t.Context(), c.ask)
+			_, err := r.approvals.Propose(t.Context(), c.ask)
 			expect.Error(t, "Propose", err, c.says)
 		})
 	}
@@ -601,7 +603,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 	// Of two officers with a quorum of two, none can ask.
 	two := newRoom(t, 2, "ada", "bob")
 	r = two
-	if _, err := r.board.Propose(t.Context(), ask(0, same)); !refused(err, refusal.VoteRefused, "not possible") {
+	if _, err := r.approvals.Propose(t.Context(), ask(0, same)); !refused(err, refusal.VoteRefused, "not possible") {
 		t.Errorf("one of two officers asks: got %v, want the refusal that a quorum is not possible", err)
 	}
 }
@@ -616,10 +618,10 @@ func TestHSM12ParallelApprovals(t *testing.T) {
 
 	r := newRoom(t, 10, names...)
 	r.run()
-	boards := []*admin.Board{r.board}
-	r.build(r.roster) // two boards on one database, as two servers have
+	boards := []*admin.Approvals{r.approvals}
+	r.build(r.userList) // two boards on one database, as two servers have
 	r.run()
-	boards = append(boards, r.board)
+	boards = append(boards, r.approvals)
 	a := r.propose("k1")
 	start := make(chan struct{})
 
@@ -669,7 +671,7 @@ func TestHSM12Crash(t *testing.T) {
 	// The server restarts.
 	r.close()
 	r.open()
-	r.build(must(r.db.People().Rosters(t.Context())).Base)
+	r.build(must(r.db.Users().UserLists(t.Context())).Base)
 	if err := r.approve(0, b.ID, b.Proposal); err != nil {
 		t.Fatal(err)
 	}
@@ -778,7 +780,7 @@ func TestForgedDecisions(t *testing.T) {
 		},
 		"vote that nobody signed": func(r *room, f *audit.Fields, a *admin.Approval) audit.Op {
 			f.Hash(audit.TagProposalHash, a.Hash)
-			f.Hash(audit.TagOfficer, sha256.Sum256(r.roster.Officers[0].SPKI))
+			f.Hash(audit.TagOfficer, sha256.Sum256(r.userList.Officers[0].SPKI))
 			f.Uint8(audit.TagDecision, 1)
 			f.Bytes(audit.TagVote, []byte{0x30, 0})
 			return audit.OpVote
@@ -815,7 +817,7 @@ func TestForgedDecisions(t *testing.T) {
 func TestOneRequesterCannotFillTheBoard(t *testing.T) {
 	r := newRoom(t, 2, "anna", "bert", "cora")
 	ask := func(requester string, i int) error {
-		_, err := r.board.Propose(t.Context(),
+		_, err := r.approvals.Propose(t.Context(),
 			admin.Ask{Action: testAction, Parameters: fmt.Appendf(nil, `{"name": "k%d"}`, i), Requester: requester})
 		return err
 	}
@@ -849,8 +851,8 @@ func TestApprovedActsPrecedeTheSweep(t *testing.T) {
 		return errors.New("its token is away")
 	}
 
-	r.board = must(admin.NewBoard(admin.Config{
-		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+	r.approvals = must(admin.NewApprovals(admin.Config{
+		Ledger: r.ledger, Storage: r.db.Users(), UserLists: admin.History{Base: r.userList}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute, Obstacle: obstacle}},
 	}))
@@ -875,19 +877,19 @@ func TestOnlyARequestThatStaysPendingIsObsolete(t *testing.T) {
 		meanwhile()
 		return errors.New("its key exists")
 	}
-	r.board = must(admin.NewBoard(admin.Config{
-		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+	r.approvals = must(admin.NewApprovals(admin.Config{
+		Ledger: r.ledger, Storage: r.db.Users(), UserLists: admin.History{Base: r.userList}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute, Recheck: recheck}},
 	}))
 
 	id := r.propose("k").ID
-	if got := must(r.board.Show(t.Context(), id)).Obsolete; got != "its key exists" {
+	if got := must(r.approvals.Show(t.Context(), id)).Obsolete; got != "its key exists" {
 		t.Errorf("while it is pending: %q", got)
 	}
 
-	meanwhile = func() { must(r.board.Cancel(t.Context(), id)) }
-	if got := must(r.board.Show(t.Context(), id)).Obsolete; got != "" {
+	meanwhile = func() { must(r.approvals.Cancel(t.Context(), id)) }
+	if got := must(r.approvals.Show(t.Context(), id)).Obsolete; got != "" {
 		t.Errorf("decided during the recheck: %q", got)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Check refuses a request that [Board.Propose] would refuse, before anyone signs it. a.Requester says who would ask.
-func (b *Board) Check(ctx context.Context, a Ask) error {
+// Check refuses a request that [Approvals.Propose] would refuse, before anyone signs it. a.Requester says who would ask.
+func (b *Approvals) Check(ctx context.Context, a Ask) error {
 	f, err := b.refresh(ctx)
 	if err != nil {
 		return err
@@ -21,19 +21,19 @@ func (b *Board) Check(ctx context.Context, a Ask) error {
 	}
 
 	panel := conditionsOf(a.Action, a.Parameters).Panel
-	if !f.roster.Deciding(panel).CanStillApprove(a.Requester, nil) {
+	if !f.userList.Deciding(panel).CanStillApprove(a.Requester, nil) {
 		if panel != nil {
 			return errTooFew(panel, a.Requester)
 		}
 		return refusal.New(refusal.VoteRefused, "", "too few other officers can vote to reach %d approvals; someone else must submit it",
-			f.roster.Quorum)
+			f.userList.Quorum)
 	}
 
 	return b.Room(ctx, "")
 }
 
 // checkAsk returns the canonical parameters, with their terms, and the acts of a request that could be carried out.
-func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []string, error) {
+func (b *Approvals) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []string, error) {
 	// The request may build on a request that another node has just carried out.
 	b.cfg.AwaitOtherNodes(ctx)
 	action, ok := b.cfg.Actions[a.Action]

@@ -20,7 +20,7 @@ type Difference struct {
 
 // Differences lists how next differs from r, officers and groups by name: what officers review before they sign. Keys are
 // named by the SHA-256 of their SPKI.
-func Differences(r, next quorum.Roster) (out []Difference) {
+func Differences(r, next quorum.UserList) (out []Difference) {
 	differ := func(what, before, after string) {
 		if before != after {
 			out = append(out, Difference{what, before, after})
@@ -44,7 +44,7 @@ func Differences(r, next quorum.Roster) (out []Difference) {
 		}
 	}
 
-	group := func(r quorum.Roster, name string) string {
+	group := func(r quorum.UserList, name string) string {
 		for _, g := range r.Groups {
 			if g.Name == name {
 				return fmt.Sprintf("%d of %s", g.Quorum, joinQuoted(slices.Sorted(slices.Values(g.Members)), ", "))
@@ -87,7 +87,7 @@ func presence(is bool) string {
 	return ""
 }
 
-func rolesOf(r quorum.Roster, o quorum.Officer, is bool) string {
+func rolesOf(r quorum.UserList, o quorum.Officer, is bool) string {
 	if !is {
 		return ""
 	}

@@ -6,26 +6,26 @@
 //
 // # Terms
 //
-// An officer is a person with a CLI key ([OfficerKey]) or a [quorum.Passkey]. The [quorum.Roster] lists the users, their roles, and the
+// An officer is a person with a CLI key ([OfficerKey]) or a [quorum.Passkey]. The [quorum.UserList] lists the users, their roles, and the
 // quorum. What users call a request is encoded as a [quorum.Proposal]. It has one action, such as "make-issuer", whose parameters yield one
 // or more acts: lines of text that each name a single operation. A [Grant] allows each of these acts once, which the server counts in its
-// memory, and its [quorum.Warrant] is the signed evidence behind it. A [Machine] is a credential of a service account. A row change is a
-// change of rows, which commits with an audit log entry, or without one through audit.Ledger.Write. A field called Leaf holds the index of
-// an entry. The signer's state log is not a login, and is not on the token: it is the local file JOURNAL.mandates, which records the user
-// list in force and the signed approvals that were used (package hsmstore/protocol/statelog).
+// memory, and its [quorum.SignedApproval] is the signed evidence behind it. A [ServiceAccount] is a credential of a service account. A row
+// change is a change of rows, which commits with an audit log entry, or without one through audit.Ledger.Write. A field called Leaf holds
+// the index of an entry. The signer's state log is not a login, and is not on the token: it is the local file JOURNAL.mandates, which
+// records the user list in force and the signed approvals that were used (package hsmstore/protocol/statelog).
 //
 // # How a vote becomes an act
 //
-// The [Board] takes a request through five steps. Each is durable when its audit log entry commits.
+// The [Approvals] takes a request through five steps. Each is durable when its audit log entry commits.
 //
-//  1. [Board.Propose] derives the acts from the parameters, and records the proposal as pending. Its bytes name the ledger, the
-//     roster, the rule of decision ([quorum.Roster.Policy]), the digest of the parameters, the acts, the requester, a nonce and an
+//  1. [Approvals.Propose] derives the acts from the parameters, and records the proposal as pending. Its bytes name the ledger, the
+//     roster, the rule of decision ([quorum.UserList.Policy]), the digest of the parameters, the acts, the requester, a nonce and an
 //     expiry. Propose may also log in to HSMs, before any vote, to check the PINs that the acts will need ([Probe]).
-//  2. [Board.Vote] verifies an officer's signature over all of these bytes, and records it. A vote is final, and the requester
+//  2. [Approvals.Vote] verifies an officer's signature over all of these bytes, and records it. A vote is final, and the requester
 //     has none. A crash after the last vote loses nothing: a sweep every ten seconds settles pending requests.
 //  3. At the quorum, Board.grant verifies all signatures again and changes the row from pending to approved. That is a
 //     compare-and-swap, so exactly one caller on one node gets the Grant. The Grant exists only in that process's memory.
-//  4. [Board.Run] passes the Grant to the action's [Executor], most of which are in package ops/requests. Code that does something
+//  4. [Approvals.Run] passes the Grant to the action's [Executor], most of which are in package ops/requests. Code that does something
 //     sensitive takes a Grant as a parameter, and calls [Grant.Spend] before it carries out the act. Preparations can come
 //     earlier: generating a key first presents the warrant to the backup recipients, and logs in there. The entries that record
 //     the acts name the grant, but the intents of the proofs of backups do not. An act on an HSM also sends the Warrant to the
@@ -53,11 +53,11 @@
 //
 // # User lists
 //
-// Entry 0 holds the digest of the first user list. The officers in force replace it as a whole ([quorum.ChangeRosterAct]), so there is
+// Entry 0 holds the digest of the first user list. The officers in force replace it as a whole ([quorum.ChangeUserListAct]), so there is
 // always one document to sign, show and compare. The digest covers a version number, so returning to an earlier set of users yields a new
 // user list. A request is bound to its user list, and is cancelled when that changes. The audit log records digests, not names.
 //
-// Each [quorum.RosterChange] carries its signed approval, so the [History] is a chain of signatures from entry 0. The server checks the
+// Each [quorum.UserListChange] carries its signed approval, so the [History] is a chain of signatures from entry 0. The server checks the
 // chain at startup, and against its own memory at each use, so that it never shrinks. The signers' state logs, "audit verify" (through
 // audit.Electorate) and chancery-verify check it too.
 //

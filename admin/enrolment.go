@@ -77,10 +77,10 @@ type CloseEnrolment struct {
 	Passkeys int
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutEnrolment) Projection()   {}
-func (AddPasskey) Projection()     {}
-func (CloseEnrolment) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutEnrolment) RowChange()   {}
+func (AddPasskey) RowChange()     {}
+func (CloseEnrolment) RowChange() {}
 
 // EnrolmentStorage reads the rows that the row changes wrote. Package dbstore implements it.
 type EnrolmentStorage interface {
@@ -93,18 +93,18 @@ type EnrolmentStorage interface {
 
 // EnrolmentLedger is what enrolments need from the audit log; *audit.Ledger implements it.
 type EnrolmentLedger interface {
-	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
-	Write(ctx context.Context, p ...audit.Projection) error
+	Append(ctx context.Context, e audit.Entry, p ...audit.RowChange) (audit.Appended, error)
+	Write(ctx context.Context, p ...audit.RowChange) error
 }
 
 // Enrolments manages the registration of officers' passkeys. RPID and Origins are for a user list that has no relying party yet.
 type Enrolments struct {
-	Ledger  EnrolmentLedger
-	Storage EnrolmentStorage
-	Board   *Board
-	RPID    string
-	Origins []string
-	Now     func() time.Time // nil: time.Now
+	Ledger    EnrolmentLedger
+	Storage   EnrolmentStorage
+	Approvals *Approvals
+	RPID      string
+	Origins   []string
+	Now       func() time.Time // nil: time.Now
 }
 
 func (e *Enrolments) now() time.Time {
@@ -123,7 +123,7 @@ func (e *Enrolments) Open(
 		lifetime = DefaultEnrolment
 	}
 
-	rosters, err := e.Board.Rosters(ctx)
+	userLists, err := e.Approvals.UserLists(ctx)
 	if err != nil {
 		return "", en, err
 	}
@@ -142,7 +142,7 @@ func (e *Enrolments) Open(
 	if lifetime < time.Minute || lifetime > MaxEnrolment {
 		return "", en, refusal.New(refusal.BadProposal, "lifetime", "a link's lifetime must be 1m to %s", MaxEnrolment)
 	}
-	if err := en.check(rosters.Current()); err != nil {
+	if err := en.check(userLists.Current()); err != nil {
 		return "", en, err
 	}
 
@@ -173,7 +173,7 @@ func randomHex(n int) string {
 }
 
 // check rejects an enrolment that could never be added to the user list.
-func (en Enrolment) check(r quorum.Roster) error {
+func (en Enrolment) check(r quorum.UserList) error {
 	if _, known := r.Officer(en.Name); !known && len(en.Roles) == 0 {
 		return refusal.New(refusal.BadProposal, "roles", "%q is not a user yet: name at least one role; allowed: %v",
 			audit.Text(en.Name, 64), rbac.Roles)
@@ -181,7 +181,7 @@ func (en Enrolment) check(r quorum.Roster) error {
 
 	// The name is checked on a stand-in officer, who lacks only a key.
 	standIn := quorum.Officer{Name: en.Name, Roles: []rbac.Assignment{{Role: rbac.Auditor}}}
-	err := quorum.Roster{Version: 1}.CheckOfficer(standIn)
+	err := quorum.UserList{Version: 1}.CheckOfficer(standIn)
 	if err != nil && !errors.Is(err, quorum.ErrNoKey) {
 		return refusal.New(refusal.BadProposal, "name", "%v", err)
 	}
@@ -245,11 +245,11 @@ func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k quorum.Pas
 		return en, refusal.New(refusal.BadProposal, "passkey", "%v", err)
 	}
 
-	rosters, err := e.Board.Rosters(ctx)
+	userLists, err := e.Approvals.UserLists(ctx)
 	if err != nil {
 		return en, err
 	}
-	if holder, _, taken := rosters.Current().ByPasskey(k.ID); taken {
+	if holder, _, taken := userLists.Current().ByPasskey(k.ID); taken {
 		return en, refusal.New(refusal.Closed, "passkey", "officer %s already has this passkey", holder.Name)
 	}
 	if len(en.Passkeys) >= maxPasskeysOfLink {
@@ -308,21 +308,21 @@ func (e *Enrolments) Ask(ctx context.Context, en Enrolment) (*Approval, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.Board.Propose(ctx, Ask{Action: quorum.ChangeRoster, Parameters: parameters, Requester: quorum.AdminToken})
+	return e.Approvals.Propose(ctx, Ask{Action: quorum.ChangeUserList, Parameters: parameters, Requester: quorum.AdminToken})
 }
 
 // Used reports whether passkeys of the enrolment are on the user list, or were: once the officers have removed them, a new link is needed.
 func (en Enrolment) Used(h History) bool {
-	on := func(r quorum.Roster) bool {
+	on := func(r quorum.UserList) bool {
 		return slices.ContainsFunc(en.Passkeys, func(k quorum.Passkey) bool { _, _, found := r.ByPasskey(k.ID); return found })
 	}
-	return on(h.Base) || slices.ContainsFunc(h.Changes, func(c quorum.RosterChange) bool { return on(c.Roster) })
+	return on(h.Base) || slices.ContainsFunc(h.Changes, func(c quorum.UserListChange) bool { return on(c.UserList) })
 }
 
-// Parameters returns the parameters of [quorum.ChangeRoster] for a completed enrolment, in canonical JSON. Errors: *refusal.Error for an
+// Parameters returns the parameters of [quorum.ChangeUserList] for a completed enrolment, in canonical JSON. Errors: *refusal.Error for an
 // enrolment that is used.
 func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, error) {
-	rosters, err := e.Board.Rosters(ctx)
+	userLists, err := e.Approvals.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -331,19 +331,19 @@ func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, erro
 	if err := e.checkRecorded(ctx, en); err != nil {
 		return nil, err
 	}
-	if en.Used(rosters) {
+	if en.Used(userLists) {
 		return nil, refusal.New(refusal.Closed, "id",
 			"the passkeys of this link are already registered, or were removed; create a new link")
 	}
 
-	now := rosters.Current()
+	now := userLists.Current()
 	return ChangeParameters(now, e.Next(now, en))
 }
 
-// ChangeParameters returns the parameters of [quorum.ChangeRoster] from one user list to the next, in canonical JSON.
-func ChangeParameters(now, next quorum.Roster) ([]byte, error) {
+// ChangeParameters returns the parameters of [quorum.ChangeUserList] from one user list to the next, in canonical JSON.
+func ChangeParameters(now, next quorum.UserList) ([]byte, error) {
 	digest := now.Digest()
-	j, err := json.Marshal(RosterParameters{Before: hex.EncodeToString(digest[:]), Roster: next}, json.Deterministic(true))
+	j, err := json.Marshal(UserListParameters{Before: hex.EncodeToString(digest[:]), UserList: next}, json.Deterministic(true))
 	if err != nil {
 		return nil, err
 	}
@@ -364,7 +364,7 @@ func (e *Enrolments) close(ctx context.Context, en Enrolment, to, by string) (le
 // checkRecorded requires the entry that closed an enrolment to name its officer, roles and passkeys, so that tampering with its rows later
 // cannot change the user list.
 func (e *Enrolments) checkRecorded(ctx context.Context, en Enrolment) error {
-	leaf, err := e.Board.cfg.Ledger.Leaf(ctx, en.Leaf)
+	leaf, err := e.Approvals.cfg.Ledger.Leaf(ctx, en.Leaf)
 	if err != nil {
 		return fmt.Errorf("reading the entry of an enrolment: %w", err)
 	}
@@ -420,18 +420,18 @@ func (e *Enrolments) Withdraw(ctx context.Context, id, by string) error {
 
 // RP returns the relying party of new passkeys, and the origins from which they sign.
 func (e *Enrolments) RP(ctx context.Context) (rpID string, origins []string, err error) {
-	rosters, err := e.Board.Rosters(ctx)
+	userLists, err := e.Approvals.UserLists(ctx)
 	if err != nil {
 		return "", nil, err
 	}
-	if r := rosters.Current(); r.RPID != "" {
+	if r := userLists.Current(); r.RPID != "" {
 		return r.RPID, r.Origins, nil
 	}
 	return e.RPID, e.Origins, nil
 }
 
 // Next returns the user list that follows r, with the passkeys and roles of an enrolment.
-func (e *Enrolments) Next(r quorum.Roster, en Enrolment) quorum.Roster {
+func (e *Enrolments) Next(r quorum.UserList, en Enrolment) quorum.UserList {
 	r = r.Successor()
 	if r.RPID == "" {
 		r.RPID = e.RPID

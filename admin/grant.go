@@ -13,11 +13,11 @@ import (
 // Grant is a capability: it allows a list of acts, each of them once. Only this package can make a grant, and the zero value and nil allow
 // nothing. It is never stored, so it is lost with the process. It is safe for concurrent use.
 type Grant struct {
-	hash    [32]byte
-	warrant *quorum.Warrant // nil at genesis
-	storage Storage         // of its request; nil at genesis
+	hash           [32]byte
+	signedApproval *quorum.SignedApproval // nil at genesis
+	storage        Storage                // of its request; nil at genesis
 
-	forSigner *terms.Warrant // nil unless its request has terms
+	forSigner *terms.SignedApproval // nil unless its request has terms
 
 	mu   sync.Mutex
 	left map[string]int // how often an act may still be spent
@@ -124,7 +124,7 @@ func (g *Grant) CheckStanding(ctx context.Context) error {
 		return nil
 	}
 
-	rec, err := g.storage.Proposal(ctx, quorum.ProposalID(quorum.ProposalHash(g.warrant.Proposal)))
+	rec, err := g.storage.Proposal(ctx, quorum.ProposalID(quorum.ProposalHash(g.signedApproval.Proposal)))
 	if err != nil {
 		return fmt.Errorf("reading the request again: %w", err)
 	}
@@ -134,16 +134,16 @@ func (g *Grant) CheckStanding(ctx context.Context) error {
 	return nil
 }
 
-// Warrant returns the officers' evidence for the grant; a grant of genesis has none.
-func (g *Grant) Warrant() (*quorum.Warrant, bool) {
-	if g == nil || g.warrant == nil {
+// SignedApproval returns the officers' evidence for the grant; a grant of genesis has none.
+func (g *Grant) SignedApproval() (*quorum.SignedApproval, bool) {
+	if g == nil || g.signedApproval == nil {
 		return nil, false
 	}
-	return g.warrant, true
+	return g.signedApproval, true
 }
 
 // ForSigner returns the signed approval that goes with each certificate or signature of the grant. It is nil unless the request has terms.
-func (g *Grant) ForSigner() *terms.Warrant {
+func (g *Grant) ForSigner() *terms.SignedApproval {
 	if g == nil {
 		return nil
 	}

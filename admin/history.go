@@ -15,14 +15,14 @@ import (
 
 // History holds every user list that was ever in force: the first, and each that followed.
 type History struct {
-	Base    quorum.Roster         `json:"base"`
-	Changes []quorum.RosterChange `json:"changes,omitempty"`
+	Base    quorum.UserList         `json:"base"`
+	Changes []quorum.UserListChange `json:"changes,omitempty"`
 }
 
 // Current returns the user list in force.
-func (h History) Current() quorum.Roster {
+func (h History) Current() quorum.UserList {
 	if n := len(h.Changes); n > 0 {
-		return h.Changes[n-1].Roster
+		return h.Changes[n-1].UserList
 	}
 	return h.Base
 }
@@ -37,24 +37,24 @@ func (h History) Tenure() quorum.Tenure {
 }
 
 // Rows returns the user lists for the verifier of the audit log.
-func (h History) Rows() ([]audit.RosterRow, error) {
+func (h History) Rows() ([]audit.UserListRow, error) {
 	tenure := quorum.TenureOf(h.Base.Digest())
-	rows := []audit.RosterRow{{Electorate: h.Base, Version: h.Base.Version, InTenure: tenure.Includes}}
+	rows := []audit.UserListRow{{Electorate: h.Base, Version: h.Base.Version, InTenure: tenure.Includes}}
 	for _, c := range h.Changes {
-		p, err := quorum.DecodeProposal(c.Warrant.Proposal)
+		p, err := quorum.DecodeProposal(c.SignedApproval.Proposal)
 		if err != nil {
 			return nil, fmt.Errorf("%w: the signed approval of version %d of the list of users: %w",
-				audit.ErrTampered, c.Roster.Version, err)
+				audit.ErrTampered, c.UserList.Version, err)
 		}
 
 		before := tenure
 		tenure = tenure.Then(c)
-		rows = append(rows, audit.RosterRow{
-			Electorate: c.Roster,
-			Version:    c.Roster.Version,
+		rows = append(rows, audit.UserListRow{
+			Electorate: c.UserList,
+			Version:    c.UserList.Version,
 			Leaf:       c.Leaf,
 			Ledger:     p.Ledger,
-			Grant:      c.Warrant.Grant(),
+			Grant:      c.SignedApproval.Grant(),
 			Verify:     func() error { return before.Verify(c) },
 			InTenure:   tenure.Includes,
 		})
@@ -64,7 +64,7 @@ func (h History) Rows() ([]audit.RosterRow, error) {
 
 // CheckChain checks that each user list was approved by the previous one, and that one of them is the user list of entry 0, whose digest is
 // first. It returns the changes after that one. Every error wraps audit.ErrTampered.
-func (h History) CheckChain(first [32]byte) (after []quorum.RosterChange, err error) {
+func (h History) CheckChain(first [32]byte) (after []quorum.UserListChange, err error) {
 	tenure := quorum.TenureOf(h.Base.Digest())
 	begun := tenure.InForce() == first
 	after = h.Changes
@@ -101,7 +101,7 @@ func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index
 		return fmt.Errorf("reading entry 0: %w", err)
 	}
 
-	first, _ := zero.Hash(audit.TagRoster)
+	first, _ := zero.Hash(audit.TagUserList)
 	after, err := h.CheckChain(first)
 	if err != nil {
 		return err
@@ -117,45 +117,46 @@ func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index
 }
 
 // checkRecorded checks a change against its entry.
-func checkRecorded(ctx context.Context, c quorum.RosterChange, leaf func(ctx context.Context, index uint64) (audit.Leaf, error)) error {
+func checkRecorded(ctx context.Context, c quorum.UserListChange, leaf func(ctx context.Context, index uint64) (audit.Leaf, error)) error {
 	l, err := leaf(ctx, c.Leaf)
 	if err != nil {
-		return fmt.Errorf("reading the entry of version %d of the list of users: %w", c.Roster.Version, err)
+		return fmt.Errorf("reading the entry of version %d of the list of users: %w", c.UserList.Version, err)
 	}
-	digest, _ := l.Hash(audit.TagRoster)
+	digest, _ := l.Hash(audit.TagUserList)
 	grant, _ := l.Hash(audit.TagGrant)
-	isRosterEntry := c.Leaf != 0 && l.Op == audit.OpRoster
-	namesThisChange := digest == c.Roster.Digest() && grant == c.Warrant.Grant()
-	if !isRosterEntry || !namesThisChange {
-		return fmt.Errorf("%w: entry %d does not record version %d of the list of users", audit.ErrTampered, c.Leaf, c.Roster.Version)
+	isUserListEntry := c.Leaf != 0 && l.Op == audit.OpUserList
+	namesThisChange := digest == c.UserList.Digest() && grant == c.SignedApproval.Grant()
+	if !isUserListEntry || !namesThisChange {
+		return fmt.Errorf("%w: entry %d does not record version %d of the list of users", audit.ErrTampered, c.Leaf, c.UserList.Version)
 	}
 	return nil
 }
 
 // inForce is the user list in force, with values derived from it.
 type inForce struct {
-	history History
-	roster  quorum.Roster
-	digest  [32]byte
-	tenure  quorum.Tenure
+	history  History
+	userList quorum.UserList
+	digest   [32]byte
+	tenure   quorum.Tenure
 
 	reusedNames map[string]time.Time // see [History.reusedNames]
 }
 
 func inForceOf(h History) inForce {
 	r := h.Current()
-	return inForce{history: h, roster: r, digest: r.Digest(), tenure: h.Tenure(), reusedNames: h.reusedNames()}
+	return inForce{history: h, userList: r, digest: r.Digest(), tenure: h.Tenure(), reusedNames: h.reusedNames()}
 }
 
-// rosterOf returns the user list whose users decide a proposal. It reports false if a change has cancelled the requests of that user list.
-func (f inForce) rosterOf(p quorum.Proposal) (quorum.Roster, bool) {
-	if p.Roster == f.digest {
-		return f.roster, true
+// userListOf returns the user list whose users decide a proposal. It reports false if a change has cancelled the requests of that user
+// list.
+func (f inForce) userListOf(p quorum.Proposal) (quorum.UserList, bool) {
+	if p.UserList == f.digest {
+		return f.userList, true
 	}
-	if !f.tenure.Includes(p.Roster) {
-		return quorum.Roster{}, false
+	if !f.tenure.Includes(p.UserList) {
+		return quorum.UserList{}, false
 	}
-	return f.history.WithDigest(p.Roster)
+	return f.history.WithDigest(p.UserList)
 }
 
 // reusedNames lists the names that were put on the user list again after their holder had left, each with the time at which that was last
@@ -170,14 +171,14 @@ func (h History) reusedNames() map[string]time.Time {
 			known[o.Name] = true
 		}
 
-		for _, o := range change.Roster.Officers {
+		for _, o := range change.UserList.Officers {
 			if _, stayed := previous.Officer(o.Name); known[o.Name] && !stayed {
-				request, _ := quorum.DecodeProposal(change.Warrant.Proposal) // [quorum.RosterChange.Follows] has read it
+				request, _ := quorum.DecodeProposal(change.SignedApproval.Proposal) // [quorum.UserListChange.Follows] has read it
 				returned[o.Name] = request.NotBefore
 			}
 		}
 
-		previous = change.Roster
+		previous = change.UserList
 	}
 	return returned
 }
@@ -186,49 +187,49 @@ func (h History) reusedNames() map[string]time.Time {
 func (h History) ReturnedAt(name string) time.Time { return h.reusedNames()[name] }
 
 // returnedAt returns when a name of the user list that was read last was given again; zero if it never was.
-func (b *Board) returnedAt(name string) time.Time {
+func (b *Approvals) returnedAt(name string) time.Time {
 	return b.verified().reusedNames[name]
 }
 
-// currentRoster returns the user list in force cheaply, for the paths that every API call takes. The user list in memory was verified, so
+// currentUserList returns the user list in force cheaply, for the paths that every API call takes. The user list in memory was verified, so
 // the stored lists are read only if the stored version differs from it.
-func (b *Board) currentRoster(ctx context.Context) (quorum.Roster, error) {
-	version, err := b.cfg.Storage.RosterVersion(ctx)
+func (b *Approvals) currentUserList(ctx context.Context) (quorum.UserList, error) {
+	version, err := b.cfg.Storage.UserListVersion(ctx)
 	if err != nil {
-		return quorum.Roster{}, fmt.Errorf("reading the list of users: %w", err)
+		return quorum.UserList{}, fmt.Errorf("reading the list of users: %w", err)
 	}
 
 	now := b.verified()
-	if version != now.roster.Version {
+	if version != now.userList.Version {
 		now, err = b.refresh(ctx)
 	}
 
-	return now.roster, err
+	return now.userList, err
 }
 
 func (f inForce) terms(ledger audit.LedgerID) Terms {
-	return Terms{Ledger: ledger, Roster: f.roster, RosterDigest: f.digest, PolicyDigest: f.roster.PolicyDigest()}
+	return Terms{Ledger: ledger, UserList: f.userList, UserListDigest: f.digest, PolicyDigest: f.userList.PolicyDigest()}
 }
 
-// RosterSource returns all user lists up to the list in force. [Board] and its storage implement it.
-type RosterSource interface {
-	Rosters(ctx context.Context) (History, error)
+// UserListSource returns all user lists up to the list in force. [Approvals] and its storage implement it.
+type UserListSource interface {
+	UserLists(ctx context.Context) (History, error)
 }
 
-// Rosters returns all user lists up to the list in force. Errors: any from the storage, and audit.ErrTampered for a user list that the
+// UserLists returns all user lists up to the list in force. Errors: any from the storage, and audit.ErrTampered for a user list that the
 // officers did not approve.
-func (b *Board) Rosters(ctx context.Context) (History, error) {
+func (b *Approvals) UserLists(ctx context.Context) (History, error) {
 	f, err := b.refresh(ctx)
 	return f.history, err
 }
 
 // refresh returns the user list in force, after verifying any changes that this process has not seen yet. A stored history that was rolled
 // back, or that the audit log does not record, is audit.ErrTampered, and nothing can be decided while that lasts.
-func (b *Board) refresh(ctx context.Context) (inForce, error) {
+func (b *Approvals) refresh(ctx context.Context) (inForce, error) {
 	// Memory is read before the database, so that an honest database cannot look older than memory.
 	now := b.verified()
 
-	stored, err := b.cfg.Storage.Rosters(ctx)
+	stored, err := b.cfg.Storage.UserLists(ctx)
 	if err != nil {
 		return inForce{}, fmt.Errorf("reading the list of users: %w", err)
 	}
@@ -236,7 +237,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	// A rollback of the database could bring back officers who were removed.
 	if len(stored.Changes) < len(now.history.Changes) {
 		return inForce{}, fmt.Errorf("%w: the database lost version %d of the list of users; restore it from a backup",
-			audit.ErrTampered, now.roster.Version)
+			audit.ErrTampered, now.userList.Version)
 	}
 
 	// Each new user list must be approved by the one before it, and be recorded in the audit log.
@@ -261,36 +262,36 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	defer b.mu.Unlock()
 
 	// Another caller may have verified a newer user list in the meantime.
-	if len(next.history.Changes) > len(b.roster.history.Changes) {
-		b.roster = next
+	if len(next.history.Changes) > len(b.userList.history.Changes) {
+		b.userList = next
 	}
 
 	return next, nil
 }
 
 // verified returns the newest user list that this process has verified.
-func (b *Board) verified() inForce {
+func (b *Approvals) verified() inForce {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.roster
+	return b.userList
 }
 
 // WithDigest finds one of the user lists.
-func (h History) WithDigest(digest [32]byte) (quorum.Roster, bool) {
+func (h History) WithDigest(digest [32]byte) (quorum.UserList, bool) {
 	if h.Base.Digest() == digest {
 		return h.Base, true
 	}
 	for _, c := range h.Changes {
-		if c.Roster.Digest() == digest {
-			return c.Roster, true
+		if c.UserList.Digest() == digest {
+			return c.UserList, true
 		}
 	}
-	return quorum.Roster{}, false
+	return quorum.UserList{}, false
 }
 
-// RosterActs derives the act of [quorum.ChangeRoster] from its parameters (canonical JSON).
-func RosterActs(parameters []byte) ([]string, error) {
-	p, err := rosterParameters(parameters)
+// UserListActs derives the act of [quorum.ChangeUserList] from its parameters (canonical JSON).
+func UserListActs(parameters []byte) ([]string, error) {
+	p, err := userListParameters(parameters)
 	if err != nil {
 		return nil, err
 	}
@@ -299,17 +300,17 @@ func RosterActs(parameters []byte) ([]string, error) {
 	if !ok {
 		return nil, errors.New("before must be the digest of the current list of users, 64 hex digits")
 	}
-	if err := p.Roster.Check(); err != nil {
+	if err := p.UserList.Check(); err != nil {
 		return nil, err
 	}
-	if p.Roster.Version == 0 {
+	if p.UserList.Version == 0 {
 		return nil, errors.New("roster.version must be one more than the current version")
 	}
 
-	return []string{quorum.ChangeRosterAct(p.Roster.Version, before, p.Roster.Digest())}, nil
+	return []string{quorum.ChangeUserListAct(p.UserList.Version, before, p.UserList.Digest())}, nil
 }
 
-func rosterParameters(parameters []byte) (p RosterParameters, err error) {
+func userListParameters(parameters []byte) (p UserListParameters, err error) {
 	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
 		return p, fmt.Errorf("the list of users: %w", err)
 	}
@@ -318,18 +319,18 @@ func rosterParameters(parameters []byte) (p RosterParameters, err error) {
 
 // mayChange refuses a change of the user list that does not begin at the list in force.
 func (f inForce) mayChange(action string, parameters []byte) error {
-	if action != quorum.ChangeRoster {
+	if action != quorum.ChangeUserList {
 		return nil
 	}
 
-	p, err := rosterParameters(parameters)
+	p, err := userListParameters(parameters)
 	if err != nil {
 		return refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
-	if p.Before != hex.EncodeToString(f.digest[:]) || p.Roster.Version != f.roster.Version+1 {
+	if p.Before != hex.EncodeToString(f.digest[:]) || p.UserList.Version != f.userList.Version+1 {
 		return refusal.New(refusal.BadProposal, "parameters",
 			"the current list of users has version %d and digest %x; the next list must have version %d and name that digest",
-			f.roster.Version, f.digest, f.roster.Version+1)
+			f.userList.Version, f.digest, f.userList.Version+1)
 	}
 
 	return nil
@@ -337,33 +338,33 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 
 // Successor returns the user list that an approved change would put into force now. It keeps the users who were added since the change was
 // asked for, and fails if anything else has changed.
-func (h History) Successor(p RosterParameters) (quorum.Roster, error) {
+func (h History) Successor(p UserListParameters) (quorum.UserList, error) {
 	before, _ := quorum.ParseHash(p.Before)
 	asked, known := h.WithDigest(before)
 	if !known || !h.Tenure().Includes(before) {
-		return quorum.Roster{}, errors.New("the roster of the officers changed")
+		return quorum.UserList{}, errors.New("the roster of the officers changed")
 	}
 
 	if before == h.Current().Digest() {
-		return p.Roster, nil
+		return p.UserList, nil
 	}
-	return quorum.Merge(asked, p.Roster, h.Current())
+	return quorum.Merge(asked, p.UserList, h.Current())
 }
 
-// changeRoster is the [Executor] of [quorum.ChangeRoster]. It verifies the officers' signatures once more, and then commits the new user
-// list together with its entry.
-func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (any, error) {
+// changeUserList is the [Executor] of [quorum.ChangeUserList]. It verifies the officers' signatures once more, and then commits the new
+// user list together with its entry.
+func (b *Approvals) changeUserList(ctx context.Context, g *Grant, parameters []byte) (any, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	p, err := rosterParameters(parameters)
+	p, err := userListParameters(parameters)
 	if err != nil {
 		return nil, err
 	}
 
-	w, ok := g.Warrant()
+	w, ok := g.SignedApproval()
 	if !ok {
 		return nil, fmt.Errorf("%w: only the officers can change the list of users", quorum.ErrNotGranted)
 	}
@@ -374,27 +375,27 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 		return nil, err
 	}
 
-	c := quorum.RosterChange{Roster: next, Warrant: *w}
+	c := quorum.UserListChange{UserList: next, SignedApproval: *w}
 	if err := f.tenure.Verify(c); err != nil {
 		return nil, err
 	}
 
-	asked := w.Roster.Digest()
-	if err := g.Spend(quorum.ChangeRosterAct(p.Roster.Version, asked, p.Roster.Digest())); err != nil {
+	asked := w.UserList.Digest()
+	if err := g.Spend(quorum.ChangeUserListAct(p.UserList.Version, asked, p.UserList.Digest())); err != nil {
 		return nil, err
 	}
 
-	digest := c.Roster.Digest()
+	digest := c.UserList.Digest()
 	var fields audit.Fields
 	fields.Hash(audit.TagGrant, g.Hash())
-	fields.Hash(audit.TagRoster, digest)
-	fields.Uint64(audit.TagVersion, c.Roster.Version)
+	fields.Hash(audit.TagUserList, digest)
+	fields.Uint64(audit.TagVersion, c.UserList.Version)
 	if asked != f.digest {
-		fields.Hash(audit.TagEarlierRoster, asked)
+		fields.Hash(audit.TagEarlierUserList, asked)
 	}
 
 	// Rows are unique by version, so of two nodes that change the user list at once only one succeeds.
-	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpRoster, fields), PutRosterChange{c})
+	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpUserList, fields), PutUserListChange{c})
 	if errors.Is(err, audit.ErrExists) {
 		return nil, errors.New("another change to the users came first; review it, then submit a new request")
 	}
@@ -402,16 +403,16 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 		return nil, fmt.Errorf("recording the list of users: %w", err)
 	}
 
-	result := map[string]any{"version": c.Roster.Version, "roster": hex.EncodeToString(digest[:]), "entry": leaf.Index}
+	result := map[string]any{"version": c.UserList.Version, "roster": hex.EncodeToString(digest[:]), "entry": leaf.Index}
 	if f, err = b.refresh(ctx); err != nil {
 		return nil, err
 	}
 
 	// The new user list is in force already, so a failure to announce it does not fail the operation.
-	if b.cfg.RosterChanged != nil {
-		if err := b.cfg.RosterChanged(ctx, f.history); err != nil {
+	if b.cfg.UserListChanged != nil {
+		if err := b.cfg.UserListChanged(ctx, f.history); err != nil {
 			b.cfg.Log.Warn("the new list of users is in force; components that could not be notified will load it at the next operation",
-				"version", c.Roster.Version, "err", err)
+				"version", c.UserList.Version, "err", err)
 			result["note"] = audit.Text(err.Error(), 500)
 		}
 	}

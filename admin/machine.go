@@ -20,21 +20,21 @@ import (
 	"chancery/internal/refusal"
 )
 
-// MachineKind is how a service account authenticates.
-type MachineKind string
+// ServiceAccountKind is how a service account authenticates.
+type ServiceAccountKind string
 
 // The kinds of service accounts.
 const (
-	MachineToken       MachineKind = "token"       // a bearer token (RFC 6750)
-	MachineCertificate MachineKind = "certificate" // a TLS client certificate of this CA (RFC 8446 §4.4.2)
+	ServiceAccountToken       ServiceAccountKind = "token"       // a bearer token (RFC 6750)
+	ServiceAccountCertificate ServiceAccountKind = "certificate" // a TLS client certificate of this CA (RFC 8446 §4.4.2)
 )
 
-// Machine is one credential of a service account, with the account's roles and the time at which they expire. The code says
+// ServiceAccount is one credential of a service account, with the account's roles and the time at which they expire. The code says
 // "machine" where users see "service account". An account has two credentials while one replaces the other.
-type Machine struct {
+type ServiceAccount struct {
 	ID       string // 16 hex digits
 	Name     string // 1 to 63 of a-z, 0-9, '.', '_', '-'
-	Kind     MachineKind
+	Kind     ServiceAccountKind
 	Secret   [32]byte // SHA-256 of the token's secret, or of the certificate's SPKI
 	Issuer   [32]byte // of a certificate: SHA-256 of the SPKI of its issuer
 	Verifier [32]byte // if not zero, the Subject of a restored or planned token; Secret is random until the token is next presented
@@ -45,21 +45,21 @@ type Machine struct {
 	LastUsed time.Time // to the minute; zero: never
 	Revoked  time.Time // zero: not
 
-	Account       string        // see [Machine.AccountID]
-	AccountEnds   time.Time     // see [Machine.End]
+	Account       string        // see [ServiceAccount.AccountID]
+	AccountEnds   time.Time     // see [ServiceAccount.End]
 	TokenLife     time.Duration // of each token, if the account renews its own; otherwise 0
 	RenewedItself bool          // the previous token asked for this one, and no person
 	Replaced      time.Time     // when the next credential took its place; zero: this is the current one
 	Adopted       time.Time     // since when the account belongs to the organisation; zero: it does not
 
-	KeyProblem string `json:"-"` // why its key gives no access, or ""; see [Machines.WithKeyProblems]
+	KeyProblem string `json:"-"` // why its key gives no access, or ""; see [ServiceAccounts.WithKeyProblems]
 }
 
 // AccountID returns the ID that stays when credentials change: the ID of the first credential.
-func (one Machine) AccountID() string { return cmp.Or(one.Account, one.ID) }
+func (one ServiceAccount) AccountID() string { return cmp.Or(one.Account, one.ID) }
 
 // End returns when the account expires. Only officers can extend it.
-func (one Machine) End() time.Time {
+func (one ServiceAccount) End() time.Time {
 	if one.AccountEnds.After(one.Expires) {
 		return one.AccountEnds
 	}
@@ -67,26 +67,29 @@ func (one Machine) End() time.Time {
 }
 
 // HasAccess reports whether the credential is neither revoked nor expired.
-func (one Machine) HasAccess(now time.Time) bool {
+func (one ServiceAccount) HasAccess(now time.Time) bool {
 	return one.Revoked.IsZero() && one.Expires.After(now)
 }
 
 // IsCurrent reports whether this is the credential by which an account with access is listed once.
-func (one Machine) IsCurrent(now time.Time) bool { return one.HasAccess(now) && one.Replaced.IsZero() }
+func (one ServiceAccount) IsCurrent(now time.Time) bool {
+	return one.HasAccess(now) && one.Replaced.IsZero()
+}
 
-// PutMachine stores a service account with its OpMachine entry. A certificate that belongs to another unrevoked service account is
-// audit.ErrExists, and so is the name of a service account that has access.
-type PutMachine struct{ Machine }
+// PutServiceAccount stores a service account with its OpServiceAccount entry. A certificate that belongs to another unrevoked service
+// account is audit.ErrExists, and so is the name of a service account that has access.
+type PutServiceAccount struct{ ServiceAccount }
 
-// RevokeMachine revokes a service account with its OpMachine entry; an account that is already revoked, or missing, is audit.ErrConflict.
-type RevokeMachine struct {
+// RevokeServiceAccount revokes a service account with its OpServiceAccount entry; an account that is already revoked, or missing, is
+// audit.ErrConflict.
+type RevokeServiceAccount struct {
 	ID      string
 	At      time.Time
 	Account bool // ID is an account's, and all its credentials are revoked
 }
 
-// TouchMachine notes a use; it has no entry.
-type TouchMachine struct {
+// TouchServiceAccount notes a use; it has no entry.
+type TouchServiceAccount struct {
 	ID string
 	At time.Time
 }
@@ -97,36 +100,36 @@ type LearnSecret struct {
 	Secret [32]byte
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutMachine) Projection()    {}
-func (RevokeMachine) Projection() {}
-func (TouchMachine) Projection()  {}
-func (LearnSecret) Projection()   {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutServiceAccount) RowChange()    {}
+func (RevokeServiceAccount) RowChange() {}
+func (TouchServiceAccount) RowChange()  {}
+func (LearnSecret) RowChange()          {}
 
-// LiveMachines lists the service accounts that have access at a time. The database implements it.
-type LiveMachines interface {
-	LiveMachines(ctx context.Context, at time.Time) ([]Machine, error)
+// LiveServiceAccounts lists the service accounts that have access at a time. The database implements it.
+type LiveServiceAccounts interface {
+	LiveServiceAccounts(ctx context.Context, at time.Time) ([]ServiceAccount, error)
 }
 
-// MachineStorage reads the rows that the row changes wrote. Package dbstore implements it.
-type MachineStorage interface {
-	// Machine finds a service account by its ID, or returns audit.ErrNotFound.
-	Machine(ctx context.Context, id string) (Machine, error)
+// ServiceAccountStorage reads the rows that the row changes wrote. Package dbstore implements it.
+type ServiceAccountStorage interface {
+	// ServiceAccount finds a service account by its ID, or returns audit.ErrNotFound.
+	ServiceAccount(ctx context.Context, id string) (ServiceAccount, error)
 	// Credentials lists the credentials of the account that has this ID, or a credential with it; none if there is no such account.
 	Credentials(ctx context.Context, id string) (Credentials, error)
-	// MachineByCertificate finds the service account that is not revoked, or returns audit.ErrNotFound.
-	MachineByCertificate(ctx context.Context, issuer, spki [32]byte) (Machine, error)
-	// Machines lists at most limit service accounts: first the accounts that expire last, then revoked accounts, newest first.
-	Machines(ctx context.Context, limit int) ([]Machine, error)
-	// LiveMachines lists the service accounts that are not revoked and expire after the given time.
-	LiveMachines(ctx context.Context, at time.Time) ([]Machine, error)
+	// ServiceAccountByCertificate finds the service account that is not revoked, or returns audit.ErrNotFound.
+	ServiceAccountByCertificate(ctx context.Context, issuer, spki [32]byte) (ServiceAccount, error)
+	// ServiceAccounts lists at most limit service accounts: first the accounts that expire last, then revoked accounts, newest first.
+	ServiceAccounts(ctx context.Context, limit int) ([]ServiceAccount, error)
+	// LiveServiceAccounts lists the service accounts that are not revoked and expire after the given time.
+	LiveServiceAccounts(ctx context.Context, at time.Time) ([]ServiceAccount, error)
 }
 
-// Machines grants and revokes service account access.
-type Machines struct {
-	Ledger  EnrolmentLedger
-	Storage MachineStorage
-	Board   *Board
+// ServiceAccounts grants and revokes service account access.
+type ServiceAccounts struct {
+	Ledger    EnrolmentLedger
+	Storage   ServiceAccountStorage
+	Approvals *Approvals
 	// TokenOver reports whether the admin token is refused: the service accounts it created then lose access too.
 	TokenOver func(context.Context) (bool, error)
 	// CheckKey returns a [KeyError] if the key (SHA-256 of the SPKI) of an account that was created at a time
@@ -139,16 +142,16 @@ type Machines struct {
 	touched map[string]time.Time
 }
 
-// MaxMachineLife is the longest lifetime of a service account's access.
-const MaxMachineLife = 366 * 24 * time.Hour
+// MaxServiceAccountLifetime is the longest lifetime of a service account's access.
+const MaxServiceAccountLifetime = 366 * 24 * time.Hour
 
-// maxMachines limits the accounts with access. A list has room for two credentials of each, and omits the oldest beyond that.
-const maxMachines = 1000
+// maxServiceAccounts limits the accounts with access. A list has room for two credentials of each, and omits the oldest beyond that.
+const maxServiceAccounts = 1000
 
-// ErrUnknownMachine is returned for every invalid credential, whatever is wrong with it.
-var ErrUnknownMachine = errors.New("no such access, or it has expired")
+// ErrUnknownServiceAccount is returned for every invalid credential, whatever is wrong with it.
+var ErrUnknownServiceAccount = errors.New("no such access, or it has expired")
 
-func (m *Machines) now() time.Time {
+func (m *ServiceAccounts) now() time.Time {
 	if m.Now != nil {
 		return m.Now()
 	}
@@ -165,43 +168,43 @@ func splitToken(token string) (id, secret string, ok bool) {
 	return id, secret, ours && len(secret) == 64
 }
 
-// ByToken returns the principal of a token. It returns [ErrUnknownMachine], or the errors of the storage.
-func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error) {
+// ByToken returns the principal of a token. It returns [ErrUnknownServiceAccount], or the errors of the storage.
+func (m *ServiceAccounts) ByToken(ctx context.Context, token string) (Principal, error) {
 	id, secret, ok := splitToken(token)
 	if !ok || len(id) != 16 {
-		return Principal{}, ErrUnknownMachine
+		return Principal{}, ErrUnknownServiceAccount
 	}
 
 	// PostgreSQL fails on a NUL in a query, and the JSON of a login can carry one.
 	if audit.Text(id, len(id)) != id {
-		return Principal{}, ErrUnknownMachine
+		return Principal{}, ErrUnknownServiceAccount
 	}
 
 	// A missing row is not refused yet, so that an unknown ID takes the same steps as a wrong secret.
-	one, err := m.Storage.Machine(ctx, id)
+	one, err := m.Storage.ServiceAccount(ctx, id)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Principal{}, fmt.Errorf("reading a service account: %w", err)
 	}
 
-	isToken := err == nil && one.Kind == MachineToken
+	isToken := err == nil && one.Kind == ServiceAccountToken
 
 	// Of a restored or planned token the server knows only a verifier, which is a hash of the secret's hash. The first use of the
 	// token supplies the secret's hash. If storing that fails, the next request tries again.
 	sum := sha256.Sum256([]byte(secret))
-	if one.Verifier != [32]byte{} && one.Verifier == (Machine{ID: id, Secret: sum}).Subject() {
+	if one.Verifier != [32]byte{} && one.Verifier == (ServiceAccount{ID: id, Secret: sum}).Subject() {
 		one.Secret = sum
 		_ = m.Ledger.Write(ctx, LearnSecret{ID: id, Secret: sum})
 	}
 
 	secretMatches := subtle.ConstantTimeCompare(sum[:], one.Secret[:]) == 1
 	if !isToken || !secretMatches {
-		return Principal{}, ErrUnknownMachine
+		return Principal{}, ErrUnknownServiceAccount
 	}
 
 	return m.principal(ctx, one)
 }
 
-// MACKey returns the key with which the holder of a token authenticates requests to [Machines.ByMACKey], for clients that
+// MACKey returns the key with which the holder of a token authenticates requests to [ServiceAccounts.ByMACKey], for clients that
 // cannot send the token. Anyone who can read the database knows it, unlike the token.
 func MACKey(token string) ([]byte, error) {
 	_, secret, ok := splitToken(token)
@@ -220,24 +223,24 @@ func macKey(secret [32]byte) []byte {
 
 // ByMACKey returns the principal of the token whose [MACKey] authenticated a request, as reported by made. Errors: as for
 // ByToken.
-func (m *Machines) ByMACKey(ctx context.Context, made func(key []byte) bool) (Principal, error) {
-	live, err := m.Storage.LiveMachines(ctx, m.now())
+func (m *ServiceAccounts) ByMACKey(ctx context.Context, made func(key []byte) bool) (Principal, error) {
+	live, err := m.Storage.LiveServiceAccounts(ctx, m.now())
 	if err != nil {
 		return Principal{}, fmt.Errorf("listing service accounts: %w", err)
 	}
 
 	// The request does not say whose key it used, so every token is tried.
 	for _, one := range live {
-		if one.Kind == MachineToken && made(macKey(one.Secret)) {
+		if one.Kind == ServiceAccountToken && made(macKey(one.Secret)) {
 			return m.principal(ctx, one)
 		}
 	}
-	return Principal{}, ErrUnknownMachine
+	return Principal{}, ErrUnknownServiceAccount
 }
 
 // ByCertificate returns the principal of a client certificate, by the SHA-256 of its issuer's SPKI and of its own: nothing
 // else in it counts. The caller must check that it is valid and not revoked. Errors: as for ByToken.
-func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Principal, error) {
+func (m *ServiceAccounts) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Principal, error) {
 	// The account may have been created under an earlier issuer, and its certificate renewed by the successor since.
 	issuers := [][32]byte{issuer}
 	if m.Lineage != nil {
@@ -245,7 +248,7 @@ func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Pr
 	}
 
 	for _, by := range issuers {
-		one, err := m.Storage.MachineByCertificate(ctx, by, spki)
+		one, err := m.Storage.ServiceAccountByCertificate(ctx, by, spki)
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
 			return Principal{}, fmt.Errorf("reading a service account: %w", err)
 		}
@@ -254,11 +257,11 @@ func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Pr
 		}
 	}
 
-	return Principal{}, ErrUnknownMachine
+	return Principal{}, ErrUnknownServiceAccount
 }
 
 // principal returns a service account that has presented its credential, and notes the use.
-func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error) {
+func (m *ServiceAccounts) principal(ctx context.Context, one ServiceAccount) (Principal, error) {
 	who, err := m.principalWithoutUse(ctx, one)
 	if err != nil {
 		return Principal{}, err
@@ -268,9 +271,9 @@ func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error
 }
 
 // principalWithoutUse returns a service account whose credential gives access, with the roles that its owner can still give.
-func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Principal, error) {
+func (m *ServiceAccounts) principalWithoutUse(ctx context.Context, one ServiceAccount) (Principal, error) {
 	if !one.HasAccess(m.now()) {
-		return Principal{}, ErrUnknownMachine
+		return Principal{}, ErrUnknownServiceAccount
 	}
 	if m.checksKeyOf(one) {
 		if err := m.CheckKey(ctx, one.Secret, one.Created); err != nil {
@@ -283,10 +286,10 @@ func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Princi
 		return Principal{}, err
 	}
 	if len(roles) == 0 {
-		return Principal{}, ErrUnknownMachine
+		return Principal{}, ErrUnknownServiceAccount
 	}
 
-	p := Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner, Assignments: roles, Created: one.Created, Expires: one.Expires}
+	p := Principal{Kind: ByServiceAccount, Name: one.Name, Owner: one.Owner, Assignments: roles, Created: one.Created, Expires: one.Expires}
 	p.OfOrganisation = one.OfOrganisation()
 	p.Account = one.AccountID()
 	p.Credential = one.ID
@@ -295,7 +298,7 @@ func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Princi
 
 // rolesOf returns the roles of a service account that its owner could still give. They are derived at every use, so an account loses a role
 // at the moment when its owner does, and nothing has to be revoked.
-func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []rbac.Assignment, err error) {
+func (m *ServiceAccounts) rolesOf(ctx context.Context, one ServiceAccount) (roles []rbac.Assignment, err error) {
 	if one.OfOrganisation() {
 		return one.Roles, nil
 	}
@@ -317,7 +320,7 @@ func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []rbac.Assig
 }
 
 // Ownerless returns the IDs of the service accounts that have lost a role because their owner may no longer give it.
-func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]bool, error) {
+func (m *ServiceAccounts) Ownerless(ctx context.Context, all []ServiceAccount) (map[string]bool, error) {
 	ids := map[string]bool{}
 	owners := map[string]Principal{}
 	for _, one := range all {
@@ -344,17 +347,17 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 // isNamesake reports whether a person has the name of the account's owner, but was put on the user list after that owner had left. Removing
 // a person and adding them again is how a stolen laptop is replaced, and it must not revive the accounts that the thief created. A time in
 // the future comes from a wrong clock, and is ignored.
-func (m *Machines) isNamesake(person Principal, one Machine) bool {
+func (m *ServiceAccounts) isNamesake(person Principal, one ServiceAccount) bool {
 	if person.Kind != ByOfficer {
 		return false
 	}
-	returned := m.Board.returnedAt(person.Name)
+	returned := m.Approvals.returnedAt(person.Name)
 	return returned.After(one.Created) && !returned.After(m.now())
 }
 
 // owner returns the creator of a service account with their current roles. For a creator who no longer has access it returns the zero
 // Principal, which may do nothing.
-func (m *Machines) owner(ctx context.Context, requester string) (Principal, error) {
+func (m *ServiceAccounts) owner(ctx context.Context, requester string) (Principal, error) {
 	if requester == quorum.AdminToken {
 		if m.TokenOver != nil {
 			over, err := m.TokenOver(ctx)
@@ -368,30 +371,30 @@ func (m *Machines) owner(ctx context.Context, requester string) (Principal, erro
 		return Principal{Kind: ByAdminToken}, nil
 	}
 
-	roster, err := m.Board.currentRoster(ctx)
+	userList, err := m.Approvals.currentUserList(ctx)
 	if err != nil {
 		return Principal{}, err
 	}
 
-	for _, o := range roster.Officers {
+	for _, o := range userList.Officers {
 		if quorum.OfficerRequester(o.Name) == requester {
-			return PrincipalOf(roster, o), nil
+			return PrincipalOf(userList, o), nil
 		}
 	}
 
 	return Principal{}, nil
 }
 
-// machineRoles are the roles that an administrator can give without having them.
-var machineRoles = []rbac.Role{rbac.RegistrationOfficer, rbac.Enroller, rbac.Signer, rbac.Sealer, rbac.Opener, rbac.Auditor}
+// serviceAccountRoles are the roles that an administrator can give without having them.
+var serviceAccountRoles = []rbac.Role{rbac.RegistrationOfficer, rbac.Enroller, rbac.Signer, rbac.Encrypter, rbac.Decrypter, rbac.Auditor}
 
 // mayGive reports whether a principal can give a role to a service account. To prevent an escalation of privileges, the principal must have
-// every permission of that role. The exception is that administrators can give [machineRoles].
+// every permission of that role. The exception is that administrators can give [serviceAccountRoles].
 func (p Principal) mayGive(a rbac.Assignment) bool {
-	if !p.May(rbac.ManageMachines, rbac.Resource{}) {
+	if !p.May(rbac.ManageServiceAccounts, rbac.Resource{}) {
 		return false
 	}
-	if p.isAdministrator() && slices.Contains(machineRoles, a.Role) {
+	if p.isAdministrator() && slices.Contains(serviceAccountRoles, a.Role) {
 		return true
 	}
 	on := rbac.Resource{Issuer: a.Issuer, Profile: a.Profile, Key: a.Key}
@@ -399,11 +402,11 @@ func (p Principal) mayGive(a rbac.Assignment) bool {
 }
 
 // noteUse notes a use, at most once a minute. A failure to record it does not deny access.
-func (m *Machines) noteUse(ctx context.Context, one Machine, now time.Time) {
+func (m *ServiceAccounts) noteUse(ctx context.Context, one ServiceAccount, now time.Time) {
 	m.mu.Lock()
 
 	// The map only saves writes, so it can simply be dropped when it grows.
-	if m.touched == nil || len(m.touched) > 10*maxMachines {
+	if m.touched == nil || len(m.touched) > 10*maxServiceAccounts {
 		m.touched = map[string]time.Time{}
 	}
 
@@ -415,50 +418,52 @@ func (m *Machines) noteUse(ctx context.Context, one Machine, now time.Time) {
 	}
 	m.mu.Unlock()
 	if due {
-		_ = m.Ledger.Write(ctx, TouchMachine{ID: one.ID, At: now})
+		_ = m.Ledger.Write(ctx, TouchServiceAccount{ID: one.ID, At: now})
 	}
 }
 
-var machineName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
+var serviceAccountName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 // NewToken creates a token, which is shown only once. Errors: *refusal.Error, and errors from the audit log.
-func (m *Machines) NewToken(
+func (m *ServiceAccounts) NewToken(
 	ctx context.Context, by Principal, name string, roles []rbac.Assignment, lifetime time.Duration,
-) (token string, one Machine, err error) {
+) (token string, one ServiceAccount, err error) {
 	return m.NewRenewableToken(ctx, by, name, roles, lifetime, 0)
 }
 
-// NewRenewableToken is NewToken for an account whose tokens last tokenLife each, if that is not 0: see [Machines.RenewOwnToken].
-func (m *Machines) NewRenewableToken(
-	ctx context.Context, by Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
-) (token string, one Machine, err error) {
-	if err := checkTokenLife(tokenLife); err != nil {
+// NewRenewableToken is NewToken for an account whose tokens last tokenLifetime each, if that is not 0: see [ServiceAccounts.RenewOwnToken].
+func (m *ServiceAccounts) NewRenewableToken(
+	ctx context.Context, by Principal, name string, roles []rbac.Assignment, lifetime, tokenLifetime time.Duration,
+) (token string, one ServiceAccount, err error) {
+	if err := checkTokenLifetime(tokenLifetime); err != nil {
 		return "", one, err
 	}
 	token, one = newTokenCredential()
 	one.Name = name
 	one.Roles = roles
-	one.TokenLife = tokenLife
+	one.TokenLife = tokenLifetime
 	one, err = m.create(ctx, by, one, lifetime)
 	return token, one, err
 }
 
 // AddCertificate gives access to a client certificate, identified by the SHA-256 of its issuer's SPKI and of its own.
 // Errors: as for NewToken.
-func (m *Machines) AddCertificate(
+func (m *ServiceAccounts) AddCertificate(
 	ctx context.Context, by Principal, name string, issuer, spki [32]byte, roles []rbac.Assignment, lifetime time.Duration,
-) (Machine, error) {
-	return m.create(ctx, by, Machine{Name: name, Kind: MachineCertificate, Secret: spki, Issuer: issuer, Roles: roles}, lifetime)
+) (ServiceAccount, error) {
+	return m.create(ctx, by, ServiceAccount{
+		Name: name, Kind: ServiceAccountCertificate, Secret: spki, Issuer: issuer, Roles: roles,
+	}, lifetime)
 }
 
 // checkNew refuses a service account that cannot be created.
-func (m *Machines) checkNew(ctx context.Context, by Principal, one Machine, lifetime time.Duration) error {
-	if !machineName.MatchString(one.Name) {
+func (m *ServiceAccounts) checkNew(ctx context.Context, by Principal, one ServiceAccount, lifetime time.Duration) error {
+	if !serviceAccountName.MatchString(one.Name) {
 		return refusal.New(refusal.BadProposal, "name",
 			"a service account's name must be 1 to 63 of a-z, 0-9, '.', '_', '-', starting with a letter or digit")
 	}
-	if lifetime < time.Minute || lifetime > MaxMachineLife {
-		return refusal.New(refusal.BadProposal, "lifetime", "a service account's access must last 1m to %s", MaxMachineLife)
+	if lifetime < time.Minute || lifetime > MaxServiceAccountLifetime {
+		return refusal.New(refusal.BadProposal, "lifetime", "a service account's access must last 1m to %s", MaxServiceAccountLifetime)
 	}
 
 	if err := rbac.CheckAssignments(one.Roles); err != nil {
@@ -472,11 +477,11 @@ func (m *Machines) checkNew(ctx context.Context, by Principal, one Machine, life
 		if !by.mayGive(a) {
 			return refusal.New(refusal.NotAllowed, "roles",
 				"%s cannot give the role %s to a service account: an administrator can give %v, and their own permissions",
-				by.Requester(), a, machineRoles)
+				by.Requester(), a, serviceAccountRoles)
 		}
 	}
 
-	live, err := m.Storage.LiveMachines(ctx, m.now())
+	live, err := m.Storage.LiveServiceAccounts(ctx, m.now())
 	if err != nil {
 		return fmt.Errorf("listing service accounts: %w", err)
 	}
@@ -491,9 +496,9 @@ func (m *Machines) checkNew(ctx context.Context, by Principal, one Machine, life
 	}
 
 	// An account with two credentials counts once.
-	live = slices.DeleteFunc(live, func(o Machine) bool { return !o.Replaced.IsZero() })
-	if len(live) >= maxMachines {
-		return refusal.New(refusal.Closed, "", "%d service accounts already have access; revoke some", maxMachines)
+	live = slices.DeleteFunc(live, func(o ServiceAccount) bool { return !o.Replaced.IsZero() })
+	if len(live) >= maxServiceAccounts {
+		return refusal.New(refusal.Closed, "", "%d service accounts already have access; revoke some", maxServiceAccounts)
 	}
 
 	return nil
@@ -501,7 +506,7 @@ func (m *Machines) checkNew(ctx context.Context, by Principal, one Machine, life
 
 var errTaken = refusal.New(refusal.Closed, "", "the certificate or the name already belongs to another service account; revoke that first")
 
-func (m *Machines) create(ctx context.Context, by Principal, one Machine, lifetime time.Duration) (Machine, error) {
+func (m *ServiceAccounts) create(ctx context.Context, by Principal, one ServiceAccount, lifetime time.Duration) (ServiceAccount, error) {
 	if err := m.checkNew(ctx, by, one, lifetime); err != nil {
 		return one, err
 	}
@@ -513,7 +518,7 @@ func (m *Machines) create(ctx context.Context, by Principal, one Machine, lifeti
 	one.Created = m.now().UTC().Truncate(time.Second)
 	one.EndAccountAt(one.Created.Add(lifetime.Truncate(time.Second)), one.Created)
 
-	_, err := m.Ledger.Append(ctx, one.event("granted", by, ""), PutMachine{one})
+	_, err := m.Ledger.Append(ctx, one.event("granted", by, ""), PutServiceAccount{one})
 	if errors.Is(err, audit.ErrExists) {
 		return one, errTaken
 	}
@@ -525,24 +530,24 @@ func (m *Machines) create(ctx context.Context, by Principal, one Machine, lifeti
 }
 
 // RestoredFrom returns the entry with which a restore gives a service account of the predecessor its access again.
-func (one Machine) RestoredFrom(origin string) audit.Entry {
-	return audit.Event(audit.OpMachine, one.fields("granted", one.Owner, "restored from "+origin))
+func (one ServiceAccount) RestoredFrom(origin string) audit.Entry {
+	return audit.Event(audit.OpServiceAccount, one.fields("granted", one.Owner, "restored from "+origin))
 }
 
 // event returns the entry that records a change to a service account.
-func (one Machine) event(state string, by Principal, reason string) audit.Entry {
-	return audit.Event(audit.OpMachine, one.fields(state, by.Requester(), reason))
+func (one ServiceAccount) event(state string, by Principal, reason string) audit.Entry {
+	return audit.Event(audit.OpServiceAccount, one.fields(state, by.Requester(), reason))
 }
 
 // Subject returns the digest by which entries and manifests name a service account. Unlike Secret, it authenticates no request.
-func (one Machine) Subject() [32]byte {
+func (one ServiceAccount) Subject() [32]byte {
 	if one.Verifier != [32]byte{} {
 		return one.Verifier
 	}
 	return audit.Digest("machine", append([]byte(one.ID), one.Secret[:]...))
 }
 
-func (one Machine) fields(state, by, reason string) (f audit.Fields) {
+func (one ServiceAccount) fields(state, by, reason string) (f audit.Fields) {
 	f.Hash(audit.TagSubject, one.Subject())
 	f.Text(audit.TagRequester, by)
 	f.Text(audit.TagState, state)
@@ -558,12 +563,12 @@ func (one Machine) fields(state, by, reason string) (f audit.Fields) {
 }
 
 // List returns all service accounts that have access, and former accounts, newest first.
-func (m *Machines) List(ctx context.Context) ([]Machine, error) {
-	all, err := m.Storage.Machines(ctx, 2*maxMachines)
+func (m *ServiceAccounts) List(ctx context.Context) ([]ServiceAccount, error) {
+	all, err := m.Storage.ServiceAccounts(ctx, 2*maxServiceAccounts)
 	if err != nil {
 		return nil, fmt.Errorf("listing service accounts: %w", err)
 	}
-	slices.SortStableFunc(all, func(a, b Machine) int {
+	slices.SortStableFunc(all, func(a, b ServiceAccount) int {
 		return cmp.Or(b.Created.Compare(a.Created), strings.Compare(a.AccountID(), b.AccountID()), a.Replaced.Compare(b.Replaced))
 	})
 	return m.WithKeyProblems(ctx, all)
@@ -571,15 +576,15 @@ func (m *Machines) List(ctx context.Context) ([]Machine, error) {
 
 // Revoke revokes all credentials of an account at once, given its ID or the ID of one of its credentials. Errors: *refusal.Error, and
 // errors from the audit log.
-func (m *Machines) Revoke(ctx context.Context, by Principal, id, reason string) error {
+func (m *ServiceAccounts) Revoke(ctx context.Context, by Principal, id, reason string) error {
 	all, err := m.revocable(ctx, by, id, reason)
 	if err != nil {
 		return err
 	}
-	return m.revoke(ctx, all[0], by, reason, RevokeMachine{ID: all[0].AccountID(), At: m.now(), Account: true})
+	return m.revoke(ctx, all[0], by, reason, RevokeServiceAccount{ID: all[0].AccountID(), At: m.now(), Account: true})
 }
 
-func (m *Machines) revocable(ctx context.Context, by Principal, id, reason string) (Credentials, error) {
+func (m *ServiceAccounts) revocable(ctx context.Context, by Principal, id, reason string) (Credentials, error) {
 	if audit.Text(reason, 256) != reason || reason == "" {
 		return nil, refusal.New(refusal.BadProposal, "reason",
 			"give a reason, in 1 to 256 bytes of plain text; it is recorded in the audit log")
@@ -602,7 +607,7 @@ func (m *Machines) revocable(ctx context.Context, by Principal, id, reason strin
 	}
 }
 
-func (m *Machines) revoke(ctx context.Context, one Machine, by Principal, reason string, change RevokeMachine) error {
+func (m *ServiceAccounts) revoke(ctx context.Context, one ServiceAccount, by Principal, reason string, change RevokeServiceAccount) error {
 	_, err := m.Ledger.Append(ctx, one.event("revoked", by, reason), change)
 	if errors.Is(err, audit.ErrConflict) {
 		return refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
@@ -614,11 +619,11 @@ func (m *Machines) revoke(ctx context.Context, one Machine, by Principal, reason
 }
 
 // RevocableBy reports whether someone who manages service accounts may revoke this one.
-func (one Machine) RevocableBy(p Principal) bool {
+func (one ServiceAccount) RevocableBy(p Principal) bool {
 	return p.isAdministrator() || one.ownedBy(p)
 }
 
 // ownedBy reports whether the account belongs to this principal, and not to another or to the organisation.
-func (one Machine) ownedBy(p Principal) bool {
+func (one ServiceAccount) ownedBy(p Principal) bool {
 	return !one.OfOrganisation() && one.Owner == p.Requester()
 }

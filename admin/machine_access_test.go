@@ -24,7 +24,7 @@ func TestAccessKeyNeedsTheSecretOfAToken(t *testing.T) {
 		expect.Outcome(t, "AccessKey", err, "")
 		return id
 	}
-	byCertificate := must(s.m.AddCertificate(t.Context(), s.dan, "desk", [32]byte{1}, [32]byte{2}, role(rbac.Opener), aDay))
+	byCertificate := must(s.m.AddCertificate(t.Context(), s.dan, "desk", [32]byte{1}, [32]byte{2}, role(rbac.Decrypter), aDay))
 
 	for _, c := range []struct {
 		name, id string
@@ -32,10 +32,10 @@ func TestAccessKeyNeedsTheSecretOfAToken(t *testing.T) {
 		want     error
 	}{
 		{"a valid signature", idOf(s.first), true, nil},
-		{"an invalid signature", idOf(s.first), false, admin.ErrUnknownMachine},
-		{"an ID without its prefix", strings.TrimPrefix(idOf(s.first), "CHANCERY"), true, admin.ErrUnknownMachine},
-		{"an unknown ID", idOf(admin.PlanToken()), true, admin.ErrUnknownMachine},
-		{"the ID of a certificate", idOf(strings.Replace(s.first, s.one.ID, byCertificate.ID, 1)), true, admin.ErrUnknownMachine},
+		{"an invalid signature", idOf(s.first), false, admin.ErrUnknownServiceAccount},
+		{"an ID without its prefix", strings.TrimPrefix(idOf(s.first), "CHANCERY"), true, admin.ErrUnknownServiceAccount},
+		{"an unknown ID", idOf(admin.PlanToken()), true, admin.ErrUnknownServiceAccount},
+		{"the ID of a certificate", idOf(strings.Replace(s.first, s.one.ID, byCertificate.ID, 1)), true, admin.ErrUnknownServiceAccount},
 	} {
 		_, err := s.m.ByAccessKey(t.Context(), c.id, pepper, func(string) bool { return c.signed })
 		expect.ErrorIs(t, c.name, err, c.want)
@@ -43,19 +43,19 @@ func TestAccessKeyNeedsTheSecretOfAToken(t *testing.T) {
 }
 
 // unavailableAccounts is a database in which every lookup fails.
-type unavailableAccounts struct{ admin.MachineStorage }
+type unavailableAccounts struct{ admin.ServiceAccountStorage }
 
-func (unavailableAccounts) Machine(context.Context, string) (admin.Machine, error) {
-	return admin.Machine{}, audit.ErrUnavailable
+func (unavailableAccounts) ServiceAccount(context.Context, string) (admin.ServiceAccount, error) {
+	return admin.ServiceAccount{}, audit.ErrUnavailable
 }
 
 func TestMalformedTokenIsRefusedWithoutALookup(t *testing.T) {
-	m := admin.Machines{Storage: unavailableAccounts{}}
+	m := admin.ServiceAccounts{Storage: unavailableAccounts{}}
 
 	for id, want := range map[string]error{
 		"0123456789abcdef":    audit.ErrUnavailable,
-		"0123456789abcde":     admin.ErrUnknownMachine,
-		"0123456789abcde\x00": admin.ErrUnknownMachine,
+		"0123456789abcde":     admin.ErrUnknownServiceAccount,
+		"0123456789abcde\x00": admin.ErrUnknownServiceAccount,
 	} {
 		_, err := m.ByToken(t.Context(), "chy_"+id+"_"+strings.Repeat("a", 64))
 		expect.ErrorIs(t, fmt.Sprintf("the ID %q", id), err, want)
@@ -63,7 +63,7 @@ func TestMalformedTokenIsRefusedWithoutALookup(t *testing.T) {
 
 	for _, token := range []string{"0123456789abcdef_" + strings.Repeat("a", 64), "chy_0123456789abcdef_a"} {
 		_, err := m.ByToken(t.Context(), token)
-		expect.ErrorIs(t, token, err, admin.ErrUnknownMachine)
+		expect.ErrorIs(t, token, err, admin.ErrUnknownServiceAccount)
 	}
 }
 
@@ -73,16 +73,16 @@ func TestByIDFindsOnlyCurrentAccounts(t *testing.T) {
 	expect.ErrorIs(t, "a current account", err, nil)
 
 	_, err = s.m.ByID(t.Context(), "0123456789abcdef")
-	expect.ErrorIs(t, "an unknown account", err, admin.ErrUnknownMachine)
+	expect.ErrorIs(t, "an unknown account", err, admin.ErrUnknownServiceAccount)
 
 	s.wait(90 * aDay)
 	_, err = s.m.ByID(t.Context(), s.one.ID)
-	expect.ErrorIs(t, "an expired account", err, admin.ErrUnknownMachine)
+	expect.ErrorIs(t, "an expired account", err, admin.ErrUnknownServiceAccount)
 }
 
 func TestAccountWithABlockedKeyIsDenied(t *testing.T) {
 	s := newShop(t, 0)
-	one := must(s.m.AddCertificate(t.Context(), s.dan, "desk", [32]byte{1}, [32]byte{2}, role(rbac.Opener), aDay))
+	one := must(s.m.AddCertificate(t.Context(), s.dan, "desk", [32]byte{1}, [32]byte{2}, role(rbac.Decrypter), aDay))
 
 	for _, verdict := range []error{nil, admin.KeyError{Cause: errors.New("blocked")}, audit.ErrUnavailable} {
 		s.m.CheckKey = func(context.Context, [32]byte, time.Time) error { return verdict }
@@ -93,19 +93,19 @@ func TestAccountWithABlockedKeyIsDenied(t *testing.T) {
 
 func TestPlannedAccountNeedsAnOwnerAndItsApproval(t *testing.T) {
 	s := newShop(t, 0)
-	approved := admin.PlannedMachine{
-		Name: "ci", Owner: "officer:dan", Token: admin.TokenDigest(admin.PlanToken()), Roles: role(rbac.Opener), Lifetime: aDay,
+	approved := admin.PlannedServiceAccount{
+		Name: "ci", Owner: "officer:dan", Token: admin.TokenDigest(admin.PlanToken()), Roles: role(rbac.Decrypter), Lifetime: aDay,
 	}
 
 	for _, c := range []struct {
 		name   string
-		change func(*admin.PlannedMachine)
+		change func(*admin.PlannedServiceAccount)
 		reason string
 	}{
-		{"an unknown owner", func(p *admin.PlannedMachine) { p.Owner = "officer:eve" }, "only an administrator can create"},
-		{"another role", func(p *admin.PlannedMachine) { p.Roles = role(rbac.Signer) }, "not in the grant"},
-		{"another token", func(p *admin.PlannedMachine) { p.Token = admin.TokenDigest(admin.PlanToken()) }, "not in the grant"},
-		{"unchanged", func(*admin.PlannedMachine) {}, ""},
+		{"an unknown owner", func(p *admin.PlannedServiceAccount) { p.Owner = "officer:eve" }, "only an administrator can create"},
+		{"another role", func(p *admin.PlannedServiceAccount) { p.Roles = role(rbac.Signer) }, "not in the grant"},
+		{"another token", func(p *admin.PlannedServiceAccount) { p.Token = admin.TokenDigest(admin.PlanToken()) }, "not in the grant"},
+		{"unchanged", func(*admin.PlannedServiceAccount) {}, ""},
 	} {
 		planned := approved
 		c.change(&planned)
@@ -115,15 +115,17 @@ func TestPlannedAccountNeedsAnOwnerAndItsApproval(t *testing.T) {
 }
 
 // giveToOrganisation makes the organisation the owner of the shop's account, and returns the account's new description.
-func (s *shop) giveToOrganisation() admin.RenewedMachine {
-	p := admin.AdoptMachineParameters{RenewedMachine: s.one.Renewed()}
+func (s *shop) giveToOrganisation() admin.RenewedServiceAccount {
+	p := admin.AdoptServiceAccountParameters{RenewedServiceAccount: s.one.Renewed()}
 	expect.Outcome(s.t, "Adopt", s.m.Adopt(s.t.Context(), grantOf(p.Act()), p), "")
-	return must(s.m.Storage.Machine(s.t.Context(), s.one.ID)).Renewed()
+	return must(s.m.Storage.ServiceAccount(s.t.Context(), s.one.ID)).Renewed()
 }
 
 func TestOrganisationAccountGetsOnlyTheApprovedToken(t *testing.T) {
 	s := newShop(t, 0)
-	approved := admin.RotateMachineParameters{RenewedMachine: s.giveToOrganisation(), TokenDigest: admin.TokenDigest(admin.PlanToken())}
+	approved := admin.RotateServiceAccountParameters{
+		RenewedServiceAccount: s.giveToOrganisation(), TokenDigest: admin.TokenDigest(admin.PlanToken()),
+	}
 	grant := grantOf(approved.Act())
 
 	token := admin.PlanToken()
@@ -147,8 +149,10 @@ func TestOnlyAdministratorsRevokeAnOrganisationAccount(t *testing.T) {
 
 func TestRevokedAccountCannotBeRevived(t *testing.T) {
 	s := newShop(t, 0)
-	adoption := admin.AdoptMachineParameters{RenewedMachine: s.one.Renewed()}
-	renewal := admin.RenewMachinesParameters{Machines: []admin.RenewedMachine{s.one.Renewed()}, Until: s.one.End().Add(aDay)}
+	adoption := admin.AdoptServiceAccountParameters{RenewedServiceAccount: s.one.Renewed()}
+	renewal := admin.RenewServiceAccountsParameters{
+		ServiceAccounts: []admin.RenewedServiceAccount{s.one.Renewed()}, Until: s.one.End().Add(aDay),
+	}
 	check := func(reason string) {
 		expect.Outcome(t, "MayAdopt", s.m.MayAdopt(t.Context(), adoption), reason)
 		expect.Outcome(t, "MayRenew", s.m.MayRenew(t.Context(), renewal), reason)
@@ -169,7 +173,7 @@ func TestEndOverlapNeedsAReplacedCredential(t *testing.T) {
 }
 
 func TestCreatorMustStillHaveAccess(t *testing.T) {
-	m := &admin.Machines{Board: newRoom(t, 2, "ada", "bob").board}
+	m := &admin.ServiceAccounts{Approvals: newRoom(t, 2, "ada", "bob").approvals}
 	wantCreator(t, m, "a listed user", admin.Creator{Requester: "officer:ada"}, nil)
 	wantCreator(t, m, "an unlisted user", admin.Creator{Requester: "officer:eve"}, admin.ErrAccessEnded)
 	wantCreator(t, m, "an unknown kind", admin.Creator{Requester: "other:ada"}, admin.ErrAccessEnded)
@@ -184,13 +188,13 @@ func TestCredentialIsValidUntilItExpiresOrIsRevoked(t *testing.T) {
 	later := now.Add(time.Second)
 
 	for name, c := range map[string]struct {
-		account         admin.Machine
+		account         admin.ServiceAccount
 		access, current bool
 	}{
-		"valid":    {admin.Machine{Expires: later}, true, true},
-		"replaced": {admin.Machine{Expires: later, Replaced: now}, true, false},
-		"revoked":  {admin.Machine{Expires: later, Revoked: now}, false, false},
-		"expired":  {admin.Machine{Expires: now}, false, false},
+		"valid":    {admin.ServiceAccount{Expires: later}, true, true},
+		"replaced": {admin.ServiceAccount{Expires: later, Replaced: now}, true, false},
+		"revoked":  {admin.ServiceAccount{Expires: later, Revoked: now}, false, false},
+		"expired":  {admin.ServiceAccount{Expires: now}, false, false},
 	} {
 		expect.Equal(t, name+": HasAccess", c.account.HasAccess(now), c.access)
 		expect.Equal(t, name+": IsCurrent", c.account.IsCurrent(now), c.current)
@@ -198,7 +202,7 @@ func TestCredentialIsValidUntilItExpiresOrIsRevoked(t *testing.T) {
 }
 
 func TestOnlyOwnersAndAdministratorsManageAnAccount(t *testing.T) {
-	account := admin.Machine{Owner: "officer:dan"}
+	account := admin.ServiceAccount{Owner: "officer:dan"}
 	administrator := role(rbac.Administrator)
 
 	for name, c := range map[string]struct {
@@ -211,7 +215,7 @@ func TestOnlyOwnersAndAdministratorsManageAnAccount(t *testing.T) {
 		"an administrator":        {officer("ada", administrator), true, false},
 		"a limited administrator": {officer("ada", []rbac.Assignment{{Role: rbac.Administrator, Issuer: "lab"}}), false, false},
 		"single sign-on":          {admin.Principal{Kind: admin.ByOIDC, Name: "dan", Assignments: administrator}, false, false},
-		"a service account":       {admin.Principal{Kind: admin.ByMachine, Name: "dan", Assignments: administrator}, false, false},
+		"a service account":       {admin.Principal{Kind: admin.ByServiceAccount, Name: "dan", Assignments: administrator}, false, false},
 	} {
 		expect.Equal(t, name+": RevocableBy", account.RevocableBy(c.who), c.revoke)
 		expect.Equal(t, name+": RotatableBy", account.RotatableBy(c.who), c.rotate)
@@ -221,8 +225,8 @@ func TestOnlyOwnersAndAdministratorsManageAnAccount(t *testing.T) {
 func TestCertificateAccountHasNoToken(t *testing.T) {
 	s := newShop(t, 0)
 	secret := strings.Repeat("a", 64)
-	one := must(s.m.AddCertificate(t.Context(), s.dan, "desk", [32]byte{1}, sha256.Sum256([]byte(secret)), role(rbac.Opener), aDay))
+	one := must(s.m.AddCertificate(t.Context(), s.dan, "desk", [32]byte{1}, sha256.Sum256([]byte(secret)), role(rbac.Decrypter), aDay))
 
 	_, err := s.m.ByToken(t.Context(), "chy_"+one.ID+"_"+secret)
-	expect.ErrorIs(t, "ByToken", err, admin.ErrUnknownMachine)
+	expect.ErrorIs(t, "ByToken", err, admin.ErrUnknownServiceAccount)
 }

@@ -6,20 +6,20 @@ import (
 	"slices"
 )
 
-// KeyError says why the key of a service account gives no access, although the account is not revoked. It is an [ErrUnknownMachine].
+// KeyError says why the key of a service account gives no access, although the account is not revoked. It is an [ErrUnknownServiceAccount].
 type KeyError struct{ Cause error }
 
 func (e KeyError) Error() string { return e.Cause.Error() }
 
-func (e KeyError) Unwrap() []error { return []error{ErrUnknownMachine, e.Cause} }
+func (e KeyError) Unwrap() []error { return []error{ErrUnknownServiceAccount, e.Cause} }
 
-// checksKeyOf reports whether a credential has a key that [Machines.CheckKey] must accept.
-func (m *Machines) checksKeyOf(one Machine) bool {
-	return one.Kind == MachineCertificate && m.CheckKey != nil
+// checksKeyOf reports whether a credential has a key that [ServiceAccounts.CheckKey] must accept.
+func (m *ServiceAccounts) checksKeyOf(one ServiceAccount) bool {
+	return one.Kind == ServiceAccountCertificate && m.CheckKey != nil
 }
 
-// WithKeyProblems returns a copy of a list in which [Machine.KeyProblem] is set.
-func (m *Machines) WithKeyProblems(ctx context.Context, all []Machine) ([]Machine, error) {
+// WithKeyProblems returns a copy of a list in which [ServiceAccount.KeyProblem] is set.
+func (m *ServiceAccounts) WithKeyProblems(ctx context.Context, all []ServiceAccount) ([]ServiceAccount, error) {
 	all = slices.Clone(all)
 	for i, one := range all {
 		if !m.checksKeyOf(one) || !one.HasAccess(m.now()) {

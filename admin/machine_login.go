@@ -12,10 +12,10 @@ import (
 )
 
 // ByID returns the principal of a credential that was checked at a login, as it is now. Errors: as for ByToken.
-func (m *Machines) ByID(ctx context.Context, id string) (Principal, error) {
-	one, err := m.Storage.Machine(ctx, id)
+func (m *ServiceAccounts) ByID(ctx context.Context, id string) (Principal, error) {
+	one, err := m.Storage.ServiceAccount(ctx, id)
 	if errors.Is(err, audit.ErrNotFound) {
-		return Principal{}, ErrUnknownMachine
+		return Principal{}, ErrUnknownServiceAccount
 	}
 	if err != nil {
 		return Principal{}, fmt.Errorf("reading a service account: %w", err)
@@ -26,7 +26,7 @@ func (m *Machines) ByID(ctx context.Context, id string) (Principal, error) {
 // CheckProgramRoles checks the roles that a login policy gives: those that use keys or read, and none that administers.
 func CheckProgramRoles(roles []rbac.Assignment) error {
 	for _, a := range roles {
-		if !slices.Contains(machineRoles, a.Role) {
+		if !slices.Contains(serviceAccountRoles, a.Role) {
 			return fmt.Errorf("a program that logs in cannot have the role %s", a.Role)
 		}
 	}

@@ -14,41 +14,42 @@ import (
 )
 
 // An account of the organisation keeps its Owner, and so the requester name that policies list, but no longer depends on that person. Its
-// entries say "renewed" and its acts begin like [quorum.RenewMachineAct], since verifiers of earlier releases accept no other grant for a
-// service account.
+// entries say "renewed" and its acts begin like [quorum.RenewServiceAccountAct], since verifiers of earlier releases accept no other grant
+// for a service account.
 
 // OfOrganisation reports whether the officers have adopted the account.
-func (one Machine) OfOrganisation() bool { return !one.Adopted.IsZero() }
+func (one ServiceAccount) OfOrganisation() bool { return !one.Adopted.IsZero() }
 
-// organisation is the [Principal.Proposer] of the organisation's accounts, which [Board.Room] refuses: any officer might hold the token of
-// such an account, and then approve their own request.
+// organisation is the [Principal.Proposer] of the organisation's accounts, which [Approvals.Room] refuses: any officer might hold the token
+// of such an account, and then approve their own request.
 const organisation = "organisation"
 
-// AdoptMachineParameters are the parameters of [AdoptAccount].
-type AdoptMachineParameters struct {
+// AdoptServiceAccountParameters are the parameters of [AdoptAccount].
+type AdoptServiceAccountParameters struct {
 	Why
-	RenewedMachine
+	RenewedServiceAccount
 }
 
 // Act returns the text that officers sign.
-func (p AdoptMachineParameters) Act() string {
+func (p AdoptServiceAccountParameters) Act() string {
 	return quorum.Act("renew-machine", p.ID, p.Name, "owner", organisation)
 }
 
-// AdoptMachine gives an account to the organisation with its OpMachine entry. An account that is revoked or adopted is audit.ErrConflict.
-type AdoptMachine struct {
+// AdoptServiceAccount gives an account to the organisation with its OpServiceAccount entry. An account that is revoked or adopted is
+// audit.ErrConflict.
+type AdoptServiceAccount struct {
 	Account string
 	At      time.Time
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (AdoptMachine) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (AdoptServiceAccount) RowChange() {}
 
 // adoptable also finds an account whose owner has left: the officers give it its roles again.
-func (m *Machines) adoptable(ctx context.Context, p AdoptMachineParameters) (Machine, error) {
-	all, err := m.findAsDescribed(ctx, p.RenewedMachine)
+func (m *ServiceAccounts) adoptable(ctx context.Context, p AdoptServiceAccountParameters) (ServiceAccount, error) {
+	all, err := m.findAsDescribed(ctx, p.RenewedServiceAccount)
 	if err != nil {
-		return Machine{}, err
+		return ServiceAccount{}, err
 	}
 
 	one := all[0]
@@ -57,22 +58,23 @@ func (m *Machines) adoptable(ctx context.Context, p AdoptMachineParameters) (Mac
 		return one, refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
 	case one.OfOrganisation():
 		return one, refusal.New(refusal.Closed, "id", "service account %s already belongs to the organisation", one.Name)
-	case slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return !slices.Contains(machineRoles, a.Role) }):
+	case slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return !slices.Contains(serviceAccountRoles, a.Role) }):
 		// Without an owner nothing limits its roles any more, so it may have none that administers.
-		return one, refusal.New(refusal.NotAllowed, "roles", "an account of the organisation can have only the roles %v", machineRoles)
+		return one, refusal.New(refusal.NotAllowed, "roles", "an account of the organisation can have only the roles %v",
+			serviceAccountRoles)
 	}
 
 	return one, nil
 }
 
-// MayAdopt refuses what [Machines.Adopt] would refuse. Errors: *refusal.Error, and errors from the storage.
-func (m *Machines) MayAdopt(ctx context.Context, p AdoptMachineParameters) error {
+// MayAdopt refuses what [ServiceAccounts.Adopt] would refuse. Errors: *refusal.Error, and errors from the storage.
+func (m *ServiceAccounts) MayAdopt(ctx context.Context, p AdoptServiceAccountParameters) error {
 	_, err := m.adoptable(ctx, p)
 	return err
 }
 
 // Adopt gives an account to the organisation, as officers decided.
-func (m *Machines) Adopt(ctx context.Context, g *Grant, p AdoptMachineParameters) error {
+func (m *ServiceAccounts) Adopt(ctx context.Context, g *Grant, p AdoptServiceAccountParameters) error {
 	one, err := m.adoptable(ctx, p)
 	if err != nil {
 		return err
@@ -83,7 +85,7 @@ func (m *Machines) Adopt(ctx context.Context, g *Grant, p AdoptMachineParameters
 
 	f := one.fields("renewed", "officers", one.Name+" belongs to the organisation")
 	f.Hash(audit.TagGrant, g.Hash())
-	_, err = m.Ledger.Append(ctx, audit.Event(audit.OpMachine, f), AdoptMachine{Account: one.AccountID(), At: m.now()})
+	_, err = m.Ledger.Append(ctx, audit.Event(audit.OpServiceAccount, f), AdoptServiceAccount{Account: one.AccountID(), At: m.now()})
 	if errors.Is(err, audit.ErrConflict) {
 		return refusal.New(refusal.Closed, "id", "service account %s has just changed; try again", one.Name)
 	}
@@ -94,62 +96,62 @@ func (m *Machines) Adopt(ctx context.Context, g *Grant, p AdoptMachineParameters
 	return nil
 }
 
-// RotateMachineParameters are the parameters of [RotateAccount]. The requester keeps the token, as for a [PlannedMachine].
-type RotateMachineParameters struct {
+// RotateServiceAccountParameters are the parameters of [RotateAccount]. The requester keeps the token, as for a [PlannedServiceAccount].
+type RotateServiceAccountParameters struct {
 	Why
-	RenewedMachine
-	TokenDigest string `json:"token_digest"`
-	Overlap     int32  `json:"overlap_seconds"`
-	TokenLife   int32  `json:"token_lifetime_seconds,omitzero"`
+	RenewedServiceAccount
+	TokenDigest   string `json:"token_digest"`
+	Overlap       int32  `json:"overlap_seconds"`
+	TokenLifetime int32  `json:"token_lifetime_seconds,omitzero"`
 }
 
 // Rotation returns how the token is replaced.
-func (p RotateMachineParameters) Rotation() Rotation {
-	return Rotation{Overlap: time.Duration(p.Overlap) * time.Second, TokenLife: time.Duration(p.TokenLife) * time.Second}
+func (p RotateServiceAccountParameters) Rotation() Rotation {
+	return Rotation{Overlap: time.Duration(p.Overlap) * time.Second, TokenLifetime: time.Duration(p.TokenLifetime) * time.Second}
 }
 
 // Act returns the text that officers sign.
-func (p RotateMachineParameters) Act() string {
+func (p RotateServiceAccountParameters) Act() string {
 	how := p.Rotation()
 	return quorum.Act("renew-machine", p.ID, p.Name, "token", p.TokenDigest,
-		"overlap", how.Overlap.String(), "life", how.TokenLife.String())
+		"overlap", how.Overlap.String(), "life", how.TokenLifetime.String())
 }
 
-func (m *Machines) plannedRotation(ctx context.Context, p RotateMachineParameters) (RotateMachine, error) {
-	all, err := m.findAsDescribed(ctx, p.RenewedMachine)
+func (m *ServiceAccounts) plannedRotation(ctx context.Context, p RotateServiceAccountParameters) (RotateServiceAccount, error) {
+	all, err := m.findAsDescribed(ctx, p.RenewedServiceAccount)
 	if err != nil {
-		return RotateMachine{}, err
+		return RotateServiceAccount{}, err
 	}
 	if one := all[0]; !one.OfOrganisation() {
-		return RotateMachine{}, refusal.New(refusal.NotAllowed, "id",
+		return RotateServiceAccount{}, refusal.New(refusal.NotAllowed, "id",
 			"service account %s belongs to %s; only its owner can replace its credential", one.Name, one.Owner)
 	}
 	if err := m.mayRotate(ctx, all[0], p.Rotation()); err != nil {
-		return RotateMachine{}, err
+		return RotateServiceAccount{}, err
 	}
 
 	fresh, err := m.newCredential(ctx, p.TokenDigest)
 	if err != nil {
-		return RotateMachine{}, err
+		return RotateServiceAccount{}, err
 	}
 
 	return all.Rotated(fresh, p.Rotation(), m.now()), nil
 }
 
-// MayRotate refuses what [Machines.Rotate] would refuse. Errors: *refusal.Error, and errors from the storage.
-func (m *Machines) MayRotate(ctx context.Context, p RotateMachineParameters) error {
+// MayRotate refuses what [ServiceAccounts.Rotate] would refuse. Errors: *refusal.Error, and errors from the storage.
+func (m *ServiceAccounts) MayRotate(ctx context.Context, p RotateServiceAccountParameters) error {
 	_, err := m.plannedRotation(ctx, p)
 	return err
 }
 
 // Rotate gives an account of the organisation a new token, as officers decided.
-func (m *Machines) Rotate(ctx context.Context, g *Grant, p RotateMachineParameters) (Machine, error) {
+func (m *ServiceAccounts) Rotate(ctx context.Context, g *Grant, p RotateServiceAccountParameters) (ServiceAccount, error) {
 	change, err := m.plannedRotation(ctx, p)
 	if err != nil {
-		return Machine{}, err
+		return ServiceAccount{}, err
 	}
 	if err := g.Spend(p.Act()); err != nil {
-		return Machine{}, err
+		return ServiceAccount{}, err
 	}
 	f := change.To.fields("renewed", "officers", change.reason())
 	f.Hash(audit.TagGrant, g.Hash())

@@ -16,28 +16,28 @@ import (
 	"chancery/internal/refusal"
 )
 
-// PlannedMachine is a service account that a request creates. Its requester made the token and keeps it. The request has only its
+// PlannedServiceAccount is a service account that a request creates. Its requester made the token and keeps it. The request has only its
 // [TokenDigest], which authenticates nothing, so everybody who may read requests may see it.
-type PlannedMachine struct {
+type PlannedServiceAccount struct {
 	Name, Owner string
 	Token       string // its digest
 	Roles       []rbac.Assignment
 	Lifetime    time.Duration
 }
 
-// PlanToken returns a new token, which is valid once a [PlannedMachine] with its digest is created.
+// PlanToken returns a new token, which is valid once a [PlannedServiceAccount] with its digest is created.
 func PlanToken() string { return tokenPrefix + randomHex(8) + "_" + randomHex(32) }
 
-// TokenDigest returns the ID of a token's service account and, after a hyphen, its [Machine.Subject].
+// TokenDigest returns the ID of a token's service account and, after a hyphen, its [ServiceAccount.Subject].
 func TokenDigest(token string) string {
 	id, secret, _ := strings.Cut(strings.TrimPrefix(token, tokenPrefix), "_")
-	return id + "-" + quorum.HexHash(Machine{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject())
+	return id + "-" + quorum.HexHash(ServiceAccount{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject())
 }
 
 var tokenDigest = regexp.MustCompile(`^([0-9a-f]{16})-([0-9a-f]{64})$`)
 
 // Act returns the text that officers sign for the service account.
-func (p PlannedMachine) Act() string {
+func (p PlannedServiceAccount) Act() string {
 	words := []string{"create-machine", p.Name, "of", p.Owner, "for", p.Lifetime.String(), "token", p.Token}
 	for _, a := range p.Roles {
 		words = append(words, a.String())
@@ -46,8 +46,8 @@ func (p PlannedMachine) Act() string {
 }
 
 // CredentialOf returns the credential that recognizes the token with a [TokenDigest]. Errors: *refusal.Error.
-func CredentialOf(digest string) (Machine, error) {
-	one := Machine{Kind: MachineToken}
+func CredentialOf(digest string) (ServiceAccount, error) {
+	one := ServiceAccount{Kind: ServiceAccountToken}
 	parts := tokenDigest.FindStringSubmatch(digest)
 	if parts != nil {
 		one.ID = parts[1]
@@ -66,7 +66,7 @@ func CredentialOf(digest string) (Machine, error) {
 var errNotNew = refusal.New(refusal.BadProposal, "token_digest", "token_digest is not the digest of a new API token")
 
 // newCredential is [CredentialOf] for a token whose ID and digest are not in use.
-func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, error) {
+func (m *ServiceAccounts) newCredential(ctx context.Context, digest string) (ServiceAccount, error) {
 	one, err := CredentialOf(digest)
 	if err != nil {
 		return one, err
@@ -82,7 +82,7 @@ func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, e
 	if err != nil {
 		return one, fmt.Errorf("reading a service account: %w", err)
 	}
-	if len(same) > 0 || slices.ContainsFunc(all, func(o Machine) bool { return o.Subject() == one.Verifier }) {
+	if len(same) > 0 || slices.ContainsFunc(all, func(o ServiceAccount) bool { return o.Subject() == one.Verifier }) {
 		return one, errNotNew
 	}
 
@@ -90,7 +90,7 @@ func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, e
 }
 
 // planned returns the service account and its owner, if it can be created.
-func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Principal, error) {
+func (m *ServiceAccounts) planned(ctx context.Context, p PlannedServiceAccount) (ServiceAccount, Principal, error) {
 	one, err := m.newCredential(ctx, p.Token)
 	if err != nil {
 		return one, Principal{}, err
@@ -109,14 +109,14 @@ func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Prin
 	return one, owner, m.checkNew(ctx, owner, one, p.Lifetime)
 }
 
-// MayCreate refuses a service account that [Machines.Create] would refuse. Errors: *refusal.Error, and errors from the storage.
-func (m *Machines) MayCreate(ctx context.Context, p PlannedMachine) error {
+// MayCreate refuses a service account that [ServiceAccounts.Create] would refuse. Errors: *refusal.Error, and errors from the storage.
+func (m *ServiceAccounts) MayCreate(ctx context.Context, p PlannedServiceAccount) error {
 	_, _, err := m.planned(ctx, p)
 	return err
 }
 
 // Create creates a service account as its owner could alone, so its entry names no grant. Errors: as for NewToken.
-func (m *Machines) Create(ctx context.Context, g *Grant, p PlannedMachine) (Machine, error) {
+func (m *ServiceAccounts) Create(ctx context.Context, g *Grant, p PlannedServiceAccount) (ServiceAccount, error) {
 	one, owner, err := m.planned(ctx, p)
 	if err != nil {
 		return one, err

@@ -14,31 +14,31 @@ import (
 	"chancery/internal/refusal"
 )
 
-// RenewMachinesParameters are the parameters of [RenewMachines].
-type RenewMachinesParameters struct {
+// RenewServiceAccountsParameters are the parameters of [RenewServiceAccounts].
+type RenewServiceAccountsParameters struct {
 	Why
-	Machines []RenewedMachine `json:"machines"`
-	Until    time.Time        `json:"until"`
+	ServiceAccounts []RenewedServiceAccount `json:"machines"`
+	Until           time.Time               `json:"until"`
 }
 
-// RenewedMachine tells officers whose access they extend. Its credential and its roles stay as they are.
-type RenewedMachine struct {
+// RenewedServiceAccount tells officers whose access they extend. Its credential and its roles stay as they are.
+type RenewedServiceAccount struct {
 	ID    string   `json:"id"`
 	Name  string   `json:"name"`
 	Owner string   `json:"owner"`
 	Roles []string `json:"roles"`
 }
 
-// RenewMachine gives the account with this ID a later expiry, with its OpMachine entry. Its current credential lasts as long, or, if the
-// account renews its own tokens, for one more token's lifetime. It is audit.ErrConflict if the account is revoked or expires later already,
-// or if it had expired and another account has its name.
-type RenewMachine struct {
+// RenewServiceAccount gives the account with this ID a later expiry, with its OpServiceAccount entry. Its current credential lasts as long,
+// or, if the account renews its own tokens, for one more token's lifetime. It is audit.ErrConflict if the account is revoked or expires
+// later already, or if it had expired and another account has its name.
+type RenewServiceAccount struct {
 	ID          string
 	At, Expires time.Time
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (RenewMachine) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (RenewServiceAccount) RowChange() {}
 
 // MaxRenewed is how many service accounts one request renews: officers read them all.
 const MaxRenewed = 50
@@ -49,8 +49,8 @@ const MaxRenewed = 50
 const renewalWindow = 30 * 24 * time.Hour
 
 // Renewed returns the service account as a request for its renewal names it.
-func (one Machine) Renewed() RenewedMachine {
-	r := RenewedMachine{ID: one.AccountID(), Name: one.Name, Owner: one.Owner}
+func (one ServiceAccount) Renewed() RenewedServiceAccount {
+	r := RenewedServiceAccount{ID: one.AccountID(), Name: one.Name, Owner: one.Owner}
 	for _, a := range one.Roles {
 		r.Roles = append(r.Roles, a.String())
 	}
@@ -59,27 +59,27 @@ func (one Machine) Renewed() RenewedMachine {
 
 // dueForRenewal reports whether a service account is near its expiry and still needed. An account that may decrypt counts as needed even if
 // it is idle, as it may be the account that restores backups.
-func (one Machine) dueForRenewal(now time.Time) bool {
-	life := one.End().Sub(one.Created)
-	if !one.Replaced.IsZero() || life < renewalWindow {
+func (one ServiceAccount) dueForRenewal(now time.Time) bool {
+	lifetime := one.End().Sub(one.Created)
+	if !one.Replaced.IsZero() || lifetime < renewalWindow {
 		return false
 	}
 
-	nearItsEnd := one.End().Sub(now) <= min(renewalWindow, life/3)
-	decrypts := slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return a.Role == rbac.Opener })
-	used := one.LastUsed.After(one.End().Add(-MaxMachineLife))
+	nearItsEnd := one.End().Sub(now) <= min(renewalWindow, lifetime/3)
+	decrypts := slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return a.Role == rbac.Decrypter })
+	used := one.LastUsed.After(one.End().Add(-MaxServiceAccountLifetime))
 	needed := used || decrypts
 	return nearItsEnd && needed
 }
 
 // DueForRenewal lists the service accounts whose renewal the server asks for, earliest expiry first.
-func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error) {
+func (m *ServiceAccounts) DueForRenewal(ctx context.Context) (due []ServiceAccount, err error) {
 	now := m.now()
-	recent, err := m.Storage.LiveMachines(ctx, now.Add(-renewalWindow))
+	recent, err := m.Storage.LiveServiceAccounts(ctx, now.Add(-renewalWindow))
 	if err != nil {
 		return nil, fmt.Errorf("listing service accounts: %w", err)
 	}
-	recent = slices.DeleteFunc(recent, func(one Machine) bool { return !one.dueForRenewal(now) })
+	recent = slices.DeleteFunc(recent, func(one ServiceAccount) bool { return !one.dueForRenewal(now) })
 	if len(recent) == 0 {
 		return nil, nil
 	}
@@ -91,7 +91,7 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 
 	for _, one := range recent {
 		// A younger account of the same name has replaced this account, even if the younger account is revoked by now.
-		if slices.ContainsFunc(all, func(o Machine) bool { return o.Name == one.Name && o.Created.After(one.Created) }) {
+		if slices.ContainsFunc(all, func(o ServiceAccount) bool { return o.Name == one.Name && o.Created.After(one.Created) }) {
 			continue
 		}
 
@@ -104,32 +104,33 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 		}
 	}
 
-	slices.SortFunc(due, func(a, b Machine) int { return a.End().Compare(b.End()) })
+	slices.SortFunc(due, func(a, b ServiceAccount) int { return a.End().Compare(b.End()) })
 	return due, nil
 }
 
 // MayRenew refuses a renewal that would not work, or that describes a service account wrongly. Errors: *refusal.Error, and errors from the
 // storage.
-func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) error {
+func (m *ServiceAccounts) MayRenew(ctx context.Context, p RenewServiceAccountsParameters) error {
 	now := m.now()
-	if len(p.Machines) == 0 || len(p.Machines) > MaxRenewed {
+	if len(p.ServiceAccounts) == 0 || len(p.ServiceAccounts) > MaxRenewed {
 		return refusal.New(refusal.BadProposal, "machines", "name 1 to %d service accounts", MaxRenewed)
 	}
-	if life := p.Until.Sub(now); life < time.Minute || life > MaxMachineLife+maxSkew {
-		return refusal.New(refusal.BadProposal, "until", "a service account's access must last 1m to %s", MaxMachineLife)
+	if lifetime := p.Until.Sub(now); lifetime < time.Minute || lifetime > MaxServiceAccountLifetime+maxSkew {
+		return refusal.New(refusal.BadProposal, "until", "a service account's access must last 1m to %s", MaxServiceAccountLifetime)
 	}
 
-	live, err := m.Storage.LiveMachines(ctx, now)
+	live, err := m.Storage.LiveServiceAccounts(ctx, now)
 	if err != nil {
 		return fmt.Errorf("listing service accounts: %w", err)
 	}
 
-	for _, asked := range p.Machines {
+	for _, asked := range p.ServiceAccounts {
 		one, err := m.renewable(ctx, asked, p.Until)
 		if err != nil {
 			return err
 		}
-		if at := slices.IndexFunc(live, func(o Machine) bool { return o.Name == one.Name && o.AccountID() != one.AccountID() }); at >= 0 {
+		if at := slices.IndexFunc(live,
+			func(o ServiceAccount) bool { return o.Name == one.Name && o.AccountID() != one.AccountID() }); at >= 0 {
 			return refusal.New(refusal.Closed, "name",
 				"service account %s already has access, as %s; choose another name, or revoke that first",
 				one.Name, live[at].ID)
@@ -143,7 +144,7 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 }
 
 // findAsDescribed finds the account that a request names, if the request describes it truthfully.
-func (m *Machines) findAsDescribed(ctx context.Context, asked RenewedMachine) (Credentials, error) {
+func (m *ServiceAccounts) findAsDescribed(ctx context.Context, asked RenewedServiceAccount) (Credentials, error) {
 	all, err := m.credentials(ctx, asked.ID)
 	if err != nil {
 		return nil, err
@@ -159,10 +160,10 @@ func (m *Machines) findAsDescribed(ctx context.Context, asked RenewedMachine) (C
 }
 
 // renewable finds a service account that a renewal would give access until a time.
-func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until time.Time) (Machine, error) {
+func (m *ServiceAccounts) renewable(ctx context.Context, asked RenewedServiceAccount, until time.Time) (ServiceAccount, error) {
 	all, err := m.findAsDescribed(ctx, asked)
 	if err != nil {
-		return Machine{}, err
+		return ServiceAccount{}, err
 	}
 
 	one := all[0]
@@ -186,9 +187,9 @@ type RenewalResult struct {
 	Skipped []string `json:"skipped,omitempty"` // revoked, replaced or renewed since the request was made
 }
 
-// Renew extends the access of service accounts, as officers decided. The acts are RenewMachineAct.
-func (m *Machines) Renew(ctx context.Context, g *Grant, p RenewMachinesParameters) (result RenewalResult, err error) {
-	for _, asked := range p.Machines {
+// Renew extends the access of service accounts, as officers decided. The acts are RenewServiceAccountAct.
+func (m *ServiceAccounts) Renew(ctx context.Context, g *Grant, p RenewServiceAccountsParameters) (result RenewalResult, err error) {
+	for _, asked := range p.ServiceAccounts {
 		// Each account is renewed by an act and an entry of its own. An account that has changed since the vote is skipped, so that it does
 		// not cost the others their renewal.
 		err := m.renew(ctx, g, asked, p.Until)
@@ -209,18 +210,19 @@ func (m *Machines) Renew(ctx context.Context, g *Grant, p RenewMachinesParameter
 	return result, nil
 }
 
-func (m *Machines) renew(ctx context.Context, g *Grant, asked RenewedMachine, until time.Time) error {
+func (m *ServiceAccounts) renew(ctx context.Context, g *Grant, asked RenewedServiceAccount, until time.Time) error {
 	one, err := m.renewable(ctx, asked, until)
 	if err != nil {
 		return err
 	}
-	if err := g.Spend(quorum.RenewMachineAct(asked.ID, one.Name, until)); err != nil {
+	if err := g.Spend(quorum.RenewServiceAccountAct(asked.ID, one.Name, until)); err != nil {
 		return err
 	}
 
 	one.AccountEnds = until
 	f := one.fields("renewed", "officers", "")
 	f.Hash(audit.TagGrant, g.Hash())
-	_, err = m.Ledger.Append(ctx, audit.Event(audit.OpMachine, f), RenewMachine{ID: one.AccountID(), At: m.now(), Expires: until})
+	_, err = m.Ledger.Append(ctx, audit.Event(audit.OpServiceAccount, f),
+		RenewServiceAccount{ID: one.AccountID(), At: m.now(), Expires: until})
 	return err
 }

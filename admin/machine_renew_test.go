@@ -16,14 +16,14 @@ import (
 
 const aDay = 24 * time.Hour
 
-func TestRenewalOfMachines(t *testing.T) {
+func TestRenewalOfServiceAccounts(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx, adm := t.Context(), role(rbac.Administrator)
-	m, dan := r.machines(adm...), officer("dan", adm)
+	m, dan := r.serviceAccounts(adm...), officer("dan", adm)
 	tokens := map[string]string{}
-	create := func(name string, given rbac.Role, life time.Duration, used bool) admin.Machine {
-		token, one, err := m.NewToken(ctx, dan, name, role(given), life)
+	create := func(name string, given rbac.Role, lifetime time.Duration, used bool) admin.ServiceAccount {
+		token, one, err := m.NewToken(ctx, dan, name, role(given), lifetime)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func TestRenewalOfMachines(t *testing.T) {
 	}
 	shop, gone := create("shop", rbac.Signer, 90*aDay, true), create("gone", rbac.Signer, 90*aDay, true)
 	create("idle", rbac.Signer, 90*aDay, false)
-	create("restore", rbac.Opener, 90*aDay, false)
+	create("restore", rbac.Decrypter, 90*aDay, false)
 	create("task", rbac.Signer, 7*aDay, true)
 	if got := due(6*aDay) + due(53*aDay); got != "" {
 		t.Errorf("due too early: %s", got)
@@ -54,20 +54,24 @@ func TestRenewalOfMachines(t *testing.T) {
 	}
 
 	until := m.Now().Add(365 * aDay)
-	p := admin.RenewMachinesParameters{Machines: []admin.RenewedMachine{shop.Renewed(), gone.Renewed()}, Until: until}
+	p := admin.RenewServiceAccountsParameters{ServiceAccounts: []admin.RenewedServiceAccount{shop.Renewed(), gone.Renewed()}, Until: until}
 	for what, c := range map[string]struct {
-		change func(*admin.RenewMachinesParameters)
+		change func(*admin.RenewServiceAccountsParameters)
 		reason string
 	}{
 		"other roles than it has": {
-			func(p *admin.RenewMachinesParameters) { p.Machines[0].Roles = []string{"auditor"} }, "no service account with this id",
+			func(p *admin.RenewServiceAccountsParameters) {
+				p.ServiceAccounts[0].Roles = []string{"auditor"}
+			}, "no service account with this id",
 		},
-		"another name":   {func(p *admin.RenewMachinesParameters) { p.Machines[0].Name = "harmless" }, "no service account with this id"},
-		"two years":      {func(p *admin.RenewMachinesParameters) { p.Until = until.Add(365 * aDay) }, "access must last"},
-		"an earlier end": {func(p *admin.RenewMachinesParameters) { p.Until = m.Now().Add(aDay) }, "already has access until"},
+		"another name": {func(p *admin.RenewServiceAccountsParameters) {
+			p.ServiceAccounts[0].Name = "harmless"
+		}, "no service account with this id"},
+		"two years":      {func(p *admin.RenewServiceAccountsParameters) { p.Until = until.Add(365 * aDay) }, "access must last"},
+		"an earlier end": {func(p *admin.RenewServiceAccountsParameters) { p.Until = m.Now().Add(aDay) }, "already has access until"},
 	} {
 		t.Run(what, func(t *testing.T) {
-			wrong := admin.RenewMachinesParameters{Machines: slices.Clone(p.Machines), Until: until}
+			wrong := admin.RenewServiceAccountsParameters{ServiceAccounts: slices.Clone(p.ServiceAccounts), Until: until}
 			c.change(&wrong)
 			expect.Error(t, "MayRenew", m.MayRenew(ctx, wrong), c.reason)
 		})
@@ -79,7 +83,7 @@ func TestRenewalOfMachines(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := must(admin.Genesis(audit.Head{},
-		[]string{quorum.RenewMachineAct(shop.ID, "shop", until), quorum.RenewMachineAct(gone.ID, "gone", until)}))
+		[]string{quorum.RenewServiceAccountAct(shop.ID, "shop", until), quorum.RenewServiceAccountAct(gone.ID, "gone", until)}))
 	if result := must(m.Renew(ctx, g, p)); !slices.Equal(result.Renewed, []string{"shop"}) || len(result.Skipped) != 1 {
 		t.Errorf("one was revoked before the vote: %+v", result)
 	}
@@ -87,7 +91,7 @@ func TestRenewalOfMachines(t *testing.T) {
 		t.Errorf("due after their end: %s", got)
 	}
 	for name, token := range tokens {
-		want := admin.ErrUnknownMachine
+		want := admin.ErrUnknownServiceAccount
 		if name == "shop" {
 			want = nil
 		}
@@ -109,7 +113,7 @@ func TestAccessFollowsAnIssuer(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	adm := role(rbac.Administrator)
-	m := r.machines(adm...)
+	m := r.serviceAccounts(adm...)
 	m.Lineage = lineage{}
 	key := [32]byte{9}
 	limited := []rbac.Assignment{{Role: rbac.RegistrationOfficer, Issuer: "old", Profile: "mtls"}}
@@ -124,7 +128,7 @@ func TestAccessFollowsAnIssuer(t *testing.T) {
 		}
 	}
 
-	if _, err := m.ByCertificate(t.Context(), [32]byte{3}, key); !errors.Is(err, admin.ErrUnknownMachine) {
+	if _, err := m.ByCertificate(t.Context(), [32]byte{3}, key); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 		t.Errorf("the same key under an unrelated issuer: %v", err)
 	}
 }

@@ -21,8 +21,8 @@ const (
 
 // Rotation says how the credential of an account is replaced.
 type Rotation struct {
-	Overlap   time.Duration
-	TokenLife time.Duration // from now on the account renews its own tokens, and each lasts this long; 0: as before
+	Overlap       time.Duration
+	TokenLifetime time.Duration // from now on the account renews its own tokens, and each lasts this long; 0: as before
 }
 
 // RetireCredentials expires the credentials of an account at a time, except Keep, which lasts until Ends. It makes none last longer.
@@ -31,31 +31,31 @@ type RetireCredentials struct {
 	At, Ends      time.Time
 }
 
-// RotateMachine retires the credentials of an account and adds To, with its OpMachine entry. Only Retire.Keep stays beside To, so
-// the table does not grow. It is audit.ErrConflict if From has changed, and audit.ErrExists as [PutMachine] is.
-type RotateMachine struct {
-	From, To Machine
+// RotateServiceAccount retires the credentials of an account and adds To, with its OpServiceAccount entry. Only Retire.Keep stays beside
+// To, so the table does not grow. It is audit.ErrConflict if From has changed, and audit.ErrExists as [PutServiceAccount] is.
+type RotateServiceAccount struct {
+	From, To ServiceAccount
 	Retire   RetireCredentials
 }
 
-// ReplayRotation is [RotateMachine] for a recovery, which cannot read what it has restored so far. So To gets the expiry, the adoption and,
-// unless it has one, the token lifetime that the account has by then. It is audit.ErrConflict if the account is revoked.
+// ReplayRotation is [RotateServiceAccount] for a recovery, which cannot read what it has restored so far. So To gets the expiry, the
+// adoption and, unless it has one, the token lifetime that the account has by then. It is audit.ErrConflict if the account is revoked.
 type ReplayRotation struct {
-	To     Machine
+	To     ServiceAccount
 	Retire RetireCredentials
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (RetireCredentials) Projection() {}
-func (RotateMachine) Projection()     {}
-func (ReplayRotation) Projection()    {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (RetireCredentials) RowChange()    {}
+func (RotateServiceAccount) RowChange() {}
+func (ReplayRotation) RowChange()       {}
 
 // Credentials are the credentials of one account, the newest first: one, or two.
-type Credentials []Machine
+type Credentials []ServiceAccount
 
 // Rotated returns the change that replaces the newest credential with a fresh one. Only the kind, the ID and the secrets are
 // taken from fresh; the rest comes from the account.
-func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) RotateMachine {
+func (all Credentials) Rotated(fresh ServiceAccount, how Rotation, now time.Time) RotateServiceAccount {
 	now = now.UTC().Truncate(time.Second)
 	from := all[0]
 	to := from
@@ -68,9 +68,9 @@ func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) Rotat
 	to.Replaced = time.Time{}
 	to.RenewedItself = false
 	to.Account = from.AccountID()
-	to.TokenLife = cmp.Or(how.TokenLife, from.TokenLife)
+	to.TokenLife = cmp.Or(how.TokenLifetime, from.TokenLife)
 
-	if to.Kind != MachineToken {
+	if to.Kind != ServiceAccountToken {
 		to.TokenLife = 0
 	}
 
@@ -83,7 +83,7 @@ func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) Rotat
 		retire.Keep = all[1].ID
 	}
 
-	return RotateMachine{From: from, To: to, Retire: retire}
+	return RotateServiceAccount{From: from, To: to, Retire: retire}
 }
 
 // newestNeverArrived reports whether the program still depends on the older credential, as after a response that was lost.
@@ -96,7 +96,7 @@ func (all Credentials) newestNeverArrived(now time.Time) bool {
 }
 
 // EndAccountAt sets the expiry times of a credential that begins now.
-func (one *Machine) EndAccountAt(end, now time.Time) {
+func (one *ServiceAccount) EndAccountAt(end, now time.Time) {
 	one.AccountEnds, one.Expires = end, end
 	if own := now.Add(one.TokenLife); one.TokenLife > 0 && own.Before(end) {
 		one.Expires = own
@@ -104,7 +104,7 @@ func (one *Machine) EndAccountAt(end, now time.Time) {
 }
 
 // credentials finds an account by its ID, or by the ID of one of its credentials.
-func (m *Machines) credentials(ctx context.Context, id string) (Credentials, error) {
+func (m *ServiceAccounts) credentials(ctx context.Context, id string) (Credentials, error) {
 	all, err := m.Storage.Credentials(ctx, id)
 	if err != nil {
 		return nil, fmt.Errorf("reading a service account: %w", err)
@@ -115,20 +115,20 @@ func (m *Machines) credentials(ctx context.Context, id string) (Credentials, err
 	return all, nil
 }
 
-func newTokenCredential() (token string, one Machine) {
+func newTokenCredential() (token string, one ServiceAccount) {
 	secret := randomHex(32)
-	one = Machine{ID: randomHex(8), Kind: MachineToken, Secret: sha256.Sum256([]byte(secret))}
+	one = ServiceAccount{ID: randomHex(8), Kind: ServiceAccountToken, Secret: sha256.Sum256([]byte(secret))}
 	return tokenPrefix + one.ID + "_" + secret, one
 }
 
 // RotatableBy reports whether someone may get a new credential of this account without a vote. An administrator may not: policies
 // trust the account's name, and only its owner is barred from approving its requests.
-func (one Machine) RotatableBy(p Principal) bool {
-	return one.ownedBy(p) && p.May(rbac.ManageMachines, rbac.Resource{})
+func (one ServiceAccount) RotatableBy(p Principal) bool {
+	return one.ownedBy(p) && p.May(rbac.ManageServiceAccounts, rbac.Resource{})
 }
 
 // RotateToken gives the owner of an account a new token for it, which is shown only once. Errors: as for NewToken.
-func (m *Machines) RotateToken(ctx context.Context, by Principal, id string, how Rotation) (string, Machine, error) {
+func (m *ServiceAccounts) RotateToken(ctx context.Context, by Principal, id string, how Rotation) (string, ServiceAccount, error) {
 	token, fresh := newTokenCredential()
 	one, err := m.rotateAsOwner(ctx, by, id, fresh, how)
 	if err != nil {
@@ -138,14 +138,20 @@ func (m *Machines) RotateToken(ctx context.Context, by Principal, id string, how
 }
 
 // RotateCertificate is RotateToken for a client certificate, identified as for AddCertificate.
-func (m *Machines) RotateCertificate(ctx context.Context, by Principal, id string, issuer, spki [32]byte, how Rotation) (Machine, error) {
-	return m.rotateAsOwner(ctx, by, id, Machine{ID: randomHex(8), Kind: MachineCertificate, Secret: spki, Issuer: issuer}, how)
+func (m *ServiceAccounts) RotateCertificate(
+	ctx context.Context, by Principal, id string, issuer, spki [32]byte, how Rotation,
+) (ServiceAccount, error) {
+	return m.rotateAsOwner(ctx, by, id, ServiceAccount{
+		ID: randomHex(8), Kind: ServiceAccountCertificate, Secret: spki, Issuer: issuer,
+	}, how)
 }
 
-func (m *Machines) rotateAsOwner(ctx context.Context, by Principal, id string, fresh Machine, how Rotation) (Machine, error) {
+func (m *ServiceAccounts) rotateAsOwner(
+	ctx context.Context, by Principal, id string, fresh ServiceAccount, how Rotation,
+) (ServiceAccount, error) {
 	all, err := m.credentials(ctx, id)
 	if err != nil {
-		return Machine{}, err
+		return ServiceAccount{}, err
 	}
 
 	switch one := all[0]; {
@@ -155,36 +161,36 @@ func (m *Machines) rotateAsOwner(ctx context.Context, by Principal, id string, f
 	case !one.RotatableBy(by):
 		return one, refusal.New(refusal.NotAllowed, "id",
 			"service account %s belongs to %s; only its owner can replace its credential", one.Name, one.Owner)
-	case fresh.Kind != MachineToken && how.TokenLife != 0:
-		return one, ErrTokenLifeOfCertificate
+	case fresh.Kind != ServiceAccountToken && how.TokenLifetime != 0:
+		return one, ErrTokenLifetimeOfCertificate
 	}
 
 	if err := m.mayRotate(ctx, all[0], how); err != nil {
-		return Machine{}, err
+		return ServiceAccount{}, err
 	}
 
 	change := all.Rotated(fresh, how, m.now())
 	return m.rotate(ctx, change, change.To.fields("granted", by.Requester(), change.reason()))
 }
 
-// ErrTokenLifeOfCertificate refuses a request that a client certificate be renewed like a token.
-var ErrTokenLifeOfCertificate error = refusal.New(refusal.BadProposal, "token_lifetime", "a client certificate has no token lifetime")
+// ErrTokenLifetimeOfCertificate refuses a request that a client certificate be renewed like a token.
+var ErrTokenLifetimeOfCertificate error = refusal.New(refusal.BadProposal, "token_lifetime", "a client certificate has no token lifetime")
 
 // RenewOwnToken exchanges a token for its successor. It takes the token and not a principal, so that nothing derived from a token,
 // such as an AWS access key or a short token, can be turned into one.
 //
 // A thief gains no time by it: the account expires when users said that it would. Nor can two holders both continue: once the successor is
 // in use, its predecessor cannot renew, and expires. Errors: as for ByToken and NewToken.
-func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (string, Machine, error) {
+func (m *ServiceAccounts) RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (string, ServiceAccount, error) {
 	by, err := m.ByToken(ctx, token)
 	if err != nil {
-		return "", Machine{}, err
+		return "", ServiceAccount{}, err
 	}
 
 	id := token[len(tokenPrefix):][:16]
 	all, err := m.credentials(ctx, id)
 	if err != nil {
-		return "", Machine{}, err
+		return "", ServiceAccount{}, err
 	}
 
 	// The previous token may ask again if it asked for the newest one, and that was never used: the response may have been lost.
@@ -222,10 +228,10 @@ func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time
 	return next, one, nil
 }
 
-func checkTokenLife(life time.Duration) error {
-	inRange := life >= time.Minute && life <= MaxMachineLife
-	if life != 0 && !inRange {
-		return refusal.New(refusal.BadProposal, "token_lifetime", "a token must last 1m to %s", MaxMachineLife)
+func checkTokenLifetime(lifetime time.Duration) error {
+	inRange := lifetime >= time.Minute && lifetime <= MaxServiceAccountLifetime
+	if lifetime != 0 && !inRange {
+		return refusal.New(refusal.BadProposal, "token_lifetime", "a token must last 1m to %s", MaxServiceAccountLifetime)
 	}
 	return nil
 }
@@ -235,10 +241,10 @@ func (how Rotation) Check() error {
 	if how.Overlap < 0 || how.Overlap > MaxOverlap {
 		return refusal.New(refusal.BadProposal, "overlap", "the overlap must be 0s to %s", MaxOverlap)
 	}
-	return checkTokenLife(how.TokenLife)
+	return checkTokenLifetime(how.TokenLifetime)
 }
 
-func (m *Machines) mayRotate(ctx context.Context, one Machine, how Rotation) error {
+func (m *ServiceAccounts) mayRotate(ctx context.Context, one ServiceAccount, how Rotation) error {
 	if err := how.Check(); err != nil {
 		return err
 	}
@@ -249,7 +255,7 @@ func (m *Machines) mayRotate(ctx context.Context, one Machine, how Rotation) err
 }
 
 // checkAlive refuses an account that is revoked or has expired.
-func (m *Machines) checkAlive(one Machine) error {
+func (m *ServiceAccounts) checkAlive(one ServiceAccount) error {
 	switch {
 	case !one.Revoked.IsZero():
 		return refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
@@ -260,7 +266,7 @@ func (m *Machines) checkAlive(one Machine) error {
 }
 
 // checkOwned refuses an account that has lost all its roles with its owner.
-func (m *Machines) checkOwned(ctx context.Context, one Machine) error {
+func (m *ServiceAccounts) checkOwned(ctx context.Context, one ServiceAccount) error {
 	roles, err := m.rolesOf(ctx, one)
 	if err != nil {
 		return err
@@ -272,25 +278,25 @@ func (m *Machines) checkOwned(ctx context.Context, one Machine) error {
 	return nil
 }
 
-func (c RotateMachine) reason() string {
+func (c RotateServiceAccount) reason() string {
 	return fmt.Sprintf("credential %s of %s replaces %s", c.To.ID, c.To.Name, c.Retire.Keep)
 }
 
-func (m *Machines) rotate(ctx context.Context, change RotateMachine, f audit.Fields) (Machine, error) {
-	_, err := m.Ledger.Append(ctx, audit.Event(audit.OpMachine, f), change)
+func (m *ServiceAccounts) rotate(ctx context.Context, change RotateServiceAccount, f audit.Fields) (ServiceAccount, error) {
+	_, err := m.Ledger.Append(ctx, audit.Event(audit.OpServiceAccount, f), change)
 	switch {
 	case errors.Is(err, audit.ErrConflict):
-		return Machine{}, refusal.New(refusal.Closed, "id", "service account %s has just changed; try again", change.To.Name)
+		return ServiceAccount{}, refusal.New(refusal.Closed, "id", "service account %s has just changed; try again", change.To.Name)
 	case errors.Is(err, audit.ErrExists):
-		return Machine{}, errTaken
+		return ServiceAccount{}, errTaken
 	case err != nil:
-		return Machine{}, fmt.Errorf("recording a service account's new credential: %w", err)
+		return ServiceAccount{}, fmt.Errorf("recording a service account's new credential: %w", err)
 	}
 	return change.To, nil
 }
 
 // EndOverlap revokes the credential that an account's current credential has replaced. Errors: as for Revoke.
-func (m *Machines) EndOverlap(ctx context.Context, by Principal, id, reason string) error {
+func (m *ServiceAccounts) EndOverlap(ctx context.Context, by Principal, id, reason string) error {
 	all, err := m.revocable(ctx, by, id, reason)
 	if err != nil {
 		return err
@@ -298,5 +304,5 @@ func (m *Machines) EndOverlap(ctx context.Context, by Principal, id, reason stri
 	if len(all) < 2 || !all[1].Revoked.IsZero() {
 		return refusal.New(refusal.Closed, "id", "service account %s has no replaced credential to revoke", all[0].Name)
 	}
-	return m.revoke(ctx, all[1], by, reason, RevokeMachine{ID: all[1].ID, At: m.now()})
+	return m.revoke(ctx, all[1], by, reason, RevokeServiceAccount{ID: all[1].ID, At: m.now()})
 }

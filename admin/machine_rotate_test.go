@@ -17,18 +17,18 @@ import (
 // shop is a service account of dan, who is an administrator. It lasts 90 days, and its first token is in use.
 type shop struct {
 	*room
-	m     *admin.Machines
+	m     *admin.ServiceAccounts
 	dan   admin.Principal
 	first string
-	one   admin.Machine
+	one   admin.ServiceAccount
 }
 
-func newShop(t *testing.T, tokenLife time.Duration) *shop {
+func newShop(t *testing.T, tokenLifetime time.Duration) *shop {
 	s := &shop{room: newRoom(t, 2, "ada", "bob"), dan: officer("dan", role(rbac.Administrator))}
 	s.run()
-	s.m = s.machines(rbac.Assignment{Role: rbac.Administrator})
+	s.m = s.serviceAccounts(rbac.Assignment{Role: rbac.Administrator})
 	var err error
-	s.first, s.one, err = s.m.NewRenewableToken(t.Context(), s.dan, "shop", role(rbac.Opener), 90*aDay, tokenLife)
+	s.first, s.one, err = s.m.NewRenewableToken(t.Context(), s.dan, "shop", role(rbac.Decrypter), 90*aDay, tokenLifetime)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func (s *shop) works(when string, tokens ...string) {
 func (s *shop) ended(when string, tokens ...string) {
 	s.t.Helper()
 	for _, token := range tokens {
-		if _, err := s.m.ByToken(s.t.Context(), token); !errors.Is(err, admin.ErrUnknownMachine) {
+		if _, err := s.m.ByToken(s.t.Context(), token); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 			s.t.Fatalf("%s: a token has not ended: %v", when, err)
 		}
 	}
@@ -67,7 +67,7 @@ func (s *shop) refused(err error, words string) {
 	}
 }
 
-func (s *shop) token(token string, _ admin.Machine, err error) string {
+func (s *shop) token(token string, _ admin.ServiceAccount, err error) string {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
@@ -151,7 +151,7 @@ func TestWhoGetsANewCredential(t *testing.T) {
 	s.refused(err, "no service account")
 
 	// The owner replaces a token that has leaked: it must not undo that.
-	next := s.token(s.m.RotateToken(t.Context(), s.dan, s.one.ID, admin.Rotation{Overlap: aDay, TokenLife: 7 * aDay}))
+	next := s.token(s.m.RotateToken(t.Context(), s.dan, s.one.ID, admin.Rotation{Overlap: aDay, TokenLifetime: 7 * aDay}))
 	_, _, err = s.m.RenewOwnToken(t.Context(), s.first, 0)
 	s.refused(err, "already replaced")
 	s.works("renewed", s.renewOwn(next))
@@ -190,9 +190,11 @@ func TestOnlyOfficersExtendAnAccountThatRenewsItself(t *testing.T) {
 		t.Fatalf("due: %+v", due)
 	}
 
-	p := admin.RenewMachinesParameters{Machines: []admin.RenewedMachine{due[0].Renewed()}, Until: s.m.Now().Add(365 * aDay)}
+	p := admin.RenewServiceAccountsParameters{
+		ServiceAccounts: []admin.RenewedServiceAccount{due[0].Renewed()}, Until: s.m.Now().Add(365 * aDay),
+	}
 	token = s.renewOwn(s.renewOwn(token)) // while the request waits
-	must(s.m.Renew(t.Context(), grantOf(quorum.RenewMachineAct(s.one.ID, "shop", p.Until)), p))
+	must(s.m.Renew(t.Context(), grantOf(quorum.RenewServiceAccountAct(s.one.ID, "shop", p.Until)), p))
 	s.wait(39 * aDay)
 	s.works("after the first end", token)
 	s.wait(aDay)
@@ -203,14 +205,16 @@ func TestAnAccountOfTheOrganisation(t *testing.T) {
 	s := newShop(t, 7*aDay)
 	ctx := t.Context()
 	_, voter, _ := s.m.NewToken(ctx, s.dan, "voter", role(rbac.Administrator), aDay)
-	s.refused(s.m.MayAdopt(ctx, admin.AdoptMachineParameters{RenewedMachine: voter.Renewed()}), "only the roles")
+	s.refused(s.m.MayAdopt(ctx, admin.AdoptServiceAccountParameters{RenewedServiceAccount: voter.Renewed()}), "only the roles")
 	planned := admin.PlanToken()
-	rotation := admin.RotateMachineParameters{RenewedMachine: s.one.Renewed(), TokenDigest: admin.TokenDigest(planned), Overlap: 60}
+	rotation := admin.RotateServiceAccountParameters{
+		RenewedServiceAccount: s.one.Renewed(), TokenDigest: admin.TokenDigest(planned), Overlap: 60,
+	}
 	s.refused(s.m.MayRotate(ctx, rotation), "only its owner")
 
 	s.roles()
 	s.ended("its owner has left", s.first)
-	p := admin.AdoptMachineParameters{RenewedMachine: s.one.Renewed()}
+	p := admin.AdoptServiceAccountParameters{RenewedServiceAccount: s.one.Renewed()}
 	if err := s.m.Adopt(ctx, nil, p); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Fatalf("without officers: %v", err)
 	}
@@ -223,8 +227,8 @@ func TestAnAccountOfTheOrganisation(t *testing.T) {
 		t.Errorf("ownerless: %v", lost)
 	}
 	who := must(s.m.ByToken(ctx, second))
-	s.refused(s.board.Room(ctx, who.Proposer()), "cannot request approval")
-	if !slices.Equal(who.Assignments, role(rbac.Opener)) {
+	s.refused(s.approvals.Room(ctx, who.Proposer()), "cannot request approval")
+	if !slices.Equal(who.Assignments, role(rbac.Decrypter)) {
 		t.Errorf("roles: %v", who.Assignments)
 	}
 

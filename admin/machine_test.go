@@ -18,13 +18,13 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// machines is where machines of a room get access. Its officers are ada and bob by their
+// serviceAccounts is where machines of a room get access. Its officers are ada and bob by their
 // CLI keys, and dan, by a passkey, with the roles.
-func (r *room) machines(roles ...rbac.Assignment) *admin.Machines {
+func (r *room) serviceAccounts(roles ...rbac.Assignment) *admin.ServiceAccounts {
 	r.t.Helper()
 
 	dan := newAuthenticator(p256())
-	err := r.change(func(n *quorum.Roster) {
+	err := r.change(func(n *quorum.UserList) {
 		n.RPID, n.Origins = rpID, []string{origin}
 		n.Officers = append(n.Officers, quorum.Officer{Name: "dan", Passkeys: []quorum.Passkey{dan.Passkey}, Roles: roles})
 	})
@@ -32,15 +32,17 @@ func (r *room) machines(roles ...rbac.Assignment) *admin.Machines {
 		r.t.Fatal(err)
 	}
 
-	return &admin.Machines{
-		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Board: r.board, Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
+	return &admin.ServiceAccounts{
+		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Approvals: r.approvals, Now: func() time.Time {
+			return time.Unix(r.now.Load(), 0)
+		},
 	}
 }
 
 // roles gives dan other roles; none: dan leaves.
 func (r *room) roles(roles ...rbac.Assignment) {
 	r.t.Helper()
-	err := r.change(func(n *quorum.Roster) {
+	err := r.change(func(n *quorum.UserList) {
 		i := slices.IndexFunc(n.Officers, func(o quorum.Officer) bool { return o.Name == "dan" })
 		if n.Officers[i].Roles = roles; len(roles) == 0 {
 			n.Officers = slices.Delete(n.Officers, i, i+1)
@@ -63,13 +65,13 @@ func officer(name string, roles []rbac.Assignment) admin.Principal {
 }
 
 // A machine has access from its creation until it ends, and both events are in the ledger.
-func TestMachine(t *testing.T) {
+func TestServiceAccount(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 
 	ctx, adm := t.Context(), role(rbac.Administrator)
-	m := r.machines(adm...)
-	before := r.leaves(audit.OpMachine)
+	m := r.serviceAccounts(adm...)
+	before := r.leaves(audit.OpServiceAccount)
 	only := []rbac.Assignment{{Role: rbac.Signer, Key: "release"}}
 	token, one, err := m.NewToken(ctx, officer("dan", adm), "build.ci-1", only, time.Hour)
 	if err != nil {
@@ -85,12 +87,12 @@ func TestMachine(t *testing.T) {
 	if err != nil {
 		t.Fatalf("ByToken: %v", err)
 	}
-	expect.Equal(t, "the kind of principal", p.Kind, admin.ByMachine)
+	expect.Equal(t, "the kind of principal", p.Kind, admin.ByServiceAccount)
 	expect.Equal(t, "the requester", p.Requester(), "machine:build.ci-1/officer:dan")
 	expect.Equal(t, "the roles", p.Assignments, only)
 
 	// Of the secret, only its digest is kept.
-	kept := must(r.db.ServiceAccounts().Machine(ctx, one.ID))
+	kept := must(r.db.ServiceAccounts().ServiceAccount(ctx, one.ID))
 	_, secret, _ := strings.Cut(strings.TrimPrefix(token, "chy_"), "_")
 	expect.Equal(t, "the stored digest of the secret", kept.Secret, sha256.Sum256([]byte(secret)))
 	if strings.Contains(fmt.Sprintf("%+v", kept), secret) {
@@ -111,7 +113,7 @@ func TestMachine(t *testing.T) {
 		if _, err := m.ByToken(ctx, token); err != nil {
 			t.Fatal(err)
 		}
-		if got := must(r.db.ServiceAccounts().Machine(ctx, one.ID)).LastUsed; !got.Equal(c.want) {
+		if got := must(r.db.ServiceAccounts().ServiceAccount(ctx, one.ID)).LastUsed; !got.Equal(c.want) {
 			t.Errorf("last used %s, want %s", got, c.want)
 		}
 	}
@@ -119,7 +121,7 @@ func TestMachine(t *testing.T) {
 	if err := m.Revoke(ctx, officer("dan", adm), one.ID, "test"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownMachine) {
+	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 		t.Errorf("ATTACK WORKED: revoked: %v", err)
 	}
 
@@ -129,7 +131,7 @@ func TestMachine(t *testing.T) {
 	if err := m.Revoke(ctx, officer("dan", adm), "0123456789abcdef", "test"); !refused(err, refusal.NoSuchItem, "no service account") {
 		t.Errorf("one that is not there: %v", err)
 	}
-	if n := r.leaves(audit.OpMachine) - before; n != 2 {
+	if n := r.leaves(audit.OpServiceAccount) - before; n != 2 {
 		t.Errorf("%d entries, want one for its access and one for its end", n)
 	}
 
@@ -145,7 +147,7 @@ func TestMachine(t *testing.T) {
 	}
 
 	r.now.Add(1)
-	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownMachine) {
+	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 		t.Errorf("ATTACK WORKED: expired at %s: %v", one.Expires, err)
 	}
 	r.verify()
@@ -156,7 +158,7 @@ func TestAttack_WEB_06_Tokens(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx, adm := t.Context(), role(rbac.Administrator)
-	m := r.machines(adm...)
+	m := r.serviceAccounts(adm...)
 	token, one, err := m.NewToken(ctx, officer("dan", adm), "one", role(rbac.Signer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +187,8 @@ func TestAttack_WEB_06_Tokens(t *testing.T) {
 		"SQL":                      "chy_' OR 1=1 OR id='_" + secret,
 		"a certificate as a token": "chy_" + cert.ID + "_" + fmt.Sprintf("%x", spki),
 	} {
-		if p, err := m.ByToken(ctx, text); !errors.Is(err, admin.ErrUnknownMachine) || err != admin.ErrUnknownMachine || p.Kind != "" ||
+		if p, err := m.ByToken(ctx, text); !errors.Is(err, admin.ErrUnknownServiceAccount) || err != admin.ErrUnknownServiceAccount ||
+			p.Kind != "" ||
 			len(p.Assignments) > 0 {
 			t.Errorf("ATTACK WORKED: %s: %+v %v", name, p, err)
 		}
@@ -197,11 +200,11 @@ func TestAttack_WEB_06_Tokens(t *testing.T) {
 }
 
 // A client certificate is known by its issuer's key and its own, by both.
-func TestMachineCertificate(t *testing.T) {
+func TestServiceAccountCertificate(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx, adm := t.Context(), role(rbac.Administrator)
-	m := r.machines(adm...)
+	m := r.serviceAccounts(adm...)
 	issuer, spki := [32]byte{1}, [32]byte{2}
 	one, err := m.AddCertificate(ctx, officer("dan", adm), "robot", issuer, spki, role(rbac.Auditor), time.Hour)
 	if err != nil {
@@ -219,7 +222,7 @@ func TestMachineCertificate(t *testing.T) {
 		"no issuer": {{}, spki}, "nothing": {},
 		"a token's secret": {{}, sha256.Sum256([]byte(tok[len(tok)-64:]))},
 	} {
-		if _, err := m.ByCertificate(ctx, c[0], c[1]); !errors.Is(err, admin.ErrUnknownMachine) {
+		if _, err := m.ByCertificate(ctx, c[0], c[1]); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 			t.Errorf("ATTACK WORKED: %s: %v", name, err)
 		}
 	}
@@ -232,7 +235,7 @@ func TestMachineCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := m.ByCertificate(ctx, issuer, spki); !errors.Is(err, admin.ErrUnknownMachine) {
+	if _, err := m.ByCertificate(ctx, issuer, spki); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 		t.Errorf("ATTACK WORKED: revoked: %v", err)
 	}
 	if _, err := m.AddCertificate(ctx, officer("dan", adm), "second", issuer, spki, role(rbac.Signer), time.Hour); err != nil {
@@ -241,11 +244,11 @@ func TestMachineCertificate(t *testing.T) {
 }
 
 // Nobody makes a machine that can do more than they could give.
-func TestAttack_WEB_07_Machines(t *testing.T) {
+func TestAttack_WEB_07_ServiceAccounts(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx := t.Context()
-	m := r.machines(role(rbac.Administrator)...)
+	m := r.serviceAccounts(role(rbac.Administrator)...)
 	both := role(rbac.Administrator, rbac.CryptoOfficer)
 	limited := []rbac.Assignment{{Role: rbac.Administrator, Key: "release"}}
 	refusedFor := func(name string, by admin.Principal, roles []rbac.Assignment, code refusal.Code) {
@@ -254,13 +257,13 @@ func TestAttack_WEB_07_Machines(t *testing.T) {
 		if !refused(err, code, "") {
 			t.Errorf("ATTACK WORKED: %s: %v", name, err)
 		}
-		if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownMachine) {
+		if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 			t.Errorf("ATTACK WORKED: %s: what was refused gives access", name)
 		}
 	}
 	for _, by := range []admin.Principal{
 		{}, officer("cyd", role(rbac.RegistrationOfficer)), officer("eve", role(rbac.Auditor)), officer("fay", limited),
-		{Kind: admin.ByMachine, Name: "robot", Owner: "officer:dan", Assignments: both},
+		{Kind: admin.ByServiceAccount, Name: "robot", Owner: "officer:dan", Assignments: both},
 		{Kind: admin.ByOIDC, Name: "gil", Assignments: both},
 	} {
 		for _, want := range rbac.Roles {
@@ -320,13 +323,13 @@ func TestAttack_WEB_07_Machines(t *testing.T) {
 
 // A machine can do no more than its owner may still give, at once, and nothing when its
 // owner has left.
-func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
+func TestAttack_WEB_06_ServiceAccountOfWhoLeft(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 
 	ctx := t.Context()
 	both := role(rbac.Administrator, rbac.CryptoOfficer)
-	m := r.machines(both...)
+	m := r.serviceAccounts(both...)
 	dan := officer("dan", both)
 	token, _, err := m.NewToken(ctx, dan, "robot", role(rbac.CryptoOfficer, rbac.Signer), time.Hour)
 	if err != nil {
@@ -358,11 +361,11 @@ func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 		for _, a := range p.Assignments {
 			has = append(has, a.Role)
 		}
-		if !slices.Equal(has, step.has) || (len(step.has) == 0) != errors.Is(err, admin.ErrUnknownMachine) {
+		if !slices.Equal(has, step.has) || (len(step.has) == 0) != errors.Is(err, admin.ErrUnknownServiceAccount) {
 			t.Errorf("ATTACK WORKED: its owner %s: it has %v, %v", step.name, has, err)
 		}
 
-		want := admin.ErrUnknownMachine
+		want := admin.ErrUnknownServiceAccount
 		if step.certIn {
 			want = nil
 		}
@@ -372,11 +375,11 @@ func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 }
 
 // Machines that the admin token created end with it.
-func TestMachineOfTheAdminToken(t *testing.T) {
+func TestServiceAccountOfTheAdminToken(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx := t.Context()
-	m := r.machines(role(rbac.Administrator)...)
+	m := r.serviceAccounts(role(rbac.Administrator)...)
 	token, one, err := m.NewToken(ctx, admin.Principal{Kind: admin.ByAdminToken}, "robot", role(rbac.CryptoOfficer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
@@ -388,47 +391,47 @@ func TestMachineOfTheAdminToken(t *testing.T) {
 	if _, err := m.ByToken(ctx, token); err != nil {
 		t.Error(err)
 	}
-	if ids, err := m.Ownerless(ctx, []admin.Machine{one}); err != nil || len(ids) > 0 {
+	if ids, err := m.Ownerless(ctx, []admin.ServiceAccount{one}); err != nil || len(ids) > 0 {
 		t.Errorf("Ownerless = %v, %v; want none", ids, err)
 	}
 
 	m.TokenOver = func(context.Context) (bool, error) { return true, nil }
-	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownMachine) {
+	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 		t.Errorf("ATTACK WORKED: %v", err)
 	}
-	if ids, err := m.Ownerless(ctx, []admin.Machine{one}); err != nil || !ids[one.ID] {
+	if ids, err := m.Ownerless(ctx, []admin.ServiceAccount{one}); err != nil || !ids[one.ID] {
 		t.Errorf("Ownerless = %v, %v; want %s", ids, err, one.ID)
 	}
 }
 
 // many is a storage of very many machines.
 type many struct {
-	admin.MachineStorage
+	admin.ServiceAccountStorage
 	ended, live int
 }
 
-func (m many) Machines(context.Context, int) ([]admin.Machine, error) {
-	return slices.Repeat([]admin.Machine{{Name: "old", Revoked: time.Unix(1, 0)}}, m.ended+m.live), nil
+func (m many) ServiceAccounts(context.Context, int) ([]admin.ServiceAccount, error) {
+	return slices.Repeat([]admin.ServiceAccount{{Name: "old", Revoked: time.Unix(1, 0)}}, m.ended+m.live), nil
 }
 
-func (m many) LiveMachines(ctx context.Context, at time.Time) ([]admin.Machine, error) {
-	live, err := m.MachineStorage.LiveMachines(ctx, at)
-	return append(live, slices.Repeat([]admin.Machine{{Name: "other"}}, m.live)...), err
+func (m many) LiveServiceAccounts(ctx context.Context, at time.Time) ([]admin.ServiceAccount, error) {
+	live, err := m.ServiceAccountStorage.LiveServiceAccounts(ctx, at)
+	return append(live, slices.Repeat([]admin.ServiceAccount{{Name: "other"}}, m.live)...), err
 }
 
 // Machines that have ended do not count against the limit, however many there were.
-func TestManyMachines(t *testing.T) {
+func TestManyServiceAccounts(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx, adm := t.Context(), role(rbac.Administrator)
-	m := r.machines(adm...)
-	m.Storage = many{MachineStorage: r.db.ServiceAccounts(), ended: 5000}
+	m := r.serviceAccounts(adm...)
+	m.Storage = many{ServiceAccountStorage: r.db.ServiceAccounts(), ended: 5000}
 	_, one, err := m.NewToken(ctx, officer("dan", adm), "build", role(rbac.Signer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	m.Storage = many{MachineStorage: r.db.ServiceAccounts(), live: 1000}
+	m.Storage = many{ServiceAccountStorage: r.db.ServiceAccounts(), live: 1000}
 	if _, _, err := m.NewToken(ctx, officer("dan", adm), "more", role(rbac.Signer), time.Hour); !refused(err,
 		refusal.Closed, "revoke some") {
 		t.Errorf("of 1000 that live: %v", err)
@@ -438,17 +441,17 @@ func TestManyMachines(t *testing.T) {
 	m.Storage = r.db.ServiceAccounts()
 	r.now.Store(one.Expires.Unix())
 	if _, two, err := m.NewToken(ctx, officer("dan", adm), "build", role(rbac.Signer), time.Hour); err != nil ||
-		len(must(r.db.ServiceAccounts().LiveMachines(ctx, time.Unix(r.now.Load(), 0)))) != 1 || two.ID == one.ID {
+		len(must(r.db.ServiceAccounts().LiveServiceAccounts(ctx, time.Unix(r.now.Load(), 0)))) != 1 || two.ID == one.ID {
 		t.Errorf("the name of one that has expired: %v", err)
 	}
 }
 
 // Of many who ask at the same time for one name, or with one certificate, one gets it.
-func TestMachinesAtOnce(t *testing.T) {
+func TestServiceAccountsAtOnce(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx, adm := t.Context(), role(rbac.Administrator)
-	m := r.machines(adm...)
+	m := r.serviceAccounts(adm...)
 	for name, ask := range map[string]func(i int) error{
 		"name": func(int) error {
 			_, _, err := m.NewToken(ctx, officer("dan", adm), "build", role(rbac.Signer), time.Hour)
@@ -460,7 +463,7 @@ func TestMachinesAtOnce(t *testing.T) {
 			return err
 		},
 	} {
-		before := r.leaves(audit.OpMachine)
+		before := r.leaves(audit.OpServiceAccount)
 		errs := make(chan error)
 		for i := range 16 {
 			go func() { errs <- ask(i) }()
@@ -476,7 +479,7 @@ func TestMachinesAtOnce(t *testing.T) {
 			}
 		}
 
-		if n := r.leaves(audit.OpMachine) - before; made != 1 || n != 1 {
+		if n := r.leaves(audit.OpServiceAccount) - before; made != 1 || n != 1 {
 			t.Errorf("ATTACK WORKED: one %s: %d machines, %d entries", name, made, n)
 		}
 	}
@@ -485,17 +488,17 @@ func TestMachinesAtOnce(t *testing.T) {
 }
 
 // A restore may know a token only by its digest, which must not authenticate anything.
-func TestRestoredMachineLearnsItsSecret(t *testing.T) {
+func TestRestoredServiceAccountLearnsItsSecret(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	ctx, m := t.Context(), r.machines(role(rbac.Administrator)...)
+	ctx, m := t.Context(), r.serviceAccounts(role(rbac.Administrator)...)
 	id, secret := strings.Repeat("1", 16), strings.Repeat("2", 64)
 	token, now := "chy_"+id+"_"+secret, time.Unix(r.now.Load(), 0)
-	one := admin.Machine{
-		ID: id, Name: "app", Kind: admin.MachineToken, Secret: [32]byte{9}, Roles: role(rbac.Signer), Owner: "officer:dan",
-		Verifier: admin.Machine{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject(), Created: now, Expires: now.Add(time.Hour),
+	one := admin.ServiceAccount{
+		ID: id, Name: "app", Kind: admin.ServiceAccountToken, Secret: [32]byte{9}, Roles: role(rbac.Signer), Owner: "officer:dan",
+		Verifier: admin.ServiceAccount{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject(), Created: now, Expires: now.Add(time.Hour),
 	}
-	must(r.ledger.Append(ctx, one.RestoredFrom("old"), admin.PutMachine{Machine: one}))
+	must(r.ledger.Append(ctx, one.RestoredFrom("old"), admin.PutServiceAccount{ServiceAccount: one}))
 
 	byMAC := func() error {
 		_, err := m.ByMACKey(ctx, func(key []byte) bool { return slices.Equal(key, must(admin.MACKey(token))) })
@@ -503,8 +506,8 @@ func TestRestoredMachineLearnsItsSecret(t *testing.T) {
 	}
 	for _, wrong := range []string{strings.Repeat("3", 64), fmt.Sprintf("%x", one.Verifier)} {
 		_, err := m.ByToken(ctx, "chy_"+id+"_"+wrong)
-		expect.ErrorIs(t, "ByToken with the secret "+wrong, err, admin.ErrUnknownMachine)
-		expect.ErrorIs(t, "ByMACKey after the secret "+wrong, byMAC(), admin.ErrUnknownMachine)
+		expect.ErrorIs(t, "ByToken with the secret "+wrong, err, admin.ErrUnknownServiceAccount)
+		expect.ErrorIs(t, "ByMACKey after the secret "+wrong, byMAC(), admin.ErrUnknownServiceAccount)
 	}
 
 	if _, err := m.ByToken(ctx, token); err != nil {

@@ -12,15 +12,15 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// anotherBoard returns the board of another node of the room.
-func (r *room) anotherBoard(change func(*admin.Config)) *admin.Board {
+// anotherApprovals returns the board of another node of the room.
+func (r *room) anotherApprovals(change func(*admin.Config)) *admin.Approvals {
 	cfg := admin.Config{
-		Ledger: otherNode{r.ledger}, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+		Ledger: otherNode{r.ledger}, Storage: r.db.Users(), UserLists: admin.History{Base: r.userList}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
 	}
 	change(&cfg)
-	return must(admin.NewBoard(cfg))
+	return must(admin.NewApprovals(cfg))
 }
 
 // approveFully has two officers approve.
@@ -40,15 +40,15 @@ func TestANodeLeavesAloneWhatItDoesNotKnow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRoom(t, 2, "ada", "bob")
 			a := r.propose("k1")
-			newer := r.board
+			newer := r.approvals
 
-			r.board = r.anotherBoard(func(cfg *admin.Config) { cfg.Actions = actions })
+			r.approvals = r.anotherApprovals(func(cfg *admin.Config) { cfg.Actions = actions })
 			r.approveFully(a)
-			shown := must(r.board.Show(t.Context(), a.ID))
+			shown := must(r.approvals.Show(t.Context(), a.ID))
 			expect.Equal(t, "the state after all votes", shown.State, admin.Pending)
 			expect.Contains(t, "what it waits for", shown.WaitsFor, "this node does not know the request")
 
-			r.board = newer
+			r.approvals = newer
 			r.run()
 			r.wait(a.ID, admin.Done)
 		})
@@ -60,11 +60,11 @@ func TestOlderNodesStopRequestsAndApprovals(t *testing.T) {
 	a := r.propose("k1")
 
 	older := errors.New("an older node runs")
-	r.board = r.anotherBoard(func(cfg *admin.Config) {
+	r.approvals = r.anotherApprovals(func(cfg *admin.Config) {
 		cfg.CheckOlderNodes = func(context.Context, string, []byte) error { return older }
 	})
 
-	_, err := r.board.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name": "k2"}`)})
+	_, err := r.approvals.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name": "k2"}`)})
 	expect.ErrorIs(t, "a new request", err, older)
 	expect.ErrorIs(t, "an approval", r.approve(0, a.ID, a.Proposal), older)
 	expect.Equal(t, "the recorded votes", r.leaves(audit.OpVote), 0)
@@ -80,7 +80,7 @@ func (r *room) abandonedRequest(stopped *bool) *admin.Approval {
 	a := r.propose("k1")
 	r.approveFully(a)
 
-	r.board = r.anotherBoard(func(cfg *admin.Config) {
+	r.approvals = r.anotherApprovals(func(cfg *admin.Config) {
 		cfg.HoldStoppedNode = func(context.Context, string) (func(), bool, error) { return func() {}, *stopped, nil }
 	})
 	return a
@@ -91,23 +91,23 @@ func TestCancelEndsTheApprovedRequestOfAStoppedNode(t *testing.T) {
 	stopped := false
 	a := r.abandonedRequest(&stopped)
 
-	_, err := r.board.Cancel(t.Context(), a.ID)
+	_, err := r.approvals.Cancel(t.Context(), a.ID)
 	expect.Error(t, "cancelling while the node runs", err, "no longer pending")
 
 	stopped = true
-	expect.Equal(t, "the state after cancelling", must(r.board.Cancel(t.Context(), a.ID)).State, admin.Failed)
+	expect.Equal(t, "the state after cancelling", must(r.approvals.Cancel(t.Context(), a.ID)).State, admin.Failed)
 	r.verify()
 }
 
 func TestANodeThatReturnsDoesNotCarryOutWhatWasCancelled(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
-	returning := r.board
+	returning := r.approvals
 	stopped := true
 	cancelled := r.abandonedRequest(&stopped)
-	must(r.board.Cancel(t.Context(), cancelled.ID))
+	must(r.approvals.Cancel(t.Context(), cancelled.ID))
 
 	// Grants are carried out in their order.
-	r.board = returning
+	r.approvals = returning
 	next := r.propose("k2")
 	r.approveFully(next)
 	r.run()

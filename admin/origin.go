@@ -20,10 +20,10 @@ import (
 // Origin identifies the access with which something was created. A name alone does not: a service account can be revoked and created
 // again, and a person removed and added again. The zero value knows only the name, as in rows of releases before 0.4.0.
 type Origin struct {
-	Kind    PrincipalKind `json:"kind,omitzero"`
-	Account string        `json:"account,omitzero"` // of a service account: its ID
-	Roster  uint64        `json:"roster,omitzero"`  // of a person on the user list: its version
-	Token   *ShortToken   `json:"token,omitzero"`   // if a short token was presented
+	Kind     PrincipalKind `json:"kind,omitzero"`
+	Account  string        `json:"account,omitzero"` // of a service account: its ID
+	UserList uint64        `json:"roster,omitzero"`  // of a person on the user list: its version
+	Token    *ShortToken   `json:"token,omitzero"`   // if a short token was presented
 }
 
 // ShortToken holds what package workload needs in order to find out whether a token was revoked, even after it has expired.
@@ -38,7 +38,7 @@ type ShortToken struct {
 
 // Origin returns what something that the principal creates must carry.
 func (p Principal) Origin() Origin {
-	return Origin{Kind: p.Kind, Account: p.Account, Roster: p.Roster, Token: p.Token}
+	return Origin{Kind: p.Kind, Account: p.Account, UserList: p.Roster, Token: p.Token}
 }
 
 // Text returns an origin as it is stored: as JSON, or "" if it is not known.
@@ -81,13 +81,13 @@ var ErrAccessEnded = errors.New("the access of its creator has ended")
 
 // Creator returns a creator with the roles that it has now, if it is the admin token, a person or a service account. Errors:
 // [ErrAccessEnded], and errors from the storage.
-func (m *Machines) Creator(ctx context.Context, c Creator) (Principal, error) {
+func (m *ServiceAccounts) Creator(ctx context.Context, c Creator) (Principal, error) {
 	kind, name, _ := strings.Cut(c.Requester, ":")
 	switch {
 	case c.Requester == quorum.AdminToken || c.Requester == "api:"+quorum.AdminToken:
 		return m.adminTokenAsCreator(ctx)
 	case kind == "officer":
-		return m.personAsCreator(ctx, name, c.Origin.Roster)
+		return m.personAsCreator(ctx, name, c.Origin.UserList)
 	case kind == "machine":
 		return m.accountAsCreator(ctx, c)
 	case kind == "oidc":
@@ -99,7 +99,7 @@ func (m *Machines) Creator(ctx context.Context, c Creator) (Principal, error) {
 	return Principal{}, ErrAccessEnded
 }
 
-func (m *Machines) adminTokenAsCreator(ctx context.Context) (Principal, error) {
+func (m *ServiceAccounts) adminTokenAsCreator(ctx context.Context) (Principal, error) {
 	token, err := m.owner(ctx, quorum.AdminToken)
 	if err != nil {
 		return Principal{}, err
@@ -112,31 +112,31 @@ func (m *Machines) adminTokenAsCreator(ctx context.Context) (Principal, error) {
 
 // personAsCreator finds a person who has been on every user list since a version. A person who was removed and added again has a new
 // access, and does not count. If the version is 0, it is not known, and only the user list in force is checked.
-func (m *Machines) personAsCreator(ctx context.Context, name string, since uint64) (Principal, error) {
-	history, err := m.Board.Rosters(ctx)
+func (m *ServiceAccounts) personAsCreator(ctx context.Context, name string, since uint64) (Principal, error) {
+	history, err := m.Approvals.UserLists(ctx)
 	if err != nil {
 		return Principal{}, err
 	}
 
 	for _, change := range history.Changes {
-		_, listed := change.Roster.Officer(name)
-		cameLater := since != 0 && change.Roster.Version > since
+		_, listed := change.UserList.Officer(name)
+		cameLater := since != 0 && change.UserList.Version > since
 		if cameLater && !listed {
 			return Principal{}, ErrAccessEnded
 		}
 	}
 
-	roster := history.Current()
-	person, listed := roster.Officer(name)
+	userList := history.Current()
+	person, listed := userList.Officer(name)
 	if !listed {
 		return Principal{}, ErrAccessEnded
 	}
-	return PrincipalOf(roster, person).Following(m.Lineage), nil
+	return PrincipalOf(userList, person).Following(m.Lineage), nil
 }
 
 // accountAsCreator finds a service account that has a credential with access. That need not be its original credential: tokens are replaced
 // as a matter of routine.
-func (m *Machines) accountAsCreator(ctx context.Context, c Creator) (Principal, error) {
+func (m *ServiceAccounts) accountAsCreator(ctx context.Context, c Creator) (Principal, error) {
 	credentials, err := m.credentialsOfCreator(ctx, c)
 	if err != nil {
 		return Principal{}, fmt.Errorf("reading the service account %s: %w", c.Requester, err)
@@ -144,27 +144,27 @@ func (m *Machines) accountAsCreator(ctx context.Context, c Creator) (Principal, 
 
 	for _, one := range credentials {
 		who, err := m.principalWithoutUse(ctx, one)
-		if !errors.Is(err, ErrUnknownMachine) {
+		if !errors.Is(err, ErrUnknownServiceAccount) {
 			return who, err
 		}
 	}
 	return Principal{}, ErrAccessEnded
 }
 
-func (m *Machines) credentialsOfCreator(ctx context.Context, c Creator) ([]Machine, error) {
+func (m *ServiceAccounts) credentialsOfCreator(ctx context.Context, c Creator) ([]ServiceAccount, error) {
 	if c.Origin.Account != "" {
 		return m.Storage.Credentials(ctx, c.Origin.Account)
 	}
 
 	// Without an ID it is the account of that name, unless that is younger than what it is said to have created.
-	live, err := m.Storage.LiveMachines(ctx, m.now())
-	another := func(one Machine) bool { return one.Requester() != c.Requester || one.Created.After(c.At) }
+	live, err := m.Storage.LiveServiceAccounts(ctx, m.now())
+	another := func(one ServiceAccount) bool { return one.Requester() != c.Requester || one.Created.After(c.At) }
 	return slices.DeleteFunc(slices.Clone(live), another), err
 }
 
 // RequesterWithdrawn implements [Config.RequesterWithdrawn]. An account that has merely expired does not count: it may have been created
 // for this one request. Nor does an account whose credential was replaced, which is routine.
-func (m *Machines) RequesterWithdrawn(ctx context.Context, p quorum.Proposal) (bool, error) {
+func (m *ServiceAccounts) RequesterWithdrawn(ctx context.Context, p quorum.Proposal) (bool, error) {
 	if !strings.HasPrefix(p.Requester, "machine:") {
 		return false, nil
 	}
@@ -196,16 +196,16 @@ func (m *Machines) RequesterWithdrawn(ctx context.Context, p quorum.Proposal) (b
 }
 
 // credentialsOfRequester finds the account that had the requester's name when a request was made.
-func (m *Machines) credentialsOfRequester(ctx context.Context, p quorum.Proposal) ([]Machine, error) {
-	existedThen := func(one Machine) bool {
+func (m *ServiceAccounts) credentialsOfRequester(ctx context.Context, p quorum.Proposal) ([]ServiceAccount, error) {
+	existedThen := func(one ServiceAccount) bool {
 		revokedBefore := !one.Revoked.IsZero() && one.Revoked.Before(p.NotBefore)
 		return one.Requester() == p.Requester && !one.Created.After(p.NotBefore) && !revokedBefore
 	}
 
 	// An account that was created while the clock ran ahead looks younger than its own requests.
-	createdAhead := func(one Machine) bool { return one.Requester() == p.Requester && one.Created.After(m.now()) }
+	createdAhead := func(one ServiceAccount) bool { return one.Requester() == p.Requester && one.Created.After(m.now()) }
 
-	live, err := m.Storage.LiveMachines(ctx, m.now())
+	live, err := m.Storage.LiveServiceAccounts(ctx, m.now())
 	if err != nil {
 		return nil, err
 	}
@@ -216,14 +216,14 @@ func (m *Machines) credentialsOfRequester(ctx context.Context, p quorum.Proposal
 	}
 
 	// Only a requester without access costs a search of all accounts that ever existed.
-	all, err := m.Storage.Machines(ctx, math.MaxInt32)
+	all, err := m.Storage.ServiceAccounts(ctx, math.MaxInt32)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(one Machine) bool { return !existedThen(one) }), nil
+	return slices.DeleteFunc(slices.Clone(all), func(one ServiceAccount) bool { return !existedThen(one) }), nil
 }
 
 // Requester returns how entries name the account.
-func (one Machine) Requester() string {
-	return Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner}.Requester()
+func (one ServiceAccount) Requester() string {
+	return Principal{Kind: ByServiceAccount, Name: one.Name, Owner: one.Owner}.Requester()
 }

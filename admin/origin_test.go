@@ -15,7 +15,7 @@ func creatorOf(who admin.Principal) admin.Creator {
 	return admin.Creator{Requester: who.Requester(), Origin: who.Origin(), At: who.Created}
 }
 
-func wantCreator(t *testing.T, m *admin.Machines, when string, c admin.Creator, want error) {
+func wantCreator(t *testing.T, m *admin.ServiceAccounts, when string, c admin.Creator, want error) {
 	t.Helper()
 	who, err := m.Creator(t.Context(), c)
 	if !errors.Is(err, want) || err == nil && who.Requester() != c.Requester {
@@ -28,7 +28,7 @@ func TestAnAccountStaysTheCreatorUntilItIsRevoked(t *testing.T) {
 	r.run()
 	ctx := t.Context()
 	dan := officer("dan", role(rbac.Administrator))
-	m := r.machines(dan.Assignments...)
+	m := r.serviceAccounts(dan.Assignments...)
 
 	token, account, err := m.NewToken(ctx, dan, "desk", role(rbac.RegistrationOfficer), time.Hour)
 	if err != nil {
@@ -61,16 +61,16 @@ func TestAnAccountStaysTheCreatorUntilItIsRevoked(t *testing.T) {
 func TestAPersonWhoIsAddedAgainIsAnotherCreator(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	m := r.machines(role(rbac.RegistrationOfficer)...)
-	roster := must(r.board.Rosters(t.Context())).Current()
-	dan, _ := roster.Officer("dan")
-	creator := creatorOf(admin.PrincipalOf(roster, dan))
+	m := r.serviceAccounts(role(rbac.RegistrationOfficer)...)
+	userList := must(r.approvals.UserLists(t.Context())).Current()
+	dan, _ := userList.Officer("dan")
+	creator := creatorOf(admin.PrincipalOf(userList, dan))
 
 	r.roles(role(rbac.RegistrationOfficer, rbac.Administrator)...)
 	wantCreator(t, m, "with another role", creator, nil)
 	r.roles()
 	wantCreator(t, m, "after leaving", creator, admin.ErrAccessEnded)
-	r.machines(role(rbac.RegistrationOfficer)...)
+	r.serviceAccounts(role(rbac.RegistrationOfficer)...)
 	wantCreator(t, m, "after the name was given again", creator, admin.ErrAccessEnded)
 }
 
@@ -78,7 +78,7 @@ func TestAPersonWhoIsAddedAgainRevivesNoAccount(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	dan := officer("dan", role(rbac.Administrator))
-	m := r.machines(dan.Assignments...)
+	m := r.serviceAccounts(dan.Assignments...)
 	create := func(name string) string {
 		token, _, err := m.NewToken(t.Context(), dan, name, role(rbac.Signer), time.Hour)
 		if err != nil {
@@ -90,10 +90,10 @@ func TestAPersonWhoIsAddedAgainRevivesNoAccount(t *testing.T) {
 	old := create("old")
 	r.roles()
 	r.now.Add(60)
-	r.machines(dan.Assignments...)
+	r.serviceAccounts(dan.Assignments...)
 	fresh := create("new")
 
-	if _, err := m.ByToken(t.Context(), old); !errors.Is(err, admin.ErrUnknownMachine) {
+	if _, err := m.ByToken(t.Context(), old); !errors.Is(err, admin.ErrUnknownServiceAccount) {
 		t.Errorf("the account of the person who left: %v, want ErrUnknownMachine", err)
 	}
 	if _, err := m.ByToken(t.Context(), fresh); err != nil {
@@ -122,15 +122,15 @@ func TestWhoseRequestsEndWithARevocation(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	dan := officer("dan", role(rbac.Administrator))
-	m := r.machines(dan.Assignments...)
-	create := func() admin.Machine {
+	m := r.serviceAccounts(dan.Assignments...)
+	create := func() admin.ServiceAccount {
 		_, account, err := m.NewToken(t.Context(), dan, "desk", role(rbac.Signer), time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return account
 	}
-	revokeAndCreate := func(account admin.Machine) admin.Machine {
+	revokeAndCreate := func(account admin.ServiceAccount) admin.ServiceAccount {
 		if err := m.Revoke(t.Context(), dan, account.ID, "leaked"); err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +164,7 @@ func TestRequestsEndWithAKeyThatCouldHaveMadeThem(t *testing.T) {
 	r.run()
 	ctx := t.Context()
 	dan := officer("dan", role(rbac.Administrator))
-	m := r.machines(dan.Assignments...)
+	m := r.serviceAccounts(dan.Assignments...)
 
 	var stopped [32]byte
 	m.CheckKey = func(_ context.Context, spki [32]byte, _ time.Time) error {

@@ -19,7 +19,7 @@ type failingOnce struct {
 	failed atomic.Bool
 }
 
-func (l *failingOnce) Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error) {
+func (l *failingOnce) Append(ctx context.Context, e audit.Entry, p ...audit.RowChange) (audit.Appended, error) {
 	if e.Op != l.op || l.failed.Swap(true) {
 		return l.Ledger.Append(ctx, e, p...)
 	}
@@ -47,7 +47,7 @@ func TestARequestEndsAfterAnOutageOfTheDatabase(t *testing.T) {
 				test.ledger.Ledger = whole
 				return test.ledger
 			}
-			r.build(must(r.db.People().Rosters(t.Context())).Base)
+			r.build(must(r.db.Users().UserLists(t.Context())).Base)
 			r.run()
 
 			// The second request wakes the board before its next sweep.

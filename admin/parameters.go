@@ -16,39 +16,39 @@ import (
 // The actions that officers must approve, besides the actions of genesis. Each has its parameters below, as JSON; they contain everything
 // that the acts are derived from.
 const (
-	GenerateKey  = "generate-key"  // a key is generated: [KeyParameters]
-	AddMember    = "add-member"    // an HSM joins: [MemberParameters]
-	RemoveMember = "remove-member" // an HSM leaves: [RemoveParameters]
-	DestroyKey   = "destroy-key"   // every copy of a key is destroyed: [DestroyParameters]
-	RepairKey    = "repair-key"    // one copy is made again: [RepairParameters]
-	AdoptKey     = "adopt-key"     // an existing key is adopted into the cluster: [AdoptParameters]
-	SplitSOPIN   = "split-so-pin"  // officers hold an HSM's SO PIN in shares: [SplitParameters]
-	ImportKey    = "import-key"    // a wrapped key is unwrapped into the cluster: [ImportParameters]
+	GenerateKey = "generate-key"  // a key is generated: [KeyParameters]
+	AddHSM      = "add-member"    // an HSM joins: [HSMParameters]
+	RemoveHSM   = "remove-member" // an HSM leaves: [RemoveParameters]
+	DestroyKey  = "destroy-key"   // every copy of a key is destroyed: [DestroyParameters]
+	RepairKey   = "repair-key"    // one copy is made again: [RepairParameters]
+	AdoptKey    = "adopt-key"     // an existing key is adopted into the cluster: [AdoptParameters]
+	SplitSOPIN  = "split-so-pin"  // officers hold an HSM's SO PIN in shares: [SplitParameters]
+	ImportKey   = "import-key"    // a wrapped key is unwrapped into the cluster: [ImportParameters]
 
-	BackupRecipient  = "backup-recipient"        // a token receives backups: [RecipientParameters]
-	RemoveRecipient  = "remove-backup-recipient" // a recipient receives no more: [RecipientParameters]
-	Backup           = "backup"                  // keys without a backup are wrapped to a recipient: [BackupParameters]
-	Restore          = "restore"                 // a predecessor's keys are restored elsewhere: [RestoreParameters]
-	RecoverLedger    = "recover-ledger"          // the audit log continues from an older database: [RecoverParameters]
-	ReplaceHSMs      = "replace-hsms"            // a backup HSM takes the place of lost HSMs: [ReplaceParameters]
-	ChangePolicy     = "change-policy"           // profiles, issuers' settings, provisioners come into force: policy.Parameters
-	MakeIssuer       = "make-issuer"             // a CA with its key and certificate: [IssuerParameters]
-	CrossSign        = "cross-sign"              // one more certificate of a CA, by another: [CrossParameters]
-	SignSubordinate  = "sign-subordinate"        // the certificate of a CA whose key is elsewhere: [SubordinateParameters]
-	RevokeIssuer     = "revoke-issuer"           // the certificate of a CA is revoked: [RevokeIssuerParameters]
-	RotateIssuer     = "rotate-issuer"           // a successor takes the place of a CA: requests.RotationParameters
-	RotateKey        = "rotate-key"              // a key gets new versions, or a schedule for them: keys.Rotation
-	RenewMachines    = "renew-machines"          // programs keep their access for longer: [RenewMachinesParameters]
-	AdoptAccount     = "adopt-machine"           // a service account belongs to the organisation: [AdoptMachineParameters]
-	RotateAccount    = "rotate-machine"          // such an account gets a new token: [RotateMachineParameters]
-	ConnectProgram   = "connect-program"         // a program gets a key, a policy and a credential: connect.Parameters
-	RevokeMany       = "revoke-certificates"     // many certificates are revoked: [RevokeManyParameters]
-	AdoptIssuer      = "adopt-issuer"            // a CA continues here with its key and certificate: [AdoptIssuerParameters]
-	IssueCertificate = "issue-certificate"       // one certificate, under a profile that requires approval: [IssueParameters]
-	SignFile         = "sign-file"               // one signature, by a key whose policy requires approval: [SignParameters]
-	SignRelease      = "sign-release"            // the signatures of a list of files, by such a key: [ReleaseParameters]
-	SetCeilings      = "set-ceilings"            // the signing limits become what the policies need: [Why], and the terms
-	RetireCluster    = "retire-cluster"          // nothing is signed here any more: [RetireParameters]
+	BackupRecipient      = "backup-recipient"        // a token receives backups: [RecipientParameters]
+	RemoveRecipient      = "remove-backup-recipient" // a recipient receives no more: [RecipientParameters]
+	Backup               = "backup"                  // keys without a backup are wrapped to a recipient: [BackupParameters]
+	Restore              = "restore"                 // a predecessor's keys are restored elsewhere: [RestoreParameters]
+	RecoverLedger        = "recover-ledger"          // the audit log continues from an older database: [RecoverParameters]
+	ReplaceHSMs          = "replace-hsms"            // a backup HSM takes the place of lost HSMs: [ReplaceParameters]
+	ChangePolicy         = "change-policy"           // profiles, issuers' settings, provisioners come into force: policy.Parameters
+	MakeIssuer           = "make-issuer"             // a CA with its key and certificate: [IssuerParameters]
+	CrossSign            = "cross-sign"              // one more certificate of a CA, by another: [CrossParameters]
+	SignSubordinate      = "sign-subordinate"        // the certificate of a CA whose key is elsewhere: [SubordinateParameters]
+	RevokeIssuer         = "revoke-issuer"           // the certificate of a CA is revoked: [RevokeIssuerParameters]
+	RotateIssuer         = "rotate-issuer"           // a successor takes the place of a CA: requests.RotationParameters
+	RotateKey            = "rotate-key"              // a key gets new versions, or a schedule for them: keys.Rotation
+	RenewServiceAccounts = "renew-machines"          // programs keep their access for longer: [RenewServiceAccountsParameters]
+	AdoptAccount         = "adopt-machine"           // a service account belongs to the organisation: [AdoptServiceAccountParameters]
+	RotateAccount        = "rotate-machine"          // such an account gets a new token: [RotateServiceAccountParameters]
+	ConnectProgram       = "connect-program"         // a program gets a key, a policy and a credential: connect.Parameters
+	RevokeMany           = "revoke-certificates"     // many certificates are revoked: [RevokeManyParameters]
+	AdoptIssuer          = "adopt-issuer"            // a CA continues here with its key and certificate: [AdoptIssuerParameters]
+	IssueCertificate     = "issue-certificate"       // one certificate, under a profile that requires approval: [IssueParameters]
+	SignFile             = "sign-file"               // one signature, by a key whose policy requires approval: [SignParameters]
+	SignRelease          = "sign-release"            // the signatures of a list of files, by such a key: [ReleaseParameters]
+	SetSigningLimits     = "set-ceilings"            // the signing limits become what the policies need: [Why], and the terms
+	RetireCluster        = "retire-cluster"          // nothing is signed here any more: [RetireParameters]
 )
 
 // Why is in the parameters of every action: the requester's reason. Officers read it before they sign, and sign it with the
@@ -100,7 +100,7 @@ type KeyParameters struct {
 	Name      string   `json:"name"`
 	Purpose   string   `json:"purpose"`           // text of an audit.Purpose
 	Algorithm string   `json:"algorithm"`         // e.g. "P-256"
-	Members   []string `json:"members,omitempty"` // the HSMs that must hold the key; none: all
+	HSMs      []string `json:"members,omitempty"` // the HSMs that must hold the key; none: all
 
 	// Subject is for the key of an issuer whose certificate another CA signs.
 	Subject dn.Name `json:"subject,omitempty"`
@@ -108,11 +108,11 @@ type KeyParameters struct {
 
 // NeedsVendorBackup reports whether the key encrypts only once it is backed up, although no backup HSM can hold it.
 func (p KeyParameters) NeedsVendorBackup() bool {
-	return p.Purpose == audit.PurposeSealing.String() && len(p.Members) > 0
+	return p.Purpose == audit.PurposeEncryption.String() && len(p.HSMs) > 0
 }
 
-// MemberParameters are the parameters of [AddMember]: the token as the server sees it.
-type MemberParameters struct {
+// HSMParameters are the parameters of [AddHSM]: the token as the server sees it.
+type HSMParameters struct {
 	Why
 	Name         string `json:"name"`
 	Serial       string `json:"serial"`
@@ -131,7 +131,7 @@ type MemberParameters struct {
 	WeakUnwrap  bool   `json:"weak_unwrap,omitempty"` // a module that ignores unwrap templates is accepted
 }
 
-// RemoveParameters are the parameters of [RemoveMember].
+// RemoveParameters are the parameters of [RemoveHSM].
 type RemoveParameters struct {
 	Why
 	Name   string `json:"name"`
@@ -148,8 +148,8 @@ type DestroyParameters struct {
 // RepairParameters are the parameters of [RepairKey].
 type RepairParameters struct {
 	Why
-	Name   string `json:"name"`
-	Member string `json:"member"`
+	Name string `json:"name"`
+	HSM  string `json:"member"`
 }
 
 // AdoptParameters are the parameters of [AdoptKey].
@@ -158,7 +158,7 @@ type AdoptParameters struct {
 	Name        string   `json:"name"`
 	Purpose     string   `json:"purpose"`
 	Algorithm   string   `json:"algorithm"`
-	Member      string   `json:"member"`                // the HSM that holds the key
+	HSM         string   `json:"member"`                // the HSM that holds the key
 	CKAID       string   `json:"cka_id,omitempty"`      // hex
 	Label       string   `json:"label,omitempty"`       // CKA_LABEL
 	Subject     []byte   `json:"subject,omitempty"`     // issuer keys: Name DER
@@ -170,7 +170,7 @@ type AdoptParameters struct {
 // SplitParameters are the parameters of [SplitSOPIN].
 type SplitParameters struct {
 	Why
-	Member    string `json:"member"`
+	HSM       string `json:"member"`
 	Threshold int    `json:"threshold"` // M of the officers
 }
 
@@ -185,7 +185,7 @@ type ImportParameters struct {
 	SPKI      []byte   `json:"spki"`              // DER
 	Mechanism string   `json:"mechanism"`
 	Blob      []byte   `json:"blob"` // the wrapped private key
-	Members   []string `json:"members,omitempty"`
+	HSMs      []string `json:"members,omitempty"`
 }
 
 // RecipientParameters are the parameters of [BackupRecipient] and [RemoveRecipient].
@@ -253,7 +253,7 @@ type IssuerParameters struct {
 	Profile   string   `json:"profile"` // e.g. root, intermediate, issuing
 	Subject   dn.Name  `json:"subject"`
 	Algorithm string   `json:"algorithm"`
-	Members   []string `json:"members,omitempty"` // HSMs that must hold the key; none: all
+	HSMs      []string `json:"members,omitempty"` // HSMs that must hold the key; none: all
 	// KeyThere means that an earlier request generated the key, but its certificate was never issued.
 	KeyThere bool     `json:"key_there,omitzero"`
 	Permit   []string `json:"permit,omitempty"` // name constraints, as dns:lab.internal
@@ -347,9 +347,9 @@ type RetireParameters struct {
 	Reason string `json:"reason"` // is recorded in the audit log
 }
 
-// RosterParameters are the parameters of [quorum.ChangeRoster].
-type RosterParameters struct {
+// UserListParameters are the parameters of [quorum.ChangeUserList].
+type UserListParameters struct {
 	Why
-	Before string        `json:"before"` // digest of the user list in force, hex
-	Roster quorum.Roster `json:"roster"` // the complete new user list
+	Before   string          `json:"before"` // digest of the user list in force, hex
+	UserList quorum.UserList `json:"roster"` // the complete new user list
 }

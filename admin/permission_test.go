@@ -21,7 +21,7 @@ func TestRequireNamesTheMissingPermission(t *testing.T) {
 }
 
 func TestSingleSignOnCannotRequestApproval(t *testing.T) {
-	for kind, allowed := range map[admin.PrincipalKind]bool{admin.ByOfficer: true, admin.ByMachine: true, admin.ByOIDC: false} {
+	for kind, allowed := range map[admin.PrincipalKind]bool{admin.ByOfficer: true, admin.ByServiceAccount: true, admin.ByOIDC: false} {
 		if err := (admin.Principal{Kind: kind}).RequireRequester(); (err == nil) != allowed {
 			t.Errorf("RequireRequester(%s) = %v, want allowed: %t", kind, err, allowed)
 		}

@@ -17,11 +17,11 @@ const PermitGrace = terms.Grace
 
 // Permit is the evidence that a release was approved. A [Grant] exists once, in one process. A permit can be made again from the votes, on
 // any node, so that a requester who was cut off can collect the remaining signatures. Each signature is made only once, because its ID
-// follows from the request and the file. Only [Board.Permit] makes a permit.
+// follows from the request and the file. Only [Approvals.Permit] makes a permit.
 type Permit struct {
 	parameters ReleaseParameters
 	grant      [32]byte
-	forSigner  *terms.Warrant
+	forSigner  *terms.SignedApproval
 }
 
 // Parameters returns what the approvers signed.
@@ -31,11 +31,11 @@ func (p *Permit) Parameters() ReleaseParameters { return p.parameters }
 func (p *Permit) Grant() [32]byte { return p.grant }
 
 // ForSigner is as [Grant.ForSigner].
-func (p *Permit) ForSigner() *terms.Warrant { return p.forSigner }
+func (p *Permit) ForSigner() *terms.SignedApproval { return p.forSigner }
 
 // Permit verifies the approval of a release again. The state in the request's row decides nothing: the votes must verify, and must belong
 // to a grant in the audit log. It returns a *refusal.Error for a release that may not be signed.
-func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
+func (b *Approvals) Permit(ctx context.Context, id string) (*Permit, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 	case !b.cfg.Now().Before(ends):
 		return nil, refusal.New(refusal.Closed, "", "the approval of request %s expired at %s; make a new one",
 			id, ends.Format(time.RFC3339))
-	case !f.tenure.Includes(p.Roster):
+	case !f.tenure.Includes(p.UserList):
 		return nil, refusal.New(refusal.Closed, "", "the officers or the quorum have changed since the request was made; make a new one")
 	}
 
@@ -74,7 +74,7 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 }
 
 // verifyGrant returns the signed approval of a request's grant, once the stored votes have given the same hash as the grant's entry.
-func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum.Proposal) (*quorum.Warrant, error) {
+func (b *Approvals) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum.Proposal) (*quorum.SignedApproval, error) {
 	entry, err := b.cfg.Ledger.Leaf(ctx, rec.GrantLeaf)
 	if err != nil {
 		return nil, fmt.Errorf("reading the grant: %w", err)
@@ -86,9 +86,9 @@ func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum
 
 	// These are the votes that the grant counted. Their time was checked when it was made.
 	approvals := slices.DeleteFunc(slices.Clone(votes), func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
-	roster, _ := f.rosterOf(p)
-	deciding, _ := roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel).DecidingVotes(approvals)
-	w, err := b.warrantOf(f, rec, p, deciding, p.NotBefore)
+	userList, _ := f.userListOf(p)
+	deciding, _ := userList.Deciding(conditionsOf(p.Action, rec.Parameters).Panel).DecidingVotes(approvals)
+	w, err := b.signedApprovalOf(f, rec, p, deciding, p.NotBefore)
 	if err != nil {
 		return nil, err
 	}

@@ -59,8 +59,8 @@ func load(t testing.TB) (v vectors) {
 func (v vector) proposal() quorum.Proposal {
 	return quorum.Proposal{
 		Ledger: audit.LedgerID(hash32(v.Ledger)), Action: v.Action, Parameters: hash32(v.Parameters), Acts: v.Acts,
-		Policy: hash32(v.Policy),
-		Roster: hash32(v.Roster), Requester: v.Requester, Nonce: hash32(v.Nonce), NotBefore: time.Unix(v.NotBefore, 0).UTC(),
+		Policy:   hash32(v.Policy),
+		UserList: hash32(v.Roster), Requester: v.Requester, Nonce: hash32(v.Nonce), NotBefore: time.Unix(v.NotBefore, 0).UTC(),
 		Expires: time.Unix(v.Expires, 0).UTC(),
 	}
 }
@@ -68,7 +68,7 @@ func (v vector) proposal() quorum.Proposal {
 func TestVectors(t *testing.T) {
 	all := load(t)
 	for _, p := range all.Policies {
-		r := quorum.Roster{Officers: make([]quorum.Officer, p.Officers), Quorum: p.Quorum}
+		r := quorum.UserList{Officers: make([]quorum.Officer, p.Officers), Quorum: p.Quorum}
 		if got := r.PolicyDigest(); hex.EncodeToString(got[:]) != p.Digest {
 			t.Errorf("policy %d of %d: digest %x, want %s", p.Quorum, p.Officers, got, p.Digest)
 		}
@@ -184,9 +184,9 @@ func TestActTexts(t *testing.T) {
 		quorum.ImportKeyAct("k", "code", "P-256", nil, h):          "import-key k code P-256 " + hex,
 		quorum.DestroyKeyAct("k", h):                               "destroy-key k " + hex,
 		quorum.RepairKeyAct("k", "m"):                              "repair-key k m",
-		quorum.AddMemberAct("m", "0a1b", ""):                       "add-member m 0a1b",
-		quorum.AddMemberAct("m", "0a1b", "checkpoint"):             "add-member m 0a1b checkpoint",
-		quorum.RemoveMemberAct("m", "0a1b"):                        "remove-member m 0a1b",
+		quorum.AddHSMAct("m", "0a1b", ""):                          "add-member m 0a1b",
+		quorum.AddHSMAct("m", "0a1b", "checkpoint"):                "add-member m 0a1b checkpoint",
+		quorum.RemoveHSMAct("m", "0a1b"):                           "remove-member m 0a1b",
 		quorum.RotateSOPINAct("m", 3):                              "rotate-so-pin m 3",
 		quorum.BackupRecipientAct("r", "0a1b"):                     "backup-recipient r 0a1b",
 		quorum.RemoveRecipientAct("r", "0a1b"):                     "remove-backup-recipient r 0a1b",

@@ -60,7 +60,7 @@ const maxSkew = 5 * time.Minute
 
 // Propose checks a request and records it as pending. It returns a *refusal.Error for a request that cannot be made, and otherwise the
 // errors of the audit log.
-func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
+func (b *Approvals) Propose(ctx context.Context, a Ask) (*Approval, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 
 // Room returns an error if too many proposals are pending, in total or from one requester who does not sign them. For an officer
 // who signs, requester is "". Call it before storing anything that a proposal needs.
-func (b *Board) Room(ctx context.Context, requester string) error {
+func (b *Approvals) Room(ctx context.Context, requester string) error {
 	if requester == organisation {
 		return refusal.New(refusal.NotAllowed, "",
 			"an account of the organisation cannot request approval, because any officer might hold its token; use an account that has "+
@@ -149,7 +149,7 @@ func (b *Board) Room(ctx context.Context, requester string) error {
 }
 
 // proposalOf returns the proposal of a request, with its encoding. If an officer has signed it, key is the public key that signed.
-func (b *Board) proposalOf(f inForce, a Ask, parameters []byte, acts []string) (p quorum.Proposal, raw, key []byte, err error) {
+func (b *Approvals) proposalOf(f inForce, a Ask, parameters []byte, acts []string) (p quorum.Proposal, raw, key []byte, err error) {
 	if a.Officer != "" {
 		return b.verifySignedProposal(f, a, parameters, acts)
 	}
@@ -159,7 +159,7 @@ func (b *Board) proposalOf(f inForce, a Ask, parameters []byte, acts []string) (
 }
 
 // draftUnsignedProposal writes the proposal of a requester who has no key to sign with, such as a service account.
-func (b *Board) draftUnsignedProposal(f inForce, a Ask, parameters []byte, acts []string) (p quorum.Proposal, raw []byte, err error) {
+func (b *Approvals) draftUnsignedProposal(f inForce, a Ask, parameters []byte, acts []string) (p quorum.Proposal, raw []byte, err error) {
 	if len(a.Proposal)+len(a.Signature) > 0 {
 		return p, nil, refusal.New(refusal.BadProposal, "officer", "a signed request must name its officer")
 	}
@@ -178,7 +178,7 @@ func (b *Board) draftUnsignedProposal(f inForce, a Ask, parameters []byte, acts 
 	}
 
 	panel := conditionsOf(a.Action, parameters).Panel
-	if !f.roster.Deciding(panel).CanStillApprove(p.Requester, nil) {
+	if !f.userList.Deciding(panel).CanStillApprove(p.Requester, nil) {
 		if panel != nil {
 			return p, nil, errTooFew(panel, p.Requester)
 		}
@@ -189,8 +189,10 @@ func (b *Board) draftUnsignedProposal(f inForce, a Ask, parameters []byte, acts 
 }
 
 // verifySignedProposal checks a proposal that an officer wrote and signed on their own machine.
-func (b *Board) verifySignedProposal(f inForce, a Ask, parameters []byte, acts []string) (p quorum.Proposal, raw, key []byte, err error) {
-	o, ok := f.roster.Officer(a.Officer)
+func (b *Approvals) verifySignedProposal(
+	f inForce, a Ask, parameters []byte, acts []string,
+) (p quorum.Proposal, raw, key []byte, err error) {
+	o, ok := f.userList.Officer(a.Officer)
 	if !ok {
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not an officer of this CA", audit.Text(a.Officer, 64))
 	}
@@ -215,13 +217,13 @@ func (b *Board) verifySignedProposal(f inForce, a Ask, parameters []byte, acts [
 		return p, nil, nil, refusal.New(refusal.BadProposal, "proposal",
 			"it is valid from %s to %s, but the server's time is %s; set the clock",
 			p.NotBefore.Format(time.RFC3339), p.Expires.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
-	case !f.roster.CanStillApprove(p.Requester, nil):
+	case !f.userList.CanStillApprove(p.Requester, nil):
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "officer",
 			"officer %s cannot approve a request from officer %s, and without that vote %d approvals are not possible; "+
-				"an administrator who does not vote, or the admin token, must submit it", o.Name, o.Name, f.roster.Quorum)
+				"an administrator who does not vote, or the admin token, must submit it", o.Name, o.Name, f.userList.Quorum)
 	}
 
-	if key, err = f.roster.VerifyBallot(o, a.Passkey, quorum.Request, a.Proposal, a.Signature); err != nil {
+	if key, err = f.userList.VerifyBallot(o, a.Passkey, quorum.Request, a.Proposal, a.Signature); err != nil {
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)
 	}
 

@@ -80,19 +80,19 @@ type EndProposal struct {
 	Reason   string
 }
 
-// PutRoster stores the officers at genesis, with all user lists before them. A user list that is already there is audit.ErrExists.
-type PutRoster struct{ History }
+// PutUserList stores the officers at genesis, with all user lists before them. A user list that is already there is audit.ErrExists.
+type PutUserList struct{ History }
 
-// PutRosterChange stores the next user list with its OpRoster entry. A version that is already there is audit.ErrExists.
-type PutRosterChange struct{ quorum.RosterChange }
+// PutUserListChange stores the next user list with its OpUserList entry. A version that is already there is audit.ErrExists.
+type PutUserListChange struct{ quorum.UserListChange }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutProposal) Projection()     {}
-func (PutVote) Projection()         {}
-func (SpendProposal) Projection()   {}
-func (EndProposal) Projection()     {}
-func (PutRoster) Projection()       {}
-func (PutRosterChange) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutProposal) RowChange()       {}
+func (PutVote) RowChange()           {}
+func (SpendProposal) RowChange()     {}
+func (EndProposal) RowChange()       {}
+func (PutUserList) RowChange()       {}
+func (PutUserListChange) RowChange() {}
 
 // Storage reads the rows that the row changes wrote. Package dbstore implements it.
 type Storage interface {
@@ -100,10 +100,10 @@ type Storage interface {
 	Proposals(ctx context.Context, state State, limit int) ([]Record, error)
 	// Proposal finds a proposal by [quorum.ProposalID], or returns audit.ErrNotFound.
 	Proposal(ctx context.Context, id string) (Record, error)
-	// Rosters reads all user lists that were ever in force.
-	Rosters(ctx context.Context) (History, error)
-	// RosterVersion returns the version of the latest user list.
-	RosterVersion(ctx context.Context) (uint64, error)
+	// UserLists reads all user lists that were ever in force.
+	UserLists(ctx context.Context) (History, error)
+	// UserListVersion returns the version of the latest user list.
+	UserListVersion(ctx context.Context) (uint64, error)
 	// Votes lists the votes on a proposal by entry index.
 	Votes(ctx context.Context, proposal [32]byte) ([]quorum.VoteRecord, error)
 }
@@ -113,5 +113,5 @@ type Ledger interface {
 	ID() audit.LedgerID
 	Node() string
 	Leaf(ctx context.Context, index uint64) (audit.Leaf, error)
-	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
+	Append(ctx context.Context, e audit.Entry, p ...audit.RowChange) (audit.Appended, error)
 }

@@ -22,12 +22,12 @@ func RecoveryResolutions(ctx context.Context, ledger audit.RecoveryReader, h His
 	var all []quorum.Resolution
 	for _, at := range places {
 		err := ledger.Leaves(ctx, at, at+1, func(_ uint64, entry []byte) error {
-			warrant, known, err := h.warrantIn(entry)
+			signedApproval, known, err := h.signedApprovalIn(entry)
 			if err != nil {
 				return fmt.Errorf("%w: the recovery of entry %d: %v", audit.ErrTampered, at, err)
 			}
 			if known {
-				all = append(all, quorum.Resolution{Warrant: warrant})
+				all = append(all, quorum.Resolution{SignedApproval: signedApproval})
 			}
 			return nil
 		})
@@ -39,14 +39,14 @@ func RecoveryResolutions(ctx context.Context, ledger audit.RecoveryReader, h His
 	return all, nil
 }
 
-// warrantIn rebuilds a signed approval from the [quorum.Warrant.Evidence] in an entry, and does not verify it. known is false if a user
-// list that h lacks has signed it.
-func (h History) warrantIn(entry []byte) (w quorum.Warrant, known bool, err error) {
+// signedApprovalIn rebuilds a signed approval from the [quorum.SignedApproval.Evidence] in an entry, and does not verify it. known is false
+// if a user list that h lacks has signed it.
+func (h History) signedApprovalIn(entry []byte) (w quorum.SignedApproval, known bool, err error) {
 	leaf, err := audit.DecodeLeaf(bytes.Clone(entry))
 	if err != nil {
 		return w, false, err
 	}
-	evidence, _ := leaf.Get(audit.TagWarrant)
+	evidence, _ := leaf.Get(audit.TagSignedApproval)
 	items, _ := audit.ParseList(evidence) // a list that is cut short has no items
 	if len(items) == 0 {
 		return w, false, errors.New("its signed approval cannot be read")
@@ -57,13 +57,13 @@ func (h History) warrantIn(entry []byte) (w quorum.Warrant, known bool, err erro
 	if err != nil {
 		return w, false, err
 	}
-	if w.Roster, known = h.WithDigest(proposal.Roster); !known {
+	if w.UserList, known = h.WithDigest(proposal.UserList); !known {
 		return w, false, nil
 	}
 
 	// These votes have no entries, so they count from 0.
 	for i, item := range items[1:] {
-		vote, ok := approvalIn(w.Roster, item)
+		vote, ok := approvalIn(w.UserList, item)
 		if !ok {
 			return w, false, fmt.Errorf("vote %d is not from an officer", i)
 		}
@@ -76,12 +76,12 @@ func (h History) warrantIn(entry []byte) (w quorum.Warrant, known bool, err erro
 }
 
 // approvalIn reads one vote of a signed approval's evidence, which is the SHA-256 of an officer's key and then the signature.
-func approvalIn(roster quorum.Roster, item []byte) (vote quorum.VoteRecord, ok bool) {
+func approvalIn(userList quorum.UserList, item []byte) (vote quorum.VoteRecord, ok bool) {
 	if len(item) <= sha256.Size {
 		return vote, false
 	}
 
-	for _, o := range roster.Officers {
+	for _, o := range userList.Officers {
 		for _, key := range o.Keys() {
 			if sha256.Sum256(key) == [sha256.Size]byte(item) {
 				return quorum.VoteRecord{Officer: o.Name, SPKI: key, Decision: quorum.Approve, Signature: item[sha256.Size:]}, true

@@ -16,7 +16,7 @@ import (
 // newReleaseRoom returns a board of ada and bob that can approve releases.
 func newReleaseRoom(t *testing.T) *room {
 	r := newRoom(t, 2, "ada", "bob")
-	r.board = r.anotherBoard(func(cfg *admin.Config) {
+	r.approvals = r.anotherApprovals(func(cfg *admin.Config) {
 		cfg.Actions[admin.SignRelease] = admin.Action{
 			Acts:    func(context.Context, []byte) ([]string, error) { return []string{admin.SignRelease}, nil },
 			Execute: func(context.Context, *admin.Grant, []byte) (any, error) { return struct{}{}, nil },
@@ -34,7 +34,7 @@ var onlyAda = &quorum.Panel{People: []string{"ada"}, Need: 1}
 func TestReleaseIsApprovedOnlyByApproversWhoCheckedIt(t *testing.T) {
 	r := newReleaseRoom(t)
 	parameters := admin.ReleaseParameters{Approvers: onlyAda, CheckedBy: audit.CheckedByApprovers}
-	request := must(r.board.Propose(t.Context(), releaseRequest(parameters)))
+	request := must(r.approvals.Propose(t.Context(), releaseRequest(parameters)))
 
 	for _, c := range []struct {
 		voter   *admin.OfficerKey
@@ -47,7 +47,7 @@ func TestReleaseIsApprovedOnlyByApproversWhoCheckedIt(t *testing.T) {
 	} {
 		signature := must(c.voter.SignVote(quorum.Approve, request.Proposal))
 		ballot := admin.Ballot{Officer: c.voter.Name, Decision: quorum.Approve, Signature: signature, Checked: c.checked}
-		_, err := r.board.Vote(t.Context(), request.ID, ballot)
+		_, err := r.approvals.Vote(t.Context(), request.ID, ballot)
 		expect.Outcome(t, "the vote of "+c.voter.Name, err, c.reason)
 	}
 	expect.Equal(t, "the number of recorded votes", r.leaves(audit.OpVote), 1)
@@ -68,9 +68,9 @@ func TestRequestNeedsEnoughVotersBesidesItsRequester(t *testing.T) {
 	} {
 		ask := releaseRequest(admin.ReleaseParameters{Approvers: c.approvers})
 		ask.Requester = c.requester
-		expect.Outcome(t, "Check by "+c.requester, r.board.Check(t.Context(), ask), c.reason)
+		expect.Outcome(t, "Check by "+c.requester, r.approvals.Check(t.Context(), ask), c.reason)
 
-		_, err := r.board.Propose(t.Context(), ask)
+		_, err := r.approvals.Propose(t.Context(), ask)
 		expect.Outcome(t, "Propose by "+c.requester, err, c.reason)
 	}
 }
@@ -80,7 +80,7 @@ func (r *room) approvedRelease() *admin.Approval {
 	stop := r.run()
 	defer stop()
 
-	request := must(r.board.Propose(r.t.Context(), releaseRequest(admin.ReleaseParameters{Key: "nightly"})))
+	request := must(r.approvals.Propose(r.t.Context(), releaseRequest(admin.ReleaseParameters{Key: "nightly"})))
 	r.approveFully(request)
 	return r.wait(request.ID, admin.Done)
 }
@@ -89,7 +89,7 @@ func TestPermitNeedsTheRecordedApprovalOfARelease(t *testing.T) {
 	r := newReleaseRoom(t)
 	request := r.approvedRelease()
 	another := r.approvedRelease()
-	pending := must(r.board.Propose(t.Context(), releaseRequest(admin.ReleaseParameters{Key: "nightly"})))
+	pending := must(r.approvals.Propose(t.Context(), releaseRequest(admin.ReleaseParameters{Key: "nightly"})))
 
 	for _, c := range []struct {
 		name   string
@@ -106,7 +106,7 @@ func TestPermitNeedsTheRecordedApprovalOfARelease(t *testing.T) {
 	} {
 		record := request.Record
 		c.change(&record)
-		_, err := r.boardReading(record).Permit(t.Context(), request.ID)
+		_, err := r.approvalsReading(record).Permit(t.Context(), request.ID)
 		expect.Outcome(t, c.name, err, c.reason)
 	}
 }
@@ -118,7 +118,7 @@ func TestPermitExpires(t *testing.T) {
 
 	for now, reason := range map[int64]string{expires - 1: "", expires: "expired at"} {
 		r.now.Store(now)
-		_, err := r.board.Permit(t.Context(), request.ID)
+		_, err := r.approvals.Permit(t.Context(), request.ID)
 		expect.Outcome(t, "Permit", err, reason)
 	}
 }
@@ -127,9 +127,9 @@ func TestPermitIsInvalidAfterTheOfficersChange(t *testing.T) {
 	r := newReleaseRoom(t)
 	request := r.approvedRelease()
 	r.run()
-	r.complete(r.askToChange(func(next *quorum.Roster) { next.Officers[1].SPKI = newAuthenticator(p256()).SPKI }))
+	r.complete(r.askToChange(func(next *quorum.UserList) { next.Officers[1].SPKI = newAuthenticator(p256()).SPKI }))
 
-	_, err := r.board.Permit(t.Context(), request.ID)
+	_, err := r.approvals.Permit(t.Context(), request.ID)
 	expect.Error(t, "Permit", err, "the officers or the quorum have changed")
 }
 
@@ -137,13 +137,13 @@ func TestPermitIsInvalidAfterTheOfficersChange(t *testing.T) {
 type changingLimits struct{ admin.SignerTerms }
 
 func (changingLimits) For(context.Context, string, []byte) (terms.Terms, error) {
-	return terms.Terms{Ceilings: signlimit.Entries{"profile web": {Version: 1}}}, nil
+	return terms.Terms{SigningLimits: signlimit.Entries{"profile web": {Version: 1}}}, nil
 }
 
 func TestReleaseCannotChangeSigningLimits(t *testing.T) {
-	board := newRoom(t, 2, "ada", "bob").anotherBoard(func(cfg *admin.Config) { cfg.SignerTerms = changingLimits{} })
+	approvals := newRoom(t, 2, "ada", "bob").anotherApprovals(func(cfg *admin.Config) { cfg.SignerTerms = changingLimits{} })
 	for action, reason := range map[string]string{"change-policy": "", admin.SignRelease: "cannot change signing limits"} {
-		_, err := board.WithTerms(t.Context(), action, []byte(`{}`))
+		_, err := approvals.WithTerms(t.Context(), action, []byte(`{}`))
 		expect.Outcome(t, action, err, reason)
 	}
 }

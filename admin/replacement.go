@@ -21,7 +21,7 @@ type ReplaceParameters struct {
 	// Unread is the history that could not be verified, because the archive does not have it.
 	Unread []string `json:"history_not_read,omitempty"`
 
-	Member     string `json:"member"`    // the token's name from now on
+	HSM        string `json:"member"`    // the token's name from now on
 	Recipient  string `json:"recipient"` // its name as a backup HSM
 	Designated bool   `json:"designated"`
 	Serial     string `json:"serial"`
@@ -56,16 +56,16 @@ func (p ReplaceParameters) Acts() ([]string, error) {
 	acts := []string{
 		quorum.ReplaceAct(p.Size, root, p.Checkpoint.SPKI),
 		quorum.RestoreAct(wrapped),
-		quorum.AddMemberAct(p.Member, p.Serial, ""),
-		quorum.GenerateKeyAct(p.Checkpoint.Name, audit.PurposeCheckpoint.String(), p.Checkpoint.Algorithm, nil, p.Member),
-		quorum.GenerateKeyAct(p.Probe.Name, audit.PurposeProbe.String(), p.Probe.Algorithm, nil, p.Member),
+		quorum.AddHSMAct(p.HSM, p.Serial, ""),
+		quorum.GenerateKeyAct(p.Checkpoint.Name, audit.PurposeCheckpoint.String(), p.Checkpoint.Algorithm, nil, p.HSM),
+		quorum.GenerateKeyAct(p.Probe.Name, audit.PurposeProbe.String(), p.Probe.Algorithm, nil, p.HSM),
 	}
 	if p.Designated {
 		acts = append(acts, quorum.RemoveRecipientAct(p.Recipient, p.Serial))
 	}
 
 	for _, m := range p.Lost {
-		acts = append(acts, quorum.RemoveMemberAct(m.Name, m.Serial))
+		acts = append(acts, quorum.RemoveHSMAct(m.Name, m.Serial))
 	}
 
 	return acts, nil
@@ -104,10 +104,10 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 		return k, err
 	}
 
-	list, _ := l.Get(audit.TagWarrant)
+	list, _ := l.Get(audit.TagSignedApproval)
 	items, err := audit.ParseList(list)
-	hasWarrant := err == nil && len(items) > 0
-	if l.Op != audit.OpReplace || !hasWarrant {
+	hasSignedApproval := err == nil && len(items) > 0
+	if l.Op != audit.OpReplace || !hasSignedApproval {
 		return k, errors.New("the entry records none")
 	}
 
@@ -125,44 +125,44 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 		return k, errors.New("its signed approval is for something else")
 	}
 
-	roster, err := r.Officers.rosterInLedger(genesis, p.Roster)
+	userList, err := r.Officers.userListInLedger(genesis, p.UserList)
 	if err != nil {
 		return k, err
 	}
 
-	w, err := audit.ReplacementWarrant(size, l, genesis.Ledger, [32]byte(root), p.Roster)
+	w, err := audit.ReplacementSignedApproval(size, l, genesis.Ledger, [32]byte(root), p.UserList)
 	if err != nil {
 		return k, err
 	}
 
 	spki, _ := l.Get(audit.TagSPKI)
 	note, _ := l.Get(audit.TagCheckpoint)
-	return NamedKey{SPKI: spki, At: p.NotBefore, Checkpoint: string(note)}, w.CheckVotes(roster)
+	return NamedKey{SPKI: spki, At: p.NotBefore, Checkpoint: string(note)}, w.CheckVotes(userList)
 }
 
-// rosterInLedger returns the user list with a digest, provided that it is the user list of entry 0, or followed that list by decisions in
+// userListInLedger returns the user list with a digest, provided that it is the user list of entry 0, or followed that list by decisions in
 // the same audit log.
-func (h History) rosterInLedger(genesis audit.Leaf, digest [32]byte) (quorum.Roster, error) {
-	first, _ := genesis.Hash(audit.TagRoster)
+func (h History) userListInLedger(genesis audit.Leaf, digest [32]byte) (quorum.UserList, error) {
+	first, _ := genesis.Hash(audit.TagUserList)
 	after, err := h.CheckChain(first)
 	if err != nil {
-		return quorum.Roster{}, err
+		return quorum.UserList{}, err
 	}
 
 	// The candidates are the user list of entry 0, and its successors up to the first list that was decided in another audit log.
-	all := []quorum.Roster{History{Base: h.Base, Changes: h.Changes[:len(h.Changes)-len(after)]}.Current()}
+	all := []quorum.UserList{History{Base: h.Base, Changes: h.Changes[:len(h.Changes)-len(after)]}.Current()}
 	for _, c := range after {
-		p, err := quorum.DecodeProposal(c.Warrant.Proposal)
+		p, err := quorum.DecodeProposal(c.SignedApproval.Proposal)
 		decidedHere := err == nil && p.Ledger == genesis.Ledger
 		if !decidedHere {
 			break
 		}
-		all = append(all, c.Roster)
+		all = append(all, c.UserList)
 	}
 
-	at := slices.IndexFunc(all, func(r quorum.Roster) bool { return r.Digest() == digest })
+	at := slices.IndexFunc(all, func(r quorum.UserList) bool { return r.Digest() == digest })
 	if at < 0 {
-		return quorum.Roster{}, errors.New("its signed approval is not from officers of this audit log")
+		return quorum.UserList{}, errors.New("its signed approval is not from officers of this audit log")
 	}
 
 	return all[at], nil

@@ -30,8 +30,8 @@ type Resolutions struct {
 
 // isResolution reports whether a signer keeps the effect of a request. Changes of the user list reach it as a chain of their own.
 func isResolution(p quorum.Proposal, parameters []byte) bool {
-	changesCeilings := terms.MayChangeCeilings(p.Action) && terms.In(parameters)
-	return changesCeilings || p.Action == AdoptKey || p.Action == RetireCluster
+	changesSigningLimits := terms.MayChangeSigningLimits(p.Action) && terms.In(parameters)
+	return changesSigningLimits || p.Action == AdoptKey || p.Action == RetireCluster
 }
 
 // All returns the resolutions in the order of their grants, up to the user list in force of h. Read h first: a user list that is newer than
@@ -75,7 +75,7 @@ func (rs *Resolutions) add(ctx context.Context, h History, rec Record) (later bo
 		return false, nil
 	}
 
-	roster, known := h.WithDigest(p.Roster)
+	userList, known := h.WithDigest(p.UserList)
 	if !known {
 		return true, nil
 	}
@@ -85,8 +85,8 @@ func (rs *Resolutions) add(ctx context.Context, h History, rec Record) (later bo
 	}
 
 	approvals := slices.DeleteFunc(votes, func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
-	deciding, _ := roster.DecidingVotes(approvals) // the signer refuses a signed approval with too few
-	warrant := quorum.Warrant{Proposal: rec.Proposal, Votes: deciding, Roster: roster}
-	rs.found = append(rs.found, quorum.Resolution{Warrant: warrant, Parameters: rec.Parameters})
+	deciding, _ := userList.DecidingVotes(approvals) // the signer refuses a signed approval with too few
+	signedApproval := quorum.SignedApproval{Proposal: rec.Proposal, Votes: deciding, UserList: userList}
+	rs.found = append(rs.found, quorum.Resolution{SignedApproval: signedApproval, Parameters: rec.Parameters})
 	return false, nil
 }

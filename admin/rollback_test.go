@@ -15,7 +15,7 @@ import (
 
 // Taking the newest roster out of the database, so that an officer who left could decide again, closes the ledger under a
 // running server; a start and audit verify refuse it too.
-func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
+func TestAttack_HSM_11_UserListRolledBack(t *testing.T) {
 	for what, sql := range map[string]string{
 		"taken away": "DELETE FROM roster_change",
 		"altered":    `UPDATE roster_change SET roster = replace(roster, '"quorum":2', '"quorum":3')`,
@@ -29,11 +29,11 @@ func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
 			}
 
 			stop := r.run()
-			if err := r.change(func(n *quorum.Roster) { n.Officers = n.Officers[:2] }); err != nil {
+			if err := r.change(func(n *quorum.UserList) { n.Officers = n.Officers[:2] }); err != nil {
 				t.Fatal(err)
 			}
 
-			at := must(r.board.Rosters(t.Context())).Changes[0].Leaf
+			at := must(r.approvals.UserLists(t.Context())).Changes[0].Leaf
 			r.verify()
 			s := verify.NewSweeper(r.ledger, r.db, verify.SweepOptions{Every: 20 * time.Millisecond})
 			ctx, end := context.WithCancel(t.Context())
@@ -58,7 +58,7 @@ func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
 				t.Errorf("alarm %+v, want P7 at entry %d", a, at)
 			}
 
-			h, err := r.db.People().Rosters(t.Context())
+			h, err := r.db.Users().UserLists(t.Context())
 			if err == nil && len(h.Changes) > 0 { // with none left, the tokens and audit verify know better
 				err = h.Check(t.Context(), r.ledger.Leaf)
 				if !errors.Is(err, audit.ErrTampered) {

@@ -173,19 +173,21 @@ func FuzzDecodeAssertion(f *testing.F) {
 // enrolments of a room.
 func (r *room) enrolments() *admin.Enrolments {
 	return &admin.Enrolments{
-		Ledger: r.ledger, Storage: r.db.People(), Board: r.board, RPID: rpID, Origins: []string{origin},
+		Ledger: r.ledger, Storage: r.db.Users(), Approvals: r.approvals, RPID: rpID, Origins: []string{origin},
 		Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
 }
 
 // change carries a change of the roster out, approved by officers 0 and 1 with CLI keys.
-func (r *room) change(edit func(*quorum.Roster)) error {
+func (r *room) change(edit func(*quorum.UserList)) error {
 	r.t.Helper()
 
-	now := must(r.board.Rosters(r.t.Context())).Current()
+	now := must(r.approvals.UserLists(r.t.Context())).Current()
 	next := now.Successor()
 	edit(&next)
-	a, err := r.board.Propose(r.t.Context(), admin.Ask{Action: quorum.ChangeRoster, Parameters: must(admin.ChangeParameters(now, next))})
+	a, err := r.approvals.Propose(r.t.Context(), admin.Ask{
+		Action: quorum.ChangeUserList, Parameters: must(admin.ChangeParameters(now, next)),
+	})
 	if err != nil {
 		return err
 	}
@@ -201,7 +203,7 @@ func (r *room) change(edit func(*quorum.Roster)) error {
 }
 
 func (r *room) ballot(id string, o string, a authenticator, proposal []byte) error {
-	_, err := r.board.Vote(r.t.Context(), id,
+	_, err := r.approvals.Vote(r.t.Context(), id,
 		admin.Ballot{Officer: o, Passkey: a.ID, Decision: quorum.Approve, Signature: a.vote(quorum.Approve, proposal)})
 	return err
 }
@@ -251,7 +253,7 @@ func TestEnrolment(t *testing.T) {
 		}
 	}
 	r.wait(a.ID, admin.Done)
-	h := must(r.board.Rosters(ctx))
+	h := must(r.approvals.UserLists(ctx))
 	now := h.Current()
 	dan, _ := now.Officer("dan")
 	expect.Equal(t, "the roster's version", now.Version, 1)
@@ -263,7 +265,7 @@ func TestEnrolment(t *testing.T) {
 	}
 	r.wait(old.ID, admin.Pending)
 
-	r.roster = now // what the executor of the test checks against
+	r.userList = now // what the executor of the test checks against
 	// A passkey and a CLI key decide together; one officer has one vote, with either passkey.
 	k := r.propose("k1")
 	if err := r.ballot(k.ID, "dan", one, k.Proposal); err != nil {
@@ -283,7 +285,7 @@ func TestEnrolment(t *testing.T) {
 	// A restart knows it, and a database that lost it does not start.
 	r.close()
 	r.open()
-	h = must(r.db.People().Rosters(ctx))
+	h = must(r.db.Users().UserLists(ctx))
 	if err := h.Check(ctx, r.ledger.Leaf); err != nil || h.Current().Digest() != now.Digest() {
 		t.Errorf("after a restart: %v", err)
 	}
@@ -310,7 +312,7 @@ func TestAttack_WEB_09_PasskeyOfAnother(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 	e, ctx := r.enrolments(), t.Context()
-	m := &meddling{EnrolmentStorage: r.db.People()}
+	m := &meddling{EnrolmentStorage: r.db.Users()}
 	e.Storage = m
 	secret, en, err := e.Open(ctx, "dan", []rbac.Assignment{{Role: rbac.CryptoOfficer}}, quorum.OfficerRequester("ada"), 0)
 	if err != nil {
@@ -370,11 +372,11 @@ func TestAttack_WEB_09_UsedLink(t *testing.T) {
 	if _, err := e.Parameters(ctx, en); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.change(func(n *quorum.Roster) { *n = e.Next(must(r.board.Rosters(ctx)).Current(), en) }); err != nil {
+	if err := r.change(func(n *quorum.UserList) { *n = e.Next(must(r.approvals.UserLists(ctx)).Current(), en) }); err != nil {
 		t.Fatal(err)
 	}
 
-	err = r.change(func(n *quorum.Roster) {
+	err = r.change(func(n *quorum.UserList) {
 		n.Officers = slices.DeleteFunc(n.Officers, func(o quorum.Officer) bool { return o.Name == "dan" })
 	})
 	if err != nil {
@@ -420,7 +422,7 @@ func TestOwnRequest(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 	ctx, dan := t.Context(), newAuthenticator(p256())
-	err := r.change(func(n *quorum.Roster) {
+	err := r.change(func(n *quorum.UserList) {
 		n.RPID, n.Origins = rpID, []string{origin}
 		n.Officers = append(n.Officers,
 			quorum.Officer{Name: "dan", Passkeys: []quorum.Passkey{dan.Passkey}, Roles: []rbac.Assignment{{Role: rbac.CryptoOfficer}}})
@@ -430,7 +432,7 @@ func TestOwnRequest(t *testing.T) {
 	}
 
 	parameters := []byte(`{"name":"k1"}`)
-	p := must(r.board.Terms(ctx)).Draft(testAction, must(testActs(parameters)), parameters, quorum.OfficerRequester("dan"),
+	p := must(r.approvals.Terms(ctx)).Draft(testAction, must(testActs(parameters)), parameters, quorum.OfficerRequester("dan"),
 		time.Unix(r.now.Load(), 0), 0)
 	raw := must(p.Encode())
 	ask := admin.Ask{
@@ -439,16 +441,16 @@ func TestOwnRequest(t *testing.T) {
 	}
 	forged := ask
 	forged.Signature = dan.vote(quorum.Approve, raw)
-	if _, err := r.board.Propose(ctx, forged); !refused(err, refusal.VoteRefused, "different challenge") {
+	if _, err := r.approvals.Propose(ctx, forged); !refused(err, refusal.VoteRefused, "different challenge") {
 		t.Errorf("asked with an approval: %v", err)
 	}
 
-	if _, err := r.board.Propose(ctx, admin.Ask{Action: testAction, Parameters: parameters, Requester: "officer:dan"}); !refused(err,
+	if _, err := r.approvals.Propose(ctx, admin.Ask{Action: testAction, Parameters: parameters, Requester: "officer:dan"}); !refused(err,
 		refusal.VoteRefused, "must sign their own request") {
 		t.Errorf("asked in an officer's name: %v", err)
 	}
 
-	a, err := r.board.Propose(ctx, ask)
+	a, err := r.approvals.Propose(ctx, ask)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -456,9 +458,9 @@ func TestOwnRequest(t *testing.T) {
 		t.Errorf("own request approved: %v", err)
 	}
 
-	m, err := r.board.Propose(ctx, admin.Ask{
+	m, err := r.approvals.Propose(ctx, admin.Ask{
 		Action: testAction, Parameters: []byte(`{"name":"k2"}`),
-		Requester: admin.Principal{Kind: admin.ByMachine, Name: "ci", Owner: "officer:dan"}.Requester(),
+		Requester: admin.Principal{Kind: admin.ByServiceAccount, Name: "ci", Owner: "officer:dan"}.Requester(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -475,7 +477,7 @@ func TestGroups(t *testing.T) {
 
 	dan, eve := newAuthenticator(p256()), newAuthenticator(p256())
 	co := []rbac.Assignment{{Role: rbac.CryptoOfficer}}
-	err := r.change(func(n *quorum.Roster) {
+	err := r.change(func(n *quorum.UserList) {
 		n.RPID, n.Origins, n.CLI = rpID, []string{origin}, 1
 		n.Officers = append(n.Officers, quorum.Officer{Name: "dan", Passkeys: []quorum.Passkey{dan.Passkey}, Roles: co},
 			quorum.Officer{Name: "eve", Passkeys: []quorum.Passkey{eve.Passkey}, Roles: co},
@@ -492,10 +494,10 @@ func TestGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r.roster = must(r.board.Rosters(t.Context())).Current()
+	r.userList = must(r.approvals.UserLists(t.Context())).Current()
 	pending := func(what string, a *admin.Approval) {
 		t.Helper()
-		if s := must(r.board.Show(t.Context(), a.ID)); s.State != admin.Pending {
+		if s := must(r.approvals.Show(t.Context(), a.ID)); s.State != admin.Pending {
 			t.Errorf("%s: it is %s", what, s.State)
 		}
 	}
@@ -526,55 +528,55 @@ func TestGroups(t *testing.T) {
 
 	// Both members of a group reject, so it can no longer be approved.
 	c := r.propose("k3")
-	must(r.board.Vote(t.Context(), c.ID,
+	must(r.approvals.Vote(t.Context(), c.ID,
 		admin.Ballot{Officer: "bob", Decision: quorum.Reject, Signature: must(r.keys[1].SignVote(quorum.Reject, c.Proposal))}))
-	must(r.board.Vote(t.Context(), c.ID,
+	must(r.approvals.Vote(t.Context(), c.ID,
 		admin.Ballot{Officer: "eve", Passkey: eve.ID, Decision: quorum.Reject, Signature: eve.vote(quorum.Reject, c.Proposal)}))
 	r.wait(c.ID, admin.Rejected)
 }
 
 // A roster that could not reach a decision is refused before anyone votes, and a change must begin at the roster in force.
-func TestRosterRefused(t *testing.T) {
+func TestUserListRefused(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 	k := newAuthenticator(p256())
 	co := []rbac.Assignment{{Role: rbac.CryptoOfficer}}
 	for name, c := range map[string]struct {
-		edit func(*quorum.Roster)
+		edit func(*quorum.UserList)
 		says string
 	}{
-		"a policy of one": {func(n *quorum.Roster) { n.Quorum = 1 }, "quorum of 1"},
-		"too few voters":  {func(n *quorum.Roster) { n.Officers = n.Officers[:1] }, "quorum of 2 of 1"},
-		"voting is closed": {func(n *quorum.Roster) {
+		"a policy of one": {func(n *quorum.UserList) { n.Quorum = 1 }, "quorum of 1"},
+		"too few voters":  {func(n *quorum.UserList) { n.Officers = n.Officers[:1] }, "quorum of 2 of 1"},
+		"voting is closed": {func(n *quorum.UserList) {
 			n.Officers[0].Roles[0].Role, n.Officers[1].Roles[0].Role = rbac.Auditor, rbac.Auditor
 		}, "quorum of 2 of 1"},
-		"limited crypto officers": {func(n *quorum.Roster) {
+		"limited crypto officers": {func(n *quorum.UserList) {
 			n.Officers[0].Roles[0].Key, n.Officers[1].Roles[0].Key = "k", "k"
 		}, "quorum of 2 of 1"},
-		"no role":      {func(n *quorum.Roster) { n.Officers[2].Roles = nil }, "at least one role"},
-		"unknown role": {func(n *quorum.Roster) { n.Officers[2].Roles[0].Role = "god" }, "there is no role"},
-		"an auditor who acts": {func(n *quorum.Roster) {
+		"no role":      {func(n *quorum.UserList) { n.Officers[2].Roles = nil }, "at least one role"},
+		"unknown role": {func(n *quorum.UserList) { n.Officers[2].Roles[0].Role = "god" }, "there is no role"},
+		"an auditor who acts": {func(n *quorum.UserList) {
 			n.Officers[2].Roles = append(n.Officers[2].Roles, rbac.Assignment{Role: rbac.Auditor})
 		}, "must not change anything"},
-		"no key":              {func(n *quorum.Roster) { n.Officers[2].SPKI = nil }, "at least one key"},
-		"one key for two":     {func(n *quorum.Roster) { n.Officers[2].SPKI = n.Officers[1].SPKI }, "twice"},
-		"a name twice":        {func(n *quorum.Roster) { n.Officers[2].Name = "ada" }, "twice"},
-		"passkeys without rp": {func(n *quorum.Roster) { n.Officers[2].Passkeys = []quorum.Passkey{k.Passkey} }, "rp_id"},
-		"an IP as rp":         {func(n *quorum.Roster) { n.RPID, n.Origins = "127.0.0.1", []string{"https://127.0.0.1"} }, "rp_id"},
-		"an origin elsewhere": {func(n *quorum.Roster) { n.RPID, n.Origins = rpID, []string{"https://evil.example"} }, "origin"},
-		"an origin in clear":  {func(n *quorum.Roster) { n.RPID, n.Origins = rpID, []string{"http://ca.example"} }, "origin"},
-		"a group of strangers": {func(n *quorum.Roster) {
+		"no key":              {func(n *quorum.UserList) { n.Officers[2].SPKI = nil }, "at least one key"},
+		"one key for two":     {func(n *quorum.UserList) { n.Officers[2].SPKI = n.Officers[1].SPKI }, "twice"},
+		"a name twice":        {func(n *quorum.UserList) { n.Officers[2].Name = "ada" }, "twice"},
+		"passkeys without rp": {func(n *quorum.UserList) { n.Officers[2].Passkeys = []quorum.Passkey{k.Passkey} }, "rp_id"},
+		"an IP as rp":         {func(n *quorum.UserList) { n.RPID, n.Origins = "127.0.0.1", []string{"https://127.0.0.1"} }, "rp_id"},
+		"an origin elsewhere": {func(n *quorum.UserList) { n.RPID, n.Origins = rpID, []string{"https://evil.example"} }, "origin"},
+		"an origin in clear":  {func(n *quorum.UserList) { n.RPID, n.Origins = rpID, []string{"http://ca.example"} }, "origin"},
+		"a group of strangers": {func(n *quorum.UserList) {
 			n.Groups = []quorum.Group{{Name: "g", Quorum: 1, Members: []string{"eve"}}}
 		}, "not a voting officer"},
-		"a group that cannot": {func(n *quorum.Roster) {
+		"a group that cannot": {func(n *quorum.UserList) {
 			n.Groups = []quorum.Group{{Name: "g", Quorum: 2, Members: []string{"ada"}}}
 		}, "not possible"},
-		"a member twice": {func(n *quorum.Roster) {
+		"a member twice": {func(n *quorum.UserList) {
 			n.Groups = []quorum.Group{{Name: "g", Quorum: 2, Members: []string{"ada", "ada"}}}
 		}, "twice"},
-		"more CLI votes than keys": {func(n *quorum.Roster) { n.CLI = 4 }, "have a CLI key"},
-		"a version too many":       {func(n *quorum.Roster) { n.Version = 2 }, "the next list must have version 1"},
-		"a slash in a name": {func(n *quorum.Roster) {
+		"more CLI votes than keys": {func(n *quorum.UserList) { n.CLI = 4 }, "have a CLI key"},
+		"a version too many":       {func(n *quorum.UserList) { n.Version = 2 }, "the next list must have version 1"},
+		"a slash in a name": {func(n *quorum.UserList) {
 			n.Officers = append(n.Officers,
 				quorum.Officer{Name: "a/officer:ada", SPKI: must(must(admin.NewOfficerKey("x")).Officer()).SPKI, Roles: co})
 		}, "must not contain a slash"},
@@ -585,36 +587,36 @@ func TestRosterRefused(t *testing.T) {
 	if r.leaves(audit.OpProposal) != 0 {
 		t.Error("something of it was asked for")
 	}
-	if err := r.change(func(n *quorum.Roster) { n.Quorum = 3 }); err != nil {
+	if err := r.change(func(n *quorum.UserList) { n.Quorum = 3 }); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // The history of rosters is self-verifying; anyone who writes to the database alone adds nothing to it, and takes nothing
 // away.
-func TestHSM11ForgedRoster(t *testing.T) {
+func TestHSM11ForgedUserList(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	if !strings.HasPrefix(r.url, "sqlite:") {
 		t.Skip("writes past the server into a SQLite file")
 	}
 
 	r.run()
-	if err := r.change(func(n *quorum.Roster) { n.Officers = n.Officers[:2] }); err != nil { // cyd leaves
+	if err := r.change(func(n *quorum.UserList) { n.Officers = n.Officers[:2] }); err != nil { // cyd leaves
 		t.Fatalf("removing cyd from the roster: %v", err)
 	}
 
-	good := must(r.board.Rosters(t.Context()))
-	zero, _ := must(r.ledger.Leaf(t.Context(), 0)).Hash(audit.TagRoster)
+	good := must(r.approvals.UserLists(t.Context()))
+	zero, _ := must(r.ledger.Leaf(t.Context(), 0)).Hash(audit.TagUserList)
 	stranger := newCollege(2, "eve", "mal")
 	for name, edit := range map[string]func(h *admin.History){
-		"another roster": func(h *admin.History) { h.Changes[0].Roster.Officers = stranger.roster.Officers },
-		"a forged vote":  func(h *admin.History) { h.Changes[0].Warrant.Votes[0].Signature[9] ^= 1 },
-		"one vote":       func(h *admin.History) { h.Changes[0].Warrant.Votes = h.Changes[0].Warrant.Votes[:1] },
+		"another roster": func(h *admin.History) { h.Changes[0].UserList.Officers = stranger.userList.Officers },
+		"a forged vote":  func(h *admin.History) { h.Changes[0].SignedApproval.Votes[0].Signature[9] ^= 1 },
+		"one vote":       func(h *admin.History) { h.Changes[0].SignedApproval.Votes = h.Changes[0].SignedApproval.Votes[:1] },
 		"twice":          func(h *admin.History) { h.Changes = append(h.Changes, h.Changes[0]) },
 		"another entry":  func(h *admin.History) { h.Changes[0].Leaf = 1 },
 		"no entry":       func(h *admin.History) { h.Changes[0].Leaf = 0 },
 		"other officers of leaf 0": func(h *admin.History) {
-			h.Base = stranger.roster
+			h.Base = stranger.userList
 			h.Changes = nil
 		},
 	} {
@@ -657,13 +659,13 @@ func TestRoles(t *testing.T) {
 		}
 	}
 
-	if (quorum.Roster{Version: 1}).Votes(quorum.Officer{Roles: []rbac.Assignment{{Role: rbac.Administrator}}}) ||
+	if (quorum.UserList{Version: 1}).Votes(quorum.Officer{Roles: []rbac.Assignment{{Role: rbac.Administrator}}}) ||
 		has(rbac.CryptoOfficer, rbac.ManageOfficers) || has(rbac.Administrator, rbac.SignDocuments) {
 		t.Error("duties are not separated")
 	}
 
 	limited := admin.Principal{
-		Kind: admin.ByMachine, Name: "x", Assignments: []rbac.Assignment{
+		Kind: admin.ByServiceAccount, Name: "x", Assignments: []rbac.Assignment{
 			{Role: rbac.RegistrationOfficer, Issuer: "issuing", Profile: "tls-server"}, {Role: rbac.Signer, Key: "release"},
 		},
 	}
@@ -688,8 +690,8 @@ func TestRoles(t *testing.T) {
 
 	everything := []rbac.Assignment{{Role: rbac.Administrator}, {Role: rbac.CryptoOfficer}}
 	for kind, denied := range map[admin.PrincipalKind][]rbac.Permission{
-		admin.ByOIDC:    {rbac.Propose, rbac.Vote, rbac.ManageOfficers, rbac.ManageMachines},
-		admin.ByMachine: {rbac.ManageOfficers, rbac.ManageMachines},
+		admin.ByOIDC:           {rbac.Propose, rbac.Vote, rbac.ManageOfficers, rbac.ManageServiceAccounts},
+		admin.ByServiceAccount: {rbac.ManageOfficers, rbac.ManageServiceAccounts},
 	} {
 		for _, p := range denied {
 			if who := (admin.Principal{Kind: kind, Name: "x", Assignments: everything}); who.May(p, rbac.Resource{}) || who.MaySome(p) {
@@ -724,8 +726,8 @@ type slow struct {
 	answered chan struct{}
 }
 
-func (s *slow) Rosters(ctx context.Context) (admin.History, error) {
-	h, err := s.Storage.Rosters(ctx)
+func (s *slow) UserLists(ctx context.Context) (admin.History, error) {
+	h, err := s.Storage.UserLists(ctx)
 	if !s.held.Swap(true) {
 		close(s.asked)
 		<-s.answered
@@ -734,23 +736,23 @@ func (s *slow) Rosters(ctx context.Context) (admin.History, error) {
 }
 
 // Someone who reads the rosters while they change is not told that the database was rolled back.
-func TestRosterChangesMeanwhile(t *testing.T) {
+func TestUserListChangesMeanwhile(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
-	s := &slow{Storage: r.db.People(), asked: make(chan struct{}), answered: make(chan struct{})}
-	r.board = must(admin.NewBoard(admin.Config{
-		Ledger: r.ledger, Storage: s, Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+	s := &slow{Storage: r.db.Users(), asked: make(chan struct{}), answered: make(chan struct{})}
+	r.approvals = must(admin.NewApprovals(admin.Config{
+		Ledger: r.ledger, Storage: s, UserLists: admin.History{Base: r.userList}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
 	}))
 
 	read := make(chan error, 1)
 	go func() {
-		_, err := r.board.Rosters(t.Context())
+		_, err := r.approvals.UserLists(t.Context())
 		read <- err
 	}()
 	<-s.asked
 	r.run()
-	if err := r.change(func(n *quorum.Roster) { n.Officers = n.Officers[:2] }); err != nil {
+	if err := r.change(func(n *quorum.UserList) { n.Officers = n.Officers[:2] }); err != nil {
 		t.Fatal(err)
 	}
 
@@ -767,14 +769,14 @@ func TestReason(t *testing.T) {
 	expect.Equal(t, "parameters with a reason, after an empty one", string(must(admin.WithReason(with, ""))), string(with))
 	expect.Equal(t, "parameters with an empty reason", string(must(admin.WithReason([]byte(`{"name":"k1"}`), ""))), `{"name":"k1"}`)
 
-	a := must(r.board.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: with}))
+	a := must(r.approvals.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: with}))
 	expect.Equal(t, "the digest of the parameters", a.Asked.Parameters, quorum.ParametersDigest(with))
 	if want := `for \"builds\" of <2027>`; !strings.Contains(string(a.Parameters), want) {
 		t.Errorf("the request's parameters are %s, want the reason %s", a.Parameters, want)
 	}
 
 	for _, bad := range []string{`"a\nb"`, `7`, `"` + strings.Repeat("x", 501) + `"`} {
-		_, err := r.board.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name":"k1","reason":` + bad + `}`)})
+		_, err := r.approvals.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name":"k1","reason":` + bad + `}`)})
 		if !refused(err, refusal.BadProposal, "reason") {
 			t.Errorf("reason %s: %v", bad, err)
 		}
@@ -785,7 +787,7 @@ func TestReason(t *testing.T) {
 // who have only CLI keys. Otherwise nothing could be decided any more.
 func TestNobodyIsLockedOut(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
-	next := r.roster.Successor()
+	next := r.userList.Successor()
 	next.RPID, next.Origins = rpID, []string{origin}
 
 	phone := newAuthenticator(p256()).Passkey
@@ -804,7 +806,7 @@ func TestNobodyIsLockedOut(t *testing.T) {
 	}
 
 	r.run()
-	if err := r.change(func(n *quorum.Roster) {
+	if err := r.change(func(n *quorum.UserList) {
 		n.RPID, n.Origins = rpID, []string{origin}
 		n.Officers = append(n.Officers,
 			quorum.Officer{Name: "cyd", Passkeys: []quorum.Passkey{phone}, Roles: []rbac.Assignment{{Role: rbac.Administrator}}})
@@ -812,10 +814,10 @@ func TestNobodyIsLockedOut(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	now := must(r.board.Rosters(t.Context())).Current()
+	now := must(r.approvals.UserLists(t.Context())).Current()
 	cyd, _ := now.Officer("cyd")
-	m := &admin.Machines{
-		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Board: r.board,
+	m := &admin.ServiceAccounts{
+		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Approvals: r.approvals,
 		TokenOver: func(context.Context) (bool, error) { return true, nil },
 		Now:       func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
@@ -904,7 +906,7 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 	}
 
 	r.now.Add(60)
-	var rows []audit.Projection
+	var rows []audit.RowChange
 	for i := range 200 {
 		now := time.Unix(r.now.Load(), 0)
 		rows = append(rows, admin.PutEnrolment{
@@ -923,10 +925,12 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 }
 
 // Old machines, revoked or expired, do not keep new ones out, however many there were.
-func TestMachinesOfBefore(t *testing.T) {
+func TestServiceAccountsOfBefore(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
-	m := &admin.Machines{
-		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Board: r.board, Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
+	m := &admin.ServiceAccounts{
+		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Approvals: r.approvals, Now: func() time.Time {
+			return time.Unix(r.now.Load(), 0)
+		},
 	}
 	by, signer := admin.Principal{Kind: admin.ByAdminToken}, []rbac.Assignment{{Role: rbac.Signer}}
 	old, _, err := m.NewToken(t.Context(), by, "old", signer, 24*time.Hour)
@@ -935,14 +939,15 @@ func TestMachinesOfBefore(t *testing.T) {
 	}
 
 	r.now.Add(60)
-	var rows []audit.Projection
+	var rows []audit.RowChange
 	for i := range 1000 {
 		now := time.Unix(r.now.Load(), 0)
-		one := admin.Machine{
-			ID: fmt.Sprintf("%016x", i), Name: fmt.Sprintf("m%d", i), Kind: admin.MachineToken, Roles: signer, Owner: quorum.AdminToken,
+		one := admin.ServiceAccount{
+			ID: fmt.Sprintf("%016x", i), Name: fmt.Sprintf("m%d", i), Kind: admin.ServiceAccountToken, Roles: signer,
+			Owner:   quorum.AdminToken,
 			Created: now, Expires: now.Add(time.Hour),
 		}
-		rows = append(rows, admin.PutMachine{Machine: one}, admin.RevokeMachine{ID: one.ID, At: now})
+		rows = append(rows, admin.PutServiceAccount{ServiceAccount: one}, admin.RevokeServiceAccount{ID: one.ID, At: now})
 	}
 
 	if err := r.ledger.Write(t.Context(), rows...); err != nil {
@@ -958,7 +963,7 @@ func TestMachinesOfBefore(t *testing.T) {
 	if _, err := m.ByToken(t.Context(), old); err != nil {
 		t.Error(err)
 	}
-	if all := must(m.List(t.Context())); !slices.ContainsFunc(all, func(o admin.Machine) bool { return o.Name == "old" }) {
+	if all := must(m.List(t.Context())); !slices.ContainsFunc(all, func(o admin.ServiceAccount) bool { return o.Name == "old" }) {
 		t.Error("one that has access is not on the list")
 	}
 }
@@ -967,14 +972,14 @@ func TestMachinesOfBefore(t *testing.T) {
 // whatever names and limits hold.
 func TestAttack_WEB_18_HiddenDifference(t *testing.T) {
 	key := func(name string) rbac.Assignment { return rbac.Assignment{Role: rbac.Signer, Key: name} }
-	officers := func(roles ...rbac.Assignment) quorum.Roster {
-		return quorum.Roster{Version: 1, Quorum: 2, Officers: []quorum.Officer{{Name: "mallory", Roles: roles}}}
+	officers := func(roles ...rbac.Assignment) quorum.UserList {
+		return quorum.UserList{Version: 1, Quorum: 2, Officers: []quorum.Officer{{Name: "mallory", Roles: roles}}}
 	}
 
-	group := func(members ...string) quorum.Roster {
-		return quorum.Roster{Version: 1, Quorum: 2, Groups: []quorum.Group{{Name: "night", Quorum: 1, Members: members}}}
+	group := func(hsms ...string) quorum.UserList {
+		return quorum.UserList{Version: 1, Quorum: 2, Groups: []quorum.Group{{Name: "night", Quorum: 1, Members: hsms}}}
 	}
-	for name, c := range map[string][2]quorum.Roster{
+	for name, c := range map[string][2]quorum.UserList{
 		"a vote":             {officers(key("x crypto-officer")), officers(key("x"), rbac.Assignment{Role: rbac.CryptoOfficer})},
 		"a limit less":       {officers(key(`x "y`)), officers(key("x"), key(`"y`))},
 		"member of a group":  {group("ada, bob"), group("ada", "bob")},
@@ -1008,7 +1013,7 @@ func TestAttack_WEB_19_Label(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	before := quorum.Roster{
+	before := quorum.UserList{
 		Version: 1, Quorum: 2, Officers: []quorum.Officer{{Name: "ada", Roles: []rbac.Assignment{{Role: rbac.CryptoOfficer}}}},
 	}
 	next := before.Successor()

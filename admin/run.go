@@ -19,7 +19,7 @@ type job struct {
 	grant *Grant
 }
 
-func (b *Board) enqueue(j job) {
+func (b *Approvals) enqueue(j job) {
 	b.mu.Lock()
 	b.queue = append(b.queue, j)
 	b.mu.Unlock()
@@ -31,7 +31,7 @@ func (b *Board) enqueue(j job) {
 	}
 }
 
-func (b *Board) dequeue() (j job, ok bool) {
+func (b *Approvals) dequeue() (j job, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.queue) == 0 {
@@ -46,7 +46,7 @@ const sweepEvery = 10 * time.Second
 
 // Run carries out grants, one after the other, until ctx is done. It begins by failing the requests that a crash of this node
 // left approved but without a result. Nobody knows how far they got, and no grant is ever carried out twice.
-func (b *Board) Run(ctx context.Context) error {
+func (b *Approvals) Run(ctx context.Context) error {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
 
@@ -75,7 +75,7 @@ func (b *Board) Run(ctx context.Context) error {
 	}
 }
 
-func (b *Board) executeQueued(ctx context.Context) {
+func (b *Approvals) executeQueued(ctx context.Context) {
 	for j, ok := b.dequeue(); ok; j, ok = b.dequeue() {
 		b.execute(ctx, j)
 	}
@@ -85,7 +85,7 @@ func (b *Board) executeQueued(ctx context.Context) {
 var errInterrupted = errors.New("interrupted by the end of the server; look at what is there, then ask again")
 
 // failInterrupted fails the grants of this node that have no result.
-func (b *Board) failInterrupted(ctx context.Context) error {
+func (b *Approvals) failInterrupted(ctx context.Context) error {
 	recs, err := b.cfg.Storage.Proposals(ctx, Approved, maxPending)
 	if err != nil {
 		return fmt.Errorf("listing proposals: %w", err)
@@ -104,15 +104,15 @@ func (b *Board) failInterrupted(ctx context.Context) error {
 	return nil
 }
 
-// madeHere reports whether this process made the grant of a proposal. Votes can arrive before [Board.Run] has started, so an approved
+// madeHere reports whether this process made the grant of a proposal. Votes can arrive before [Approvals.Run] has started, so an approved
 // proposal of this node is not always a proposal that a crash left.
-func (b *Board) madeHere(proposal [32]byte) bool {
+func (b *Approvals) madeHere(proposal [32]byte) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.made[proposal] > 0
 }
 
-func (b *Board) countMade(proposal [32]byte, change int) {
+func (b *Approvals) countMade(proposal [32]byte, change int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.made[proposal] += change
@@ -120,7 +120,7 @@ func (b *Board) countMade(proposal [32]byte, change int) {
 
 // sweep settles every pending proposal that can be settled. It is what expires requests, and what grants the requests whose last vote was
 // followed by a crash or met an obstacle.
-func (b *Board) sweep(ctx context.Context) {
+func (b *Approvals) sweep(ctx context.Context) {
 	recs, err := b.cfg.Storage.Proposals(ctx, Pending, maxPending)
 	if err != nil && ctx.Err() == nil {
 		b.cfg.Log.Warn("proposals cannot be listed", "err", err)
@@ -138,13 +138,13 @@ func (b *Board) sweep(ctx context.Context) {
 }
 
 // probeUnchecked checks PINs that were supplied after a request was made, so that officers see the result before they vote.
-func (b *Board) probeUnchecked(ctx context.Context, rec Record) {
+func (b *Approvals) probeUnchecked(ctx context.Context, rec Record) {
 	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
 		return
 	}
 	obstacle := b.cfg.Actions[p.Action].Obstacle
-	if obstacle != nil && errors.Is(obstacle(ctx, Recall, rec.Parameters), ErrUnchecked) {
+	if obstacle != nil && errors.Is(obstacle(ctx, Compromise, rec.Parameters), ErrUnchecked) {
 		// The obstacle remembers what it finds, and reports that to later calls with Recall.
 		_ = obstacle(ctx, Probe, rec.Parameters)
 	}
@@ -155,7 +155,7 @@ const maxResult = 16 << 10
 
 // execute carries out a grant and records its outcome. These are separate commits: a crash between them leaves the acts done,
 // and the next start records the request as interrupted.
-func (b *Board) execute(ctx context.Context, j job) {
+func (b *Approvals) execute(ctx context.Context, j job) {
 	// The acts may need the request's own signing limits, as a new CA does for its first CRL.
 	b.cfg.SignerTerms.Granted(ctx)
 
@@ -177,7 +177,7 @@ func (b *Board) execute(ctx context.Context, j job) {
 }
 
 // carryOut calls the executor of the action. A panic in it fails only that grant.
-func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
+func (b *Approvals) carryOut(ctx context.Context, j job) (result any, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			b.cfg.Log.Error("an approved act panicked", "id", quorum.ProposalID(j.rec.Hash), "panic", r)
@@ -217,7 +217,7 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 const resultTime = 5 * time.Second
 
 // recordOutcome ends an approved proposal as done or failed. It has a context of its own, because it must also work during shutdown.
-func (b *Board) recordOutcome(j job, out []byte, failure error) {
+func (b *Approvals) recordOutcome(j job, out []byte, failure error) {
 	ctx, cancel := context.WithTimeout(context.Background(), resultTime)
 	defer cancel()
 
@@ -247,8 +247,8 @@ type outcome struct {
 	reason string
 }
 
-// recordOutcomesAgain repeats what [Board.recordOutcome] could not do. A conflict means that the request has ended meanwhile.
-func (b *Board) recordOutcomesAgain(ctx context.Context) {
+// recordOutcomesAgain repeats what [Approvals.recordOutcome] could not do. A conflict means that the request has ended meanwhile.
+func (b *Approvals) recordOutcomesAgain(ctx context.Context) {
 	b.unrecorded = slices.DeleteFunc(b.unrecorded, func(o outcome) bool {
 		err := b.endProposal(ctx, o.rec, Approved, o.state, o.result, o.reason)
 		return err == nil || errors.Is(err, audit.ErrConflict)

@@ -14,7 +14,7 @@ import (
 
 // settle closes or grants a pending proposal if its votes, its age or a change of the user list have decided it. Any node may call it at
 // any time: each change of state is a compare-and-swap in the database, and losing that race is not an error.
-func (b *Board) settle(ctx context.Context, rec Record) error {
+func (b *Approvals) settle(ctx context.Context, rec Record) error {
 	f, err := b.refresh(ctx)
 	if err != nil {
 		return err
@@ -52,8 +52,8 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 	}
 
 	// The reasons for ending a request come before the quorum: votes that are complete grant nothing once one of them holds.
-	roster, _ := f.rosterOf(p)
-	voters := roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel)
+	userList, _ := f.userListOf(p)
+	voters := userList.Deciding(conditionsOf(p.Action, rec.Parameters).Panel)
 	deciding, hasQuorum := voters.DecidingVotes(approvals)
 	switch {
 	case !b.cfg.Now().Before(p.Expires):
@@ -77,12 +77,12 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 }
 
 // whyOutdated returns why a proposal has not outlasted the changes of the user list since it was made, or "". See [quorum.Tenure].
-func (b *Board) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, parameters []byte) (string, error) {
+func (b *Approvals) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, parameters []byte) (string, error) {
 	const changed = "the roster of the officers changed"
-	if p.Roster == f.digest {
+	if p.UserList == f.digest {
 		return "", nil
 	}
-	if !f.tenure.Includes(p.Roster) {
+	if !f.tenure.Includes(p.UserList) {
 		return changed, nil
 	}
 
@@ -97,7 +97,7 @@ func (b *Board) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, p
 		}
 	}
 
-	if p.Action == quorum.ChangeRoster {
+	if p.Action == quorum.ChangeUserList {
 		return whyUnfit(f.history, parameters), nil
 	}
 	return "", nil
@@ -105,7 +105,7 @@ func (b *Board) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, p
 
 // whyUnfit returns why a change of the user list cannot be merged with the users who were added since, or "".
 func whyUnfit(h History, parameters []byte) string {
-	change, err := rosterParameters(parameters)
+	change, err := userListParameters(parameters)
 	if err == nil {
 		_, err = h.Successor(change)
 	}
@@ -116,7 +116,7 @@ func whyUnfit(h History, parameters []byte) string {
 }
 
 // waitsFor returns why this node would not carry out a pending proposal now, or "".
-func (b *Board) waitsFor(ctx context.Context, effort Effort, p quorum.Proposal, rec Record) string {
+func (b *Approvals) waitsFor(ctx context.Context, effort Effort, p quorum.Proposal, rec Record) string {
 	if rec.State != Pending {
 		return ""
 	}
@@ -126,7 +126,7 @@ func (b *Board) waitsFor(ctx context.Context, effort Effort, p quorum.Proposal, 
 	return ""
 }
 
-func (b *Board) obstacle(ctx context.Context, effort Effort, name string, parameters []byte) error {
+func (b *Approvals) obstacle(ctx context.Context, effort Effort, name string, parameters []byte) error {
 	action, known := b.cfg.Actions[name]
 	if !known || !action.reads(parameters) {
 		return errors.New("this node does not know the request, and leaves it to a node of the version that made it")
@@ -145,16 +145,16 @@ func (b *Board) obstacle(ctx context.Context, effort Effort, name string, parame
 
 func (a Action) reads(parameters []byte) bool { return a.Read == nil || a.Read(parameters) == nil }
 
-// grant turns a proposal that has its quorum into a grant, and queues it for [Board.Run]. If several callers race, on one node or
+// grant turns a proposal that has its quorum into a grant, and queues it for [Approvals.Run]. If several callers race, on one node or
 // on several, the database lets exactly one succeed.
-func (b *Board) grant(ctx context.Context, f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord) error {
+func (b *Approvals) grant(ctx context.Context, f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord) error {
 	now := b.cfg.Now()
-	w, err := b.warrantOf(f, rec, p, votes, now)
+	w, err := b.signedApprovalOf(f, rec, p, votes, now)
 	if err != nil {
 		return err
 	}
 
-	spend := SpendProposal{Proposal: rec.Hash, Grant: w.Grant(), Roster: f.roster.Version, Node: b.cfg.Ledger.Node(), At: now}
+	spend := SpendProposal{Proposal: rec.Hash, Grant: w.Grant(), Roster: f.userList.Version, Node: b.cfg.Ledger.Node(), At: now}
 	for _, v := range votes {
 		spend.Votes = append(spend.Votes, v.Leaf)
 	}
@@ -163,8 +163,8 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p quorum.Propo
 	fields.Hash(audit.TagGrant, spend.Grant)
 	fields.Hash(audit.TagProposalHash, rec.Hash)
 	fields.Bytes(audit.TagVotes, quorum.VoteIndexes(spend.Votes))
-	if p.Roster != f.digest {
-		fields.Hash(audit.TagEarlierRoster, p.Roster)
+	if p.UserList != f.digest {
+		fields.Hash(audit.TagEarlierUserList, p.UserList)
 	}
 
 	// The mark comes before the commit. Otherwise failInterrupted could find the approved row, and take it for a request that a crash left.
@@ -190,16 +190,18 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p quorum.Propo
 	return nil
 }
 
-// warrantOf returns the signed approval that votes make at a time. The votes and the parameters were read from the database, which is not
-// trusted to decide. So the parameters are checked against the digest that was signed, and every signature is verified again.
-func (b *Board) warrantOf(f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord, at time.Time) (*quorum.Warrant, error) {
+// signedApprovalOf returns the signed approval that votes make at a time. The votes and the parameters were read from the database, which
+// is not trusted to decide. So the parameters are checked against the digest that was signed, and every signature is verified again.
+func (b *Approvals) signedApprovalOf(
+	f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord, at time.Time,
+) (*quorum.SignedApproval, error) {
 	if quorum.ParametersDigest(rec.Parameters) != p.Parameters {
 		return nil, fmt.Errorf("%w: proposal %s: the stored parameters are not those that were signed",
 			audit.ErrTampered, quorum.ProposalID(rec.Hash))
 	}
 
-	roster, _ := f.rosterOf(p) // the check refuses a signed approval without a user list
-	w := &quorum.Warrant{Proposal: rec.Proposal, Votes: votes, Roster: roster}
+	userList, _ := f.userListOf(p) // the check refuses a signed approval without a user list
+	w := &quorum.SignedApproval{Proposal: rec.Proposal, Votes: votes, UserList: userList}
 	if _, err := w.CheckFor(conditionsOf(p.Action, rec.Parameters).Panel, b.cfg.Ledger.ID(), f.tenure.Trusted(w), at); err != nil {
 		return nil, fmt.Errorf("%w: proposal %s: %w", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
@@ -207,8 +209,8 @@ func (b *Board) warrantOf(f inForce, rec Record, p quorum.Proposal, votes []quor
 }
 
 // officersGrant makes the grant of a signed approval that was checked and spent.
-func officersGrant(w *quorum.Warrant, acts []string, parameters []byte, storage Storage) *Grant {
-	g := &Grant{hash: w.Grant(), warrant: w, storage: storage, forSigner: forSigner(w, parameters), left: make(map[string]int)}
+func officersGrant(w *quorum.SignedApproval, acts []string, parameters []byte, storage Storage) *Grant {
+	g := &Grant{hash: w.Grant(), signedApproval: w, storage: storage, forSigner: forSigner(w, parameters), left: make(map[string]int)}
 	for _, a := range acts {
 		g.left[a]++
 	}
@@ -216,7 +218,7 @@ func officersGrant(w *quorum.Warrant, acts []string, parameters []byte, storage 
 }
 
 // endProposal records the final state of a proposal. It fails with audit.ErrConflict unless the proposal is still in the state from.
-func (b *Board) endProposal(ctx context.Context, rec Record, from, to State, result []byte, reason string) error {
+func (b *Approvals) endProposal(ctx context.Context, rec Record, from, to State, result []byte, reason string) error {
 	op := audit.OpProposalEnd
 	var f audit.Fields
 	f.Hash(audit.TagProposalHash, rec.Hash)
@@ -232,7 +234,7 @@ func (b *Board) endProposal(ctx context.Context, rec Record, from, to State, res
 	}
 
 	// Notices commit with the end of the request, so a crash cannot lose them.
-	commit := []audit.Projection{EndProposal{Proposal: rec.Hash, From: from, To: to, Result: result, Reason: reason}}
+	commit := []audit.RowChange{EndProposal{Proposal: rec.Hash, From: from, To: to, Result: result, Reason: reason}}
 	if b.cfg.Ended != nil {
 		commit = append(commit, b.cfg.Ended(rec, to, reason)...)
 	}
@@ -247,7 +249,7 @@ func (b *Board) endProposal(ctx context.Context, rec Record, from, to State, res
 
 // Cancel cancels a pending proposal, no matter who made it; the caller checks the permission. An approved proposal whose node has stopped
 // is recorded as failed. It returns a *refusal.Error for any other proposal, and otherwise the errors of the audit log.
-func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
+func (b *Approvals) Cancel(ctx context.Context, id string) (*Approval, error) {
 	rec, err := b.readRecord(ctx, id)
 	if err != nil {
 		return nil, err
@@ -269,7 +271,7 @@ func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
 }
 
 // readRecord reads a proposal's row, and checks the stored bytes against the hash by which entries and votes name it.
-func (b *Board) readRecord(ctx context.Context, id string) (Record, error) {
+func (b *Approvals) readRecord(ctx context.Context, id string) (Record, error) {
 	rec, err := b.cfg.Storage.Proposal(ctx, id)
 	if errors.Is(err, audit.ErrNotFound) {
 		return rec, ErrNoRequest

@@ -20,39 +20,39 @@ type Approval struct {
 	Quorum int // of its panel, or of the user list that the proposal was made under; 0 if it is not known
 	Conditions
 	// Earlier is the user list that decides it, if users were added since it was made. See [quorum.Tenure].
-	Earlier *quorum.Roster
+	Earlier *quorum.UserList
 	// WaitsFor is what a pending proposal lacks on this node besides votes, or "".
 	WaitsFor string
-	// Obsolete is why a pending proposal can no longer work, or "". Only [Board.Show] sets it.
+	// Obsolete is why a pending proposal can no longer work, or "". Only [Approvals.Show] sets it.
 	Obsolete string
-	// Objections are the reasons of rejections, by officer. Only [Board.Show] sets them.
+	// Objections are the reasons of rejections, by officer. Only [Approvals.Show] sets them.
 	Objections map[string]string
 }
 
 // Voters returns the users who decide the request, given the user list in force. It reports false if a change of users has cancelled the
 // request.
-func (a *Approval) Voters(inForce quorum.Roster) (quorum.Roster, bool) {
+func (a *Approval) Voters(inForce quorum.UserList) (quorum.UserList, bool) {
 	if a.Earlier != nil {
 		return a.Earlier.Deciding(a.Panel), true
 	}
-	return inForce.Deciding(a.Panel), a.Asked.Roster == inForce.Digest()
+	return inForce.Deciding(a.Panel), a.Asked.UserList == inForce.Digest()
 }
 
-func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes []quorum.VoteRecord) (*Approval, error) {
+func (b *Approvals) approval(ctx context.Context, effort Effort, rec Record, votes []quorum.VoteRecord) (*Approval, error) {
 	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
 		return nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
 
 	f := b.verified()
-	roster, _ := f.history.WithDigest(p.Roster)
+	userList, _ := f.history.WithDigest(p.UserList)
 	a := &Approval{
-		Record: rec, ID: quorum.ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: roster.Quorum,
+		Record: rec, ID: quorum.ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: userList.Quorum,
 		WaitsFor:   b.waitsFor(ctx, effort, p, rec),
 		Conditions: conditionsOf(p.Action, rec.Parameters),
 	}
-	if p.Roster != f.digest && f.tenure.Includes(p.Roster) {
-		a.Earlier = &roster
+	if p.UserList != f.digest && f.tenure.Includes(p.UserList) {
+		a.Earlier = &userList
 	}
 	if a.Panel != nil {
 		a.Quorum = a.Panel.Need
@@ -61,7 +61,7 @@ func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes [
 }
 
 // Show returns one proposal. Errors: *refusal.Error, and errors from the storage.
-func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
+func (b *Approvals) Show(ctx context.Context, id string) (*Approval, error) {
 	rec, err := b.readRecord(ctx, id)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 		return nil, fmt.Errorf("reading votes: %w", err)
 	}
 
-	a, err := b.approval(ctx, Recall, rec, votes)
+	a, err := b.approval(ctx, Compromise, rec, votes)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (a Action) obsolete(ctx context.Context, rec Record) error {
 const maxListed = 200
 
 // List returns the newest proposals in a state, or in all ("").
-func (b *Board) List(ctx context.Context, state State) ([]*Approval, error) {
+func (b *Approvals) List(ctx context.Context, state State) ([]*Approval, error) {
 	if state != "" && !slices.Contains(States, state) {
 		return nil, refusal.New(refusal.BadProposal, "state", "there is no such state; allowed: %v", States)
 	}
@@ -150,7 +150,7 @@ func (b *Board) List(ctx context.Context, state State) ([]*Approval, error) {
 		if err != nil {
 			return nil, fmt.Errorf("reading votes: %w", err)
 		}
-		if out[i], err = b.approval(ctx, Recall, rec, votes); err != nil {
+		if out[i], err = b.approval(ctx, Compromise, rec, votes); err != nil {
 			return nil, err
 		}
 	}

@@ -26,10 +26,10 @@ func (s alteredRequest) Granted(_ context.Context, after uint64, _ int) ([]admin
 	return []admin.Record{s.record}, nil
 }
 
-// boardReading returns a board whose database has an altered record, with a hash that matches.
-func (r *room) boardReading(record admin.Record) *admin.Board {
+// approvalsReading returns a board whose database has an altered record, with a hash that matches.
+func (r *room) approvalsReading(record admin.Record) *admin.Approvals {
 	record.Hash = quorum.ProposalHash(record.Proposal)
-	return r.anotherBoard(func(cfg *admin.Config) { cfg.Storage = alteredRequest{cfg.Storage, record} })
+	return r.anotherApprovals(func(cfg *admin.Config) { cfg.Storage = alteredRequest{cfg.Storage, record} })
 }
 
 func TestVoteChecksTheStoredProposal(t *testing.T) {
@@ -42,7 +42,7 @@ func TestVoteChecksTheStoredProposal(t *testing.T) {
 		reason string
 	}{
 		{"another CA", func(p *quorum.Proposal) { p.Ledger[0]++ }, "belongs to another audit log"},
-		{"other officers", func(p *quorum.Proposal) { p.Roster[0]++ }, "the quorum have changed"},
+		{"other officers", func(p *quorum.Proposal) { p.UserList[0]++ }, "the quorum have changed"},
 		{"another policy", func(p *quorum.Proposal) { p.Policy[0]++ }, "the policy has changed"},
 		{"unchanged", func(*quorum.Proposal) {}, ""},
 	} {
@@ -50,7 +50,7 @@ func TestVoteChecksTheStoredProposal(t *testing.T) {
 		c.change(&p)
 		record := request.Record
 		record.Proposal = must(p.Encode())
-		r.board = r.boardReading(record)
+		r.approvals = r.approvalsReading(record)
 		expect.Outcome(t, c.name, r.approve(0, request.ID, record.Proposal), c.reason)
 	}
 	expect.Equal(t, "the number of recorded votes", r.leaves(audit.OpVote), 1)
@@ -62,22 +62,22 @@ func TestUnreadableProposalIsReportedAsTampering(t *testing.T) {
 	record := request.Record
 	record.Proposal = record.Proposal[1:]
 	record.GrantLeaf = 1
-	r.board = r.boardReading(record)
+	r.approvals = r.approvalsReading(record)
 
 	expect.ErrorIs(t, "Vote", r.approve(0, request.ID, record.Proposal), audit.ErrTampered)
 
-	_, err := r.board.Show(t.Context(), request.ID)
+	_, err := r.approvals.Show(t.Context(), request.ID)
 	expect.ErrorIs(t, "Show", err, audit.ErrTampered)
 
-	_, err = r.board.Permit(t.Context(), request.ID)
+	_, err = r.approvals.Permit(t.Context(), request.ID)
 	expect.ErrorIs(t, "Permit", err, audit.ErrTampered)
 
-	resolutions := admin.Resolutions{Storage: alteredRequest{r.db.People(), record}}
-	_, err = resolutions.All(t.Context(), admin.History{Base: r.roster})
+	resolutions := admin.Resolutions{Storage: alteredRequest{r.db.Users(), record}}
+	_, err = resolutions.All(t.Context(), admin.History{Base: r.userList})
 	expect.ErrorIs(t, "Resolutions.All", err, audit.ErrTampered)
 
-	change := quorum.RosterChange{Roster: r.roster.Successor(), Warrant: quorum.Warrant{Proposal: record.Proposal}}
-	_, err = admin.History{Base: r.roster, Changes: []quorum.RosterChange{change}}.Rows()
+	change := quorum.UserListChange{UserList: r.userList.Successor(), SignedApproval: quorum.SignedApproval{Proposal: record.Proposal}}
+	_, err = admin.History{Base: r.userList, Changes: []quorum.UserListChange{change}}.Rows()
 	expect.ErrorIs(t, "History.Rows", err, audit.ErrTampered)
 }
 
@@ -86,7 +86,7 @@ func TestStoredProposalMustMatchItsHash(t *testing.T) {
 	request := r.propose("k1")
 	record := request.Record
 	record.Proposal = r.propose("k2").Proposal
-	r.board = r.anotherBoard(func(cfg *admin.Config) { cfg.Storage = alteredRequest{cfg.Storage, record} })
+	r.approvals = r.anotherApprovals(func(cfg *admin.Config) { cfg.Storage = alteredRequest{cfg.Storage, record} })
 
 	expect.Error(t, "Vote", r.approve(0, request.ID, record.Proposal), "does not match its hash")
 }
@@ -105,46 +105,48 @@ func (s unreadableLists) Proposals(ctx context.Context, state admin.State, limit
 func TestSweepDoesNotDecideAnUnreadableProposal(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	request := r.propose("k1")
-	r.board = r.anotherBoard(func(cfg *admin.Config) { cfg.Storage = unreadableLists{cfg.Storage} })
+	r.approvals = r.anotherApprovals(func(cfg *admin.Config) { cfg.Storage = unreadableLists{cfg.Storage} })
 	r.run()
 
 	// A roster change sweeps the pending requests before it is done.
 	r.complete(r.askToChange(adding(must(admin.NewOfficerKey("cy")))))
-	expect.Equal(t, "the state", must(r.board.Show(t.Context(), request.ID)).State, admin.Pending)
+	expect.Equal(t, "the state", must(r.approvals.Show(t.Context(), request.ID)).State, admin.Pending)
 }
 
-// alteredRosters is a database with another history of rosters.
-type alteredRosters struct {
+// alteredUserLists is a database with another history of rosters.
+type alteredUserLists struct {
 	admin.Storage
 	history admin.History
 }
 
-func (s alteredRosters) Rosters(context.Context) (admin.History, error) { return s.history, nil }
+func (s alteredUserLists) UserLists(context.Context) (admin.History, error) { return s.history, nil }
 
-func TestStoredRosterChangeMustBeSignedAndRecorded(t *testing.T) {
+func TestStoredUserListChangeMustBeSignedAndRecorded(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cy")
 	r.run()
-	r.complete(r.askToChange(func(next *quorum.Roster) { next.Quorum = 3 }))
-	stored := must(r.board.Rosters(t.Context())).Changes[0]
+	r.complete(r.askToChange(func(next *quorum.UserList) { next.Quorum = 3 }))
+	stored := must(r.approvals.UserLists(t.Context())).Changes[0]
 
 	for _, c := range []struct {
 		name   string
-		change func(*quorum.RosterChange)
+		change func(*quorum.UserListChange)
 		reason string
 	}{
-		{"unchanged", func(*quorum.RosterChange) {}, ""},
-		{"a forged vote", func(c *quorum.RosterChange) { c.Warrant.Votes[1].Signature = nil }, "not by officer bob"},
-		{"another entry", func(c *quorum.RosterChange) { c.Leaf-- }, "does not record version 1 of the list of users"},
-		{"another grant", func(c *quorum.RosterChange) { c.Warrant.Votes[1].Leaf++ }, "does not record version 1 of the list of users"},
+		{"unchanged", func(*quorum.UserListChange) {}, ""},
+		{"a forged vote", func(c *quorum.UserListChange) { c.SignedApproval.Votes[1].Signature = nil }, "not by officer bob"},
+		{"another entry", func(c *quorum.UserListChange) { c.Leaf-- }, "does not record version 1 of the list of users"},
+		{"another grant", func(c *quorum.UserListChange) {
+			c.SignedApproval.Votes[1].Leaf++
+		}, "does not record version 1 of the list of users"},
 	} {
 		change := stored
-		change.Warrant.Votes = slices.Clone(stored.Warrant.Votes)
+		change.SignedApproval.Votes = slices.Clone(stored.SignedApproval.Votes)
 		c.change(&change)
-		history := admin.History{Base: r.roster, Changes: []quorum.RosterChange{change}}
+		history := admin.History{Base: r.userList, Changes: []quorum.UserListChange{change}}
 		expect.Outcome(t, c.name+", at startup", history.Check(t.Context(), r.ledger.Leaf), c.reason)
 
-		board := r.anotherBoard(func(cfg *admin.Config) { cfg.Storage = alteredRosters{cfg.Storage, history} })
-		_, err := board.Rosters(t.Context())
+		approvals := r.anotherApprovals(func(cfg *admin.Config) { cfg.Storage = alteredUserLists{cfg.Storage, history} })
+		_, err := approvals.UserLists(t.Context())
 		expect.Outcome(t, c.name+", on a running node", err, c.reason)
 	}
 
@@ -153,12 +155,12 @@ func TestStoredRosterChangeMustBeSignedAndRecorded(t *testing.T) {
 		entry.Op = audit.OpConfig
 		return entry, err
 	}
-	history := admin.History{Base: r.roster, Changes: []quorum.RosterChange{stored}}
+	history := admin.History{Base: r.userList, Changes: []quorum.UserListChange{stored}}
 	expect.Error(t, "another operation", history.Check(t.Context(), asOtherOperation), "does not record version 1 of the list of users")
 }
 
-func TestFirstRosterHasOnlyWhatItsDigestCovers(t *testing.T) {
-	history := admin.History{Base: newCollege(2, "ada", "bob").roster}
+func TestFirstUserListHasOnlyWhatItsDigestCovers(t *testing.T) {
+	history := admin.History{Base: newCollege(2, "ada", "bob").userList}
 	digest := history.Base.Digest()
 	_, err := history.CheckChain(digest)
 	expect.Outcome(t, "unchanged", err, "")
@@ -179,7 +181,7 @@ func (l listedRecoveries) Recoveries(context.Context) ([]uint64, error) { return
 func TestRecoveryWithoutAnApprovalIsReportedAsTampering(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	for reason, entries := range map[string][]uint64{"": nil, "its signed approval cannot be read": {0}} {
-		_, err := admin.RecoveryResolutions(t.Context(), listedRecoveries{r.db, entries}, admin.History{Base: r.roster})
+		_, err := admin.RecoveryResolutions(t.Context(), listedRecoveries{r.db, entries}, admin.History{Base: r.userList})
 		expect.Outcome(t, "RecoveryResolutions", err, reason)
 	}
 }

@@ -14,19 +14,21 @@ import (
 	"chancery/test/kit/expect"
 )
 
-func adding(key *admin.OfficerKey) func(*quorum.Roster) {
+func adding(key *admin.OfficerKey) func(*quorum.UserList) {
 	officer := must(key.Officer())
 	officer.Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer}}
-	return func(r *quorum.Roster) { r.Officers = append(r.Officers, officer) }
+	return func(r *quorum.UserList) { r.Officers = append(r.Officers, officer) }
 }
 
 // askToChange makes a request for a change of the roster, and has the first officer approve it.
-func (r *room) askToChange(edit func(*quorum.Roster)) *admin.Approval {
-	now := must(r.board.Rosters(r.t.Context())).Current()
+func (r *room) askToChange(edit func(*quorum.UserList)) *admin.Approval {
+	now := must(r.approvals.UserLists(r.t.Context())).Current()
 	next := now.Successor()
 	edit(&next)
 
-	a := must(r.board.Propose(r.t.Context(), admin.Ask{Action: quorum.ChangeRoster, Parameters: must(admin.ChangeParameters(now, next))}))
+	a := must(r.approvals.Propose(r.t.Context(), admin.Ask{
+		Action: quorum.ChangeUserList, Parameters: must(admin.ChangeParameters(now, next)),
+	}))
 	expect.ErrorIs(r.t, "the first vote", r.approve(0, a.ID, a.Proposal), nil)
 	return a
 }
@@ -49,13 +51,13 @@ func TestANewColleagueCancelsNoOtherRequest(t *testing.T) {
 	addsDan := r.askToChange(adding(dan))
 	addsDanAgain := r.askToChange(adding(must(admin.NewOfficerKey("dan"))))
 	addsEve := r.askToChange(adding(must(admin.NewOfficerKey("eve"))))
-	removesCyd := r.askToChange(func(next *quorum.Roster) { next.Officers = next.Officers[:2] })
+	removesCyd := r.askToChange(func(next *quorum.UserList) { next.Officers = next.Officers[:2] })
 
 	r.complete(addsDan)
 	expect.Contains(t, "the reason of the second dan", r.wait(addsDanAgain.ID, admin.Cancelled).Reason, "conflicts with users")
 
 	byDan := admin.Ballot{Officer: "dan", Decision: quorum.Approve, Signature: must(dan.SignVote(quorum.Approve, key.Proposal))}
-	if _, err := r.board.Vote(t.Context(), key.ID, byDan); !refused(err, refusal.VoteRefused, "was added after") {
+	if _, err := r.approvals.Vote(t.Context(), key.ID, byDan); !refused(err, refusal.VoteRefused, "was added after") {
 		t.Errorf("Vote by a newcomer = %v, want a refusal that says so", err)
 	}
 
@@ -64,7 +66,7 @@ func TestANewColleagueCancelsNoOtherRequest(t *testing.T) {
 	r.complete(removesCyd)
 	r.wait(outlived.ID, admin.Cancelled)
 
-	history := must(r.board.Rosters(t.Context()))
+	history := must(r.approvals.UserLists(t.Context()))
 	var names []string
 	for _, o := range history.Current().Officers {
 		names = append(names, o.Name)
@@ -76,8 +78,8 @@ func TestANewColleagueCancelsNoOtherRequest(t *testing.T) {
 
 func TestRequestsDoNotOutlastAnAdditionBesideAnOlderNode(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
-	r.board = must(admin.NewBoard(admin.Config{
-		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+	r.approvals = must(admin.NewApprovals(admin.Config{
+		Ledger: r.ledger, Storage: r.db.Users(), UserLists: admin.History{Base: r.userList}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
 		Nodes:   stub.Nodes(func(context.Context) (int, error) { return 1, nil }),

@@ -31,8 +31,8 @@ func (noTerms) For(context.Context, string, []byte) (terms.Terms, error) {
 }
 
 // WithTerms returns the canonical parameters of a request with the terms that it needs now, in place of any that they have. An officer
-// who asks signs these. For all other requesters, [Board.Propose] adds the terms.
-func (b *Board) WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error) {
+// who asks signs these. For all other requesters, [Approvals.Propose] adds the terms.
+func (b *Approvals) WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error) {
 	parameters, err := quorum.CanonicalParameters(parameters)
 	if err != nil {
 		return nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
@@ -55,7 +55,7 @@ func (b *Board) WithTerms(ctx context.Context, action string, parameters []byte)
 }
 
 // neededTerms joins the signing limits that a request changes with what its action says that it approves.
-func (b *Board) neededTerms(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
+func (b *Approvals) neededTerms(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
 	needed, err := b.cfg.SignerTerms.For(ctx, action, parameters)
 	if err != nil {
 		return terms.Terms{}, err
@@ -70,20 +70,20 @@ func (b *Board) neededTerms(ctx context.Context, action string, parameters []byt
 	if err != nil {
 		return terms.Terms{}, err
 	}
-	approved.Ceilings = needed.Ceilings
+	approved.SigningLimits = needed.SigningLimits
 	return approved, nil
 }
 
 // forSigner returns the signed approval that a signer needs beside a message, or nil for a request without terms.
-func forSigner(votes *quorum.Warrant, parameters []byte) *terms.Warrant {
+func forSigner(votes *quorum.SignedApproval, parameters []byte) *terms.SignedApproval {
 	if !terms.In(parameters) {
 		return nil
 	}
-	return &terms.Warrant{Votes: *votes, Parameters: parameters}
+	return &terms.SignedApproval{Votes: *votes, Parameters: parameters}
 }
 
 // completeAsk returns the parameters of a new request with their terms. Like the acts, these are never taken from the requester.
-func (b *Board) completeAsk(ctx context.Context, a Ask, parameters []byte) ([]byte, error) {
+func (b *Approvals) completeAsk(ctx context.Context, a Ask, parameters []byte) ([]byte, error) {
 	complete, err := b.WithTerms(ctx, a.Action, parameters)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (b *Board) completeAsk(ctx context.Context, a Ask, parameters []byte) ([]by
 var errTermsChanged = fmt.Errorf("the signing limits that it needs have changed in the meantime: %w", ErrOvertaken)
 
 // checkTerms returns errTermsChanged for a pending request that would get other terms if it were made now, or none at all.
-func (b *Board) checkTerms(ctx context.Context, action string, rec Record) error {
+func (b *Approvals) checkTerms(ctx context.Context, action string, rec Record) error {
 	now, err := b.WithTerms(ctx, action, rec.Parameters)
 	if refused := refusal.As(err); refused != nil {
 		return fmt.Errorf("%s: %w", refused.Detail, errTermsChanged)
@@ -119,9 +119,9 @@ func (b *Board) checkTerms(ctx context.Context, action string, rec Record) error
 //
 // Terms count from the grant on, on every node, whatever becomes of the request afterwards. So a request with terms must not be granted if
 // it is bound to fail: its signing limits would belong to a policy that never comes.
-func (b *Board) grantUnlessOutdated(ctx context.Context, f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord) error {
+func (b *Approvals) grantUnlessOutdated(ctx context.Context, f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord) error {
 	// Parameters that were not signed are tampering, which must not pass for an outdated request.
-	if _, err := b.warrantOf(f, rec, p, votes, b.cfg.Now()); err != nil {
+	if _, err := b.signedApprovalOf(f, rec, p, votes, b.cfg.Now()); err != nil {
 		return err
 	}
 

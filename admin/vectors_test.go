@@ -35,12 +35,12 @@ var assertionReasons = map[string]string{
 
 // The digests of rosters and the votes of passkeys are those of a second implementation,
 // testdata/make_vectors.py; chancery-verify reads the same file.
-func TestRosterVectors(t *testing.T) {
+func TestUserListVectors(t *testing.T) {
 	var all struct {
-		Rosters []struct {
-			Name   string         `json:"name"`
-			Roster jsontext.Value `json:"roster"`
-			Digest string         `json:"digest"`
+		UserLists []struct {
+			Name     string         `json:"name"`
+			UserList jsontext.Value `json:"roster"`
+			Digest   string         `json:"digest"`
 		} `json:"rosters"`
 		Assertions []struct {
 			Name      string   `json:"name"`
@@ -56,14 +56,14 @@ func TestRosterVectors(t *testing.T) {
 	if err := json.Unmarshal(must(os.ReadFile("testdata/vectors.json")), &all); err != nil {
 		t.Fatal(err)
 	}
-	if len(all.Rosters) == 0 || len(all.Assertions) == 0 {
-		t.Fatalf("the vectors have %d rosters and %d assertions, want some of each", len(all.Rosters), len(all.Assertions))
+	if len(all.UserLists) == 0 || len(all.Assertions) == 0 {
+		t.Fatalf("the vectors have %d rosters and %d assertions, want some of each", len(all.UserLists), len(all.Assertions))
 	}
 
-	for _, v := range all.Rosters {
+	for _, v := range all.UserLists {
 		t.Run(v.Name, func(t *testing.T) {
-			var r quorum.Roster
-			if err := json.Unmarshal(v.Roster, &r, json.RejectUnknownMembers(true)); err != nil {
+			var r quorum.UserList
+			if err := json.Unmarshal(v.UserList, &r, json.RejectUnknownMembers(true)); err != nil {
 				t.Fatal(err)
 			}
 			if err := r.Check(); err != nil {

@@ -10,13 +10,13 @@ import (
 // The operations on tasks.
 var (
 	// StartAuditTask starts creating evidence or an export, or verifying the audit log.
-	StartAuditTask = Post[AuditOrder, AuditTask]("/api/v1/ledger/tasks", rbac.ReadLedger, Accepted)
+	StartAuditTask = Post[AuditOrder, AuditTask]("/api/v1/ledger/tasks", rbac.ReadAuditLog, Accepted)
 	// ShowAuditTask shows the progress and the result of a task.
-	ShowAuditTask = Get[AuditTask]("/api/v1/ledger/tasks/{id}", rbac.ReadLedger)
+	ShowAuditTask = Get[AuditTask]("/api/v1/ledger/tasks/{id}", rbac.ReadAuditLog)
 	// DownloadAuditTask returns the file of a finished task.
-	DownloadAuditTask = Get[Raw]("/api/v1/ledger/tasks/{id}/file", rbac.ReadLedger, Slow)
+	DownloadAuditTask = Get[Raw]("/api/v1/ledger/tasks/{id}/file", rbac.ReadAuditLog, Slow)
 	// DiscardAuditTask stops a task, and deletes its file.
-	DiscardAuditTask = Post[Empty, Empty]("/api/v1/ledger/tasks/{id}/discard", rbac.ReadLedger)
+	DiscardAuditTask = Post[Empty, Empty]("/api/v1/ledger/tasks/{id}/discard", rbac.ReadAuditLog)
 )
 
 // AuditTaskKind is the kind of work that a task does on the audit log.

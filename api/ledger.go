@@ -9,9 +9,9 @@ import (
 // The operations on the audit log.
 var (
 	// FindEntries lists the operations in the audit log with their outcomes, newest first.
-	FindEntries = Get[EntryList]("/api/v1/ledger/entries", rbac.ReadLedger)
+	FindEntries = Get[EntryList]("/api/v1/ledger/entries", rbac.ReadAuditLog)
 	// ErasePersonalData erases personal values.
-	ErasePersonalData = Post[EraseRequest, Erased]("/api/v1/ledger/erase", rbac.EraseLedger, Slow)
+	ErasePersonalData = Post[EraseRequest, Erased]("/api/v1/ledger/erase", rbac.EraseAuditLog, Slow)
 	// ProveCertificate returns the proof that a certificate is in the audit log (C2SP tlog-proof).
 	ProveCertificate = Get[Raw]("/api/v1/certificates/{serial}/proof", Public)
 	// BundleCertificate returns the proof of a certificate together with entry 0, as one file for chancery-verify.
@@ -19,17 +19,17 @@ var (
 	// Checkpoint returns the newest signed checkpoint (C2SP tlog-checkpoint).
 	Checkpoint = Get[Raw]("/ledger/checkpoint", Public)
 	// Tile returns hashes or entries of the newest checkpoint's tree (C2SP tlog-tiles).
-	Tile = Get[Raw]("/ledger/tile/{path}", rbac.ReadLedger)
+	Tile = Get[Raw]("/ledger/tile/{path}", rbac.ReadAuditLog)
 	// ProveEntry returns the proof that an entry is in the audit log (C2SP tlog-proof).
-	ProveEntry = Get[Raw]("/ledger/proof/{index}", rbac.ReadLedger)
+	ProveEntry = Get[Raw]("/ledger/proof/{index}", rbac.ReadAuditLog)
 	// BundleEntry returns the proof of an entry together with entry 0, as one file for chancery-verify.
-	BundleEntry = Get[Raw]("/ledger/bundle/{index}", rbac.ReadLedger)
+	BundleEntry = Get[Raw]("/ledger/bundle/{index}", rbac.ReadAuditLog)
 	// BundleUse returns the proof of one use in a batch, as one file for chancery-verify.
-	BundleUse = Get[Raw]("/ledger/bundle/{index}/{use}", rbac.ReadLedger)
+	BundleUse = Get[Raw]("/ledger/bundle/{index}/{use}", rbac.ReadAuditLog)
 	// LedgerRecords returns the certificates, evidence and checkpoints of up to 1,024 entries, for chancery-verify watch.
-	LedgerRecords = Get[Raw]("/ledger/records", rbac.ReadLedger)
+	LedgerRecords = Get[Raw]("/ledger/records", rbac.ReadAuditLog)
 	// LedgerAuthorities returns the certificates of the CAs and all lists of users, for chancery-verify watch.
-	LedgerAuthorities = Get[Raw]("/ledger/authorities", rbac.ReadLedger)
+	LedgerAuthorities = Get[Raw]("/ledger/authorities", rbac.ReadAuditLog)
 )
 
 // Entry is an operation of the audit log in responses: an intent with its closing entry, or an event.

@@ -43,7 +43,7 @@ var (
 	// RevokeCertificates revokes many certificates: by serial number, by search or by key.
 	RevokeCertificates = Post[BulkRequest, BulkResult]("/api/v1/revocations", rbac.RevokeCertificates, Slow)
 	// PreviewCompromise lists the certificates and signatures that a key compromise would affect.
-	PreviewCompromise = Post[RecallRequest, Recall]("/api/v1/revocations/preview", rbac.RevokeCertificates, ReadOnly, Slow)
+	PreviewCompromise = Post[CompromiseRequest, CompromiseImpact]("/api/v1/revocations/preview", rbac.RevokeCertificates, ReadOnly, Slow)
 	// ListBlockedKeys lists the blocked public keys, newest first.
 	ListBlockedKeys = Get[BlockedPage]("/api/v1/blocked-keys", rbac.ReadCertificates, Unscoped)
 	// BlockKey blocks a public key from being certified.

@@ -38,8 +38,8 @@ type BulkRequest struct {
 	Since *time.Time `json:"since,omitempty"` // as in [RevokeRequest]; not with Query
 }
 
-// RecallRequest is the body of POST /api/v1/revocations/preview.
-type RecallRequest struct {
+// CompromiseRequest is the body of POST /api/v1/revocations/preview.
+type CompromiseRequest struct {
 	Serials []string   `json:"serials,omitempty"`
 	Keys    []string   `json:"keys,omitempty"`     // see [certsearch.KeyOf]
 	KeyName string     `json:"key_name,omitempty"` // in place of Serials and Keys: a signing key, with its versions
@@ -48,8 +48,8 @@ type RecallRequest struct {
 	Limit   int        `json:"limit,omitzero"` // signatures to list
 }
 
-// Recall is the impact of a compromise of some keys.
-type Recall struct {
+// CompromiseImpact is the impact of a compromise of some keys.
+type CompromiseImpact struct {
 	Since            time.Time  `json:"since,omitzero"`
 	Certificates     []Summary  `json:"certificates"`
 	MoreCertificates bool       `json:"more_certificates,omitzero"`
@@ -57,12 +57,12 @@ type Recall struct {
 	Signed           *KeySigned `json:"signed,omitempty"` // by the other keys; needs the permission to read the audit log
 	SignedHidden     bool       `json:"signed_hidden,omitzero"`
 
-	Versions      []RecallVersion `json:"versions,omitempty"`       // of the key that was asked for by name
-	OtherVersions []RecallVersion `json:"other_versions,omitempty"` // otherwise: the versions that have signed too, and are not covered
+	Versions      []CompromiseVersion `json:"versions,omitempty"`       // of the key that was asked for by name
+	OtherVersions []CompromiseVersion `json:"other_versions,omitempty"` // otherwise: the versions that have signed too, and are not covered
 }
 
-// RecallVersion is one version of a signing key, and what it has signed since the date of a compromise.
-type RecallVersion struct {
+// CompromiseVersion is one version of a signing key, and what it has signed since the date of a compromise.
+type CompromiseVersion struct {
 	KeyName    string `json:"key_name"`
 	Name       string `json:"name"`
 	Key        string `json:"key"` // SHA-256 of its SPKI, hex

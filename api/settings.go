@@ -13,7 +13,7 @@ var (
 	// ShowSettings shows the server's configuration, and where each value comes from.
 	ShowSettings = Get[Settings]("/api/v1/settings", rbac.ReadSettings)
 	// TestNotification sends a test notification.
-	TestNotification = Post[Empty, Delivery]("/api/v1/notices/{target}/test", rbac.TestNotices, Slow)
+	TestNotification = Post[Empty, Delivery]("/api/v1/notices/{target}/test", rbac.TestNotifications, Slow)
 	// Readiness reports whether this node can issue certificates.
 	Readiness = Get[Raw]("/readyz", Public)
 	// OpenAPI returns this description.

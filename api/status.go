@@ -27,7 +27,7 @@ type Finding struct {
 	Severity string    `json:"severity"` // warning or broken
 	Subject  string    `json:"subject,omitempty"`
 	Text     string    `json:"text"`
-	Cure     string    `json:"cure,omitempty"`
+	Remedy   string    `json:"cure,omitempty"`
 	Help     string    `json:"help,omitempty"` // the URL of the manual's section about the check
 	Affects  []string  `json:"affects,omitempty"`
 	Ends     time.Time `json:"ends,omitzero"`
@@ -43,7 +43,7 @@ type End struct {
 
 // Note is advice about a CA in which nothing is wrong because of it. It belongs to no job, and changes no state.
 type Note struct {
-	Check string `json:"check"`
-	Text  string `json:"text"`
-	Cure  string `json:"cure"`
+	Check  string `json:"check"`
+	Text   string `json:"text"`
+	Remedy string `json:"cure"`
 }

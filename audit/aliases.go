@@ -30,7 +30,7 @@ const (
 	PurposeSecret     = base.PurposeSecret
 	PurposeOpenPGP    = base.PurposeOpenPGP
 	PurposeDigest     = base.PurposeDigest
-	PurposeSealing    = base.PurposeSealing
+	PurposeEncryption = base.PurposeEncryption
 	PurposeDecrypt    = base.PurposeDecrypt
 	PurposeEnvelope   = base.PurposeEnvelope
 	PurposeSSHUser    = base.PurposeSSHUser

@@ -146,7 +146,7 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	if newest.Size > head.Size {
 		return 0, fmt.Errorf(
 			"%w: a checkpoint of %d entries is anchored in %s, the database holds %d: it was rolled back. %s. Nothing is signed until then",
-			ErrTampered, newest.Size, l.opt.Anchor, head.Size, rollbackCure)
+			ErrTampered, newest.Size, l.opt.Anchor, head.Size, rollbackRemedy)
 	}
 	if newest.Size == 0 {
 		return 0, nil

@@ -22,7 +22,7 @@ func (b *bench) adopt(secret, previous string) {
 }
 
 func (b *bench) hasKeyInClear() bool {
-	key := must(b.db.History().StretchAt(b.Context(), 0)).Personal.Key
+	key := must(b.db.History().SegmentAt(b.Context(), 0)).Personal.Key
 	return len(must(b.db.DB().Numbers(b.Context(), "SELECT begins FROM archive_key WHERE secret = ?", key[:]))) > 0
 }
 

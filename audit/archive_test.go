@@ -309,7 +309,7 @@ func TestArchiveAndAClockThatJumps(t *testing.T) {
 	}
 }
 
-func TestAnErasureWhileItsStretchIsCopied(t *testing.T) {
+func TestAnErasureWhileItsSegmentIsCopied(t *testing.T) {
 	t.Parallel()
 
 	b := newLedger(t)
@@ -382,8 +382,8 @@ func TestGivingUpALostFileOfPersonalData(t *testing.T) {
 	}
 }
 
-// withOneStretch returns a CA's ledger whose first stretch is archived.
-func withOneStretch(t testing.TB) *bench {
+// withOneSegment returns a CA's ledger whose first stretch is archived.
+func withOneSegment(t testing.TB) *bench {
 	b := newLedger(t)
 	b.withArchive()
 	newHouse(b)
@@ -424,7 +424,7 @@ func TestAttack_AUD_20_KeptRowsChanged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := withOneStretch(t)
+			b := withOneSegment(t)
 			if _, err := b.verify(); errors.Join(err, b.sweepOnce()) != nil {
 				t.Fatalf("the unchanged ledger does not verify: %v; its sweep: %v", err, b.sweepOnce())
 			}
@@ -482,7 +482,7 @@ type refusingStore struct{ archive.Store }
 func (refusingStore) Get(context.Context, string) ([]byte, error) { return nil, os.ErrPermission }
 
 // To a node that has not read it, a real stretch is the same as an invented one.
-func TestAttack_AUD_20_stretchWithoutFiles(t *testing.T) {
+func TestAttack_AUD_20_segmentWithoutFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		store  archive.Store
 		atOnce bool
@@ -546,7 +546,7 @@ func TestAttack_AUD_20_secondRecord(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 
-			b := withOneStretch(t)
+			b := withOneSegment(t)
 			r := must(b.db.History().Newest(context.Background())).Record
 			r.Summary.Attempts[0].Count += 1000
 			raw := must(json.Marshal(r))
@@ -564,7 +564,7 @@ func TestAttack_AUD_20_secondRecord(t *testing.T) {
 }
 
 // A row that begins inside the last stretch passes for the newest one, whose horizon says which certificates may be missing.
-func TestAttack_AUD_20_stretchInsideAnother(t *testing.T) {
+func TestAttack_AUD_20_segmentInsideAnother(t *testing.T) {
 	onlySQLite(t)
 	for _, ends := range []uint64{512, 768} {
 		t.Run(fmt.Sprint(ends), func(t *testing.T) {
@@ -589,7 +589,7 @@ func TestAttack_AUD_20_stretchInsideAnother(t *testing.T) {
 
 // withExpired archives the house, and later entries by whose date its certificates have expired. They are in no inventory, so they stay.
 func withExpired(t *testing.T) *bench {
-	b := withOneStretch(t)
+	b := withOneSegment(t)
 	b.ahead.Add(int64(72 * time.Hour))
 	b.fill(200)
 	b.archiveAll()

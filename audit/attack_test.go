@@ -644,7 +644,7 @@ func TestGenesisOnce(t *testing.T) {
 }
 
 // A projection that panics – here one that needs a leaf and has none – fails alone.
-func TestPanickingProjectionFailsAlone(t *testing.T) {
+func TestPanickingRowChangeFailsAlone(t *testing.T) {
 	b := newLedger(t)
 	var wg sync.WaitGroup
 	for i := range 64 {

@@ -55,7 +55,7 @@ func TestBatchesAreBounded(t *testing.T) {
 			o, err := b.ledger.Begin(t.Context(), in)
 			if err == nil {
 				_, err = b.ledger.Done(t.Context(), o,
-					audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{1}, Attempts: []audit.Attempt{{Member: "m1", Count: tc.tries}}})
+					audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{1}, Attempts: []audit.Attempt{{HSM: "m1", Count: tc.tries}}})
 			}
 			if err != nil {
 				t.Fatal(err)

@@ -29,8 +29,8 @@ type DecisionRecord struct {
 // there into their own decision journals.
 type PutDecisionRecord struct{ Rows []byte }
 
-// Projection implements [Projection].
-func (PutDecisionRecord) Projection() {}
+// RowChange implements [RowChange].
+func (PutDecisionRecord) RowChange() {}
 
 // ErrDecisionsMissing means that somebody has deleted or changed decision records in the database.
 var ErrDecisionsMissing = errors.New("decision records are missing")

@@ -13,7 +13,7 @@
 // closing entry follows: done, failed (no signature was made) or orphan (a signature may exist, but none was released). Everything else,
 // such as a vote or a revocation, is a single entry called an event.
 //
-// A [Projection] is a change to the database's rows that commits in the same transaction as its entry. So a certificate is stored if and
+// A [RowChange] is a change to the database's rows that commits in the same transaction as its entry. So a certificate is stored if and
 // only if its done entry is. [Ledger.Write] commits row changes that have no entry, such as an ACME order.
 //
 // Clients' addresses, the names that they ask for and the notes on their uses enter a leaf only as salted hashes, and can be

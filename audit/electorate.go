@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// RosterRow is a user list as the database holds it.
-type RosterRow struct {
+// UserListRow is a user list as the database holds it.
+type UserListRow struct {
 	Electorate
 	Version uint64
-	Leaf    uint64   // index of its OpRoster entry; 0 for the first user list, and for the user lists of an earlier audit log
+	Leaf    uint64   // index of its OpUserList entry; 0 for the first user list, and for the user lists of an earlier audit log
 	Ledger  LedgerID // the audit log in which the user list was decided; zero for the first user list
 	Grant   [32]byte // the grant of the signed approval that is stored with the user list
 	// Verify returns an error unless the officers approved this user list to follow the previous user list. The first user list has none.
@@ -18,21 +18,21 @@ type RosterRow struct {
 	InTenure func(digest [32]byte) bool
 }
 
-// rosterReader reads the user lists, oldest first.
-type rosterReader interface {
-	RosterRows(ctx context.Context) ([]RosterRow, error)
+// userListReader reads the user lists, oldest first.
+type userListReader interface {
+	UserListRows(ctx context.Context) ([]UserListRow, error)
 }
 
 // Electorates are the user lists of a database, checked against each other and against entry 0.
 type Electorates struct {
-	Rows  []RosterRow
+	Rows  []UserListRow
 	first int // position in Rows of the user list that entry 0 names
 }
 
 // ReadElectorates reads the user lists and checks their chain of trust: each must have been approved by the officers of the previous user
 // list, and one of them must have the digest leaf0, from entry 0. An audit log without officers has no user lists.
-func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e Electorates, err error) {
-	if e.Rows, err = src.RosterRows(ctx); err != nil {
+func ReadElectorates(ctx context.Context, src userListReader, leaf0 [32]byte) (e Electorates, err error) {
+	if e.Rows, err = src.UserListRows(ctx); err != nil {
 		return e, err
 	}
 
@@ -73,11 +73,11 @@ func (e Electorates) WithDigest(digest []byte) (Electorate, bool) {
 
 // InTenure reports whether the requests of a user list still count while another user list is in force.
 func (e Electorates) InTenure(asked, inForce [32]byte) bool {
-	return slices.ContainsFunc(e.Rows, func(r RosterRow) bool { return r.Digest() == inForce && r.InTenure(asked) })
+	return slices.ContainsFunc(e.Rows, func(r UserListRow) bool { return r.Digest() == inForce && r.InTenure(asked) })
 }
 
 // Changes returns the user lists that came into force on this audit log.
-func (e Electorates) Changes() []RosterRow {
+func (e Electorates) Changes() []UserListRow {
 	if len(e.Rows) == 0 {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (e Electorates) Changes() []RosterRow {
 }
 
 // Inherited returns the user lists of earlier audit logs, up to the user list of entry 0.
-func (e Electorates) Inherited() []RosterRow {
+func (e Electorates) Inherited() []UserListRow {
 	if len(e.Rows) == 0 {
 		return nil
 	}
@@ -96,8 +96,8 @@ func (e Electorates) Inherited() []RosterRow {
 // predecessor's first user list, which has the given digest, through changes that were all decided in the predecessor.
 func (e Electorates) FollowsPredecessor(digest [32]byte, predecessor LedgerID) bool {
 	before := e.Inherited()
-	at := slices.IndexFunc(before, func(r RosterRow) bool { return r.Digest() == digest })
-	return at >= 0 && !slices.ContainsFunc(before[at+1:], func(r RosterRow) bool { return r.Ledger != predecessor })
+	at := slices.IndexFunc(before, func(r UserListRow) bool { return r.Digest() == digest })
+	return at >= 0 && !slices.ContainsFunc(before[at+1:], func(r UserListRow) bool { return r.Ledger != predecessor })
 }
 
 // InForceAt returns the user list in force at an index.

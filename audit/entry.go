@@ -24,17 +24,17 @@ type Entry struct {
 // Event returns the entry for something that uses no key, and so needs no intent.
 func Event(op Op, f Fields) Entry { return Entry{Kind: KindEvent, Op: op, Closes: NoIndex, Fields: f} }
 
-// Projection is a change to the database's rows. It commits in the same transaction as its entry, or without an entry through
+// RowChange is a change to the database's rows. It commits in the same transaction as its entry, or without an entry through
 // [Ledger.Write]. It is a plain value whose type says what is to happen, so the CA can commit an ACME order together with a
 // certificate without knowing what an order is.
 //
 // Packages such as ca, acme, signing and hsmstore declare row changes. Package dbstore applies them, and returns [ErrConflict] if it does
 // not find the state that a row change expects.
-type Projection interface{ Projection() }
+type RowChange interface{ RowChange() }
 
 // Committed is a row change that is notified once it is durable. The sequencer calls the method, so it must not block.
 type Committed interface {
-	Projection
+	RowChange
 	Committed()
 }
 
@@ -60,7 +60,7 @@ type Intent struct {
 	Batch       uint64    // number of messages in a batch, whose [BatchRoot] is TBSHash; 0 for a single message
 	CRL         *CRLScope // for OpCRL
 	Uses        Fields    // from [Uses.Encode]; TBSHash is then their root
-	Member      string    // for OpKeyProof: token serial number
+	HSM         string    // for OpKeyProof: token serial number
 	Private     []Private
 
 	// Precondition is called at commit time, when all earlier entries are known, including the entries of other nodes; an error keeps the
@@ -130,7 +130,7 @@ func (in Intent) entry(node, build string) Entry {
 		f.Uint64(TagBatch, in.Batch)
 	}
 
-	f.Text(TagSerialNumber, in.Member)
+	f.Text(TagSerialNumber, in.HSM)
 	f.Text(TagChecked, string(in.Checked))
 	f = append(f, in.Uses...)
 	return Entry{Kind: KindIntent, Op: in.Op, Closes: NoIndex, Fields: f, Private: in.Private, precondition: in.Precondition}
@@ -138,8 +138,8 @@ func (in Intent) entry(node, build string) Entry {
 
 // Attempt counts how often one HSM of the cluster was asked to sign under an intent.
 type Attempt struct {
-	Member string
-	Count  uint32
+	HSM   string
+	Count uint32
 }
 
 // Done is the outcome of a successful use of a key, as its done entry records it.
@@ -167,7 +167,7 @@ func EncodeAttempts(as []Attempt) []byte {
 	var f Fields
 	var items [][]byte
 	for _, a := range as {
-		items = append(items, []byte(a.Member), binary.BigEndian.AppendUint32(nil, a.Count))
+		items = append(items, []byte(a.HSM), binary.BigEndian.AppendUint32(nil, a.Count))
 	}
 	f.List(TagAttempts, items...)
 	if len(f) == 0 {
@@ -241,7 +241,7 @@ func ParseAttempts(list []byte) (out []Attempt) {
 	}
 	for i := 0; i < len(items); i += 2 {
 		if len(items[i+1]) == 4 {
-			out = append(out, Attempt{Member: string(items[i]), Count: binary.BigEndian.Uint32(items[i+1])})
+			out = append(out, Attempt{HSM: string(items[i]), Count: binary.BigEndian.Uint32(items[i+1])})
 		}
 	}
 	return out

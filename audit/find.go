@@ -15,7 +15,7 @@ type Filter struct {
 	Events  bool       // only events, and so no uses of a private key
 	Outcome Kind       // KindDone, KindFailed or KindOrphan: only operations with that outcome
 	Keys    [][32]byte // any of them: SHA-256 of the SPKI, DER
-	Member  string     // the HSM that the operation concerns
+	HSM     string     // the HSM that the operation concerns
 	Serial  []byte     // of a certificate
 	Actor   string     // substring of the requester
 	// ActedIn reports whether Actor took part in an entry that has no requester field, such as a vote; it may be nil.
@@ -63,7 +63,7 @@ func (f *Filter) onlyEvents() bool {
 	}
 
 	opIsEvent := f.Op != 0 && !slices.Contains(intentOps, f.Op)
-	return opIsEvent || f.Member != ""
+	return opIsEvent || f.HSM != ""
 }
 
 // matches reports whether an intent, an event or entry 0 is wanted.
@@ -86,10 +86,10 @@ func (f *Filter) matches(l *Leaf) bool {
 		}
 	}
 
-	if f.Member != "" {
-		member, _ := l.Get(TagMember)
+	if f.HSM != "" {
+		hsm, _ := l.Get(TagHSM)
 		source, _ := l.Get(TagSource)
-		if string(member) != f.Member && string(source) != f.Member {
+		if string(hsm) != f.HSM && string(source) != f.HSM {
 			return false
 		}
 	}

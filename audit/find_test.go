@@ -55,8 +55,8 @@ func TestFind(t *testing.T) {
 
 		if i%7 == 0 {
 			add(audit.Leaf{
-				Kind: audit.KindEvent, Op: audit.OpMemberState, Closes: audit.NoIndex,
-				Fields: []audit.Field{{Tag: audit.TagMember, Value: []byte("alpha")}},
+				Kind: audit.KindEvent, Op: audit.OpHSMState, Closes: audit.NoIndex,
+				Fields: []audit.Field{{Tag: audit.TagHSM, Value: []byte("alpha")}},
 			})
 		}
 
@@ -75,7 +75,7 @@ func TestFind(t *testing.T) {
 		"everything":    {audit.Filter{}, 1 + rounds + rounds/7},
 		"a key":         {audit.Filter{Keys: keys[:1]}, rounds / 2},
 		"failures":      {audit.Filter{Outcome: audit.KindFailed}, rounds / 10},
-		"a member":      {audit.Filter{Member: "alpha"}, rounds / 7},
+		"a member":      {audit.Filter{HSM: "alpha"}, rounds / 7},
 		"an actor":      {audit.Filter{Actor: "ada"}, rounds},
 		"genesis":       {audit.Filter{Op: audit.OpGenesis}, 1},
 		"the first day": {audit.Filter{Op: audit.OpCMS, Until: start.Add(24*time.Hour - time.Second)}, 672},

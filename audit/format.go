@@ -32,7 +32,7 @@ var laterForms = []struct {
 	{Format3, Leaf.ReplacesWithRecovery},
 	{Format3, namesApprovers},
 	{Format3, datesCompromise},
-	{Format3, namesEarlierRoster},
+	{Format3, namesEarlierUserList},
 }
 
 // Format returns the oldest format that has the entry.
@@ -81,8 +81,8 @@ func datesCompromise(l Leaf) bool {
 	return dated
 }
 
-func namesEarlierRoster(l Leaf) bool {
-	_, named := l.Get(TagEarlierRoster)
+func namesEarlierUserList(l Leaf) bool {
+	_, named := l.Get(TagEarlierUserList)
 	return named
 }
 

@@ -43,7 +43,7 @@ func TestLeafRefusesAChangedEntry(t *testing.T) {
 
 func TestLeafProvesAKeptEntryWithoutTheArchive(t *testing.T) {
 	onlySQLite(t)
-	b := withOneStretch(t)
+	b := withOneSegment(t)
 	b.db.SetArchive(archive.New(nil))
 	b.exec("DROP TRIGGER ledger_tile_keep_d; DELETE FROM ledger_tile") // as when its block is full
 	must(b.ledger.Leaf(t.Context(), 1))

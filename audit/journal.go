@@ -221,7 +221,7 @@ func (j *Journal) compareSize(h Head) error {
 		return fmt.Errorf(
 			"%w: the intent journal %s knows an audit log of %d entries, the database holds %d: it was rolled back "+
 				"(table ledger_head). %s. Nothing is signed until then",
-			ErrTampered, j.path, j.base, h.Size, rollbackCure)
+			ErrTampered, j.path, j.base, h.Size, rollbackRemedy)
 	}
 
 	return nil

@@ -123,7 +123,7 @@ func TestVectors(t *testing.T) {
 	}
 
 	g := audit.Genesis{
-		Random: [32]byte(unhex(t, v.Genesis.Random)), Dev: true, Domain: v.Genesis.Domain, Roster: [32]byte(unhex(t, v.Genesis.Roster)),
+		Random: [32]byte(unhex(t, v.Genesis.Random)), Dev: true, Domain: v.Genesis.Domain, UserList: [32]byte(unhex(t, v.Genesis.Roster)),
 		Acts: v.Genesis.Acts,
 	}
 	for _, k := range v.Genesis.Keys {

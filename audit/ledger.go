@@ -18,15 +18,15 @@ type Options struct {
 	// DecisionRows chooses the entries that go into the decision journal. For such an entry it returns, as JSON, the rows that a recovery
 	// needs to repeat it, and nil for any other entry. leaf is nil for [Ledger.Write]. An error refuses the write. If DecisionRows is nil,
 	// no entry is chosen.
-	DecisionRows func(leaf *Leaf, p []Projection) ([]byte, error)
+	DecisionRows func(leaf *Leaf, p []RowChange) ([]byte, error)
 	Decisions    *Decisions // the decision journal; it needs Journal, and is nil during a recovery
 	Anchor       string     // path of the anchor file, against which Open checks the audit log; "" for none
 	// CheckpointKeyEntries are the indexes of the entries that generated checkpoint keys after genesis, according to the database.
 	// Open needs these keys, because an anchored checkpoint may be signed by one of them alone.
 	CheckpointKeyEntries []uint64
 	Archived             uint64 // number of archived entries, according to the database
-	// Recall brings the openings of an entry back from the archive if they are there, so that they can be erased. It may be nil.
-	Recall func(ctx context.Context, index uint64) error
+	// Compromise brings the openings of an entry back from the archive if they are there, so that they can be erased. It may be nil.
+	Compromise func(ctx context.Context, index uint64) error
 
 	Log     *slog.Logger
 	Now     func() time.Time // default: time.Now
@@ -205,7 +205,7 @@ func (l *Ledger) readGenesis(ctx context.Context) error {
 // Errors wrap [ErrUnavailable], [ErrBusy] or [ErrLeaf], or come from a row change or from the entry's precondition. Only after an error
 // that also wraps [ErrDisk] or [ErrTampered] may the entry have been committed. Package hsmstore is more cautious, and treats the outcome
 // of a done entry as unknown after any ErrUnavailable.
-func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended, error) {
+func (l *Ledger) Append(ctx context.Context, e Entry, p ...RowChange) (Appended, error) {
 	leaf := Leaf{Kind: e.Kind, Op: e.Op, Ledger: l.ID(), ID: e.ID, Time: l.opt.Now().UTC().Truncate(time.Microsecond), Closes: e.Closes}
 	switch {
 	case e.Kind == KindGenesis:
@@ -235,7 +235,7 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 }
 
 // newItem encodes an entry for the queue, and finds out whether it belongs in the decision journal.
-func (l *Ledger) newItem(leaf Leaf, p []Projection) (*item, error) {
+func (l *Ledger) newItem(leaf Leaf, p []RowChange) (*item, error) {
 	b, err := leaf.Encode()
 	if err != nil {
 		return nil, err
@@ -263,7 +263,7 @@ func (l *Ledger) newItem(leaf Leaf, p []Projection) (*item, error) {
 
 // Write durably stores row changes that have no entry, such as an ACME account or order: all of them or none. They go through the same
 // queue as entries, so that SQLite has a single writer and never answers "busy".
-func (l *Ledger) Write(ctx context.Context, p ...Projection) error {
+func (l *Ledger) Write(ctx context.Context, p ...RowChange) error {
 	// Without an entry nothing reaches the decision journal, so a row that must survive the loss of the database is refused.
 	if l.opt.DecisionRows != nil {
 		if _, err := l.opt.DecisionRows(nil, p); err != nil {
@@ -275,7 +275,7 @@ func (l *Ledger) Write(ctx context.Context, p ...Projection) error {
 
 // Begin makes an intent durable. Only then may the HSM be called. The caller must close the intent with [Ledger.Done],
 // [Ledger.Failed] or [Ledger.Orphan].
-func (l *Ledger) Begin(ctx context.Context, in Intent, p ...Projection) (Opened, error) {
+func (l *Ledger) Begin(ctx context.Context, in Intent, p ...RowChange) (Opened, error) {
 	a, err := l.Append(ctx, in.entry(l.opt.Node, l.opt.Build), p...)
 	if err != nil {
 		return Opened{}, err
@@ -284,17 +284,17 @@ func (l *Ledger) Begin(ctx context.Context, in Intent, p ...Projection) (Opened,
 }
 
 // Done closes an intent whose signature was made. The row changes store the result in the same transaction.
-func (l *Ledger) Done(ctx context.Context, o Opened, d Done, p ...Projection) (Appended, error) {
+func (l *Ledger) Done(ctx context.Context, o Opened, d Done, p ...RowChange) (Appended, error) {
 	return l.Append(ctx, o.closing(KindDone, d.fields(o.Hash)), p...)
 }
 
 // Failed closes an intent under which no signature was made.
-func (l *Ledger) Failed(ctx context.Context, o Opened, reason string, as []Attempt, p ...Projection) (Appended, error) {
+func (l *Ledger) Failed(ctx context.Context, o Opened, reason string, as []Attempt, p ...RowChange) (Appended, error) {
 	return l.Append(ctx, o.closing(KindFailed, failureFields(o, reason, as)), p...)
 }
 
 // Orphan closes an intent under which a signature may have been made, but none was released.
-func (l *Ledger) Orphan(ctx context.Context, o Opened, reason string, as []Attempt, p ...Projection) (Appended, error) {
+func (l *Ledger) Orphan(ctx context.Context, o Opened, reason string, as []Attempt, p ...RowChange) (Appended, error) {
 	return l.Append(ctx, o.closing(KindOrphan, failureFields(o, reason, as)), p...)
 }
 
@@ -381,7 +381,7 @@ type Genesis struct {
 	Domain         string   // operator domain
 	Previous       string   // last checkpoint of a predecessor audit log, or ""
 	CheckpointKeys [][]byte // SPKI DER
-	Roster         [32]byte
+	UserList       [32]byte
 	Acts           []string // what may be done without officers until genesis ends
 }
 
@@ -403,7 +403,7 @@ func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	f.Text(TagDomain, g.Domain)
 	f.Bytes(TagPrevious, []byte(g.Previous))
 	f.List(TagCheckpointKeys, g.CheckpointKeys...)
-	f.Hash(TagRoster, g.Roster)
+	f.Hash(TagUserList, g.UserList)
 
 	acts := make([][]byte, len(g.Acts))
 	for i, a := range g.Acts {
@@ -423,7 +423,7 @@ func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 }
 
 // Genesis writes entry 0 of an empty audit log.
-func (l *Ledger) Genesis(ctx context.Context, g Genesis, p ...Projection) error {
+func (l *Ledger) Genesis(ctx context.Context, g Genesis, p ...RowChange) error {
 	leaf, err := g.Leaf(l.opt.Now())
 	if err != nil {
 		return err

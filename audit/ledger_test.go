@@ -117,7 +117,7 @@ func (b *bench) begin() {
 
 func (b *bench) genesis() audit.Genesis {
 	return audit.Genesis{
-		Random: [32]byte{1}, Dev: true, Domain: "ca.example", CheckpointKeys: [][]byte{b.spki}, Roster: [32]byte{2}, Acts: genesisActs,
+		Random: [32]byte{1}, Dev: true, Domain: "ca.example", CheckpointKeys: [][]byte{b.spki}, UserList: [32]byte{2}, Acts: genesisActs,
 	}
 }
 
@@ -146,7 +146,7 @@ func (b *bench) open() error {
 	}
 
 	l, err := audit.Open(ctx, st, audit.Options{Node: "n", Build: "test", Journal: j, Anchor: b.path("anchor"), Log: b.logger(),
-		Archived: must(db.History().Size(ctx)), Recall: db.Recall,
+		Archived: must(db.History().Size(ctx)), Compromise: db.Recall,
 		Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }})
 	if err != nil {
 		return errors.Join(err, j.Close(), db.Close())
@@ -245,7 +245,7 @@ func (b *bench) fill(n int) {
 				o, err := b.ledger.Begin(ctx, intent(int(i)))
 				if err == nil {
 					_, err = b.ledger.Done(ctx, o,
-						audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{2}, Attempts: []audit.Attempt{{Member: "alpha", Count: 1}}})
+						audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{2}, Attempts: []audit.Attempt{{HSM: "alpha", Count: 1}}})
 				}
 				if err != nil {
 					b.Error(err)

@@ -97,7 +97,7 @@ func (n *node) operations(t *testing.T, count, callers int) {
 				o, err := n.ledger.Begin(context.Background(), intent(int(i)))
 				if err == nil {
 					_, err = n.ledger.Done(context.Background(), o,
-						audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{2}, Attempts: []audit.Attempt{{Member: "alpha", Count: 1}}})
+						audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{2}, Attempts: []audit.Attempt{{HSM: "alpha", Count: 1}}})
 				}
 				if err != nil {
 					t.Error(err)

@@ -217,5 +217,5 @@ func (ns Notes) lines() []string {
 // KeepNotes commits with an erasure that keeps the remaining notes of an intent. See [OpeningsAt].
 type KeepNotes struct{ Intent uint64 }
 
-// Projection implements [Projection].
-func (KeepNotes) Projection() {}
+// RowChange implements [RowChange].
+func (KeepNotes) RowChange() {}

@@ -135,8 +135,8 @@ type OpeningRef struct {
 // them is gone already.
 type EraseOpenings struct{ Refs []OpeningRef } // by ascending index
 
-func (PutOpenings) Projection()   {}
-func (EraseOpenings) Projection() {}
+func (PutOpenings) RowChange()   {}
+func (EraseOpenings) RowChange() {}
 
 // StoredOpenings are the openings of one leaf, as storage has them.
 type StoredOpenings struct {
@@ -189,7 +189,7 @@ const DefaultRetain = 7 * 365 * 24 * time.Hour
 
 // addCommitments salts the personal values and adds their commitments to f. It returns the row change that stores their openings, if there
 // are any.
-func (l *Ledger) addCommitments(f *Fields, leaf Leaf, private []Private, until time.Time) (p []Projection) {
+func (l *Ledger) addCommitments(f *Fields, leaf Leaf, private []Private, until time.Time) (p []RowChange) {
 	if len(private) == 0 {
 		return nil
 	}
@@ -207,7 +207,7 @@ func (l *Ledger) addCommitments(f *Fields, leaf Leaf, private []Private, until t
 	}
 
 	if len(open) > 0 {
-		p = []Projection{PutOpenings{RetainUntil: cmp.Or(until, leaf.Time.Add(l.opt.Retain).Truncate(time.Second)), Openings: open}}
+		p = []RowChange{PutOpenings{RetainUntil: cmp.Or(until, leaf.Time.Add(l.opt.Retain).Truncate(time.Second)), Openings: open}}
 	}
 
 	return p

@@ -32,8 +32,8 @@ import (
 // recoverCommand is the command that starts a recovery request.
 const recoverCommand = "chancery audit recover --help"
 
-// rollbackCure tells the operator what to do about a database that was rolled back.
-const rollbackCure = "Restore the newer database (a copy of SQLite's may only lack its -wal file); " +
+// rollbackRemedy tells the operator what to do about a database that was rolled back.
+const rollbackRemedy = "Restore the newer database (a copy of SQLite's may only lack its -wal file); " +
 	"if it is lost, the officers can decide to continue: " + recoverCommand
 
 // The marks of a recovery in the intent journal.
@@ -441,7 +441,7 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 		return nil, err
 	}
 
-	first, _ := genesis.Hash(TagRoster)
+	first, _ := genesis.Hash(TagUserList)
 	e, err := ReadElectorates(ctx, l.st, first)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the officers: %w", ErrTampered, err)
@@ -464,7 +464,7 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 			return nil, fmt.Errorf("%w: there are no officers", ErrTampered)
 		}
 
-		w, err := RecoveryWarrant(r.From, leaf, genesis.Ledger, root, electorate.Digest())
+		w, err := RecoverySignedApproval(r.From, leaf, genesis.Ledger, root, electorate.Digest())
 		if err == nil {
 			err = w.CheckVotes(electorate)
 		}
@@ -481,5 +481,5 @@ type PutRecovery struct {
 	Replayed uint64 // how many entries just before it were replayed
 }
 
-// Projection marks the type as [Projection].
-func (PutRecovery) Projection() {}
+// RowChange marks the type as [RowChange].
+func (PutRecovery) RowChange() {}

@@ -102,7 +102,7 @@ func TestAnchorOfLostKey(t *testing.T) {
 // recover writes the leaf of a recovery with the votes of these officers.
 func (p *predecessor) recover(common, known uint64, voters []*admin.OfficerKey) {
 	p.Helper()
-	must(0, p.ledger.Write(context.Background(), admin.PutRoster{History: admin.History{Base: p.roster}}))
+	must(0, p.ledger.Write(context.Background(), admin.PutUserList{History: admin.History{Base: p.userList}}))
 	p.recoverBy(common, known, voters)
 }
 
@@ -112,10 +112,12 @@ func (p *predecessor) recoverBy(common, known uint64, voters []*admin.OfficerKey
 
 	ctx := context.Background()
 	head := p.ledger.Head()
-	terms := admin.Terms{Ledger: p.ledger.ID(), Roster: p.roster, RosterDigest: p.roster.Digest(), PolicyDigest: p.roster.PolicyDigest()}
+	terms := admin.Terms{
+		Ledger: p.ledger.ID(), UserList: p.userList, UserListDigest: p.userList.Digest(), PolicyDigest: p.userList.PolicyDigest(),
+	}
 	proposal := must(terms.Draft(admin.RecoverLedger, []string{quorum.RecoverAct(head.Size, head.Root(), common, known)}, []byte("{}"),
 		quorum.AdminToken, time.Now(), time.Hour).Encode())
-	w := &quorum.Warrant{Proposal: proposal}
+	w := &quorum.SignedApproval{Proposal: proposal}
 	for i, k := range voters {
 		w.Votes = append(w.Votes, quorum.VoteRecord{
 			Officer: k.Name, SPKI: must(k.Officer()).SPKI, Decision: quorum.Approve,
@@ -124,7 +126,7 @@ func (p *predecessor) recoverBy(common, known uint64, voters []*admin.OfficerKey
 	}
 
 	var f audit.Fields
-	f.List(audit.TagWarrant, w.Evidence()...)
+	f.List(audit.TagSignedApproval, w.Evidence()...)
 	f.Hash(audit.TagGrant, w.Grant())
 
 	f.Uint64(audit.TagCommon, common)
@@ -151,36 +153,36 @@ func TestStartAfterOfficersChanged(t *testing.T) {
 	for what, c := range map[string]struct {
 		voters func(b *predecessor) []*admin.OfficerKey
 		old    bool // the warrant is of the officers before
-		rows   func(c *quorum.RosterChange)
+		rows   func(c *quorum.UserListChange)
 		want   error
 	}{
 		"of those in force": {func(b *predecessor) []*admin.OfficerKey { return b.officers[:2] }, false, nil, nil},
 		"of who left":       {func(b *predecessor) []*admin.OfficerKey { return b.officers[1:] }, false, nil, audit.ErrTampered},
 		"of those before":   {func(b *predecessor) []*admin.OfficerKey { return b.officers[1:] }, true, nil, audit.ErrTampered},
 		"of those whom nobody decided on": {func(b *predecessor) []*admin.OfficerKey { return b.officers[:2] }, false,
-			func(c *quorum.RosterChange) {
-				c.Warrant.Votes = c.Warrant.Votes[:1]
+			func(c *quorum.UserListChange) {
+				c.SignedApproval.Votes = c.SignedApproval.Votes[:1]
 			}, audit.ErrTampered},
 	} {
 		t.Run(what, func(t *testing.T) {
 			b := newPredecessor(t)
-			before := b.roster
-			must(0, b.ledger.Write(t.Context(), admin.PutRoster{History: admin.History{Base: before}}))
+			before := b.userList
+			must(0, b.ledger.Write(t.Context(), admin.PutUserList{History: admin.History{Base: before}}))
 			change := b.change(b.ledger.ID())
 			if c.rows != nil {
 				c.rows(&change)
 			}
 
 			var f audit.Fields
-			f.Hash(audit.TagGrant, change.Warrant.Grant())
-			f.Hash(audit.TagRoster, change.Roster.Digest())
+			f.Hash(audit.TagGrant, change.SignedApproval.Grant())
+			f.Hash(audit.TagUserList, change.UserList.Digest())
 
 			f.Uint64(audit.TagVersion, 1)
-			must(b.ledger.Append(t.Context(), audit.Event(audit.OpRoster, f), admin.PutRosterChange{RosterChange: change}))
+			must(b.ledger.Append(t.Context(), audit.Event(audit.OpUserList, f), admin.PutUserListChange{UserListChange: change}))
 			b.fill(3)
 			b.checkpoint()
-			if b.roster = change.Roster; c.old {
-				b.roster = before
+			if b.userList = change.UserList; c.old {
+				b.userList = before
 			}
 
 			size := b.ledger.Head().Size

@@ -13,8 +13,8 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// withTwoStretches returns a CA's ledger whose archive is lost.
-func withTwoStretches(t *testing.T) *bench {
+// withTwoSegments returns a CA's ledger whose archive is lost.
+func withTwoSegments(t *testing.T) *bench {
 	b := newLedger(t)
 	store := b.withArchive()
 	newHouse(b)
@@ -40,17 +40,17 @@ func (b *bench) remainingRevocations() (n int, err error) {
 
 func TestArchivedEventsAreProvedWithoutTheArchive(t *testing.T) {
 	t.Parallel()
-	n, err := withTwoStretches(t).remainingRevocations()
+	n, err := withTwoSegments(t).remainingRevocations()
 	if err != nil || n == 0 {
 		t.Errorf("EachRemainingLeaf finds %d revocations, %v; want those of the first stretch", n, err)
 	}
 }
 
-func TestNoStretchHidesItsEvents(t *testing.T) {
+func TestNoSegmentHidesItsEvents(t *testing.T) {
 	onlySQLite(t)
 	for name, statements := range map[string]func(*bench) string{
 		"its summary keeps nothing": func(b *bench) string {
-			r := must(b.db.History().StretchAt(b.Context(), 0)).Record
+			r := must(b.db.History().SegmentAt(b.Context(), 0)).Record
 			r.Summary.Kept = nil
 			r.Summary.KeptHash = new(archive.KeptHasher).Sum()
 			return fmt.Sprintf("UPDATE archive_stretch SET record = x'%x' WHERE begins = 0", must(json.Marshal(r)))
@@ -63,7 +63,7 @@ func TestNoStretchHidesItsEvents(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := withTwoStretches(t)
+			b := withTwoSegments(t)
 			b.exec(statements(b))
 
 			_, err := b.remainingRevocations()

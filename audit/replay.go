@@ -62,7 +62,7 @@ func (r *Replay) RepairRows() error {
 
 // Append adds an entry with its rows. admit, if not nil, is called once the rows are stored, and can still refuse the entry. An
 // error that wraps [ErrUnavailable] or [ErrTampered] must end the replay; after any other, nothing of this entry is left.
-func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p ...Projection) (Opened, error) {
+func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p ...RowChange) (Opened, error) {
 	leaf.Fields = Fields(slices.Clone(leaf.Fields)).Sorted()
 	it, err := r.ledger.newItem(leaf, p)
 	if err != nil {

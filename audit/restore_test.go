@@ -30,7 +30,7 @@ import (
 type predecessor struct {
 	*bench
 	officers []*admin.OfficerKey
-	roster   quorum.Roster
+	userList quorum.UserList
 	leaf0    []byte
 	last     string // checkpoint
 }
@@ -42,19 +42,19 @@ func newPredecessor(t *testing.T) *predecessor {
 	p := &predecessor{
 		bench: &bench{
 			TB: t, dir: t.TempDir(), signer: softSigner{key}, spki: must(x509.MarshalPKIXPublicKey(key.Public())), url: database(t),
-		}, roster: quorum.Roster{Quorum: 2},
+		}, userList: quorum.UserList{Quorum: 2},
 	}
 	for _, name := range []string{"ada", "bob", "cyd"} {
 		k := must(admin.NewOfficerKey(name))
 		p.officers = append(p.officers, k)
-		p.roster.Officers = append(p.roster.Officers, must(k.Officer()))
+		p.userList.Officers = append(p.userList.Officers, must(k.Officer()))
 	}
 
 	must(0, p.open())
 	t.Cleanup(func() { p.stop() })
 
 	g := p.genesis()
-	g.Domain, g.Roster = "old.example", p.roster.Digest()
+	g.Domain, g.UserList = "old.example", p.userList.Digest()
 	must(0, p.ledger.Genesis(t.Context(), g))
 	must(0, p.db.Leaves(t.Context(), 0, 1, func(_ uint64, b []byte) error { p.leaf0 = append(p.leaf0, b...); return nil }))
 	p.last = p.checkpoint()
@@ -72,17 +72,17 @@ type successor struct {
 	acts     []string
 	asked    time.Time // when the officers were asked
 	voters   []*admin.OfficerKey
-	roster   quorum.Roster // that of leaf 0
+	userList quorum.UserList // that of leaf 0
 	history  admin.History
-	signed   quorum.Roster // that of the proposal
-	count    uint64        // revocations, as the end says
-	order    string        // of the leaves: warrant, issuer, end
-	spki     [32]byte      // of the issuer
+	signed   quorum.UserList // that of the proposal
+	count    uint64          // revocations, as the end says
+	order    string          // of the leaves: warrant, issuer, end
+	spki     [32]byte        // of the issuer
 }
 
 func newSuccessor(t *testing.T, from *predecessor) *successor {
 	s := &successor{from: from, manifest: [32]byte{7}, leaf0: from.leaf0, last: from.last, action: admin.Restore, asked: time.Now(),
-		voters: from.officers[:2], roster: from.roster, history: admin.History{Base: from.roster}, signed: from.roster, count: 2,
+		voters: from.officers[:2], userList: from.userList, history: admin.History{Base: from.userList}, signed: from.userList, count: 2,
 		order: "warrant issuer end"}
 	s.acts = []string{quorum.RestoreAct(s.manifest)}
 	s.bench = &bench{TB: t, dir: t.TempDir(), signer: from.signer, spki: from.bench.spki, url: database(t)}
@@ -102,15 +102,15 @@ func (s *successor) make() {
 	s.Cleanup(func() { s.stop() })
 
 	g := s.genesis()
-	g.Previous, g.Roster = s.last, s.roster.Digest()
+	g.Previous, g.UserList = s.last, s.userList.Digest()
 	must(0, s.ledger.Genesis(ctx, g))
-	must(0, s.ledger.Write(ctx, admin.PutRoster{History: s.history}))
+	must(0, s.ledger.Write(ctx, admin.PutUserList{History: s.history}))
 
 	for _, step := range strings.Fields(s.order) {
 		switch step {
 		case "warrant":
 			s.append(audit.OpRestore, func(f *audit.Fields) {
-				f.List(audit.TagWarrant, s.warrant()...)
+				f.List(audit.TagSignedApproval, s.signedApproval()...)
 				f.Bytes(audit.TagPredecessor, s.leaf0)
 			})
 		case "issuer":
@@ -141,7 +141,7 @@ func (s *successor) make() {
 
 func (s *successor) origin() string { o, _, _ := strings.Cut(s.from.last, "\n"); return o }
 
-func (s *successor) append(op audit.Op, set func(*audit.Fields), p ...audit.Projection) {
+func (s *successor) append(op audit.Op, set func(*audit.Fields), p ...audit.RowChange) {
 	s.Helper()
 	var f audit.Fields
 	f.Hash(audit.TagManifest, s.manifest)
@@ -164,9 +164,9 @@ func (s *successor) revocation(serial int64, asked bool) func(*audit.Fields) {
 	}
 }
 
-func (s *successor) warrant() [][]byte {
+func (s *successor) signedApproval() [][]byte {
 	terms := admin.Terms{
-		Ledger: s.from.ledger.ID(), Roster: s.signed, RosterDigest: s.signed.Digest(), PolicyDigest: s.signed.PolicyDigest(),
+		Ledger: s.from.ledger.ID(), UserList: s.signed, UserListDigest: s.signed.Digest(), PolicyDigest: s.signed.PolicyDigest(),
 	}
 	proposal := must(terms.Draft(s.action, s.acts, []byte("{}"), quorum.AdminToken, s.asked, time.Hour).Encode())
 	items := [][]byte{proposal}
@@ -202,15 +202,17 @@ func (s *successor) issuer() {
 }
 
 // change returns a roster without cyd, decided by ada and bob in a ledger.
-func (p *predecessor) change(in audit.LedgerID) quorum.RosterChange {
-	next := p.roster.Successor()
+func (p *predecessor) change(in audit.LedgerID) quorum.UserListChange {
+	next := p.userList.Successor()
 	next.Officers = next.Officers[:2]
-	t := admin.Terms{Ledger: in, Roster: p.roster, RosterDigest: p.roster.Digest(), PolicyDigest: p.roster.PolicyDigest()}
-	raw := must(t.Draft(quorum.ChangeRoster, []string{quorum.ChangeRosterAct(next.Version, p.roster.Digest(), next.Digest())}, []byte("{}"),
+	t := admin.Terms{Ledger: in, UserList: p.userList, UserListDigest: p.userList.Digest(), PolicyDigest: p.userList.PolicyDigest()}
+	raw := must(t.Draft(quorum.ChangeUserList, []string{
+		quorum.ChangeUserListAct(next.Version, p.userList.Digest(), next.Digest()),
+	}, []byte("{}"),
 		quorum.AdminToken, time.Now(), time.Hour).Encode())
-	c := quorum.RosterChange{Roster: next, Warrant: quorum.Warrant{Proposal: raw, Roster: p.roster}, Leaf: 7}
+	c := quorum.UserListChange{UserList: next, SignedApproval: quorum.SignedApproval{Proposal: raw, UserList: p.userList}, Leaf: 7}
 	for i, k := range p.officers[:2] {
-		c.Warrant.Votes = append(c.Warrant.Votes, quorum.VoteRecord{
+		c.SignedApproval.Votes = append(c.SignedApproval.Votes, quorum.VoteRecord{
 			Officer: k.Name, SPKI: must(k.Officer()).SPKI, Decision: quorum.Approve, Signature: must(k.SignVote(quorum.Approve, raw)),
 			Leaf: uint64(i + 1),
 		})
@@ -220,8 +222,8 @@ func (p *predecessor) change(in audit.LedgerID) quorum.RosterChange {
 }
 
 // follow has a ledger begin with the officers who followed those of its predecessor.
-func (s *successor) follow(c quorum.RosterChange) {
-	s.roster, s.signed, s.history.Changes = c.Roster, c.Roster, []quorum.RosterChange{c}
+func (s *successor) follow(c quorum.UserListChange) {
+	s.userList, s.signed, s.history.Changes = c.UserList, c.UserList, []quorum.UserListChange{c}
 }
 
 // The officers of a restored ledger followed those of its predecessor's leaf 0.
@@ -274,19 +276,19 @@ func TestAttackRestored(t *testing.T) {
 		"no leaf 0 of the predecessor": {func(s *successor) { s.leaf0 = []byte{1} }, "leaf 0 of the predecessor"},
 		"a ledger id of its own":       {func(s *successor) { s.from = other; s.last = from.last; s.leaf0 = other.leaf0 }, "leaf 0 names"},
 		"officers of its own": {func(s *successor) {
-			s.roster, s.history.Base, s.signed, s.voters = other.roster, other.roster, other.roster, other.officers[:2]
+			s.userList, s.history.Base, s.signed, s.voters = other.userList, other.userList, other.userList, other.officers[:2]
 		}, "from other officers"},
 		"a proposal of other officers": {func(s *successor) {
-			s.signed, s.voters = other.roster, other.officers[:2]
+			s.signed, s.voters = other.userList, other.officers[:2]
 		}, "from other officers"},
 		"officers from before a change": {func(s *successor) {
 			s.follow(from.change(from.ledger.ID()))
-			s.signed = from.roster
+			s.signed = from.userList
 		}, "from other officers"},
 		"officers who followed elsewhere": {func(s *successor) { s.follow(from.change(other.ledger.ID())) }, "from other officers"},
 		"officers whom nobody decided on": {func(s *successor) {
 			c := from.change(from.ledger.ID())
-			c.Warrant.Votes = c.Warrant.Votes[:1]
+			c.SignedApproval.Votes = c.SignedApproval.Votes[:1]
 			s.follow(c)
 		}, "did not approve"},
 		"an officer who left before": {func(s *successor) {

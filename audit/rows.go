@@ -6,8 +6,8 @@ type AdoptRows struct {
 	Digest [32]byte // of these rows
 }
 
-// Projection implements [Projection].
-func (AdoptRows) Projection() {}
+// RowChange implements [RowChange].
+func (AdoptRows) RowChange() {}
 
 // Entry returns the event that the row change commits with.
 func (a AdoptRows) Entry(node, reason string) Entry {
@@ -20,8 +20,8 @@ func (a AdoptRows) Entry(node, reason string) Entry {
 // RepairRows has the storage undo what somebody else has done to those rows. It is [ErrConflict] if they are not protected.
 type RepairRows struct{ Tables []string }
 
-// Projection implements [Projection].
-func (RepairRows) Projection() {}
+// RowChange implements [RowChange].
+func (RepairRows) RowChange() {}
 
 // Entry returns the event that the row change commits with.
 func (r RepairRows) Entry(node string) Entry {

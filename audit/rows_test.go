@@ -50,9 +50,9 @@ func newHouse(b *bench) *house {
 	spki := must(x509.MarshalPKIXPublicKey(h.key.Public()))
 	h.spki = sha256.Sum256(spki)
 	h.birth("root", audit.PurposeIssuer, spki)
-	h.certificate("root", func(der []byte) []audit.Projection {
+	h.certificate("root", func(der []byte) []audit.RowChange {
 		h.root = must(x509.ParseCertificate(der))
-		return []audit.Projection{ca.PutIssuer{Name: "root", SPKI: h.spki, KeyName: "root", Parent: "root", DER: der}}
+		return []audit.RowChange{ca.PutIssuer{Name: "root", SPKI: h.spki, KeyName: "root", Parent: "root", DER: der}}
 	})
 
 	h.crl()
@@ -108,17 +108,17 @@ func (h *house) birth(name string, p audit.Purpose, spki []byte) {
 		}))
 
 	var m audit.Fields
-	m.Text(audit.TagMember, "m1")
+	m.Text(audit.TagHSM, "m1")
 	m.Text(audit.TagSerialNumber, "abc")
 	m.Hash(audit.TagGrant, genesisGrant())
 
-	must(h.ledger.Append(context.Background(), audit.Event(audit.OpMemberAdd, m),
-		record.PutMember{MemberRecord: hsmstore.MemberRecord{Name: "m1", Serial: "abc", Standing: hsmstore.StandingActive}}))
+	must(h.ledger.Append(context.Background(), audit.Event(audit.OpHSMAdd, m),
+		record.PutHSM{HSMRecord: hsmstore.HSMRecord{Name: "m1", Serial: "abc", Standing: hsmstore.StandingActive}}))
 }
 
 // backups designates a recipient, wraps the key to it, and disables another.
 func (h *house) backups() {
-	event := func(op audit.Op, p audit.Projection, set func(f *audit.Fields)) {
+	event := func(op audit.Op, p audit.RowChange, set func(f *audit.Fields)) {
 		var f audit.Fields
 		f.Hash(audit.TagGrant, genesisGrant())
 		set(&f)
@@ -141,8 +141,8 @@ func (h *house) backups() {
 		f.Hash(audit.TagSubject, sha256.Sum256([]byte("wrapped")))
 	})
 
-	event(audit.OpMemberState, record.SetStanding{Member: "m1", To: hsmstore.StandingFenced}, func(f *audit.Fields) {
-		f.Text(audit.TagMember, "m1")
+	event(audit.OpHSMState, record.SetStanding{HSM: "m1", To: hsmstore.StandingFenced}, func(f *audit.Fields) {
+		f.Text(audit.TagHSM, "m1")
 		f.Text(audit.TagState, "fenced")
 	})
 
@@ -183,7 +183,7 @@ func (h *house) intent() audit.Intent {
 	}
 }
 
-func (h *house) certificate(name string, more func(der []byte) []audit.Projection) {
+func (h *house) certificate(name string, more func(der []byte) []audit.RowChange) {
 	in := h.intent()
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(h.serial), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().UTC().Truncate(time.Second),
@@ -203,7 +203,7 @@ func (h *house) certificate(name string, more func(der []byte) []audit.Projectio
 
 	ctx := context.Background()
 	o := must(h.ledger.Begin(ctx, in, ca.ReserveSerial{Issuer: h.spki, Serial: in.Serial, NotAfter: notAfter}))
-	p := []audit.Projection{
+	p := []audit.RowChange{
 		ca.PutCertificate{
 			Issuer: h.spki, Serial: in.Serial, Intent: o.Index, Profile: "p", Requester: "test",
 			Names:     []san.Name{{Kind: san.DNS, Value: name}},
@@ -385,10 +385,10 @@ func TestVerifyRetired(t *testing.T) {
 	var f audit.Fields
 	f.Hash(audit.TagGrant, genesisGrant())
 
-	f.Text(audit.TagMember, "m1")
+	f.Text(audit.TagHSM, "m1")
 	f.Text(audit.TagState, "retired")
-	must(b.ledger.Append(context.Background(), audit.Event(audit.OpMemberState, f),
-		record.SetStanding{Member: "m1", To: hsmstore.StandingRetired}))
+	must(b.ledger.Append(context.Background(), audit.Event(audit.OpHSMState, f),
+		record.SetStanding{HSM: "m1", To: hsmstore.StandingRetired}))
 	b.checkpoint()
 	if _, err := b.verify(); err != nil {
 		t.Fatal(err)
@@ -409,9 +409,9 @@ func TestVerifyUngrantedCA(t *testing.T) {
 	spki := must(x509.MarshalPKIXPublicKey(h.key.Public()))
 	h.spki = sha256.Sum256(spki)
 	h.birth("root", audit.PurposeIssuer, spki)
-	h.certificate("root", func(der []byte) []audit.Projection {
+	h.certificate("root", func(der []byte) []audit.RowChange {
 		h.root = must(x509.ParseCertificate(der))
-		return []audit.Projection{ca.PutIssuer{Name: "root", SPKI: h.spki, KeyName: "root", Parent: "root", DER: der}}
+		return []audit.RowChange{ca.PutIssuer{Name: "root", SPKI: h.spki, KeyName: "root", Parent: "root", DER: der}}
 	})
 	b.checkpoint()
 

@@ -17,7 +17,7 @@ import (
 type item struct {
 	leaf         *StoredLeaf // nil if there are only row changes
 	content      Leaf        // leaf, decoded
-	proj         []Projection
+	proj         []RowChange
 	precondition func() error // see Intent.Precondition
 	admit        func() error // see Replay.Append
 	decisionRows []byte       // see Options.DecisionRows
@@ -457,7 +457,7 @@ func (l *Ledger) isHalted() bool {
 // store carries out the item's row changes and appends its entry. A row change that panics fails only its own item, like a row change that
 // cannot be stored.
 func (it *item) store(tx Tx) (err error) {
-	var p Projection
+	var p RowChange
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("storing %T panicked: %v", p, r)

@@ -94,8 +94,8 @@ type Storage interface {
 	KeptHashes(ctx context.Context, index uint64) (map[uint64]tlog.Hash, error)
 	// Recoveries returns the indexes of the OpRecovery entries that [PutRecovery] noted.
 	Recoveries(ctx context.Context) ([]uint64, error)
-	// RosterRows returns every user list that was ever in force, oldest first.
-	RosterRows(ctx context.Context) ([]RosterRow, error)
+	// UserListRows returns every user list that was ever in force, oldest first.
+	UserListRows(ctx context.Context) ([]UserListRow, error)
 	// Openings calls fn for the openings of each entry that a query selects, in the order of entries. An error from fn stops
 	// it and is returned.
 	Openings(ctx context.Context, q OpeningQuery, fn func(StoredOpenings) error) error
@@ -113,7 +113,7 @@ type Tx interface {
 	// Apart demands real savepoints, so that items fail individually. It must be the first call of the transaction.
 	Apart()
 	// Apply carries out a row change. at is the entry that it commits with, or nil.
-	Apply(p Projection, at *StoredLeaf) error
+	Apply(p RowChange, at *StoredLeaf) error
 	// Append stores an entry and maintains the list of open intents. It refuses to close an intent twice (ErrIntentClosed).
 	Append(leaf StoredLeaf) error
 	PutTiles([]Tile) error
@@ -123,5 +123,5 @@ type Tx interface {
 // Probe is a test write, which shows that a commit reaches the disk. Nothing reads its row.
 type Probe struct{ Node string }
 
-// Projection implements [Projection].
-func (Probe) Projection() {}
+// RowChange implements [RowChange].
+func (Probe) RowChange() {}

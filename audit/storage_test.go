@@ -34,7 +34,7 @@ type plainStorage struct {
 	tile       []byte // the first one, once it is full
 	open       []audit.StoredLeaf
 	recoveries []uint64
-	rosters    []audit.RosterRow
+	userLists  []audit.UserListRow
 	notes      string // the opening of every batch
 	checkpoint string
 }
@@ -44,7 +44,7 @@ var storageTime = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 func newPlainStorage(size uint64) *plainStorage {
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	spki := must(x509.MarshalPKIXPublicKey(key.Public()))
-	genesis := must(audit.Genesis{Domain: "ca.example", CheckpointKeys: [][]byte{spki}, Roster: [32]byte{1}}.Leaf(storageTime))
+	genesis := must(audit.Genesis{Domain: "ca.example", CheckpointKeys: [][]byte{spki}, UserList: [32]byte{1}}.Leaf(storageTime))
 
 	s := &plainStorage{id: genesis.Ledger, signer: softSigner{key}}
 	s.add(must(genesis.Encode()))
@@ -89,9 +89,11 @@ func (s *plainStorage) checkpointer(t *testing.T) *audit.Checkpointer {
 	return audit.NewCheckpointer(s.asNode(t), s, s.signer, "")
 }
 
-func (s *plainStorage) Head(context.Context) (audit.Head, error)              { return s.head, nil }
-func (s *plainStorage) Recoveries(context.Context) ([]uint64, error)          { return s.recoveries, nil }
-func (s *plainStorage) RosterRows(context.Context) ([]audit.RosterRow, error) { return s.rosters, nil }
+func (s *plainStorage) Head(context.Context) (audit.Head, error)     { return s.head, nil }
+func (s *plainStorage) Recoveries(context.Context) ([]uint64, error) { return s.recoveries, nil }
+func (s *plainStorage) UserListRows(context.Context) ([]audit.UserListRow, error) {
+	return s.userLists, nil
+}
 
 func (s *plainStorage) OpenIntents(context.Context, string) ([]audit.StoredLeaf, error) {
 	return s.open, nil
@@ -224,13 +226,13 @@ func TestOpenRefusesALogThatContradictsItsAnchor(t *testing.T) {
 			return err
 		}
 	}
-	recoversWith := func(rosters ...audit.RosterRow) func(*plainStorage) {
+	recoversWith := func(userLists ...audit.UserListRow) func(*plainStorage) {
 		return func(s *plainStorage) {
 			var f audit.Fields
 			f.Uint64(audit.TagCommon, 1)
 			f.Uint64(audit.TagKnown, 999)
 			s.recoveries = []uint64{s.head.Size}
-			s.rosters = rosters
+			s.userLists = userLists
 			s.add(s.entry(audit.KindEvent, audit.OpRecovery, f))
 		}
 	}
@@ -241,8 +243,8 @@ func TestOpenRefusesALogThatContradictsItsAnchor(t *testing.T) {
 		"forked":                       {forkLastEntry, "not those of the checkpoint anchored"},
 		"false recovery":               {func(s *plainStorage) { s.recoveries = []uint64{1} }, "listed as a recovery, which it is not"},
 		"recovery without officers":    {recoversWith(), "there are no officers"},
-		"recovery with other officers": {recoversWith(plainRoster(2)), "not those that it names"},
-		"recovery without approval":    {recoversWith(plainRoster(1)), "its signed approval cannot be read"},
+		"recovery with other officers": {recoversWith(plainUserList(2)), "not those that it names"},
+		"recovery without approval":    {recoversWith(plainUserList(1)), "its signed approval cannot be read"},
 		"forged anchor": {func(s *plainStorage) {
 			forged := strings.Replace(s.checkpoint, "\n258\n", "\n257\n", 1)
 			must(0, os.WriteFile(anchor, []byte(forged+"\n"), 0o600))

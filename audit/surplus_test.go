@@ -99,10 +99,10 @@ func TestSurplusBounds(t *testing.T) {
 	onlySQLite(t)
 	b := newLedger(t)
 	ctx := context.Background()
-	var member audit.Fields
-	member.Text(audit.TagMember, "alpha")
-	member.Text(audit.TagSerialNumber, "T1")
-	if _, err := b.ledger.Append(ctx, audit.Event(audit.OpMemberAdd, member)); err != nil {
+	var hsm audit.Fields
+	hsm.Text(audit.TagHSM, "alpha")
+	hsm.Text(audit.TagSerialNumber, "T1")
+	if _, err := b.ledger.Append(ctx, audit.Event(audit.OpHSMAdd, hsm)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -126,7 +126,7 @@ func TestSurplusBounds(t *testing.T) {
 		return o
 	}
 
-	tries := func(n uint32) []audit.Attempt { return []audit.Attempt{{Member: "alpha", Count: n}} }
+	tries := func(n uint32) []audit.Attempt { return []audit.Attempt{{HSM: "alpha", Count: n}} }
 	least, most := 0, 0
 	var crashed uint64
 	for _, step := range []struct {
@@ -142,7 +142,7 @@ func TestSurplusBounds(t *testing.T) {
 		}, 1, 2},
 		{"done on another member", func() error {
 			_, err := b.ledger.Done(ctx, begin(),
-				audit.Done{Attempts: []audit.Attempt{{Member: "alpha", Count: 1}, {Member: "beta", Count: 1}}})
+				audit.Done{Attempts: []audit.Attempt{{HSM: "alpha", Count: 1}, {HSM: "beta", Count: 1}}})
 			return err
 		}, 0, 2}, // beta is not a member that the ledger knows: it may be any
 		{"failed before", func() error { _, err := b.ledger.Failed(ctx, begin(), "no", nil); return err }, 0, 0},

@@ -16,13 +16,13 @@ import (
 type failingQuery struct {
 	database verify.Snapshotter
 	replace  func(*verify.Source, *failingQuery)
-	mended   atomic.Bool
+	fixed    atomic.Bool
 	failures atomic.Int64
 }
 
 func (q *failingQuery) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
 	return q.database.Snapshot(ctx, func(src verify.Source) error {
-		if !q.mended.Load() {
+		if !q.fixed.Load() {
 			q.replace(&src, q)
 		}
 		return fn(src)
@@ -134,7 +134,7 @@ func TestSweeperReportsAJobThatCannotRead(t *testing.T) {
 				t.Errorf("after ten minutes: alarms %v, ledger %v; want an alarm and an open ledger", s.State().Alarms, b.ledger.Broken())
 			}
 
-			query.mended.Store(true)
+			query.fixed.Store(true)
 			b.await("the alarm has ended", func() bool { return !alarmed() })
 		})
 	}
@@ -160,7 +160,7 @@ func TestSweeperReportsALateRound(t *testing.T) {
 		t.Errorf("the ledger is closed: %v; want it open", err)
 	}
 
-	query.mended.Store(true)
+	query.fixed.Store(true)
 	b.await("the alarm has ended", func() bool { return !reportsLateRound(s) })
 }
 

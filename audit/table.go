@@ -57,46 +57,46 @@ const (
 	OpKeyGenerate  Op = 9  // a key was generated in one member
 	OpKeyReplicate Op = 10 // a key was copied to another member, wrapped
 	OpKeyDestroy   Op = 11 // every copy of a key was destroyed
-	OpMemberAdd    Op = 12 // an HSM member joined the cluster
+	OpHSMAdd       Op = 12 // an HSM member joined the cluster
 	OpRevoke       Op = 13 // a certificate was revoked, RFC 5280 §5.3.1
 	// counts of probe and checkpoint signatures for each HSM, with journal heads: hourly, or every two hours while the node signs
 	// nothing else
 	OpCounts Op = 14
 	// rows of the database were accepted as they are (state `rows-adopted`), or repaired (`rows-repaired`)
-	OpConfig      Op = 15
-	OpMemberState Op = 32 // an HSM member was drained, fenced, admitted or removed
-	OpKeyState    Op = 33 // a key was disabled, enabled or quarantined
-	OpKeyAdopt    Op = 34 // an existing key was adopted in place
-	OpKeyImport   Op = 35 // a key came in from outside, wrapped
-	OpKeyDrift    Op = 36 // a key on a member differs from its generation entry, or matches it again
-	OpBackup      Op = 37 // keys were wrapped for a backup recipient
-	OpRestore     Op = 38 // keys of a predecessor were restored from a backup
-	OpSecret      Op = 39 // a secret of the server was derived from an AES key, NIST SP 800-108r1
-	OpRecovery    Op = 40 // the ledger continues from an older database, as the officers decided
-	OpRoster      Op = 41 // the officers' roster changed, as the previous officers decided: people, roles, keys, quorum
-	OpMachine     Op = 42 // an API token or client certificate got access, or lost it
-	OpEnrol       Op = 43 // a link to enrol a passkey was made, used or withdrawn
-	OpPolicy      Op = 51 // a profile, an issuer's settings or a provisioner came into force, or left it, as the officers decided
-	OpACME        Op = 56 // an administrator changed ACME state: an external account key, an account, renewal times
-	OpReport      Op = 57 // a report on an issuer, or a list to revoke, was stored: the report's hash
-	OpIssuerRenew Op = 55 // an issuer has a new certificate for its key, from an external CA
-	OpActivate    Op = 52 // officers gave their shares: an offline HSM member can sign, until a time
-	OpDeactivate  Op = 53 // such an activation ended
-	OpErase       Op = 48 // personal values of entries were erased
-	OpRefusals    Op = 49 // how often policy or authentication refused, per kind and minute
-	OpSession     Op = 50 // someone signed in or out, at the console or the command line
-	OpRelease     Op = 60 // the hold of a certificate ended, RFC 5280 §5.3.1
-	OpKeyBlock    Op = 61 // a public key gets no more certificates
-	OpKeyUnblock  Op = 62 // the block of a public key was lifted
-	OpIssuerAdopt Op = 66 // an issuer of another CA continues here, with its key, certificate and CRL numbers
-	OpRequest     Op = 67 // CertificationRequestInfo, RFC 2986 §4.1: a key asks another CA for its certificate
-	OpDigest      Op = 68 // a caller's digest of data that the server has not seen
-	OpOpenPGP     Op = 69 // an OpenPGP signature of version 4, RFC 9580 §5.2.4
-	OpXML         Op = 54 // SignedInfo of an XML signature over a document, XML Signature 1.1 §4.4
+	OpConfig         Op = 15
+	OpHSMState       Op = 32 // an HSM member was drained, fenced, admitted or removed
+	OpKeyState       Op = 33 // a key was disabled, enabled or quarantined
+	OpKeyAdopt       Op = 34 // an existing key was adopted in place
+	OpKeyImport      Op = 35 // a key came in from outside, wrapped
+	OpKeyDrift       Op = 36 // a key on a member differs from its generation entry, or matches it again
+	OpBackup         Op = 37 // keys were wrapped for a backup recipient
+	OpRestore        Op = 38 // keys of a predecessor were restored from a backup
+	OpSecret         Op = 39 // a secret of the server was derived from an AES key, NIST SP 800-108r1
+	OpRecovery       Op = 40 // the ledger continues from an older database, as the officers decided
+	OpUserList       Op = 41 // the officers' roster changed, as the previous officers decided: people, roles, keys, quorum
+	OpServiceAccount Op = 42 // an API token or client certificate got access, or lost it
+	OpEnrol          Op = 43 // a link to enrol a passkey was made, used or withdrawn
+	OpPolicy         Op = 51 // a profile, an issuer's settings or a provisioner came into force, or left it, as the officers decided
+	OpACME           Op = 56 // an administrator changed ACME state: an external account key, an account, renewal times
+	OpReport         Op = 57 // a report on an issuer, or a list to revoke, was stored: the report's hash
+	OpIssuerRenew    Op = 55 // an issuer has a new certificate for its key, from an external CA
+	OpActivate       Op = 52 // officers gave their shares: an offline HSM member can sign, until a time
+	OpDeactivate     Op = 53 // such an activation ended
+	OpErase          Op = 48 // personal values of entries were erased
+	OpRefusals       Op = 49 // how often policy or authentication refused, per kind and minute
+	OpSession        Op = 50 // someone signed in or out, at the console or the command line
+	OpRelease        Op = 60 // the hold of a certificate ended, RFC 5280 §5.3.1
+	OpKeyBlock       Op = 61 // a public key gets no more certificates
+	OpKeyUnblock     Op = 62 // the block of a public key was lifted
+	OpIssuerAdopt    Op = 66 // an issuer of another CA continues here, with its key, certificate and CRL numbers
+	OpRequest        Op = 67 // CertificationRequestInfo, RFC 2986 §4.1: a key asks another CA for its certificate
+	OpDigest         Op = 68 // a caller's digest of data that the server has not seen
+	OpOpenPGP        Op = 69 // an OpenPGP signature of version 4, RFC 9580 §5.2.4
+	OpXML            Op = 54 // SignedInfo of an XML signature over a document, XML Signature 1.1 §4.4
 	// a key was wrapped to an outside public key, as the officers decided. `recipient` is the SHA-256 of that key's SPKI in hex, and
 	// `subject` is the SHA-256 of the result
-	OpKeyExport    Op = 70
-	OpMemberDevice Op = 71 // a device with another serial number proved that it holds a member's keys
+	OpKeyExport Op = 70
+	OpHSMDevice Op = 71 // a device with another serial number proved that it holds a member's keys
 	// the list of TLS endpoints that the server connects to was replaced; `asked` commits to the new list
 	OpEndpoints Op = 72
 	// the officers replaced lost HSMs. `warrant` has the act `replace-hsms INDEX ROOT KEY`: the tree before this entry, and the SHA-256
@@ -135,65 +135,65 @@ const (
 )
 
 var opNames = map[Op]string{
-	OpGenesis:      "genesis",
-	OpCertificate:  "certificate",
-	OpCRL:          "crl",
-	OpOCSP:         "ocsp",
-	OpCMS:          "cms",
-	OpTimestamp:    "timestamp",
-	OpCode:         "code",
-	OpKeyProof:     "key-proof",
-	OpKeyGenerate:  "key-generate",
-	OpKeyReplicate: "key-replicate",
-	OpKeyDestroy:   "key-destroy",
-	OpMemberAdd:    "member-add",
-	OpRevoke:       "revoke",
-	OpCounts:       "counts",
-	OpConfig:       "config",
-	OpMemberState:  "member-state",
-	OpKeyState:     "key-state",
-	OpKeyAdopt:     "key-adopt",
-	OpKeyImport:    "key-import",
-	OpKeyExport:    "key-export",
-	OpMemberDevice: "member-device",
-	OpEndpoints:    "endpoints",
-	OpReplace:      "replacement",
-	OpTenantKey:    "tenant-key",
-	OpArchive:      "archive",
-	OpInvitation:   "invitation",
-	OpSSHUser:      "ssh-user",
-	OpSSHHost:      "ssh-host",
-	OpSSHRevoke:    "ssh-revoke",
-	OpKeyDrift:     "key-drift",
-	OpBackup:       "backup",
-	OpRestore:      "restore",
-	OpSecret:       "secret",
-	OpRecovery:     "recovery",
-	OpRoster:       "roster",
-	OpMachine:      "machine",
-	OpEnrol:        "enrol",
-	OpPolicy:       "policy",
-	OpACME:         "acme",
-	OpActivate:     "member-activate",
-	OpDeactivate:   "member-deactivate",
-	OpReport:       "report",
-	OpErase:        "erase",
-	OpRefusals:     "refusals",
-	OpSession:      "session",
-	OpRelease:      "release",
-	OpKeyBlock:     "key-block",
-	OpKeyUnblock:   "key-unblock",
-	OpIssuerAdopt:  "issuer-adopt",
-	OpIssuerRenew:  "issuer-renew",
-	OpRequest:      "request",
-	OpDigest:       "digest",
-	OpOpenPGP:      "openpgp",
-	OpXML:          "xml",
-	OpProposal:     "proposal",
-	OpVote:         "vote",
-	OpGrant:        "grant",
-	OpGrantResult:  "grant-result",
-	OpProposalEnd:  "proposal-end",
+	OpGenesis:        "genesis",
+	OpCertificate:    "certificate",
+	OpCRL:            "crl",
+	OpOCSP:           "ocsp",
+	OpCMS:            "cms",
+	OpTimestamp:      "timestamp",
+	OpCode:           "code",
+	OpKeyProof:       "key-proof",
+	OpKeyGenerate:    "key-generate",
+	OpKeyReplicate:   "key-replicate",
+	OpKeyDestroy:     "key-destroy",
+	OpHSMAdd:         "member-add",
+	OpRevoke:         "revoke",
+	OpCounts:         "counts",
+	OpConfig:         "config",
+	OpHSMState:       "member-state",
+	OpKeyState:       "key-state",
+	OpKeyAdopt:       "key-adopt",
+	OpKeyImport:      "key-import",
+	OpKeyExport:      "key-export",
+	OpHSMDevice:      "member-device",
+	OpEndpoints:      "endpoints",
+	OpReplace:        "replacement",
+	OpTenantKey:      "tenant-key",
+	OpArchive:        "archive",
+	OpInvitation:     "invitation",
+	OpSSHUser:        "ssh-user",
+	OpSSHHost:        "ssh-host",
+	OpSSHRevoke:      "ssh-revoke",
+	OpKeyDrift:       "key-drift",
+	OpBackup:         "backup",
+	OpRestore:        "restore",
+	OpSecret:         "secret",
+	OpRecovery:       "recovery",
+	OpUserList:       "roster",
+	OpServiceAccount: "machine",
+	OpEnrol:          "enrol",
+	OpPolicy:         "policy",
+	OpACME:           "acme",
+	OpActivate:       "member-activate",
+	OpDeactivate:     "member-deactivate",
+	OpReport:         "report",
+	OpErase:          "erase",
+	OpRefusals:       "refusals",
+	OpSession:        "session",
+	OpRelease:        "release",
+	OpKeyBlock:       "key-block",
+	OpKeyUnblock:     "key-unblock",
+	OpIssuerAdopt:    "issuer-adopt",
+	OpIssuerRenew:    "issuer-renew",
+	OpRequest:        "request",
+	OpDigest:         "digest",
+	OpOpenPGP:        "openpgp",
+	OpXML:            "xml",
+	OpProposal:       "proposal",
+	OpVote:           "vote",
+	OpGrant:          "grant",
+	OpGrantResult:    "grant-result",
+	OpProposalEnd:    "proposal-end",
 
 	OpSeal:           "seal",
 	OpDecrypt:        "decrypt",
@@ -233,7 +233,7 @@ const (
 	TagDomain         Tag = 3   // text: operator domain, host part of the checkpoint origin
 	TagPrevious       Tag = 4   // text: last checkpoint of the predecessor ledger
 	TagCheckpointKeys Tag = 5   // list of SPKI DER (RFC 5280 §4.1.2.7)
-	TagRoster         Tag = 6   // 32 bytes: officer roster digest
+	TagUserList       Tag = 6   // 32 bytes: officer roster digest
 	TagActs           Tag = 7   // list of text: the acts that genesis allows
 	TagKey            Tag = 16  // 32 bytes: SHA-256 of the key's SPKI DER
 	TagPurpose        Tag = 17  // u8: Purpose
@@ -258,7 +258,7 @@ const (
 	TagAttempts       Tag = 51  // list of (text member, u32 count): tries per member
 	TagReason         Tag = 64  // text: why (failed, orphan), or the CRLReason name
 	TagKeyName        Tag = 65  // text: name of the key in the cluster
-	TagMember         Tag = 66  // text: name of the HSM member
+	TagHSM            Tag = 66  // text: name of the HSM member
 	TagSerialNumber   Tag = 67  // text: token serial number (PKCS#11 CK_TOKEN_INFO)
 	TagSPKI           Tag = 68  // SPKI DER
 	TagSource         Tag = 69  // text: member that a copy came from
@@ -276,20 +276,20 @@ const (
 	TagFindings       Tag = 106 // list of text: what differs between tokens, database and ledger; empty: no differences remain
 	// list: a proposal (docs/reference/encodings.md) of the predecessor's officers, then for each vote the SHA-256 of the officer's
 	// SPKI DER ‖ signature as in TagVote
-	TagWarrant     Tag = 107
-	TagPredecessor Tag = 108 // entry 0 of the predecessor ledger
-	TagCount       Tag = 109 // u64: how many revocations a restore carried over
-	TagRole        Tag = 130 // text: what a member is for, if not for all keys: checkpoint
-	TagNotAfter    Tag = 110 // u64: seconds since 1970: expiry of a certificate that a predecessor issued
-	TagKnown       Tag = 111 // u64: size of the ledger that journal and anchors knew before a recovery
-	TagCheckpoint  Tag = 112 // the newest anchored checkpoint, a signed note, of what a recovery abandoned
-	TagCommon      Tag = 113 // u64: entries below this one were not abandoned by a recovery
-	TagVersion     Tag = 125 // u64: version of the roster that is in force from now on
-	TagRoles       Tag = 126 // list of text: roles, each with its limits
-	TagExpires     Tag = 127 // u64: seconds since 1970: when access ends
-	TagPolicyKind  Tag = 131 // text: kind of a policy: profile, issuer, provisioner
-	TagPolicyName  Tag = 132 // text: its name
-	TagAddress     Tag = 120 // commitment: address of the client, or one per line
+	TagSignedApproval Tag = 107
+	TagPredecessor    Tag = 108 // entry 0 of the predecessor ledger
+	TagCount          Tag = 109 // u64: how many revocations a restore carried over
+	TagRole           Tag = 130 // text: what a member is for, if not for all keys: checkpoint
+	TagNotAfter       Tag = 110 // u64: seconds since 1970: expiry of a certificate that a predecessor issued
+	TagKnown          Tag = 111 // u64: size of the ledger that journal and anchors knew before a recovery
+	TagCheckpoint     Tag = 112 // the newest anchored checkpoint, a signed note, of what a recovery abandoned
+	TagCommon         Tag = 113 // u64: entries below this one were not abandoned by a recovery
+	TagVersion        Tag = 125 // u64: version of the roster that is in force from now on
+	TagRoles          Tag = 126 // list of text: roles, each with its limits
+	TagExpires        Tag = 127 // u64: seconds since 1970: when access ends
+	TagPolicyKind     Tag = 131 // text: kind of a policy: profile, issuer, provisioner
+	TagPolicyName     Tag = 132 // text: its name
+	TagAddress        Tag = 120 // commitment: address of the client, or one per line
 	// commitment: the requested names, one per line: attributes of the subject, then the names in their order
 	TagAsked      Tag = 121
 	TagErased     Tag = 122 // openings that were erased: (index u64, tag u16) each, by index
@@ -321,7 +321,7 @@ const (
 	// of a proposal that the approvers of a signing key decide: the JSON of that key's policy, which names them
 	TagApprovers Tag = 87
 	// 32 bytes: of a grant or a change of the roster: the roster that its proposal names, if people were added since
-	TagEarlierRoster Tag = 88
+	TagEarlierUserList Tag = 88
 
 	// The remaining tags are optional ones, which an older version skips.
 
@@ -358,101 +358,101 @@ const (
 )
 
 var tagShapes = map[Tag]shape{
-	TagRandom:         shapeHash,
-	TagMode:           shapeU8,
-	TagDomain:         shapeText,
-	TagPrevious:       shapeBytes,
-	TagCheckpointKeys: shapeBytes,
-	TagRoster:         shapeHash,
-	TagActs:           shapeBytes,
-	TagKey:            shapeHash,
-	TagPurpose:        shapeU8,
-	TagAlgorithm:      shapeBytes,
-	TagTBSHash:        shapeHash,
-	TagTBSLength:      shapeU64,
-	TagIssuer:         shapeHash,
-	TagSerial:         shapeSerial,
-	TagProfile:        shapeHash,
-	TagEvidence:       shapeHash,
-	TagRequester:      shapeText,
-	TagGrant:          shapeHash,
-	TagMaxAttempts:    shapeU8,
-	TagNode:           shapeText,
-	TagBuild:          shapeText,
-	TagCRLNumber:      shapeU64,
-	TagThisUpdate:     shapeU64,
-	TagCovers:         shapeU64,
-	TagIntentHash:     shapeHash,
-	TagSignature:      shapeHash,
-	TagArtefact:       shapeHash,
-	TagAttempts:       shapeBytes,
-	TagReason:         shapeText,
-	TagKeyName:        shapeText,
-	TagMember:         shapeText,
-	TagSerialNumber:   shapeText,
-	TagSPKI:           shapeBytes,
-	TagSource:         shapeText,
-	TagMechanism:      shapeText,
-	TagCounts:         shapeBytes,
-	TagRevokedAt:      shapeU64,
-	TagAttributes:     shapeBytes,
-	TagSubject:        shapeHash,
-	TagState:          shapeText,
-	TagAttestation:    shapeBytes,
-	TagManifest:       shapeHash,
-	TagRecipient:      shapeText,
-	TagWeak:           shapeBytes,
-	TagCopies:         shapeBytes,
-	TagFindings:       shapeBytes,
-	TagWarrant:        shapeBytes,
-	TagPredecessor:    shapeBytes,
-	TagCount:          shapeU64,
-	TagNotAfter:       shapeU64,
-	TagKnown:          shapeU64,
-	TagCommon:         shapeU64,
-	TagCheckpoint:     shapeBytes,
-	TagRole:           shapeText,
-	TagPolicyKind:     shapeText,
-	TagPolicyName:     shapeText,
-	TagVersion:        shapeU64,
-	TagRoles:          shapeBytes,
-	TagExpires:        shapeU64,
-	TagAddress:        shapeHash,
-	TagAsked:          shapeHash,
-	TagErased:         shapeBytes,
-	TagSince:          shapeU64,
-	TagRefusal:        shapeText,
-	TagShard:          shapeU64,
-	TagBaseNumber:     shapeU64,
-	TagBaseCovers:     shapeU64,
-	TagBlocked:        shapeHash,
-	TagCompromised:    shapeU64,
-	TagListedUntil:    shapeU64,
-	TagBatch:          shapeU64,
-	TagForeign:        shapeHash,
-	TagIssuerName:     shapeText,
-	TagChain:          shapeHash,
-	TagProposal:       shapeBytes,
-	TagProposalHash:   shapeHash,
-	TagOfficer:        shapeHash,
-	TagDecision:       shapeU8,
-	TagVote:           shapeBytes,
-	TagVotes:          shapeBytes,
-	TagOutcome:        shapeText,
-	TagApprovers:      shapeBytes,
-	TagEarlierRoster:  shapeHash,
-	TagChecked:        shapeText,
-	TagUses:           shapeBytes,
-	TagCallers:        shapeBytes,
-	TagNotesRoot:      shapeHash,
-	TagNotesOf:        shapeU64,
-	TagReplays:        shapeU64,
-	TagTenantKey:      shapeText,
-	TagSSHSerial:      shapeText,
-	TagSSHKeyID:       shapeText,
-	TagSSHKey:         shapeText,
-	TagSSHCAs:         shapeBytes,
-	TagNotes:          shapeHash,
-	TagResults:        shapeBytes,
-	TagWithheld:       shapeBytes,
+	TagRandom:          shapeHash,
+	TagMode:            shapeU8,
+	TagDomain:          shapeText,
+	TagPrevious:        shapeBytes,
+	TagCheckpointKeys:  shapeBytes,
+	TagUserList:        shapeHash,
+	TagActs:            shapeBytes,
+	TagKey:             shapeHash,
+	TagPurpose:         shapeU8,
+	TagAlgorithm:       shapeBytes,
+	TagTBSHash:         shapeHash,
+	TagTBSLength:       shapeU64,
+	TagIssuer:          shapeHash,
+	TagSerial:          shapeSerial,
+	TagProfile:         shapeHash,
+	TagEvidence:        shapeHash,
+	TagRequester:       shapeText,
+	TagGrant:           shapeHash,
+	TagMaxAttempts:     shapeU8,
+	TagNode:            shapeText,
+	TagBuild:           shapeText,
+	TagCRLNumber:       shapeU64,
+	TagThisUpdate:      shapeU64,
+	TagCovers:          shapeU64,
+	TagIntentHash:      shapeHash,
+	TagSignature:       shapeHash,
+	TagArtefact:        shapeHash,
+	TagAttempts:        shapeBytes,
+	TagReason:          shapeText,
+	TagKeyName:         shapeText,
+	TagHSM:             shapeText,
+	TagSerialNumber:    shapeText,
+	TagSPKI:            shapeBytes,
+	TagSource:          shapeText,
+	TagMechanism:       shapeText,
+	TagCounts:          shapeBytes,
+	TagRevokedAt:       shapeU64,
+	TagAttributes:      shapeBytes,
+	TagSubject:         shapeHash,
+	TagState:           shapeText,
+	TagAttestation:     shapeBytes,
+	TagManifest:        shapeHash,
+	TagRecipient:       shapeText,
+	TagWeak:            shapeBytes,
+	TagCopies:          shapeBytes,
+	TagFindings:        shapeBytes,
+	TagSignedApproval:  shapeBytes,
+	TagPredecessor:     shapeBytes,
+	TagCount:           shapeU64,
+	TagNotAfter:        shapeU64,
+	TagKnown:           shapeU64,
+	TagCommon:          shapeU64,
+	TagCheckpoint:      shapeBytes,
+	TagRole:            shapeText,
+	TagPolicyKind:      shapeText,
+	TagPolicyName:      shapeText,
+	TagVersion:         shapeU64,
+	TagRoles:           shapeBytes,
+	TagExpires:         shapeU64,
+	TagAddress:         shapeHash,
+	TagAsked:           shapeHash,
+	TagErased:          shapeBytes,
+	TagSince:           shapeU64,
+	TagRefusal:         shapeText,
+	TagShard:           shapeU64,
+	TagBaseNumber:      shapeU64,
+	TagBaseCovers:      shapeU64,
+	TagBlocked:         shapeHash,
+	TagCompromised:     shapeU64,
+	TagListedUntil:     shapeU64,
+	TagBatch:           shapeU64,
+	TagForeign:         shapeHash,
+	TagIssuerName:      shapeText,
+	TagChain:           shapeHash,
+	TagProposal:        shapeBytes,
+	TagProposalHash:    shapeHash,
+	TagOfficer:         shapeHash,
+	TagDecision:        shapeU8,
+	TagVote:            shapeBytes,
+	TagVotes:           shapeBytes,
+	TagOutcome:         shapeText,
+	TagApprovers:       shapeBytes,
+	TagEarlierUserList: shapeHash,
+	TagChecked:         shapeText,
+	TagUses:            shapeBytes,
+	TagCallers:         shapeBytes,
+	TagNotesRoot:       shapeHash,
+	TagNotesOf:         shapeU64,
+	TagReplays:         shapeU64,
+	TagTenantKey:       shapeText,
+	TagSSHSerial:       shapeText,
+	TagSSHKeyID:        shapeText,
+	TagSSHKey:          shapeText,
+	TagSSHCAs:          shapeBytes,
+	TagNotes:           shapeHash,
+	TagResults:         shapeBytes,
+	TagWithheld:        shapeBytes,
 }

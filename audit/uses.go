@@ -299,8 +299,8 @@ type IndexUses struct {
 	At time.Time
 }
 
-// Projection implements [Projection].
-func (IndexUses) Projection() {}
+// RowChange implements [RowChange].
+func (IndexUses) RowChange() {}
 
 // MakesCiphertext reports whether an action creates a ciphertext, and so is the first use of its subject.
 func MakesCiphertext(action string) bool {

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Warrant is a proposal together with the officers' signatures on it. It approves what must be done while no server runs to collect votes:
-// a restore, which the predecessor's officers sign, or a recovery or a replacement of HSMs, which this audit log's officers sign.
-type Warrant struct {
+// SignedApproval is a proposal together with the officers' signatures on it. It approves what must be done while no server runs to collect
+// votes: a restore, which the predecessor's officers sign, or a recovery or a replacement of HSMs, which this audit log's officers sign.
+type SignedApproval struct {
 	Leaf        uint64    // index of the entry that carries it
 	At          time.Time // the time of that entry
 	Predecessor []byte    // for a restore, entry 0 of the predecessor
@@ -20,7 +20,7 @@ type Warrant struct {
 }
 
 // UsedInTime reports whether the signed approval was used within its validity period.
-func (w *Warrant) UsedInTime() bool {
+func (w *SignedApproval) UsedInTime() bool {
 	seconds := func(tag uint16) int64 {
 		if b := ProposalField(w.Proposal, tag); len(b) == 8 {
 			return int64(binary.BigEndian.Uint64(b))
@@ -29,12 +29,12 @@ func (w *Warrant) UsedInTime() bool {
 	}
 
 	begun := w.At.Unix() >= seconds(ProposalNotBefore)
-	expired := w.At.Unix() > seconds(ProposalExpires)+int64(warrantSlack/time.Second)
+	expired := w.At.Unix() > seconds(ProposalExpires)+int64(signedApprovalSlack/time.Second)
 	return begun && !expired
 }
 
 // CheckVotes checks that enough distinct officers approved exactly this proposal.
-func (w *Warrant) CheckVotes(e Electorate) error {
+func (w *SignedApproval) CheckVotes(e Electorate) error {
 	var approved []string
 	cliVotes := 0
 	for _, v := range w.Votes {
@@ -67,25 +67,26 @@ func (w *Warrant) CheckVotes(e Electorate) error {
 	return nil
 }
 
-// warrantSlack is how long after its expiry a signed approval may still be recorded: it is checked when the restore begins.
-const warrantSlack = time.Hour
+// signedApprovalSlack is how long after its expiry a signed approval may still be recorded: it is checked when the restore begins.
+const signedApprovalSlack = time.Hour
 
-// RecoveryWarrant reads the signed approval in the entry l of a recovery. It checks that the approval is for this audit log and user list,
-// and for continuing from exactly the entries before index, whose tree has the given root. The caller must still call [Warrant.CheckVotes].
-// An error is a [*Violation].
-func RecoveryWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byte) (*Warrant, error) {
+// RecoverySignedApproval reads the signed approval in the entry l of a recovery. It checks that the approval is for this audit log and user
+// list, and for continuing from exactly the entries before index, whose tree has the given root. The caller must still call
+// [SignedApproval.CheckVotes]. An error is a [*Violation].
+func RecoverySignedApproval(index uint64, l Leaf, ledger LedgerID, root, userList [32]byte) (*SignedApproval, error) {
 	known, _ := l.Uint(TagKnown)
 	common, _ := l.Uint(TagCommon)
 	if common > index {
 		return nil, violate(index, "it gives up nothing")
 	}
-	return readWarrant(index, l, ledger, roster, "recover-ledger", fmt.Sprintf("%d %x %d %d", index, root, common, known))
+	return readSignedApproval(index, l, ledger, userList, "recover-ledger", fmt.Sprintf("%d %x %d %d", index, root, common, known))
 }
 
-// ReplacementWarrant is [RecoveryWarrant] for an OpReplace leaf. It also checks that the officers named the leaf's checkpoint key.
-func ReplacementWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byte) (*Warrant, error) {
+// ReplacementSignedApproval is [RecoverySignedApproval] for an OpReplace leaf. It also checks that the officers named the leaf's checkpoint
+// key.
+func ReplacementSignedApproval(index uint64, l Leaf, ledger LedgerID, root, userList [32]byte) (*SignedApproval, error) {
 	spki, _ := l.Get(TagSPKI)
-	return readWarrant(index, l, ledger, roster, "replace-hsms", fmt.Sprintf("%d %x %x", index, root, sha256.Sum256(spki)))
+	return readSignedApproval(index, l, ledger, userList, "replace-hsms", fmt.Sprintf("%d %x %x", index, root, sha256.Sum256(spki)))
 }
 
 // StateWithRecovery is the TagState of a replacement that the officers signed together with a recovery.
@@ -100,23 +101,23 @@ func (l Leaf) ReplacesWithRecovery() bool {
 	return l.Op == OpReplace && string(state) == StateWithRecovery
 }
 
-// readWarrant reads the signed approval in an entry, and checks everything but its signatures. The proposal must be for action, and contain
-// the act that consists of action and words.
-func readWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action, words string) (*Warrant, error) {
-	list, _ := l.Get(TagWarrant)
+// readSignedApproval reads the signed approval in an entry, and checks everything but its signatures. The proposal must be for action, and
+// contain the act that consists of action and words.
+func readSignedApproval(index uint64, l Leaf, ledger LedgerID, userList [32]byte, action, words string) (*SignedApproval, error) {
+	list, _ := l.Get(TagSignedApproval)
 	items, err := ParseList(list)
 	hasProposalAndVote := err == nil && len(items) >= 2
 	if !hasProposalAndVote {
 		return nil, violate(index, "its signed approval cannot be read")
 	}
 
-	w := &Warrant{Leaf: index, At: l.Time, Proposal: items[0], Votes: items[1:]}
+	w := &SignedApproval{Leaf: index, At: l.Time, Proposal: items[0], Votes: items[1:]}
 
 	acts, err := ParseList(ProposalField(w.Proposal, ProposalActs))
 	sameAction := string(ProposalField(w.Proposal, ProposalAction)) == action
 	hasAct := err == nil && slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == action+" "+words })
 	sameLedger := bytes.Equal(ProposalField(w.Proposal, ProposalLedger), ledger[:])
-	sameRoster := bytes.Equal(ProposalField(w.Proposal, ProposalRoster), roster[:])
+	sameUserList := bytes.Equal(ProposalField(w.Proposal, ProposalUserList), userList[:])
 
 	// A grant is a hash over the proposal and the indexes of its votes. These votes have no entries, so they count from 0.
 	hash := Digest("proposal", w.Proposal)
@@ -129,7 +130,7 @@ func readWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action,
 	switch {
 	case !sameAction || !hasAct:
 		return nil, violate(index, "its signed approval is for something else, not for continuing from the entries before it")
-	case !sameLedger || !sameRoster:
+	case !sameLedger || !sameUserList:
 		return nil, violate(index, "its signed approval is for another audit log or other officers")
 	case !w.UsedInTime():
 		return nil, violate(index, "its signed approval was not in force")
@@ -152,7 +153,7 @@ const (
 	ProposalAction     = 2
 	ProposalParameters = 3 // digest of the parameters
 	ProposalActs       = 4 // list of the acts that it would allow
-	ProposalRoster     = 6 // digest of the user list that decides
+	ProposalUserList   = 6 // digest of the user list that decides
 	ProposalRequester  = 7
 	ProposalNotBefore  = 9  // u64: seconds since 1970
 	ProposalExpires    = 10 // u64: seconds since 1970

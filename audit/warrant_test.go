@@ -34,21 +34,21 @@ func (plainOfficers) Enough(officers []string, _ int) error {
 	return nil
 }
 
-func plainRoster(version byte) audit.RosterRow {
+func plainUserList(version byte) audit.UserListRow {
 	officers := plainOfficers{digest: [32]byte{version}}
-	return audit.RosterRow{Electorate: officers, Version: uint64(version), Verify: func() error { return nil }}
+	return audit.UserListRow{Electorate: officers, Version: uint64(version), Verify: func() error { return nil }}
 }
 
-func TestRostersMustFormAnApprovedChain(t *testing.T) {
-	unapproved := plainRoster(3)
+func TestUserListsMustFormAnApprovedChain(t *testing.T) {
+	unapproved := plainUserList(3)
 	unapproved.Verify = func() error { return errors.New("no quorum") }
 
-	for reason, last := range map[string]audit.RosterRow{
-		"": plainRoster(3),
-		"version 4 of the list of users after version 2": plainRoster(4),
+	for reason, last := range map[string]audit.UserListRow{
+		"": plainUserList(3),
+		"version 4 of the list of users after version 2": plainUserList(4),
 		"officers did not approve":                       unapproved,
 	} {
-		s := &plainStorage{rosters: []audit.RosterRow{plainRoster(1), plainRoster(2), last}}
+		s := &plainStorage{userLists: []audit.UserListRow{plainUserList(1), plainUserList(2), last}}
 		_, err := audit.ReadElectorates(t.Context(), s, [32]byte{1})
 		expect.Outcome(t, "ReadElectorates", err, reason)
 	}
@@ -56,12 +56,12 @@ func TestRostersMustFormAnApprovedChain(t *testing.T) {
 
 // recoveryClaim is a recovery at index 5. Its zero hashes are the ones that the officers approved.
 type recoveryClaim struct {
-	action               string
-	voters               []string
-	common               uint64
-	at                   time.Time
-	ledger, root, roster [32]byte
-	otherGrant           bool
+	action                 string
+	voters                 []string
+	common                 uint64
+	at                     time.Time
+	ledger, root, userList [32]byte
+	otherGrant             bool
 }
 
 func (c recoveryClaim) proposal() (raw []byte) {
@@ -69,7 +69,7 @@ func (c recoveryClaim) proposal() (raw []byte) {
 	f.Bytes(audit.ProposalLedger, make([]byte, 32))
 	f.Text(audit.ProposalAction, c.action)
 	f.List(audit.ProposalActs, fmt.Appendf(nil, "recover-ledger 5 %x 5 9", [32]byte{}))
-	f.Bytes(audit.ProposalRoster, make([]byte, 32))
+	f.Bytes(audit.ProposalUserList, make([]byte, 32))
 	f.Text(audit.ProposalRequester, "alice")
 	f.Uint64(audit.ProposalNotBefore, uint64(storageTime.Unix()))
 	f.Uint64(audit.ProposalExpires, uint64(storageTime.Unix()))
@@ -95,12 +95,12 @@ func (c recoveryClaim) check() error {
 	}
 
 	var f audit.Fields
-	f.List(audit.TagWarrant, items...)
+	f.List(audit.TagSignedApproval, items...)
 	f.Hash(audit.TagGrant, audit.Digest("grant", preimage))
 	f.Uint64(audit.TagCommon, c.common)
 	f.Uint64(audit.TagKnown, 9)
 
-	w, err := audit.RecoveryWarrant(5, audit.Leaf{Time: c.at, Fields: f.Sorted()}, c.ledger, c.root, c.roster)
+	w, err := audit.RecoverySignedApproval(5, audit.Leaf{Time: c.at, Fields: f.Sorted()}, c.ledger, c.root, c.userList)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func TestRecoveryNeedsAMatchingApproval(t *testing.T) {
 		"other action":     {func(c *recoveryClaim) { c.action = "restore" }, "for something else"},
 		"other tree":       {func(c *recoveryClaim) { c.root[0]++ }, "for something else"},
 		"other log":        {func(c *recoveryClaim) { c.ledger[0]++ }, "for another audit log"},
-		"other roster":     {func(c *recoveryClaim) { c.roster[0]++ }, "or other officers"},
+		"other roster":     {func(c *recoveryClaim) { c.userList[0]++ }, "or other officers"},
 		"other grant":      {func(c *recoveryClaim) { c.otherGrant = true }, "its grant is not"},
 		"early":            {func(c *recoveryClaim) { c.at = c.at.Add(-time.Second) }, "not in force"},
 		"late":             {func(c *recoveryClaim) { c.at = c.at.Add(time.Hour + time.Second) }, "not in force"},
@@ -135,7 +135,7 @@ func TestRecoveryNeedsAMatchingApproval(t *testing.T) {
 	}
 }
 
-func TestInheritedRostersMustComeFromThePredecessor(t *testing.T) {
+func TestInheritedUserListsMustComeFromThePredecessor(t *testing.T) {
 	predecessor := audit.LedgerID{7}
 	for name, c := range map[string]struct {
 		first         byte
@@ -147,19 +147,19 @@ func TestInheritedRostersMustComeFromThePredecessor(t *testing.T) {
 		"second from another log": {1, audit.LedgerID{8}, predecessor, false},
 		"third from another log":  {1, predecessor, audit.LedgerID{8}, false},
 	} {
-		rows := []audit.RosterRow{plainRoster(1), plainRoster(2), plainRoster(3)}
+		rows := []audit.UserListRow{plainUserList(1), plainUserList(2), plainUserList(3)}
 		rows[0].Ledger = predecessor
 		rows[1].Ledger = c.second
 		rows[2].Ledger = c.third
 
-		e, err := audit.ReadElectorates(t.Context(), &plainStorage{rosters: rows}, [32]byte{3})
+		e, err := audit.ReadElectorates(t.Context(), &plainStorage{userLists: rows}, [32]byte{3})
 		expect.Outcome(t, name, err, "")
 		expect.Equal(t, name, e.FollowsPredecessor([32]byte{c.first}, predecessor), c.want)
 	}
 }
 
-func TestOnlyTheRosterInForceCounts(t *testing.T) {
-	rows := []audit.RosterRow{plainRoster(1), plainRoster(2)}
+func TestOnlyTheUserListInForceCounts(t *testing.T) {
+	rows := []audit.UserListRow{plainUserList(1), plainUserList(2)}
 	rows[1].Leaf = 5
 	for i := range rows {
 		rows[i].InTenure = func(digest [32]byte) bool { return digest == rows[i].Digest() }
@@ -169,8 +169,8 @@ func TestOnlyTheRosterInForceCounts(t *testing.T) {
 	expect.Equal(t, "a request of the current officers", e.InTenure([32]byte{2}, [32]byte{2}), true)
 	expect.Equal(t, "a request of the former officers", e.InTenure([32]byte{1}, [32]byte{2}), false)
 	for index, want := range map[uint64][32]byte{5: {1}, 6: {2}} {
-		roster, _ := e.InForceAt(index)
-		expect.Equal(t, fmt.Sprint("the roster at entry ", index), roster.Digest(), want)
+		userList, _ := e.InForceAt(index)
+		expect.Equal(t, fmt.Sprint("the roster at entry ", index), userList.Digest(), want)
 	}
 }
 

@@ -117,9 +117,9 @@ type PutRenewedIssuer struct {
 	Was    CrossCertificate
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutRestoredIssuer) Projection() {}
-func (PutRenewedIssuer) Projection()  {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutRestoredIssuer) RowChange() {}
+func (PutRenewedIssuer) RowChange()  {}
 
 // LoadedIssuer holds a node's view of an issuer in service. Nothing that it points to may be changed.
 type LoadedIssuer struct {

@@ -57,7 +57,7 @@ func (f IssuerFacts) Allowance(set *policy.Set) signlimit.Allowance {
 	limited := len(NameLimitsIn(set).Permit) > 0
 	return signlimit.Allowance{
 		Keys:    []string{f.Key},
-		PerHour: s.Ceiling.Rate(),
+		PerHour: s.SigningLimit.Rate(),
 		CA:      &signlimit.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity, UsesNameList: limited},
 	}
 }

@@ -21,8 +21,8 @@ type PutReport struct {
 	Body   []byte
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutReport) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutReport) RowChange() {}
 
 // ReportRecord is a stored report.
 type ReportRecord struct {

@@ -472,7 +472,7 @@ func TestAttack_CA_32_OrphanIsRevoked(t *testing.T) {
 	orphan := prepare()
 	repair := catest.BreakOn[ca.PutCertificate](t, h.CA, audit.ErrConflict)
 	mine := ca.PutSetting{Name: "done-" + orphan.Serial(), Value: []byte{1}}
-	if c, err := h.Authority.Issue(t.Context(), orphan, ca.Projections{Done: []audit.Projection{mine}}); c != nil ||
+	if c, err := h.Authority.Issue(t.Context(), orphan, ca.RowChanges{Done: []audit.RowChange{mine}}); c != nil ||
 		!errors.Is(err, audit.ErrConflict) {
 		t.Fatalf("Issue while its row cannot be written = %v, %v; want no certificate and ErrConflict", c, err)
 	}
@@ -481,7 +481,7 @@ func TestAttack_CA_32_OrphanIsRevoked(t *testing.T) {
 	if _, err := h.DB.Setting(t.Context(), mine.Name); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("the caller's row is there: %v", err)
 	}
-	if _, err := h.Authority.Issue(t.Context(), orphan, ca.Projections{}); !errors.Is(err, ca.ErrSpent) {
+	if _, err := h.Authority.Issue(t.Context(), orphan, ca.RowChanges{}); !errors.Is(err, ca.ErrSpent) {
 		t.Errorf("issued again: %v", err)
 	}
 
@@ -490,7 +490,7 @@ func TestAttack_CA_32_OrphanIsRevoked(t *testing.T) {
 	unsigned := prepare()
 	repair = catest.BreakOn[ca.ReserveSerial](t, h.CA, audit.ErrUnavailable)
 	h.Untouched(t, func() {
-		if _, err := h.Authority.Issue(gone, unsigned, ca.Projections{}); !errors.Is(err, audit.ErrUnavailable) {
+		if _, err := h.Authority.Issue(gone, unsigned, ca.RowChanges{}); !errors.Is(err, audit.ErrUnavailable) {
 			t.Errorf("issued although the intent cannot be written: %v", err)
 		}
 	})
@@ -498,7 +498,7 @@ func TestAttack_CA_32_OrphanIsRevoked(t *testing.T) {
 	repair()
 	cancel()
 	h.Untouched(t, func() {
-		if _, err := h.Authority.Issue(gone, prepare(), ca.Projections{}); !errors.Is(err, context.Canceled) {
+		if _, err := h.Authority.Issue(gone, prepare(), ca.RowChanges{}); !errors.Is(err, context.Canceled) {
 			t.Errorf("a client that is gone: %v", err)
 		}
 	})
@@ -533,7 +533,7 @@ func TestRunMakesCRLs(t *testing.T) {
 	}
 
 	made := make(chan string, 16)
-	watch := func(pr audit.Projection) error {
+	watch := func(pr audit.RowChange) error {
 		if _, ok := pr.(ca.PutCRL); ok {
 			select {
 			case made <- "crl":
@@ -562,7 +562,7 @@ func TestRunMakesCRLs(t *testing.T) {
 	h.Revoke(t, c.Serial, ca.Superseded)
 	listed(c.Serial)
 
-	lose := func(pr audit.Projection) error {
+	lose := func(pr audit.RowChange) error {
 		if _, ok := pr.(ca.PutCertificate); ok {
 			return audit.ErrConflict
 		}
@@ -573,7 +573,7 @@ func TestRunMakesCRLs(t *testing.T) {
 	h.DB.Fail.Store(&lose)
 	defer h.DB.Fail.Store(nil)
 
-	if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{}); !errors.Is(err, audit.ErrConflict) {
+	if _, err := h.Authority.Issue(t.Context(), p, ca.RowChanges{}); !errors.Is(err, audit.ErrConflict) {
 		t.Fatalf("Issue while its row cannot be written = %v, want ErrConflict", err)
 	}
 	listed(p.Serial())
@@ -597,7 +597,7 @@ func TestHaltedIssuer(t *testing.T) {
 
 	h.Refuses(t, "halted", func() error { return h.Prepare(csrtest.Good()) }, refusal.IssuerUnavailable)
 	h.Refuses(t, "prepared before", func() error {
-		_, err := a.Issue(context.Background(), prepared, ca.Projections{})
+		_, err := a.Issue(context.Background(), prepared, ca.RowChanges{})
 		return err
 	}, refusal.IssuerUnavailable)
 	h.fresh(t)

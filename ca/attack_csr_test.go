@@ -408,7 +408,7 @@ func TestAttack_CA_10_CaseVariants(t *testing.T) {
 	}
 
 	names[0].Value = "evil.lab"
-	got, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
+	got, err := h.Authority.Issue(t.Context(), p, ca.RowChanges{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -126,7 +126,7 @@ func TestAttack_CA_15_InvalidIssuer(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Refuses(t, "prepared before", func() error {
-		_, err := odd.Issue(context.Background(), prepared, ca.Projections{})
+		_, err := odd.Issue(context.Background(), prepared, ca.RowChanges{})
 		return err
 	}, refusal.IssuerUnavailable)
 	if err := other.Publisher.FreshCRLs(t.Context()); err != nil {
@@ -335,7 +335,7 @@ func TestAttack_CA_23_DuplicateSerial(t *testing.T) {
 	}
 
 	signed := h.Signatures(t)
-	c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
+	c, err := h.Authority.Issue(t.Context(), p, ca.RowChanges{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -354,7 +354,7 @@ func TestAttack_CA_23_DuplicateSerial(t *testing.T) {
 
 	h.Untouched(t, func() {
 		mine := ca.PutSetting{Name: "order-" + p.Serial(), Value: []byte(p.Serial())}
-		if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{Intent: []audit.Projection{mine}}); !errors.Is(err,
+		if _, err := h.Authority.Issue(t.Context(), p, ca.RowChanges{Intent: []audit.RowChange{mine}}); !errors.Is(err,
 			ca.ErrSerialTaken) {
 			t.Errorf("issued beside projections that name another serial: %v", err)
 		}
@@ -366,7 +366,7 @@ func TestAttack_CA_23_DuplicateSerial(t *testing.T) {
 	// A random source that only repeats itself ends in an error.
 	repair := catest.BreakOn[ca.ReserveSerial](t, h.CA, ca.ErrSerialTaken)
 	h.Untouched(t, func() {
-		_, err := h.Authority.Issue(t.Context(), prepare(), ca.Projections{})
+		_, err := h.Authority.Issue(t.Context(), prepare(), ca.RowChanges{})
 		expect.ErrorIs(t, "Issue while every serial is taken", err, ca.ErrSerialTaken)
 	})
 
@@ -413,7 +413,7 @@ func TestAttack_CA_24_ProfileChangesDuringIssuance(t *testing.T) {
 	restore := hooks(h.Authority).SwapProfile("tls-server", func(p *certprofile.Spec) {
 		p.Validity, p.KeyUsage = certprofile.Duration(400*24*time.Hour), []string{"keyEncipherment", "contentCommitment"}
 	})
-	c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
+	c, err := h.Authority.Issue(t.Context(), p, ca.RowChanges{})
 	restore()
 	if err != nil {
 		t.Fatal(err)
@@ -438,7 +438,7 @@ func TestAttack_CA_24_ProfileChangesDuringIssuance(t *testing.T) {
 	}
 
 	found := 0
-	for _, m := range h.Members {
+	for _, m := range h.HSMs {
 		recs, err := journal.Read(m.JournalPath)
 		if err != nil {
 			t.Fatal(err)
@@ -491,7 +491,7 @@ func TestAttack_CA_27_TemplateInjection(t *testing.T) {
 	if tbs := parseTBS(t, ca.TBSForTest(p)); len(tbs.DNSNames) != 1 || len(tbs.Subject.Names) != 0 {
 		t.Errorf("names %v", tbs.DNSNames)
 	}
-	if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{}); err != nil {
+	if _, err := h.Authority.Issue(t.Context(), p, ca.RowChanges{}); err != nil {
 		t.Errorf("a requester of odd characters: %v", err)
 	}
 }
@@ -605,7 +605,7 @@ func TestAttack_CA_13_NameConstraints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := now.Issue(t.Context(), p, ca.Projections{})
+	c, err := now.Issue(t.Context(), p, ca.RowChanges{})
 	if err != nil {
 		t.Fatal(err)
 	}

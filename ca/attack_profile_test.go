@@ -133,7 +133,7 @@ func TestRenewalSaysNothingNew(t *testing.T) {
 	end := h.Now().Add(24 * time.Hour).Truncate(time.Second)
 	first := must(h.Authority.Prepare(t.Context(),
 		ca.Request{Profile: "tls-client", CSR: with("alice", "one"), Requester: "test", NotAfter: end}))
-	old := must(x509.ParseCertificate(must(h.Authority.Issue(t.Context(), first, ca.Projections{})).DER))
+	old := must(x509.ParseCertificate(must(h.Authority.Issue(t.Context(), first, ca.RowChanges{})).DER))
 	r := ca.Request{Profile: "tls-client", CSR: with("admin", "two"), Renews: old}
 	got := parseTBS(t, ca.TBSForTest(must(h.Authority.Prepare(t.Context(), r))))
 	if got.Subject.CommonName != "alice" || got.NotAfter.Sub(got.NotBefore) > old.NotAfter.Sub(old.NotBefore) {
@@ -168,7 +168,7 @@ func TestForgedPendingIssuer(t *testing.T) {
 		&x509.Certificate{RawSubject: above.RawSubject, SubjectKeyId: above.SubjectKeyId}, own.Public(), own)))).RawTBSCertificate
 	op, err := root.Begin(t.Context(),
 		hsmstore.SignRequest{Op: audit.OpCertificate, Message: forged, Issuer: root.SPKIHash(), Serial: serial, Requester: "ceremony",
-			Projections: []audit.Projection{ca.ReserveSerial{Issuer: root.SPKIHash(), Serial: serial, NotAfter: tmpl.NotAfter}}})
+			RowChanges: []audit.RowChange{ca.ReserveSerial{Issuer: root.SPKIHash(), Serial: serial, NotAfter: tmpl.NotAfter}}})
 	if err != nil {
 		t.Fatal(err)
 	}

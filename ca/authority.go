@@ -42,8 +42,8 @@ type Config struct {
 	// It does not affect a profile that officers have put into force under the same name.
 	Withheld map[string]error
 
-	// HasCeilings reports whether the officers have approved any. It may be nil.
-	HasCeilings func(ctx context.Context) bool
+	// HasSigningLimits reports whether the officers have approved any. It may be nil.
+	HasSigningLimits func(ctx context.Context) bool
 
 	// Predecessor is the origin of the audit log from which the issuers were restored, or "". The certificates of that audit log are not in
 	// this database, so they are revoked by presenting the certificate itself.
@@ -67,7 +67,7 @@ type Config struct {
 
 	// CommitWith returns the row changes that must commit in one transaction with a [PutCertificate] or [PutCRL], so that a crash cannot
 	// leave one without the other. It runs on the request path, and may be nil.
-	CommitWith func(row audit.Projection) []audit.Projection
+	CommitWith func(row audit.RowChange) []audit.RowChange
 }
 
 // WithDefaults returns the configuration as [New] uses it, for the packages that work beside an [Authority].
@@ -83,11 +83,11 @@ func (c Config) WithDefaults() Config {
 }
 
 // WithCompanions returns row and the row changes that must commit with it.
-func (c *Config) WithCompanions(row audit.Projection) []audit.Projection {
+func (c *Config) WithCompanions(row audit.RowChange) []audit.RowChange {
 	if c.CommitWith == nil {
-		return []audit.Projection{row}
+		return []audit.RowChange{row}
 	}
-	return append([]audit.Projection{row}, c.CommitWith(row)...)
+	return append([]audit.RowChange{row}, c.CommitWith(row)...)
 }
 
 // Authority issues certificates. Its fields are the other parts of this package.

@@ -61,7 +61,7 @@ func BenchmarkIssue(b *testing.B) {
 						b.Error(err)
 						return
 					}
-					if _, err := h.Authority.Issue(context.Background(), p, ca.Projections{}); err != nil {
+					if _, err := h.Authority.Issue(context.Background(), p, ca.RowChanges{}); err != nil {
 						b.Error(err)
 						return
 					}

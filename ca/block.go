@@ -38,10 +38,10 @@ type UnblockKey struct {
 	At     time.Time
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (BlockKey) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (BlockKey) RowChange() {}
 
-func (UnblockKey) Projection() {}
+func (UnblockKey) RowChange() {}
 
 // BlockedKey looks a key up in the list of stolen keys, and returns audit.ErrNotFound if it is not there.
 //

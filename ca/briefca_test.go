@@ -27,7 +27,7 @@ func TestBriefCAs(t *testing.T) {
 		return h.Authority.Hierarchy.PrepareBriefCA(t.Context(), ca.StandingApproval{Issuer: "root", Permit: []string{"uri:example.org"}},
 			ca.Request{CSR: csr(name), Requester: "login:k8s/spire/spire/server", EndsBy: h.Now().Add(30 * 24 * time.Hour)})
 	}
-	issued := must(h.Authority.Issue(t.Context(), must(brief("SPIRE")), ca.Projections{}))
+	issued := must(h.Authority.Issue(t.Context(), must(brief("SPIRE")), ca.RowChanges{}))
 	if !verify.IsBriefCA(must(certfile.Parse(issued.DER))) || must(issued.OfCA()) {
 		t.Error("it is taken for a CA that needs a vote")
 	}
@@ -38,7 +38,7 @@ func TestBriefCAs(t *testing.T) {
 
 	r := meshRequest(csr("Plant CA"))
 	prepared := must(h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(r.Act()), r))
-	voted := must(h.Authority.Issue(t.Context(), prepared, ca.Projections{}))
+	voted := must(h.Authority.Issue(t.Context(), prepared, ca.RowChanges{}))
 	if verify.IsBriefCA(must(certfile.Parse(voted.DER))) {
 		t.Error("a CA without limits needs no vote")
 	}

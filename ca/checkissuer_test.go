@@ -50,7 +50,7 @@ func TestRevocationOfAnyCAInTheChainStopsIssuance(t *testing.T) {
 
 		h.Untouched(t, func() {
 			expectPrepare(t, "a revoked CA", a, serverRequest(), reason)
-			_, err := a.Issue(t.Context(), prepared, ca.Projections{})
+			_, err := a.Issue(t.Context(), prepared, ca.RowChanges{})
 			expect.Error(t, "Issue of a request that was prepared earlier", err, reason)
 		})
 

@@ -80,7 +80,7 @@ func TestApplianceRenewsWithTheCSRThatItCanWrite(t *testing.T) {
 			Profile: "tls-server", CSR: csrtest.WithSubject(pkix.Name{CommonName: commonName}, x509.CertificateRequest{}),
 			Requester: "api:test", Choices: ca.Choices{Names: must(ca.ReadNames([]string{"board.lab.example"}))},
 		}
-		first := must(h.Authority.Issue(t.Context(), must(h.Authority.Prepare(t.Context(), r)), ca.Projections{}))
+		first := must(h.Authority.Issue(t.Context(), must(h.Authority.Prepare(t.Context(), r)), ca.RowChanges{}))
 
 		r.Choices = ca.Choices{}
 		r.Renews = must(x509.ParseCertificate(first.DER))
@@ -148,7 +148,7 @@ func TestRevocationIsNotDatedAfterItsCRL(t *testing.T) {
 	// A signature that was made just before the revocation must not seem to come after it.
 	mailbox := csrtest.WithSubject(pkix.Name{CommonName: "Jane"}, x509.CertificateRequest{EmailAddresses: []string{"jane@lab.example"}})
 	prepared := must(h.Authority.Prepare(t.Context(), ca.Request{Profile: "smime", CSR: mailbox, Requester: "api:test"}))
-	signer := must(h.Authority.Issue(t.Context(), prepared, ca.Projections{}))
+	signer := must(h.Authority.Issue(t.Context(), prepared, ca.RowChanges{}))
 	h.Revoke(t, signer.Serial, ca.Superseded)
 	date, _ = dateOf(signer.Serial)
 	exact = must(h.Authority.Inventory.Certificate(t.Context(), signer.Serial)).Revoked.At

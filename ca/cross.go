@@ -35,8 +35,8 @@ type PutCrossCertificate struct {
 	DER []byte
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutCrossCertificate) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutCrossCertificate) RowChange() {}
 
 // PrepareCross is [Authority.Prepare] for a cross-certificate: the issuer named by certifies the subject and key of the issuer
 // named of. The certificate expires no later than either of them. The grant must allow the act, and is spent last.

@@ -19,7 +19,7 @@ func TestOnlyAnAttestationVouchesForADevice(t *testing.T) {
 	device := must(csr.Names("device:C02A"))
 	attested := ca.Request{Profile: profile, CSR: typed("", "CN=C02A"), Names: device, Requester: "acme:account"}
 	prepared := must(h.Authority.Prepare(t.Context(), attested))
-	issued := must(certfile.Parse(must(h.Authority.Issue(t.Context(), prepared, ca.Projections{})).DER))
+	issued := must(certfile.Parse(must(h.Authority.Issue(t.Context(), prepared, ca.RowChanges{})).DER))
 	if !slices.Equal(san.Of(issued), device) || subjectOf(issued) != "/CN=C02A" {
 		t.Errorf("the certificate is for %v, %s", san.Of(issued), subjectOf(issued))
 	}

@@ -210,18 +210,18 @@ func (v *verifiers) ask(t *testing.T, i int, r ca.Request) error {
 		return err
 	}
 
-	c, err := v.authority.Issue(t.Context(), p, ca.Projections{})
+	c, err := v.authority.Issue(t.Context(), p, ca.RowChanges{})
 	if err != nil {
 		t.Errorf("request %d: %v", i, err)
 		return nil
 	}
 
-	v.judge(t, i, r.Issuer, c)
+	v.evaluate(t, i, r.Issuer, c)
 	return nil
 }
 
-// judge shows a certificate to Go, and every tenth to GnuTLS and NSS.
-func (v *verifiers) judge(t *testing.T, i int, issuer string, c *ca.Certificate) {
+// evaluate shows a certificate to Go, and every tenth to GnuTLS and NSS.
+func (v *verifiers) evaluate(t *testing.T, i int, issuer string, c *ca.Certificate) {
 	leaf, err := x509.ParseCertificate(c.DER)
 	if err == nil {
 		_, err = leaf.Verify(x509.VerifyOptions{

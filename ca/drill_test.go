@@ -34,7 +34,7 @@ func TestDrill(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
+		c, err := h.Authority.Issue(t.Context(), p, ca.RowChanges{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -140,7 +140,7 @@ func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error 
 // hasDecidedValidity reports whether c has the dates of the template, and whether these span the lifetime that was decided.
 func (p *Prepared) hasDecidedValidity(c *x509.Certificate) bool {
 	sameDates := c.NotBefore.Equal(p.tmpl.NotBefore) && c.NotAfter.Equal(p.tmpl.NotAfter)
-	sameLifetime := p.life > 0 && c.NotAfter.Sub(c.NotBefore) == p.life-time.Second
+	sameLifetime := p.lifetime > 0 && c.NotAfter.Sub(c.NotBefore) == p.lifetime-time.Second
 	return sameDates && sameLifetime
 }
 

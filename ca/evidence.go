@@ -25,8 +25,8 @@ func (p *Prepared) evidence() audit.Evidence {
 	}
 
 	// A renewal reads this fact, so that it does not inherit a lifetime that was only shortened to fit the issuer's.
-	if p.fullLife > 0 {
-		e = append(e, audit.Fact{Name: shortenedFact, Value: p.fullLife.String()})
+	if p.fullLifetime > 0 {
+		e = append(e, audit.Fact{Name: shortenedFact, Value: p.fullLifetime.String()})
 	}
 
 	e = append(e, audit.Fact{Name: "profile", Value: fmt.Sprintf("%s %x", p.profile.Name, p.profile.Digest())},
@@ -140,20 +140,21 @@ func (inv *Inventory) LiveEvidence(ctx context.Context, c *Certificate) (audit.E
 		return inv.Evidence(ctx, c)
 	}
 
-	evidence, away := inv.archivedEvidence(ctx, c)
-	if !errors.Is(away, archive.ErrUnreadable) {
-		return evidence, away
+	evidence, unavailable := inv.archivedEvidence(ctx, c)
+	if !errors.Is(unavailable, archive.ErrUnreadable) {
+		return evidence, unavailable
 	}
 
 	record, err := inv.storedEvidence(ctx, c)
 	if errors.Is(err, audit.ErrNotFound) {
-		return nil, away
+		return nil, unavailable
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
 	}
 
-	inv.cfg.Log.Warn("the evidence of a certificate is used unchecked, because its entries cannot be read", "serial", c.Serial, "err", away)
+	inv.cfg.Log.Warn("the evidence of a certificate is used unchecked, because its entries cannot be read", "serial", c.Serial, "err",
+		unavailable)
 	return audit.ParseEvidence(record)
 }
 

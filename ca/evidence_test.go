@@ -28,7 +28,7 @@ func TestEvidence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
+	c, err := h.Authority.Issue(t.Context(), p, ca.RowChanges{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,8 +22,8 @@ type PutForeign struct {
 	Rows         []InventoryRow // one for each certificate; they have no Done, and searches list them last
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutForeign) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutForeign) RowChange() {}
 
 // NewPutForeign returns the row change that stores certificates of an issuer, given as the SHA-256 of its SPKI.
 func NewPutForeign(issuer [32]byte, certificates ...ForeignCertificate) (PutForeign, error) {
@@ -80,5 +80,5 @@ type CarryRevocation struct {
 	DER []byte `json:"-"` // the certificate, if it is at hand: its revocation can end a service account with the same key
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (CarryRevocation) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (CarryRevocation) RowChange() {}

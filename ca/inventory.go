@@ -61,8 +61,8 @@ type Unlisted struct {
 	Names        bool                // the substring index still lags behind the inventory
 }
 
-// Projection implements [audit.Projection].
-func (PutInventory) Projection() {}
+// RowChange implements [audit.RowChange].
+func (PutInventory) RowChange() {}
 
 // RenewalDue returns when two thirds of a lifetime have passed, which is when ACME clients renew.
 func RenewalDue(notBefore, notAfter time.Time) time.Time {

@@ -29,7 +29,7 @@ var ErrSpent = errors.New("this prepared certificate was already issued")
 //   - hsmstore.ErrUnavailable, hsmstore.ErrBusy, audit.ErrUnavailable and audit.ErrBusy, after which the caller may try later
 //   - [ErrSerialTaken], after which the caller must prepare again
 //   - those of the caller's projections
-func (a *Authority) Issue(ctx context.Context, p *Prepared, with Projections) (*Certificate, error) {
+func (a *Authority) Issue(ctx context.Context, p *Prepared, with RowChanges) (*Certificate, error) {
 	// The compare-and-swap lets only one of several concurrent calls through. A failure below does not make p usable again.
 	if !p.spent.CompareAndSwap(false, true) {
 		return nil, ErrSpent
@@ -56,7 +56,7 @@ func (a *Authority) Issue(ctx context.Context, p *Prepared, with Projections) (*
 // signAndCommit runs steps 9 to 11 under an intent that is already recorded, and closes that intent whatever happens. If the audit log
 // cannot be written, package hsmstore closes it later.
 func (a *Authority) signAndCommit(
-	ctx context.Context, op *hsmstore.Operation, p *Prepared, with []audit.Projection,
+	ctx context.Context, op *hsmstore.Operation, p *Prepared, with []audit.RowChange,
 ) (*Certificate, error) {
 	// Without a commit, Close records the intent as failed if no HSM can have signed, and otherwise as an orphan. An orphan's
 	// serial is revoked, so a CRL may be due.
@@ -115,20 +115,20 @@ func (a *Authority) signAndCommit(
 	}
 
 	// The caller's come first. If they find an invitation or an order spent, the database never sees the certificate.
-	projections := slices.Concat(with, a.cfg.WithCompanions(row))
+	rowChanges := slices.Concat(with, a.cfg.WithCompanions(row))
 	if b := p.newIssuer; b != nil {
-		projections = append(projections, PutIssuer{Name: b.Name, SPKI: row.SPKI, KeyName: b.KeyName, Parent: b.Parent, DER: der})
+		rowChanges = append(rowChanges, PutIssuer{Name: b.Name, SPKI: row.SPKI, KeyName: b.KeyName, Parent: b.Parent, DER: der})
 	}
 	if p.crossCertified != "" {
-		projections = append(projections, PutCrossCertificate{Of: row.SPKI, By: p.issuer.name, DER: der})
+		rowChanges = append(rowChanges, PutCrossCertificate{Of: row.SPKI, By: p.issuer.name, DER: der})
 	}
 	if p.subordinate != "" {
-		projections = append(projections, PutSubordinate{Issuer: p.issuer.spki, Name: p.subordinate, DER: der})
+		rowChanges = append(rowChanges, PutSubordinate{Issuer: p.issuer.spki, Name: p.subordinate, DER: der})
 	}
 
 	// Storing the row checks the list of blocked keys again, which closes the race with a key that is blocked after Prepare. The
 	// signed certificate is then withheld, and revoked as an orphan.
-	done, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, projections...)
+	done, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, rowChanges...)
 	if errors.Is(err, ErrKeyBlocked) {
 		return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
 			"the key was blocked while the certificate was being signed; create a new one")
@@ -173,12 +173,12 @@ func (p *Prepared) parent(self *x509.Certificate) *x509.Certificate {
 //
 // If the serial is taken, the certificate is encoded and linted again with a new serial. That is not possible if the caller brings row
 // changes of its own, because they may name the discarded serial. The caller then gets [ErrSerialTaken], and must prepare again.
-func (a *Authority) commitIntent(ctx context.Context, p *Prepared, with Projections) (*hsmstore.Operation, error) {
+func (a *Authority) commitIntent(ctx context.Context, p *Prepared, with RowChanges) (*hsmstore.Operation, error) {
 	for try := 1; ; try++ {
 		// The serial is reserved in the intent's transaction, so no two certificates of an issuer are ever signed with the same
 		// serial, even if one of them is lost in a crash (P4).
 		record := p.evidence().Record()
-		intent := append([]audit.Projection{
+		intent := append([]audit.RowChange{
 			ReserveSerial{Issuer: p.issuer.spki, Serial: p.serial, Shard: p.shard, NotAfter: p.NotAfter(), Evidence: record},
 		}, with.Intent...)
 
@@ -188,19 +188,19 @@ func (a *Authority) commitIntent(ctx context.Context, p *Prepared, with Projecti
 		}
 
 		op, err := p.issuer.key.Begin(ctx, hsmstore.SignRequest{
-			Op:          audit.OpCertificate,
-			Message:     p.tbs,
-			Issuer:      p.issuer.spki,
-			Serial:      p.serial,
-			Shard:       p.shard,
-			Profile:     p.profile.Digest(),
-			Evidence:    audit.EvidenceDigest(record),
-			Requester:   p.req.Requester,
-			Private:     p.personalData(),
-			Grant:       p.grant.Hash(),
-			Warrant:     p.grant.ForSigner(),
-			Class:       hsmstore.ClassAPI,
-			Projections: intent,
+			Op:             audit.OpCertificate,
+			Message:        p.tbs,
+			Issuer:         p.issuer.spki,
+			Serial:         p.serial,
+			Shard:          p.shard,
+			Profile:        p.profile.Digest(),
+			Evidence:       audit.EvidenceDigest(record),
+			Requester:      p.req.Requester,
+			Private:        p.personalData(),
+			Grant:          p.grant.Hash(),
+			SignedApproval: p.grant.ForSigner(),
+			Class:          hsmstore.ClassAPI,
+			RowChanges:     intent,
 		})
 		switch {
 		case !errors.Is(err, ErrSerialTaken):

@@ -217,7 +217,7 @@ func TestPreparedIsSpentOnce(t *testing.T) {
 	done, spent := 0, 0
 	for range 8 {
 		wg.Go(func() {
-			_, err := h.Authority.Issue(context.Background(), p, ca.Projections{})
+			_, err := h.Authority.Issue(context.Background(), p, ca.RowChanges{})
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
@@ -244,13 +244,13 @@ func TestPreparedIsSpentOnce(t *testing.T) {
 // spentInvitation stands for a row of the caller's that another request has used up.
 type spentInvitation struct{}
 
-func (spentInvitation) Projection() {}
+func (spentInvitation) RowChange() {}
 
 // Those who run the database can keep what a failed transaction has written.
 func TestDatabaseNeverSeesTheCertificateOfASpentInvitation(t *testing.T) {
 	h := &fixture{catest.New(t)}
 	var sawCertificate atomic.Bool
-	watch := func(p audit.Projection) error {
+	watch := func(p audit.RowChange) error {
 		switch p.(type) {
 		case spentInvitation:
 			return audit.ErrConflict
@@ -262,7 +262,7 @@ func TestDatabaseNeverSeesTheCertificateOfASpentInvitation(t *testing.T) {
 	h.DB.Fail.Store(&watch)
 
 	prepared := must(h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()}))
-	_, err := h.Authority.Issue(t.Context(), prepared, ca.Projections{Done: []audit.Projection{spentInvitation{}}})
+	_, err := h.Authority.Issue(t.Context(), prepared, ca.RowChanges{Done: []audit.RowChange{spentInvitation{}}})
 	expect.ErrorIs(t, "Issue", err, audit.ErrConflict)
 	expect.Equal(t, "whether the database has seen the certificate", sawCertificate.Load(), false)
 }
@@ -284,7 +284,7 @@ func TestParallelIssue(t *testing.T) {
 					return
 				}
 
-				c, err := h.Authority.Issue(context.Background(), p, ca.Projections{})
+				c, err := h.Authority.Issue(context.Background(), p, ca.RowChanges{})
 				if err != nil {
 					t.Error(err)
 					return

@@ -69,14 +69,14 @@ func (i *Issuer) KeyName() string { return i.key.Name() }
 // KeyLost reports whether its key was lost with the HSMs.
 func (i *Issuer) KeyLost() bool { return i.key.Lost() }
 
-// KeyAway reports whether its key cannot sign for now: it is lost, or is on an offline HSM that nobody has activated.
-func (i *Issuer) KeyAway() bool {
+// KeyUnavailable reports whether its key cannot sign for now: it is lost, or is on an offline HSM that nobody has activated.
+func (i *Issuer) KeyUnavailable() bool {
 	_, inactive := i.key.Offline()
 	return inactive != nil || i.key.Lost()
 }
 
-// KeyAwayOnRecord is a stricter [Issuer.KeyAway], which decides whether a missing CRL is excused from raising an alarm.
-func (i *Issuer) KeyAwayOnRecord() bool {
+// KeyUnavailableOnRecord is a stricter [Issuer.KeyUnavailable], which decides whether a missing CRL is excused from raising an alarm.
+func (i *Issuer) KeyUnavailableOnRecord() bool {
 	if _, inactive := i.key.Offline(); inactive != nil {
 		return true
 	}

@@ -249,7 +249,7 @@ func (a *Authority) certifyKey(ctx context.Context, issuer string, key OwnKey, p
 	if err != nil {
 		return nil, err
 	}
-	return a.Issue(ctx, p, Projections{})
+	return a.Issue(ctx, p, RowChanges{})
 }
 
 // CertifyLike gives the new version of a rotated key, which signs caller-supplied data, a certificate like the certificate of the previous
@@ -276,7 +276,7 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 		return nil, err
 	}
 
-	return a.Issue(ctx, p, Projections{})
+	return a.Issue(ctx, p, RowChanges{})
 }
 
 // renewalIsDue reports whether the certificate of a key should be replaced now. issuer would sign the replacement; "" means the
@@ -377,7 +377,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		p.tmpl.RawSubject = previous.RawSubject
 		if like.NotAfter.Before(p.tmpl.NotAfter) {
 			p.tmpl.NotAfter = like.NotAfter
-			p.life = like.NotAfter.Sub(p.tmpl.NotBefore) + time.Second
+			p.lifetime = like.NotAfter.Sub(p.tmpl.NotBefore) + time.Second
 		}
 	}
 

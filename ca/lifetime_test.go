@@ -45,16 +45,16 @@ func TestRenewalOfAShortenedCertificate(t *testing.T) {
 	h := home(t)
 	issue := func(a *catest.Node, r ca.Request) *x509.Certificate {
 		r.Profile, r.CSR = "tls-server", csrtest.Good()
-		return must(x509.ParseCertificate(must(a.Issue(t.Context(), must(a.Prepare(t.Context(), r)), ca.Projections{})).DER))
+		return must(x509.ParseCertificate(must(a.Issue(t.Context(), must(a.Prepare(t.Context(), r)), ca.RowChanges{})).DER))
 	}
 
-	life := func(c *x509.Certificate) time.Duration { return c.NotAfter.Sub(c.NotBefore) }
+	lifetime := func(c *x509.Certificate) time.Duration { return c.NotAfter.Sub(c.NotBefore) }
 	first := issue(h.Authority, ca.Request{NotAfter: h.Now().Add(7 * aDay).Truncate(time.Second)})
 	late, _ := before(t, h.CA, aDay)
 	short := issue(late, ca.Request{Renews: first})
 	next := issue(h.Authority, ca.Request{Renews: short})
-	if life(short) > 2*aDay || life(next) != life(first) {
-		t.Errorf("lifetimes %s, %s, %s", life(first), life(short), life(next))
+	if lifetime(short) > 2*aDay || lifetime(next) != lifetime(first) {
+		t.Errorf("lifetimes %s, %s, %s", lifetime(first), lifetime(short), lifetime(next))
 	}
 }
 

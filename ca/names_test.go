@@ -159,7 +159,7 @@ func TestAddressesAsCommonNames(t *testing.T) {
 	h.Refuses(t, "outside the name constraints", h.asks(r), refusal.BadName)
 }
 
-func TestSlipsAreRefusedWithTheirCure(t *testing.T) {
+func TestSlipsAreRefusedWithTheirRemedy(t *testing.T) {
 	h := home(t)
 	const inDirectory = "CN=jane,CN=Users,DC=corp,DC=example"
 	for _, c := range []struct {
@@ -187,7 +187,7 @@ func TestSlipsAreRefusedWithTheirCure(t *testing.T) {
 func TestEveryCommonNameIsShownAndFound(t *testing.T) {
 	h := home(t)
 	r := ca.Request{Profile: "person", CSR: typed("", "/CN=postgres/CN=jane"), Requester: "test"}
-	issued := must(h.Authority.Issue(t.Context(), must(h.Authority.Prepare(t.Context(), r)), ca.Projections{}))
+	issued := must(h.Authority.Issue(t.Context(), must(h.Authority.Prepare(t.Context(), r)), ca.RowChanges{}))
 	if got := certfile.CommonName(issued.DER); got != "postgres, jane" {
 		t.Errorf("shown as %q", got)
 	}
@@ -214,7 +214,7 @@ func TestLooseSubjectIsKept(t *testing.T) {
 	csr := csrtest.WithSubject(pkix.Name{}, x509.CertificateRequest{RawSubject: subject})
 	h := home(t)
 	p := must(h.Authority.Prepare(t.Context(), ca.Request{Profile: "person", CSR: csr, Requester: "api:test"}))
-	issued := must(h.Authority.Issue(t.Context(), p, ca.Projections{}))
+	issued := must(h.Authority.Issue(t.Context(), p, ca.RowChanges{}))
 	expect.Equal(t, "the subject", subjectOf(must(x509.ParseCertificate(issued.DER))), "/O=My_Corp/CN=jane")
 }
 
@@ -278,7 +278,7 @@ func TestEntitledAccountsAreKeptAndRenewed(t *testing.T) {
 		"vouched for": {CSR: typed("", subject), Names: accounts, Requester: "test"},
 	} {
 		r.Profile = "smartcard-logon"
-		issued := must(h.Authority.Issue(t.Context(), must(h.Authority.Prepare(t.Context(), r)), ca.Projections{}))
+		issued := must(h.Authority.Issue(t.Context(), must(h.Authority.Prepare(t.Context(), r)), ca.RowChanges{}))
 		if stored := must(h.Authority.Inventory.CertificateByDER(t.Context(), issued.DER)); !slices.Equal(stored.Names, accounts) {
 			t.Errorf("%s: stored with %v", what, stored.Names)
 		}

@@ -16,8 +16,8 @@ type Once struct {
 	Body [32]byte // a digest of what was asked for
 }
 
-// onceLife is how long a repetition is recognized.
-const onceLife = 24 * time.Hour
+// onceLifetime is how long a repetition is recognized.
+const onceLifetime = 24 * time.Hour
 
 // PutOnce commits with the intent of a certificate that was requested with an idempotency key. It fails with audit.ErrConflict if
 // the key already has a certificate, or an attempt is in progress. It replaces an attempt that failed.
@@ -29,8 +29,8 @@ type PutOnce struct {
 	Expired time.Time // older records are forgotten
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutOnce) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutOnce) RowChange() {}
 
 // Repeated is a request that was made before.
 type Repeated struct {
@@ -46,7 +46,7 @@ var ErrInProgress = errors.New("a request with the same key is in progress")
 // Repeat returns the certificate that an earlier request with the same idempotency key got, or nil if there is none. It returns a
 // [*refusal.Error] if that request was different, and [ErrInProgress] if it has not ended.
 func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error) {
-	r, err := a.cfg.Storage.Certificates.Repeated(ctx, once.Key, a.cfg.Now().Add(-onceLife))
+	r, err := a.cfg.Storage.Certificates.Repeated(ctx, once.Key, a.cfg.Now().Add(-onceLifetime))
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil
 	}
@@ -74,7 +74,7 @@ func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error)
 // onceRow returns the row that ties an idempotency key to the serial of this attempt.
 func (a *Authority) onceRow(o Once, p *Prepared) PutOnce {
 	now := a.cfg.Now()
-	return PutOnce{Once: o, Issuer: p.issuer.spki, Serial: p.serial, At: now, Expired: now.Add(-onceLife)}
+	return PutOnce{Once: o, Issuer: p.issuer.spki, Serial: p.serial, At: now, Expired: now.Add(-onceLifetime)}
 }
 
 // IssueOnce is Prepare and Issue for a request that may be repeated.
@@ -95,7 +95,7 @@ func (a *Authority) IssueOnce(ctx context.Context, r Request, o Once) (*Certific
 
 		// The idempotency key commits with the intent, so of two concurrent requests only one reaches an HSM. The other gets a
 		// conflict, and finds the winner in its next round.
-		c, err := a.Issue(ctx, p, Projections{Intent: []audit.Projection{a.onceRow(o, p)}})
+		c, err := a.Issue(ctx, p, RowChanges{Intent: []audit.RowChange{a.onceRow(o, p)}})
 		retry := errors.Is(err, ErrSerialTaken) || errors.Is(err, audit.ErrConflict)
 		if !retry || try == maxSerialTries {
 			return c, err

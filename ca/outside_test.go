@@ -119,7 +119,7 @@ func (o *outside) issue(request string) ([]byte, error) {
 		return nil, err
 	}
 
-	c := must(o.Authority.Issue(o.t.Context(), p, ca.Projections{}))
+	c := must(o.Authority.Issue(o.t.Context(), p, ca.RowChanges{}))
 	for _, der := range o.chain {
 		if up := must(certfile.Parse(der)); c.NotBefore.Before(up.NotBefore) || c.NotAfter.After(up.NotAfter) {
 			o.t.Errorf("%s lasts beyond %s", request, up.Subject)

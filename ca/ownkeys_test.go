@@ -34,7 +34,7 @@ func nodeWithLostKeys(t *testing.T, h *catest.CA) *catest.Node {
 	token := must(softhsm.WriteConfig(t.TempDir(), "empty"))
 	expect.ErrorIs(t, "InitToken", softhsm.InitToken(t.Context(), token, token.TokenLabel), nil)
 	store := must(hsmstore.Open(t.Context(), hsmstore.Config{
-		Members: []hsmstore.MemberConfig{token}, Keys: records, Ledger: h.Ledger, Log: slog.New(slog.DiscardHandler),
+		HSMs: []hsmstore.HSMConfig{token}, Keys: records, Ledger: h.Ledger, Log: slog.New(slog.DiscardHandler),
 	}))
 	t.Cleanup(func() { store.Close() })
 

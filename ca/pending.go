@@ -30,8 +30,8 @@ type PendingIssuer struct {
 // PutPendingIssuer commits with the intent, whose index it records. [PutIssuer] clears it.
 type PutPendingIssuer struct{ PendingIssuer }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutPendingIssuer) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutPendingIssuer) RowChange() {}
 
 func (p *Prepared) pending() PendingIssuer {
 	return PendingIssuer{

@@ -62,7 +62,7 @@ func beginIssuer(t *testing.T, h *catest.CA, key string, subject []byte) ca.Pend
 
 	op := must(root.Begin(t.Context(), hsmstore.SignRequest{
 		Op: audit.OpCertificate, Message: tbs, Issuer: root.SPKIHash(), Serial: serial, Requester: "ceremony",
-		Projections: []audit.Projection{ca.ReserveSerial{Issuer: root.SPKIHash(), Serial: serial, NotAfter: template.NotAfter}},
+		RowChanges: []audit.RowChange{ca.ReserveSerial{Issuer: root.SPKIHash(), Serial: serial, NotAfter: template.NotAfter}},
 	}))
 	return ca.PendingIssuer{Intent: op.Index(), KeyName: key, Profile: "issuing", Requester: "ceremony", TBS: tbs}
 }

@@ -28,11 +28,11 @@ import (
 // so only the checks of this package can make a usable one, and [Authority.Issue] accepts it once.
 type Prepared struct {
 	// What was asked for.
-	req         Request
-	csr         *x509.CertificateRequest // nil unless an end entity asked
-	asked       string                   // the requested subject and names, in the format of audit.TagAsked
-	grant       *admin.Grant             // of the officers, or nil if none was needed
-	renewedLife time.Duration            // the lifetime of the certificate that is renewed, or 0
+	req             Request
+	csr             *x509.CertificateRequest // nil unless an end entity asked
+	asked           string                   // the requested subject and names, in the format of audit.TagAsked
+	grant           *admin.Grant             // of the officers, or nil if none was needed
+	renewedLifetime time.Duration            // the lifetime of the certificate that is renewed, or 0
 
 	// What was decided.
 	issuer       *Issuer // the signer, which for a root is the future root itself
@@ -41,8 +41,8 @@ type Prepared struct {
 	pub          crypto.PublicKey
 	names        []san.Name
 	schemes      san.Schemes   // how the URIs among the names are spelled; nil: as usual
-	life         time.Duration // from notBefore to notAfter, inclusive
-	fullLife     time.Duration // the lifetime before it was shortened to fit the issuer's, or 0 if it was not
+	lifetime     time.Duration // from notBefore to notAfter, inclusive
+	fullLifetime time.Duration // the lifetime before it was shortened to fit the issuer's, or 0 if it was not
 	shard        uint64        // the CRL that the certificate points to, see [CRLKey]
 	givenSubject bool          // another CA chose the subject, so it is copied byte for byte and not linted
 
@@ -243,7 +243,7 @@ func (a *Authority) decideOn(
 		if asked, err = dn.FromDER(r.Renews.RawSubject); err != nil {
 			return nil, fmt.Errorf("reading the subject of the certificate to be renewed: %w", err)
 		}
-		if p.renewedLife, err = a.lifetimeToRenew(ctx, r.Renews); err != nil {
+		if p.renewedLifetime, err = a.lifetimeToRenew(ctx, r.Renews); err != nil {
 			return nil, err
 		}
 	}
@@ -433,7 +433,7 @@ func (a *Authority) fillTemplate(p *Prepared, spki []byte) error {
 	// one after it, hence the second that is subtracted.
 	t := &x509.Certificate{
 		NotBefore:             from,
-		NotAfter:              from.Add(p.life - time.Second),
+		NotAfter:              from.Add(p.lifetime - time.Second),
 		KeyUsage:              prof.UsageOf(p.pub),
 		BasicConstraintsValid: true,
 		IsCA:                  prof.IsCA(),

@@ -105,21 +105,21 @@ type PutSetting struct {
 	Value []byte
 }
 
-func (ReserveSerial) Projection() {}
+func (ReserveSerial) RowChange() {}
 
-func (PutCertificate) Projection() {}
+func (PutCertificate) RowChange() {}
 
-func (PutIssuer) Projection() {}
+func (PutIssuer) RowChange() {}
 
-func (RevokeSerial) Projection() {}
+func (RevokeSerial) RowChange() {}
 
-func (ReleaseSerial) Projection() {}
+func (ReleaseSerial) RowChange() {}
 
-func (BeginCRL) Projection() {}
+func (BeginCRL) RowChange() {}
 
-func (PutCRL) Projection() {}
+func (PutCRL) RowChange() {}
 
-func (PutSetting) Projection() {}
+func (PutSetting) RowChange() {}
 
 // IssuerRecord is an issuer as storage keeps it.
 type IssuerRecord struct {
@@ -204,6 +204,6 @@ type RaiseCRLs struct {
 // expires, and never used again. [ErrAlreadyRevoked] as for [RevokeSerial].
 type LoseSerial struct{ CarryRevocation }
 
-func (RaiseCRLs) Projection() {}
+func (RaiseCRLs) RowChange() {}
 
-func (LoseSerial) Projection() {}
+func (LoseSerial) RowChange() {}

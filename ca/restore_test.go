@@ -82,7 +82,7 @@ func TestRevokePredecessors(t *testing.T) {
 	// The row of the certificate is missing in the transaction too; what would be carried is kept.
 	stop := errors.New("stop")
 	var carried ca.CarryRevocation
-	fail := func(p audit.Projection) error {
+	fail := func(p audit.RowChange) error {
 		switch p := p.(type) {
 		case ca.RevokeSerial:
 			return audit.ErrNotFound

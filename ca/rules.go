@@ -226,7 +226,7 @@ func (reg *Registry) profileFor(ctx context.Context, name string, what certprofi
 	}
 	if p, ok := r.profiles[name]; ok && p.For(what) {
 		if what == certprofile.Requests {
-			p = reg.underCeilings(ctx, p)
+			p = reg.underSigningLimits(ctx, p)
 		}
 		return p, nil
 	}
@@ -261,7 +261,7 @@ func (reg *Registry) Profiles(ctx context.Context) ([]*certprofile.Profile, erro
 
 	all := slices.SortedFunc(maps.Values(r.profiles), func(a, b *certprofile.Profile) int { return strings.Compare(a.Name, b.Name) })
 	for i, p := range all {
-		all[i] = reg.underCeilings(ctx, p)
+		all[i] = reg.underSigningLimits(ctx, p)
 	}
 	return all, nil
 }

@@ -31,8 +31,8 @@ type IssuerSettings struct {
 	// ChainVia names, for a new root, the old root whose cross-certificate is sent with every chain until it expires.
 	ChainVia string `json:"chain_via,omitzero"`
 
-	// Ceiling holds the signing limit for the CA's certificates.
-	Ceiling signlimit.Limits `json:"ceiling,omitzero"`
+	// SigningLimit holds the signing limit for the CA's certificates.
+	SigningLimit signlimit.Limits `json:"ceiling,omitzero"`
 }
 
 // CRLSettings say how an issuer publishes revocations (RFC 5280 §5).
@@ -192,7 +192,7 @@ func (s *IssuerSettings) check() error {
 	if s.Last && s.Successor != "" {
 		return errors.New("last: an issuer that has a successor is not the last")
 	}
-	return errors.Join(s.CRL.Check(), s.OCSP.Check(), s.Ceiling.Check())
+	return errors.Join(s.CRL.Check(), s.OCSP.Check(), s.SigningLimit.Check())
 }
 
 // settings returns the issuer's settings in force. It never returns nil.

@@ -377,7 +377,7 @@ func TestBlockedKeys(t *testing.T) {
 
 	// What was prepared before is signed, and then withheld and revoked.
 	var denial *refusal.Error
-	if _, err := a.Issue(t.Context(), prepared, ca.Projections{}); !errors.As(err, &denial) || denial.Code != refusal.BadPublicKey {
+	if _, err := a.Issue(t.Context(), prepared, ca.RowChanges{}); !errors.As(err, &denial) || denial.Code != refusal.BadPublicKey {
 		t.Errorf("prepared before: %v", err)
 	}
 

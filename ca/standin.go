@@ -66,12 +66,12 @@ func (a *Authority) asIfRenewed(ctx context.Context, old *Issuer) *x509.Certific
 
 	cert := *old.cert
 	now := a.cfg.Now().UTC().Truncate(time.Second)
-	life := cert.NotAfter.Sub(cert.NotBefore)
+	lifetime := cert.NotAfter.Sub(cert.NotBefore)
 	if prof, err := a.Registry.profileFor(ctx, name, certprofile.Issuers); err == nil && !old.IsTop() {
-		life = prof.Validity.Std()
+		lifetime = prof.Validity.Std()
 	}
 	cert.NotBefore = now.Add(-certprofile.MaxBackdate)
-	cert.NotAfter = now.Add(life)
+	cert.NotAfter = now.Add(lifetime)
 
 	// Like any certificate, it would not outlive its issuer.
 	up, err := a.Registry.Issuer(old.parent)

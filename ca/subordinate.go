@@ -26,8 +26,8 @@ type PutSubordinate struct {
 	DER    []byte
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutSubordinate) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutSubordinate) RowChange() {}
 
 // Subordinate is a certificate of a CA whose key is elsewhere. What that CA signs is not in the audit log.
 type Subordinate struct {

@@ -57,7 +57,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 			t.Fatalf("PrepareSubordinate with %s: %v", about, err)
 		}
 
-		c := must(certfile.Parse(must(h.Authority.Issue(t.Context(), p, ca.Projections{})).DER))
+		c := must(certfile.Parse(must(h.Authority.Issue(t.Context(), p, ca.RowChanges{})).DER))
 		asked := must(certfile.ParseRequest(last.CSR))
 		if !bytes.Equal(c.RawSubject, asked.RawSubject) || len(san.Of(c)) != len(asked.DNSNames)+len(asked.URIs) || c.MaxPathLen != 1 ||
 			!slices.Equal(c.PermittedDNSDomains, []string{"corp.test"}) || c.NotAfter.After(h.Now().AddDate(0, 0, 30)) {

@@ -173,11 +173,11 @@ func KeyInTerms(csr []byte) (string, error) {
 	return quorum.HexHash(sha256.Sum256(spki)), nil
 }
 
-// underCeilings returns a profile as it applies to requests. Once there are signing limits, each certificate with a sensitive usage needs a
-// signed approval, and so the officers' approval.
-func (reg *Registry) underCeilings(ctx context.Context, p *certprofile.Profile) *certprofile.Profile {
+// underSigningLimits returns a profile as it applies to requests. Once there are signing limits, each certificate with a sensitive usage
+// needs a signed approval, and so the officers' approval.
+func (reg *Registry) underSigningLimits(ctx context.Context, p *certprofile.Profile) *certprofile.Profile {
 	mayChange := !p.Approval && p.For(certprofile.Requests) && p.HasSensitiveUsage()
-	if !mayChange || reg.cfg.HasCeilings == nil || !reg.cfg.HasCeilings(ctx) {
+	if !mayChange || reg.cfg.HasSigningLimits == nil || !reg.cfg.HasSigningLimits(ctx) {
 		return p
 	}
 

@@ -55,7 +55,7 @@ func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) e
 		return nil
 	}
 
-	return refusal.New(refusal.BadProfile, "lints", "its certificates would fail these lints: %s; %s", tripped.String(), tripped.Cure())
+	return refusal.New(refusal.BadProfile, "lints", "its certificates would fail these lints: %s; %s", tripped.String(), tripped.Remedy())
 }
 
 // tryOwnKey encodes and lints a certificate for a key of the cluster or of a CA. For a root, the key of is stands in as both
@@ -91,7 +91,7 @@ func (p *Prepared) lintRefusal(err error) error {
 	}
 
 	refused := refusal.New(refusal.BadCSR, "csr", "under profile %s the certificate would fail these lints: %s; %s",
-		p.profile.Name, found.String(), found.Cure())
+		p.profile.Name, found.String(), found.Remedy())
 	if p.req.CSR == nil {
 		refused.Code = refusal.BadProfile
 		refused.Field = "profile"

@@ -57,10 +57,10 @@ type Request struct {
 	Evidence audit.Evidence
 }
 
-// Projections are the caller's row changes that commit with the certificate.
-type Projections struct {
-	Intent []audit.Projection // with the intent, before the HSM is called
-	Done   []audit.Projection // with the certificate row
+// RowChanges are the caller's row changes that commit with the certificate.
+type RowChanges struct {
+	Intent []audit.RowChange // with the intent, before the HSM is called
+	Done   []audit.RowChange // with the certificate row
 }
 
 // Certificate is an issued certificate.

@@ -53,14 +53,14 @@ func (a *Authority) decideValidity(p *Prepared) (from time.Time, err error) {
 		}
 
 	// A renewal does not lengthen the lifetime: a certificate for one day cannot be renewed for a year.
-	case p.renewedLife > 0:
-		end = from.Add(min(longest, p.renewedLife) - time.Second)
+	case p.renewedLifetime > 0:
+		end = from.Add(min(longest, p.renewedLifetime) - time.Second)
 
 	default:
 		end = from.Add(longest - time.Second)
 	}
 
-	p.life = end.Sub(from) + time.Second
+	p.lifetime = end.Sub(from) + time.Second
 	return from, err
 }
 
@@ -144,9 +144,9 @@ func (a *Authority) shortenToIssuer(p *Prepared, from time.Time) {
 
 	end := p.issuer.chainEnd()
 	longest := end.Sub(from) + time.Second
-	if end.After(from) && longest < p.life {
-		p.fullLife = p.life
-		p.life = longest
+	if end.After(from) && longest < p.lifetime {
+		p.fullLifetime = p.lifetime
+		p.lifetime = longest
 	}
 }
 
@@ -176,11 +176,11 @@ const shortenedFact = "shortened-from"
 // lifetimeToRenew returns the lifetime that the renewal of a certificate may have. If the certificate was shortened to fit its
 // issuer, that is the lifetime that it would have had. Otherwise all its successors would be short too.
 func (a *Authority) lifetimeToRenew(ctx context.Context, old *x509.Certificate) (time.Duration, error) {
-	life := old.NotAfter.Sub(old.NotBefore) + time.Second
+	lifetime := old.NotAfter.Sub(old.NotBefore) + time.Second
 
 	// Only a certificate that expires together with a CA can have been shortened, so most renewals need not read the evidence.
 	if !a.Registry.mayBeChainEnd(old.NotAfter) {
-		return life, nil
+		return lifetime, nil
 	}
 
 	c, err := a.Inventory.CertificateByDER(ctx, old.Raw)
@@ -194,13 +194,13 @@ func (a *Authority) lifetimeToRenew(ctx context.Context, old *x509.Certificate) 
 
 	full := evidence.All(shortenedFact)
 	if len(full) == 0 {
-		return life, nil
+		return lifetime, nil
 	}
-	if life, err = time.ParseDuration(full[0]); err != nil {
+	if lifetime, err = time.ParseDuration(full[0]); err != nil {
 		return 0, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
 	}
 
-	return life, nil
+	return lifetime, nil
 }
 
 // mayBeChainEnd reports whether the certificate of a CA, present or previous, may expire at that time.

@@ -217,7 +217,7 @@ func TestACMEValidationOfChangedRows(t *testing.T) {
 	r.wantReused(a, false)
 }
 
-func TestACMEWithdrawalsOutlastOldRows(t *testing.T) {
+func TestACMERevocationsOutlastOldRows(t *testing.T) {
 	r := newForgeryRoom(t, true)
 	left := r.account()
 	rekeyed := r.account()
@@ -247,12 +247,12 @@ func TestACMEWithdrawalsOutlastOldRows(t *testing.T) {
 	}
 
 	r.write(nil, acme.PurgeOrders{Now: r.now.Add(49 * time.Hour)})
-	expect.Equal(t, "the withdrawals after that of the authorization has expired", r.withdrawals(), 2)
+	expect.Equal(t, "the withdrawals after that of the authorization has expired", r.revocations(), 2)
 }
 
 // finalize commits the two steps of an order's certificate with an entry, and then other projections.
-func (r *forgeryRoom) finalize(o acme.Order, then ...audit.Projection) error {
-	steps := []audit.Projection{
+func (r *forgeryRoom) finalize(o acme.Order, then ...audit.RowChange) error {
+	steps := []audit.RowChange{
 		acme.OrderProcessing{ID: o.ID, Account: o.Account, Serial: o.ID, Now: r.now, Authzs: o.Authzs, Deadline: o.Expires},
 		acme.OrderValid{ID: o.ID, Serial: o.ID, Deadline: o.Expires},
 	}
@@ -307,7 +307,7 @@ func TestACMEOrderFromBeforeTheUpgradeStaysUsed(t *testing.T) {
 	expect.Error(t, "an order that was made ready again", err, "acme_order")
 }
 
-func TestACMEWithdrawalsHoldOnAnotherNodeAtOnce(t *testing.T) {
+func TestACMERevocationsHoldOnAnotherNodeAtOnce(t *testing.T) {
 	first := newProtectedNode(t, nodeSecret)
 	if !first.store.Shared() {
 		t.Skip("SQLite has one node")
@@ -355,7 +355,7 @@ func TestACMEReplacedKeyFinalizesNothingOnAnotherNode(t *testing.T) {
 	there.write(nil, there.processing(order, authz, "new"))
 }
 
-func (r *forgeryRoom) withdrawals() (n int) {
+func (r *forgeryRoom) revocations() (n int) {
 	r.succeed(r.store.DB().Protected().One(r.t.Context(), []any{&n}, "SELECT count(*) FROM acme_withdrawal"))
 	return n
 }
@@ -407,7 +407,7 @@ func TestACMEDeactivationsAreBounded(t *testing.T) {
 
 	putBack := r.keep("acme_authz")
 	r.write(nil, acme.DeactivateAuthz{ID: first.ID, Account: first.Account, Now: r.now})
-	expect.Equal(t, "the number of withdrawals", r.withdrawals(), 1)
+	expect.Equal(t, "the number of withdrawals", r.revocations(), 1)
 	r.wantDamaged()
 
 	putBack()

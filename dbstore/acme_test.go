@@ -64,7 +64,7 @@ func newACMERoom(t *testing.T) *acmeFixture {
 
 func (r *acmeFixture) id() string { r.n++; return fmt.Sprintf("id%020d", r.n) }
 
-func (r *acmeFixture) write(want error, p ...audit.Projection) {
+func (r *acmeFixture) write(want error, p ...audit.RowChange) {
 	r.t.Helper()
 	if err := r.led.Write(r.t.Context(), p...); !errors.Is(err, want) {
 		r.t.Fatalf("%T: got %v, want %v", p[0], err, want)
@@ -161,7 +161,7 @@ func TestACMEAccountRows(t *testing.T) {
 	}
 
 	r.write(nil, acme.DeactivateAccount{ID: a.ID})
-	for _, p := range []audit.Projection{acme.DeactivateAccount{ID: a.ID}, acme.UpdateContact{ID: a.ID}, r.newOrder(a.ID, nil, "a.lab"),
+	for _, p := range []audit.RowChange{acme.DeactivateAccount{ID: a.ID}, acme.UpdateContact{ID: a.ID}, r.newOrder(a.ID, nil, "a.lab"),
 		acme.ChangeAccountKey{ID: a.ID, Old: "new", Thumbprint: "newer", JWK: b.JWK}, r.newOrder("nobody", nil, "a.lab")} {
 		r.write(audit.ErrConflict, p)
 	}
@@ -396,7 +396,7 @@ func TestACMEOrderPages(t *testing.T) {
 func (r *acmeFixture) readsFewRows() {
 	const orders = 300
 	account := r.account().ID
-	var steps [4][]audit.Projection
+	var steps [4][]audit.RowChange
 	for range orders {
 		p := r.newOrder(account, nil, "a.lab")
 		authz, challenge := p.New[0].ID, p.New[0].Challenges[0].ID
@@ -519,11 +519,11 @@ func TestACMEPlans(t *testing.T) {
 func TestACMEOpenOrders(t *testing.T) {
 	r := newACMERoom(t)
 	a := r.account()
-	add := func(fits bool, life time.Duration) acme.CreateOrder {
+	add := func(fits bool, lifetime time.Duration) acme.CreateOrder {
 		t.Helper()
 
 		p := r.newOrder(a.ID, nil, "a.lab")
-		p.Order.Expires, p.MaxOpen = r.now.Add(life), 3
+		p.Order.Expires, p.MaxOpen = r.now.Add(lifetime), 3
 		err := r.led.Write(t.Context(), p)
 		var many *acme.TooManyOrders
 		if fits && err != nil || !fits && !errors.As(err, &many) {

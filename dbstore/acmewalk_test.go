@@ -57,7 +57,7 @@ func (o *modelOrder) entitled() bool {
 }
 
 // step makes one change; want reports whether it must succeed.
-func (w *walker) step() (p audit.Projection, want bool) {
+func (w *walker) step() (p audit.RowChange, want bool) {
 	if len(w.orders) == 0 || w.rnd.IntN(12) == 0 {
 		return w.order()
 	}
@@ -135,7 +135,7 @@ func (w *walker) step() (p audit.Projection, want bool) {
 }
 
 // order makes one with new authorizations and existing ones.
-func (w *walker) order() (audit.Projection, bool) {
+func (w *walker) order() (audit.RowChange, bool) {
 	o := &modelOrder{status: "ready"}
 	var reuse []acme.Authz
 	want := !w.left

@@ -25,8 +25,8 @@ type ArchiveReader struct {
 	ignoresTags bool
 }
 
-// Stretches returns the reader of the archive.
-func (db *DB) Stretches() ArchiveReader { return ArchiveReader{db: db} }
+// Segments returns the reader of the archive.
+func (db *DB) Segments() ArchiveReader { return ArchiveReader{db: db} }
 
 // Reader reads a database together with its archive.
 type Reader struct {
@@ -39,7 +39,7 @@ type Reader struct {
 }
 
 // Matching returns the segments that some clauses select from archive_stretch s.
-func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any) (out []archive.Stretch, err error) {
+func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any) (out []archive.Segment, err error) {
 	if r.db.older {
 		return nil, nil
 	}
@@ -55,7 +55,7 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 	}
 
 	err = r.db.Each(ctx, func(rows *sql.Rows) error {
-		var s archive.Stretch
+		var s archive.Segment
 		var begins, ends, until int64
 		var cleared int
 		var key storedKey
@@ -66,7 +66,7 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 			return err
 		}
 
-		row := stretchRow{begins: begins, ends: ends, entry: int64(s.Entry), record: s.Raw}
+		row := segmentRow{begins: begins, ends: ends, entry: int64(s.Entry), record: s.Raw}
 		if !r.ignoresTags && !hmac.Equal(tag, row.tagUnder(rowKey)) {
 			return fmt.Errorf("%w: a row of the table archive_stretch was not written with the database secret", audit.ErrTampered)
 		}
@@ -90,26 +90,26 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 	return out, err
 }
 
-func (r ArchiveReader) stretch(ctx context.Context, clauses string, args ...any) (archive.Stretch, error) {
+func (r ArchiveReader) segment(ctx context.Context, clauses string, args ...any) (archive.Segment, error) {
 	found, err := r.Matching(ctx, clauses+" LIMIT 1", args...)
 	if err != nil {
-		return archive.Stretch{}, err
+		return archive.Segment{}, err
 	}
 	if len(found) == 0 {
-		return archive.Stretch{}, audit.ErrNotFound
+		return archive.Segment{}, audit.ErrNotFound
 	}
 	return found[0], nil
 }
 
-// StretchAt implements [verify.ArchiveReader].
-func (r ArchiveReader) StretchAt(ctx context.Context, index uint64) (archive.Stretch, error) {
-	return r.stretch(ctx, "WHERE s.begins = (SELECT max(begins) FROM archive_stretch WHERE begins <= ?) AND s.ends > ?",
+// SegmentAt implements [verify.ArchiveReader].
+func (r ArchiveReader) SegmentAt(ctx context.Context, index uint64) (archive.Segment, error) {
+	return r.segment(ctx, "WHERE s.begins = (SELECT max(begins) FROM archive_stretch WHERE begins <= ?) AND s.ends > ?",
 		int64(index), int64(index))
 }
 
 // Newest implements [verify.ArchiveReader].
-func (r ArchiveReader) Newest(ctx context.Context) (archive.Stretch, error) {
-	return r.stretch(ctx, "ORDER BY s.begins DESC")
+func (r ArchiveReader) Newest(ctx context.Context) (archive.Segment, error) {
+	return r.segment(ctx, "ORDER BY s.begins DESC")
 }
 
 // Size returns how many entries are archived.
@@ -122,7 +122,7 @@ func (r ArchiveReader) Size(ctx context.Context) (uint64, error) {
 }
 
 // Unfinished returns the first archive segments of which something has yet to leave the database.
-func (r ArchiveReader) Unfinished(ctx context.Context) ([]archive.Stretch, error) {
+func (r ArchiveReader) Unfinished(ctx context.Context) ([]archive.Segment, error) {
 	return r.Matching(ctx, "WHERE s.cleared = 0 OR s.place <> 2 ORDER BY s.begins LIMIT 100") // 2: archive.InArchive, as in the index
 }
 
@@ -131,15 +131,15 @@ func (r ArchiveReader) Contents(ctx context.Context, s archive.Record) (*archive
 	return r.db.Archive().Read(ctx, s)
 }
 
-// EachStretch calls fn for the archive segments from the first on, and returns how many entries they have.
-func (r ArchiveReader) EachStretch(ctx context.Context, fn func(archive.Stretch) error) (size uint64, err error) {
-	return r.EachStretchFrom(ctx, 0, fn)
+// EachSegment calls fn for the archive segments from the first on, and returns how many entries they have.
+func (r ArchiveReader) EachSegment(ctx context.Context, fn func(archive.Segment) error) (size uint64, err error) {
+	return r.EachSegmentFrom(ctx, 0, fn)
 }
 
-// EachStretchFrom is [ArchiveReader.EachStretch] from the archive segment that begins at size.
-func (r ArchiveReader) EachStretchFrom(ctx context.Context, size uint64, fn func(archive.Stretch) error) (uint64, error) {
+// EachSegmentFrom is [ArchiveReader.EachSegment] from the archive segment that begins at size.
+func (r ArchiveReader) EachSegmentFrom(ctx context.Context, size uint64, fn func(archive.Segment) error) (uint64, error) {
 	for {
-		s, err := r.StretchAt(ctx, size)
+		s, err := r.SegmentAt(ctx, size)
 		if errors.Is(err, audit.ErrNotFound) {
 			return size, nil
 		}
@@ -155,7 +155,7 @@ func (r ArchiveReader) EachStretchFrom(ctx context.Context, size uint64, fn func
 
 // Leaves calls fn for the archived entries from an index up to the end of its tile, but below to, and returns where it ended.
 func (r ArchiveReader) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (next uint64, err error) {
-	s, err := r.StretchAt(ctx, from)
+	s, err := r.SegmentAt(ctx, from)
 	if errors.Is(err, audit.ErrNotFound) {
 		return 0, fmt.Errorf("%w: leaf %d is missing from the table ledger_leaf", audit.ErrTampered, from)
 	}
@@ -181,7 +181,7 @@ func (r ArchiveReader) Leaves(ctx context.Context, from, to uint64, fn func(uint
 
 // Tile returns an archived tile of level 0. Errors: audit.ErrNotFound.
 func (r ArchiveReader) Tile(ctx context.Context, n uint64) ([]byte, error) {
-	s, err := r.StretchAt(ctx, n*audit.TileWidth)
+	s, err := r.SegmentAt(ctx, n*audit.TileWidth)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (r ArchiveReader) Tile(ctx context.Context, n uint64) ([]byte, error) {
 // Closing returns the archived entry that closes an intent. If it were in a later segment, it would have stayed in the database. Errors:
 // audit.ErrNotFound.
 func (r ArchiveReader) Closing(ctx context.Context, intent uint64) (uint64, error) {
-	s, err := r.StretchAt(ctx, intent)
+	s, err := r.SegmentAt(ctx, intent)
 	if err != nil {
 		return 0, err
 	}
@@ -214,7 +214,7 @@ func (r ArchiveReader) Closing(ctx context.Context, intent uint64) (uint64, erro
 
 // EachCheckpoint calls fn for every archived checkpoint, and returns the size up to which they are archived.
 func (r ArchiveReader) EachCheckpoint(ctx context.Context, fn func(size uint64, body, note string) error) (size uint64, err error) {
-	return r.EachStretch(ctx, func(s archive.Stretch) error {
+	return r.EachSegment(ctx, func(s archive.Segment) error {
 		notes, err := r.db.Archive().Checkpoints(ctx, s.Record)
 		if err != nil {
 			return err

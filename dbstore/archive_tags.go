@@ -8,19 +8,19 @@ import (
 	"chancery/dbstore/dbkey"
 )
 
-// stretchRow is the part of a row of archive_stretch that never changes. The sweeper trusts the summary in its record.
-type stretchRow struct {
+// segmentRow is the part of a row of archive_stretch that never changes. The sweeper trusts the summary in its record.
+type segmentRow struct {
 	begins, ends, entry int64
 	record, tag         []byte
 }
 
-func (r stretchRow) tagUnder(key *dbkey.Key) []byte {
+func (r segmentRow) tagUnder(key *dbkey.Key) []byte {
 	return key.Tag("archive_stretch", r.begins, r.ends, r.entry, r.record)
 }
 
-func eachStretchRow(ctx context.Context, each eachRow, fn func(stretchRow)) error {
+func eachSegmentRow(ctx context.Context, each eachRow, fn func(segmentRow)) error {
 	return each(ctx, func(rows *sql.Rows) error {
-		var r stretchRow
+		var r segmentRow
 		if err := rows.Scan(&r.begins, &r.ends, &r.entry, &r.record, &r.tag); err != nil {
 			return err
 		}
@@ -29,20 +29,20 @@ func eachStretchRow(ctx context.Context, each eachRow, fn func(stretchRow)) erro
 	}, "SELECT begins, ends, entry, record, tag FROM archive_stretch ORDER BY begins")
 }
 
-// stretchesIntact reports whether the archive segments are authentic and follow each other.
-func stretchesIntact(ctx context.Context, snap *DB) (bool, error) {
+// segmentsIntact reports whether the archive segments are authentic and follow each other.
+func segmentsIntact(ctx context.Context, snap *DB) (bool, error) {
 	intact := true
 	var next int64
-	err := eachStretchRow(ctx, snap.Each, func(r stretchRow) {
+	err := eachSegmentRow(ctx, snap.Each, func(r segmentRow) {
 		intact = intact && r.begins == next && hmac.Equal(r.tag, r.tagUnder(snap.RowKey()))
 		next = r.ends
 	})
 	return intact, err
 }
 
-func tagStretches(t *Tx, previous *dbkey.Key) error {
-	var all []stretchRow
-	if err := eachStretchRow(t.ctx, t.eachStored, func(r stretchRow) { all = append(all, r) }); err != nil {
+func tagSegments(t *Tx, previous *dbkey.Key) error {
+	var all []segmentRow
+	if err := eachSegmentRow(t.ctx, t.eachStored, func(r segmentRow) { all = append(all, r) }); err != nil {
 		return err
 	}
 

@@ -20,7 +20,7 @@ func claimArchiving(t *Tx, p archive.Claim) error {
 		p.Node, p.Until.Unix(), p.Node, p.Now.Unix(), p.Until.Add(p.Until.Sub(p.Now)).Unix())
 }
 
-func putStretch(t *Tx, p archive.Put, at *audit.StoredLeaf) error {
+func putSegment(t *Tx, p archive.Put, at *audit.StoredLeaf) error {
 	var ends int64
 	var cleared int
 	err := t.Row([]any{&ends, &cleared}, "SELECT ends, cleared FROM archive_stretch ORDER BY begins DESC LIMIT 1")
@@ -31,7 +31,7 @@ func putStretch(t *Tx, p archive.Put, at *audit.StoredLeaf) error {
 		return fmt.Errorf("%w: the archive ends at entry %d", audit.ErrConflict, ends)
 	}
 
-	row := stretchRow{begins: int64(p.From), ends: int64(p.To), entry: int64(at.Index), record: p.Raw}
+	row := segmentRow{begins: int64(p.From), ends: int64(p.To), entry: int64(at.Index), record: p.Raw}
 	_, err = t.Exec(`INSERT INTO archive_stretch (begins, ends, entry, record, tag, cleared, place, until, revision)
 		VALUES (?, ?, ?, ?, ?, 0, 0, 0, 0)`, row.begins, row.ends, row.entry, row.record, row.tagUnder(t.RowKey()))
 	if err != nil {
@@ -80,13 +80,14 @@ func cleared(t *Tx, p archive.Cleared) error {
 		op := func(o audit.Op) []byte { return binary.BigEndian.AppendUint16(nil, uint16(o)) }
 		var tiles []int64
 		for first := int64(p.To) - archive.Block; first < int64(p.To); first += audit.TileWidth {
-			var warrants int
-			err := t.Row([]any{&warrants}, "SELECT count(*) FROM ledger_leaf WHERE idx >= ? AND idx < ? AND substr(leaf, 6, 2) IN (?, ?)",
+			var signedApprovals int
+			err := t.Row([]any{&signedApprovals},
+				"SELECT count(*) FROM ledger_leaf WHERE idx >= ? AND idx < ? AND substr(leaf, 6, 2) IN (?, ?)",
 				first, first+audit.TileWidth, op(audit.OpRecovery), op(audit.OpReplace))
 			if err != nil {
 				return err
 			}
-			if warrants == 0 {
+			if signedApprovals == 0 {
 				tiles = append(tiles, first/audit.TileWidth)
 			}
 		}

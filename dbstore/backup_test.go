@@ -19,7 +19,7 @@ func TestBackupRows(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	recipient := func(want error, p audit.Projection) {
+	recipient := func(want error, p audit.RowChange) {
 		t.Helper()
 		var f audit.Fields
 		f.Text(audit.TagRecipient, "far")

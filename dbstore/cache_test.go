@@ -28,10 +28,14 @@ func TestWithdrawnAtOnce(t *testing.T) {
 	charge := []acme.Charge{{Bucket: "once", Size: 1, Per: time.Hour, Now: r.now}}
 	r.write(nil, order,
 		acme.PutBinding{Binding: acme.Binding{ID: "binding", Key: []byte{1}, Created: r.now, Expires: later}},
-		admin.PutMachine{Machine: admin.Machine{ID: "machine", Name: "build", Kind: admin.MachineToken, Created: r.now, Expires: later}})
+		admin.PutServiceAccount{
+			ServiceAccount: admin.ServiceAccount{
+				ID: "machine", Name: "build", Kind: admin.ServiceAccountToken, Created: r.now, Expires: later,
+			},
+		})
 
 	for _, c := range []struct {
-		change audit.Projection
+		change audit.RowChange
 		holds  func() (bool, error)
 	}{
 		{acme.DeactivateAuthz{ID: order.New[0].ID, Account: a.ID}, func() (bool, error) {
@@ -50,8 +54,8 @@ func TestWithdrawnAtOnce(t *testing.T) {
 			b, err := other.ACME().ACMEBinding(ctx, "binding")
 			return !b.Revoked.IsZero(), err
 		}},
-		{admin.RevokeMachine{ID: "machine", At: r.now}, func() (bool, error) {
-			m, err := other.ServiceAccounts().Machine(ctx, "machine")
+		{admin.RevokeServiceAccount{ID: "machine", At: r.now}, func() (bool, error) {
+			m, err := other.ServiceAccounts().ServiceAccount(ctx, "machine")
 			return !m.Revoked.IsZero(), err
 		}},
 		{acme.Spend{Cost: charge}, func() (bool, error) {

@@ -19,7 +19,7 @@ type shardRoom struct {
 	number uint64 // of the last CRL
 }
 
-func (r *shardRoom) commit(t *testing.T, want error, p ...audit.Projection) uint64 {
+func (r *shardRoom) commit(t *testing.T, want error, p ...audit.RowChange) uint64 {
 	t.Helper()
 	at, err := r.led.Append(t.Context(), audit.Event(audit.OpConfig, nil), p...)
 	if !errors.Is(err, want) {

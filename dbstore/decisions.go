@@ -118,13 +118,13 @@ func (s LedgerReader) authenticDecisions(ctx context.Context, seen *sighting, fr
 // checkLeftForArchive checks that the entries of some decision records are not supposed to be in the database any more.
 func (s LedgerReader) checkLeftForArchive(ctx context.Context, entries []uint64) error {
 	for _, index := range entries {
-		stretch, err := s.db.Stretches().StretchAt(ctx, index)
+		segment, err := s.db.Segments().SegmentAt(ctx, index)
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
 			return err
 		}
 
-		archived := stretch.From <= index && index < stretch.To
-		if !archived || stretch.Summary.Keeps(index) {
+		archived := segment.From <= index && index < segment.To
+		if !archived || segment.Summary.Keeps(index) {
 			return errors.Join(audit.ErrDecisionsMissing, s.db.Forged("ledger_leaf"))
 		}
 	}

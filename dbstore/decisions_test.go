@@ -12,8 +12,8 @@ import (
 )
 
 // decide appends an entry with a decision record.
-func (n *protectedNode) decide(more ...audit.Projection) error {
-	rows := append([]audit.Projection{audit.PutDecisionRecord{Rows: []byte("[]")}}, more...)
+func (n *protectedNode) decide(more ...audit.RowChange) error {
+	rows := append([]audit.RowChange{audit.PutDecisionRecord{Rows: []byte("[]")}}, more...)
 	_, err := n.ledger.Append(n.t.Context(), audit.RepairRows{Tables: []string{"any"}}.Entry(n.name), rows...)
 	return err
 }
@@ -114,7 +114,7 @@ func TestDecisionRecordsContinueAfterAnAdoptionAndAFailedItem(t *testing.T) {
 	n.must(n.start())
 	n.must(n.store.Adopt(t.Context(), n.ledger, "an upgrade"))
 
-	expect.ErrorIs(t, "the failed item", n.decide(admin.RevokeMachine{ID: "nobody"}), audit.ErrConflict)
+	expect.ErrorIs(t, "the failed item", n.decide(admin.RevokeServiceAccount{ID: "nobody"}), audit.ErrConflict)
 	n.must(n.peer().decide())
 	n.must(n.decide())
 	n.expectDecisions(0, audit.AllEntries, false, 1, 3, 4)

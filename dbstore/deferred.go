@@ -21,10 +21,10 @@ type deferred struct {
 // gathered are the row changes that a writer of [WriteTogether] will store with one statement.
 type gathered struct {
 	writer *writer
-	all    []audit.Projection
+	all    []audit.RowChange
 }
 
-func (t *Tx) gather(w *writer, p audit.Projection) {
+func (t *Tx) gather(w *writer, p audit.RowChange) {
 	i := slices.IndexFunc(t.gathered, func(g gathered) bool { return g.writer == w })
 	if i < 0 {
 		i = len(t.gathered)

@@ -9,8 +9,8 @@
 // # Stores
 //
 // All other tables belong to a store, which is a package below this package, such as certificates or acme. A store reads through a [DB]. It
-// declares as a [Noun] which row changes it stores on a [Tx], and the core finds the writers of a row change by its type. Package tables
-// lists the stores, and is how a program opens a database.
+// declares as a [TableSet] which row changes it stores on a [Tx], and the core finds the writers of a row change by its type. Package
+// tables lists the stores, and is how a program opens a database.
 //
 // On SQLite a store may answer its most frequent reads from memory, with package cache. Each writer says which cached rows it changes, and
 // a writer that does not say empties all caches; see [WriterOf].

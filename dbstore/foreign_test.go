@@ -27,7 +27,7 @@ func TestForeignRows(t *testing.T) {
 
 	issuer := [32]byte{9}
 	end := time.Now().UTC().Truncate(time.Second).AddDate(1, 0, 0)
-	event := func(want error, p audit.Projection) {
+	event := func(want error, p audit.RowChange) {
 		t.Helper()
 		if _, err := r.led.Append(ctx, audit.Event(audit.OpConfig, nil), p); !errors.Is(err, want) {
 			t.Fatalf("%T: %v, want %v", p, err, want)

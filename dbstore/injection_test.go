@@ -75,14 +75,14 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	nouns, err := filepath.Glob("*/*.go")
+	tableSets, err := filepath.Glob("*/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	var files []*ast.File
 	constants := map[string]bool{"where": true}
-	for _, name := range slices.Concat(core, nouns) {
+	for _, name := range slices.Concat(core, tableSets) {
 		noSQL := filepath.Dir(name) == "cache" // its Or sets a bit
 		if noSQL || strings.HasSuffix(name, "_test.go") {
 			continue

@@ -94,7 +94,7 @@ func fillMany(b *testing.B, url string) *tables.Store {
 
 	begin := time.Now()
 	issuing, root := [32]byte{1}, [32]byte{2}
-	put := func(at uint64, ps ...audit.Projection) {
+	put := func(at uint64, ps ...audit.RowChange) {
 		if err := s.Update(b.Context(), func(tx audit.Tx) error {
 			for _, p := range ps {
 				if c, ok := p.(ca.PutCertificate); ok {
@@ -118,11 +118,11 @@ func fillMany(b *testing.B, url string) *tables.Store {
 	put(1, ca.PutIssuer{Name: "issuing", SPKI: issuing, KeyName: "issuing", Parent: "root", DER: []byte{1}},
 		ca.PutIssuer{Name: "root", SPKI: root, KeyName: "root", Parent: "root", DER: []byte{1}})
 	der := make([]byte, 700)
-	const hosts, batch, life = many / 12, 10_000, 90 * 24 * time.Hour
+	const hosts, batch, lifetime = many / 12, 10_000, 90 * 24 * time.Hour
 
 	var mark uint64
 	for n := 0; n < many; n += batch {
-		var ps []audit.Projection
+		var ps []audit.RowChange
 		in := ca.PutInventory{After: mark}
 		for i := n; i < n+batch; i++ {
 			host := i % hosts
@@ -131,7 +131,7 @@ func fillMany(b *testing.B, url string) *tables.Store {
 			from := benchNow.Add(-time.Duration(many-i) * (12 * 61 * 24 * time.Hour / many)).Truncate(time.Second)
 			c := ca.PutCertificate{
 				Issuer: issuing, Serial: h[:16], Intent: uint64(2*i + 10), Profile: "tls-server", Requester: fmt.Sprintf("acme:%d",
-					1+host%200), NotBefore: from, NotAfter: from.Add(life - time.Second), SPKI: sha256.Sum256(h[:]), DER: der,
+					1+host%200), NotBefore: from, NotAfter: from.Add(lifetime - time.Second), SPKI: sha256.Sum256(h[:]), DER: der,
 			}
 			name := fmt.Sprintf("w%06d.%s.corp.example", host, []string{"eu", "us", "ap"}[host%3])
 

@@ -165,10 +165,10 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 
 	type change struct {
 		at uint64
-		audit.Projection
+		audit.RowChange
 	}
 	var changes []change
-	apply := func(at uint64, p audit.Projection) { changes = append(changes, change{at, p}) }
+	apply := func(at uint64, p audit.RowChange) { changes = append(changes, change{at, p}) }
 	for name, spki := range issuers {
 		apply(1, ca.PutIssuer{Name: name, SPKI: spki, KeyName: name, Parent: "root", DER: []byte{1}})
 	}
@@ -211,7 +211,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 			apply(1, put)
 		} else { // revoked before it comes, or afterwards
 			c.Revoked = &ca.Revocation{Reason: []ca.Reason{ca.Superseded, ca.CertificateHold}[r.IntN(2)], At: benchNow}
-			both := []audit.Projection{
+			both := []audit.RowChange{
 				put, ca.CarryRevocation{
 					Issuer: row.Issuer, Serial: row.Serial, Reason: c.Revoked.Reason, At: benchNow, NotAfter: c.NotAfter, Foreign: true,
 				},
@@ -296,7 +296,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 
 	if err := s.Update(t.Context(), func(tx audit.Tx) error {
 		for _, c := range changes {
-			if err := tx.Apply(c.Projection, &audit.StoredLeaf{Index: c.at}); err != nil {
+			if err := tx.Apply(c.RowChange, &audit.StoredLeaf{Index: c.at}); err != nil {
 				return err
 			}
 		}

@@ -323,7 +323,7 @@ func (s LedgerReader) Leaves(ctx context.Context, from, to uint64, fn func(uint6
 		if from == to {
 			break
 		}
-		if from, err = s.db.Stretches().Leaves(ctx, from, to, fn); err != nil {
+		if from, err = s.db.Segments().Leaves(ctx, from, to, fn); err != nil {
 			return err
 		}
 	}
@@ -389,23 +389,23 @@ func (s LedgerReader) Tile(ctx context.Context, level int, n uint64) ([]byte, er
 	var data []byte
 	err := s.db.QueryRow(ctx, "SELECT data FROM ledger_tile WHERE level = ? AND n = ?", level, int64(n)).Scan(&data)
 	if level == 0 && errors.Is(err, sql.ErrNoRows) {
-		return s.db.Stretches().Tile(ctx, n)
+		return s.db.Segments().Tile(ctx, n)
 	}
 	return data, MapError(err)
 }
 
 // KeptHashes implements [audit.Storage]. The archive segment's tag vouches for its summary, and the summary for the entries.
 func (s LedgerReader) KeptHashes(ctx context.Context, index uint64) (map[uint64]tlog.Hash, error) {
-	stretch, err := s.db.Stretches().StretchAt(ctx, index)
+	segment, err := s.db.Segments().SegmentAt(ctx, index)
 	if err != nil {
 		return nil, err
 	}
-	if !stretch.Summary.Keeps(index) {
+	if !segment.Summary.Keeps(index) {
 		return nil, audit.ErrNotFound
 	}
 
 	hashes := map[uint64]tlog.Hash{}
-	err = s.eachKeptLeaf(ctx, stretch, func(index uint64, _ []byte, hash tlog.Hash) { hashes[index] = hash })
+	err = s.eachKeptLeaf(ctx, segment, func(index uint64, _ []byte, hash tlog.Hash) { hashes[index] = hash })
 	if err != nil {
 		return nil, err
 	}
@@ -414,10 +414,10 @@ func (s LedgerReader) KeptHashes(ctx context.Context, index uint64) (map[uint64]
 
 // eachKeptLeaf calls fn for the entries of an archive segment that stay in the database. They are whole and authentic only if it returns
 // nil.
-func (s LedgerReader) eachKeptLeaf(ctx context.Context, stretch archive.Stretch, fn audit.LeafFunc) error {
+func (s LedgerReader) eachKeptLeaf(ctx context.Context, segment archive.Segment, fn audit.LeafFunc) error {
 	var all archive.KeptHasher
-	err := s.StoredLeaves(ctx, stretch.From, stretch.To, func(l audit.StoredLeaf) error {
-		if stretch.Summary.Keeps(l.Index) {
+	err := s.StoredLeaves(ctx, segment.From, segment.To, func(l audit.StoredLeaf) error {
+		if segment.Summary.Keeps(l.Index) {
 			all.Add(l.Index, l.Bytes)
 			fn(l.Index, l.Bytes, audit.LeafHash(l.Bytes))
 		}
@@ -427,8 +427,8 @@ func (s LedgerReader) eachKeptLeaf(ctx context.Context, stretch archive.Stretch,
 		return err
 	}
 
-	if all.Sum() != stretch.Summary.KeptHash {
-		return fmt.Errorf("%w: of the archived %s, one that stays in the table ledger_leaf was changed", audit.ErrTampered, stretch)
+	if all.Sum() != segment.Summary.KeptHash {
+		return fmt.Errorf("%w: of the archived %s, one that stays in the table ledger_leaf was changed", audit.ErrTampered, segment)
 	}
 	return nil
 }

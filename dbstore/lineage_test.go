@@ -36,7 +36,7 @@ func newLineage(t *testing.T) *lineage {
 	return l
 }
 
-func (l *lineage) apply(p audit.Projection) {
+func (l *lineage) apply(p audit.RowChange) {
 	l.Helper()
 	l.entry++
 	if err := l.s.Update(l.Context(), func(tx audit.Tx) error { return tx.Apply(p, &audit.StoredLeaf{Index: l.entry}) }); err != nil {
@@ -45,12 +45,12 @@ func (l *lineage) apply(p audit.Projection) {
 }
 
 // issue adds a certificate that ends at benchNow; meanwhile happens before the inventory has it.
-func (l *lineage) issue(issuer byte, meanwhile ...audit.Projection) {
+func (l *lineage) issue(issuer byte, meanwhile ...audit.RowChange) {
 	l.add(ca.InventoryRow{Issuer: [32]byte{issuer}, NotAfter: benchNow, Due: benchNow}, meanwhile...)
 }
 
 // add is issue for any row.
-func (l *lineage) add(row ca.InventoryRow, meanwhile ...audit.Projection) {
+func (l *lineage) add(row ca.InventoryRow, meanwhile ...audit.RowChange) {
 	l.serial++
 	row.Done = l.entry + 2
 	row.Serial = []byte{l.serial}
@@ -84,7 +84,7 @@ func (l *lineage) findsWith(q ca.Query, want ...byte) {
 
 func TestRevokedSuccessor(t *testing.T) {
 	l, lapsed := newLineage(t), certsearch.Term{Key: certsearch.ByState, Text: string(certsearch.Lapsed)}
-	hold := func(serial byte, afterTheEnd time.Duration) audit.Projection {
+	hold := func(serial byte, afterTheEnd time.Duration) audit.RowChange {
 		return ca.RevokeSerial{Serial: []byte{serial}, Reason: ca.CertificateHold, At: benchNow.Add(afterTheEnd)}
 	}
 	l.issue(0)

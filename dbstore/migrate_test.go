@@ -344,7 +344,10 @@ func TestMigrateFewerIndexes(t *testing.T) {
 	var due []string
 	q := notifications.ReminderQuery{MaxLead: 100 * time.Second, Share: notifications.Share{Num: 1, Den: 2},
 		From: time.Unix(0, 0), To: time.Unix(950, 0)}
-	err = s.Notices().DueForReminder(t.Context(), q, func(c ca.StoredCertificate) error { due = append(due, c.Names[0].Value); return nil })
+	err = s.Notifications().DueForReminder(t.Context(), q, func(c ca.StoredCertificate) error {
+		due = append(due, c.Names[0].Value)
+		return nil
+	})
 	if err != nil || fmt.Sprint(due) != "[alone]" {
 		t.Errorf("due for a reminder: %v, %v", due, err)
 	}

@@ -8,8 +8,8 @@ import (
 	"chancery/dbstore/dbkey"
 )
 
-// Noun is what a package below this package tells the core: how its row changes are stored, and what it keeps in memory.
-type Noun struct {
+// TableSet is what a package below this package tells the core: how its row changes are stored, and what it keeps in memory.
+type TableSet struct {
 	Writers []Writer
 
 	// Protected lists the tables that grant or revoke access, and are small enough for memory. A table that refers to another table comes
@@ -37,26 +37,26 @@ type Writer interface{ untyped() *writer }
 
 // WriterOf is the [Writer] for row changes of type P. Each commit of such a row change empties the caches of all stores, until
 // [WriterOf.KeepsCache] or [WriterOf.Forgets] says otherwise. So a new row change can cost speed, but cannot leave a stale row.
-type WriterOf[P audit.Projection] struct {
+type WriterOf[P audit.RowChange] struct {
 	write    func(*Tx, P, *audit.StoredLeaf) error
 	together func(*Tx, []P)
 	forget   func(P)
 }
 
 // Write declares how a row change is stored.
-func Write[P audit.Projection](write func(*Tx, P) error) WriterOf[P] {
+func Write[P audit.RowChange](write func(*Tx, P) error) WriterOf[P] {
 	return WriteAt(func(t *Tx, p P, _ *audit.StoredLeaf) error { return write(t, p) })
 }
 
 // WriteAt is [Write] for a row change whose rows name the entry that they commit with.
-func WriteAt[P audit.Projection](write func(t *Tx, p P, at *audit.StoredLeaf) error) WriterOf[P] {
+func WriteAt[P audit.RowChange](write func(t *Tx, p P, at *audit.StoredLeaf) error) WriterOf[P] {
 	return WriterOf[P]{write: write}
 }
 
 // WriteTogether is [Write] for a row change that nearly every item of a batch has. While statements are pipelined, the row changes of a
 // transaction are collected, and the argument all queues one statement for them with [Tx.Expect]. Otherwise, and when that statement has
 // failed and the batch is repeated, the argument one stores each row change.
-func WriteTogether[P audit.Projection](one func(*Tx, P) error, all func(*Tx, []P)) WriterOf[P] {
+func WriteTogether[P audit.RowChange](one func(*Tx, P) error, all func(*Tx, []P)) WriterOf[P] {
 	w := Write(one)
 	w.together = all
 	return w
@@ -76,22 +76,22 @@ func (w WriterOf[P]) KeepsCache() WriterOf[P] { return w.Forgets(func(P) {}) }
 // writer is a [WriterOf] as the core keeps it, among the writers of other types.
 type writer struct {
 	stores   reflect.Type
-	write    func(*Tx, audit.Projection, *audit.StoredLeaf) error
-	together func(*Tx, []audit.Projection) // nil: each is written alone
-	forget   func(audit.Projection)        // nil: the effect is not declared
+	write    func(*Tx, audit.RowChange, *audit.StoredLeaf) error
+	together func(*Tx, []audit.RowChange) // nil: each is written alone
+	forget   func(audit.RowChange)        // nil: the effect is not declared
 }
 
 func (w WriterOf[P]) untyped() *writer {
 	out := &writer{
 		stores: reflect.TypeFor[P](),
-		write:  func(t *Tx, p audit.Projection, at *audit.StoredLeaf) error { return w.write(t, p.(P), at) },
+		write:  func(t *Tx, p audit.RowChange, at *audit.StoredLeaf) error { return w.write(t, p.(P), at) },
 	}
 	if w.forget != nil {
-		out.forget = func(p audit.Projection) { w.forget(p.(P)) }
+		out.forget = func(p audit.RowChange) { w.forget(p.(P)) }
 	}
 
 	if w.together != nil {
-		out.together = func(t *Tx, all []audit.Projection) {
+		out.together = func(t *Tx, all []audit.RowChange) {
 			typed := make([]P, len(all))
 			for i, p := range all {
 				typed[i] = p.(P)
@@ -103,8 +103,8 @@ func (w WriterOf[P]) untyped() *writer {
 	return out
 }
 
-// ledgerNoun declares the row changes of the audit log's own tables.
-func ledgerNoun() Noun {
+// ledgerTableSet declares the row changes of the audit log's own tables.
+func ledgerTableSet() TableSet {
 	writers := []Writer{
 		Write(beginAdoption),
 		Write(repairRows),
@@ -117,18 +117,18 @@ func ledgerNoun() Noun {
 		WriteAt(putRecovery), // after a recovery, nothing in memory is trusted
 
 		Write(claimArchiving).KeepsCache(),
-		WriteAt(putStretch).KeepsCache(),
+		WriteAt(putSegment).KeepsCache(),
 		Write(dropEntries).KeepsCache(),
 		Write(cleared).KeepsCache(),
 		Write(putPersonal).KeepsCache(),
 		Write(dropPersonal).KeepsCache(),
 	}
 
-	return Noun{
+	return TableSet{
 		Writers:   writers,
 		Protected: []Table{{Name: "setting", Redact: redactSetting}, {Name: "ledger_recovery"}, {Name: "receipts"}},
 		Checks: []TableCheck{
-			{Table: "archive_stretch", Intact: stretchesIntact},
+			{Table: "archive_stretch", Intact: segmentsIntact},
 			{Table: "archive_key", Intact: archiveKeysIntact},
 			{Table: "ledger_lasting", Intact: decisionsIntact},
 		},
@@ -137,7 +137,7 @@ func ledgerNoun() Noun {
 }
 
 func tagLedger(t *Tx, previous *dbkey.Key) error {
-	if err := tagStretches(t, previous); err != nil {
+	if err := tagSegments(t, previous); err != nil {
 		return err
 	}
 	if err := wrapArchiveKeys(t); err != nil {
@@ -148,14 +148,14 @@ func tagLedger(t *Tx, previous *dbkey.Key) error {
 
 // declared is what all stores of a database have declared. It does not change once the database is open.
 type declared struct {
-	nouns   []Noun
-	writers map[reflect.Type][]*writer
+	tableSets []TableSet
+	writers   map[reflect.Type][]*writer
 }
 
-func declare(nouns []Noun) declared {
-	d := declared{nouns: append([]Noun{ledgerNoun()}, nouns...), writers: map[reflect.Type][]*writer{}}
-	for _, noun := range d.nouns {
-		for _, typed := range noun.Writers {
+func declare(tableSets []TableSet) declared {
+	d := declared{tableSets: append([]TableSet{ledgerTableSet()}, tableSets...), writers: map[reflect.Type][]*writer{}}
+	for _, tableSet := range d.tableSets {
+		for _, typed := range tableSet.Writers {
 			w := typed.untyped()
 			d.writers[w.stores] = append(d.writers[w.stores], w)
 		}
@@ -163,10 +163,10 @@ func declare(nouns []Noun) declared {
 	return d
 }
 
-func (d declared) writersOf(p audit.Projection) []*writer { return d.writers[reflect.TypeOf(p)] }
+func (d declared) writersOf(p audit.RowChange) []*writer { return d.writers[reflect.TypeOf(p)] }
 
 // Apply implements [audit.Tx]: it runs the writers that are declared for the type of the row change.
-func (t *Tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
+func (t *Tx) Apply(p audit.RowChange, at *audit.StoredLeaf) error {
 	writers := t.s.declared.writersOf(p)
 	if len(writers) == 0 {
 		return fmt.Errorf("dbstore: no way to store a %T", p)
@@ -212,8 +212,8 @@ func (t *Tx) updateCaches() {
 }
 
 func (d declared) clearCaches() {
-	for _, noun := range d.nouns {
-		for _, c := range noun.Caches {
+	for _, tableSet := range d.tableSets {
+		for _, c := range tableSet.Caches {
 			c.Clear()
 		}
 	}

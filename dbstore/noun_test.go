@@ -23,7 +23,7 @@ import (
 // change is the projection of a noun that exists only in these tests.
 type change struct{}
 
-func (change) Projection() {}
+func (change) RowChange() {}
 
 func writeNothing(*dbstore.Tx, change) error { return nil }
 
@@ -40,8 +40,8 @@ func isCached(rows *cache.Rows[int]) bool {
 // commitWith fills a cache that belongs to another noun than the writer, and commits one projection.
 func commitWith(t *testing.T, rows *cache.Rows[int], w dbstore.Writer) error {
 	t.Helper()
-	nouns := []dbstore.Noun{{Writers: []dbstore.Writer{w}}, {Caches: []dbstore.Cache{rows}}}
-	s, err := dbstore.Open(t.Context(), readydb.SQLite(t, filepath.Join(t.TempDir(), "db")), nouns)
+	tableSets := []dbstore.TableSet{{Writers: []dbstore.Writer{w}}, {Caches: []dbstore.Cache{rows}}}
+	s, err := dbstore.Open(t.Context(), readydb.SQLite(t, filepath.Join(t.TempDir(), "db")), tableSets)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestUndeclaredEffectEmptiesTheCache(t *testing.T) {
 	}
 }
 
-func TestUnrelatedProjectionKeepsTheCache(t *testing.T) {
+func TestUnrelatedRowChangeKeepsTheCache(t *testing.T) {
 	rows := cache.NewRows[int](1)
 	if err := commitWith(t, rows, dbstore.Write(writeNothing).KeepsCache()); err != nil {
 		t.Fatal(err)
@@ -87,14 +87,14 @@ func TestFailedCommitForgetsWhatItMayHaveChanged(t *testing.T) {
 }
 
 // checkListed checks that a noun lists each field of its cache once, because only those that it lists are emptied.
-func checkListed[C any](t *testing.T, kept C, noun func(C) dbstore.Noun) {
+func checkListed[C any](t *testing.T, kept C, tableSet func(C) dbstore.TableSet) {
 	t.Helper()
 	var fields, listed []uintptr
 	v := reflect.ValueOf(kept)
 	for i := range v.NumField() {
 		fields = append(fields, v.Field(i).Pointer())
 	}
-	for _, c := range noun(kept).Caches {
+	for _, c := range tableSet(kept).Caches {
 		listed = append(listed, reflect.ValueOf(c).Pointer())
 	}
 
@@ -105,15 +105,15 @@ func checkListed[C any](t *testing.T, kept C, noun func(C) dbstore.Noun) {
 	}
 }
 
-func TestNounsListAllTheirCaches(t *testing.T) {
-	checkListed(t, acme.NewCache(), acme.Noun)
-	checkListed(t, certificates.NewCache(), certificates.Noun)
-	checkListed(t, users.NewCache(), users.Noun)
-	checkListed(t, serviceaccounts.NewCache(), serviceaccounts.Noun)
+func TestTableSetsListAllTheirCaches(t *testing.T) {
+	checkListed(t, acme.NewCache(), acme.TableSet)
+	checkListed(t, certificates.NewCache(), certificates.TableSet)
+	checkListed(t, users.NewCache(), users.TableSet)
+	checkListed(t, serviceaccounts.NewCache(), serviceaccounts.TableSet)
 }
 
-// The table of fates has every projection of the program; TestEveryRecordHasAFate sees to that.
-func TestEveryProjectionHasAWriter(t *testing.T) {
+// The table of fates has every projection of the program; TestEveryRecordHasARecoveryPolicy sees to that.
+func TestEveryRowChangeHasAWriter(t *testing.T) {
 	s, err := tables.Open(t.Context(), ready(t))
 	if err != nil {
 		t.Fatal(err)

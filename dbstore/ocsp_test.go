@@ -20,7 +20,7 @@ func TestOCSPRows(t *testing.T) {
 	}
 	issuer, other := [32]byte{7}, [32]byte{8}
 	now := time.Now().UTC().Truncate(time.Second)
-	write := func(want error, p ...audit.Projection) {
+	write := func(want error, p ...audit.RowChange) {
 		t.Helper()
 		if _, err := r.led.Append(ctx, audit.Event(audit.OpConfig, nil), p...); !errors.Is(err, want) {
 			t.Fatalf("%T: %v, want %v", p[0], err, want)

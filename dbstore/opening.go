@@ -160,7 +160,7 @@ func (t *Tx) openingsOf(refs []audit.OpeningRef) (map[int64][]byte, error) {
 
 // Openings implements [audit.Storage].
 func (s LedgerReader) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
-	return s.db.Stretches().Openings(ctx, q, fn)
+	return s.db.Segments().Openings(ctx, q, fn)
 }
 
 // scrubTries and scrubPause bound how long readers of older snapshots are waited for.

@@ -19,11 +19,11 @@ func (r ArchiveReader) Openings(ctx context.Context, q audit.OpeningQuery, fn fu
 	}
 
 	for q.From < q.To {
-		var s archive.Stretch
+		var s archive.Segment
 		part := q
 		err := r.db.Snapshot(ctx, func(db *DB) (err error) {
-			snap := db.Stretches()
-			s, err = snap.StretchAt(ctx, q.From)
+			snap := db.Segments()
+			s, err = snap.SegmentAt(ctx, q.From)
 			switch {
 			case err == nil:
 				part.To = min(q.To, s.To)
@@ -84,7 +84,7 @@ func unerased(os []audit.Opening) []audit.Opening {
 }
 
 func (r ArchiveReader) archivedOpenings(
-	ctx context.Context, s archive.Stretch, q audit.OpeningQuery, fn func(audit.StoredOpenings) error,
+	ctx context.Context, s archive.Segment, q audit.OpeningQuery, fn func(audit.StoredOpenings) error,
 ) error {
 	wanted := func(until time.Time) bool { return q.Before.IsZero() || until.Unix() < q.Before.Unix() }
 	if !wanted(s.Personal.Until) {
@@ -115,7 +115,7 @@ func (r ArchiveReader) archivedOpenings(
 // openingsAt is Openings for a query of [audit.OpeningsAt].
 func (r ArchiveReader) openingsAt(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
 	return r.db.Snapshot(ctx, func(db *DB) error {
-		snap := db.Stretches()
+		snap := db.Segments()
 		if err := snap.Openings(ctx, audit.OpeningQuery{From: q.Entry, To: q.Entry + 1, Before: q.Before}, fn); err != nil {
 			return err
 		}
@@ -141,15 +141,15 @@ func (r ArchiveReader) openingsAt(ctx context.Context, q audit.OpeningQuery, fn 
 
 func putPersonal(t *Tx, p archive.PutPersonal) error {
 	err := t.CAS("UPDATE archive_stretch SET place = ?, until = ? WHERE begins = ? AND place = ? AND revision = ?",
-		int(archive.InBoth), max(p.Until.Unix(), 0), int64(p.Stretch), int(archive.InDatabase), p.Revision)
+		int(archive.InBoth), max(p.Until.Unix(), 0), int64(p.Segment), int(archive.InDatabase), p.Revision)
 	if err != nil {
 		return err
 	}
-	return putArchiveKey(t, int64(p.Stretch), p.Key)
+	return putArchiveKey(t, int64(p.Segment), p.Key)
 }
 
 func dropPersonal(t *Tx, p archive.DropPersonal) error {
-	current, err := hasArchiveKey(t, int64(p.Stretch), p.Key)
+	current, err := hasArchiveKey(t, int64(p.Segment), p.Key)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func dropPersonal(t *Tx, p archive.DropPersonal) error {
 	}
 
 	var ends int64
-	err = t.Row([]any{&ends}, "SELECT ends FROM archive_stretch WHERE begins = ? AND place = ?", int64(p.Stretch), int(archive.InBoth))
+	err = t.Row([]any{&ends}, "SELECT ends FROM archive_stretch WHERE begins = ? AND place = ?", int64(p.Segment), int(archive.InBoth))
 	if errors.Is(err, audit.ErrNotFound) {
 		return audit.ErrConflict
 	}
@@ -173,7 +173,7 @@ func dropPersonal(t *Tx, p archive.DropPersonal) error {
 		return nil
 	}
 
-	return t.CAS("UPDATE archive_stretch SET place = ? WHERE begins = ?", int(archive.InArchive), int64(p.Stretch))
+	return t.CAS("UPDATE archive_stretch SET place = ? WHERE begins = ?", int(archive.InArchive), int64(p.Segment))
 }
 
 // deleteOpenings has SQLite overwrite the pages that become free, which it otherwise leaves as they are.
@@ -198,18 +198,18 @@ func (t *Tx) pragma(text string) error {
 
 // Recall is the value of [audit.Options.Recall]: it brings the openings of an entry's segment back from the archive.
 func (s *Store) Recall(ctx context.Context, index uint64) error {
-	stretch, err := s.db.Stretches().StretchAt(ctx, index)
+	segment, err := s.db.Segments().SegmentAt(ctx, index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if stretch.Personal.Place == archive.InDatabase {
+	if segment.Personal.Place == archive.InDatabase {
 		return nil
 	}
 
-	all, err := s.db.Archive().Personal(ctx, stretch)
+	all, err := s.db.Archive().Personal(ctx, segment)
 	if err != nil {
 		return err
 	}
@@ -217,13 +217,13 @@ func (s *Store) Recall(ctx context.Context, index uint64) error {
 		if _, err := t.Head(); err != nil { // takes the lock
 			return err
 		}
-		return recall(t.(*Tx), stretch, all)
+		return restoreOpenings(t.(*Tx), segment, all)
 	})
 }
 
-// recall puts the openings of an archive segment back into the database, and destroys the key of their copy. It does nothing if that key is
-// already gone.
-func recall(t *Tx, s archive.Stretch, all []audit.StoredOpenings) error {
+// restoreOpenings puts the openings of an archive segment back into the database, and destroys the key of their copy. It does nothing if
+// that key is already gone.
+func restoreOpenings(t *Tx, s archive.Segment, all []audit.StoredOpenings) error {
 	current, err := hasArchiveKey(t, int64(s.From), s.Personal.Key)
 	if err != nil {
 		return err

@@ -75,12 +75,12 @@ func (t *Tx) Expect(rows int, query string, args ...any) {
 
 // Require reads one row into dest, and fails if judge does. It sees the rows of bulk.go only in the tables that it names, and not what
 // their triggers change.
-func (t *Tx) Require(dest []any, judge func(found bool) error, query string, args ...any) error {
+func (t *Tx) Require(dest []any, evaluate func(found bool) error, query string, args ...any) error {
 	verdict := func(err error) error {
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
 			return err
 		}
-		return judge(err == nil)
+		return evaluate(err == nil)
 	}
 
 	if t.protected.inMemory(query) {

@@ -57,7 +57,7 @@ func TestCertificatePlans(t *testing.T) {
 		check(text, err, "certificate_3 (issuer=? AND serial")
 	}
 
-	check("reminders", s.Notices().DueForReminder(t.Context(), notifications.ReminderQuery{}, nil), "inventory_chain (chain=?)")
+	check("reminders", s.Notifications().DueForReminder(t.Context(), notifications.ReminderQuery{}, nil), "inventory_chain (chain=?)")
 }
 
 // explaining is a pool that reports SQLite's plan of each query.

@@ -74,8 +74,8 @@ func newProtector() *protector {
 // ProtectedSchema returns the tables that the stores have declared as protected.
 func (s *Store) ProtectedSchema() (replica.Schema, error) {
 	var tables []Table
-	for _, noun := range s.declared.nouns {
-		tables = append(tables, noun.Protected...)
+	for _, tableSet := range s.declared.tableSets {
+		tables = append(tables, tableSet.Protected...)
 	}
 
 	// The database's own catalog will not do, because anybody who writes to the database can change it.

@@ -150,14 +150,14 @@ func (pt *protectedTx) adopt() error {
 	pt.head.Adopted = time.Now().Unix()
 
 	previous := pt.tx.s.db.protector.salvaged.previousKey()
-	for _, noun := range pt.tx.s.declared.nouns {
-		if noun.Adopt != nil && previous == nil {
-			if err := noun.Adopt(pt.tx); err != nil {
+	for _, tableSet := range pt.tx.s.declared.tableSets {
+		if tableSet.Adopt != nil && previous == nil {
+			if err := tableSet.Adopt(pt.tx); err != nil {
 				return err
 			}
 		}
-		if noun.Tag != nil {
-			if err := noun.Tag(pt.tx, previous); err != nil {
+		if tableSet.Tag != nil {
+			if err := tableSet.Tag(pt.tx, previous); err != nil {
 				return err
 			}
 		}

@@ -182,8 +182,8 @@ func damagedMirrors(ctx context.Context, snap *DB, schema replica.Schema, seen *
 }
 
 func (s *Store) damagedTagged(ctx context.Context, snap *DB, _ replica.Schema, _ *sighting) (tables []string, err error) {
-	for _, noun := range s.declared.nouns {
-		for _, check := range noun.Checks {
+	for _, tableSet := range s.declared.tableSets {
+		for _, check := range tableSet.Checks {
 			intact, err := check.Intact(ctx, snap)
 			if err != nil {
 				return nil, fmt.Errorf("reading the table %s: %w", check.Table, err)

@@ -135,12 +135,12 @@ func (s *salvage) mustMatch(table *replica.Layout) bool {
 	return s.checks == checkTags || s.checks == checkProtected && !table.Derived
 }
 
-// KeepsProtected reports whether an adoption keeps the protected tables as the log has them. [Noun.Adopt] may then change only the tables
-// that are [Table.Derived].
+// KeepsProtected reports whether an adoption keeps the protected tables as the log has them. [TableSet.Adopt] may then change only the
+// tables that are [Table.Derived].
 func (t *Tx) KeepsProtected() bool { return t.s.db.protector.salvaged.checks != checkNothing }
 
 // SalvagedRow returns a row of a protected table as the previous secret vouches for it, or nil if there is none. During a change of the
-// secret, the database's own table is checked only at the end, so a [Noun] that tags rows must not read it.
+// secret, the database's own table is checked only at the end, so a [TableSet] that tags rows must not read it.
 func (t *Tx) SalvagedRow(table string, key ...any) Row {
 	p := t.s.db.protector
 	values := p.salvaged.rows[table][string(dbkey.AppendValues(nil, key))]

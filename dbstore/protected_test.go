@@ -51,9 +51,11 @@ func newProtectedNode(t *testing.T, secret []byte) *protectedNode {
 	return n
 }
 
-func tokenAccount(id string) admin.PutMachine {
+func tokenAccount(id string) admin.PutServiceAccount {
 	expires := time.Now().Add(time.Hour)
-	return admin.PutMachine{Machine: admin.Machine{ID: id, Name: id, Kind: admin.MachineToken, Secret: [32]byte{7}, Expires: expires}}
+	return admin.PutServiceAccount{
+		ServiceAccount: admin.ServiceAccount{ID: id, Name: id, Kind: admin.ServiceAccountToken, Secret: [32]byte{7}, Expires: expires},
+	}
 }
 
 func (n *protectedNode) another(name string, secret []byte) *protectedNode {
@@ -123,12 +125,12 @@ func (n *protectedNode) tamper(statements string) {
 
 func (n *protectedNode) revokeShop() {
 	n.t.Helper()
-	n.must(n.ledger.Write(n.t.Context(), admin.RevokeMachine{ID: "shop", At: time.Now()}))
+	n.must(n.ledger.Write(n.t.Context(), admin.RevokeServiceAccount{ID: "shop", At: time.Now()}))
 }
 
-func (n *protectedNode) shop() admin.Machine {
+func (n *protectedNode) shop() admin.ServiceAccount {
 	n.t.Helper()
-	m, err := n.store.ServiceAccounts().Machine(n.t.Context(), "shop")
+	m, err := n.store.ServiceAccounts().ServiceAccount(n.t.Context(), "shop")
 	n.must(err)
 	return m
 }
@@ -149,7 +151,7 @@ func TestForeignWriteChangesNothingAndIsRepaired(t *testing.T) {
 
 		for range 2 {
 			expect.Equal(t, "revoked after "+statement, n.shop().Revoked.IsZero(), false)
-			_, err := n.store.ServiceAccounts().Machine(t.Context(), "forged")
+			_, err := n.store.ServiceAccounts().ServiceAccount(t.Context(), "forged")
 			expect.ErrorIs(t, "another account after "+statement, err, audit.ErrNotFound)
 			n.expectDamaged("machine")
 			n.must(n.start())
@@ -188,7 +190,7 @@ func TestRowsThatHaveSwappedAUniqueValueAreRepaired(t *testing.T) {
 func TestOwnWriteDoesNotAuthenticateAForeignOne(t *testing.T) {
 	n := newProtectedNode(t, nodeSecret)
 	n.tamper("UPDATE machine SET name = 'bank'")
-	n.must(n.ledger.Write(t.Context(), admin.TouchMachine{ID: "shop", At: time.Now()}))
+	n.must(n.ledger.Write(t.Context(), admin.TouchServiceAccount{ID: "shop", At: time.Now()}))
 
 	n.must(n.start())
 	expect.Equal(t, "the name", n.shop().Name, "shop")
@@ -196,7 +198,7 @@ func TestOwnWriteDoesNotAuthenticateAForeignOne(t *testing.T) {
 
 func TestFailedItemLeavesNoProtectedRow(t *testing.T) {
 	n := newProtectedNode(t, nodeSecret)
-	err := n.ledger.Write(t.Context(), tokenAccount("wiki"), admin.RevokeMachine{ID: "nobody", At: time.Now()})
+	err := n.ledger.Write(t.Context(), tokenAccount("wiki"), admin.RevokeServiceAccount{ID: "nobody", At: time.Now()})
 	expect.ErrorIs(t, "the write", err, audit.ErrConflict)
 
 	n.must(n.ledger.Write(t.Context(), tokenAccount("wiki")))
@@ -324,7 +326,7 @@ func TestNodeReadsNoRowsFromBeforeAHeadThatItHasSeen(t *testing.T) {
 	n.must(err)
 	putBack()
 
-	_, err = n.store.ServiceAccounts().Machine(t.Context(), "shop")
+	_, err = n.store.ServiceAccounts().ServiceAccount(t.Context(), "shop")
 	expect.ErrorIs(t, "reading the account", err, protection.ErrRolledBack)
 }
 
@@ -507,7 +509,7 @@ func TestChangeOfSecretOnANewMachine(t *testing.T) {
 	putBack()
 
 	// They are more than an adoption reads at once.
-	var accounts []audit.Projection
+	var accounts []audit.RowChange
 	for range 1001 {
 		a := acme.Account{ID: room.id(), Thumbprint: room.id(), JWK: []byte("{}"), Status: acme.Valid}
 		accounts = append(accounts, acme.CreateAccount{Account: a})

@@ -17,7 +17,7 @@ import (
 // The head vouches for the entries after the last archive segment. The record of a segment vouches for those of its entries that stay, and
 // a later entry for that record. So the proof runs backwards, and is complete once every segment has met its entry.
 func (s LedgerReader) EachRemainingLeaf(ctx context.Context, head audit.Head, from uint64, fn audit.LeafFunc) error {
-	var unproved []archive.Stretch
+	var unproved []archive.Segment
 	visit := func(index uint64, raw []byte, hash tlog.Hash) {
 		if len(unproved) > 0 && unproved[0].Entry == index {
 			if leaf, err := audit.DecodeLeaf(raw); err == nil && unproved[0].AnnouncedBy(leaf) {
@@ -30,19 +30,19 @@ func (s LedgerReader) EachRemainingLeaf(ctx context.Context, head audit.Head, fr
 	}
 
 	var archived uint64
-	stretches := ArchiveReader{db: s.db, ignoresTags: true}
-	_, err := stretches.EachStretch(ctx, func(stretch archive.Stretch) error {
-		inItsPlace := stretch.From == archived && stretch.To <= stretch.Entry && stretch.Entry < head.Size
+	segments := ArchiveReader{db: s.db, ignoresTags: true}
+	_, err := segments.EachSegment(ctx, func(segment archive.Segment) error {
+		inItsPlace := segment.From == archived && segment.To <= segment.Entry && segment.Entry < head.Size
 		if !inItsPlace {
-			return notAnnounced(stretch)
+			return notAnnounced(segment)
 		}
 
-		archived = stretch.To
-		if stretch.To <= from {
+		archived = segment.To
+		if segment.To <= from {
 			return nil
 		}
-		unproved = append(unproved, stretch)
-		return s.eachKeptLeaf(ctx, stretch, visit)
+		unproved = append(unproved, segment)
+		return s.eachKeptLeaf(ctx, segment, visit)
 	})
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s LedgerReader) EachRemainingLeaf(ctx context.Context, head audit.Head, fr
 	return nil
 }
 
-func notAnnounced(stretch archive.Stretch) error {
+func notAnnounced(segment archive.Segment) error {
 	return fmt.Errorf("%w: the table archive_stretch lists the %s, which the audit log does not record as archived",
-		audit.ErrTampered, stretch)
+		audit.ErrTampered, segment)
 }

@@ -13,7 +13,7 @@ import (
 
 // Requests that come at the same moment share a transaction. Each of two would otherwise get a certificate or a signature.
 func TestAnIdempotencyKeyBeginsOneAttemptInATransaction(t *testing.T) {
-	for name, attempt := range map[string]audit.Projection{
+	for name, attempt := range map[string]audit.RowChange{
 		"certificate": ca.PutOnce{Once: ca.Once{Key: [32]byte{1}}, Serial: []byte{1}, At: benchNow},
 		"signature":   signing.Begin{ID: [32]byte{1}, At: benchNow},
 	} {
@@ -38,7 +38,7 @@ func TestAnIdempotencyKeyBeginsOneAttemptInATransaction(t *testing.T) {
 }
 
 // attemptTwice applies a projection for each of two intents in one transaction.
-func attemptTwice(t *testing.T, s *tables.Store, attempt audit.Projection, apart bool) (outcomes []error, err error) {
+func attemptTwice(t *testing.T, s *tables.Store, attempt audit.RowChange, apart bool) (outcomes []error, err error) {
 	t.Helper()
 
 	err = s.Update(t.Context(), func(tx audit.Tx) error {

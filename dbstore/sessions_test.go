@@ -19,7 +19,7 @@ func TestSessions(t *testing.T) {
 	r := newACMERoom(t)
 	ctx, s := t.Context(), r.store.Sessions(r.led)
 	now := time.Date(2026, 11, 25, 9, 30, 0, 123000, time.UTC)
-	write := func(want error, p ...audit.Projection) {
+	write := func(want error, p ...audit.RowChange) {
 		t.Helper()
 		if err := s.Write(ctx, p...); !errors.Is(err, want) {
 			t.Fatalf("%T: got %v, want %v", p[0], err, want)

@@ -53,7 +53,7 @@ func checkSorted(t *testing.T, s *tables.Store, q ca.Query, order catalog.Order,
 // checkNotes writes and reads what people add to the inventory.
 func checkNotes(t *testing.T, s *tables.Store, model []*ca.Certificate) {
 	ctx, inv, ada := t.Context(), s.Inventory(), catalog.Author{By: "officer:ada", At: benchNow}
-	apply := func(p audit.Projection) {
+	apply := func(p audit.RowChange) {
 		t.Helper()
 		if err := s.Update(ctx, func(tx audit.Tx) error { return tx.Apply(p, nil) }); err != nil {
 			t.Fatal(err)
@@ -123,9 +123,9 @@ func checkNotes(t *testing.T, s *tables.Store, model []*ca.Certificate) {
 	if _, err := s.ACME().ACMERefusals(ctx, "", "a_%", 1); err != nil {
 		t.Errorf("ACMERefusals: %v", err)
 	}
-	if _, err := s.People().ProposalsExpiring(ctx, time.Time{}, benchNow, 0, 1); err != nil {
+	if _, err := s.Users().ProposalsExpiring(ctx, time.Time{}, benchNow, 0, 1); err != nil {
 		t.Errorf("ProposalsExpiring: %v", err)
 	}
-	_, err = s.People().ProposalOfGrant(ctx, [32]byte{})
+	_, err = s.Users().ProposalOfGrant(ctx, [32]byte{})
 	expect.ErrorIs(t, "ProposalOfGrant of an unknown grant", err, audit.ErrNotFound)
 }

@@ -52,12 +52,12 @@ type dialect struct {
 // Open opens the database of a configuration value, "sqlite:PATH" or "postgres://…", and brings its schema up to date. The Store writes the
 // audit log's row changes and the row changes of the stores. without names settings of PostgreSQL that may be off, see
 // [dburl.CheckWithout].
-func Open(ctx context.Context, database string, nouns []Noun, without ...string) (*Store, error) {
+func Open(ctx context.Context, database string, tableSets []TableSet, without ...string) (*Store, error) {
 	s, err := open(ctx, database, without)
 	if err != nil {
 		return nil, err
 	}
-	s.declared = declare(nouns)
+	s.declared = declare(tableSets)
 	return s, nil
 }
 
@@ -78,7 +78,7 @@ func open(ctx context.Context, database string, without []string) (*Store, error
 }
 
 // OpenSnapshot opens a database beside a running server: all reads see one snapshot. Nothing is migrated or written.
-func OpenSnapshot(ctx context.Context, database string, nouns []Noun) (*Store, error) {
+func OpenSnapshot(ctx context.Context, database string, tableSets []TableSet) (*Store, error) {
 	var s *Store
 	var err error
 	lacksTable := "SELECT to_regclass(?) IS NULL"
@@ -102,7 +102,7 @@ func OpenSnapshot(ctx context.Context, database string, nouns []Noun) (*Store, e
 		}
 	}
 
-	s.declared = declare(nouns)
+	s.declared = declare(tableSets)
 	s.db.protector = nil
 	s.db.rodb.pinned = true
 	return s, nil

@@ -20,7 +20,7 @@ type StoreHooks struct{ *Store }
 func ForTest(s *Store) StoreHooks { return StoreHooks{s} }
 
 // Stores reports whether a writer is declared for a row change.
-func (s StoreHooks) Stores(p audit.Projection) bool { return len(s.declared.writersOf(p)) > 0 }
+func (s StoreHooks) Stores(p audit.RowChange) bool { return len(s.declared.writersOf(p)) > 0 }
 
 // Reading is how many connections for reading are in use, and how many there are.
 func (s StoreHooks) Reading() (used, all int) { return s.db.rodb.db.Stats().InUse, poolSize() }

@@ -22,7 +22,7 @@ type Tx struct {
 	protected protectedTx
 
 	// What the caches must learn of after COMMIT.
-	applied     []audit.Projection
+	applied     []audit.RowChange
 	afterCommit []func()
 }
 

@@ -35,7 +35,7 @@ func storeWithValid(t testing.TB, n int, der []byte) *tables.Store {
 	t.Cleanup(func() { s.Close() })
 
 	issuer := [32]byte{1}
-	all := []audit.Projection{ca.PutIssuer{Name: "corp", SPKI: issuer, KeyName: "corp", Parent: "corp", DER: der}}
+	all := []audit.RowChange{ca.PutIssuer{Name: "corp", SPKI: issuer, KeyName: "corp", Parent: "corp", DER: der}}
 	for i := range n + 2 {
 		c := ca.PutCertificate{
 			Issuer: issuer, Serial: binary.BigEndian.AppendUint32([]byte{1}, uint32(i)), Intent: uint64(2*i + 10),
@@ -55,7 +55,7 @@ func storeWithValid(t testing.TB, n int, der []byte) *tables.Store {
 	return s
 }
 
-func applyAll(t testing.TB, s *tables.Store, all ...audit.Projection) {
+func applyAll(t testing.TB, s *tables.Store, all ...audit.RowChange) {
 	t.Helper()
 
 	at := uint64(1)

@@ -39,7 +39,7 @@ func (s LedgerReader) OpenRows(ctx context.Context, fn func(uint64, string) erro
 
 // Checkpoints implements [verify.LedgerReader].
 func (s LedgerReader) Checkpoints(ctx context.Context, fn func(size uint64, body, note string) error) error {
-	archived, err := s.db.Stretches().EachCheckpoint(ctx, fn)
+	archived, err := s.db.Segments().EachCheckpoint(ctx, fn)
 	if err != nil {
 		return err
 	}

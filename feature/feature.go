@@ -27,8 +27,8 @@ type Declaration struct {
 	Allowances func(Stock) signlimit.Needs
 	// Requests are the requests that the feature makes to officers, besides policies and keys.
 	Requests request.List
-	// Offers are the templates for its uses of the request that connects a program.
-	Offers []connect.Offer
+	// Templates are the templates for its uses of the request that connects a program.
+	Templates []connect.Template
 	// Records are its audit log operations and rows, with what becomes of them when the database is lost.
 	Records []recoverypolicy.Kind
 	// Manifest is its part of a backup, or nil.

@@ -29,7 +29,7 @@ type PolicyKind struct {
 	// Mistakes returns the other patterns in a document that can match nothing, as far as Read accepts them; it may be nil.
 	Mistakes func(name string, document []byte) []patterns.Mistake
 	// Activated returns the rows that end what the policies no longer allow, after any change; it may be nil.
-	Activated func(before, after *policy.Set) []audit.Projection
+	Activated func(before, after *policy.Set) []audit.RowChange
 
 	// Issuance reads which certificates a document lets its clients choose; it may be nil.
 	Issuance func(name string, document []byte) (Issuance, error)
@@ -153,7 +153,7 @@ type Field struct {
 	Path      string // with dots; in roles.*.ttl, the * stands for each of any number of roles, which the author names
 	Control   Control
 	Values    string // the options, separated by spaces; or else an example. If that is a duration, the field also takes "7 days"
-	Offers    Source
+	Templates Source
 	AllIfNone bool // no tick means all options, so the form shows them ticked
 	Folded    bool // few users change the field, so the form shows it only on request
 }

@@ -17,18 +17,18 @@ import (
 
 // InspectKey reports the attributes of one private key that is not ours yet, and what is weak about it. It only reads. The
 // key is found by CKA_ID, by label, or by both; an error says so if none or more than one is found.
-func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte, label string) (AdoptReport, error) {
-	report := AdoptReport{Member: member}
+func (lc *Lifecycle) InspectKey(ctx context.Context, hsm string, ckaID []byte, label string) (AdoptReport, error) {
+	report := AdoptReport{HSM: hsm}
 	q := protocol.ObjectsRequest{CKAID: ckaID, Label: label, Identify: true}
 	if q.WantsAll() {
 		return report, errors.New("give the CKA_ID or the label of the key on the token")
 	}
 
 	// Private keys are searched first, and secret keys only if none matches.
-	objects, err := lc.cluster.objectsOn(ctx, member, q)
+	objects, err := lc.cluster.objectsOn(ctx, hsm, q)
 	if err == nil && len(objects) == 0 {
 		q.Secret = true
-		objects, err = lc.cluster.objectsOn(ctx, member, q)
+		objects, err = lc.cluster.objectsOn(ctx, hsm, q)
 	}
 	if err != nil {
 		return report, err
@@ -36,7 +36,7 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 
 	switch len(objects) {
 	case 0:
-		return report, fmt.Errorf("%w: HSM %s has no private key with CKA_ID %x, label %q", ErrNoKey, member, ckaID, label)
+		return report, fmt.Errorf("%w: HSM %s has no private key with CKA_ID %x, label %q", ErrNoKey, hsm, ckaID, label)
 	case 1:
 	default:
 		var ids []string
@@ -44,7 +44,7 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 			ids = append(ids, fmt.Sprintf("CKA_ID %s label %q", o.CKAID, o.Label))
 		}
 		return report, fmt.Errorf("HSM %s has %d private keys that match; name one by CKA_ID and label: %s",
-			member, len(objects), strings.Join(ids, "; "))
+			hsm, len(objects), strings.Join(ids, "; "))
 	}
 
 	report.Object = objects[0]
@@ -66,7 +66,7 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 	}
 	defer unlock()
 
-	report, err := lc.InspectKey(ctx, spec.Member, spec.CKAID, spec.Label)
+	report, err := lc.InspectKey(ctx, spec.HSM, spec.CKAID, spec.Label)
 	if err != nil {
 		return report, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
@@ -83,9 +83,9 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 		return report, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
 
-	m := lc.cluster.member(spec.Member)
+	m := lc.cluster.hsm(spec.HSM)
 	rec := KeyRecord{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: report.Object.SPKI, Subject: spec.Subject,
-		Origin: spec.Member, Members: []string{spec.Member}, Confined: true, State: KeyUnproved}
+		Origin: spec.HSM, Members: []string{spec.HSM}, Confined: true, State: KeyUnproved}
 	rec.Adopted = report.Locator(len(spec.CKAID) > 0 && spec.Label != "")
 	rec.Adopted.Weak = report.Weak
 
@@ -99,7 +99,7 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 		}
 	}
 
-	_, err = lc.proveKeys(ctx, grant, []*pendingKey{{spec: KeySpec{Name: spec.Name}, members: []*member{m}, origin: m, rec: rec}})
+	_, err = lc.proveKeys(ctx, grant, []*pendingKey{{spec: KeySpec{Name: spec.Name}, hsms: []*hsm{m}, origin: m, rec: rec}})
 	return report, err
 }
 
@@ -109,13 +109,13 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 		return err
 	}
 
-	if isMembersOwn(spec.Purpose) || spec.Purpose == audit.PurposeSecret {
+	if isHSMsOwn(spec.Purpose) || spec.Purpose == audit.PurposeSecret {
 		return fmt.Errorf("key %q: keys of %s must be generated here (those of secret may be imported) and cannot be adopted",
 			spec.Name, spec.Purpose)
 	}
-	if m := lc.cluster.member(spec.Member); m != nil && !m.mayHold(spec.Purpose) {
+	if m := lc.cluster.hsm(spec.HSM); m != nil && !m.mayHold(spec.Purpose) {
 		return fmt.Errorf("key %q: HSM %s has the role %s and holds no keys for %s",
-			spec.Name, spec.Member, m.cfg.Role, spec.Purpose)
+			spec.Name, spec.HSM, m.cfg.Role, spec.Purpose)
 	}
 
 	if err := report.Check(spec); err != nil {
@@ -147,7 +147,7 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 
 // recordAdoption writes the entry of an adoption and returns its index.
 func (lc *Lifecycle) recordAdoption(
-	ctx context.Context, grant *admin.Grant, m *member, rec KeyRecord, report AdoptReport, attestation []byte,
+	ctx context.Context, grant *admin.Grant, m *hsm, rec KeyRecord, report AdoptReport, attestation []byte,
 ) (uint64, error) {
 	f, err := creationFields(grant, &pendingKey{rec: rec}, m, report.Object.Attributes)
 	if err != nil {

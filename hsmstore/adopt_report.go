@@ -12,7 +12,7 @@ import (
 
 // AdoptReport describes a key that is a candidate for adoption.
 type AdoptReport struct {
-	Member     string               `json:"member"`
+	HSM        string               `json:"member"`
 	Object     protocol.TokenObject `json:"object"`
 	Algorithms []string             `json:"algorithms"`      // the algorithms that the key fits; RSA keys fit two
 	Weak       []string             `json:"weak,omitempty"`  // weaker than our own keys; officers may accept each by name

@@ -16,7 +16,7 @@ type AdoptSpec struct {
 	Purpose     audit.Purpose
 	Algorithm   string   // one of keyalg.Names; for an RSA key it determines the padding
 	Subject     []byte   // issuer keys: the subject Name DER of the CA's certificate
-	Member      string   // the only HSM that holds the key
+	HSM         string   // the only HSM that holds the key
 	CKAID       []byte   // PKCS#11 CKA_ID
 	Label       string   // PKCS#11 CKA_LABEL
 	AcceptWeak  []string // must match Report.Weak exactly
@@ -48,17 +48,17 @@ func (r *AdoptReport) Check(spec AdoptSpec) error {
 			spec.Name, len(spec.Attestation), maxAttestation)
 	case len(r.Never) > 0:
 		return fmt.Errorf("%w: key %q on HSM %s can never be adopted: %s; generate a new key instead",
-			ErrWeak, spec.Name, spec.Member, strings.Join(r.Never, "; "))
+			ErrWeak, spec.Name, spec.HSM, strings.Join(r.Never, "; "))
 	case !slices.Contains(r.Algorithms, withoutHash):
 		return fmt.Errorf("key %q: the key on HSM %s is not for %s; it fits %s",
-			spec.Name, spec.Member, spec.Algorithm, strings.Join(r.Algorithms, ", "))
+			spec.Name, spec.HSM, spec.Algorithm, strings.Join(r.Algorithms, ", "))
 	}
 
 	accept := slices.Sorted(slices.Values(spec.AcceptWeak))
 	if !slices.Equal(slices.Compact(accept), r.Weak) {
 		return fmt.Errorf(
 			"%w: key %q on HSM %s has %s; officers must accept exactly that, but they accepted %s. "+
-				"Or change the attributes with the vendor's tool", ErrWeak, spec.Name, spec.Member,
+				"Or change the attributes with the vendor's tool", ErrWeak, spec.Name, spec.HSM,
 			listOr(r.Weak, "no weak attribute"), listOr(accept, "nothing"))
 	}
 

@@ -26,7 +26,7 @@ import (
 )
 
 // pkcs11Tool runs OpenSC's tool on a member's token, as operators of other CAs do.
-func pkcs11Tool(t *testing.T, m hsmstore.MemberConfig, args ...string) {
+func pkcs11Tool(t *testing.T, m hsmstore.HSMConfig, args ...string) {
 	t.Helper()
 	pin, err := m.PIN()
 	must(err)
@@ -55,7 +55,7 @@ func TestAdopt(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
-	m := c.Members[0]
+	m := c.HSMs[0]
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "rsa:2048", "--label", "signKey", "--usage-sign", "--usage-decrypt")
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "EC:prime256v1", "--label", "vault-ca", "--id", "a1b2c3")
 
@@ -75,7 +75,7 @@ func TestAdopt(t *testing.T) {
 	}
 
 	spec := hsmstore.AdoptSpec{
-		Name: "old-document", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048", Member: "m1", Label: "signKey",
+		Name: "old-document", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048", HSM: "m1", Label: "signKey",
 		Attestation: []byte("vendor evidence"),
 	}
 	size := c.DB.Size()
@@ -92,7 +92,7 @@ func TestAdopt(t *testing.T) {
 		"an issuer without a subject":  {func(s *adoptSpec) { s.Purpose = audit.PurposeIssuer }, "issuer keys have a subject"},
 		"a checkpoint key":             {func(s *adoptSpec) { s.Purpose = audit.PurposeCheckpoint }, "must be generated here"},
 		"too much evidence":            {func(s *adoptSpec) { s.Attestation = make([]byte, 1<<16) }, "attestation evidence of 65536 bytes"},
-		"no member of that name":       {func(s *adoptSpec) { s.Member = "m9" }, `"m9" is not an HSM`},
+		"no member of that name":       {func(s *adoptSpec) { s.HSM = "m9" }, `"m9" is not an HSM`},
 		"neither CKA_ID nor label":     {func(s *adoptSpec) { s.Label = "" }, "give the CKA_ID or the label"},
 		"a label that nothing has":     {func(s *adoptSpec) { s.Label = "signKey2" }, "has no private key"},
 		"one of our own keys":          {func(s *adoptSpec) { s.Label, s.AcceptWeak = "chancery:ocsp:ocsp", nil }, "belongs to Chancery"},
@@ -134,7 +134,7 @@ func TestAdopt(t *testing.T) {
 	// The CA key comes with the subject of its certificate, and signs under no other name.
 	id, _ := hex.DecodeString("a1b2c3")
 	issuer := hsmstore.AdoptSpec{
-		Name: "vault-ca", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Vault CA"), Member: "m1", CKAID: id,
+		Name: "vault-ca", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Vault CA"), HSM: "m1", CKAID: id,
 	}
 	if report, err = c.Store.Lifecycle.InspectKey(ctx, "m1", id, ""); err != nil {
 		t.Fatal(err)
@@ -165,7 +165,7 @@ func TestAdoptFindsPublicHalf(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
-	m := c.Members[0]
+	m := c.HSMs[0]
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "rsa:2048", "--label", "lonely-rsa", "--id", "01")
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "EC:secp384r1", "--label", "lonely-ec", "--id", "02")
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "EC:secp384r1", "--label", "twin", "--id", "03")
@@ -191,7 +191,7 @@ func TestAdoptFindsPublicHalf(t *testing.T) {
 		t.Fatalf("EC with a certificate: %+v, %v", report, err)
 	}
 	spec := hsmstore.AdoptSpec{
-		Name: "lonely", Purpose: audit.PurposeOCSP, Algorithm: "P-384", Member: "m1", CKAID: []byte{2}, AcceptWeak: report.Weak,
+		Name: "lonely", Purpose: audit.PurposeOCSP, Algorithm: "P-384", HSM: "m1", CKAID: []byte{2}, AcceptWeak: report.Weak,
 	}
 	if _, err := c.Store.Lifecycle.Adopt(ctx, adopting(t, c, spec), spec); err != nil {
 		t.Error(err)
@@ -203,7 +203,7 @@ func TestAdoptFindsPublicHalf(t *testing.T) {
 	report, err = c.Store.Lifecycle.InspectKey(ctx, "m1", []byte{4}, "twin")
 	must(err)
 	spec = hsmstore.AdoptSpec{
-		Name: "twin-4", Purpose: audit.PurposeOCSP, Algorithm: "P-384", Member: "m1", CKAID: []byte{4}, Label: "twin",
+		Name: "twin-4", Purpose: audit.PurposeOCSP, Algorithm: "P-384", HSM: "m1", CKAID: []byte{4}, Label: "twin",
 		AcceptWeak: report.Weak,
 	}
 	if _, err := c.Store.Lifecycle.Adopt(ctx, adopting(t, c, spec), spec); err != nil {
@@ -226,7 +226,7 @@ func TestAttack_HSM_06_ExtractableKeyIsNotAdopted(t *testing.T) {
 		{map[uint]bool{pkcs11.CKA_WRAP_WITH_TRUSTED: false}, "EXTRACTABLE=true without WRAP_WITH_TRUSTED"},
 	} {
 		id := [16]byte{0xad, byte(i)}
-		rec := plant(t, c.Members[0], "other ca", hsmstore.KeyRecord{ID: id}, tc.change)
+		rec := plant(t, c.HSMs[0], "other ca", hsmstore.KeyRecord{ID: id}, tc.change)
 		report, err := c.Store.Lifecycle.InspectKey(t.Context(), "m1", id[:], "")
 		must(err)
 		if !slices.Contains(report.Never, tc.want) {
@@ -234,7 +234,7 @@ func TestAttack_HSM_06_ExtractableKeyIsNotAdopted(t *testing.T) {
 		}
 
 		spec := hsmstore.AdoptSpec{
-			Name: "leaky", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Member: "m1", CKAID: id[:],
+			Name: "leaky", Purpose: audit.PurposeOCSP, Algorithm: "P-256", HSM: "m1", CKAID: id[:],
 			AcceptWeak: append(report.Weak, tc.want),
 		}
 		act := quorum.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, nil, sha256.Sum256(rec.SPKI), spec.AcceptWeak...)
@@ -250,14 +250,14 @@ func TestDatabaseCannotChangeAdoptedKey(t *testing.T) {
 	t.Parallel()
 
 	c := copyCluster(t)
-	pkcs11Tool(t, c.Members[0], "--keypairgen", "--key-type", "EC:prime256v1", "--label", "theirs", "--id", "77")
+	pkcs11Tool(t, c.HSMs[0], "--keypairgen", "--key-type", "EC:prime256v1", "--label", "theirs", "--id", "77")
 	stop, err := c.Open(t.Context())
 	must(err)
 	report, err := c.Store.Lifecycle.InspectKey(t.Context(), "m1", []byte{0x77}, "")
 	must(err)
 
 	spec := hsmstore.AdoptSpec{
-		Name: "theirs", Purpose: audit.PurposeDocument, Algorithm: "P-256", Member: "m1", CKAID: []byte{0x77}, AcceptWeak: report.Weak,
+		Name: "theirs", Purpose: audit.PurposeDocument, Algorithm: "P-256", HSM: "m1", CKAID: []byte{0x77}, AcceptWeak: report.Weak,
 	}
 	if _, err := c.Store.Lifecycle.Adopt(t.Context(), adopting(t, c, spec), spec); err != nil {
 		t.Fatal(err)
@@ -322,7 +322,7 @@ func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
 		must(err)
 
 		k := c.Key(t, "docs")
-		noMemberSigns(t, "a certificate by a document key "+what, once(t.Context(), k, issue(t, k)))
+		noHSMSigns(t, "a certificate by a document key "+what, once(t.Context(), k, issue(t, k)))
 		stop()
 	}
 }

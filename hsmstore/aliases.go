@@ -24,10 +24,10 @@ type (
 	BackupKEK       = protocol.BackupKEK
 	KeyRecord       = record.KeyRecord
 	KeyState        = record.KeyState
-	MemberRecord    = record.MemberRecord
+	HSMRecord       = record.HSMRecord
 	RecipientRecord = record.RecipientRecord
 	Standing        = record.Standing
-	MemberConfig    = hsmconfig.Member
+	HSMConfig       = hsmconfig.HSM
 	Replication     = hsmconfig.Replication
 	Class           = queue.Class
 	Drift           = drift.Report

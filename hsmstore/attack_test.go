@@ -209,7 +209,7 @@ func TestAttack_AUD_09_DoneAnswerLost(t *testing.T) {
 func TestWorkerNoticesRollback(t *testing.T) {
 	t.Parallel()
 
-	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
+	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.HSMs = cfg.HSMs[:1] })
 	signer := c.Store.CheckpointSigner()
 	if _, err := signer.SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 1<<40, 1)); err != nil {
 		t.Fatal(err)
@@ -233,7 +233,7 @@ func TestAttack_HSM_16_ModuleInWritableFolder(t *testing.T) {
 	t.Parallel()
 
 	c := copyCluster(t)
-	m := c.Members[0]
+	m := c.HSMs[0]
 	for what, lay := range map[string]func(dir string) (string, error){
 		"file": func(dir string) (string, error) {
 			b, err := os.ReadFile(m.Module)
@@ -254,7 +254,7 @@ func TestAttack_HSM_16_ModuleInWritableFolder(t *testing.T) {
 		cfg := m
 		cfg.Module = path
 
-		s, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: []hsmstore.MemberConfig{cfg}, Ledger: openLedger(t, c)})
+		s, err := hsmstore.Open(t.Context(), hsmstore.Config{HSMs: []hsmstore.HSMConfig{cfg}, Ledger: openLedger(t, c)})
 		if err == nil {
 			s.Close()
 		}

@@ -15,8 +15,8 @@ import (
 // ErrNoRecipient means that no backup recipient has that name.
 var ErrNoRecipient = keybackup.ErrNoRecipient
 
-// ErrTokenAway means that a backup HSM or its PIN is not on this machine.
-var ErrTokenAway = keybackup.ErrTokenAway
+// ErrTokenUnavailable means that a backup HSM or its PIN is not on this machine.
+var ErrTokenUnavailable = keybackup.ErrTokenUnavailable
 
 // Backups wraps keys to recipients, which are tokens outside the cluster, and verifies that they can be restored there.
 type Backups struct {
@@ -26,8 +26,8 @@ type Backups struct {
 }
 
 // InspectRecipient reads the token of a future backup recipient, and returns the act that the officers must approve for it.
-func (bk *Backups) InspectRecipient(ctx context.Context, cfg MemberConfig) (Candidate, error) {
-	cand, err := bk.cluster.inspect(ctx, protocol.Mandate{}, cfg)
+func (bk *Backups) InspectRecipient(ctx context.Context, cfg HSMConfig) (Candidate, error) {
+	cand, err := bk.cluster.inspect(ctx, protocol.Approval{}, cfg)
 	if err != nil {
 		return cand, err
 	}
@@ -39,14 +39,14 @@ func (bk *Backups) InspectRecipient(ctx context.Context, cfg MemberConfig) (Cand
 }
 
 // Rehearse proves the keys of a backup on their recipient without a server; see [keybackup.Rehearse].
-func Rehearse(ctx context.Context, cfg MemberConfig, rec RecipientRecord, ledger audit.LedgerID, keys []BackupKey) ([]BackupCheck, error) {
+func Rehearse(ctx context.Context, cfg HSMConfig, rec RecipientRecord, ledger audit.LedgerID, keys []BackupKey) ([]BackupCheck, error) {
 	return keybackup.Rehearse(ctx, cfg, rec, ledger, keys)
 }
 
 // backedUp reports whether a key is wrapped to the backup recipients when it is created. That leaves out the keys that belong to this audit
 // log or are confined to named HSMs, and Ed25519 keys, which no module wraps.
 func (p KeySpec) backedUp() bool {
-	if isMembersOwn(p.Purpose) || p.Members != nil {
+	if isHSMsOwn(p.Purpose) || p.HSMs != nil {
 		return false
 	}
 	return p.Algorithm != keyalg.Ed25519
@@ -69,8 +69,8 @@ func backUpNewKeys(ctx context.Context, grant *admin.Grant, to keybackup.OpenRec
 	return nil
 }
 
-func (m *member) forBackup() keybackup.Member {
-	return keybackup.Member{Launcher: m.cfg, Serial: m.status().Serial, Running: m.worker() != nil, Wraps: m.canWrap()}
+func (m *hsm) forBackup() keybackup.HSM {
+	return keybackup.HSM{Launcher: m.cfg, Serial: m.status().Serial, Running: m.worker() != nil, Wraps: m.canWrap()}
 }
 
 // backupView implements [keybackup.Cluster].
@@ -81,26 +81,26 @@ func (v backupView) Lock(ctx context.Context, grant *admin.Grant) (unlock func()
 }
 
 func (v backupView) Retired() bool              { return v.s.cluster.retired.Load() }
-func (v backupView) KeepIntent(index uint64)    { v.s.door.ownIntents.Store(index, struct{}{}) }
-func (v backupView) ReleaseIntent(index uint64) { v.s.door.ownIntents.Delete(index) }
+func (v backupView) KeepIntent(index uint64)    { v.s.signingPath.ownIntents.Store(index, struct{}{}) }
+func (v backupView) ReleaseIntent(index uint64) { v.s.signingPath.ownIntents.Delete(index) }
 func (v backupView) Keys() []KeyRecord          { return v.s.keys.records() }
 
-func (v backupView) Members() (out []keybackup.Member) {
+func (v backupView) HSMs() (out []keybackup.HSM) {
 	for _, m := range v.s.cluster.list() {
 		out = append(out, m.forBackup())
 	}
 	return out
 }
 
-func (v backupView) WrappingSource(key string) (keybackup.Member, bool) {
+func (v backupView) WrappingSource(key string) (keybackup.HSM, bool) {
 	m := v.s.cluster.wrappingSource(v.s.keys.lookup(key))
 	if m == nil {
-		return keybackup.Member{}, false
+		return keybackup.HSM{}, false
 	}
 	return m.forBackup(), true
 }
 
-func (v backupView) Identify(ctx context.Context, cfg MemberConfig) (keybackup.Token, error) {
-	cand, err := v.s.cluster.inspect(ctx, protocol.Mandate{}, cfg)
+func (v backupView) Identify(ctx context.Context, cfg HSMConfig) (keybackup.Token, error) {
+	cand, err := v.s.cluster.inspect(ctx, protocol.Approval{}, cfg)
 	return keybackup.Token{Serial: cand.Serial, Label: cand.Label, Profile: cand.profile}, err
 }

@@ -27,7 +27,7 @@ const (
 
 // notePace records how long one signature takes on an HSM, as its worker measured it. A time measured in the server would include the wait
 // behind other parts, and so make the parts ever smaller under load.
-func (k *Key) notePace(m *member, pace time.Duration) {
+func (k *Key) notePace(m *hsm, pace time.Duration) {
 	// One slow signature can at most halve the size of the parts.
 	if before, ok := k.paces.Load(m); ok {
 		pace = min(pace, 2*before.(time.Duration))
@@ -43,7 +43,7 @@ func (k *Key) partSize(n int) int {
 		budget = macPartTime
 	}
 
-	for _, m := range k.door.cluster.list() {
+	for _, m := range k.signingPath.cluster.list() {
 		if m.linkForCallers(k) == nil {
 			continue
 		}
@@ -108,7 +108,7 @@ func (k *Key) BeginUses(ctx context.Context, req SignRequest, messages [][]byte,
 
 	// Uses for encryption are also indexed, so that a ciphertext can be traced to them.
 	if req.Op.Confidential() {
-		req.Projections = append(slices.Clip(req.Projections), audit.IndexUses{Uses: req.uses, At: k.door.ledger.Options().Now()})
+		req.RowChanges = append(slices.Clip(req.RowChanges), audit.IndexUses{Uses: req.uses, At: k.signingPath.ledger.Options().Now()})
 	}
 
 	return k.Begin(ctx, req)

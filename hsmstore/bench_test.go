@@ -100,7 +100,7 @@ func BenchmarkRawSign(b *testing.B) {
 			c := copyCluster(b)
 			const seconds = 2.0
 			for b.Loop() {
-				total, cpu := rawSign(c.Members, k.label, seconds)
+				total, cpu := rawSign(c.HSMs, k.label, seconds)
 				b.ReportMetric(float64(total)/seconds, "sign/s")
 				b.ReportMetric(float64(cpu.Microseconds())/float64(total), "cpu-µs/sign")
 			}
@@ -126,11 +126,11 @@ func message(t testing.TB, key string) []byte {
 
 // rawSign lets one process per member sign for a while, and reports how often they did and what processor time they used in
 // all.
-func rawSign(members []hsmstore.MemberConfig, key string, seconds float64) (total int, cpu time.Duration) {
+func rawSign(hsms []hsmstore.HSMConfig, key string, seconds float64) (total int, cpu time.Duration) {
 	var mu sync.Mutex
 	var wg, ready sync.WaitGroup
 	start := make(chan struct{})
-	for _, m := range members {
+	for _, m := range hsms {
 		pin, err := m.PIN()
 		must(err)
 		cmd := exec.Command("/proc/self/exe", "raw-signer", m.Module, pin, key, fmt.Sprint(seconds))
@@ -184,7 +184,7 @@ func BenchmarkShare(b *testing.B) {
 			for b.Loop() {
 				raw, store, rawCPU, storeCPU = 0, 0, 0, 0
 				for range rounds {
-					n, cpu := rawSign(c.Members, k.label, seconds)
+					n, cpu := rawSign(c.HSMs, k.label, seconds)
 					raw, rawCPU = raw+n, rawCPU+cpu
 					self, workers := cpuTime(c)
 					store += c.signFor(b, k.name, 24, time.Duration(seconds*float64(time.Second)), hsmstore.ForTest(c.Store).AskWorker)
@@ -209,7 +209,7 @@ func BenchmarkOneCaller(b *testing.B) {
 	for b.Loop() {
 		var raw, store int
 		for range rounds {
-			n, _ := rawSign(c.Members[:1], "issuer:issuing", seconds)
+			n, _ := rawSign(c.HSMs[:1], "issuer:issuing", seconds)
 			raw += n
 			store += c.signFor(b, "issuing", 1, time.Duration(seconds*float64(time.Second)), hsmstore.ForTest(c.Store).AskWorker)
 		}
@@ -257,8 +257,8 @@ func BenchmarkSessions(b *testing.B) {
 	for _, n := range []int{4, 16, 64} {
 		b.Run(fmt.Sprintf("%d_sessions", n), func(b *testing.B) {
 			f := copyFaulty(b)
-			for i := range f.Members {
-				f.Members[i].Sessions = n
+			for i := range f.HSMs {
+				f.HSMs[i].Sessions = n
 			}
 
 			f.start(b, func(cfg *hsmstore.Config) { cfg.SignTimeout = 5 * time.Second })
@@ -266,13 +266,13 @@ func BenchmarkSessions(b *testing.B) {
 				ctl.SetLatency(way)
 			}
 
-			callers := 2 * n * len(f.Members)
+			callers := 2 * n * len(f.HSMs)
 			f.signFor(b, "issuing", callers, 2*time.Second, hsmstore.ForTest(f.Store).SignRaw) // the sessions grow
 
 			for b.Loop() {
 				rate := f.signFor(b, "issuing", callers, 2*time.Second, hsmstore.ForTest(f.Store).SignRaw) / 2
 				sessions := 0
-				for _, st := range f.Store.Members() {
+				for _, st := range f.Store.HSMs() {
 					sessions += int(st.Sessions)
 				}
 				b.ReportMetric(float64(rate), "sign/s")
@@ -301,7 +301,7 @@ func BenchmarkIdle(b *testing.B) {
 		self2, workers2 := cpuTime(c)
 		b.ReportMetric(100*(self2-self+workers2-workers).Seconds()/while.Seconds(), "%core")
 		resident, own := 0.0, 0.0
-		for _, m := range c.Members {
+		for _, m := range c.HSMs {
 			pid := hsmstore.ForTest(c.Store).WorkerProcess(m.Name).Pid
 			resident, own = max(resident, memoryMB(pid, "VmRSS:")), max(own, memoryMB(pid, "RssAnon:"))
 		}
@@ -324,18 +324,18 @@ func memoryMB(pid int, figure string) float64 {
 	return kb / 1024
 }
 
-// BenchmarkManyMembers is the largest cluster: 28 members that make 1,100 RSA-2048
+// BenchmarkManyHSMs is the largest cluster: 28 members that make 1,100 RSA-2048
 // signatures a second each, 1 ms away, and cost the processor next to nothing (see
 // many_test.go). Two cores cannot feed them; the limit is what the cores allow: the
 // time that nobody else used of them during the run, divided by what a signature costs
 // in store and workers together. A store that waits where it need not leaves cores idle
 // and stays below it. raw-sign/s is what bare clients do with the same module in the
 // same minute: per member one process with four sessions, no check, no journal.
-func BenchmarkManyMembers(b *testing.B) {
-	f, change := copyMany(b, manyMembers)
+func BenchmarkManyHSMs(b *testing.B) {
+	f, change := copyMany(b, manyHSMs)
 	f.start(b, change, func(cfg *hsmstore.Config) { cfg.SignTimeout = 5 * time.Second })
 	f.slow()
-	const callers = 8 * manyMembers
+	const callers = 8 * manyHSMs
 	f.signFor(b, "document", callers, time.Second, hsmstore.ForTest(f.Store).SignRaw)
 
 	for b.Loop() {
@@ -350,12 +350,12 @@ func BenchmarkManyMembers(b *testing.B) {
 		free := time.Duration(runtime.NumCPU())*took - max(0, busy-ours)
 		rate, perSign := float64(n)/while.Seconds(), ours.Seconds()/float64(n)
 		b.ReportMetric(rate, "sign/s")
-		b.ReportMetric(min(manyMembers*manyCapacity, free.Seconds()/took.Seconds()/perSign), "limit-sign/s")
+		b.ReportMetric(min(manyHSMs*manyCapacity, free.Seconds()/took.Seconds()/perSign), "limit-sign/s")
 		b.ReportMetric(1e6*(self2-self).Seconds()/float64(n), "store-cpu-µs/sign")
 		b.ReportMetric(1e6*(workers2-workers).Seconds()/float64(n), "worker-cpu-µs/sign")
 	}
 
-	raw, cpu := rawSign(f.Members, "document:document", 3)
+	raw, cpu := rawSign(f.HSMs, "document:document", 3)
 	b.ReportMetric(float64(raw)/3, "raw-sign/s")
 	b.ReportMetric(float64(cpu.Microseconds())/float64(raw), "raw-cpu-µs/sign")
 }
@@ -418,7 +418,7 @@ func cpuTime(c *cluster) (self, workers time.Duration) {
 	}
 
 	self = read("self")
-	for _, m := range c.Members {
+	for _, m := range c.HSMs {
 		workers += read(strconv.Itoa(hsmstore.ForTest(c.Store).WorkerProcess(m.Name).Pid))
 	}
 

@@ -23,15 +23,15 @@ import (
 // ErrRate means that a key has been used as often as its signing limit allows in this hour. No intent was written.
 var ErrRate = errors.New("the key has reached its hourly signing limit")
 
-// ceilings is the server's side of the signing limits. It reads the limits that the officers have approved, delivers them to the signer,
-// and applies the signer's check before each intent, so that the signer never has to refuse.
-type ceilings struct {
+// signingLimits is the server's side of the signing limits. It reads the limits that the officers have approved, delivers them to the
+// signer, and applies the signer's check before each intent, so that the signer never has to refuse.
+type signingLimits struct {
 	cluster  *cluster
-	atSigner *statelog.Ceilings // nil without a separate signer
+	atSigner *statelog.SigningLimits // nil without a separate signer
 
 	inGenesis atomic.Bool // this process has begun or resumed one
 
-	readFirst func(context.Context) (signlimit.Entries, error) // see [Config.Ceilings]
+	readFirst func(context.Context) (signlimit.Entries, error) // see [Config.SigningLimits]
 	approved  atomic.Pointer[signlimit.Set]                    // by entry 0 and the granted requests in the database
 
 	// There may be news while these differ.
@@ -49,21 +49,21 @@ type ceilings struct {
 	counts map[string]uint64 // in that hour
 }
 
-func newCeilings(cl *cluster, readFirst func(context.Context) (signlimit.Entries, error)) *ceilings {
-	c := &ceilings{cluster: cl, readFirst: readFirst, reading: semaphore.NewWeighted(1)}
+func newSigningLimits(cl *cluster, readFirst func(context.Context) (signlimit.Entries, error)) *signingLimits {
+	c := &signingLimits{cluster: cl, readFirst: readFirst, reading: semaphore.NewWeighted(1)}
 	c.grants.Store(1)
-	if signer := cl.mandates.Signer; signer != nil {
-		c.atSigner = statelog.CeilingsOf(signer.Folder)
+	if signer := cl.approvals.Signer; signer != nil {
+		c.atSigner = statelog.SigningLimitsOf(signer.Folder)
 	}
 	return c
 }
 
-// Ceilings returns the signing limits that the officers have approved, and the limits that this node enforces. The two differ while the
-// signer has not been told of a change. Both are empty in an installation without limits.
+// SigningLimits returns the signing limits that the officers have approved, and the limits that this node enforces. The two differ while
+// the signer has not been told of a change. Both are empty in an installation without limits.
 //
 // A signer keeps what a recovery has lost from the database. That counts as approved, so that the next change has higher versions.
-func (s *Store) Ceilings(ctx context.Context) (approved, enforced signlimit.Entries, err error) {
-	c := s.door.ceilings
+func (s *Store) SigningLimits(ctx context.Context) (approved, enforced signlimit.Entries, err error) {
+	c := s.signingPath.signingLimits
 	if err := c.catchUp(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -75,9 +75,9 @@ func (s *Store) Ceilings(ctx context.Context) (approved, enforced signlimit.Entr
 	return set.Entries().With(c.approved.Load().Entries()), set.Entries(), nil
 }
 
-// HasCeilings reports whether any apply, as far as this node knows. Behind a signer they always do.
-func (s *Store) HasCeilings(ctx context.Context) bool {
-	c := s.door.ceilings
+// HasSigningLimits reports whether any apply, as far as this node knows. Behind a signer they always do.
+func (s *Store) HasSigningLimits(ctx context.Context) bool {
+	c := s.signingPath.signingLimits
 	c.catchUpIfBehind(ctx)
 
 	set, _ := c.enforced() // the check of a message reports the error
@@ -86,30 +86,30 @@ func (s *Store) HasCeilings(ctx context.Context) bool {
 
 // NoteGrant brings the signing limits of a request that this node has granted into force, before it is carried out.
 func (s *Store) NoteGrant(ctx context.Context) {
-	c := s.door.ceilings
+	c := s.signingPath.signingLimits
 	c.noteGrant()
 	c.catchUpIfBehind(ctx)
 }
 
-func (c *ceilings) noteGrant() {
+func (c *signingLimits) noteGrant() {
 	c.grants.Add(1)
 	c.retryAt.Store(0)
 }
 
 // onForeignEntry follows the grants of other nodes. A node that signs nothing must tell its signer too, or a lower signing limit would
 // wait.
-func (c *ceilings) onForeignEntry(_ uint64, leaf audit.Leaf) {
+func (c *signingLimits) onForeignEntry(_ uint64, leaf audit.Leaf) {
 	if leaf.Op == audit.OpGrant {
 		c.noteGrant()
 		go c.catchUpIfBehind(c.cluster.running)
 	}
 }
 
-// retryCeilingsAfter keeps a lasting failure from slowing down every signature.
-const retryCeilingsAfter = 10 * time.Second
+// retrySigningLimitsAfter keeps a lasting failure from slowing down every signature.
+const retrySigningLimitsAfter = 10 * time.Second
 
 // catchUpIfBehind only logs a failure: the keys must go on working within the signing limits that are known.
-func (c *ceilings) catchUpIfBehind(ctx context.Context) {
+func (c *signingLimits) catchUpIfBehind(ctx context.Context) {
 	if c.grants.Load() == c.known.Load() || time.Now().UnixNano() < c.retryAt.Load() {
 		return
 	}
@@ -121,13 +121,13 @@ func (c *ceilings) catchUpIfBehind(ctx context.Context) {
 	}
 }
 
-func (c *ceilings) retryLater(failure string, err error) {
+func (c *signingLimits) retryLater(failure string, err error) {
 	c.cluster.log.Warn(failure, "err", err)
-	c.retryAt.Store(time.Now().Add(retryCeilingsAfter).UnixNano())
+	c.retryAt.Store(time.Now().Add(retrySigningLimitsAfter).UnixNano())
 }
 
 // catchUp reads the requests that were granted since the last time, and delivers them. A signer that is unavailable is only logged.
-func (c *ceilings) catchUp(ctx context.Context) error {
+func (c *signingLimits) catchUp(ctx context.Context) error {
 	if err := c.reading.Acquire(ctx, 1); err != nil {
 		return fmt.Errorf("waiting for the signing limits: %w", err)
 	}
@@ -139,7 +139,7 @@ func (c *ceilings) catchUp(ctx context.Context) error {
 		return err
 	}
 
-	resolutions, err := c.cluster.mandates.AllResolutions(ctx)
+	resolutions, err := c.cluster.approvals.AllResolutions(ctx)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (c *ceilings) catchUp(ctx context.Context) error {
 	}
 
 	if c.delivered < c.read {
-		if err := c.cluster.mandates.Deliver(ctx); err != nil {
+		if err := c.cluster.approvals.Deliver(ctx); err != nil {
 			c.retryLater("the signer could not be told of the officers' decisions", err)
 			return nil
 		}
@@ -163,7 +163,7 @@ func (c *ceilings) catchUp(ctx context.Context) error {
 
 // addFirst reads the signing limits that entry 0 names, before the limits of any resolution. A signer has its own copy, so their loss must
 // not keep it from learning of changes.
-func (c *ceilings) addFirst(ctx context.Context) error {
+func (c *signingLimits) addFirst(ctx context.Context) error {
 	if c.readFirst == nil || c.read > 0 || c.approved.Load() != nil {
 		return nil
 	}
@@ -183,12 +183,12 @@ func (c *ceilings) addFirst(ctx context.Context) error {
 }
 
 // add verifies a resolution as a signer does, because the database is not trusted to decide.
-func (c *ceilings) add(r quorum.Resolution) error {
+func (c *signingLimits) add(r quorum.Resolution) error {
 	if !terms.In(r.Parameters) {
 		return nil
 	}
 
-	p, err := r.Check(c.cluster.ledger.ID(), r.Warrant.Roster.Digest())
+	p, err := r.Check(c.cluster.ledger.ID(), r.SignedApproval.UserList.Digest())
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (c *ceilings) add(r quorum.Resolution) error {
 		return err
 	}
 
-	set, err := signlimit.NewSet(c.approved.Load().Entries().With(t.Ceilings))
+	set, err := signlimit.NewSet(c.approved.Load().Entries().With(t.SigningLimits))
 	if err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (c *ceilings) add(r quorum.Resolution) error {
 }
 
 // enforced returns the signing limits that a message must fit. Behind a signer these are the signer's own, whatever the database says.
-func (c *ceilings) enforced() (*signlimit.Set, error) {
+func (c *signingLimits) enforced() (*signlimit.Set, error) {
 	if c.atSigner == nil {
 		return c.approved.Load(), nil
 	}
@@ -215,8 +215,8 @@ func (c *ceilings) enforced() (*signlimit.Set, error) {
 }
 
 // ofOperator reports whether this is an operator's command behind a signer, whose workers sign whatever it asks for.
-func (c *ceilings) ofOperator() bool {
-	return c.atSigner != nil && !c.cluster.mandates.Signer.IsRemote()
+func (c *signingLimits) ofOperator() bool {
+	return c.atSigner != nil && !c.cluster.approvals.Signer.IsRemote()
 }
 
 // errOperatorCertifies keeps data that an intruder has left in the database from being signed by a worker that is not guarded.
@@ -225,9 +225,9 @@ var errOperatorCertifies = fmt.Errorf(
 
 // MayCertify reports whether this process can have certificates signed. An operator's command behind a signer can do so only in a genesis,
 // until the genesis has given the signer its signing limits.
-func (s *Store) MayCertify() bool { return s.door.ceilings.mayCertify() }
+func (s *Store) MayCertify() bool { return s.signingPath.signingLimits.mayCertify() }
 
-func (c *ceilings) mayCertify() bool {
+func (c *signingLimits) mayCertify() bool {
 	if !c.ofOperator() {
 		return true
 	}
@@ -236,8 +236,8 @@ func (c *ceilings) mayCertify() bool {
 	return c.inGenesis.Load() && set == signlimit.Nothing
 }
 
-// check refuses a request that is above the key's signing limit. [door.checkWarrants] goes on with the verdict.
-func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (signlimit.Verdict, error) {
+// check refuses a request that is above the key's signing limit. [door.checkSignedApprovals] goes on with the verdict.
+func (c *signingLimits) check(ctx context.Context, k *Key, req SignRequest) (signlimit.Verdict, error) {
 	form := opKinds[req.Op].Form()
 	if form == signlimit.Fixed {
 		return signlimit.Verdict{}, nil
@@ -277,8 +277,8 @@ func refusalAbove(form signlimit.Form, err error) error {
 }
 
 // timeOfCheck returns the present time if a signer is going to check a message again, and otherwise the zero time.
-func (c *ceilings) timeOfCheck() time.Time {
-	if !c.cluster.mandates.Signer.IsRemote() {
+func (c *signingLimits) timeOfCheck() time.Time {
+	if !c.cluster.approvals.Signer.IsRemote() {
 		return time.Time{}
 	}
 	return time.Now()
@@ -296,7 +296,7 @@ var refusalCodes = map[signlimit.Form]refusal.Code{
 }
 
 // take counts n messages, and returns the function that undoes the count if no intent is written for them.
-func (c *ceilings) take(v signlimit.Verdict, n int) (giveBack func(), err error) {
+func (c *signingLimits) take(v signlimit.Verdict, n int) (giveBack func(), err error) {
 	if v.PerHour == 0 {
 		return func() {}, nil
 	}
@@ -333,7 +333,7 @@ func serverLimit(perHour uint64) uint64 { return perHour - perHour/10 }
 //
 // The signer's counts outlast this process, so its own begins with their sum. After that they are read only near the limit, where
 // messages that were sent twice could bring one HSM to the signer's.
-func (c *ceilings) used(counter string, limit uint64, now time.Time, atSigner func() []rates.Snapshot) uint64 {
+func (c *signingLimits) used(counter string, limit uint64, now time.Time, atSigner func() []rates.Snapshot) uint64 {
 	count, counted := c.counts[counter]
 	switch {
 	case !counted || c.hour != rates.Hour(now):
@@ -350,13 +350,13 @@ func (c *ceilings) used(counter string, limit uint64, now time.Time, atSigner fu
 }
 
 // countsAtSigner reads the counts of each HSM. Without a signer there are none.
-func (c *ceilings) countsAtSigner() (all []rates.Snapshot) {
+func (c *signingLimits) countsAtSigner() (all []rates.Snapshot) {
 	if c.atSigner == nil {
 		return nil
 	}
 
 	for _, m := range c.cluster.list() {
-		all = append(all, rates.Read(c.cluster.mandates.Signer.Folder, m.cfg.Name))
+		all = append(all, rates.Read(c.cluster.approvals.Signer.Folder, m.cfg.Name))
 	}
 	return all
 }
@@ -364,7 +364,7 @@ func (c *ceilings) countsAtSigner() (all []rates.Snapshot) {
 // SpentRates returns, sorted, the counters for which this node would refuse any request with [ErrRate]. A counter has the name of its key.
 // The counter of an issuer's CRLs has a suffix after the name.
 func (s *Store) SpentRates() (spent []string) {
-	c := s.door.ceilings
+	c := s.signingPath.signingLimits
 	set, _ := c.enforced() // the check of a message reports the error
 	inForce := set.Rates()
 	atSigner := c.countsAtSigner()
@@ -386,8 +386,8 @@ func (s *Store) SpentRates() (spent []string) {
 }
 
 // contentsToSend returns the contents of a request as its workers get them: only a guarded worker needs them.
-func (c *ceilings) contentsToSend(req SignRequest) [][]byte {
-	if signer := c.cluster.mandates.Signer; signer == nil || !signer.IsRemote() {
+func (c *signingLimits) contentsToSend(req SignRequest) [][]byte {
+	if signer := c.cluster.approvals.Signer; signer == nil || !signer.IsRemote() {
 		return nil
 	}
 	return req.Contents

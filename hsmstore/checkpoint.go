@@ -14,19 +14,19 @@ import (
 )
 
 // CheckpointKeyName returns the name of the checkpoint key of an HSM.
-func CheckpointKeyName(member string) string { return "checkpoint-" + member }
+func CheckpointKeyName(hsm string) string { return "checkpoint-" + hsm }
 
-// staysOnMember reports whether the key is generated non-extractable and stays on the one HSM of its spec.
-func (p KeySpec) staysOnMember() bool {
+// staysOnHSM reports whether the key is generated non-extractable and stays on the one HSM of its spec.
+func (p KeySpec) staysOnHSM() bool {
 	// Older audit logs have one checkpoint key without named HSMs, which all HSMs share.
-	ownCheckpointKey := p.Purpose == audit.PurposeCheckpoint && p.Members != nil
+	ownCheckpointKey := p.Purpose == audit.PurposeCheckpoint && p.HSMs != nil
 	return p.Purpose == audit.PurposeProbe || ownCheckpointKey
 }
 
 // getsCheckpointKey reports whether an HSM of a role gets a checkpoint key: if any HSMs have the role checkpoint, only they do.
 func (cl *cluster) getsCheckpointKey(r Role) bool {
 	if r == RoleAll {
-		return !slices.ContainsFunc(cl.list(), func(m *member) bool { return m.cfg.Role == RoleCheckpoint })
+		return !slices.ContainsFunc(cl.list(), func(m *hsm) bool { return m.cfg.Role == RoleCheckpoint })
 	}
 	return r == RoleCheckpoint
 }
@@ -40,44 +40,44 @@ func (ms *Membership) isTrustRoot(k *Key) bool {
 }
 
 // othersCanSignCheckpoints reports whether an HSM other than m can sign a checkpoint at this moment.
-func (ms *Membership) othersCanSignCheckpoints(m *member) bool {
+func (ms *Membership) othersCanSignCheckpoints(m *hsm) bool {
 	return slices.ContainsFunc(ms.keys.checkpointKeys(), func(k *Key) bool { return ms.cluster.anotherCanSign(k, m) })
 }
 
 // hasSuccessor reports whether an HSM other than m holds a checkpoint key that can replace the key that is being retired. Only a trust root
 // can replace a trust root.
-func (ms *Membership) hasSuccessor(ending *Key, m *member) bool {
+func (ms *Membership) hasSuccessor(ending *Key, m *hsm) bool {
 	needsTrustRoot := ms.isTrustRoot(ending)
 	return slices.ContainsFunc(ms.keys.checkpointKeys(), func(k *Key) bool {
 		if needsTrustRoot && !ms.isTrustRoot(k) {
 			return false
 		}
-		return slices.ContainsFunc(ms.cluster.list(), func(o *member) bool { return o != m && k.isOn(o) })
+		return slices.ContainsFunc(ms.cluster.list(), func(o *hsm) bool { return o != m && k.isOn(o) })
 	})
 }
 
 // checkpointSigner implements audit.CheckpointSigner.
 type checkpointSigner struct {
-	door *door
-	last *lastCheckpoints
+	signingPath *signingPath
+	last        *lastCheckpoints
 }
 
 // CheckpointSigner returns the signer of the audit log's checkpoints, with every usable checkpoint key. Each HSM has its own key; in older
 // logs all HSMs share one key, which signs once. A checkpoint needs no intent, and every attempt is counted instead.
 func (s *Store) CheckpointSigner() audit.CheckpointSigner {
-	return checkpointSigner{door: s.door, last: &lastCheckpoints{signed: map[keyOnMember]signedBy{}}}
+	return checkpointSigner{signingPath: s.signingPath, last: &lastCheckpoints{signed: map[keyOnHSM]signedBy{}}}
 }
 
 // SignCheckpoint implements [audit.CheckpointSigner]. An HSM that is not up is skipped; it waits only if all are down.
 func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]audit.CheckpointLine, error) {
-	keys := c.door.keys.checkpointKeys()
+	keys := c.signingPath.keys.checkpointKeys()
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("%w: a proved key of purpose checkpoint", ErrNoKey)
 	}
 
 	up := map[*Key]bool{}
 	for _, k := range keys {
-		if m, _ := c.door.choose(&signJob{key: k}, nil); m != nil {
+		if m, _ := c.signingPath.choose(&signJob{key: k}, nil); m != nil {
 			up[k] = true
 		}
 	}
@@ -87,16 +87,18 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 	for i, k := range keys {
 		lines[i] = audit.CheckpointLine{Key: k.name, SPKI: k.SPKI(), CreationEntry: k.creationEntry}
 		if len(up) > 0 && !up[k] {
-			lines[i].Err = fmt.Errorf("%w: HSM %s is not up", ErrUnavailable, strings.Join(k.Members(), ", "))
+			lines[i].Err = fmt.Errorf("%w: HSM %s is not up", ErrUnavailable, strings.Join(k.HSMs(), ", "))
 			continue
 		}
 
 		// While another key can sign, the checkpoint does not wait for the restart of an HSM that dies while signing.
 		attempts := uint8(defaultAttempts)
-		if len(up) > 1 && len(k.Members()) == 1 {
+		if len(up) > 1 && len(k.HSMs()) == 1 {
 			attempts = 1
 		}
-		wg.Go(func() { lines[i].Signature, lines[i].Err = c.door.signCheckpoint(ctx, k, body, attempts, c.last) })
+		wg.Go(func() {
+			lines[i].Signature, lines[i].Err = c.signingPath.signCheckpoint(ctx, k, body, attempts, c.last)
+		})
 	}
 
 	wg.Wait()
@@ -120,7 +122,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 }
 
 // signCheckpoint signs the body of a checkpoint with one key.
-func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempts uint8, last *lastCheckpoints) ([]byte, error) {
+func (dr *signingPath) signCheckpoint(ctx context.Context, k *Key, body []byte, attempts uint8, last *lastCheckpoints) ([]byte, error) {
 	// This path has no intent, so it must accept nothing but a checkpoint.
 	b := k.binding()
 	p, err := b.Parse(body)

@@ -35,12 +35,12 @@ var errNoProof = errors.New("the proof for a checkpoint cannot be made")
 // too. A recovery applies to a whole token, including a second checkpoint key there.
 type lastCheckpoints struct {
 	mu     sync.Mutex
-	signed map[keyOnMember]signedBy
+	signed map[keyOnHSM]signedBy
 }
 
-type keyOnMember struct {
-	key    KeyID
-	member string
+type keyOnHSM struct {
+	key KeyID
+	hsm string
 }
 
 // signedBy is a checkpoint, and the worker that has signed it. Another worker may have read of a recovery, and is asked again.
@@ -51,7 +51,7 @@ type signedBy struct {
 
 // take returns the last checkpoint that a worker has signed, and forgets it: after a failed attempt, the worker's last checkpoint is
 // unknown.
-func (c *lastCheckpoints) take(at keyOnMember, worker *process.Link) (last protocol.LastCheckpoint, known bool) {
+func (c *lastCheckpoints) take(at keyOnHSM, worker *process.Link) (last protocol.LastCheckpoint, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -60,7 +60,7 @@ func (c *lastCheckpoints) take(at keyOnMember, worker *process.Link) (last proto
 	return signed.last, signed.worker == worker
 }
 
-func (c *lastCheckpoints) put(at keyOnMember, signed signedBy) {
+func (c *lastCheckpoints) put(at keyOnHSM, signed signedBy) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.signed[at] = signed
@@ -68,23 +68,25 @@ func (c *lastCheckpoints) put(at keyOnMember, signed signedBy) {
 
 // checkpointAttempt is one attempt to have a worker sign a checkpoint.
 type checkpointAttempt struct {
-	door    *door
-	member  *member
-	worker  *process.Link
-	job     *signJob
-	timeout time.Duration
-	tree    audit.Checkpoint
+	signingPath *signingPath
+	hsm         *hsm
+	worker      *process.Link
+	job         *signJob
+	timeout     time.Duration
+	tree        audit.Checkpoint
 }
 
 // attemptCheckpoint is [cluster.attempt] with the proof that this worker needs.
-func (dr *door) attemptCheckpoint(ctx context.Context, m *member, l *process.Link, job *signJob, timeout time.Duration) ([]byte, error) {
+func (dr *signingPath) attemptCheckpoint(
+	ctx context.Context, m *hsm, l *process.Link, job *signJob, timeout time.Duration,
+) ([]byte, error) {
 	tree, err := audit.ParseCheckpoint(string(job.message))
 	if err != nil {
 		return nil, err
 	}
-	a := checkpointAttempt{door: dr, member: m, worker: l, job: job, timeout: timeout, tree: tree}
+	a := checkpointAttempt{signingPath: dr, hsm: m, worker: l, job: job, timeout: timeout, tree: tree}
 
-	at := keyOnMember{job.key.id, m.cfg.Name}
+	at := keyOnHSM{job.key.id, m.cfg.Name}
 	last, known := job.checkpoints.take(at, l)
 	if !known {
 		if last, err = a.askLast(""); err != nil {
@@ -120,7 +122,7 @@ func (a checkpointAttempt) addProof(ctx context.Context, last protocol.LastCheck
 		return nil
 	}
 
-	recovery, root, found, err := a.door.ledger.RecoveryOf(ctx, last.Size)
+	recovery, root, found, err := a.signingPath.ledger.RecoveryOf(ctx, last.Size)
 	if err != nil {
 		return a.noProof(last, err)
 	}
@@ -128,7 +130,7 @@ func (a checkpointAttempt) addProof(ctx context.Context, last protocol.LastCheck
 		return nil
 	}
 
-	if err := a.door.cluster.mandates.Deliver(ctx); err != nil {
+	if err := a.signingPath.cluster.approvals.Deliver(ctx); err != nil {
 		return a.noProof(last, err)
 	}
 	if last, err = a.askLast(quorum.RecoverAct(recovery.From, root, recovery.Common, recovery.Known)); err != nil {
@@ -151,7 +153,7 @@ func (a checkpointAttempt) proveFrom(ctx context.Context, last protocol.LastChec
 		return last.HasRoot(a.tree.Origin, a.tree.Root), nil
 	}
 
-	if proof.Root, proof.Proof, err = a.door.ledger.ProveContinuation(ctx, last.Size, a.tree.Size); err != nil {
+	if proof.Root, proof.Proof, err = a.signingPath.ledger.ProveContinuation(ctx, last.Size, a.tree.Size); err != nil {
 		return false, a.noProof(last, err)
 	}
 
@@ -165,12 +167,12 @@ func (a checkpointAttempt) proveFrom(ctx context.Context, last protocol.LastChec
 
 // noProof only quotes its cause, because damage in the archive must not close the audit log.
 func (a checkpointAttempt) noProof(last protocol.LastCheckpoint, cause error) error {
-	return fmt.Errorf("%w: HSM %s last signed a checkpoint of %d entries: %v", errNoProof, a.member.cfg.Name, last.Size, cause)
+	return fmt.Errorf("%w: HSM %s last signed a checkpoint of %d entries: %v", errNoProof, a.hsm.cfg.Name, last.Size, cause)
 }
 
 // askLast asks the worker from which tree to prove. recovery is the act of a recovery that the worker may have missed, or "".
 func (a checkpointAttempt) askLast(recovery string) (last protocol.LastCheckpoint, err error) {
-	name := a.member.cfg.Name
+	name := a.hsm.cfg.Name
 	q, err := json.Marshal(protocol.AskCheckpoint{Key: a.job.key.id, Recovery: recovery})
 	if err != nil {
 		return last, err
@@ -179,7 +181,7 @@ func (a checkpointAttempt) askLast(recovery string) (last protocol.LastCheckpoin
 	request := func(id uint64) []byte {
 		return protocol.FinishFrame(append(protocol.NewFrame(id, protocol.OpLastCheckpoint, len(q)), q...))
 	}
-	f, err := a.door.cluster.roundTrip(a.member, a.worker, request, a.timeout)
+	f, err := a.signingPath.cluster.roundTrip(a.hsm, a.worker, request, a.timeout)
 	if err != nil {
 		return last, fmt.Errorf("HSM %s: %w", name, err)
 	}

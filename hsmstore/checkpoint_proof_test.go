@@ -28,7 +28,7 @@ func expectSigned(t *testing.T, signer audit.CheckpointSigner, body []byte) {
 
 func TestCheckpointsAreProvedAcrossTilesAndRestarts(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
+	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.HSMs = cfg.HSMs[:1] })
 	signer := c.Store.CheckpointSigner()
 
 	toFullTile := audit.TileWidth - int(c.Ledger.Head().Size)%audit.TileWidth
@@ -47,7 +47,7 @@ func TestCheckpointsAreProvedAcrossTilesAndRestarts(t *testing.T) {
 // The database was rolled back, and has since grown past the worker's last checkpoint.
 func TestWorkerNoticesForkThatHasGrown(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
+	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.HSMs = cfg.HSMs[:1] })
 	signer := c.Store.CheckpointSigner()
 	expectSigned(t, signer, checkpoint(c.Ledger.Origin(), c.Ledger.Head().Size+1, 1))
 
@@ -57,7 +57,7 @@ func TestWorkerNoticesForkThatHasGrown(t *testing.T) {
 }
 
 // The proof for a member that was away for long needs a tile from the archive. Without that, only its own line is missing.
-func TestMemberThatWasAwayWaitsForItsTile(t *testing.T) {
+func TestHSMThatWasAwayWaitsForItsTile(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	setTilesErr := func(err error) {

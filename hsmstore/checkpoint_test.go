@@ -36,7 +36,7 @@ func begin(t *testing.T, genesis func(c *cluster) error, names ...string) *clust
 		}
 		m := c.NewToken(t, n)
 		m.Role = role
-		c.Members = append(c.Members, m)
+		c.HSMs = append(c.HSMs, m)
 	}
 
 	c.Start(t)
@@ -104,38 +104,38 @@ func TestCheckpointLines(t *testing.T) {
 		t.Fatalf("leaf 0 names %d keys: %v", len(spkis), err)
 	}
 	c.lines(t, "checkpoint-m1", "checkpoint-m2")
-	back := c.away(t, "m2")
+	back := c.unavailable(t, "m2")
 	c.lines(t, "checkpoint-m1")
-	c.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State != hsmstore.Up })
+	c.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State != hsmstore.Up })
 	c.lines(t, "checkpoint-m1")
 	if !c.Store.Ready() {
 		t.Error("without one checkpoint key the cluster is not ready")
 	}
 	back()
-	c.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up })
+	c.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up })
 	c.lines(t, "checkpoint-m1", "checkpoint-m2")
 
 	serial := c.status("m2").Serial
 	must(c.Store.Membership.Drain(ctx, "m2", "test", false))
-	must(c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m2", serial)), "m2"))
+	must(c.Store.Membership.RemoveHSM(ctx, granting(quorum.RemoveHSMAct("m2", serial)), "m2"))
 	if s := hsmstore.ForTest(c.Store).AnyKey("checkpoint-m2").State(); s != hsmstore.KeyDestroyed {
 		t.Errorf("the key of a member that left is %s", s)
 	}
 	c.lines(t, "checkpoint-m1")
 	must(c.Store.Membership.Drain(ctx, "m1", "test", true))
-	if err := c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
+	if err := c.Store.Membership.RemoveHSM(ctx, granting(quorum.RemoveHSMAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
 		hsmstore.ErrStanding) {
 		t.Errorf("the last member left: %v", err)
 	}
 	must(c.Store.Membership.Admit(ctx, "m1", "back"))
 
-	again := c.Members[1]
+	again := c.HSMs[1]
 	again.TokenSerial = ""
 	c.join(t, again) // under another name of its key
 	c.lines(t, "checkpoint-m1", "checkpoint-m2-2")
 	must(c.Store.Membership.Drain(ctx, "m1", "test", false))
 	c.lines(t, "checkpoint-m2-2")
-	if err := c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
+	if err := c.Store.Membership.RemoveHSM(ctx, granting(quorum.RemoveHSMAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
 		hsmstore.ErrStanding) {
 		t.Errorf("the last key of leaf 0 left: %v", err)
 	}
@@ -152,14 +152,14 @@ func TestCheckpointLines(t *testing.T) {
 		_, err = c.Store.Lifecycle.GenerateKey(ctx, granting("x"), spec)
 		expect.Error(t, "a checkpoint key for all members", err, "never leaves")
 
-		err = c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct(name, k.Members()[0])), name, k.Members()[0])
+		err = c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct(name, k.HSMs()[0])), name, k.HSMs()[0])
 		expect.Error(t, "Repair of "+name, err, "belongs to a single HSM and has no copy")
 	}
 }
 
 // One member's journal knows a later tree than the database: the database was rolled back,
 // whatever the other members say.
-func TestOneMemberNoticesRollback(t *testing.T) {
+func TestOneHSMNoticesRollback(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -194,12 +194,12 @@ func TestRoleCheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	for op := range 2 {
-		spec := hsmstore.KeySpec{Name: "more", Purpose: audit.PurposeDocument, Algorithm: "P-256", Members: []string{"m2"}}
+		spec := hsmstore.KeySpec{Name: "more", Purpose: audit.PurposeDocument, Algorithm: "P-256", HSMs: []string{"m2"}}
 		_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
 		expect.Error(t, "a document key for m2", err, "has the role checkpoint")
 
 		if op == 1 { // copied there
-			spec.Members = []string{"m1", "m2"}
+			spec.HSMs = []string{"m1", "m2"}
 			_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
 			expect.Error(t, "a copy of a document key for m2", err, "has the role checkpoint")
 		}
@@ -224,22 +224,22 @@ func TestRoleCheckpoint(t *testing.T) {
 		}
 	}
 	// The role is recorded in the database and in the token's account.
-	c.Members = append(c.Members, m4, m5)
+	c.HSMs = append(c.HSMs, m4, m5)
 	c.Store.Close()
-	c.Members[1].Role = hsmstore.RoleAll
+	c.HSMs[1].Role = hsmstore.RoleAll
 	quick := func(cfg *hsmstore.Config) { cfg.Settle = time.Millisecond }
 	again := *c.Cluster
 	if _, err := again.Open(ctx, quick); !errors.Is(err, hsmstore.ErrToken) || !strings.Contains(err.Error(), "role") {
 		t.Errorf("the configuration forgot the role: %v", err)
 	}
 	fresh := &cluster{storetest.Empty(c.Dir)}
-	fresh.Log, fresh.Members = c.Log, slices.Clone(c.Members[1:2])
+	fresh.Log, fresh.HSMs = c.Log, slices.Clone(c.HSMs[1:2])
 	if _, err := fresh.Open(ctx, quick); !errors.Is(err, hsmstore.ErrToken) || !strings.Contains(err.Error(), "bound to role") {
 		t.Errorf("configuration and database forgot the role: %v", err)
 	}
 	// A token that has other keys is not for that role.
-	fresh.Members = []hsmstore.MemberConfig{c.Members[0], c.Members[2]}
-	fresh.Members[1].Role = hsmstore.RoleCheckpoint
+	fresh.HSMs = []hsmstore.HSMConfig{c.HSMs[0], c.HSMs[2]}
+	fresh.HSMs[1].Role = hsmstore.RoleCheckpoint
 	stop, err := fresh.Open(ctx, quick)
 	must(err)
 	defer stop()
@@ -255,8 +255,8 @@ func TestOldCheckpointKey(t *testing.T) {
 	old := hsmstore.KeySpec{Name: "checkpoint", Purpose: audit.PurposeCheckpoint, Algorithm: "P-256"}
 	c := begin(t, func(c *cluster) error {
 		acts := []string{old.Act(), ocspSpec.Act()}
-		for _, m := range c.Store.Members() {
-			acts = append(acts, quorum.AddMemberAct(m.Name, m.Serial, ""), hsmstore.ForTest(c.Store).ProbeSpec(m.Name).Act())
+		for _, m := range c.Store.HSMs() {
+			acts = append(acts, quorum.AddHSMAct(m.Name, m.Serial, ""), hsmstore.ForTest(c.Store).ProbeSpec(m.Name).Act())
 		}
 		grant, err := admin.Genesis(c.Ledger.Head(), acts)
 		must(err)
@@ -269,14 +269,14 @@ func TestOldCheckpointKey(t *testing.T) {
 	c.lines(t, "checkpoint")
 	must(c.Store.Membership.Admit(t.Context(), "m1", "back"))
 	c.join(t, c.NewToken(t, "m3"))
-	if k := c.Key(t, "checkpoint"); !slices.Equal(k.Members(), []string{"m1", "m2", "m3"}) {
-		t.Errorf("the old key is on %v", k.Members())
+	if k := c.Key(t, "checkpoint"); !slices.Equal(k.HSMs(), []string{"m1", "m2", "m3"}) {
+		t.Errorf("the old key is on %v", k.HSMs())
 	}
 
 	c.lines(t, "checkpoint", "checkpoint-m3")
 	for _, m := range []string{"m1", "m2"} {
 		must(c.Store.Membership.Drain(t.Context(), m, "test", false))
-		must(c.Store.Membership.RemoveMember(t.Context(), granting(quorum.RemoveMemberAct(m, c.status(m).Serial)), m))
+		must(c.Store.Membership.RemoveHSM(t.Context(), granting(quorum.RemoveHSMAct(m, c.status(m).Serial)), m))
 	}
 
 	c.lines(t, "checkpoint", "checkpoint-m3")

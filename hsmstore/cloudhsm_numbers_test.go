@@ -40,8 +40,8 @@ func ownMLDSA(externalMu bool) *device.MLDSA {
 func cloudWith(t *testing.T, numbers *device.MLDSA, env ...string) *faulty {
 	t.Helper()
 	f := copyCloud(t, append(env, cloudhsm.WithMLDSA(t))...)
-	f.Members[0].Module = lookalike.Named(t, "libcloudhsm_pkcs11.so")
-	f.Members[0].MLDSA = numbers
+	f.HSMs[0].Module = lookalike.Named(t, "libcloudhsm_pkcs11.so")
+	f.HSMs[0].MLDSA = numbers
 	f.vendor(t, 0)
 	return f
 }
@@ -82,7 +82,7 @@ func TestCloudHSMOwnMLDSA(t *testing.T) {
 func TestCloudHSMOwnMLDSAQualify(t *testing.T) {
 	t.Parallel()
 
-	m := copyCloud(t, cloudhsm.WithMLDSA(t), cloudhsm.ShowsPublicKey).Members[0]
+	m := copyCloud(t, cloudhsm.WithMLDSA(t), cloudhsm.ShowsPublicKey).HSMs[0]
 	m.Module = lookalike.Named(t, "libcloudhsm_pkcs11.so")
 	m.Replication = hsmstore.ReplicateNative
 	m.SOPIN = nil
@@ -130,11 +130,11 @@ func TestCloudHSMOwnMLDSARefused(t *testing.T) {
 func TestCloudHSMOwnWrapping(t *testing.T) {
 	t.Parallel()
 
-	unknown := copyCloud(t).Members[0]
+	unknown := copyCloud(t).HSMs[0]
 	known := unknown
 	known.Module = lookalike.Named(t, "libcloudhsm_pkcs11.so")
 
-	for _, m := range []hsmstore.MemberConfig{known, unknown} {
+	for _, m := range []hsmstore.HSMConfig{known, unknown} {
 		m.SOPIN = nil
 		q := qualify(t, m, keyalg.Probe)
 		wantVerdict(t, q, doctor.VerdictNative)
@@ -154,7 +154,7 @@ func TestCloudHSMImportByOwnWrapping(t *testing.T) {
 	t.Parallel()
 
 	f := copyCloud(t)
-	f.Members[0].Module = lookalike.Named(t, "libcloudhsm_pkcs11.so")
+	f.HSMs[0].Module = lookalike.Named(t, "libcloudhsm_pkcs11.so")
 	f.vendor(t, 0)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
@@ -169,7 +169,7 @@ func TestCloudHSMImportByOwnWrapping(t *testing.T) {
 }
 
 func TestOwnMLDSASetting(t *testing.T) {
-	m := hsmstore.MemberConfig{Name: "m", Module: "m.so", TokenLabel: "m", JournalPath: "j", PIN: func() (string, error) { return "", nil }}
+	m := hsmstore.HSMConfig{Name: "m", Module: "m.so", TokenLabel: "m", JournalPath: "j", PIN: func() (string, error) { return "", nil }}
 	m.MLDSA = ownMLDSA(true)
 	expect.Error(t, "a member that gets copies", m.Validate(), "mldsa needs replication: native")
 

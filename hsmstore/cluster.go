@@ -25,22 +25,22 @@ import (
 
 // cluster is the list of HSMs. It keeps their workers running and informed about keys and officers.
 type cluster struct {
-	ledger   *audit.Ledger
-	log      *slog.Logger
-	keys     *keyring
-	mandates *approvalcheck.Source
-	shares   *shares.Collector
-	logins   *pincheck.Checker
+	ledger    *audit.Ledger
+	log       *slog.Logger
+	keys      *keyring
+	approvals *approvalcheck.Source
+	shares    *shares.Collector
+	logins    *pincheck.Checker
 
-	configured        []MemberConfig
-	reread            func(name string) (MemberConfig, error)
+	configured        []HSMConfig
+	reread            func(name string) (HSMConfig, error)
 	signTimeout       time.Duration // see [Config] for these three
 	foreignTokenGrace time.Duration
 	concurrency       int
 
 	severalNodes bool // the database can be shared
 
-	members      atomic.Pointer[[]*member] // replaced as a whole, so signing takes no lock
+	hsms         atomic.Pointer[[]*hsm] // replaced as a whole, so signing takes no lock
 	queue        queue.Queue
 	retired      atomic.Bool   // the officers retired this cluster
 	syncRequests chan struct{} // another node may have changed keys or HSMs
@@ -53,16 +53,16 @@ type cluster struct {
 	up   chan struct{} // closed and replaced when an HSM comes up
 }
 
-// enrolledMembers creates the HSMs that the database has enrolled. On an empty database, where records is nil, it creates the configured
-// HSMs for genesis. Otherwise an HSM that is only configured waits for [Membership.AddMember].
-func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
-	var out []*member
+// enrolledHSMs creates the HSMs that the database has enrolled. On an empty database, where records is nil, it creates the configured
+// HSMs for genesis. Otherwise an HSM that is only configured waits for [Membership.AddHSM].
+func (cl *cluster) enrolledHSMs(records []HSMRecord) ([]*hsm, error) {
+	var out []*hsm
 	for _, c := range cl.configured {
 		if records == nil && c.Role == RoleOffline {
 			cl.log.Warn("an offline HSM can be added only after the CA exists, because the officers hold its PIN: chancery hsm add",
 				"member", c.Name)
 		} else if records == nil {
-			out = append(out, cl.newMember(c, Starting))
+			out = append(out, cl.newHSM(c, Starting))
 		}
 	}
 
@@ -70,7 +70,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 		if r.Standing == StandingRemoved {
 			continue
 		}
-		m, err := cl.memberFromRecord(r)
+		m, err := cl.hsmFromRecord(r)
 		if err != nil {
 			return nil, err
 		}
@@ -78,9 +78,9 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 	}
 
 	// The advice to run hsm add helps only if the server can start, for which it needs an enrolled HSM that is online.
-	if records != nil && slices.ContainsFunc(out, func(m *member) bool { return m.state != Absent && m.cfg.Role != RoleOffline }) {
+	if records != nil && slices.ContainsFunc(out, func(m *hsm) bool { return m.state != Absent && m.cfg.Role != RoleOffline }) {
 		for _, c := range cl.configured {
-			if findMember(out, c.Name) == nil {
+			if findHSM(out, c.Name) == nil {
 				cl.log.Warn("configured HSM is not enrolled; add it: chancery hsm add", "member", c.Name)
 			}
 		}
@@ -89,10 +89,10 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 	return out, nil
 }
 
-// memberFromRecord creates an HSM from its database record and its configured connection.
-func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
-	var c MemberConfig
-	i := slices.IndexFunc(cl.configured, func(c MemberConfig) bool { return c.Name == r.Name })
+// hsmFromRecord creates an HSM from its database record and its configured connection.
+func (cl *cluster) hsmFromRecord(r HSMRecord) (*hsm, error) {
+	var c HSMConfig
+	i := slices.IndexFunc(cl.configured, func(c HSMConfig) bool { return c.Name == r.Name })
 	configured := i >= 0
 	if configured {
 		c = cl.configured[i]
@@ -138,7 +138,7 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	c.Replication = r.Replication
 	c.Role = r.Role
 
-	m := cl.newMember(c, state)
+	m := cl.newHSM(c, state)
 	m.label = r.Label
 	m.standing = r.Standing
 	if state == Absent {
@@ -150,17 +150,17 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	return m, nil
 }
 
-// newMember creates an HSM without a worker, and tells its launcher where to get the PINs that the configuration lacks.
-func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
-	c := process.Launcher{Member: cfg, Reread: cl.reread}
+// newHSM creates an HSM without a worker, and tells its launcher where to get the PINs that the configuration lacks.
+func (cl *cluster) newHSM(cfg HSMConfig, state State) *hsm {
+	c := process.Launcher{HSM: cfg, Reread: cl.reread}
 	if cl.shares.HasStore() {
-		c.CollectShares = func(ctx context.Context, c MemberConfig, p *process.Ceremony) error {
+		c.CollectShares = func(ctx context.Context, c HSMConfig, p *process.Ceremony) error {
 			return cl.shares.Collect(ctx, c, p, nil)
 		}
 	}
 
 	c.AtDevice = cl.shares.WaitAtDevice
-	m := &member{
+	m := &hsm{
 		cfg:      c,
 		cluster:  cl,
 		log:      cl.log.With("member", c.Name),
@@ -177,27 +177,27 @@ func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 }
 
 // list returns the current HSMs. The slice is copy-on-write, so it can be read without a lock and must not be changed.
-func (cl *cluster) list() []*member {
-	if l := cl.members.Load(); l != nil {
+func (cl *cluster) list() []*hsm {
+	if l := cl.hsms.Load(); l != nil {
 		return *l
 	}
 	return nil
 }
 
 // setList replaces the HSMs.
-func (cl *cluster) setList(members []*member) {
-	cl.members.Store(&members)
+func (cl *cluster) setList(hsms []*hsm) {
+	cl.hsms.Store(&hsms)
 	cl.resizeQueue()
 }
 
 // drop takes an HSM out of the list and stops its worker.
-func (cl *cluster) drop(m *member) {
-	cl.setList(slices.DeleteFunc(slices.Clone(cl.list()), func(x *member) bool { return x == m }))
+func (cl *cluster) drop(m *hsm) {
+	cl.setList(slices.DeleteFunc(slices.Clone(cl.list()), func(x *hsm) bool { return x == m }))
 	m.halt()
 }
 
-func findMember(members []*member, name string) *member {
-	for _, m := range members {
+func findHSM(hsms []*hsm, name string) *hsm {
+	for _, m := range hsms {
 		if m.cfg.Name == name {
 			return m
 		}
@@ -205,7 +205,7 @@ func findMember(members []*member, name string) *member {
 	return nil
 }
 
-func (cl *cluster) member(name string) *member { return findMember(cl.list(), name) }
+func (cl *cluster) hsm(name string) *hsm { return findHSM(cl.list(), name) }
 
 func (cl *cluster) names() (out []string) {
 	for _, m := range cl.list() {
@@ -214,11 +214,11 @@ func (cl *cluster) names() (out []string) {
 	return out
 }
 
-// memberInState returns an HSM if it is in one of the states. Errors wrap ErrNoMember or ErrStanding.
-func (cl *cluster) memberInState(name string, states ...State) (*member, error) {
-	m := cl.member(name)
+// hsmInState returns an HSM if it is in one of the states. Errors wrap ErrNoHSM or ErrStanding.
+func (cl *cluster) hsmInState(name string, states ...State) (*hsm, error) {
+	m := cl.hsm(name)
 	if m == nil {
-		return nil, fmt.Errorf("%w: %q", ErrNoMember, name)
+		return nil, fmt.Errorf("%w: %q", ErrNoHSM, name)
 	}
 	if st := m.status().State; !slices.Contains(states, st) {
 		return nil, fmt.Errorf("%w: HSM %s is %s; for this it must be one of %v", ErrStanding, name, st, states)
@@ -227,7 +227,7 @@ func (cl *cluster) memberInState(name string, states ...State) (*member, error) 
 }
 
 // otherSerials returns the enrolled serial numbers of all HSMs but one.
-func (cl *cluster) otherSerials(but *member) (out []string) {
+func (cl *cluster) otherSerials(but *hsm) (out []string) {
 	for _, m := range cl.list() {
 		if m != but {
 			out = append(out, m.status().Serial)
@@ -237,7 +237,7 @@ func (cl *cluster) otherSerials(but *member) (out []string) {
 }
 
 // wrappingSource returns an HSM that is up, holds the key, and can export it wrapped.
-func (cl *cluster) wrappingSource(k *Key) *member {
+func (cl *cluster) wrappingSource(k *Key) *hsm {
 	for _, m := range cl.list() {
 		if m.canSign(k) && m.canWrap() {
 			return m
@@ -248,7 +248,7 @@ func (cl *cluster) wrappingSource(k *Key) *member {
 
 // bringUp launches an HSM and waits for the outcome of its first start. An operator has requested the start, so a PIN that was rejected
 // gets another try. A signer grants that only to an operator on its machine.
-func (cl *cluster) bringUp(ctx context.Context, m *member) error {
+func (cl *cluster) bringUp(ctx context.Context, m *hsm) error {
 	if !m.cfg.Signer.IsRemote() {
 		if err := m.cfg.Signer.AsItsUser(func() error { return pintries.Forget(m.cfg.JournalPath) }); err != nil {
 			return err
@@ -280,7 +280,7 @@ func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 func (cl *cluster) awaitToken(ctx context.Context) {
 	for {
 		woken := cl.upSignal()
-		doubtful := slices.ContainsFunc(cl.list(), func(m *member) bool {
+		doubtful := slices.ContainsFunc(cl.list(), func(m *hsm) bool {
 			st := m.status()
 			return st.State != Fenced && errors.Is(st.Err, ErrForeign)
 		})
@@ -328,7 +328,7 @@ func (cl *cluster) bulkSlots() (n int) {
 }
 
 // slots returns how many signatures an HSM can have in progress.
-func (cl *cluster) slots(m *member) int64 {
+func (cl *cluster) slots(m *hsm) int64 {
 	if cl.concurrency > 0 {
 		return int64(cl.concurrency)
 	}
@@ -336,17 +336,17 @@ func (cl *cluster) slots(m *member) int64 {
 }
 
 func (cl *cluster) anyUp() bool {
-	return slices.ContainsFunc(cl.list(), func(m *member) bool { return m.status().State == Up })
+	return slices.ContainsFunc(cl.list(), func(m *hsm) bool { return m.status().State == Up })
 }
 
 // canSign reports whether some HSM can sign with the key now.
 func (cl *cluster) canSign(k *Key) bool {
-	return slices.ContainsFunc(cl.list(), func(m *member) bool { return m.canSign(k) })
+	return slices.ContainsFunc(cl.list(), func(m *hsm) bool { return m.canSign(k) })
 }
 
 // anotherCanSign reports whether an HSM other than except can sign with the key now.
-func (cl *cluster) anotherCanSign(k *Key, except *member) bool {
-	return slices.ContainsFunc(cl.list(), func(m *member) bool { return m != except && m.canSign(k) })
+func (cl *cluster) anotherCanSign(k *Key, except *hsm) bool {
+	return slices.ContainsFunc(cl.list(), func(m *hsm) bool { return m != except && m.canSign(k) })
 }
 
 // signalUp wakes the callers that are waiting for an HSM.
@@ -365,7 +365,7 @@ func (cl *cluster) upSignal() <-chan struct{} {
 }
 
 // loadRequest builds the message that tells an HSM's worker which audit log it serves and which keys it holds.
-func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
+func (cl *cluster) loadRequest(hsm string) protocol.LoadRequest {
 	var req protocol.LoadRequest
 	if id := cl.ledger.ID(); id != (audit.LedgerID{}) {
 		req.Ledger = hex.EncodeToString(id[:])
@@ -373,12 +373,12 @@ func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
 	}
 
 	// The worker takes a token without the probe key for a different token, even if its serial number is right.
-	if p := cl.keys.usableProbeKey(member); p != nil {
+	if p := cl.keys.usableProbeKey(hsm); p != nil {
 		req.Probe = p.id
 	}
 
 	for _, k := range cl.keys.all() {
-		held := slices.Contains(*k.members.Load(), member) && k.State() != KeyDestroyed
+		held := slices.Contains(*k.hsms.Load(), hsm) && k.State() != KeyDestroyed
 		if !held {
 			continue
 		}
@@ -412,10 +412,10 @@ func (cl *cluster) reloadKeys(ctx context.Context) error {
 	return nil
 }
 
-// recordMember records that an HSM is enrolled, with its role and its first standing.
-func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st MemberStatus, as Standing) error {
+// recordHSM records that an HSM is enrolled, with its role and its first standing.
+func (cl *cluster) recordHSM(ctx context.Context, grant *admin.Grant, st HSMStatus, as Standing) error {
 	var f audit.Fields
-	f.Text(audit.TagMember, st.Name)
+	f.Text(audit.TagHSM, st.Name)
 	f.Text(audit.TagSerialNumber, st.Serial)
 	f.Hash(audit.TagGrant, grant.Hash())
 	if as != StandingActive {
@@ -425,8 +425,8 @@ func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st Memb
 		f.Text(audit.TagRole, string(st.Role))
 	}
 
-	row := record.PutMember{
-		MemberRecord: MemberRecord{
+	row := record.PutHSM{
+		HSMRecord: HSMRecord{
 			Name:        st.Name,
 			Serial:      st.Serial,
 			Label:       st.Label,
@@ -436,7 +436,7 @@ func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st Memb
 		},
 	}
 
-	if _, err := cl.ledger.Append(ctx, audit.Event(audit.OpMemberAdd, f), row); err != nil {
+	if _, err := cl.ledger.Append(ctx, audit.Event(audit.OpHSMAdd, f), row); err != nil {
 		return fmt.Errorf("enrolling HSM %s: %w", st.Name, err)
 	}
 
@@ -444,15 +444,15 @@ func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st Memb
 }
 
 // recordStanding records what was decided about an HSM. It completes even if ctx is done, and logs a failure.
-func (cl *cluster) recordStanding(ctx context.Context, m *member, to Standing, reason string) error {
+func (cl *cluster) recordStanding(ctx context.Context, m *hsm, to Standing, reason string) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, audit.Text(reason, 500))
-	f.Text(audit.TagMember, m.cfg.Name)
+	f.Text(audit.TagHSM, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Text(audit.TagState, string(to))
 
-	_, err := cl.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpMemberState, f),
-		record.SetStanding{Member: m.cfg.Name, To: to})
+	_, err := cl.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpHSMState, f),
+		record.SetStanding{HSM: m.cfg.Name, To: to})
 	if err != nil {
 		m.log.Error("state of an HSM could not be recorded", "standing", to, "err", err)
 		return fmt.Errorf("recording that HSM %s is %s: %w", m.cfg.Name, to, err)

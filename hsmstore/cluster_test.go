@@ -64,7 +64,7 @@ func copyCluster(t testing.TB) *cluster {
 	return &cluster{storetest.Copy(t)}
 }
 
-func withBackups(t *testing.T, names ...string) (*cluster, map[string]hsmstore.MemberConfig) {
+func withBackups(t *testing.T, names ...string) (*cluster, map[string]hsmstore.HSMConfig) {
 	t.Helper()
 	tier.Real(t)
 	c, tokens := storetest.WithBackups(t, names...)
@@ -136,8 +136,8 @@ func once(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) error 
 	return err
 }
 
-// noMemberSigns fails the test unless err says that no member can use the key, or that a worker refused the message.
-func noMemberSigns(t *testing.T, what string, err error) {
+// noHSMSigns fails the test unless err says that no member can use the key, or that a worker refused the message.
+func noHSMSigns(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, hsmstore.ErrUnavailable) && !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("%s: got the error %v, want ErrUnavailable or ErrRefused", what, err)

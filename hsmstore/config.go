@@ -14,17 +14,17 @@ import (
 
 // Config configures a [Store].
 type Config struct {
-	Members []MemberConfig
-	Ledger  *audit.Ledger // required
-	Keys    []KeyRecord   // what the database holds
+	HSMs   []HSMConfig
+	Ledger *audit.Ledger // required
+	Keys   []KeyRecord   // what the database holds
 	// Enrolled lists the HSMs in the database, or is nil before genesis. A configured HSM that is not among them waits to be added.
-	Enrolled []MemberRecord
+	Enrolled []HSMRecord
 	Shares   ShareStore // nil: no SO PIN is split
-	// Rosters reads the current and past officers. If it is nil they never change, and nobody holds shares.
-	Rosters     func(context.Context) (admin.History, error)
+	// UserLists reads the current and past officers. If it is nil they never change, and nobody holds shares.
+	UserLists   func(context.Context) (admin.History, error)
 	Resolutions ResolutionReader // for a signer; nil: there are none
-	// Ceilings reads the signing limits that entry 0 names. If it is nil, there are none.
-	Ceilings func(context.Context) (signlimit.Entries, error)
+	// SigningLimits reads the signing limits that entry 0 names. If it is nil, there are none.
+	SigningLimits func(context.Context) (signlimit.Entries, error)
 
 	Log         *slog.Logger  // nil: slog.Default
 	SignTimeout time.Duration // of one attempt on one HSM; 0: 5 s
@@ -35,13 +35,13 @@ type Config struct {
 	// ExportCAKeys lets the officers export the keys of issuers, OCSP responders and timestamps.
 	ExportCAKeys bool
 
-	InUse        func(key string) (why string)           // what still needs a key, which then cannot be destroyed; nil or "": nothing
-	Backups      func(key KeyID) []string                // recipients that hold a backup of a key; nil: none
-	Backup       BackupStore                             // nil: there are no backup recipients
-	BackupToken  func(name string) (MemberConfig, error) // where a recipient's token is now; with Backup
-	Reread       func(name string) (MemberConfig, error) // an HSM as the configuration file has it now; nil: it never changes
-	Nodes        *Nodes                                  // nil: no other node uses the database
-	CeremonyOnly func(key string) bool                   // keys that sign in ceremonies only, such as a root's: no regular proof; nil: none
+	InUse        func(key string) (why string)        // what still needs a key, which then cannot be destroyed; nil or "": nothing
+	Backups      func(key KeyID) []string             // recipients that hold a backup of a key; nil: none
+	Backup       BackupStore                          // nil: there are no backup recipients
+	BackupToken  func(name string) (HSMConfig, error) // where a recipient's token is now; with Backup
+	Reread       func(name string) (HSMConfig, error) // an HSM as the configuration file has it now; nil: it never changes
+	Nodes        *Nodes                               // nil: no other node uses the database
+	CeremonyOnly func(key string) bool                // keys that sign in ceremonies only, such as a root's: no regular proof; nil: none
 }
 
 // validate checks the configuration and fills in its defaults.
@@ -49,13 +49,13 @@ func (c *Config) validate() error {
 	if c.Ledger == nil {
 		return errors.New("hsmstore: an audit log is required: no key is used without one")
 	}
-	if len(c.Members) == 0 {
+	if len(c.HSMs) == 0 {
 		return errors.New("hsmstore: at least one HSM is required")
 	}
 
 	seen := map[string]bool{}
 	someHoldsAllKeys := false
-	for _, m := range c.Members {
+	for _, m := range c.HSMs {
 		if err := m.Validate(); err != nil {
 			return err
 		}

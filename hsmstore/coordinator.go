@@ -15,10 +15,10 @@ import (
 
 // coordinator lets one operation on keys or HSMs run at a time across all nodes, and applies other nodes' changes between operations.
 type coordinator struct {
-	log     *slog.Logger
-	keys    *keyring
-	cluster *cluster
-	door    *door
+	log         *slog.Logger
+	keys        *keyring
+	cluster     *cluster
+	signingPath *signingPath
 
 	nodes *Nodes     // nil: this is the only node
 	actMu sync.Mutex // held during an operation and during a sync
@@ -33,7 +33,7 @@ const approvedLockTimeout = 45 * time.Minute
 
 // lockTimeout returns how long an operation under this grant waits for the previous operation. The grant may be nil.
 func lockTimeout(grant *admin.Grant) time.Duration {
-	if _, approved := grant.Warrant(); approved {
+	if _, approved := grant.SignedApproval(); approved {
 		return approvedLockTimeout
 	}
 	return shortLockTimeout
@@ -98,7 +98,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // Nodes is what a store needs where other nodes run on the same database.
 type Nodes struct {
 	// Rows reads keys and HSMs again.
-	Rows func(context.Context) ([]KeyRecord, []MemberRecord, error)
+	Rows func(context.Context) ([]KeyRecord, []HSMRecord, error)
 	// Exclusive takes a named lock across all nodes until release is called, waiting as long as ctx allows.
 	Exclusive func(ctx context.Context, work string) (release func(), err error)
 }
@@ -109,7 +109,7 @@ const actLockName = "acts on keys or members"
 // keyOps are the operations that change keys, HSMs or the user list.
 var keyOps = []audit.Op{
 	audit.OpKeyGenerate, audit.OpKeyReplicate, audit.OpKeyDestroy, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyProof, audit.OpKeyState,
-	audit.OpMemberAdd, audit.OpMemberState, audit.OpRoster,
+	audit.OpHSMAdd, audit.OpHSMState, audit.OpUserList,
 }
 
 // onForeignEntry is called by the audit log's sequencer for each entry of another node. Anything that forbids an intent takes effect at
@@ -127,7 +127,7 @@ func (co *coordinator) onForeignEntry(_ uint64, l audit.Leaf) {
 				k.applyForeignState(KeyState(state))
 			}
 		}
-	case audit.OpMemberState:
+	case audit.OpHSMState:
 		if Standing(state) == StandingRetired {
 			co.cluster.retired.Store(true)
 		}
@@ -172,7 +172,7 @@ func (co *coordinator) followNodes(ctx context.Context) {
 			continue
 		}
 
-		if err := co.cluster.broadcastCurrentRosters(ctx); err != nil && ctx.Err() == nil {
+		if err := co.cluster.broadcastCurrentUserLists(ctx); err != nil && ctx.Err() == nil {
 			co.log.Error("the list of users could not be sent to every HSM", "err", err)
 		}
 	}
@@ -193,7 +193,7 @@ func (co *coordinator) sync(ctx context.Context) error {
 // syncLocked is sync, with the coordinator's lock held.
 func (co *coordinator) syncLocked(ctx context.Context) error {
 	was := co.snapshot()
-	keys, members, err := co.nodes.Rows(ctx)
+	keys, hsms, err := co.nodes.Rows(ctx)
 	if err != nil {
 		return fmt.Errorf("reading keys and HSMs: %w", err)
 	}
@@ -206,8 +206,8 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 	}
 
 	var errs []error
-	for _, r := range members {
-		errs = append(errs, co.syncMember(ctx, r, was.members[r.Name]))
+	for _, r := range hsms {
+		errs = append(errs, co.syncHSM(ctx, r, was.hsms[r.Name]))
 	}
 
 	co.cluster.resizeQueue()
@@ -219,7 +219,7 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 		if !isNew {
 			continue
 		}
-		if m := co.cluster.member(r.Origin); m != nil && m.native() {
+		if m := co.cluster.hsm(r.Origin); m != nil && m.native() {
 			errs = append(errs, co.cluster.awaitKeysOn(ctx, m, []KeyID{r.ID}))
 		}
 	}
@@ -230,8 +230,8 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 // syncSnapshot is what this node knew before it read the rows. Whatever has changed in memory since then is newer than the rows,
 // and must not be overwritten by them.
 type syncSnapshot struct {
-	keys    map[string]*KeyState
-	members map[string]uint64 // member.decisions
+	keys map[string]*KeyState
+	hsms map[string]uint64 // member.decisions
 }
 
 func (co *coordinator) snapshot() syncSnapshot {
@@ -241,7 +241,7 @@ func (co *coordinator) snapshot() syncSnapshot {
 	}
 	for _, m := range co.cluster.list() {
 		m.mu.Lock()
-		was.members[m.cfg.Name] = m.decisions
+		was.hsms[m.cfg.Name] = m.decisions
 		m.mu.Unlock()
 	}
 	return was
@@ -253,7 +253,7 @@ const unloadableKey = "ALARM: a key of the database cannot be loaded and signs n
 func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 	k := co.keys.lookup(r.Name)
 	if k == nil {
-		k, err := newKey(co.door, r)
+		k, err := newKey(co.signingPath, r)
 		if err != nil {
 			return err
 		}
@@ -262,8 +262,8 @@ func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 		return nil
 	}
 
-	if !slices.Equal(k.Members(), r.Members) {
-		k.setMembers(r.Members)
+	if !slices.Equal(k.HSMs(), r.Members) {
+		k.setHSMs(r.Members)
 	}
 
 	k.description.Store(&r.Description)
@@ -279,12 +279,12 @@ func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 	return nil
 }
 
-// syncMember follows a decision about an HSM that another node has recorded. It acts only if the standing has changed, so an old row does
+// syncHSM follows a decision about an HSM that another node has recorded. It acts only if the standing has changed, so an old row does
 // not undo what this node has found out itself, such as that the HSM must be fenced.
-func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions uint64) error {
-	m := co.cluster.member(r.Name)
+func (co *coordinator) syncHSM(ctx context.Context, r HSMRecord, decisions uint64) error {
+	m := co.cluster.hsm(r.Name)
 	if m == nil {
-		return co.syncNewMember(r)
+		return co.syncNewHSM(r)
 	}
 
 	was, applied := m.applyStanding(r.Standing, decisions)
@@ -305,7 +305,7 @@ func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions
 	case StandingRetired:
 		// The row can arrive before onForeignEntry has seen the entry.
 		co.cluster.retired.Store(true)
-		co.cluster.retireMember(ctx, m)
+		co.cluster.retireHSM(ctx, m)
 	case StandingFenced:
 		m.setState(Fenced, errors.New("fenced by another node"))
 		m.halt()
@@ -337,13 +337,13 @@ func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions
 	return nil
 }
 
-// syncNewMember adds an HSM that has joined on another node.
-func (co *coordinator) syncNewMember(r MemberRecord) error {
+// syncNewHSM adds an HSM that has joined on another node.
+func (co *coordinator) syncNewHSM(r HSMRecord) error {
 	if r.Standing == StandingRemoved {
 		return nil
 	}
 
-	m, err := co.cluster.memberFromRecord(r)
+	m, err := co.cluster.hsmFromRecord(r)
 	if err != nil {
 		return err
 	}
@@ -356,7 +356,7 @@ func (co *coordinator) syncNewMember(r MemberRecord) error {
 }
 
 // noteOwnDecision notes a standing that this node has recorded.
-func (m *member) noteOwnDecision(now Standing) {
+func (m *hsm) noteOwnDecision(now Standing) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.standing = now
@@ -365,7 +365,7 @@ func (m *member) noteOwnDecision(now Standing) {
 
 // applyStanding takes over the standing from the database, and returns the previous one. decisions is m.decisions as of the
 // snapshot. If this node has recorded another decision since then, the row is stale and is not applied.
-func (m *member) applyStanding(now Standing, decisions uint64) (was Standing, applied bool) {
+func (m *hsm) applyStanding(now Standing, decisions uint64) (was Standing, applied bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.decisions != decisions {

@@ -21,7 +21,7 @@ import (
 // the user PINs and an SO PIN from a file do not.
 type Custody struct {
 	cluster     *cluster
-	mandates    *approvalcheck.Source
+	approvals   *approvalcheck.Source
 	coordinator *coordinator
 	shares      *shares.Collector
 }
@@ -44,14 +44,14 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 	}
 	defer unlock()
 
-	m, err := cu.cluster.memberInState(name, Up, Out, Down, Suspect, Inactive)
+	m, err := cu.cluster.hsmInState(name, Up, Out, Down, Suspect, Inactive)
 	if err != nil {
 		return err
 	}
 	if m.cfg.DeviceSO {
 		return protocol.DeviceSOError(name)
 	}
-	if !cu.shares.HasStore() || cu.mandates.History == nil {
+	if !cu.shares.HasStore() || cu.approvals.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the SO PIN of HSM %s among", ErrStanding, name)
 	}
 
@@ -66,7 +66,7 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 		cfg.WithKeeper = nil
 	}
 
-	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, cu.mandates.ForGrant(ctx, grant).For(act), true)
+	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, cu.approvals.ForGrant(ctx, grant).For(act), true)
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func TestOnDatabase(t *testing.T) {
 		go func() { defer close(ended); _ = ledger.Run(run) }()
 		keys, err := db.Cluster().Keys(ctx)
 		must(err)
-		s, err := hsmstore.Open(ctx, hsmstore.Config{Members: []hsmstore.MemberConfig{m}, Ledger: ledger, Keys: keys})
+		s, err := hsmstore.Open(ctx, hsmstore.Config{HSMs: []hsmstore.HSMConfig{m}, Ledger: ledger, Keys: keys})
 		must(err)
 		return db, ledger, s, func() { s.Close(); cancel(); <-ended; db.Close() }
 	}
@@ -62,7 +62,7 @@ func TestOnDatabase(t *testing.T) {
 	}
 	// The process dies between intent and signature.
 	req := issue(t, k)
-	req.Projections = []audit.Projection{ca.ReserveSerial{Issuer: k.SPKIHash(), Serial: req.Serial, NotAfter: time.Unix(2e9, 0)}}
+	req.RowChanges = []audit.RowChange{ca.ReserveSerial{Issuer: k.SPKIHash(), Serial: req.Serial, NotAfter: time.Unix(2e9, 0)}}
 	if _, err := k.Begin(ctx, req); err != nil {
 		t.Fatal(err)
 	}
@@ -86,8 +86,8 @@ func TestOnDatabase(t *testing.T) {
 	if err := once(ctx, k, issue(t, k)); err != nil {
 		t.Error(err)
 	}
-	if members, err := db.Cluster().Members(ctx); err != nil || len(members) != 1 || members[0].Serial != s.Members()[0].Serial {
-		t.Errorf("members %v: %v", members, err)
+	if hsms, err := db.Cluster().HSMs(ctx); err != nil || len(hsms) != 1 || hsms[0].Serial != s.HSMs()[0].Serial {
+		t.Errorf("members %v: %v", hsms, err)
 	}
 	if _, err := os.Stat(m.JournalPath); err != nil {
 		t.Error(err)

@@ -34,7 +34,7 @@ func cloud(t *testing.T, env ...string) *faulty {
 func copyCloud(t *testing.T, env ...string) *faulty {
 	t.Helper()
 	f := copyFaulty(t)
-	m := &f.Members[0]
+	m := &f.HSMs[0]
 	m.Env = append(slices.DeleteFunc(m.Env, func(kv string) bool { return strings.HasPrefix(kv, "HSMFAULT_MODULE=") }),
 		append(env, "HSMFAULT_MODULE="+cloudhsm.Build(t))...)
 	pin := m.PIN
@@ -198,7 +198,7 @@ func TestReadsOnce(t *testing.T) {
 			if what == "others" { // a key of two members is copied by a process that began before its generation
 				_, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 				expect.Error(t, "a key that is to be copied", err, "CKNFAST_ASSUME_SINGLE_PROCESS")
-				spec.Name, spec.Members = "single", []string{"m1"}
+				spec.Name, spec.HSMs = "single", []string{"m1"}
 			}
 
 			began := time.Now()
@@ -237,7 +237,7 @@ func TestJoinNative(t *testing.T) {
 	expect.Error(t, "MayGenerate of a key for all members", f.Store.Lifecycle.MayGenerate(everywhere), "name the one HSM")
 
 	spec := everywhere
-	spec.Name, spec.Members = "mine", []string{"m3"}
+	spec.Name, spec.HSMs = "mine", []string{"m3"}
 	must(f.Store.Lifecycle.MayGenerate(spec))
 
 	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
@@ -256,7 +256,7 @@ func TestUncopiable(t *testing.T) {
 	for _, ctl := range f.ctl {
 		ctl.SetNoExport(true)
 	}
-	spec := hsmstore.KeySpec{Name: "papers", Purpose: audit.PurposeDocument, Algorithm: "P-256", Members: []string{"m1"}}
+	spec := hsmstore.KeySpec{Name: "papers", Purpose: audit.PurposeDocument, Algorithm: "P-256", HSMs: []string{"m1"}}
 	_, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	expect.Error(t, "a key that may be copied", err, "replication: native")
 }
@@ -265,7 +265,7 @@ func TestUncopiable(t *testing.T) {
 func TestModulesWords(t *testing.T) {
 	t.Parallel()
 	f := newFaulty(t)
-	m := f.Members[0]
+	m := f.HSMs[0]
 	m.Name, m.Env = "m3", []string{"HSMFAULT_CONTROL=" + f.Dir + "/nothing"}
 	_, err := f.Store.Membership.Inspect(t.Context(), m)
 	expect.Error(t, "Inspect of a module that does not start", err, "is missing or of another size")

@@ -12,7 +12,7 @@
 //
 // An HSM of the cluster (a member in Go names) is one PKCS #11 token, and a node is one server. The signing path is the one code path to a
 // signature, apart from some tests of keys, such as the proof of a backup; door.go lists them. An intent is a write-ahead record in the
-// audit log that says what will be signed. A row change (audit.Projection) is a change of database rows, which commits with an entry, or
+// audit log that says what will be signed. A row change (audit.RowChange) is a change of database rows, which commits with an entry, or
 // without an entry through audit.Ledger.Write. A proof is a signature of a random challenge by one copy of a key, which shows that the copy
 // works and matches the pinned public key, the key that was recorded when the key was created. The signer's state log for a token is not
 // stored on the token: it is the local file JOURNAL.mandates, beside the worker's journal (protocol/account).
@@ -39,8 +39,8 @@
 // # A new key
 //
 // The officers' approval arrives as an admin.Grant, which lists acts that can each be spent once. A ceremony process does not take the
-// server's word for it. It gets a protocol.Mandate with the officers' signed approval, and checks it against the token's state log, which a
-// writer of the database cannot change. One operation runs at a time across all nodes. [Lifecycle.GenerateKeys] takes these steps, which
+// server's word for it. It gets a protocol.Approval with the officers' signed approval, and checks it against the token's state log, which
+// a writer of the database cannot change. One operation runs at a time across all nodes. [Lifecycle.GenerateKeys] takes these steps, which
 // have the same numbers in generate.go:
 //
 //  1. It logs in on the backup recipients, checks the request, and spends the act.

@@ -26,7 +26,7 @@ import (
 // examination is a member of the template cluster that the doctor inspects.
 type examination struct {
 	*faulty
-	m hsmstore.MemberConfig
+	m hsmstore.HSMConfig
 	o doctor.Options
 }
 
@@ -34,8 +34,8 @@ func newExamination(t testing.TB) *examination {
 	t.Helper()
 
 	f := copyFaulty(t)
-	x := &examination{faulty: f, m: f.Members[1], o: doctor.Options{Keys: f.DB.Keys(), Timeout: await.Patience}}
-	for _, r := range f.DB.Members() {
+	x := &examination{faulty: f, m: f.HSMs[1], o: doctor.Options{Keys: f.DB.Keys(), Timeout: await.Patience}}
+	for _, r := range f.DB.HSMs() {
 		if r.Name == x.m.Name {
 			x.m.TokenSerial = r.Serial
 		} else {
@@ -218,7 +218,7 @@ func TestDoctorHealthy(t *testing.T) {
 		x.ctl["m2"].ResetCounts()
 		before := x.files(t)
 		d := doctor.Diagnose(t.Context(), x.m, o)
-		if !d.OK || d.Member != "m2" {
+		if !d.OK || d.HSM != "m2" {
 			t.Errorf("%s: Diagnose = %+v, want that m2 is healthy", name, d)
 		}
 
@@ -249,7 +249,7 @@ func (x *examination) files(t *testing.T) string {
 
 func (x *examination) pins(t *testing.T) (out []string) {
 	t.Helper()
-	for _, m := range x.Members {
+	for _, m := range x.HSMs {
 		for _, s := range []hsmconfig.Secret{m.PIN, m.SOPIN} {
 			v, err := s()
 			must(err)

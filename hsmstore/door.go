@@ -22,8 +22,8 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// door is the one code path to a signature, apart from the tests of keys below. It commits the intent, finds an HSM that signs, and ensures
-// that every intent is closed by exactly one entry (promise P1: every use of a key is recorded first).
+// signingPath is the one code path to a signature, apart from the tests of keys below. It commits the intent, finds an HSM that signs, and
+// ensures that every intent is closed by exactly one entry (promise P1: every use of a key is recorded first).
 //
 // These tests use a key without the signing path, and are in no worker's journal. None signs a message that a client chose:
 //
@@ -34,14 +34,14 @@ import (
 //     EC key sign a fixed text. That has no intent either.
 //
 // The self-test before a copy, and the diagnosis of a device, also sign without the signing path, but only with throwaway keys.
-type door struct {
+type signingPath struct {
 	ledger  *audit.Ledger
 	log     *slog.Logger
 	keys    *keyring
 	cluster *cluster
 
-	ceilings  *ceilings
-	witnesses atomic.Pointer[Witnesses] // nil until [Store.UseWitnesses]
+	signingLimits *signingLimits
+	witnesses     atomic.Pointer[Witnesses] // nil until [Store.UseWitnesses]
 
 	maxBegun     int                   // Config.Queue
 	ceremonyOnly func(key string) bool // Config.CeremonyOnly; may be nil
@@ -74,13 +74,13 @@ type SignRequest struct {
 	CRL         *audit.CRLScope // for OpCRL
 	Class       Class
 	MaxAttempts uint8 // 0: 3
-	Projections []audit.Projection
+	RowChanges  []audit.RowChange
 	Private     []audit.Private
 	// Contents has the TSTInfo of each message that is a timestamp, so that its time can be checked against the signing limit.
 	Contents [][]byte
-	// Warrant is the approval of Message. Under signing limits, the certificate of a CA needs an approval, and so does everything that a
-	// policy has approved.
-	Warrant *terms.Warrant
+	// SignedApproval is the approval of Message. Under signing limits, the certificate of a CA needs an approval, and so does everything
+	// that a policy has approved.
+	SignedApproval *terms.SignedApproval
 
 	batch      [][]byte     // set by BeginBatch and BeginUses, in place of Message
 	uses       audit.Uses   // set by BeginUses
@@ -104,8 +104,8 @@ func (k *Key) Begin(ctx context.Context, req SignRequest) (*Operation, error) {
 
 // begin is Begin without its check that the key is usable. If onlyOn is set, no other HSM signs. That is for key proofs, which also run on
 // keys that are unproved or disabled.
-func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Operation, error) {
-	dr := k.door
+func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *hsm) (*Operation, error) {
+	dr := k.signingPath
 	stateAtStart := k.State()
 
 	// Only a private copy is checked, recorded and signed, so the caller cannot change the bytes after the check (TOCTOU).
@@ -117,12 +117,12 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		return nil, err
 	}
 
-	checked := dr.ceilings.timeOfCheck()
-	verdict, err := dr.ceilings.check(ctx, k, req)
+	checked := dr.signingLimits.timeOfCheck()
+	verdict, err := dr.signingLimits.check(ctx, k, req)
 	if err != nil {
 		return nil, k.countRefusal(req.Op, err)
 	}
-	warrant, err := dr.checkWarrants(ctx, k, req, verdict)
+	signedApproval, err := dr.checkSignedApprovals(ctx, k, req, verdict)
 	if err != nil {
 		return nil, k.countRefusal(req.Op, err)
 	}
@@ -147,7 +147,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		return nil, fmt.Errorf("%w: %d operations are waiting; nothing was started, try again later", ErrBusy, limit)
 	}
 
-	err = dr.withDiskFull(dr.awaitMember(ctx, &signJob{key: k, onlyOn: onlyOn}))
+	err = dr.withDiskFull(dr.awaitHSM(ctx, &signJob{key: k, onlyOn: onlyOn}))
 	dr.usedSinceCounts.Store(true)
 
 	// Retire sets its flag and then waits for dr.begun to drain. Reading the flag after counting this operation means that
@@ -206,10 +206,10 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 	}
 
 	if onlyOn != nil {
-		in.Member = onlyOn.status().Serial
+		in.HSM = onlyOn.status().Serial
 	}
 
-	giveBack, err := dr.ceilings.take(verdict, len(req.messages()))
+	giveBack, err := dr.signingLimits.take(verdict, len(req.messages()))
 	if err != nil {
 		dr.begun.Add(-1)
 		return nil, k.countRefusal(req.Op, err)
@@ -234,7 +234,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		ctx: ctx, key: k, req: req, opened: opened, witnesses: witnesses, queued: true,
 		job: signJob{
 			key: k, intent: opened.Index, message: req.Message, digest: digest, onlyOn: onlyOn, maxAttempts: req.MaxAttempts,
-			contents: dr.ceilings.contentsToSend(req), warrant: warrant, checked: checked,
+			contents: dr.signingLimits.contentsToSend(req), signedApproval: signedApproval, checked: checked,
 		},
 	}, nil
 }
@@ -247,7 +247,7 @@ func (k *Key) Check(op audit.Op, message []byte) error {
 // countRefusal adds a refusal to the audit log's summary of refused requests, and returns err unchanged.
 func (k *Key) countRefusal(op audit.Op, err error) error {
 	if err != nil {
-		k.door.ledger.Refused(audit.Refusal{Kind: "hsm:door", Detail: fmt.Sprintf("%s with a key for %s", op, k.purpose)})
+		k.signingPath.ledger.Refused(audit.Refusal{Kind: "hsm:door", Detail: fmt.Sprintf("%s with a key for %s", op, k.purpose)})
 	}
 	return err
 }
@@ -407,7 +407,7 @@ func (op *Operation) SignMessage(_ io.Reader, message []byte, opts crypto.Signer
 // signAndCheckNonces waits for a slot in the queue, has the cluster fill in the results of a job, and collects their ECDSA nonces
 // for Commit.
 func (op *Operation) signAndCheckNonces(job *signJob) error {
-	dr := op.key.door
+	dr := op.key.signingPath
 	acquire := dr.cluster.queue.Acquire
 	if op.req.Op.ListsUses() {
 		acquire = dr.cluster.queue.AcquireForBatch
@@ -443,7 +443,7 @@ func (op *Operation) signAndCheckNonces(job *signJob) error {
 func (op *Operation) leaveQueue() {
 	if op.queued {
 		op.queued = false
-		op.key.door.begun.Add(-1)
+		op.key.signingPath.begun.Add(-1)
 	}
 }
 
@@ -458,7 +458,7 @@ func (op *Operation) leaveQueue() {
 // The signing path treats the outcome as unknown after any audit.ErrUnavailable. That is more cautious than [audit.Ledger.Append], by which
 // the entry can have been stored only if the error also wraps audit.ErrDisk or audit.ErrTampered. Close tries to close the intent in either
 // case, and the audit log refuses a second closing entry.
-func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Projection) (audit.Appended, error) {
+func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.RowChange) (audit.Appended, error) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
 
@@ -491,11 +491,11 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 	// The signature exists by now, so it is recorded even if the caller has given up.
 	var a audit.Appended
 	err := retryWhileBusy(func() (err error) {
-		a, err = op.key.door.ledger.Done(context.WithoutCancel(ctx), op.opened, done, p...)
+		a, err = op.key.signingPath.ledger.Done(context.WithoutCancel(ctx), op.opened, done, p...)
 		return err
 	})
 	if errors.Is(err, ErrNonceReused) {
-		op.key.door.quarantine(ctx, op.key)
+		op.key.signingPath.quarantine(ctx, op.key)
 		return audit.Appended{}, nonceError(op.key, op.opened.Index)
 	}
 	if err != nil {
@@ -522,7 +522,7 @@ func (op *Operation) Close() error {
 		return nil
 	}
 
-	dr := op.key.door
+	dr := op.key.signingPath
 
 	// Close is often called because the caller's context is done, and the intent must be closed anyway.
 	ctx := context.WithoutCancel(op.ctx)
@@ -559,7 +559,7 @@ func (op *Operation) Close() error {
 func (op *Operation) markClosed() {
 	op.closed = true
 	op.leaveQueue()
-	op.key.door.ownIntents.Delete(op.opened.Index)
+	op.key.signingPath.ownIntents.Delete(op.opened.Index)
 }
 
 // retryWhileBusy repeats a write for about ten seconds while the audit log's queue is full. Unlike an intent, a closing entry cannot be
@@ -574,13 +574,13 @@ func retryWhileBusy(write func() error) error {
 }
 
 // orphanRows returns the row change that revokes the serial number of an orphaned intent, if it named one.
-func orphanRows(o audit.Opened) []audit.Projection {
+func orphanRows(o audit.Opened) []audit.RowChange {
 	serial, ok := o.Leaf.Get(audit.TagSerial)
 	if !ok {
 		return nil
 	}
 	issuer, _ := o.Leaf.Hash(audit.TagIssuer)
-	return []audit.Projection{record.Orphaned{Intent: o.Index, Issuer: issuer, Serial: serial, At: time.Now().UTC()}}
+	return []audit.RowChange{record.Orphaned{Intent: o.Index, Issuer: issuer, Serial: serial, At: time.Now().UTC()}}
 }
 
 // opKinds says which kinds of messages an operation may carry. An operation that

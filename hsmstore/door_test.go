@@ -30,7 +30,7 @@ func TestSignAndCommit(t *testing.T) {
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
-	req.Projections = []audit.Projection{storetest.Note{Text: "reserved"}}
+	req.RowChanges = []audit.RowChange{storetest.Note{Text: "reserved"}}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	op, err := k.Begin(ctx, req)

@@ -25,7 +25,7 @@ type DriftChecker struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	door        *door
+	signingPath *signingPath
 	coordinator *coordinator
 
 	latest         drift.Latest
@@ -101,7 +101,7 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 			continue
 		}
 
-		if err := dc.verifyMember(ctx, m, l, recorded, &d); err != nil {
+		if err := dc.verifyHSM(ctx, m, l, recorded, &d); err != nil {
 			// A worker that exits during the check does not keep the other HSMs from being checked.
 			workerEnded := m.worker() != l
 			if ctx.Err() != nil || !workerEnded {
@@ -113,12 +113,12 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 
 		d.Asked = append(d.Asked, m.cfg.Name)
 		if err := dc.checkPIN(ctx, m, within > 0); err != nil {
-			d.Findings = append(d.Findings, Finding{Kind: drift.PIN, Member: m.cfg.Name, Detail: err.Error()})
+			d.Findings = append(d.Findings, Finding{Kind: drift.PIN, HSM: m.cfg.Name, Detail: err.Error()})
 		}
 	}
 
 	for _, name := range d.Unasked {
-		st := dc.cluster.member(name).publicStatus()
+		st := dc.cluster.hsm(name).publicStatus()
 		notInService := slices.Contains([]State{Out, Inactive, Joining}, st.State)
 		if !notInService && st.Standing != StandingFenced {
 			d.Unreachable = append(d.Unreachable, name)
@@ -126,7 +126,7 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 	}
 
 	for i, f := range d.Findings {
-		d.Findings[i].Cure = drift.Cures[f.Kind]
+		d.Findings[i].Remedy = drift.Remedies[f.Kind]
 	}
 
 	slices.SortFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.String(), b.String()) })
@@ -135,12 +135,12 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 
 // checkPIN logs in as the next start would. A worker stays logged in when the PIN is changed, so nothing else would notice. A PIN
 // that was rejected is not tried again, and neither is a token's last attempt used.
-func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) error {
+func (dc *DriftChecker) checkPIN(ctx context.Context, m *hsm, periodic bool) error {
 	st := m.status()
 
 	// A check that is left out must not clear the finding of the previous one.
 	last, _ := dc.latest.Get()
-	wasRejected := slices.ContainsFunc(last.Findings, func(f Finding) bool { return f.Kind == drift.PIN && f.Member == st.Name })
+	wasRejected := slices.ContainsFunc(last.Findings, func(f Finding) bool { return f.Kind == drift.PIN && f.HSM == st.Name })
 	hasJustLoggedIn := periodic && !wasRejected && time.Since(st.Since) < driftInterval/2
 	launcher := m.cfg.Current()
 	if hasJustLoggedIn || st.Role == RoleOffline || launcher.PIN == nil {
@@ -191,17 +191,17 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 	return recorded, nil
 }
 
-// verifyMember adds the findings about one HSM to d. recorded is the result of verifyOrigins.
-func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.Link, recorded map[KeyID]bool, d *Drift) error {
+// verifyHSM adds the findings about one HSM to d. recorded is the result of verifyOrigins.
+func (dc *DriftChecker) verifyHSM(ctx context.Context, m *hsm, l *process.Link, recorded map[KeyID]bool, d *Drift) error {
 	ask, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
 
 	// Earlier marks are re-evaluated. An interrupted check leaves them in place, and a key with no recorded origin stays
 	// marked throughout.
 	before := m.resetDrift(recorded)
-	judged := false
+	evaluated := false
 	defer func() {
-		if !judged {
+		if !evaluated {
 			m.restoreDrift(before)
 		}
 	}()
@@ -218,7 +218,7 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 			continue
 		}
 
-		f := Finding{Key: k.name, Member: m.cfg.Name}
+		f := Finding{Key: k.name, HSM: m.cfg.Name}
 		switch why := bad[k.id]; {
 		case !recorded[k.id]:
 			m.markDrift(k, "the ledger does not record its creation")
@@ -228,8 +228,8 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 			f.Kind, f.Detail = drift.Changed, why
 		case before[k.id] == "" && !dc.lastProof[keyOnWorker{k.id, l}].IsZero():
 			// The copy was intact at the last check, and this same worker has proved it recently.
-		case dc.door.provedRegularly(k):
-			err := dc.door.proveOn(ctx, nil, k, m)
+		case dc.signingPath.provedRegularly(k):
+			err := dc.signingPath.proveOn(ctx, nil, k, m)
 			noneFree := errors.Is(err, ErrBusy) || errors.Is(err, ErrUnavailable)
 			canContinue := ctx.Err() == nil && m.worker() == l
 			switch {
@@ -251,7 +251,7 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 		}
 	}
 
-	judged = true
+	evaluated = true
 	objects, err := dc.cluster.objectsOn(ctx, m.cfg.Name, protocol.ObjectsRequest{})
 	if err != nil {
 		return err
@@ -278,7 +278,7 @@ func (dc *DriftChecker) verifyAndLog(ctx context.Context) {
 }
 
 // markDrift takes a key out of use on this HSM. Unlike the worker's own verdicts, the mark survives a reload of the keys.
-func (m *member) markDrift(k *Key, why string) {
+func (m *hsm) markDrift(k *Key, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.drift == nil {
@@ -289,14 +289,14 @@ func (m *member) markDrift(k *Key, why string) {
 }
 
 // publishUnusable makes m.unusable visible to signing, which reads a copy without the lock. The caller holds m.mu.
-func (m *member) publishUnusable() {
+func (m *hsm) publishUnusable() {
 	if l := m.live.Load(); l != nil {
 		m.live.Store(&live{l.link, maps.Clone(m.unusable)})
 	}
 }
 
 // resetDrift clears the marks of the keys whose creation is recorded, and returns all marks as they were.
-func (m *member) resetDrift(recorded map[KeyID]bool) map[KeyID]string {
+func (m *hsm) resetDrift(recorded map[KeyID]bool) map[KeyID]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := maps.Clone(m.drift)
@@ -305,7 +305,7 @@ func (m *member) resetDrift(recorded map[KeyID]bool) map[KeyID]string {
 }
 
 // restoreDrift puts back the marks that resetDrift returned, unless a key has a newer one.
-func (m *member) restoreDrift(old map[KeyID]string) {
+func (m *hsm) restoreDrift(old map[KeyID]string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -322,7 +322,7 @@ func (m *member) restoreDrift(old map[KeyID]string) {
 }
 
 // clearDrift clears the mark of one key. The key stays out of use until the next load, in which the worker evaluates it again.
-func (m *member) clearDrift(k *Key) {
+func (m *hsm) clearDrift(k *Key) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.drift, k.id)

@@ -29,14 +29,14 @@ func (c *cluster) verify(t *testing.T) (out []string) {
 		t.Fatal(err)
 	}
 	for _, f := range d.Findings {
-		t.Logf("%s; %s", f, f.Cure)
-		out = append(out, string(f.Kind)+"/"+f.Key+"/"+f.Member)
+		t.Logf("%s; %s", f, f.Remedy)
+		out = append(out, string(f.Kind)+"/"+f.Key+"/"+f.HSM)
 	}
 	return out
 }
 
 // destroyObjects destroys objects of a member's token as someone with the PIN could.
-func destroyObjects(t *testing.T, m hsmstore.MemberConfig, class uint, label string) {
+func destroyObjects(t *testing.T, m hsmstore.HSMConfig, class uint, label string) {
 	t.Helper()
 
 	inToken(t, m, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
@@ -95,8 +95,8 @@ func TestDriftAndRepair(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
 	req := hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}
-	destroyObjects(t, c.Members[1], pkcs11.CKO_PRIVATE_KEY, "chancery:ocsp:ocsp")
-	destroyObjects(t, c.Members[1], pkcs11.CKO_PUBLIC_KEY, "chancery:issuer:issuing")
+	destroyObjects(t, c.HSMs[1], pkcs11.CKO_PRIVATE_KEY, "chancery:ocsp:ocsp")
+	destroyObjects(t, c.HSMs[1], pkcs11.CKO_PUBLIC_KEY, "chancery:issuer:issuing")
 	before := c.DB.Size()
 	if found := c.verify(t); !slices.Equal(found, []string{"absent/ocsp/m2", "changed/issuing/m2"}) {
 		t.Errorf("findings %v", found)
@@ -194,7 +194,7 @@ func TestAttack_HSM_13_TokenRestoredFromBackup(t *testing.T) {
 
 	expect.Equal(t, "the findings", c.verify(t), []string{"absent/late/m2", "returned/tsa/m2"})
 	_, err = hsmstore.ForTest(c.Store).SignOn(ctx, hsmstore.ForTest(c.Store).AnyKey("tsa"), "m2", 1, attributes(oidTSTInfo, 32))
-	noMemberSigns(t, "a timestamp by the destroyed key", err)
+	noHSMSigns(t, "a timestamp by the destroyed key", err)
 	if !strings.Contains(c.Log.String(), "returned") {
 		t.Error("no alarm in the log")
 	}
@@ -205,7 +205,7 @@ func TestAttack_HSM_13_TokenRestoredFromBackup(t *testing.T) {
 // ledger knows nothing of.
 func TestDriftFindsStrangers(t *testing.T) {
 	c := copyCluster(t)
-	m := c.Members[0]
+	m := c.HSMs[0]
 	planted := plant(t, m, "chancery:ocsp:planted", hsmstore.KeyRecord{
 		ID: [16]byte{9}, Name: "planted", Purpose: audit.PurposeOCSP, CreationEntry: 2,
 	}, nil)

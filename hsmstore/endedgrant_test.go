@@ -23,7 +23,7 @@ func endedGrant(t *testing.T, act string) *admin.Grant {
 	ctx := t.Context()
 	log := slog.New(slog.DiscardHandler)
 	officers := officertest.New(t)
-	rosters := admin.History{Base: officers.Roster}
+	userLists := admin.History{Base: officers.UserList}
 
 	db, err := tables.Open(ctx, "sqlite:"+filepath.Join(t.TempDir(), "db"))
 	must(err)
@@ -31,8 +31,8 @@ func endedGrant(t *testing.T, act string) *admin.Grant {
 	ledger, err := audit.Open(ctx, db, audit.Options{Node: "n1", Log: log})
 	must(err)
 	t.Cleanup(catest.Background(ledger.Run))
-	genesis := audit.Genesis{Dev: true, Domain: "ca.example", Roster: officers.Roster.Digest()}
-	must(ledger.Genesis(ctx, genesis, admin.PutRoster{History: rosters}))
+	genesis := audit.Genesis{Dev: true, Domain: "ca.example", UserList: officers.UserList.Digest()}
+	must(ledger.Genesis(ctx, genesis, admin.PutUserList{History: userLists}))
 
 	granted := make(chan *admin.Grant, 1)
 	actions := map[string]admin.Action{"destroy-key": {
@@ -42,21 +42,23 @@ func endedGrant(t *testing.T, act string) *admin.Grant {
 			return struct{}{}, g.CheckStanding(ctx)
 		},
 	}}
-	board, err := admin.NewBoard(admin.Config{Ledger: ledger, Storage: db.People(), Rosters: rosters, Actions: actions, Log: log})
+	approvals, err := admin.NewApprovals(admin.Config{
+		Ledger: ledger, Storage: db.Users(), UserLists: userLists, Actions: actions, Log: log,
+	})
 	must(err)
-	t.Cleanup(catest.Background(board.Run))
+	t.Cleanup(catest.Background(approvals.Run))
 
-	request, err := board.Propose(ctx, admin.Ask{Action: "destroy-key", Parameters: []byte("{}")})
+	request, err := approvals.Propose(ctx, admin.Ask{Action: "destroy-key", Parameters: []byte("{}")})
 	must(err)
 	for _, key := range officers.Keys[:2] {
 		signature, err := key.SignVote(quorum.Approve, request.Proposal)
 		must(err)
-		_, err = board.Vote(ctx, request.ID, admin.Ballot{Officer: key.Name, Decision: quorum.Approve, Signature: signature})
+		_, err = approvals.Vote(ctx, request.ID, admin.Ballot{Officer: key.Name, Decision: quorum.Approve, Signature: signature})
 		must(err)
 	}
 
 	await.Until(t, "the request is done", func() bool {
-		shown, err := board.Show(ctx, request.ID)
+		shown, err := approvals.Show(ctx, request.ID)
 		must(err)
 		return shown.State == admin.Done
 	})

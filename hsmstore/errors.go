@@ -20,8 +20,8 @@ var (
 	ErrNoKey = errors.New("no such key")
 	// ErrNonceReused is returned by the database for a [record.SeenNonce] that it has seen with another message.
 	ErrNonceReused = nonce.ErrReused
-	// ErrNoMember means that there is no HSM of that name.
-	ErrNoMember = record.ErrNoMember
+	// ErrNoHSM means that there is no HSM of that name.
+	ErrNoHSM = record.ErrNoHSM
 	// ErrClosed means that the store was closed.
 	ErrClosed = errors.New("HSM store is closed")
 )
@@ -79,8 +79,8 @@ func StateIn(err error) (name string, state KeyState) {
 }
 
 // InactiveError names the offline HSM that officers must activate first. Nothing was started.
-type InactiveError struct{ Member string }
+type InactiveError struct{ HSM string }
 
 func (e *InactiveError) Error() string {
-	return "HSM " + e.Member + " is offline and inactive; its officers activate it: chancery hsm activate " + e.Member
+	return "HSM " + e.HSM + " is offline and inactive; its officers activate it: chancery hsm activate " + e.HSM
 }

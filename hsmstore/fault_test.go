@@ -21,43 +21,43 @@ import (
 )
 
 // kill ends a member's worker and waits until another one is up.
-func (c *cluster) kill(t *testing.T, member string) {
+func (c *cluster) kill(t *testing.T, hsm string) {
 	t.Helper()
-	starts := c.status(member).Starts
-	if p := hsmstore.ForTest(c.Store).WorkerProcess(member); p == nil {
-		t.Fatalf("member %s has no worker", member)
+	starts := c.status(hsm).Starts
+	if p := hsmstore.ForTest(c.Store).WorkerProcess(hsm); p == nil {
+		t.Fatalf("member %s has no worker", hsm)
 	} else if err := p.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	c.await(t, member, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
+	c.await(t, hsm, func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
 }
 
-func (c *cluster) status(member string) hsmstore.MemberStatus {
-	for _, s := range c.Store.Members() {
-		if s.Name == member {
+func (c *cluster) status(hsm string) hsmstore.HSMStatus {
+	for _, s := range c.Store.HSMs() {
+		if s.Name == hsm {
 			return s
 		}
 	}
-	return hsmstore.MemberStatus{}
+	return hsmstore.HSMStatus{}
 }
 
-func (c *cluster) await(t *testing.T, member string, ok func(hsmstore.MemberStatus) bool) time.Duration {
+func (c *cluster) await(t *testing.T, hsm string, ok func(hsmstore.HSMStatus) bool) time.Duration {
 	t.Helper()
 	began := time.Now()
 	defer func() {
 		if t.Failed() {
-			t.Logf("member %s: %+v", member, c.status(member))
+			t.Logf("member %s: %+v", hsm, c.status(hsm))
 		}
 	}()
-	await.Until(t, "member "+member+" is in the state that the test wants", func() bool { return ok(c.status(member)) })
+	await.Until(t, "member "+hsm+" is in the state that the test wants", func() bool { return ok(c.status(hsm)) })
 	return time.Since(began)
 }
 
 // awaitCalls waits until a member has got its share of a load.
-func (c *cluster) awaitCalls(t *testing.T, member string) {
+func (c *cluster) awaitCalls(t *testing.T, hsm string) {
 	t.Helper()
-	before := c.status(member).Calls
-	c.await(t, member, func(s hsmstore.MemberStatus) bool { return s.Calls > before+50 })
+	before := c.status(hsm).Calls
+	c.await(t, hsm, func(s hsmstore.HSMStatus) bool { return s.Calls > before+50 })
 }
 
 // load runs n callers of the whole door until stop; every error is counted.
@@ -107,7 +107,7 @@ func TestKillWorkerUnderLoad(t *testing.T) {
 		if err := hsmstore.ForTest(c.Store).WorkerProcess(m).Kill(); err != nil {
 			t.Fatal(err)
 		}
-		back := c.await(t, m, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
+		back := c.await(t, m, func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
 		t.Logf("member %s is back after %v", m, back)
 		c.awaitCalls(t, m)
 	}
@@ -126,9 +126,9 @@ func TestKillWorkerUnderLoad(t *testing.T) {
 }
 
 // hang stops a worker as a vendor module that never returns would.
-func (c *cluster) hang(t *testing.T, member string) {
+func (c *cluster) hang(t *testing.T, hsm string) {
 	t.Helper()
-	p := hsmstore.ForTest(c.Store).WorkerProcess(member)
+	p := hsmstore.ForTest(c.Store).WorkerProcess(hsm)
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func TestAttack_HSM_04_HangUnderLoad(t *testing.T) {
 	starts := c.status("m2").Starts
 	c.hang(t, "m2")
 
-	back := c.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
+	back := c.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
 	done, failed, worst := stop()
 	t.Logf("%d certificates, %d errors, worst call %v, hung member back after %v", done, failed, worst, back)
 	if failed != 0 {
@@ -164,19 +164,19 @@ func TestProbeFindsHang(t *testing.T) {
 	starts := c.status("m1").Starts
 	c.hang(t, "m1")
 	hsmstore.ForTest(c.Store).ProbeNow(t.Context())
-	c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
+	c.await(t, "m1", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
 }
 
-// away takes the token out of a member; back puts it in again.
-func (c *cluster) away(t *testing.T, member string) (back func()) {
+// unavailable takes the token out of a member; back puts it in again.
+func (c *cluster) unavailable(t *testing.T, hsm string) (back func()) {
 	t.Helper()
 
-	found, err := filepath.Glob(filepath.Join(c.Dir, "hsm", member, "tokens", "*"))
+	found, err := filepath.Glob(filepath.Join(c.Dir, "hsm", hsm, "tokens", "*"))
 	if err != nil || len(found) != 1 {
-		t.Fatalf("the token folders of %s are %q, %v; want one", member, found, err)
+		t.Fatalf("the token folders of %s are %q, %v; want one", hsm, found, err)
 	}
 
-	pocket := filepath.Join(c.Dir, member+".away")
+	pocket := filepath.Join(c.Dir, hsm+".away")
 	if err := os.Rename(found[0], pocket); err != nil {
 		t.Fatal(err)
 	}
@@ -192,15 +192,15 @@ func TestTokenGoneAndBack(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
-	back := c.away(t, "m1")
+	back := c.unavailable(t, "m1")
 	stop := c.load(t, 4)
-	c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
+	c.await(t, "m1", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
 	if err := c.status("m1").Err; !errors.Is(err, hsmstore.ErrToken) {
 		t.Errorf("without its token: %v", err)
 	}
 
 	back()
-	c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up })
+	c.await(t, "m1", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up })
 	if _, failed, _ := stop(); failed != 0 {
 		t.Errorf("%d errors", failed)
 	}
@@ -222,7 +222,7 @@ func TestWrongPIN(t *testing.T) {
 
 	c := copyCluster(t)
 	asked := 0
-	c.Members[1].PIN = func() (string, error) { asked++; return "wrong-pin-canary", nil }
+	c.HSMs[1].PIN = func() (string, error) { asked++; return "wrong-pin-canary", nil }
 	stop, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -262,20 +262,20 @@ func TestOpenSaysWhy(t *testing.T) {
 
 	for _, tc := range []struct {
 		what   string
-		change func(*hsmstore.MemberConfig)
+		change func(*hsmstore.HSMConfig)
 		want   error
 	}{
-		{"missing module", func(m *hsmstore.MemberConfig) { m.Module = "/nowhere/lib.so" }, hsmstore.ErrModule},
-		{"module that anyone can write", func(m *hsmstore.MemberConfig) { m.Module = writable }, hsmstore.ErrModule},
-		{"no module at all", func(m *hsmstore.MemberConfig) { m.Module = notModule }, hsmstore.ErrModule},
-		{"wrong PIN", func(m *hsmstore.MemberConfig) { m.PIN = func() (string, error) { return "0000", nil } }, hsmstore.ErrPIN},
-		{"no such token", func(m *hsmstore.MemberConfig) { m.TokenLabel = "other" }, hsmstore.ErrToken},
-		{"foreign token", func(m *hsmstore.MemberConfig) { m.TokenSerial = "0123456789abcdef" }, hsmstore.ErrToken},
+		{"missing module", func(m *hsmstore.HSMConfig) { m.Module = "/nowhere/lib.so" }, hsmstore.ErrModule},
+		{"module that anyone can write", func(m *hsmstore.HSMConfig) { m.Module = writable }, hsmstore.ErrModule},
+		{"no module at all", func(m *hsmstore.HSMConfig) { m.Module = notModule }, hsmstore.ErrModule},
+		{"wrong PIN", func(m *hsmstore.HSMConfig) { m.PIN = func() (string, error) { return "0000", nil } }, hsmstore.ErrPIN},
+		{"no such token", func(m *hsmstore.HSMConfig) { m.TokenLabel = "other" }, hsmstore.ErrToken},
+		{"foreign token", func(m *hsmstore.HSMConfig) { m.TokenSerial = "0123456789abcdef" }, hsmstore.ErrToken},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			c := copyCluster(t)
-			c.Members = c.Members[:1]
-			tc.change(&c.Members[0])
+			c.HSMs = c.HSMs[:1]
+			tc.change(&c.HSMs[0])
 
 			stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Enrolled, cfg.Settle = nil, time.Millisecond })
 			if err == nil {
@@ -288,11 +288,11 @@ func TestOpenSaysWhy(t *testing.T) {
 		})
 	}
 
-	_, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: copyCluster(t).Members})
+	_, err := hsmstore.Open(t.Context(), hsmstore.Config{HSMs: copyCluster(t).HSMs})
 	expect.Error(t, "Open without a ledger", err, "an audit log is required")
 }
 
-func TestAllMembersDown(t *testing.T) {
+func TestAllHSMsDown(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -303,10 +303,10 @@ func TestAllMembersDown(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, m := range c.Members {
-		c.away(t, m.Name)
+	for _, m := range c.HSMs {
+		c.unavailable(t, m.Name)
 		_ = hsmstore.ForTest(c.Store).WorkerProcess(m.Name).Kill()
-		c.await(t, m.Name, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
+		c.await(t, m.Name, func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
 	}
 
 	size := c.DB.Size()
@@ -373,7 +373,7 @@ func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 func TestWrongSignatureFences(t *testing.T) {
 	t.Parallel()
 
-	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
+	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.HSMs = cfg.HSMs[:1] })
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
@@ -386,7 +386,7 @@ func TestWrongSignatureFences(t *testing.T) {
 		t.Errorf("SignMessage: %v", err)
 	}
 
-	c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
+	c.await(t, "m1", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Fenced })
 	if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindOrphan {
 		t.Errorf("closed as %v: %v", c.DB.Closing(op.Index()), err)
 	}

@@ -41,8 +41,8 @@ func copyFaulty(t testing.TB) *faulty {
 
 	lib := hsmfault.Build(t)
 	f := &faulty{cluster: copyCluster(t), ctl: map[string]*hsmfault.Control{}}
-	for i := range f.Members {
-		m := &f.Members[i]
+	for i := range f.HSMs {
+		m := &f.HSMs[i]
 		ctl := hsmfault.New(t, filepath.Join(f.Dir, m.Name+".control"))
 		ctl.Delegate(m.Module)
 		m.Module, m.Env = lib, append(slices.Clone(m.Env), ctl.Env()...)
@@ -145,7 +145,7 @@ func (c *cluster) settled(t *testing.T) {
 	}
 }
 
-func isUp(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up }
+func isUp(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up }
 
 // TestAttack_HSM_03_FaultUnderLoad lets member m2 of two fail in one way after another while 24 callers issue. Nobody may see
 // an error or wait longer than one deadline and a little, nothing may be left in the ledger, and the member comes back on its
@@ -166,7 +166,7 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		lasts  time.Duration // 0: it is over when it has happened
-		inject func(*testing.T, *faulty) (cure func())
+		inject func(*testing.T, *faulty) (remedy func())
 	}{
 		{"kill -9 of the worker", 0, func(t *testing.T, f *faulty) func() {
 			must(hsmstore.ForTest(f.Store).WorkerProcess("m2").Kill())
@@ -189,7 +189,7 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 			f.ctl["m2"].FailSign(pkcs11.CKR_DEVICE_ERROR, 1) // if none was on its way
 			return nil
 		}},
-		{"token folder moved away", time.Second, func(t *testing.T, f *faulty) func() { return f.away(t, "m2") }},
+		{"token folder moved away", time.Second, func(t *testing.T, f *faulty) func() { return f.unavailable(t, "m2") }},
 		{"SIGSTOP", lasting, func(t *testing.T, f *faulty) func() {
 			p := hsmstore.ForTest(f.Store).WorkerProcess("m2")
 			f.hang(t, "m2")
@@ -212,20 +212,20 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 			l := f.loading(t, 24)
 			l.more(t, 100)
 			starts, before := f.status("m2").Starts, l.done.Load()
-			cure := tc.inject(t, f)
-			f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State != hsmstore.Up || s.Starts > starts })
+			remedy := tc.inject(t, f)
+			f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State != hsmstore.Up || s.Starts > starts })
 			if tc.lasts > 0 {
 				time.Sleep(tc.lasts) // the fault is one of that length
 			}
 
 			during := l.done.Load() - before
-			if cure != nil {
-				cure()
+			if remedy != nil {
+				remedy()
 			}
 
-			back := f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return isUp(s) && s.Starts > starts })
+			back := f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return isUp(s) && s.Starts > starts })
 			calls := f.status("m2").Calls
-			f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.Calls > calls+20 })
+			f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.Calls > calls+20 })
 			l.stop()
 
 			done, failed, worst := l.done.Load(), l.failed.Load(), time.Duration(l.worst.Load())
@@ -243,12 +243,12 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 
 // initToken wipes the token of a member and initializes it again; with fresh another
 // one is put in its place, which has another serial number.
-func (c *cluster) initToken(t *testing.T, m hsmstore.MemberConfig, label string, fresh bool) {
+func (c *cluster) initToken(t *testing.T, m hsmstore.HSMConfig, label string, fresh bool) {
 	t.Helper()
 
 	m.Env, m.Module = m.Env[:1], storetest.Layout(c.Dir, m.Name).Module
 	if fresh {
-		c.away(t, m.Name)
+		c.unavailable(t, m.Name)
 		if err := softhsm.InitToken(context.Background(), m, label); err != nil {
 			t.Fatal(err)
 		}
@@ -285,22 +285,22 @@ func TestForeignToken(t *testing.T) {
 		state  hsmstore.State
 	}{
 		{"reinitialized with its label", func(t *testing.T, f *faulty) {
-			f.initToken(t, f.Members[1], f.Members[1].TokenLabel, false)
+			f.initToken(t, f.HSMs[1], f.HSMs[1].TokenLabel, false)
 		}, hsmstore.Fenced},
 		{"reinitialized with another label", func(t *testing.T, f *faulty) {
-			f.initToken(t, f.Members[1], "wiped", false)
+			f.initToken(t, f.HSMs[1], "wiped", false)
 		}, hsmstore.Fenced},
 		{"another token with its label", func(t *testing.T, f *faulty) {
-			f.initToken(t, f.Members[1], f.Members[1].TokenLabel, true)
+			f.initToken(t, f.HSMs[1], f.HSMs[1].TokenLabel, true)
 		}, hsmstore.Fenced},
 		{"another token with another label", func(t *testing.T, f *faulty) {
-			f.initToken(t, f.Members[1], "stranger", true)
+			f.initToken(t, f.HSMs[1], "stranger", true)
 		}, hsmstore.Fenced},
 		{"another serial number", func(t *testing.T, f *faulty) { f.ctl["m2"].SetSerial("0123456789abcdef") }, hsmstore.Fenced},
 		// The token of another member is known: this can be a module with the tokens of
 		// both, one of which cannot be reached now.
 		{"the token of the other member", func(t *testing.T, f *faulty) {
-			f.away(t, "m2")
+			f.unavailable(t, "m2")
 			must(os.CopyFS(filepath.Join(f.Dir, "hsm", "m2", "tokens"), os.DirFS(filepath.Join(f.Dir, "hsm", "m1", "tokens"))))
 		}, hsmstore.Down},
 	} {
@@ -310,9 +310,9 @@ func TestForeignToken(t *testing.T) {
 			tc.change(t, f)
 			l := f.loading(t, 4)
 			f.endWorker("m2")
-			f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == tc.state && s.Starts > starts })
+			f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State == tc.state && s.Starts > starts })
 			if tc.state == hsmstore.Down {
-				f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.Starts > starts+2 })
+				f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.Starts > starts+2 })
 			}
 
 			if st := f.status("m2"); !errors.Is(st.Err, hsmstore.ErrToken) {
@@ -331,8 +331,8 @@ func TestForeignToken(t *testing.T) {
 }
 
 // endWorker kills a worker that may have ended already.
-func (c *cluster) endWorker(member string) {
-	if p := hsmstore.ForTest(c.Store).WorkerProcess(member); p != nil {
+func (c *cluster) endWorker(hsm string) {
+	if p := hsmstore.ForTest(c.Store).WorkerProcess(hsm); p != nil {
 		_ = p.Kill()
 	}
 }
@@ -344,7 +344,7 @@ func TestForeignTokenStaysFenced(t *testing.T) {
 	f := newFaulty(t)
 	f.ctl["m2"].SetSerial("0123456789abcdef")
 	must(hsmstore.ForTest(f.Store).WorkerProcess("m2").Kill())
-	f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
+	f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Fenced })
 
 	starts := f.status("m2").Starts
 	f.ctl["m2"].ResetCounts()
@@ -372,7 +372,7 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 
 	l := f.loading(t, 4)
 	must(hsmstore.ForTest(f.Store).WorkerProcess("m2").Kill())
-	f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
+	f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Fenced })
 	await.Receive(t, "the end of the supervision of m2", hsmstore.ForTest(f.Store).SupervisionEnded("m2"))
 	if n := ctl.Count(hsmfault.Login); n != 1 {
 		t.Errorf("the PIN was tried %d times", n)
@@ -410,7 +410,7 @@ func TestAttack_CA_25_WrongSignatures(t *testing.T) {
 			f := newFaulty(t)
 			l := f.loading(t, 8)
 			f.ctl["m2"].WrongSignatures(kind, hsmfault.Always)
-			f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
+			f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Fenced })
 			l.more(t, l.done.Load()+50)
 			l.stop()
 
@@ -427,10 +427,10 @@ func TestAttack_CA_25_WrongSignatures(t *testing.T) {
 }
 
 // standings returns what the ledger says was decided about a member.
-func (c *cluster) standings(member string) (out []string) {
+func (c *cluster) standings(hsm string) (out []string) {
 	for i := range c.DB.Size() {
 		l := c.DB.Leaf(i)
-		if m, _ := l.Get(audit.TagMember); l.Op == audit.OpMemberState && string(m) == member {
+		if m, _ := l.Get(audit.TagHSM); l.Op == audit.OpHSMState && string(m) == hsm {
 			s, _ := l.Get(audit.TagState)
 			out = append(out, string(s))
 		}
@@ -486,7 +486,7 @@ func TestAllDownAndBack(t *testing.T) {
 		f.await(t, m, isUp)
 		ctl.SetAbsent(true)
 		must(hsmstore.ForTest(f.Store).WorkerProcess(m).Kill())
-		f.await(t, m, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
+		f.await(t, m, func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
 	}
 
 	k := f.Key(t, "issuing")

@@ -25,15 +25,15 @@ type KeySpec struct {
 	Purpose   audit.Purpose
 	Algorithm string // see [KeyRecord]
 	Subject   []byte // issuer Name DER (RFC 5280 §4.1.2.4): issuer keys sign under no other name
-	// Members lists the HSMs that are to hold the key; nil: all HSMs whose role allows it, and for ML-DSA only those that support ML-DSA. A
+	// HSMs lists the HSMs that are to hold the key; nil: all HSMs whose role allows it, and for ML-DSA only those that support ML-DSA. A
 	// key on an HSM with native replication, and a checkpoint key, is non-extractable and lives only there.
-	Members    []string
+	HSMs       []string
 	SkipNative bool // without Members: only the HSMs to which keys can be copied
 }
 
 // Act returns the act that a grant must list for the key.
 func (p KeySpec) Act() string {
-	return quorum.GenerateKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, p.Members...)
+	return quorum.GenerateKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, p.HSMs...)
 }
 
 func (p KeySpec) validate() error {
@@ -63,8 +63,8 @@ func (p KeySpec) validate() error {
 // pendingKey is a key on its way from a spec to a usable key.
 type pendingKey struct {
 	spec       KeySpec
-	members    []*member
-	origin     *member // where the key is generated
+	hsms       []*hsm
+	origin     *hsm // where the key is generated
 	object     protocol.KeyObject
 	rec        KeyRecord
 	created    protocol.CreatedKey
@@ -98,7 +98,7 @@ func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs
 	for _, p := range specs {
 		// A known name is exempt, because the shared checkpoint key of an older genesis may have to be finished.
 		newCheckpointKey := p.Purpose == audit.PurposeCheckpoint && lc.keys.lookup(p.Name) == nil
-		if newCheckpointKey && len(p.Members) != 1 {
+		if newCheckpointKey && len(p.HSMs) != 1 {
 			return nil, fmt.Errorf("key %q: a checkpoint key never leaves its HSM; name the one that is to hold it", p.Name)
 		}
 	}
@@ -109,11 +109,11 @@ func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs
 	}
 	defer unlock()
 
-	return lc.generate(ctx, grant, lc.mandates.ForGrant(ctx, grant), specs)
+	return lc.generate(ctx, grant, lc.approvals.ForGrant(ctx, grant), specs)
 }
 
 // generate is GenerateKeys, with the coordinator's lock held.
-func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth protocol.Mandate, specs []KeySpec) ([]*Key, error) {
+func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth protocol.Approval, specs []KeySpec) ([]*Key, error) {
 	var wanted []string
 	for _, p := range specs {
 		if err := lc.checkResumable(ctx, p); err != nil {
@@ -191,8 +191,8 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	generators.end()
 
 	// 4. Copy them to the other HSMs and to the backup recipients. Each copy is recorded as soon as it exists.
-	err = lc.copyToMembers(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
-		return lc.recordCopy(ctx, grant, c, pk, record.KeyCopied{ID: pk.rec.ID, Member: c.member.cfg.Name})
+	err = lc.copyToHSMs(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
+		return lc.recordCopy(ctx, grant, c, pk, record.KeyCopied{ID: pk.rec.ID, Member: c.hsm.cfg.Name})
 	})
 	if err != nil {
 		return nil, err
@@ -211,7 +211,7 @@ func (lc *Lifecycle) keepUnfinished(pk *pendingKey) {
 	if lc.keys.lookup(pk.rec.Name) != nil {
 		return
 	}
-	k, err := newKey(lc.door, pk.rec)
+	k, err := newKey(lc.signingPath, pk.rec)
 	if err != nil {
 		lc.log.Error("unfinished key does not load", "key", pk.rec.Name, "err", err)
 		return
@@ -242,11 +242,11 @@ func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendi
 		}
 
 		var err error
-		if pk.members, err = lc.membersFor(spec); err != nil {
+		if pk.hsms, err = lc.hsmsFor(spec); err != nil {
 			return nil, nil, err
 		}
 
-		for _, m := range pk.members {
+		for _, m := range pk.hsms {
 			if err := m.errIfInactive(); err != nil {
 				return nil, nil, fmt.Errorf("key %q: %w", spec.Name, err)
 			}
@@ -257,9 +257,9 @@ func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendi
 		}
 
 		// A key that is being finished is copied from the HSM where it was generated.
-		if pk.fresh && len(pk.members) > 0 {
-			pk.origin = originAmong(pk.members)
-		} else if pk.origin = lc.cluster.member(pk.rec.Origin); pk.origin == nil {
+		if pk.fresh && len(pk.hsms) > 0 {
+			pk.origin = originAmong(pk.hsms)
+		} else if pk.origin = lc.cluster.hsm(pk.rec.Origin); pk.origin == nil {
 			return nil, nil, fmt.Errorf("key %q: its origin %q is not an HSM of the cluster", spec.Name, pk.rec.Origin)
 		}
 
@@ -277,21 +277,21 @@ func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendi
 }
 
 // originAmong chooses the HSM that generates a key: the first that can copy it to the others, or else the first.
-func originAmong(members []*member) *member {
-	return members[max(0, slices.IndexFunc(members, func(m *member) bool { return !m.cfg.WeakUnwrap }))]
+func originAmong(hsms []*hsm) *hsm {
+	return hsms[max(0, slices.IndexFunc(hsms, func(m *hsm) bool { return !m.cfg.WeakUnwrap }))]
 }
 
 // checkNameUnused refuses the name of an encryption key that a token holds and the database has lost. Ciphertexts name their key, so the
 // ciphertexts of the lost key would be reported as damaged.
 func (lc *Lifecycle) checkNameUnused(ctx context.Context, pk *pendingKey) error {
 	purpose := pk.spec.Purpose
-	forEncryption := purpose == audit.PurposeSealing || purpose == audit.PurposeDecrypt
+	forEncryption := purpose == audit.PurposeEncryption || purpose == audit.PurposeDecrypt
 	if !pk.fresh || !forEncryption {
 		return nil
 	}
 
-	q := protocol.ObjectsRequest{Label: protocol.KeyLabel(purpose, pk.spec.Name), Secret: purpose == audit.PurposeSealing}
-	for _, m := range pk.members {
+	q := protocol.ObjectsRequest{Label: protocol.KeyLabel(purpose, pk.spec.Name), Secret: purpose == audit.PurposeEncryption}
+	for _, m := range pk.hsms {
 		found, err := lc.cluster.objectsOn(ctx, m.cfg.Name, q)
 		if err != nil {
 			return err
@@ -305,12 +305,12 @@ func (lc *Lifecycle) checkNameUnused(ctx context.Context, pk *pendingKey) error 
 	return nil
 }
 
-// membersFor returns the HSMs that are to hold a key, whatever their state is now.
-func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
+// hsmsFor returns the HSMs that are to hold a key, whatever their state is now.
+func (lc *Lifecycle) hsmsFor(spec KeySpec) (all []*hsm, err error) {
 	var without []string
 	for _, m := range lc.cluster.list() {
-		named := slices.Contains(spec.Members, m.cfg.Name)
-		if spec.Members == nil && m.skippedFor(spec.Algorithm) {
+		named := slices.Contains(spec.HSMs, m.cfg.Name)
+		if spec.HSMs == nil && m.skippedFor(spec.Algorithm) {
 			without = append(without, m.cfg.Name)
 			continue
 		}
@@ -332,17 +332,17 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 		return nil, fmt.Errorf("key %q: no HSM that could hold it has %s (it is missing on %s); add one that has it, or choose "+
 			"another algorithm. chancery doctor shows what a device has", spec.Name, spec.Algorithm, strings.Join(without, ", "))
 	}
-	someUnknown := spec.Members != nil && len(all) != len(spec.Members)
+	someUnknown := spec.HSMs != nil && len(all) != len(spec.HSMs)
 	if len(all) == 0 || someUnknown {
-		return nil, fmt.Errorf("key %q: its HSMs %v are not all in the cluster", spec.Name, spec.Members)
+		return nil, fmt.Errorf("key %q: its HSMs %v are not all in the cluster", spec.Name, spec.HSMs)
 	}
 
 	return all, checkCopyable(spec, all)
 }
 
 // goesByDefaultTo reports whether an HSM gets the key although the spec names no HSMs.
-func (p KeySpec) goesByDefaultTo(m *member) bool {
-	if p.Members != nil {
+func (p KeySpec) goesByDefaultTo(m *hsm) bool {
+	if p.HSMs != nil {
 		return false
 	}
 	if p.SkipNative && m.native() {
@@ -360,22 +360,22 @@ func (lc *Lifecycle) MayGenerate(spec KeySpec) error {
 	if err := lc.checkResumable(context.Background(), spec); err != nil {
 		return err
 	}
-	_, err := lc.membersFor(spec)
+	_, err := lc.hsmsFor(spec)
 	return err
 }
 
 // checkCopyable refuses a key that its HSMs cannot share, before it is generated.
-func checkCopyable(spec KeySpec, members []*member) error {
-	if len(members) < 2 {
+func checkCopyable(spec KeySpec, hsms []*hsm) error {
+	if len(hsms) < 2 {
 		return nil
 	}
 
-	names := make([]string, len(members))
-	for i, m := range members {
+	names := make([]string, len(hsms))
+	for i, m := range hsms {
 		names[i] = m.cfg.Name
 	}
 
-	for _, m := range members {
+	for _, m := range hsms {
 		if !m.replicates() {
 			return fmt.Errorf(
 				"key %q: HSM %s is offline: keys generated there stay there, and nothing is copied to it; "+
@@ -399,7 +399,7 @@ func checkCopyable(spec KeySpec, members []*member) error {
 
 // generateAtOrigins generates the fresh keys, with one ceremony process for each origin, and fills in their objects and records. It writes
 // nothing to the audit log. The caller must end the result. If one origin fails, the keys of the other origins are removed again.
-func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) (_ generators, err error) {
+func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Approval, pending []*pendingKey) (_ generators, err error) {
 	open := generators{}
 	defer func() {
 		if err != nil {
@@ -422,7 +422,7 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 				Subject:    pk.spec.Subject,
 				SPKI:       pk.rec.SPKI,
 				Act:        pk.spec.Act(),
-				Replicable: !pk.spec.staysOnMember() && originLetsKeysOut,
+				Replicable: !pk.spec.staysOnHSM() && originLetsKeysOut,
 			}
 
 			if pk.fresh && pk.origin == m {
@@ -473,7 +473,7 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 				Subject:   pk.spec.Subject,
 				Origin:    m.cfg.Name,
 				Members:   []string{m.cfg.Name},
-				Confined:  pk.spec.Members != nil,
+				Confined:  pk.spec.HSMs != nil,
 				State:     KeyUnproved,
 			}
 		}
@@ -483,8 +483,8 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 }
 
 // recordGeneration writes the entry of a key's generation and returns its index.
-func (lc *Lifecycle) recordGeneration(ctx context.Context, grant *admin.Grant, pk *pendingKey, p ...audit.Projection) (uint64, error) {
-	f, err := creationFields(grant, pk, lc.cluster.member(pk.rec.Origin), pk.created.Attributes)
+func (lc *Lifecycle) recordGeneration(ctx context.Context, grant *admin.Grant, pk *pendingKey, p ...audit.RowChange) (uint64, error) {
+	f, err := creationFields(grant, pk, lc.cluster.hsm(pk.rec.Origin), pk.created.Attributes)
 	if err != nil {
 		return 0, err
 	}
@@ -496,7 +496,7 @@ func (lc *Lifecycle) recordGeneration(ctx context.Context, grant *admin.Grant, p
 }
 
 // creationFields returns the fields common to the entries that bring a key into the cluster.
-func creationFields(grant *admin.Grant, pk *pendingKey, m *member, attributes []string) (audit.Fields, error) {
+func creationFields(grant *admin.Grant, pk *pendingKey, m *hsm, attributes []string) (audit.Fields, error) {
 	alg, err := keyalg.ByName(pk.rec.Algorithm)
 	if err != nil {
 		return nil, err
@@ -509,11 +509,11 @@ func creationFields(grant *admin.Grant, pk *pendingKey, m *member, attributes []
 }
 
 // keyFields returns the fields common to all entries about a key on an HSM.
-func keyFields(grant *admin.Grant, pk *pendingKey, m *member, attributes []string) audit.Fields {
+func keyFields(grant *admin.Grant, pk *pendingKey, m *hsm, attributes []string) audit.Fields {
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(pk.rec.SPKI))
 	f.Text(audit.TagKeyName, pk.rec.Name)
-	f.Text(audit.TagMember, m.cfg.Name)
+	f.Text(audit.TagHSM, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Hash(audit.TagGrant, grant.Hash())
 	f.List(audit.TagAttributes, listItems(attributes)...)
@@ -550,22 +550,22 @@ func (lc *Lifecycle) checkResumable(ctx context.Context, spec KeySpec) error {
 		return fmt.Errorf("key %q: its import or adoption is unfinished; repeat that, or choose another name: %w", name, audit.ErrExists)
 	}
 
-	members, err := lc.membersFor(spec)
+	hsms, err := lc.hsmsFor(spec)
 	if err != nil {
 		return err
 	}
-	if old.confined != (spec.Members != nil) {
+	if old.confined != (spec.HSMs != nil) {
 		return fmt.Errorf("key %q: its generation is unfinished; repeat it for the same HSMs, or choose another name: %w",
 			name, audit.ErrExists)
 	}
 
-	return lc.checkHolders(old, members)
+	return lc.checkHolders(old, hsms)
 }
 
 // checkHolders refuses to finish a key for fewer HSMs than it has reached: the other copies would work without a proof.
-func (lc *Lifecycle) checkHolders(k *Key, members []*member) error {
-	for _, holder := range k.Members() {
-		if !slices.Contains(members, lc.cluster.member(holder)) {
+func (lc *Lifecycle) checkHolders(k *Key, hsms []*hsm) error {
+	for _, holder := range k.HSMs() {
+		if !slices.Contains(hsms, lc.cluster.hsm(holder)) {
 			return fmt.Errorf("key %q: an earlier attempt left it on %s, which must be one of its HSMs", k.name, holder)
 		}
 	}

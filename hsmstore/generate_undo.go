@@ -12,7 +12,7 @@ import (
 
 // generators are the ceremony processes that have generated keys, by HSM. They stay open until the keys are recorded, because only the
 // process that generated a key may remove it again without an act of its own.
-type generators map[*member]*process.Ceremony
+type generators map[*hsm]*process.Ceremony
 
 // end stops the processes. A second call does nothing.
 func (gs generators) end() {
@@ -44,7 +44,7 @@ func (gs generators) undo(ctx context.Context, unrecorded []*pendingKey) error {
 	return errors.Join(failures...)
 }
 
-func errKeysLeft(m *member, keys []protocol.KeyObject, cause error) error {
+func errKeysLeft(m *hsm, keys []protocol.KeyObject, cause error) error {
 	return fmt.Errorf("the unused keys of this attempt could not be removed from HSM %s; "+
 		"remove the objects with the CKA_ID %s, and no others: %v", m.cfg.Name, idsOf(keys), cause)
 }

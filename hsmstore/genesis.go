@@ -68,12 +68,12 @@ func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	}
 
 	// The workers of an operator's command would sign with a key that an intruder has listed in the database.
-	ceilings := bs.lifecycle.door.ceilings
-	if ceilings.ofOperator() && len(bs.keys.all()) > 0 {
+	limits := bs.lifecycle.signingPath.signingLimits
+	if limits.ofOperator() && len(bs.keys.all()) > 0 {
 		return fmt.Errorf("genesis: %w: the database has keys, and no audit log", audit.ErrTampered)
 	}
 
-	ceilings.inGenesis.Store(true)
+	limits.inGenesis.Store(true)
 	return bs.genesis(ctx, grant, g, append(bs.checkpointSpecs(), more...))
 }
 
@@ -92,7 +92,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	}
 
 	// The Mandate has no signed approval. A ceremony process accepts that until SealGenesis, and learns the first user list from it.
-	auth := protocol.Mandate{Acts: acts, RosterChain: protocol.RosterChain{Roster: hex.EncodeToString(g.Roster[:])}}
+	auth := protocol.Approval{Acts: acts, UserListChain: protocol.UserListChain{UserList: hex.EncodeToString(g.UserList[:])}}
 	if err := checkTargets(ctx, pending); err != nil {
 		return err
 	}
@@ -125,7 +125,9 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 }
 
 // generateAndCopy generates the keys of a genesis and copies them. It records nothing, and returns the copies of each key.
-func (bs *Bootstrap) generateAndCopy(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) (map[*pendingKey][]keyCopy, error) {
+func (bs *Bootstrap) generateAndCopy(
+	ctx context.Context, auth protocol.Approval, pending []*pendingKey,
+) (map[*pendingKey][]keyCopy, error) {
 	sources, err := openSources(ctx, auth, pending)
 	defer sources.end()
 	if err != nil {
@@ -138,7 +140,7 @@ func (bs *Bootstrap) generateAndCopy(ctx context.Context, auth protocol.Mandate,
 	generators.end() // the keys are about to have copies, so discard removes them from here on
 
 	copies := map[*pendingKey][]keyCopy{}
-	err = bs.lifecycle.copyToMembers(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
+	err = bs.lifecycle.copyToHSMs(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
 		copies[pk] = append(copies[pk], c)
 		return nil
 	})
@@ -148,13 +150,13 @@ func (bs *Bootstrap) generateAndCopy(ctx context.Context, auth protocol.Mandate,
 // discard destroys the keys that a genesis has generated before it failed, on every HSM that was to hold them: a copy may exist that was
 // never reported. They are found by the random CKA_ID of this attempt, and checked by label and public key, so no other key is touched, not
 // even a key of the same name. It must not be called once entry 0 may exist.
-func (bs *Bootstrap) discard(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) error {
+func (bs *Bootstrap) discard(ctx context.Context, auth protocol.Approval, pending []*pendingKey) error {
 	var failures []error
 	for _, m := range bs.cluster.list() {
 		var keys []protocol.KeyObject
 		for _, pk := range pending {
 			generated := pk.fresh && pk.object.SPKI != nil
-			if generated && slices.Contains(pk.members, m) {
+			if generated && slices.Contains(pk.hsms, m) {
 				keys = append(keys, pk.object)
 			}
 		}
@@ -181,7 +183,7 @@ func idsOf(keys []protocol.KeyObject) string {
 }
 
 // destroyUnrecorded destroys keys on an HSM under the Mandate of a genesis, which needs no signed approval.
-func destroyUnrecorded(ctx context.Context, m *member, auth protocol.Mandate, keys []protocol.KeyObject) error {
+func destroyUnrecorded(ctx context.Context, m *hsm, auth protocol.Approval, keys []protocol.KeyObject) error {
 	auth.Acts = nil
 	for _, o := range keys {
 		auth.Acts = append(auth.Acts, quorum.DestroyKeyAct(o.Name, sha256.Sum256(o.SPKI)))
@@ -205,7 +207,7 @@ func destroyUnrecorded(ctx context.Context, m *member, auth protocol.Mandate, ke
 // checkTargets logs the SO in on each HSM that is to receive copies, so that a wrong PIN shows before any key is generated. That needs no
 // Mandate, and so binds no state log to the officers of an attempt that ends here.
 func checkTargets(ctx context.Context, pending []*pendingKey) error {
-	checked := map[*member]bool{}
+	checked := map[*hsm]bool{}
 	for _, pk := range pending {
 		for _, m := range pk.targets() {
 			// A weak_unwrap HSM receives keys without its SO. A login at the device is not rehearsed, so that officers are asked to come
@@ -215,7 +217,7 @@ func checkTargets(ctx context.Context, pending []*pendingKey) error {
 				continue
 			}
 			checked[m] = true
-			c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, protocol.Mandate{}, true)
+			c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, protocol.Approval{}, true)
 			if err != nil {
 				return err
 			}
@@ -232,7 +234,7 @@ func (bs *Bootstrap) startLedger(
 	ctx context.Context, grant *admin.Grant, g audit.Genesis, pending []*pendingKey, recorded func(*pendingKey) error,
 ) error {
 	g.CheckpointKeys = nil
-	var rows []audit.Projection
+	var rows []audit.RowChange
 	for _, pk := range pending {
 		if pk.rec.Purpose == audit.PurposeCheckpoint {
 			g.CheckpointKeys = append(g.CheckpointKeys, pk.rec.SPKI)
@@ -246,7 +248,7 @@ func (bs *Bootstrap) startLedger(
 
 	for _, pk := range pending {
 		// A checkpoint key has its row already, and entry 0 remains its creation entry.
-		var row []audit.Projection
+		var row []audit.RowChange
 		inEntryZero := pk.rec.Purpose == audit.PurposeCheckpoint
 		if !inEntryZero {
 			row = append(row, record.PutKey{KeyRecord: pk.rec})
@@ -271,7 +273,7 @@ func (bs *Bootstrap) startLedger(
 // ResumeGenesis continues where a crash after entry 0 stopped [Bootstrap.Genesis]. grant comes from admin.ResumeGenesis;
 // [Bootstrap.ActDone] tells it what is done.
 func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) error {
-	bs.lifecycle.door.ceilings.inGenesis.Store(true)
+	bs.lifecycle.signingPath.signingLimits.inGenesis.Store(true)
 
 	// The checkpoint keys are finished first. They were stored with entry 0, so they exist whenever the crash came.
 	known := false
@@ -285,7 +287,7 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 		if k.State() == KeyUnproved {
 			spec := KeySpec{Name: k.name, Purpose: k.purpose, Algorithm: k.alg.Name}
 			if k.confined { // an older genesis made one unconfined key for all HSMs
-				spec.Members = k.Members()
+				spec.HSMs = k.HSMs()
 			}
 			unproved = append(unproved, spec)
 		}
@@ -316,15 +318,15 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 		}
 	}
 
-	_, err := bs.lifecycle.generate(ctx, grant, protocol.Mandate{}, probes)
+	_, err := bs.lifecycle.generate(ctx, grant, protocol.Approval{}, probes)
 	return err
 }
 
 // ActDone reports whether the generation that an act allows is done: its key is usable. Other acts are not known here.
 func (bs *Bootstrap) ActDone(act string) bool {
 	for _, k := range bs.keys.all() {
-		onAllMembers := quorum.GenerateKeyAct(k.name, k.purpose.String(), k.alg.Name, k.subject)
-		generatesKey := act == onAllMembers || strings.HasPrefix(act, onAllMembers+" on ")
+		onAllHSMs := quorum.GenerateKeyAct(k.name, k.purpose.String(), k.alg.Name, k.subject)
+		generatesKey := act == onAllHSMs || strings.HasPrefix(act, onAllHSMs+" on ")
 		if generatesKey && k.usable() {
 			return true
 		}
@@ -335,12 +337,12 @@ func (bs *Bootstrap) ActDone(act string) bool {
 // enrol records the HSMs; HSMs whose act is spent were enrolled before a crash.
 func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 	for _, m := range bs.cluster.list() {
-		err := grant.Spend(quorum.AddMemberAct(m.cfg.Name, m.status().Serial, string(m.cfg.Role)))
+		err := grant.Spend(quorum.AddHSMAct(m.cfg.Name, m.status().Serial, string(m.cfg.Role)))
 		if errors.Is(err, quorum.ErrNotGranted) {
 			continue
 		}
 		st := m.status()
-		if err := bs.cluster.recordMember(ctx, grant, st, StandingActive); err != nil {
+		if err := bs.cluster.recordHSM(ctx, grant, st, StandingActive); err != nil {
 			return err
 		}
 	}
@@ -352,7 +354,7 @@ func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 // is complete; a second call does nothing.
 func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 	// A signer serves the server only once an operator's command has founded its state log.
-	if err := bs.cluster.mandates.Deliver(ctx); err != nil {
+	if err := bs.cluster.approvals.Deliver(ctx); err != nil {
 		return fmt.Errorf("sending the officers to the signer: %w", err)
 	}
 

@@ -15,7 +15,7 @@ import (
 // TryRecipient checks that a genesis could designate a token as a backup recipient: it logs in with both PINs, and sends throwaway keys
 // there. Nothing stays on any token. Call it before entry 0 is written, because a genesis cannot end without the recipients that entry 0
 // lists. The caller adds the acts of the result to the acts of the genesis.
-func (bs *Bootstrap) TryRecipient(ctx context.Context, cfg MemberConfig) (Candidate, error) {
+func (bs *Bootstrap) TryRecipient(ctx context.Context, cfg HSMConfig) (Candidate, error) {
 	if head := bs.ledger.Head(); head.Size != 0 {
 		return Candidate{}, fmt.Errorf("%w: the audit log already exists; ask the officers to designate %s", quorum.ErrNotGranted, cfg.Name)
 	}
@@ -27,7 +27,7 @@ func (bs *Bootstrap) TryRecipient(ctx context.Context, cfg MemberConfig) (Candid
 	}
 
 	// The Mandate names no user list, so that the tokens' state logs are not bound to the officers of an attempt that ends here.
-	return cand, backups.hooks.Try(ctx, cfg, cand.asRecipient(), protocol.Mandate{Acts: cand.Acts})
+	return cand, backups.hooks.Try(ctx, cfg, cand.asRecipient(), protocol.Approval{Acts: cand.Acts})
 }
 
 func (c Candidate) asRecipient() RecipientRecord {
@@ -40,7 +40,7 @@ func (c Candidate) asRecipient() RecipientRecord {
 //
 // The keys are wrapped under the acts that generated them, like all later keys. Entry 0 has no quorum.BackupAct, which would
 // cover every key that the CA will ever have.
-func (bs *Bootstrap) BackUp(ctx context.Context, grant *admin.Grant, recipients []MemberConfig, keys []KeySpec) error {
+func (bs *Bootstrap) BackUp(ctx context.Context, grant *admin.Grant, recipients []HSMConfig, keys []KeySpec) error {
 	unlock, err := bs.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (bs *Bootstrap) BackUp(ctx context.Context, grant *admin.Grant, recipients 
 }
 
 // designate records a recipient, unless that was done before a crash.
-func (bs *Bootstrap) designate(ctx context.Context, grant *admin.Grant, cfg MemberConfig) error {
+func (bs *Bootstrap) designate(ctx context.Context, grant *admin.Grant, cfg HSMConfig) error {
 	backups := bs.lifecycle.backups
 	designated, err := backups.Recipients(ctx)
 	if err != nil {
@@ -117,7 +117,7 @@ func (bs *Bootstrap) wrapToRecipients(ctx context.Context, grant *admin.Grant, s
 		pending = append(pending, &pendingKey{origin: from, object: object, backup: true})
 	}
 
-	auth := bs.lifecycle.mandates.ForGrant(ctx, grant).For(acts...)
+	auth := bs.lifecycle.approvals.ForGrant(ctx, grant).For(acts...)
 	recipients, err := bs.lifecycle.backups.hooks.Open(ctx, auth, len(pending) > 0)
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (bs *Bootstrap) wrapToRecipients(ctx context.Context, grant *admin.Grant, s
 
 // sealRecipient makes the ceremonies on a recipient's token require the officers' signed approval from now on. A recipient has no worker
 // that could record that.
-func sealRecipient(cfg MemberConfig) error {
+func sealRecipient(cfg HSMConfig) error {
 	a, err := statelog.Read(cfg.JournalPath + protocol.AccountSuffix)
 	if err != nil {
 		return err

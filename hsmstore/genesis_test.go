@@ -31,7 +31,7 @@ func newTokens(t *testing.T) (*storetest.Cluster, *hsmfault.Control) {
 		must(softhsm.InitToken(t.Context(), m, m.TokenLabel))
 		m.Module = hsmfault.Build(t)
 		m.Env = append(m.Env, control.Env()...)
-		c.Members = append(c.Members, m)
+		c.HSMs = append(c.HSMs, m)
 	}
 
 	return c, control
@@ -74,9 +74,9 @@ func TestFailedGenesisRemovesItsKeys(t *testing.T) {
 			before := slices.Concat(objectFiles(t, other.Dir, "m1"), objectFiles(t, other.Dir, "m2"))
 
 			c := storetest.Empty(t.TempDir())
-			for _, m := range other.Members {
+			for _, m := range other.HSMs {
 				m.JournalPath = filepath.Join(c.Dir, m.Name+".journal")
-				c.Members = append(c.Members, m)
+				c.HSMs = append(c.HSMs, m)
 			}
 
 			tc.fault(t, control)
@@ -90,9 +90,9 @@ func TestFailedGenesisRemovesItsKeys(t *testing.T) {
 
 func TestGenesisWithAWrongSOPINGeneratesNothing(t *testing.T) {
 	c, _ := newTokens(t)
-	right := c.Members[1].SOPIN
+	right := c.HSMs[1].SOPIN
 	genesis := func(soPIN func() (string, error)) error {
-		c.Members[1].SOPIN = soPIN
+		c.HSMs[1].SOPIN = soPIN
 		return tryGenesis(t, c)
 	}
 

@@ -32,8 +32,8 @@ var ErrImport = errors.New(
 // ErrImportOpen means that another import session is open; only one is allowed.
 var ErrImportOpen = errors.New("another import is open; finish it, or close it with chancery key import-session --close")
 
-// importLife is how long a session waits for its blob.
-const importLife = 15 * time.Minute
+// importLifetime is how long a session waits for its blob.
+const importLifetime = 15 * time.Minute
 
 // ImportSpec describes a key to be imported.
 type ImportSpec struct {
@@ -44,7 +44,7 @@ type ImportSpec struct {
 	SPKI      []byte   // public half, DER (AES-256: [CheckInfo]); it is in the act, so the officers see which key is imported
 	Mechanism string   // ImportRSAAES or ImportRSAOAEP
 	Blob      []byte   // wrapped private key
-	Members   []string // the HSMs that are to hold the key, the session's HSM among them; nil: all
+	HSMs      []string // the HSMs that are to hold the key, the session's HSM among them; nil: all
 }
 
 // Act returns the act that a grant must list for the import.
@@ -56,7 +56,7 @@ func (p ImportSpec) Act() string {
 // after one blob, with Close, or after 15 minutes.
 type ImportSession struct {
 	imports *Imports
-	member  *member
+	hsm     *hsm
 	proc    *process.Ceremony
 	pair    transfer.ImportPair
 	expires time.Time
@@ -70,33 +70,33 @@ type ImportSession struct {
 // BeginImport generates the wrapping key of an import on one HSM. There is one session at a time; it must be closed.
 //
 // Errors wrap ErrUnavailable (the HSM is not up), ErrPIN, ErrModule (its module cannot unwrap), ErrImportOpen.
-func (im *Imports) BeginImport(ctx context.Context, memberName string) (*ImportSession, error) {
-	m := im.cluster.member(memberName)
+func (im *Imports) BeginImport(ctx context.Context, hsmName string) (*ImportSession, error) {
+	m := im.cluster.hsm(hsmName)
 	if m == nil || m.worker() == nil {
-		return nil, fmt.Errorf("%w: import on HSM %q: it is not up; the HSMs are %v", ErrUnavailable, memberName, im.cluster.names())
+		return nil, fmt.Errorf("%w: import on HSM %q: it is not up; the HSMs are %v", ErrUnavailable, hsmName, im.cluster.names())
 	}
 	if m.cfg.WeakUnwrap {
 		return nil, fmt.Errorf("%w: the module of HSM %s ignores unwrap templates (weak_unwrap); import on another HSM",
-			ErrModule, memberName)
+			ErrModule, hsmName)
 	}
 	if !im.importing.CompareAndSwap(false, true) {
 		return nil, ErrImportOpen
 	}
 
-	sess := &ImportSession{imports: im, member: m, expires: time.Now().Add(importLife)}
+	sess := &ImportSession{imports: im, hsm: m, expires: time.Now().Add(importLifetime)}
 	if err := sess.start(ctx); err != nil {
 		sess.Close()
 		return nil, err
 	}
-	sess.timer = time.AfterFunc(importLife, func() { sess.Close() })
+	sess.timer = time.AfterFunc(importLifetime, func() { sess.Close() })
 	return sess, nil
 }
 
 func (sess *ImportSession) start(ctx context.Context) (err error) {
-	if sess.proc, err = process.StartCeremony(ctx, sess.member.cfg, sess.member.status().Serial, protocol.Mandate{}, false); err != nil {
+	if sess.proc, err = process.StartCeremony(ctx, sess.hsm.cfg, sess.hsm.status().Serial, protocol.Approval{}, false); err != nil {
 		return err
 	}
-	sess.pair, err = transfer.NewImportPair(ctx, sess.proc, sess.member.cfg.Name)
+	sess.pair, err = transfer.NewImportPair(ctx, sess.proc, sess.hsm.cfg.Name)
 	return err
 }
 
@@ -148,21 +148,21 @@ func (sess *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec 
 	}
 	defer unlock()
 
-	members, err := sess.mayImport(spec)
+	hsms, err := sess.mayImport(spec)
 	if err != nil {
 		return nil, err
 	}
 
-	auth := im.mandates.ForGrant(ctx, grant).For(spec.Act())
+	auth := im.approvals.ForGrant(ctx, grant).For(spec.Act())
 	recipients, err := im.backups.hooks.Open(ctx, auth,
-		KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}.backedUp())
+		KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, HSMs: spec.HSMs}.backedUp())
 	if err != nil {
 		return nil, err
 	}
 	defer recipients.End()
 
 	// A key on a native HSM gets no backup, so it does not matter what the recipients could hold.
-	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && !sess.member.native() {
+	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && !sess.hsm.native() {
 		return nil, err
 	}
 
@@ -178,9 +178,9 @@ func (sess *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec 
 
 	var pk *pendingKey
 	if old := im.unfinishedKey(spec); old != nil {
-		pk, err = im.resume(ctx, grant, old, members)
+		pk, err = im.resume(ctx, grant, old, hsms)
 	} else {
-		pk, err = sess.unwrapAndProve(ctx, grant, auth, spec, members)
+		pk, err = sess.unwrapAndProve(ctx, grant, auth, spec, hsms)
 	}
 	if err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (im *Imports) unfinishedKey(spec ImportSpec) *Key {
 	}
 
 	sameKey := bytes.Equal(k.spki, spec.SPKI)
-	sameConfinement := k.confined == (spec.Members != nil)
+	sameConfinement := k.confined == (spec.HSMs != nil)
 	if !sameKey || !sameConfinement {
 		return nil
 	}
@@ -222,7 +222,7 @@ func (im *Imports) unfinishedKey(spec ImportSpec) *Key {
 }
 
 // mayResume refuses to finish a key that was generated here, or to leave a copy on an HSM that the request does not name.
-func (im *Imports) mayResume(k *Key, members []*member) error {
+func (im *Imports) mayResume(k *Key, hsms []*hsm) error {
 	imported, err := im.lifecycle.WasImported(context.Background(), k.name)
 	if err != nil {
 		return err
@@ -230,30 +230,30 @@ func (im *Imports) mayResume(k *Key, members []*member) error {
 	if !imported {
 		return fmt.Errorf("key %q: its generation is unfinished; repeat that, or choose another name: %w", k.name, audit.ErrExists)
 	}
-	return im.lifecycle.checkHolders(k, members)
+	return im.lifecycle.checkHolders(k, hsms)
 }
 
 // resume continues with the key that is on its first token already. The blob is not needed.
-func (im *Imports) resume(ctx context.Context, grant *admin.Grant, k *Key, members []*member) (*pendingKey, error) {
+func (im *Imports) resume(ctx context.Context, grant *admin.Grant, k *Key, hsms []*hsm) (*pendingKey, error) {
 	rec := k.record()
-	origin := im.cluster.member(rec.Origin)
-	if !slices.Contains(members, origin) {
+	origin := im.cluster.hsm(rec.Origin)
+	if !slices.Contains(hsms, origin) {
 		return nil, fmt.Errorf("key %q: %s, where its import began, no longer holds it; destroy the key", k.name, rec.Origin)
 	}
 
 	// The earlier attempt may have ended before its proof, and an unproved key must not be copied anywhere.
-	if err := im.door.proveOn(ctx, grant, k, origin); err != nil {
+	if err := im.signingPath.proveOn(ctx, grant, k, origin); err != nil {
 		return nil, fmt.Errorf("key %q: %w", k.name, err)
 	}
 
 	object := rec.Object()
 	object.Replicable = !origin.native()
-	return &pendingKey{spec: KeySpec{Name: k.name}, members: members, origin: origin, object: object, rec: rec}, nil
+	return &pendingKey{spec: KeySpec{Name: k.name}, hsms: hsms, origin: origin, object: object, rec: rec}, nil
 }
 
 // unwrapAndProve turns the blob into a recorded key that has passed its proof on the session's HSM.
 func (sess *ImportSession) unwrapAndProve(
-	ctx context.Context, grant *admin.Grant, auth protocol.Mandate, spec ImportSpec, members []*member,
+	ctx context.Context, grant *admin.Grant, auth protocol.Approval, spec ImportSpec, hsms []*hsm,
 ) (_ *pendingKey, err error) {
 	im := sess.imports
 
@@ -264,13 +264,13 @@ func (sess *ImportSession) unwrapAndProve(
 		Algorithm:  spec.Algorithm,
 		Subject:    spec.Subject,
 		SPKI:       spec.SPKI,
-		Replicable: !sess.member.native(),
+		Replicable: !sess.hsm.native(),
 	}
 
 	o.ID = protocol.NewKeyID(spec.Name)
 	var got protocol.Imported
 	if err := sess.command(ctx, protocol.CmdImport,
-		protocol.ImportKey{Mandate: auth, Act: spec.Act(), Key: o, Mechanism: spec.Mechanism, Blob: spec.Blob}, &got); err != nil {
+		protocol.ImportKey{Approval: auth, Act: spec.Act(), Key: o, Mechanism: spec.Mechanism, Blob: spec.Blob}, &got); err != nil {
 		return nil, err
 	}
 	if got.Failed {
@@ -279,9 +279,9 @@ func (sess *ImportSession) unwrapAndProve(
 
 	// 2. Record it as unproved. If that fails the object is removed, so that the token keeps no key that the audit log lacks. It stays if
 	// the entry may have been committed after all, because a repeated import then expects it.
-	pk := &pendingKey{spec: KeySpec{Name: spec.Name}, members: members, origin: sess.member, object: o, created: got.Created,
+	pk := &pendingKey{spec: KeySpec{Name: spec.Name}, hsms: hsms, origin: sess.hsm, object: o, created: got.Created,
 		rec: KeyRecord{ID: o.ID, Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: spec.SPKI, Subject: spec.Subject,
-			Origin: sess.member.cfg.Name, Members: []string{sess.member.cfg.Name}, Confined: spec.Members != nil, State: KeyUnproved}}
+			Origin: sess.hsm.cfg.Name, Members: []string{sess.hsm.cfg.Name}, Confined: spec.HSMs != nil, State: KeyUnproved}}
 	if pk.rec.CreationEntry, err = im.recordImport(ctx, grant, pk,
 		fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, sess.pair.Hash, got.How)); err != nil {
 		if mayHaveCommitted(err) {
@@ -309,13 +309,13 @@ func (sess *ImportSession) command(ctx context.Context, op byte, q, a any) error
 }
 
 // mayImport checks everything that can be known before the token sees the blob, and returns the HSMs that are to hold the key.
-func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
+func (sess *ImportSession) mayImport(spec ImportSpec) ([]*hsm, error) {
 	im := sess.imports
-	k := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Subject: spec.Subject, Members: spec.Members}
+	k := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Subject: spec.Subject, HSMs: spec.HSMs}
 	if err := k.validate(); err != nil {
 		return nil, err
 	}
-	if isMembersOwn(spec.Purpose) {
+	if isHSMsOwn(spec.Purpose) {
 		return nil, fmt.Errorf("key %q: keys of %s must be generated here and cannot be imported", spec.Name, spec.Purpose)
 	}
 
@@ -338,9 +338,9 @@ func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 		return nil, err
 	}
 
-	var members []*member
+	var hsms []*hsm
 	for _, m := range im.cluster.list() {
-		wanted := spec.Members == nil || slices.Contains(spec.Members, m.cfg.Name)
+		wanted := spec.HSMs == nil || slices.Contains(spec.HSMs, m.cfg.Name)
 		allowed := m.replicates() && m.mayHold(spec.Purpose)
 		if !wanted || !allowed {
 			continue
@@ -348,7 +348,7 @@ func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 
 		// An HSM without ML-DSA is skipped, unless the request names it or the session is on it.
 		if m.skippedFor(spec.Algorithm) {
-			if spec.Members == nil && m != sess.member {
+			if spec.HSMs == nil && m != sess.hsm {
 				continue
 			}
 			return nil, fmt.Errorf("key %q: HSM %s has no %s keys; import it on one that has", spec.Name, m.cfg.Name, spec.Algorithm)
@@ -357,34 +357,34 @@ func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 			return nil, fmt.Errorf("%w: key %q: HSM %s is %s; all HSMs of a new key must be up",
 				ErrUnavailable, spec.Name, m.cfg.Name, m.status().State)
 		}
-		members = append(members, m)
+		hsms = append(hsms, m)
 	}
 
-	someUnsuitable := spec.Members != nil && len(members) != len(spec.Members)
-	if !slices.Contains(members, sess.member) || someUnsuitable {
+	someUnsuitable := spec.HSMs != nil && len(hsms) != len(spec.HSMs)
+	if !slices.Contains(hsms, sess.hsm) || someUnsuitable {
 		return nil, fmt.Errorf(
 			"key %q: its HSMs %v must be in the cluster, have a role that allows the key, and include the session's HSM %s",
-			spec.Name, spec.Members, sess.member.cfg.Name)
+			spec.Name, spec.HSMs, sess.hsm.cfg.Name)
 	}
-	if err := checkCopyable(k, members); err != nil {
+	if err := checkCopyable(k, hsms); err != nil {
 		return nil, err
 	}
 	if old := im.unfinishedKey(spec); old != nil {
-		return members, im.mayResume(old, members)
+		return hsms, im.mayResume(old, hsms)
 	}
 
 	if err := im.keys.checkUnused(spec.Name, sha256.Sum256(spec.SPKI)); err != nil {
 		return nil, err
 	}
 
-	return members, sess.tryDevice(spec)
+	return hsms, sess.tryDevice(spec)
 }
 
 // tryDevice has the session's HSM import a throwaway key of the same kind. A device that cannot would otherwise fail only after the vote,
 // and with ErrImport, which blames the blob.
 func (sess *ImportSession) tryDevice(spec ImportSpec) error {
 	trial := protocol.ImportTrial{
-		Algorithm: spec.Algorithm, Mechanism: spec.Mechanism, BlobLength: len(spec.Blob), Replicable: !sess.member.native(),
+		Algorithm: spec.Algorithm, Mechanism: spec.Mechanism, BlobLength: len(spec.Blob), Replicable: !sess.hsm.native(),
 	}
 	if _, passed := sess.passed.Load(trial); passed {
 		return nil
@@ -398,7 +398,7 @@ func (sess *ImportSession) tryDevice(spec ImportSpec) error {
 	if why != "" {
 		return fmt.Errorf("key %q: the device of HSM %s cannot import %s keys by %s, whatever the blob holds; "+
 			"import it on another HSM, or generate a new key. With a throwaway key: %s",
-			spec.Name, sess.member.cfg.Name, spec.Algorithm, spec.Mechanism, why)
+			spec.Name, sess.hsm.cfg.Name, spec.Algorithm, spec.Mechanism, why)
 	}
 
 	sess.passed.Store(trial, true)
@@ -422,7 +422,7 @@ func (im *Imports) recordImport(ctx context.Context, grant *admin.Grant, pk *pen
 // proveImport has the imported key sign its challenge. A key that does not match its public key is destroyed.
 func (sess *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, pk *pendingKey) error {
 	im := sess.imports
-	k, err := newKey(im.door, pk.rec)
+	k, err := newKey(im.signingPath, pk.rec)
 	if err != nil {
 		return fmt.Errorf("key %q: %w", pk.rec.Name, err)
 	}
@@ -431,12 +431,12 @@ func (sess *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, 
 	if err := im.cluster.reloadKeys(ctx); err != nil {
 		return err
 	}
-	if err := im.cluster.awaitKeysOn(ctx, sess.member, []KeyID{k.id}); err != nil {
+	if err := im.cluster.awaitKeysOn(ctx, sess.hsm, []KeyID{k.id}); err != nil {
 		return err
 	}
 
 	// Only a fault of the key itself destroys it. After any other error it stays unproved, and the import can be repeated.
-	err = im.door.proveOn(ctx, grant, k, sess.member)
+	err = im.signingPath.proveOn(ctx, grant, k, sess.hsm)
 	tokenRefusesKey := errors.Is(err, errKeyFault) || errors.Is(err, errUnusable)
 	if !tokenRefusesKey && !errors.Is(err, errBadSig) {
 		return err
@@ -452,12 +452,12 @@ func (sess *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, 
 	_, err = im.ledger.Append(context.WithoutCancel(ctx),
 		audit.Event(audit.OpKeyState, k.stateFields(KeyDestroyed, "the imported key did not prove itself against its public half")),
 		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved}, To: KeyDestroyed},
-		record.KeyGone{ID: k.id, Member: sess.member.cfg.Name})
+		record.KeyGone{ID: k.id, Member: sess.hsm.cfg.Name})
 	if err != nil {
 		return fmt.Errorf("recording that key %q is gone: %w", k.name, err)
 	}
 
-	k.setMembers(nil)
+	k.setHSMs(nil)
 	k.setState(KeyDestroyed)
 	return fmt.Errorf("key %q: %w", k.name, ErrImport)
 }
@@ -469,7 +469,7 @@ func (sess *ImportSession) undo(ctx context.Context) error {
 
 // copyAndBackUp copies an imported key to its other HSMs and to backup recipients.
 func (im *Imports) copyAndBackUp(
-	ctx context.Context, grant *admin.Grant, pk *pendingKey, auth protocol.Mandate, to keybackup.OpenRecipients,
+	ctx context.Context, grant *admin.Grant, pk *pendingKey, auth protocol.Approval, to keybackup.OpenRecipients,
 ) error {
 	from, err := openSources(ctx, auth, []*pendingKey{pk})
 	defer from.end()
@@ -477,8 +477,8 @@ func (im *Imports) copyAndBackUp(
 		return err
 	}
 
-	err = im.lifecycle.copyToMembers(ctx, from, auth, []*pendingKey{pk}, func(c keyCopy, pk *pendingKey) error {
-		return im.lifecycle.recordCopy(ctx, grant, c, pk, record.KeyCopied{ID: pk.rec.ID, Member: c.member.cfg.Name})
+	err = im.lifecycle.copyToHSMs(ctx, from, auth, []*pendingKey{pk}, func(c keyCopy, pk *pendingKey) error {
+		return im.lifecycle.recordCopy(ctx, grant, c, pk, record.KeyCopied{ID: pk.rec.ID, Member: c.hsm.cfg.Name})
 	})
 	if err != nil {
 		return err

@@ -112,7 +112,7 @@ func TestImport(t *testing.T) {
 	for _, tc := range []struct {
 		name, algorithm, mechanism string
 		key                        crypto.Signer
-		members                    []string
+		hsms                       []string
 	}{
 		{"imported-rsa", "RSA-2048", hsmstore.ImportRSAAES, rsaKey, nil},
 		{"imported-p384", "P-384", hsmstore.ImportRSAAES, p384, []string{"m1"}},
@@ -121,7 +121,7 @@ func TestImport(t *testing.T) {
 		i := c.importing(t)
 		spec := hsmstore.ImportSpec{
 			Name: tc.name, Purpose: audit.PurposeOCSP, Algorithm: tc.algorithm, SPKI: marshalSPKI(tc.key.Public()), Mechanism: tc.mechanism,
-			Blob: wrapFor(t, i, tc.mechanism, tc.key), Members: tc.members,
+			Blob: wrapFor(t, i, tc.mechanism, tc.key), HSMs: tc.hsms,
 		}
 		before := c.DB.Size()
 		k, err := i.Finish(ctx, granting(spec.Act()), spec)
@@ -137,8 +137,8 @@ func TestImport(t *testing.T) {
 		}
 
 		t.Logf("%s", how)
-		if want := max(1, 2-len(tc.members)); len(k.Members()) != want {
-			t.Errorf("%s is on %v, want it on %d members", tc.name, k.Members(), want)
+		if want := max(1, 2-len(tc.hsms)); len(k.HSMs()) != want {
+			t.Errorf("%s is on %v, want it on %d members", tc.name, k.HSMs(), want)
 		}
 
 		message := responseData(t, ocsp.Good)
@@ -148,7 +148,7 @@ func TestImport(t *testing.T) {
 		}
 
 		verifyOpenSSL(t, k, message, sig)
-		for _, m := range k.Members() {
+		for _, m := range k.HSMs() {
 			text := keyuse.ProofText(c.Ledger.ID(), k.SPKIHash(), c.status(m).Serial, [32]byte{1})
 			if _, err := hsmstore.ForTest(c.Store).SignOn(ctx, k, m, 1, text); err != nil {
 				t.Errorf("%s on %s: %v", tc.name, m, err)
@@ -258,7 +258,7 @@ func TestAttack_HSM_09_ImportIsNotAnOracle(t *testing.T) {
 		t.Errorf("the bad blobs got %d different answers, want one: %v", len(answers), answers)
 	}
 
-	for _, m := range c.Members {
+	for _, m := range c.HSMs {
 		look(t, m, func(get func(uint) []byte, _ uint) {
 			if label := string(get(3)); strings.Contains(label, "oracle") {
 				t.Errorf("member %s keeps %s", m.Name, label)
@@ -308,7 +308,7 @@ func TestImportRefuses(t *testing.T) {
 		"a name that is taken":     {func(s *spec) { s.Name = "ocsp" }, `key "ocsp" with SPKI`},
 		"a key that is here":       {func(s *spec) { s.SPKI = c.Key(t, "document").SPKI() }, `key "document" with SPKI`},
 		"another algorithm":        {func(s *spec) { s.Algorithm = "P-256" }, "is not of algorithm P-256"},
-		"no members of the kind":   {func(s *spec) { s.Members = []string{"m2"} }, "include the session's HSM m1"},
+		"no members of the kind":   {func(s *spec) { s.HSMs = []string{"m2"} }, "include the session's HSM m1"},
 		"a blob that is too short": {func(s *spec) { s.Blob = s.Blob[:100] }, "not a wrapped key"},
 		"a key in clear":           {func(s *spec) { s.Blob = inClear }, "not a wrapped key"},
 		"the exponent 3":           {func(s *spec) { s.SPKI = marshalSPKI(&rsa.PublicKey{N: key.N, E: 3}) }, "its RSA exponent is 3"},
@@ -336,13 +336,13 @@ func TestImportRefuses(t *testing.T) {
 func TestUnfinishedImport(t *testing.T) {
 	t.Parallel()
 
-	c, away := withThirdHSM(t)
+	c, unavailable := withThirdHSM(t)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 
 	spec := hsmstore.ImportSpec{
 		Name: "corp", Purpose: audit.PurposeIssuer, Subject: name("corp"), Algorithm: "P-256", SPKI: marshalSPKI(key.Public()),
-		Mechanism: hsmstore.ImportRSAAES, Members: []string{"m1", "m2", "m3"},
+		Mechanism: hsmstore.ImportRSAAES, HSMs: []string{"m1", "m2", "m3"},
 	}
 	bring := func(spec hsmstore.ImportSpec) (*hsmstore.Key, error) {
 		i := c.importing(t)
@@ -351,11 +351,11 @@ func TestUnfinishedImport(t *testing.T) {
 		return i.Finish(t.Context(), granting(spec.Act()), spec)
 	}
 
-	away.Store(true)
+	unavailable.Store(true)
 	_, err = bring(spec)
 	expect.Error(t, "an import without the SO PIN of m3", err, "no shares")
 
-	away.Store(false)
+	unavailable.Store(false)
 	c.halfway(t, spec.Name)
 	own := hsmstore.KeySpec{Name: spec.Name, Purpose: spec.Purpose, Subject: spec.Subject, Algorithm: spec.Algorithm}
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); !errors.Is(err, audit.ErrExists) {
@@ -363,7 +363,7 @@ func TestUnfinishedImport(t *testing.T) {
 	}
 
 	fewer := spec
-	fewer.Members = []string{"m1", "m3"}
+	fewer.HSMs = []string{"m1", "m3"}
 	_, err = bring(fewer)
 	expect.Error(t, "an import without an HSM that has a copy", err, "left it on m2")
 
@@ -378,27 +378,27 @@ func TestUnfinishedImport(t *testing.T) {
 func TestUnfinishedGeneration(t *testing.T) {
 	t.Parallel()
 
-	c, away := withThirdHSM(t)
-	own := hsmstore.KeySpec{Name: "corp", Purpose: audit.PurposeCode, Algorithm: "P-256", Members: []string{"m1", "m2", "m3"}}
-	away.Store(true)
+	c, unavailable := withThirdHSM(t)
+	own := hsmstore.KeySpec{Name: "corp", Purpose: audit.PurposeCode, Algorithm: "P-256", HSMs: []string{"m1", "m2", "m3"}}
+	unavailable.Store(true)
 	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own)
 	expect.Error(t, "GenerateKey without the SO PIN of m3", err, "no shares")
 
-	away.Store(false)
+	unavailable.Store(false)
 	first := c.halfway(t, own.Name)
-	for want, members := range map[string][]string{"left it on m2": {"m1"}, "for the same HSMs": nil} {
+	for want, hsms := range map[string][]string{"left it on m2": {"m1"}, "for the same HSMs": nil} {
 		changed := own
-		changed.Members = members
+		changed.HSMs = hsms
 		_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(changed.Act()), changed)
-		expect.Error(t, fmt.Sprint("GenerateKey for ", members), err, want)
-		expect.Error(t, fmt.Sprint("MayGenerate for ", members), c.Store.Lifecycle.MayGenerate(changed), want)
+		expect.Error(t, fmt.Sprint("GenerateKey for ", hsms), err, want)
+		expect.Error(t, fmt.Sprint("MayGenerate for ", hsms), c.Store.Lifecycle.MayGenerate(changed), want)
 	}
 
 	other, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 	i := c.importing(t)
 	spec := hsmstore.ImportSpec{
-		Name: own.Name, Purpose: own.Purpose, Algorithm: own.Algorithm, SPKI: marshalSPKI(first.Public()), Members: own.Members,
+		Name: own.Name, Purpose: own.Purpose, Algorithm: own.Algorithm, SPKI: marshalSPKI(first.Public()), HSMs: own.HSMs,
 		Mechanism: hsmstore.ImportRSAAES, Blob: wrapFor(t, i, hsmstore.ImportRSAAES, other),
 	}
 	if _, err := i.Finish(t.Context(), granting(spec.Act()), spec); !errors.Is(err, audit.ErrExists) {
@@ -417,23 +417,23 @@ func TestUnfinishedGeneration(t *testing.T) {
 }
 
 // withThirdHSM returns a running cluster of three. While away is set, the SO PIN of the third does not come.
-func withThirdHSM(t *testing.T) (c *cluster, away *atomic.Bool) {
+func withThirdHSM(t *testing.T) (c *cluster, unavailable *atomic.Bool) {
 	t.Helper()
 
 	c = newCluster(t)
-	away = new(atomic.Bool)
+	unavailable = new(atomic.Bool)
 	m3 := c.NewToken(t, "m3")
 	right := m3.SOPIN
 	m3.SOPIN = func() (string, error) {
-		if away.Load() {
+		if unavailable.Load() {
 			return "", errors.New("no shares")
 		}
 		return right()
 	}
 
 	c.join(t, m3)
-	c.await(t, "m3", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up })
-	return c, away
+	c.await(t, "m3", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up })
+	return c, unavailable
 }
 
 // halfway returns a key that must have reached the first two HSMs.
@@ -443,16 +443,16 @@ func (c *cluster) halfway(t *testing.T, name string) *hsmstore.Key {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if k.State() != hsmstore.KeyUnproved || !slices.Equal(k.Members(), []string{"m1", "m2"}) {
-		t.Fatalf("after the failure it is %s on %v", k.State(), k.Members())
+	if k.State() != hsmstore.KeyUnproved || !slices.Equal(k.HSMs(), []string{"m1", "m2"}) {
+		t.Fatalf("after the failure it is %s on %v", k.State(), k.HSMs())
 	}
 	return k
 }
 
 func (c *cluster) finished(t *testing.T, k *hsmstore.Key) {
 	t.Helper()
-	if k.State() != hsmstore.KeyUsable || len(k.Members()) != 3 {
-		t.Errorf("it is %s on %v", k.State(), k.Members())
+	if k.State() != hsmstore.KeyUsable || len(k.HSMs()) != 3 {
+		t.Errorf("it is %s on %v", k.State(), k.HSMs())
 	}
 	if found := c.verify(t); found != nil {
 		t.Errorf("afterwards: %v", found)

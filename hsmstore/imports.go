@@ -21,8 +21,8 @@ type Imports struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *approvalcheck.Source
-	door        *door
+	approvals   *approvalcheck.Source
+	signingPath *signingPath
 	coordinator *coordinator
 	backups     *Backups
 	lifecycle   *Lifecycle
@@ -34,7 +34,7 @@ type Imports struct {
 // ImportTerms is what the holder of a key must know to wrap it for an import.
 type ImportTerms struct {
 	Session     string    `json:"session"`
-	Member      string    `json:"member"`
+	HSM         string    `json:"member"`
 	WrappingKey []byte    `json:"wrapping_key"` // SPKI DER
 	Hash        string    `json:"hash"`         // of OAEP and MGF1
 	Mechanisms  []string  `json:"mechanisms"`
@@ -51,8 +51,8 @@ type openImport struct {
 }
 
 // OpenImport is BeginImport for callers that refer to the session by ID later: [Imports.FinishImport].
-func (im *Imports) OpenImport(ctx context.Context, member string) (ImportTerms, error) {
-	sess, err := im.BeginImport(ctx, member)
+func (im *Imports) OpenImport(ctx context.Context, hsm string) (ImportTerms, error) {
+	sess, err := im.BeginImport(ctx, hsm)
 	if err != nil {
 		return ImportTerms{}, err
 	}
@@ -64,7 +64,7 @@ func (im *Imports) OpenImport(ctx context.Context, member string) (ImportTerms, 
 	im.opened.session = sess
 	return ImportTerms{
 		Session:     im.opened.id,
-		Member:      member,
+		HSM:         hsm,
 		WrappingKey: sess.WrappingKey(),
 		Hash:        sess.Hash(),
 		Mechanisms:  sess.Mechanisms(),

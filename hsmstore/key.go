@@ -20,7 +20,7 @@ import (
 // Key is a key of the cluster. It cannot sign: only an [Operation] can, and [Key.Begin] creates an Operation after the intent is in the
 // audit log.
 type Key struct {
-	door          *door
+	signingPath   *signingPath
 	id            KeyID
 	name          string
 	purpose       audit.Purpose
@@ -33,7 +33,7 @@ type Key struct {
 	creationEntry uint64
 	adopted       *Adopted                 // how to find an adopted key on its token; nil for any other
 	confined      bool                     // its HSMs were named, so HSMs that join later get no copy
-	members       atomic.Pointer[[]string] // changed by the current ceremony only
+	hsms          atomic.Pointer[[]string] // changed by the current ceremony only
 	state         atomic.Pointer[KeyState]
 	nonces        nonce.Recent
 	uses          atomic.Uint64 // signatures by this node since its start
@@ -43,7 +43,7 @@ type Key struct {
 	description atomic.Pointer[string]
 }
 
-func newKey(dr *door, r KeyRecord) (*Key, error) {
+func newKey(dr *signingPath, r KeyRecord) (*Key, error) {
 	pub, alg, err := keyalg.ParseSPKI(r.SPKI, r.Algorithm)
 	if err != nil {
 		return nil, err
@@ -52,9 +52,9 @@ func newKey(dr *door, r KeyRecord) (*Key, error) {
 		return nil, fmt.Errorf("keys of %s sign nothing", r.Purpose)
 	}
 
-	k := &Key{door: dr, id: r.ID, name: r.Name, purpose: r.Purpose, alg: alg, spki: r.SPKI, spkiHash: sha256.Sum256(r.SPKI),
+	k := &Key{signingPath: dr, id: r.ID, name: r.Name, purpose: r.Purpose, alg: alg, spki: r.SPKI, spkiHash: sha256.Sum256(r.SPKI),
 		pub: pub, subject: r.Subject, origin: r.Origin, creationEntry: r.CreationEntry, adopted: r.Adopted, confined: r.Confined}
-	k.setMembers(r.Members)
+	k.setHSMs(r.Members)
 	k.setState(r.State)
 	k.description.Store(&r.Description)
 	return k, nil
@@ -76,25 +76,25 @@ func (k *Key) isUnprovedAs(purpose audit.Purpose, algorithm string, subject []by
 	return sameKind && bytes.Equal(k.subject, subject)
 }
 
-// isMembersOwn reports whether a purpose belongs to the keys that each HSM gets when it joins: probe and checkpoint.
-func isMembersOwn(p audit.Purpose) bool {
+// isHSMsOwn reports whether a purpose belongs to the keys that each HSM gets when it joins: probe and checkpoint.
+func isHSMsOwn(p audit.Purpose) bool {
 	return p == audit.PurposeProbe || p == audit.PurposeCheckpoint
 }
 
-func (k *Key) setMembers(names []string) {
+func (k *Key) setHSMs(names []string) {
 	names = slices.Clone(names)
-	k.members.Store(&names)
+	k.hsms.Store(&names)
 }
 
-// Members returns the names of the HSMs that hold the key.
-func (k *Key) Members() []string { return slices.Clone(*k.members.Load()) }
+// HSMs returns the names of the HSMs that hold the key.
+func (k *Key) HSMs() []string { return slices.Clone(*k.hsms.Load()) }
 
 // Lost is [KeyRecord.Lost].
 func (k *Key) Lost() bool { return k.ShownState() == KeyLost }
 
 // ShownState is [KeyRecord.ShownState].
 func (k *Key) ShownState() KeyState {
-	return KeyRecord{Members: *k.members.Load(), State: k.State()}.ShownState()
+	return KeyRecord{Members: *k.hsms.Load(), State: k.State()}.ShownState()
 }
 
 // pinnedKey describes the key that a worker must find on its token, and what the worker may sign with that key.
@@ -148,7 +148,7 @@ func (k *Key) record() KeyRecord {
 		SPKI:          bytes.Clone(k.spki),
 		Subject:       bytes.Clone(k.subject),
 		Origin:        k.origin,
-		Members:       k.Members(),
+		Members:       k.HSMs(),
 		CreationEntry: k.creationEntry,
 		State:         k.State(),
 		Adopted:       k.adopted,
@@ -161,7 +161,7 @@ func (k *Key) record() KeyRecord {
 func (k *Key) Description() string { return *k.description.Load() }
 
 // isOn reports whether an HSM holds the key.
-func (k *Key) isOn(m *member) bool { return slices.Contains(*k.members.Load(), m.cfg.Name) }
+func (k *Key) isOn(m *hsm) bool { return slices.Contains(*k.hsms.Load(), m.cfg.Name) }
 
 // binding returns the rules for what the key may sign. The worker builds the same for itself, and checks again.
 func (k *Key) binding() keyuse.Binding {
@@ -171,7 +171,7 @@ func (k *Key) binding() keyuse.Binding {
 		Hash:       k.alg.Hash,
 		Subject:    k.subject,
 		SPKIHash:   k.spkiHash,
-		Origin:     k.door.ledger.Origin(),
-		Ledger:     k.door.ledger.ID(),
+		Origin:     k.signingPath.ledger.Origin(),
+		Ledger:     k.signingPath.ledger.ID(),
 	}
 }

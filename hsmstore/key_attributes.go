@@ -9,9 +9,9 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// MemberAttributes holds a key's current attributes on one HSM.
-type MemberAttributes struct {
-	Member  string        `json:"member"`
+// HSMAttributes holds a key's current attributes on one HSM.
+type HSMAttributes struct {
+	HSM     string        `json:"member"`
 	Objects []TokenObject `json:"objects,omitempty"`  // one object, if all is well
 	Err     string        `json:"error,omitempty"`    // why the HSM could not be asked
 	GivenUp []string      `json:"given_up,omitempty"` // protections that the device refused when the key was created
@@ -19,16 +19,16 @@ type MemberAttributes struct {
 
 // Attributes asks every HSM that should hold a key for its attributes. An HSM that cannot be asked is in the result with the reason.
 // Errors: ErrNoKey.
-func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttributes, error) {
+func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]HSMAttributes, error) {
 	k, err := lc.keys.require(name)
 	if err != nil {
 		return nil, err
 	}
 
-	var out []MemberAttributes
-	for _, member := range k.Members() {
-		a := MemberAttributes{Member: member}
-		if member == k.origin {
+	var out []HSMAttributes
+	for _, hsm := range k.HSMs() {
+		a := HSMAttributes{HSM: hsm}
+		if hsm == k.origin {
 			// A missing entry is not an error here, because the drift check reports it.
 			if l, err := lc.ledger.Leaf(ctx, k.creationEntry); err == nil {
 				list, _ := l.Get(audit.TagAttributes)
@@ -37,7 +37,7 @@ func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttri
 			}
 		}
 
-		if a.Objects, err = lc.cluster.objectsOn(ctx, member, k.objectsRequest()); err != nil {
+		if a.Objects, err = lc.cluster.objectsOn(ctx, hsm, k.objectsRequest()); err != nil {
 			a.Err = err.Error()
 		}
 		out = append(out, a)
@@ -55,15 +55,15 @@ func (k *Key) objectsRequest() protocol.ObjectsRequest {
 }
 
 // objectsOn asks the worker of an HSM for the objects on its token that match a query.
-func (cl *cluster) objectsOn(ctx context.Context, member string, q protocol.ObjectsRequest) ([]TokenObject, error) {
-	m := cl.member(member)
+func (cl *cluster) objectsOn(ctx context.Context, hsm string, q protocol.ObjectsRequest) ([]TokenObject, error) {
+	m := cl.hsm(hsm)
 	if m == nil {
-		return nil, fmt.Errorf("%w: %q is not an HSM of the cluster; its HSMs are %v", ErrUnavailable, member, cl.names())
+		return nil, fmt.Errorf("%w: %q is not an HSM of the cluster; its HSMs are %v", ErrUnavailable, hsm, cl.names())
 	}
 
 	l := m.worker()
 	if l == nil {
-		return nil, fmt.Errorf("%w: HSM %s is %s", ErrUnavailable, member, m.status().State)
+		return nil, fmt.Errorf("%w: HSM %s is %s", ErrUnavailable, hsm, m.status().State)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
@@ -71,7 +71,7 @@ func (cl *cluster) objectsOn(ctx context.Context, member string, q protocol.Obje
 
 	var out []TokenObject
 	if err := l.Control(ctx, protocol.OpObjects, q, &out); err != nil {
-		return nil, fmt.Errorf("%w: asking HSM %s for its objects: %w", ErrUnavailable, member, err)
+		return nil, fmt.Errorf("%w: asking HSM %s for its objects: %w", ErrUnavailable, hsm, err)
 	}
 
 	return out, nil

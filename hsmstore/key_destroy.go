@@ -53,7 +53,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	if err := grant.Spend(act); err != nil {
 		return report, fmt.Errorf("key %q: %w", name, err)
 	}
-	auth := lc.mandates.ForGrant(ctx, grant)
+	auth := lc.approvals.ForGrant(ctx, grant)
 
 	// 1. Disable the key, so that no new operation starts. Operations in progress fail or finish. A lost key is left as it is, because
 	// disabling one version of a key stops the other versions.
@@ -71,24 +71,24 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	if err := lc.destroyUnrecordedCopies(ctx, auth.For(act), k); err != nil {
 		return report, err
 	}
-	var gone []audit.Projection
+	var gone []audit.RowChange
 	var failed []error
-	for _, member := range k.Members() {
-		m := lc.cluster.member(member)
+	for _, hsm := range k.HSMs() {
+		m := lc.cluster.hsm(hsm)
 		if m == nil {
-			report.Left = append(report.Left, member)
-			failed = append(failed, fmt.Errorf("HSM %s is no longer in the cluster", member))
+			report.Left = append(report.Left, hsm)
+			failed = append(failed, fmt.Errorf("HSM %s is no longer in the cluster", hsm))
 			continue
 		}
 		if err := lc.destroyOn(ctx, m, auth.For(act), k); err != nil {
-			report.Left = append(report.Left, member)
+			report.Left = append(report.Left, hsm)
 			failed = append(failed, err)
 			continue
 		}
 
 		lc.evictFromWorker(ctx, m, k)
-		report.Copies = append(report.Copies, fmt.Sprintf("member %s token %s", member, m.status().Serial))
-		gone = append(gone, record.KeyGone{ID: k.id, Member: member})
+		report.Copies = append(report.Copies, fmt.Sprintf("member %s token %s", hsm, m.status().Serial))
+		gone = append(gone, record.KeyGone{ID: k.id, Member: hsm})
 	}
 
 	// 3. Record what was destroyed. The key counts as destroyed only if no copy is left.
@@ -96,7 +96,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 		return report, err
 	}
 
-	k.setMembers(report.Left)
+	k.setHSMs(report.Left)
 	if len(failed) > 0 {
 		return report, fmt.Errorf(
 			"key %q is disabled, and its copies on %s could not be destroyed; bring the HSMs up and destroy it again: %w",
@@ -126,10 +126,10 @@ func (lc *Lifecycle) checkDestroy(k *Key) error {
 		}
 	}
 
-	for _, member := range k.Members() {
-		if m := lc.cluster.member(member); m != nil && m.worker() == nil {
+	for _, hsm := range k.HSMs() {
+		if m := lc.cluster.hsm(hsm); m != nil && m.worker() == nil {
 			return fmt.Errorf("%w: key %q: HSM %s is %s; every HSM that holds the key must be up, so that no copy stays behind",
-				ErrUnavailable, k.name, member, m.status().State)
+				ErrUnavailable, k.name, hsm, m.status().State)
 		}
 	}
 
@@ -138,7 +138,7 @@ func (lc *Lifecycle) checkDestroy(k *Key) error {
 
 // destroyUnrecordedCopies removes an unfinished key from the HSMs that are not known to hold it. Its generation or import may have failed
 // between making a copy and recording it. On an HSM that is not up, the drift check reports such a copy later.
-func (lc *Lifecycle) destroyUnrecordedCopies(ctx context.Context, auth protocol.Mandate, k *Key) error {
+func (lc *Lifecycle) destroyUnrecordedCopies(ctx context.Context, auth protocol.Approval, k *Key) error {
 	if k.State() != KeyUnproved || k.adopted != nil {
 		return nil
 	}
@@ -158,7 +158,7 @@ func (lc *Lifecycle) destroyUnrecordedCopies(ctx context.Context, auth protocol.
 }
 
 // destroyOn destroys a key's objects on one HSM.
-func (lc *Lifecycle) destroyOn(ctx context.Context, m *member, auth protocol.Mandate, k *Key) error {
+func (lc *Lifecycle) destroyOn(ctx context.Context, m *hsm, auth protocol.Approval, k *Key) error {
 	c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, false)
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (lc *Lifecycle) destroyOn(ctx context.Context, m *member, auth protocol.Man
 
 // evictFromWorker restarts a worker whose module still shows a destroyed key. Otherwise the next drift check would report that
 // the key has come back.
-func (lc *Lifecycle) evictFromWorker(ctx context.Context, m *member, k *Key) {
+func (lc *Lifecycle) evictFromWorker(ctx context.Context, m *hsm, k *Key) {
 	left, err := lc.cluster.objectsOn(ctx, m.cfg.Name, k.objectsRequest())
 	if err == nil && len(left) > 0 {
 		err = lc.cluster.restartWorker(ctx, m)
@@ -182,7 +182,7 @@ func (lc *Lifecycle) evictFromWorker(ctx context.Context, m *member, k *Key) {
 }
 
 // recordDestroyed writes the entry of a destruction, or of the part that succeeded.
-func (lc *Lifecycle) recordDestroyed(ctx context.Context, grant *admin.Grant, k *Key, r DestroyReport, gone []audit.Projection) error {
+func (lc *Lifecycle) recordDestroyed(ctx context.Context, grant *admin.Grant, k *Key, r DestroyReport, gone []audit.RowChange) error {
 	op := audit.OpKeyDestroy
 	state := KeyDestroyed
 	reason := "every copy was destroyed"

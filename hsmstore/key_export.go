@@ -23,7 +23,7 @@ func (lc *Lifecycle) MayExport(p admin.ExportParameters) error {
 }
 
 // planExport checks that a key may leave the cluster, and returns the command for it and the HSM that will wrap it.
-func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, from *member, err error) {
+func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, from *hsm, err error) {
 	k, err := lc.keys.require(p.Name)
 	if err != nil {
 		return q, nil, err
@@ -40,7 +40,7 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 		err = fmt.Errorf("name: key %s is %s; only a usable key can be exported", k.name, k.State())
 	case mayBeServersOwn && lc.inUse(k.name) != "":
 		err = fmt.Errorf("name: key %s is the server's own: %s", k.name, lc.inUse(k.name))
-	case lc.door.ceilings.witnessesOf(k.name) != nil:
+	case lc.signingPath.signingLimits.witnessesOf(k.name) != nil:
 		err = fmt.Errorf("name: key %s has witnesses, and a copy could sign without them; change the policy server/witnessed first", k.name)
 	case lc.cluster.offlineHolder(k) != nil:
 		err = fmt.Errorf("name: key %s is on an offline HSM, which it never leaves", k.name)
@@ -80,7 +80,7 @@ func (lc *Lifecycle) Export(
 		return nil, fmt.Errorf("key %q: %w", p.Name, err)
 	}
 
-	c, err := process.StartCeremony(ctx, from.cfg, from.status().Serial, lc.mandates.ForGrant(ctx, grant).For(q.Act()), true)
+	c, err := process.StartCeremony(ctx, from.cfg, from.status().Serial, lc.approvals.ForGrant(ctx, grant).For(q.Act()), true)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func (lc *Lifecycle) Export(
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(q.Key.SPKI))
 	f.Text(audit.TagKeyName, p.Name)
-	f.Text(audit.TagMember, from.cfg.Name)
+	f.Text(audit.TagHSM, from.cfg.Name)
 	f.Hash(audit.TagGrant, grant.Hash())
 	f.Text(audit.TagRecipient, fmt.Sprintf("%x", sha256.Sum256(q.WrappingKey)))
 	f.Text(audit.TagMechanism, q.Mechanism+", OAEP "+out.Hash)

@@ -28,7 +28,7 @@ func TestExportKey(t *testing.T) {
 	t.Parallel()
 
 	f := newFaulty(t, func(cfg *hsmstore.Config) { cfg.SignTimeout = time.Minute })
-	spec := hsmstore.KeySpec{Name: "mine", Purpose: audit.PurposeSecret, Algorithm: keyalg.AES256, Members: []string{"m1"}}
+	spec := hsmstore.KeySpec{Name: "mine", Purpose: audit.PurposeSecret, Algorithm: keyalg.AES256, HSMs: []string{"m1"}}
 	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 	to, err := rsa.GenerateKey(rand.Reader, 2048)

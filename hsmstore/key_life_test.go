@@ -113,7 +113,7 @@ func TestEveryAlgorithm(t *testing.T) {
 		}
 		spec := hsmstore.KeySpec{Name: "every-" + strings.ToLower(alg), Purpose: audit.PurposeOCSP, Algorithm: alg}
 		if alg == "Ed25519" || strings.HasSuffix(alg, "4096") {
-			spec.Members = []string{"m2"}
+			spec.HSMs = []string{"m2"}
 		}
 		specs, acts = append(specs, spec), append(acts, spec.Act())
 	}
@@ -141,11 +141,11 @@ func TestEveryAlgorithm(t *testing.T) {
 		for _, a := range attributes {
 			if a.Err != "" || len(a.Objects) != 1 || len(a.Objects[0].Mechanisms) != 1 || a.Objects[0].Bits == 0 ||
 				string(a.Objects[0].SPKI) != string(k.SPKI()) {
-				t.Errorf("%s on %s: %+v", k.Algorithm(), a.Member, a)
+				t.Errorf("%s on %s: %+v", k.Algorithm(), a.HSM, a)
 			}
 		}
 
-		if want := max(1, 2-len(specs[i].Members)); len(attributes) != want {
+		if want := max(1, 2-len(specs[i].HSMs)); len(attributes) != want {
 			t.Errorf("%s is on %d members, not %d", k.Algorithm(), len(attributes), want)
 		}
 	}
@@ -157,8 +157,8 @@ func TestKeysThatCannotSpread(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t, func(cfg *hsmstore.Config) {
-		cfg.Members = slices.Clone(cfg.Members)
-		cfg.Members[1].Replication = hsmstore.ReplicateNative
+		cfg.HSMs = slices.Clone(cfg.HSMs)
+		cfg.HSMs[1].Replication = hsmstore.ReplicateNative
 		for i := range cfg.Enrolled {
 			if cfg.Enrolled[i].Name == "m2" {
 				cfg.Enrolled[i].Replication = hsmstore.ReplicateNative
@@ -170,11 +170,11 @@ func TestKeysThatCannotSpread(t *testing.T) {
 	for _, spec := range []hsmstore.KeySpec{
 		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "Ed25519"},
 		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256"},
-		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m2", "m1"}},
+		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", HSMs: []string{"m2", "m1"}},
 	} {
 		g := granting(spec.Act())
 		_, err := c.Store.Lifecycle.GenerateKey(t.Context(), g, spec)
-		expect.Error(t, fmt.Sprintf("generating %s on %v", spec.Algorithm, spec.Members), err, "one of m1, m2")
+		expect.Error(t, fmt.Sprintf("generating %s on %v", spec.Algorithm, spec.HSMs), err, "one of m1, m2")
 		if err := g.Spend(spec.Act()); err != nil {
 			t.Errorf("the act was spent: %v", err)
 		}
@@ -186,12 +186,12 @@ func TestKeysThatCannotSpread(t *testing.T) {
 }
 
 // A key that is generated on a vendor's cluster is non-extractable, and becomes usable after three proofs in a row.
-func TestKeyOnNativeMember(t *testing.T) {
+func TestKeyOnNativeHSM(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t, func(cfg *hsmstore.Config) {
-		cfg.Members = slices.Clone(cfg.Members)
-		cfg.Members[1].Replication = hsmstore.ReplicateNative
+		cfg.HSMs = slices.Clone(cfg.HSMs)
+		cfg.HSMs[1].Replication = hsmstore.ReplicateNative
 		for i := range cfg.Enrolled {
 			if cfg.Enrolled[i].Name == "m2" {
 				cfg.Enrolled[i].Replication = hsmstore.ReplicateNative
@@ -199,7 +199,7 @@ func TestKeyOnNativeMember(t *testing.T) {
 		}
 	})
 
-	spec := hsmstore.KeySpec{Name: "native", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m2"}}
+	spec := hsmstore.KeySpec{Name: "native", Purpose: audit.PurposeOCSP, Algorithm: "P-256", HSMs: []string{"m2"}}
 	before := c.DB.Size()
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	if err != nil {
@@ -359,7 +359,7 @@ func TestDestroy(t *testing.T) {
 		t.Errorf("leaf %s lists %s: %v", l.Op, items, err)
 	}
 
-	for _, m := range c.Members {
+	for _, m := range c.HSMs {
 		look(t, m, func(get func(uint) []byte, _ uint) {
 			if label := string(get(3)); strings.HasSuffix(label, ":document") { // CKA_LABEL
 				t.Errorf("member %s still has %s", m.Name, label)
@@ -408,7 +408,7 @@ func TestDestroyIsRepeatable(t *testing.T) {
 	expect.Error(t, "Destroy without the PIN of m2", err, "its copies on m2 could not be destroyed")
 	expect.Equal(t, "the members that keep a copy", report.Left, []string{"m2"})
 	expect.Equal(t, "the key's state", k.State(), hsmstore.KeyDisabled)
-	expect.Equal(t, "the key's members", k.Members(), []string{"m2"})
+	expect.Equal(t, "the key's members", k.HSMs(), []string{"m2"})
 
 	must(os.Rename(pin+".away", pin))
 	if report, err = c.Store.Lifecycle.Destroy(ctx, granting(act), "tsa"); err != nil {
@@ -483,9 +483,9 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 
 		keys, err := db.Cluster().Keys(ctx)
 		must(err)
-		enrolled, err := db.Cluster().Members(ctx)
+		enrolled, err := db.Cluster().HSMs(ctx)
 		must(err)
-		s, err := hsmstore.Open(ctx, hsmstore.Config{Members: []hsmstore.MemberConfig{m}, Ledger: ledger, Keys: keys, Enrolled: enrolled})
+		s, err := hsmstore.Open(ctx, hsmstore.Config{HSMs: []hsmstore.HSMConfig{m}, Ledger: ledger, Keys: keys, Enrolled: enrolled})
 		must(err)
 		return db, ledger, s, func() { s.Close(); cancel(); <-ended; db.Close() }
 	}
@@ -498,7 +498,7 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 	report, err := s.Lifecycle.InspectKey(ctx, "m1", []byte{0x42}, "")
 	must(err)
 	spec := hsmstore.AdoptSpec{
-		Name: "theirs", Purpose: audit.PurposeDocument, Algorithm: "P-256", Member: "m1", CKAID: []byte{0x42},
+		Name: "theirs", Purpose: audit.PurposeDocument, Algorithm: "P-256", HSM: "m1", CKAID: []byte{0x42},
 		AcceptWeak: report.Weak, DryRun: true,
 	}
 	report, err = s.Lifecycle.Adopt(ctx, nil, spec)
@@ -532,7 +532,7 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 
 	_, _, s, stop = start()
 	defer stop()
-	if k := hsmstore.ForTest(s).AnyKey("theirs"); k == nil || k.State() != hsmstore.KeyDestroyed || len(k.Members()) != 0 {
+	if k := hsmstore.ForTest(s).AnyKey("theirs"); k == nil || k.State() != hsmstore.KeyDestroyed || len(k.HSMs()) != 0 {
 		t.Errorf("after its end: %+v", k)
 	}
 	if d, err := s.Drift.Verify(ctx); err != nil || len(d.Findings) != 0 {

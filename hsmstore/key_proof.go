@@ -20,7 +20,7 @@ import (
 func (lc *Lifecycle) proveKeys(ctx context.Context, grant *admin.Grant, pending []*pendingKey) ([]*Key, error) {
 	keys := make([]*Key, len(pending))
 	for i, pk := range pending {
-		k, err := newKey(lc.door, pk.rec)
+		k, err := newKey(lc.signingPath, pk.rec)
 		if err != nil {
 			return nil, fmt.Errorf("key %q: %w", pk.spec.Name, err)
 		}
@@ -42,15 +42,15 @@ func (lc *Lifecycle) proveKeys(ctx context.Context, grant *admin.Grant, pending 
 			pk.finalState = KeyUsable
 		}
 
-		for j, m := range pk.members {
-			var last []audit.Projection
-			if j == len(pk.members)-1 {
+		for j, m := range pk.hsms {
+			var last []audit.RowChange
+			if j == len(pk.hsms)-1 {
 				last = append(last, record.SetKeyState{ID: pk.rec.ID, From: []KeyState{KeyUnproved}, To: pk.finalState})
 			}
 
-			proof := lc.door.proveOn
+			proof := lc.signingPath.proveOn
 			if m.native() {
-				proof = lc.door.proveNative
+				proof = lc.signingPath.proveNative
 			}
 			if err := proof(ctx, grant, keys[i], m, last...); err != nil {
 				return nil, fmt.Errorf("proving key %q on HSM %s: %w", pk.spec.Name, m.cfg.Name, err)
@@ -71,12 +71,12 @@ const (
 
 // proveNative proves a new key on a vendor's cluster, whose nodes learn of it one by one. It repeats the proof until nativeProofs in a row
 // have passed. The rows p commit with the last proof.
-func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *member, p ...audit.Projection) error {
+func (dr *signingPath) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *hsm, p ...audit.RowChange) error {
 	ctx, cancel := context.WithTimeout(ctx, protocol.NativeTimeout)
 	defer cancel()
 
 	for good := 0; ; {
-		var last []audit.Projection
+		var last []audit.RowChange
 		if good == nativeProofs-1 {
 			last = p
 		}
@@ -110,7 +110,7 @@ func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *
 
 // proveOn has one HSM sign a random challenge with a key. It goes through the signing path like any signature, which verifies the result
 // with the pinned public key. The rows p commit with the done entry. grant may be nil.
-func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *member, p ...audit.Projection) error {
+func (dr *signingPath) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *hsm, p ...audit.RowChange) error {
 	m.mu.Lock()
 	why := m.unusable[k.id]
 	m.mu.Unlock()
@@ -140,7 +140,7 @@ func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *memb
 
 // provedRegularly reports whether routine checks have a key sign a proof. They leave out probe keys, which sign all the time, and keys that
 // sign only in ceremonies, such as a root's or an offline HSM's.
-func (dr *door) provedRegularly(k *Key) bool {
+func (dr *signingPath) provedRegularly(k *Key) bool {
 	if !k.usable() || k.purpose == audit.PurposeProbe {
 		return false
 	}

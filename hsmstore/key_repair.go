@@ -17,23 +17,23 @@ import (
 // a good copy in the usual way, proved, and used there again. Other HSMs keep signing with it meanwhile.
 //
 // Errors wrap ErrNoKey, quorum.ErrNotGranted, ErrUnavailable (no other HSM has a good copy, or this HSM is not up), ErrPIN.
-func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, memberName string) error {
+func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, hsmName string) error {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
 		return err
 	}
 	defer unlock()
 
-	k, m, from, err := lc.planRepair(name, memberName)
+	k, m, from, err := lc.planRepair(name, hsmName)
 	if err != nil {
 		return err
 	}
 
-	act := quorum.RepairKeyAct(name, memberName)
+	act := quorum.RepairKeyAct(name, hsmName)
 	if err := grant.Spend(act); err != nil {
 		return fmt.Errorf("key %q: %w", name, err)
 	}
-	auth := lc.mandates.ForGrant(ctx, grant)
+	auth := lc.approvals.ForGrant(ctx, grant)
 
 	// 1. Take the copy out of use. Log in on the source before anything is destroyed, in case that fails.
 	m.markDrift(k, "it is being repaired")
@@ -51,7 +51,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	// 3. Make a new copy and record it.
 	rec := k.record()
 	rec.Origin = from.cfg.Name
-	err = lc.replicate(ctx, from, src, auth.For(act), map[*member][]protocol.KeyObject{m: {k.record().Object()}}, func(c keyCopy) error {
+	err = lc.replicate(ctx, from, src, auth.For(act), map[*hsm][]protocol.KeyObject{m: {k.record().Object()}}, func(c keyCopy) error {
 		return lc.recordCopy(ctx, grant, c, &pendingKey{rec: rec})
 	})
 	if err != nil {
@@ -63,27 +63,27 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	if err := lc.cluster.reloadKeys(ctx); err != nil {
 		return err
 	}
-	if err := lc.door.proveOn(ctx, grant, k, m); err != nil {
+	if err := lc.signingPath.proveOn(ctx, grant, k, m); err != nil {
 		m.markDrift(k, "its repair was not proved")
-		return fmt.Errorf("proving key %q on HSM %s: %w", name, memberName, err)
+		return fmt.Errorf("proving key %q on HSM %s: %w", name, hsmName, err)
 	}
 
-	lc.log.Warn("key is repaired", "key", name, "member", memberName, "from", from.cfg.Name)
+	lc.log.Warn("key is repaired", "key", name, "member", hsmName, "from", from.cfg.Name)
 	return nil
 }
 
 // planRepair finds the key, the HSM, and a source HSM.
-func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member, error) {
+func (lc *Lifecycle) planRepair(name, hsmName string) (*Key, *hsm, *hsm, error) {
 	k, err := lc.keys.require(name)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 
-	m := lc.cluster.member(memberName)
+	m := lc.cluster.hsm(hsmName)
 	ownCheckpointKey := k.purpose == audit.PurposeCheckpoint && k.confined
 	switch {
-	case m == nil || !slices.Contains(k.Members(), memberName):
-		return nil, nil, nil, fmt.Errorf("key %q is not on HSM %q; its HSMs are %v", name, memberName, k.Members())
+	case m == nil || !slices.Contains(k.HSMs(), hsmName):
+		return nil, nil, nil, fmt.Errorf("key %q is not on HSM %q; its HSMs are %v", name, hsmName, k.HSMs())
 	case k.State() == KeyDestroyed || k.State() == KeyUnproved:
 		return nil, nil, nil, stateError{name, k.ShownState()}
 	case k.adopted != nil:
@@ -91,9 +91,9 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 	case k.purpose == audit.PurposeProbe || ownCheckpointKey:
 		return nil, nil, nil, fmt.Errorf("key %q belongs to a single HSM and has no copy; remove the HSM and add it again", name)
 	case m.native():
-		return nil, nil, nil, fmt.Errorf("HSM %s replicates natively; its vendor's tools restore keys there", memberName)
+		return nil, nil, nil, fmt.Errorf("HSM %s replicates natively; its vendor's tools restore keys there", hsmName)
 	case m.worker() == nil:
-		return nil, nil, nil, fmt.Errorf("%w: HSM %s is %s", ErrUnavailable, memberName, m.status().State)
+		return nil, nil, nil, fmt.Errorf("%w: HSM %s is %s", ErrUnavailable, hsmName, m.status().State)
 	}
 
 	for _, from := range lc.cluster.list() {
@@ -110,11 +110,11 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 }
 
 // clearOn destroys an HSM's objects under a key's CKA_ID.
-func clearOn(ctx context.Context, m *member, auth protocol.Mandate, k *Key) error {
+func clearOn(ctx context.Context, m *hsm, auth protocol.Approval, k *Key) error {
 	c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, false)
 	if err != nil {
 		return err
 	}
 	defer c.End()
-	return c.Do(ctx, protocol.CmdClear, protocol.ClearKey{Name: k.name, Member: m.cfg.Name, ID: k.id}, &json.RawMessage{})
+	return c.Do(ctx, protocol.CmdClear, protocol.ClearKey{Name: k.name, HSM: m.cfg.Name, ID: k.id}, &json.RawMessage{})
 }

@@ -19,8 +19,8 @@ type keyring struct {
 }
 
 // checkpointSpec returns the checkpoint key that an HSM gets: Ed25519 where the module has it (edwards), else P-256.
-func (kr *keyring) checkpointSpec(member string, edwards bool) KeySpec {
-	spec := KeySpec{Name: CheckpointKeyName(member), Purpose: audit.PurposeCheckpoint, Algorithm: "P-256", Members: []string{member}}
+func (kr *keyring) checkpointSpec(hsm string, edwards bool) KeySpec {
+	spec := KeySpec{Name: CheckpointKeyName(hsm), Purpose: audit.PurposeCheckpoint, Algorithm: "P-256", HSMs: []string{hsm}}
 	if edwards {
 		spec.Algorithm = keyalg.Ed25519
 	}
@@ -72,12 +72,12 @@ func (kr *keyring) all() []*Key {
 }
 
 // probeSpec returns the probe key that an HSM gets. An HSM that left and comes back gets a new probe key: key names are never reused.
-func (kr *keyring) probeSpec(member string) KeySpec {
+func (kr *keyring) probeSpec(hsm string) KeySpec {
 	return kr.unusedName(KeySpec{
-		Name:      ProbeKeyName(member),
+		Name:      ProbeKeyName(hsm),
 		Purpose:   audit.PurposeProbe,
 		Algorithm: keyalg.Probe,
-		Members:   []string{member},
+		HSMs:      []string{hsm},
 	})
 }
 
@@ -155,12 +155,12 @@ func (kr *keyring) withSPKIHash(hash [32]byte) *Key {
 }
 
 // probeKey returns the probe key of an HSM, or nil.
-func (kr *keyring) probeKey(member string) *Key {
+func (kr *keyring) probeKey(hsm string) *Key {
 	kr.mu.RLock()
 	defer kr.mu.RUnlock()
 	for _, k := range kr.byName {
 		liveProbeKey := k.purpose == audit.PurposeProbe && k.State() != KeyDestroyed
-		if liveProbeKey && slices.Contains(*k.members.Load(), member) {
+		if liveProbeKey && slices.Contains(*k.hsms.Load(), hsm) {
 			return k
 		}
 	}
@@ -168,8 +168,8 @@ func (kr *keyring) probeKey(member string) *Key {
 }
 
 // usableProbeKey returns the probe key of an HSM once it is proved, and otherwise nil.
-func (kr *keyring) usableProbeKey(member string) *Key {
-	k := kr.probeKey(member)
+func (kr *keyring) usableProbeKey(hsm string) *Key {
+	k := kr.probeKey(hsm)
 	if k == nil || !k.usable() {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 
 // KeySet summarizes the keys that an HSM has and can use, by their number and a digest over their public halves: HSMs with the same keys
 // give the same value on every node. Keys that belong to one HSM, such as its probe key, do not count.
-func (m *MemberStatus) KeySet(keys []KeyInfo) (n int, digest [32]byte) {
+func (m *HSMStatus) KeySet(keys []KeyInfo) (n int, digest [32]byte) {
 	var all [][]byte
 	for _, k := range keys {
 		ownCheckpointKey := k.Purpose == audit.PurposeCheckpoint && len(k.Members) == 1

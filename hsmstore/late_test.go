@@ -13,7 +13,7 @@ import (
 
 // A member that hangs costs a request less than a second while another one can sign, however long it may take on its own. One
 // that continues in time is kept; one that does not gets a new worker.
-func TestHangingMemberDelaysNobody(t *testing.T) {
+func TestHangingHSMDelaysNobody(t *testing.T) {
 	tier.Alone(t)
 
 	for name, hang := range map[string]func(t *testing.T, f *faulty) (release func()){
@@ -41,7 +41,7 @@ func TestHangingMemberDelaysNobody(t *testing.T) {
 			release()
 			await.Until(t, "the member has answered what it kept", func() bool { return f.status("m2").Outstanding < 8 })
 			calls := f.status("m2").Calls
-			f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.Calls > calls+20 })
+			f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.Calls > calls+20 })
 			l.stop()
 			await.Within(t, "the longest request", time.Duration(l.worst.Load()), time.Second)
 			if st := f.status("m2"); st.Starts != starts {
@@ -53,7 +53,7 @@ func TestHangingMemberDelaysNobody(t *testing.T) {
 }
 
 // Members that are all slow at once fail no request: the last attempt waits for its answer.
-func TestAllMembersSlow(t *testing.T) {
+func TestAllHSMsSlow(t *testing.T) {
 	t.Parallel()
 	f, change := copyMany(t, 4) // one more than attempts, so that another could always be asked
 	f.start(t, change, patient)
@@ -72,7 +72,7 @@ func TestTokenThatIsEmptyForAMoment(t *testing.T) {
 	f.ctl["m2"].SetSerial("0123456789abcdef")
 	f.endWorker("m2")
 	starts := f.status("m2").Starts
-	f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down && s.Starts > starts+1 })
+	f.await(t, "m2", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Down && s.Starts > starts+1 })
 	f.ctl["m2"].SetSerial("")
 	f.await(t, "m2", isUp)
 }

@@ -21,11 +21,11 @@ func objectsOnBoth(t *testing.T, c *storetest.Cluster) []string {
 }
 
 // refuseRows makes the database refuse every entry that has a row of the type P.
-func refuseRows[P audit.Projection](c *cluster) {
+func refuseRows[P audit.RowChange](c *cluster) {
 	c.DB.Mu.Lock()
 	defer c.DB.Mu.Unlock()
 
-	c.DB.Refuse = func(p audit.Projection) error {
+	c.DB.Refuse = func(p audit.RowChange) error {
 		if _, refused := p.(P); refused {
 			return errors.New("the row is refused")
 		}
@@ -52,8 +52,8 @@ func TestAGenerationThatFailsOnOneHSMLeavesNothingOnTheOther(t *testing.T) {
 	c.Start(t)
 	before := objectsOnBoth(t, c)
 
-	first := hsmstore.KeySpec{Name: "first", Purpose: audit.PurposeDocument, Algorithm: "P-256", Members: []string{"m1"}}
-	second := hsmstore.KeySpec{Name: "second", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048", Members: []string{"m2"}}
+	first := hsmstore.KeySpec{Name: "first", Purpose: audit.PurposeDocument, Algorithm: "P-256", HSMs: []string{"m1"}}
+	second := hsmstore.KeySpec{Name: "second", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048", HSMs: []string{"m2"}}
 	control.HideMechanisms(t, pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN)
 	_, err := c.Store.Lifecycle.GenerateKeys(t.Context(), granting(first.Act(), second.Act()), first, second)
 

@@ -18,8 +18,8 @@ type Lifecycle struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *approvalcheck.Source
-	door        *door
+	approvals   *approvalcheck.Source
+	signingPath *signingPath
 	coordinator *coordinator
 	backups     *Backups
 
@@ -66,7 +66,7 @@ func (lc *Lifecycle) Disable(ctx context.Context, name, reason string) error {
 	if err != nil {
 		return err
 	}
-	if isMembersOwn(k.purpose) {
+	if isHSMsOwn(k.purpose) {
 		return fmt.Errorf("key %q is for %s: without it nothing else is signed; to stop an HSM, drain it instead", name, k.purpose)
 	}
 	return lc.changeState(ctx, k, KeyUsable, KeyDisabled, reason)
@@ -81,7 +81,7 @@ func (lc *Lifecycle) Enable(ctx context.Context, name, reason string) error {
 	}
 
 	// A lost version of an encryption key can be enabled, because it stops the other versions while it is disabled.
-	if k.Lost() && k.purpose != audit.PurposeSealing {
+	if k.Lost() && k.purpose != audit.PurposeEncryption {
 		return fmt.Errorf("%w: key %q was lost with its HSMs", ErrNoKey, name)
 	}
 	return lc.changeState(ctx, k, KeyDisabled, KeyUsable, reason)
@@ -93,13 +93,13 @@ type wrongStateError struct{ error }
 func (wrongStateError) Unwrap() error { return ErrNoKey }
 
 // changeState moves a key from one state to another, first in the audit log and then in memory.
-func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState, reason string, p ...audit.Projection) error {
+func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState, reason string, p ...audit.RowChange) error {
 	old := k.state.Load()
 	if *old != from {
 		return wrongStateError{fmt.Errorf("key %q is %s; only a key that is %s can become %s", k.name, k.ShownState(), from, to)}
 	}
 
-	p = append([]audit.Projection{record.SetKeyState{ID: k.id, From: []KeyState{from}, To: to}}, p...)
+	p = append([]audit.RowChange{record.SetKeyState{ID: k.id, From: []KeyState{from}, To: to}}, p...)
 	if _, err := lc.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpKeyState, k.stateFields(to, reason)), p...); err != nil {
 		return fmt.Errorf("recording that key %q is %s: %w", k.name, to, err)
 	}

@@ -24,7 +24,7 @@ func newLedgerGates() ledgerGates {
 
 // ledgerGate returns the gate for the key's intents of a class, or nil if the class is urgent.
 func (k *Key) ledgerGate(c Class) *gate.Gate {
-	gates := k.door.ledgerGates
+	gates := k.signingPath.ledgerGates
 	switch {
 	case c == ClassBulk:
 		return gates.bulk
@@ -60,7 +60,7 @@ func (k *Key) commitIntent(ctx context.Context, in audit.Intent, req SignRequest
 		}
 		defer leave()
 	}
-	return k.door.ledger.Begin(ctx, in, req.Projections...)
+	return k.signingPath.ledger.Begin(ctx, in, req.RowChanges...)
 }
 
 // AwaitLedger waits while the audit log is behind with the intents of a class. A caller that prepared further messages meanwhile would take
@@ -78,8 +78,8 @@ func (k *Key) AwaitLedger(ctx context.Context, c Class) error {
 // log can record. It is asked where a client's request begins, before the request has spent anything. [Key.Begin] does not ask, because it
 // also serves the later steps of a request, such as a timestamp.
 func (k *Key) CheckLoad(c Class) error {
-	if k.door.cluster.queue.Overloaded(c) {
-		k.door.lastOverload.Store(new(time.Now()))
+	if k.signingPath.cluster.queue.Overloaded(c) {
+		k.signingPath.lastOverload.Store(new(time.Now()))
 		return fmt.Errorf("%w: the HSMs are at their limit; nothing was started, try again later", ErrBusy)
 	}
 	if g := k.ledgerGate(c); g != nil && g.Overloaded() {

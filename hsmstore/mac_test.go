@@ -67,8 +67,8 @@ func TestSecretKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(k.Members()) != 2 || k.State() != hsmstore.KeyUsable {
-		t.Fatalf("it is %s on %v", k.State(), k.Members())
+	if len(k.HSMs()) != 2 || k.State() != hsmstore.KeyUsable {
+		t.Fatalf("it is %s on %v", k.State(), k.HSMs())
 	}
 
 	t.Run("is backed up", func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestSecretKey(t *testing.T) {
 }
 
 // A label has one secret, on whichever node it is made; each half is in the ledger.
-func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
+func TestSecretsAreTheSameOnEveryHSM(t *testing.T) {
 	t.Parallel()
 
 	c, k, _ := withSecretKey(t)
@@ -198,7 +198,7 @@ func TestSecretKeySignsNothingElse(t *testing.T) {
 // With the PIN alone it neither encrypts nor wraps, nor does it leave.
 func TestSecretKeyResistsThePIN(t *testing.T) {
 	c, _, _ := withSecretKey(t)
-	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
+	inToken(t, c.HSMs[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		h := findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
 		iv := make([]byte, 16)
 		if err := p.EncryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_CBC, iv)}, h); err == nil {
@@ -238,15 +238,15 @@ func TestSecretKeyIsRepaired(t *testing.T) {
 	must(err)
 
 	// Lost on a member: found, repaired from the other.
-	destroyObjects(t, c.Members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
+	destroyObjects(t, c.HSMs[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
 	if found := c.verify(t); !slices.Equal(found, []string{"absent/sealing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
 	must(c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
 
 	// Exchanged by someone with the PIN: its check value reveals it.
-	destroyObjects(t, c.Members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
-	plantSecret(t, c.Members[1], attributes[0].Objects[0].CKAID, "chancery:secret:sealing")
+	destroyObjects(t, c.HSMs[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
+	plantSecret(t, c.HSMs[1], attributes[0].Objects[0].CKAID, "chancery:secret:sealing")
 	if found := c.verify(t); !slices.Equal(found, []string{"unproved/sealing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
@@ -279,8 +279,8 @@ func TestImportSecretKey(t *testing.T) {
 		if err != nil || string(got[:]) != string(want) {
 			t.Errorf("%s: secret %x, openssl says %x: %v", name, got, want, err)
 		}
-		if len(k.Members()) != 2 {
-			t.Errorf("%s is on %v", name, k.Members())
+		if len(k.HSMs()) != 2 {
+			t.Errorf("%s is on %v", name, k.HSMs())
 		}
 	}
 
@@ -304,7 +304,7 @@ func TestImportSecretKey(t *testing.T) {
 		expect.Error(t, "importing AES-128 by "+mechanism, err, reason)
 	}
 
-	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
+	inToken(t, c.HSMs[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		for _, name := range []string{"other", "short"} {
 			if findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:"+name) != 0 {
 				t.Errorf("%s is left on the token", name)
@@ -314,7 +314,7 @@ func TestImportSecretKey(t *testing.T) {
 }
 
 // plantSecret makes an AES key of that CKA_ID and label, as someone with the PIN could.
-func plantSecret(t *testing.T, m hsmstore.MemberConfig, ckaID, label string) {
+func plantSecret(t *testing.T, m hsmstore.HSMConfig, ckaID, label string) {
 	t.Helper()
 
 	id, err := hex.DecodeString(ckaID)

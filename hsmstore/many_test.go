@@ -20,7 +20,7 @@ import (
 // The largest cluster that AWS CloudHSM offers has 28 HSMs, each of which makes 1,100 RSA-2048 signatures a second. The
 // module simulates that speed, and a latency of 1 ms, without using the processor for it.
 const (
-	manyMembers  = 28
+	manyHSMs     = 28
 	manyCapacity = 1100
 	manyWay      = time.Millisecond
 )
@@ -32,15 +32,15 @@ func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 
 	lib := hsmfault.Build(t)
 	c := copyCluster(t)
-	one := c.Members[0]
+	one := c.HSMs[0]
 	f := &faulty{cluster: c, ctl: map[string]*hsmfault.Control{}}
-	f.Members = nil
+	f.HSMs = nil
 	keys := c.DB.Keys()
 	probe := keys[slices.IndexFunc(keys, func(r hsmstore.KeyRecord) bool { return r.Name == hsmstore.ProbeKeyName(one.Name) })]
 	var names []string
 	var probes []hsmstore.KeyRecord
 
-	var enrolled []hsmstore.MemberRecord
+	var enrolled []hsmstore.HSMRecord
 	for i := range n {
 		name := fmt.Sprintf("h%02d", i+1)
 		home := filepath.Join(c.Dir, "hsm", name)
@@ -60,11 +60,11 @@ func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 		serial := fmt.Sprintf("%016x", i+1)
 		ctl.SetSerial(serial)
 		m.Module, m.Env, m.TokenLabel = lib, append(m.Env[:1:1], ctl.Env()...), one.TokenLabel
-		f.Members, f.ctl[name], names = append(f.Members, m), ctl, append(names, name)
+		f.HSMs, f.ctl[name], names = append(f.HSMs, m), ctl, append(names, name)
 		p := probe
 		p.Name, p.Members, p.Origin = hsmstore.ProbeKeyName(name), []string{name}, name
 		probes = append(probes, p)
-		enrolled = append(enrolled, hsmstore.MemberRecord{
+		enrolled = append(enrolled, hsmstore.HSMRecord{
 			Name: name, Serial: serial, Label: one.TokenLabel, Replication: hsmstore.ReplicateWrap, Standing: hsmstore.StandingActive,
 		})
 	}
@@ -92,7 +92,7 @@ func (f *faulty) slow() {
 // calls returns the requests of each member so far.
 func (c *cluster) calls() map[string]uint64 {
 	out := map[string]uint64{}
-	for _, st := range c.Store.Members() {
+	for _, st := range c.Store.HSMs() {
 		out[st.Name] = st.Calls
 	}
 	return out
@@ -104,15 +104,15 @@ func isEven(calls []uint64, total uint64) bool {
 	return float64(slices.Min(calls)) >= 0.75*mean && float64(slices.Max(calls)) <= 1.25*mean
 }
 
-func TestManyMembers(t *testing.T) {
-	f, change := copyMany(t, manyMembers)
+func TestManyHSMs(t *testing.T) {
+	f, change := copyMany(t, manyHSMs)
 	began := time.Now()
 	f.start(t, change, patient)
-	for _, m := range f.Members {
+	for _, m := range f.HSMs {
 		f.await(t, m.Name, isUp)
 	}
-	t.Logf("%d members started in %v", manyMembers, time.Since(began))
-	for _, st := range f.Store.Members() {
+	t.Logf("%d members started in %v", manyHSMs, time.Since(began))
+	for _, st := range f.Store.HSMs() {
 		if !isUp(st) || len(st.Bad) != 0 {
 			t.Fatalf("a member is %+v, want it up and without bad keys", st)
 		}
@@ -123,26 +123,26 @@ func TestManyMembers(t *testing.T) {
 	var total uint64
 	var rate float64
 	// With few signatures evenness is a matter of chance, and of the scheduler. More of them even that out, but not a bias.
-	for !t.Failed() && (total < 500*manyMembers || !isEven(calls, total) && total < 2500*manyMembers) {
-		rate, calls, total = f.rawLoad(t, 8*manyMembers, 2*time.Second), nil, 0
+	for !t.Failed() && (total < 500*manyHSMs || !isEven(calls, total) && total < 2500*manyHSMs) {
+		rate, calls, total = f.rawLoad(t, 8*manyHSMs, 2*time.Second), nil, 0
 		for m, n := range f.calls() {
 			calls = append(calls, n-before[m])
 			total += n - before[m]
 		}
 	}
-	mean := float64(total) / manyMembers
+	mean := float64(total) / manyHSMs
 	t.Logf("%.0f signatures/s; calls per member %d to %d, mean %.0f", rate, slices.Min(calls), slices.Max(calls), mean)
 	if !isEven(calls, total) {
 		t.Errorf("the load is not even: %v", calls)
 	}
 
-	l := f.loading(t, 4*manyMembers)
+	l := f.loading(t, 4*manyHSMs)
 	l.more(t, 200)
 	// Half of the members are lost at once. A call has three attempts, and kills one after another could follow it from member to
 	// member on a busy machine. So all of them fall silent first.
 	starts := map[string]uint64{}
 	var lost []*os.Process
-	for i, m := range f.Members {
+	for i, m := range f.HSMs {
 		if i%2 == 0 {
 			starts[m.Name] = f.status(m.Name).Starts
 			lost = append(lost, hsmstore.ForTest(f.Store).WorkerProcess(m.Name))
@@ -157,7 +157,7 @@ func TestManyMembers(t *testing.T) {
 	}
 	l.more(t, l.done.Load()+200)
 	for m, n := range starts {
-		f.await(t, m, func(s hsmstore.MemberStatus) bool { return isUp(s) && s.Starts > n })
+		f.await(t, m, func(s hsmstore.HSMStatus) bool { return isUp(s) && s.Starts > n })
 	}
 	l.stop()
 	t.Logf("%d killed: %d certificates, %d errors, worst call %v",

@@ -36,8 +36,8 @@ const (
 	Inactive State = "inactive" // offline: it has no worker until officers activate it
 )
 
-// MemberStatus is what is known about one HSM.
-type MemberStatus struct {
+// HSMStatus is what is known about one HSM.
+type HSMStatus struct {
 	Name        string           `json:"name"`
 	State       State            `json:"state"`
 	Since       time.Time        `json:"since"`
@@ -58,21 +58,21 @@ type MemberStatus struct {
 	JournalSeq  uint64           `json:"journal_seq"`
 	JournalHead [32]byte         `json:"-"`
 
-	Cure        string         `json:"cure,omitempty"`        // the remedy for an HSM that is down
+	Remedy      string         `json:"cure,omitempty"`        // the remedy for an HSM that is down
 	Profile     device.Profile `json:"profile,omitzero"`      // as its last worker saw it
 	Replacement string         `json:"replacement,omitempty"` // serial number of the device that stands in for the enrolled one
 }
 
 // whyNotUp is never nil.
-func (m *MemberStatus) whyNotUp() error {
+func (m *HSMStatus) whyNotUp() error {
 	if m.Err == nil {
 		return fmt.Errorf("it is %s", m.State)
 	}
 	return m.Err
 }
 
-// member is one HSM and the worker process that serves it now.
-type member struct {
+// hsm is one HSM and the worker process that serves it now.
+type hsm struct {
 	cfg     process.Launcher
 	cluster *cluster
 	log     *slog.Logger
@@ -132,7 +132,7 @@ const (
 )
 
 // launch starts the supervisor of an HSM that has no supervisor.
-func (m *member) launch(ctx context.Context) *supervision {
+func (m *hsm) launch(ctx context.Context) *supervision {
 	ctx, cancel := context.WithCancel(ctx)
 	run := &supervision{cancel: cancel, settled: make(chan struct{}), ended: make(chan struct{})}
 
@@ -150,7 +150,7 @@ func (m *member) launch(ctx context.Context) *supervision {
 }
 
 // halt stops the supervisor and its worker, and waits for both.
-func (m *member) halt() {
+func (m *hsm) halt() {
 	m.mu.Lock()
 	r := m.run
 	m.run = nil
@@ -162,7 +162,7 @@ func (m *member) halt() {
 }
 
 // supervise keeps a worker running, with exponential backoff, until ctx is done or the HSM is fenced or inactive.
-func (m *member) supervise(ctx context.Context, run *supervision) {
+func (m *hsm) supervise(ctx context.Context, run *supervision) {
 	defer run.markSettled()
 
 	wait := backoffMin
@@ -245,7 +245,7 @@ func mustFence(err error) bool {
 }
 
 // start starts a worker, and waits until it has opened the token, found its keys and signed a probe.
-func (m *member) start(ctx context.Context) (*process.Link, error) {
+func (m *hsm) start(ctx context.Context) (*process.Link, error) {
 	if err := m.cfg.CheckModule(); err != nil {
 		return nil, err
 	}
@@ -293,7 +293,7 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 }
 
 // firstProbe has a new worker sign its probe text before anyone waits for it: a token that opens and does not sign is not up.
-func (m *member) firstProbe(l *process.Link) error {
+func (m *hsm) firstProbe(l *process.Link) error {
 	k := m.cluster.keys.usableProbeKey(m.cfg.Name)
 	if k == nil {
 		return nil // the probe key is not generated yet
@@ -316,7 +316,7 @@ func (m *member) firstProbe(l *process.Link) error {
 
 // recordReplacement writes to the audit log that another device stands in for the enrolled device, before it signs anything but its probe.
 // That signature is the evidence: only the vendor's own tools can move the probe key.
-func (m *member) recordReplacement(ctx context.Context) error {
+func (m *hsm) recordReplacement(ctx context.Context) error {
 	st := m.status()
 	if st.Replacement == m.recordedReplacement {
 		return nil
@@ -326,10 +326,10 @@ func (m *member) recordReplacement(ctx context.Context) error {
 	}
 
 	var f audit.Fields
-	f.Text(audit.TagMember, st.Name)
+	f.Text(audit.TagHSM, st.Name)
 	f.Text(audit.TagSerialNumber, cmp.Or(st.Replacement, st.Serial))
 	f.Text(audit.TagReason, "it signed with the probe key of token "+st.Serial)
-	if _, err := m.cluster.ledger.Append(ctx, audit.Event(audit.OpMemberDevice, f)); err != nil {
+	if _, err := m.cluster.ledger.Append(ctx, audit.Event(audit.OpHSMDevice, f)); err != nil {
 		return fmt.Errorf("recording the HSM's device: %w", err)
 	}
 
@@ -338,7 +338,7 @@ func (m *member) recordReplacement(ctx context.Context) error {
 }
 
 // sendLoad tells the worker which keys it must have, and notes which of them it cannot use.
-func (m *member) sendLoad(ctx context.Context, l *process.Link, req protocol.LoadRequest) error {
+func (m *hsm) sendLoad(ctx context.Context, l *process.Link, req protocol.LoadRequest) error {
 	var reply protocol.LoadReply
 	if err := l.Control(ctx, protocol.OpLoad, req, &reply); err != nil {
 		return err
@@ -385,15 +385,15 @@ func (m *member) sendLoad(ctx context.Context, l *process.Link, req protocol.Loa
 }
 
 // setSessions notes how many signatures an HSM can make at the same time.
-func (m *member) setSessions(n int) {
+func (m *hsm) setSessions(n int) {
 	m.sessions.Store(int64(n))
 	m.cluster.resizeQueue()
 }
 
 // serve marks the HSM as up, so that requests reach its worker. It returns when the worker has exited, with the reason.
-func (m *member) serve(ctx context.Context, l *process.Link, run *supervision) error {
+func (m *hsm) serve(ctx context.Context, l *process.Link, run *supervision) error {
 	// The officers may have changed while the HSM was down. Its state log learns that before it gets requests.
-	if err := m.cluster.sendRostersAtStart(ctx, m, l); err != nil {
+	if err := m.cluster.sendUserListsAtStart(ctx, m, l); err != nil {
 		m.log.Error("the list of users could not be sent to the worker; it will get it at the next ceremony, or refuse that ceremony",
 			"err", err)
 	}
@@ -437,14 +437,14 @@ func (m *member) serve(ctx context.Context, l *process.Link, run *supervision) e
 	return err
 }
 
-func (m *member) setState(s State, err error) {
+func (m *hsm) setState(s State, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.setStateLocked(s, err)
 }
 
 // setStateLocked changes the state and logs the change. The caller holds m.mu.
-func (m *member) setStateLocked(s State, err error) {
+func (m *hsm) setStateLocked(s State, err error) {
 	// Only an operator can lift a fence, so the supervisor's changes of state are ignored here.
 	if m.state == Fenced && s != Out {
 		return
@@ -485,14 +485,14 @@ func (m *member) setStateLocked(s State, err error) {
 }
 
 // resetForStartLocked forgets the HSM's faults, and with them a fence, because an operator has admitted it. The caller holds m.mu.
-func (m *member) resetForStartLocked() {
+func (m *hsm) resetForStartLocked() {
 	m.state = Starting
 	m.err = nil
 	m.badSigs = 0
 }
 
 // markSuspect takes the HSM out of rotation and kills its worker, whose later replies are ignored. The supervisor then starts a new worker.
-func (m *member) markSuspect(l *process.Link, why error) {
+func (m *hsm) markSuspect(l *process.Link, why error) {
 	m.mu.Lock()
 	if m.link == l {
 		m.setStateLocked(Suspect, why)
@@ -502,7 +502,7 @@ func (m *member) markSuspect(l *process.Link, why error) {
 }
 
 // noteWrongSignature counts a signature that did not verify. The second wrong signature fences the HSM, and that is recorded.
-func (m *member) noteWrongSignature(l *process.Link) {
+func (m *hsm) noteWrongSignature(l *process.Link) {
 	m.mu.Lock()
 	m.badSigs++
 	n := m.badSigs
@@ -520,7 +520,7 @@ func (m *member) noteWrongSignature(l *process.Link) {
 }
 
 // withHintOnMLDSA adds a likely cause to a failure to sign, if the HSM's configuration has a vendor's numbers for ML-DSA.
-func (m *member) withHintOnMLDSA(err error) error {
+func (m *hsm) withHintOnMLDSA(err error) error {
 	if m.cfg.MLDSA == nil {
 		return err
 	}
@@ -528,7 +528,7 @@ func (m *member) withHintOnMLDSA(err error) error {
 }
 
 // publicStatus is like status, but does not show a joining HSM as up.
-func (m *member) publicStatus() MemberStatus {
+func (m *hsm) publicStatus() HSMStatus {
 	s := m.status()
 	if s.State == Up && m.proofsOnly.Load() {
 		s.State = Joining
@@ -537,11 +537,11 @@ func (m *member) publicStatus() MemberStatus {
 }
 
 // status returns a copy of the HSM's status.
-func (m *member) status() MemberStatus {
+func (m *hsm) status() HSMStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	s := MemberStatus{
+	s := HSMStatus{
 		Name:        m.cfg.Name,
 		State:       m.state,
 		Since:       m.since,
@@ -563,7 +563,7 @@ func (m *member) status() MemberStatus {
 	}
 
 	if m.state == Down {
-		s.Cure = protocol.Cure(s.Name, m.err)
+		s.Remedy = protocol.Remedy(s.Name, m.err)
 	}
 	if s.Replication == "" {
 		s.Replication = ReplicateWrap
@@ -581,7 +581,7 @@ func (m *member) status() MemberStatus {
 }
 
 // restarting reports whether a worker will come up automatically.
-func (m *member) restarting() bool {
+func (m *hsm) restarting() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -594,11 +594,11 @@ func (m *member) restarting() bool {
 }
 
 // canSign reports whether the HSM holds the key, is up, and can use its copy.
-func (m *member) canSign(k *Key) bool { return k.isOn(m) && m.linkFor(k.id) != nil }
+func (m *hsm) canSign(k *Key) bool { return k.isOn(m) && m.linkFor(k.id) != nil }
 
 // linkForCallers returns the link of an HSM that may be given callers' requests for the key, and otherwise nil. Unlike canSign it excludes
 // an HSM that is up only for its proofs.
-func (m *member) linkForCallers(k *Key) *process.Link {
+func (m *hsm) linkForCallers(k *Key) *process.Link {
 	if m.proofsOnly.Load() || !k.isOn(m) {
 		return nil
 	}
@@ -606,7 +606,7 @@ func (m *member) linkForCallers(k *Key) *process.Link {
 }
 
 // linkFor returns the link of an HSM that is up and can use the key.
-func (m *member) linkFor(id KeyID) *process.Link {
+func (m *hsm) linkFor(id KeyID) *process.Link {
 	l := m.live.Load()
 	if l == nil || l.link.Ended() {
 		return nil
@@ -618,7 +618,7 @@ func (m *member) linkFor(id KeyID) *process.Link {
 }
 
 // refreshStatus asks the worker for the head of its journal.
-func (m *member) refreshStatus(ctx context.Context) {
+func (m *hsm) refreshStatus(ctx context.Context) {
 	l := m.worker()
 	if l == nil {
 		return
@@ -635,27 +635,27 @@ func (m *member) refreshStatus(ctx context.Context) {
 }
 
 // native reports whether the vendor's cluster behind the module copies its keys itself.
-func (m *member) native() bool { return m.cfg.Replication == ReplicateNative }
+func (m *hsm) native() bool { return m.cfg.Replication == ReplicateNative }
 
 // canWrap reports whether the HSM can be the source of a copy, a backup or an export.
-func (m *member) canWrap() bool { return !m.native() && !m.cfg.WeakUnwrap }
+func (m *hsm) canWrap() bool { return !m.native() && !m.cfg.WeakUnwrap }
 
 // workerEnded notes when a worker that was up exited, so that requests wait briefly for its successor.
-func (m *member) workerEnded(l *process.Link) {
+func (m *hsm) workerEnded(l *process.Link) {
 	if up := m.live.Load(); up != nil && up.link == l {
 		m.endedAt.Store(time.Now().UnixNano())
 	}
 }
 
 // worker returns the link with the running worker, or nil.
-func (m *member) worker() *process.Link {
+func (m *hsm) worker() *process.Link {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.link
 }
 
 // awaitIdle waits until nothing is in progress on the HSM.
-func (m *member) awaitIdle(ctx context.Context) error {
+func (m *hsm) awaitIdle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.cluster.signTimeout)
 	defer cancel()
 	for m.outstanding.Load() > 0 {
@@ -668,22 +668,22 @@ func (m *member) awaitIdle(ctx context.Context) error {
 	return nil
 }
 
-func (m *member) mayHold(p audit.Purpose) bool { return m.cfg.Role.MayHold(p) }
+func (m *hsm) mayHold(p audit.Purpose) bool { return m.cfg.Role.MayHold(p) }
 
 // skippedFor reports whether the HSM is skipped for keys of an algorithm that it lacks. That applies to ML-DSA only, which devices gain one
 // by one. If an HSM lacks any other algorithm, the key is refused.
-func (m *member) skippedFor(algorithm string) bool {
+func (m *hsm) skippedFor(algorithm string) bool {
 	return keyalg.IsMLDSA(algorithm) && !m.status().Profile.Has(algorithm)
 }
 
 // assumeProfile gives an HSM without a worker the profile that an inspection found.
-func (m *member) assumeProfile(p device.Profile) {
+func (m *hsm) assumeProfile(p device.Profile) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.workerStatus.Profile = p
 }
 
-func (m *member) hasEdwards() bool {
+func (m *hsm) hasEdwards() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.workerStatus.Edwards

@@ -27,20 +27,20 @@ type Candidate struct {
 	Mechanisms   []uint    `json:"mechanisms"` // CKM_ numbers
 	Role         Role      `json:"role,omitempty"`
 	Own          []KeySpec `json:"-"`    // keys that are generated with the HSM: probe key, perhaps a checkpoint key
-	Acts         []string  `json:"acts"` // the acts that a grant for [Membership.AddMember] must list
+	Acts         []string  `json:"acts"` // the acts that a grant for [Membership.AddHSM] must list
 
 	profile device.Profile
 }
 
 // Inspect inspects the token of an HSM that is to join, so that the officers see which token it is.
-func (ms *Membership) Inspect(ctx context.Context, cfg MemberConfig) (Candidate, error) {
-	cand, err := ms.cluster.inspect(ctx, protocol.Mandate{}, cfg)
+func (ms *Membership) Inspect(ctx context.Context, cfg HSMConfig) (Candidate, error) {
+	cand, err := ms.cluster.inspect(ctx, protocol.Approval{}, cfg)
 	if err = cmp.Or(err, cfg.CheckNew()); err != nil {
 		return cand, err
 	}
 	ms.inspected.Store(cand.Serial, cand.profile)
 	keys := slices.Clone(cand.Own)
-	joining := ms.cluster.newMember(cfg, Out)
+	joining := ms.cluster.newHSM(cfg, Out)
 	joining.assumeProfile(cand.profile)
 
 	for _, k := range ms.missingOn(joining) {
@@ -57,12 +57,12 @@ func (ms *Membership) Inspect(ctx context.Context, cfg MemberConfig) (Candidate,
 }
 
 // inspect reads a token that is not in the cluster yet and works out the acts under which it would join.
-func (cl *cluster) inspect(ctx context.Context, auth protocol.Mandate, cfg MemberConfig) (Candidate, error) {
+func (cl *cluster) inspect(ctx context.Context, auth protocol.Approval, cfg HSMConfig) (Candidate, error) {
 	if err := cfg.Validate(); err != nil {
 		return Candidate{}, err
 	}
 
-	c, err := process.StartCeremony(ctx, process.Launcher{Member: cfg}, cfg.TokenSerial, auth, false)
+	c, err := process.StartCeremony(ctx, process.Launcher{HSM: cfg}, cfg.TokenSerial, auth, false)
 	if err != nil {
 		return Candidate{}, err
 	}
@@ -86,7 +86,7 @@ func (cl *cluster) inspect(ctx context.Context, auth protocol.Mandate, cfg Membe
 }
 
 // ownSpecs returns the keys that are generated for an HSM when it joins: its probe key, and perhaps a checkpoint key.
-func (cl *cluster) ownSpecs(cfg MemberConfig, t protocol.TokenInfo) []KeySpec {
+func (cl *cluster) ownSpecs(cfg HSMConfig, t protocol.TokenInfo) []KeySpec {
 	specs := []KeySpec{cl.keys.probeSpec(cfg.Name)}
 	if cl.getsCheckpointKey(cfg.Role) {
 		edwards := keyalg.HasEdwards(t.Mechanisms, cfg.WeakUnwrap) && t.Profile.Has(keyalg.Ed25519)
@@ -97,21 +97,21 @@ func (cl *cluster) ownSpecs(cfg MemberConfig, t protocol.TokenInfo) []KeySpec {
 
 // joinActs returns the acts under which an HSM joins: first its enrolment, then the generation of each of its own keys.
 func joinActs(name, serial string, role Role, own []KeySpec) []string {
-	acts := []string{quorum.AddMemberAct(name, serial, string(role))}
+	acts := []string{quorum.AddHSMAct(name, serial, string(role))}
 	for _, p := range own {
 		acts = append(acts, p.Act())
 	}
 	return acts
 }
 
-// AddMember lets a token join while the others continue signing. It starts a worker, enrols the HSM (drained at first), generates its probe
+// AddHSM lets a token join while the others continue signing. It starts a worker, enrols the HSM (drained at first), generates its probe
 // and checkpoint keys, finds a copy method using throwaway keys, copies every key that is not confined to other HSMs and that its role
 // allows, proves each copy, and only then sends it requests. progress, if not nil, is called for each step. If interrupted, it can be
 // called again with a new grant and resumes where it stopped.
 //
 // The grant must list the acts of [Membership.Inspect]. Errors wrap quorum.ErrNotGranted,
 // audit.ErrExists, ErrToken, ErrPIN, ErrModule, ErrUnavailable.
-func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg MemberConfig, progress func(string)) (err error) {
+func (ms *Membership) AddHSM(ctx context.Context, grant *admin.Grant, cfg HSMConfig, progress func(string)) (err error) {
 	if progress == nil {
 		progress = func(string) {}
 	}
@@ -122,7 +122,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	}
 	defer unlock()
 
-	auth := ms.mandates.ForGrant(ctx, grant)
+	auth := ms.approvals.ForGrant(ctx, grant)
 
 	// 1. Read the token again. The act names its serial number, so the grant fits only the token that the officers saw.
 	cand, err := ms.cluster.inspect(ctx, auth, cfg)
@@ -134,7 +134,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	}
 
 	progress(fmt.Sprintf("token %s (%s %s) found", cand.Serial, cand.Manufacturer, cand.Model))
-	m, err := ms.joiningMember(cfg, cand)
+	m, err := ms.joiningHSM(cfg, cand)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		progress("a new random user PIN is split among the officers")
 	}
 
-	// 3. Enrol the HSM as drained. A failure or crash from here on leaves it so, and another AddMember continues.
+	// 3. Enrol the HSM as drained. A failure or crash from here on leaves it so, and another AddHSM continues.
 	if err := ms.startJoining(ctx, grant, m); err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	}
 
 	for from, objects := range keys {
-		err := ms.lifecycle.replicate(ctx, from, sources[from], auth.For(cand.Acts...), map[*member][]protocol.KeyObject{m: objects},
+		err := ms.lifecycle.replicate(ctx, from, sources[from], auth.For(cand.Acts...), map[*hsm][]protocol.KeyObject{m: objects},
 			func(c keyCopy) error {
 				k := ms.keys.withID(c.key.ID)
 				progress(fmt.Sprintf("key %s is copied", k.name))
@@ -214,8 +214,8 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	return nil
 }
 
-// joiningMember creates the HSM that is to join, or finds the HSM that an interrupted AddMember left.
-func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, error) {
+// joiningHSM creates the HSM that is to join, or finds the HSM that an interrupted AddHSM left.
+func (ms *Membership) joiningHSM(cfg HSMConfig, cand Candidate) (*hsm, error) {
 	for _, m := range ms.cluster.list() {
 		st := m.status()
 
@@ -241,8 +241,8 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 			return nil, fmt.Errorf("%w: HSM %s is enrolled with replication %s; to change that, remove the HSM first",
 				ErrStanding, cfg.Name, st.Replication)
 		case sameTokenDrained && !ms.hasAllKeys(m):
-			// This continues an earlier AddMember, with the configuration as it is now.
-			m.cfg.Member = cfg
+			// This continues an earlier AddHSM, with the configuration as it is now.
+			m.cfg.HSM = cfg
 			m.cfg.TokenSerial = cand.Serial
 			m.proofsOnly.Store(true)
 			return m, nil
@@ -254,14 +254,14 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 	}
 
 	cfg.TokenSerial = cand.Serial
-	m := ms.cluster.newMember(cfg, Out)
+	m := ms.cluster.newHSM(cfg, Out)
 	m.assumeProfile(cand.profile)
 	m.proofsOnly.Store(true)
 	return m, nil
 }
 
 // hasAllKeys reports whether an HSM holds all keys that it should hold.
-func (ms *Membership) hasAllKeys(m *member) bool {
+func (ms *Membership) hasAllKeys(m *hsm) bool {
 	if ms.keys.usableProbeKey(m.cfg.Name) == nil || len(ms.missingOn(m)) > 0 {
 		return false
 	}
@@ -269,14 +269,14 @@ func (ms *Membership) hasAllKeys(m *member) bool {
 }
 
 // missingOn returns the keys that an HSM should hold and does not, oldest first.
-func (ms *Membership) missingOn(m *member) (out []*Key) {
+func (ms *Membership) missingOn(m *hsm) (out []*Key) {
 	for _, k := range ms.keys.all() {
 		switch {
 		case k.isOn(m):
 		case k.confined, k.adopted != nil, k.purpose == audit.PurposeProbe:
 		// The key stays where it is.
 		case k.State() != KeyUsable && k.State() != KeyDisabled:
-		case len(k.Members()) == 0:
+		case len(k.HSMs()) == 0:
 		// The key was lost with its HSMs.
 		case !m.replicates(), !m.mayHold(k.purpose), m.skippedFor(k.alg.Name):
 		// The HSM's role or device excludes the key.
@@ -296,8 +296,8 @@ func (ms *Membership) missingOn(m *member) (out []*Key) {
 // nativeOnly reports whether a key is in vendors' clusters alone, which it never leaves.
 func (ms *Membership) nativeOnly(k *Key) bool {
 	native := false
-	for _, name := range k.Members() {
-		m := ms.cluster.member(name)
+	for _, name := range k.HSMs() {
+		m := ms.cluster.hsm(name)
 		if m != nil && !m.native() {
 			return false
 		}
@@ -308,10 +308,10 @@ func (ms *Membership) nativeOnly(k *Key) bool {
 
 // openSourcesFor starts the sending sides for all keys that the HSM lacks.
 func (ms *Membership) openSourcesFor(
-	ctx context.Context, auth protocol.Mandate, m *member,
-) (sources, map[*member][]protocol.KeyObject, error) {
-	out, keys := sources{}, map[*member][]protocol.KeyObject{}
-	act := quorum.AddMemberAct(m.cfg.Name, m.cfg.TokenSerial, string(m.cfg.Role))
+	ctx context.Context, auth protocol.Approval, m *hsm,
+) (sources, map[*hsm][]protocol.KeyObject, error) {
+	out, keys := sources{}, map[*hsm][]protocol.KeyObject{}
+	act := quorum.AddHSMAct(m.cfg.Name, m.cfg.TokenSerial, string(m.cfg.Role))
 	for _, k := range ms.missingOn(m) {
 		from := ms.cluster.wrappingSource(k)
 		if from == nil {
@@ -333,8 +333,8 @@ func (ms *Membership) openSourcesFor(
 }
 
 // startJoining puts the HSM into the list, starts its worker and enrols it.
-func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *member) error {
-	known := ms.cluster.member(m.cfg.Name) == m
+func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *hsm) error {
+	known := ms.cluster.hsm(m.cfg.Name) == m
 	if !known {
 		ms.cluster.setList(append(slices.Clone(ms.cluster.list()), m))
 	}
@@ -350,7 +350,7 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *m
 	}
 
 	// The HSM is enrolled only after its worker has come up, so a wrong PIN or module leaves no entry.
-	if err := ms.cluster.recordMember(ctx, grant, m.status(), StandingDrained); err != nil {
+	if err := ms.cluster.recordHSM(ctx, grant, m.status(), StandingDrained); err != nil {
 		ms.cluster.drop(m)
 		return err
 	}
@@ -359,7 +359,7 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *m
 }
 
 // proveCopies proves each key that was copied to a joining HSM. The row that makes the HSM a holder of the key commits with the proof.
-func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *member, progress func(string)) error {
+func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *hsm, progress func(string)) error {
 	missing := ms.missingOn(m)
 
 	// The HSM is not listed as a holder yet, so the usual load request leaves these keys out.
@@ -377,10 +377,10 @@ func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *me
 	}
 
 	for _, k := range missing {
-		if err := ms.door.proveOn(ctx, grant, k, m, record.KeyCopied{ID: k.id, Member: m.cfg.Name}); err != nil {
+		if err := ms.signingPath.proveOn(ctx, grant, k, m, record.KeyCopied{ID: k.id, Member: m.cfg.Name}); err != nil {
 			return fmt.Errorf("proving key %q on HSM %s: %w", k.name, m.cfg.Name, err)
 		}
-		k.setMembers(append(k.Members(), m.cfg.Name))
+		k.setHSMs(append(k.HSMs(), m.cfg.Name))
 		progress(fmt.Sprintf("key %s passed its key proof", k.name))
 	}
 

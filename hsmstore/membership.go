@@ -20,8 +20,8 @@ type Membership struct {
 	ledger      *audit.Ledger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *approvalcheck.Source
-	door        *door
+	approvals   *approvalcheck.Source
+	signingPath *signingPath
 	coordinator *coordinator
 	custody     *Custody
 	backups     *Backups
@@ -31,7 +31,7 @@ type Membership struct {
 }
 
 // recordActive records that an HSM is active. If it was fenced concurrently, it records that again, so that the last entry says fenced.
-func (ms *Membership) recordActive(ctx context.Context, m *member, reason string) error {
+func (ms *Membership) recordActive(ctx context.Context, m *hsm, reason string) error {
 	if err := ms.cluster.recordStanding(ctx, m, StandingActive, reason); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 	}
 	defer unlock()
 
-	m, err := ms.cluster.memberInState(name, Up, Starting, Suspect, Down, Inactive)
+	m, err := ms.cluster.hsmInState(name, Up, Starting, Suspect, Down, Inactive)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 }
 
 // checkNotLast refuses to take out the only HSM that can sign with some key.
-func (ms *Membership) checkNotLast(m *member) error {
+func (ms *Membership) checkNotLast(m *hsm) error {
 	for _, k := range ms.keys.all() {
 		if !k.usable() || !k.isOn(m) {
 			continue
@@ -109,7 +109,7 @@ func (ms *Membership) checkNotLast(m *member) error {
 // Fence takes an HSM out at once because it is not to be trusted: its worker is killed, and requests in progress are retried elsewhere. It
 // stays fenced after a restart, until [Membership.Admit].
 func (ms *Membership) Fence(ctx context.Context, name, reason string) error {
-	m, err := ms.cluster.memberInState(name, Up, Starting, Suspect, Down, Out, Inactive)
+	m, err := ms.cluster.hsmInState(name, Up, Starting, Suspect, Down, Out, Inactive)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		return protocol.ErrRetired
 	}
 
-	m, err := ms.cluster.memberInState(name, Out, Fenced)
+	m, err := ms.cluster.hsmInState(name, Out, Fenced)
 	if err != nil {
 		return err
 	}
@@ -188,20 +188,20 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 }
 
 // proveKeysOn proves an HSM's keys on that HSM, except keys that sign in ceremonies only.
-func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
+func (ms *Membership) proveKeysOn(ctx context.Context, m *hsm) error {
 	var held []*Key
 	for _, k := range ms.keys.all() {
 		if !k.isOn(m) {
 			continue
 		}
 		usableProbeKey := k.purpose == audit.PurposeProbe && k.usable()
-		if ms.door.provedRegularly(k) || usableProbeKey {
+		if ms.signingPath.provedRegularly(k) || usableProbeKey {
 			held = append(held, k)
 		}
 	}
 
 	for _, k := range held {
-		if err := ms.door.proveOn(ctx, nil, k, m); err != nil {
+		if err := ms.signingPath.proveOn(ctx, nil, k, m); err != nil {
 			return fmt.Errorf("proving key %q: %w", k.name, err)
 		}
 	}
@@ -209,20 +209,20 @@ func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 	return nil
 }
 
-// RemoveMember removes an HSM from the cluster permanently. It must be drained or fenced. The keys on its token are not touched: destroy
+// RemoveHSM removes an HSM from the cluster permanently. It must be drained or fenced. The keys on its token are not touched: destroy
 // them with the vendor's tools, or wipe the token. Its probe and checkpoint keys count as destroyed from then on; the last HSM with a
-// checkpoint key of entry 0 cannot leave. The act is quorum.RemoveMemberAct.
+// checkpoint key of entry 0 cannot leave. The act is quorum.RemoveHSMAct.
 //
 // Only the server checks the grant, and "audit verify" does later. A dead HSM that has the only copy of a key cannot be removed, and
 // that key cannot be destroyed; fence the HSM and disable the key instead.
-func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name string) error {
+func (ms *Membership) RemoveHSM(ctx context.Context, grant *admin.Grant, name string) error {
 	unlock, err := ms.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
 		return err
 	}
 	defer unlock()
 
-	m, err := ms.cluster.memberInState(name, Out, Fenced, Absent)
+	m, err := ms.cluster.hsmInState(name, Out, Fenced, Absent)
 	if err != nil {
 		return err
 	}
@@ -231,7 +231,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 	if err != nil {
 		return err
 	}
-	if err := grant.Spend(quorum.RemoveMemberAct(name, m.status().Serial)); err != nil {
+	if err := grant.Spend(quorum.RemoveHSMAct(name, m.status().Serial)); err != nil {
 		return fmt.Errorf("HSM %s: %w", name, err)
 	}
 
@@ -243,7 +243,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 	}
 
 	// The removal and the loss of the HSM's copies commit in one transaction. Memory follows only after that.
-	rows := []audit.Projection{record.SetStanding{Member: name, To: StandingRemoved}}
+	rows := []audit.RowChange{record.SetStanding{HSM: name, To: StandingRemoved}}
 	for _, k := range held {
 		rows = append(rows, record.KeyGone{ID: k.id, Member: name})
 		if k.purpose == audit.PurposeProbe {
@@ -257,15 +257,15 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 
 	var f audit.Fields
 	f.Hash(audit.TagGrant, grant.Hash())
-	f.Text(audit.TagMember, name)
+	f.Text(audit.TagHSM, name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Text(audit.TagState, string(StandingRemoved))
-	if _, err := ms.ledger.Append(ctx, audit.Event(audit.OpMemberState, f), rows...); err != nil {
+	if _, err := ms.ledger.Append(ctx, audit.Event(audit.OpHSMState, f), rows...); err != nil {
 		return fmt.Errorf("removing HSM %s: %w", name, err)
 	}
 
 	for _, k := range held {
-		k.setMembers(slices.DeleteFunc(k.Members(), func(n string) bool { return n == name }))
+		k.setHSMs(slices.DeleteFunc(k.HSMs(), func(n string) bool { return n == name }))
 		if k.purpose == audit.PurposeProbe {
 			k.setState(KeyDestroyed)
 		}

@@ -16,19 +16,19 @@ import (
 )
 
 // join adds a member with a grant for it.
-func (c *cluster) join(t testing.TB, m hsmstore.MemberConfig) {
+func (c *cluster) join(t testing.TB, m hsmstore.HSMConfig) {
 	t.Helper()
 	cand, err := c.Store.Membership.Inspect(context.Background(), m)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Store.Membership.AddMember(context.Background(), granting(cand.Acts...), m, func(step string) { t.Log(step) }); err != nil {
+	if err := c.Store.Membership.AddHSM(context.Background(), granting(cand.Acts...), m, func(step string) { t.Log(step) }); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // A member joins under load with eleven keys; nobody notices, and it carries its share.
-func TestAddMemberUnderLoad(t *testing.T) {
+func TestAddHSMUnderLoad(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -45,7 +45,7 @@ func TestAddMemberUnderLoad(t *testing.T) {
 	c.join(t, m3)
 
 	took := time.Since(began)
-	c.await(t, "m3", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Calls > 200 })
+	c.await(t, "m3", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up && s.Calls > 200 })
 	done, failed, worst := stop()
 	t.Logf("joined in %v; %d certificates meanwhile, %d errors, worst call %v", took, done, failed, worst)
 	if failed != 0 || done == 0 {
@@ -59,7 +59,7 @@ func TestAddMemberUnderLoad(t *testing.T) {
 	}
 
 	// Everything is in the database: the next start has three members.
-	c.Members = append(c.Members, m3)
+	c.HSMs = append(c.HSMs, m3)
 	c.Store.Close()
 	stop2, err := c.Open(t.Context())
 	if err != nil {
@@ -67,7 +67,7 @@ func TestAddMemberUnderLoad(t *testing.T) {
 	}
 	defer stop2()
 
-	for _, m := range c.Store.Members() {
+	for _, m := range c.Store.HSMs() {
 		if m.State != hsmstore.Up || len(m.Bad) != 0 {
 			t.Errorf("after a restart: %+v", m)
 		}
@@ -88,7 +88,7 @@ func TestAddMemberUnderLoad(t *testing.T) {
 }
 
 // What must not join does not, and leaves nothing behind.
-func TestAddMemberRefused(t *testing.T) {
+func TestAddHSMRefused(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -101,34 +101,34 @@ func TestAddMemberRefused(t *testing.T) {
 	size := c.DB.Size()
 	twice := m3
 	twice.Name = "m1"
-	sameToken := c.Members[0]
+	sameToken := c.HSMs[0]
 	sameToken.Name = "m9"
 	wrongPIN := m3
 	wrongPIN.PIN = func() (string, error) { return "0000", nil }
 
 	for what, tc := range map[string]struct {
-		cfg   hsmstore.MemberConfig
+		cfg   hsmstore.HSMConfig
 		grant *admin.Grant
 		want  error
 	}{
 		"no grant": {m3, nil, quorum.ErrNotGranted},
-		"grant for another": {m3, granting(quorum.AddMemberAct("m3", "0000000000000000", ""), cand.Acts[1], cand.Acts[2]),
+		"grant for another": {m3, granting(quorum.AddHSMAct("m3", "0000000000000000", ""), cand.Acts[1], cand.Acts[2]),
 			quorum.ErrNotGranted},
 		"a name that is taken":  {twice, granting(cand.Acts...), audit.ErrExists},
 		"a token that is taken": {sameToken, granting(cand.Acts...), audit.ErrExists},
 		"a wrong PIN":           {wrongPIN, granting(cand.Acts...), hsmstore.ErrPIN},
 	} {
-		expect.ErrorIs(t, "AddMember with "+what, c.Store.Membership.AddMember(t.Context(), tc.grant, tc.cfg, nil), tc.want)
+		expect.ErrorIs(t, "AddMember with "+what, c.Store.Membership.AddHSM(t.Context(), tc.grant, tc.cfg, nil), tc.want)
 	}
 
-	if n := len(c.Store.Members()); n != 2 || c.DB.Size() != size {
+	if n := len(c.Store.HSMs()); n != 2 || c.DB.Size() != size {
 		t.Errorf("the refusals left %d members and %d new entries, want 2 and 0", n, c.DB.Size()-size)
 	}
 	c.join(t, m3)
 }
 
 // Drain, fence, admit, remove, and a second joining by the old name.
-func TestMemberLife(t *testing.T) {
+func TestHSMLife(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
 
@@ -160,27 +160,27 @@ func TestMemberLife(t *testing.T) {
 	}
 
 	state("m2", hsmstore.Fenced)
-	if err := c.Store.Membership.RemoveMember(ctx, nil, "m1"); !errors.Is(err, hsmstore.ErrStanding) {
+	if err := c.Store.Membership.RemoveHSM(ctx, nil, "m1"); !errors.Is(err, hsmstore.ErrStanding) {
 		t.Errorf("removing a member that is up: %v", err)
 	}
 
 	serial := c.status("m2").Serial
-	ofOtherToken := granting(quorum.RemoveMemberAct("m2", "x"))
-	if err := c.Store.Membership.RemoveMember(ctx, ofOtherToken, "m2"); !errors.Is(err, quorum.ErrNotGranted) {
+	ofOtherToken := granting(quorum.RemoveHSMAct("m2", "x"))
+	if err := c.Store.Membership.RemoveHSM(ctx, ofOtherToken, "m2"); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("removing with a grant for another token: %v", err)
 	}
-	if err := c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m2", serial)), "m2"); err != nil {
+	if err := c.Store.Membership.RemoveHSM(ctx, granting(quorum.RemoveHSMAct("m2", serial)), "m2"); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(c.Store.Members()); n != 1 {
+	if n := len(c.Store.HSMs()); n != 1 {
 		t.Errorf("%d members", n)
 	}
 
-	if err := c.Store.Membership.Admit(ctx, "m2", ""); !errors.Is(err, hsmstore.ErrNoMember) {
+	if err := c.Store.Membership.Admit(ctx, "m2", ""); !errors.Is(err, hsmstore.ErrNoHSM) {
 		t.Errorf("admitting a member that left: %v", err)
 	}
 
-	fresh := c.Members[1]
+	fresh := c.HSMs[1]
 	fresh.TokenSerial = ""
 	c.join(t, fresh) // the same token: its copies are taken as they are and proved
 	state("m2", hsmstore.Up)
@@ -189,7 +189,7 @@ func TestMemberLife(t *testing.T) {
 	}
 
 	standing := map[string]hsmstore.Standing{}
-	for _, m := range c.DB.Members() {
+	for _, m := range c.DB.HSMs() {
 		standing[m.Name] = m.Standing
 	}
 	if fmt.Sprint(standing) != "map[m1:active m2:active]" {

@@ -34,10 +34,10 @@ import (
 // withMLDSA returns a cluster, not yet open, in which m1 has every parameter set and m2 lacks ML-DSA-44.
 func withMLDSA(t *testing.T) *cluster {
 	c := copyCluster(t)
-	for i := range c.Members {
-		c.Members[i].Module = pqhsm.Build(t)
+	for i := range c.HSMs {
+		c.HSMs[i].Module = pqhsm.Build(t)
 	}
-	c.Members[1].Env = append(c.Members[1].Env, pqhsm.SetsVariable+"=65,87")
+	c.HSMs[1].Env = append(c.HSMs[1].Env, pqhsm.SetsVariable+"=65,87")
 	return c
 }
 
@@ -53,7 +53,7 @@ func TestMLDSA(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect.Equal(t, "the members of "+name, k.Members(), want)
+		expect.Equal(t, "the members of "+name, k.HSMs(), want)
 
 		message := responseData(t, ocsp.Good)
 		sig, err := use(t.Context(), k, hsmstore.SignRequest{Op: audit.OpOCSP, Message: message})
@@ -82,15 +82,15 @@ func TestMLDSA_FindKeys(t *testing.T) {
 	keys[0].Members = []string{"m1", "m2"}
 
 	for want, m1 := range map[rollback.Presence]string{
-		rollback.Present: c.Members[0].Module, rollback.Unasked: "/nowhere/module.so", rollback.Absent: "",
+		rollback.Present: c.HSMs[0].Module, rollback.Unasked: "/nowhere/module.so", rollback.Absent: "",
 	} {
-		members := slices.Clone(c.Members)
-		members[0].Module = m1
+		hsms := slices.Clone(c.HSMs)
+		hsms[0].Module = m1
 		if m1 == "" { // another device without it
-			members[0] = c.Members[1]
-			members[0].Name = "m1"
+			hsms[0] = c.HSMs[1]
+			hsms[0].Name = "m1"
 		}
-		found, err := rollback.FindKeys(t.Context(), members, keys)
+		found, err := rollback.FindKeys(t.Context(), hsms, keys)
 		must(err)
 		if got := found["new"]; got != want {
 			t.Errorf("with m1 as %q: %d, want %d", m1, got, want)
@@ -103,7 +103,7 @@ func TestMLDSA_Export(t *testing.T) {
 
 	c := withMLDSA(t)
 	c.Start(t)
-	spec := hsmstore.KeySpec{Name: "mine", Purpose: audit.PurposeCode, Algorithm: keyalg.MLDSA87, Members: []string{"m1"}}
+	spec := hsmstore.KeySpec{Name: "mine", Purpose: audit.PurposeCode, Algorithm: keyalg.MLDSA87, HSMs: []string{"m1"}}
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 
@@ -132,7 +132,7 @@ func TestMLDSA_Export(t *testing.T) {
 
 func TestMLDSA_Adopt(t *testing.T) {
 	c := withMLDSA(t)
-	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
+	inToken(t, c.HSMs[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		attr := pkcs11.NewAttribute
 		both := []*pkcs11.Attribute{attr(pkcs11.CKA_TOKEN, true), attr(pkcs11.CKA_LABEL, "theirs"), attr(pkcs11.CKA_ID, []byte{7})}
 		_, _, err := p.GenerateKeyPair(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(keyalg.MechMLDSAKeyPairGen, nil)},
@@ -148,7 +148,7 @@ func TestMLDSA_Adopt(t *testing.T) {
 	expect.Equal(t, "the key's type", report.Object.KeyType, "ML-DSA")
 
 	spec := hsmstore.AdoptSpec{
-		Name: "old", Purpose: audit.PurposeOCSP, Algorithm: keyalg.MLDSA65, Member: "m1", Label: "theirs", AcceptWeak: report.Weak,
+		Name: "old", Purpose: audit.PurposeOCSP, Algorithm: keyalg.MLDSA65, HSM: "m1", Label: "theirs", AcceptWeak: report.Weak,
 	}
 	if _, err := c.Store.Lifecycle.Adopt(t.Context(), adopting(t, c, spec), spec); err != nil {
 		t.Fatal(err)
@@ -163,7 +163,7 @@ func TestMLDSA_Adopt(t *testing.T) {
 func TestMLDSA_Qualify(t *testing.T) {
 	t.Parallel()
 
-	q := qualify(t, withMLDSA(t).Members[1], keyalg.MLDSA...)
+	q := qualify(t, withMLDSA(t).HSMs[1], keyalg.MLDSA...)
 	for _, a := range q.Facts.Algorithms {
 		if a.OK == (a.Name == keyalg.MLDSA44) {
 			t.Errorf("the examination found %+v, want that all but ML-DSA-44 work", a)

@@ -28,8 +28,8 @@ func vendor(t testing.TB, sessions int, change ...func(*hsmstore.Config)) (*faul
 // vendor opens a store with the first member alone, as a vendor's cluster.
 func (f *faulty) vendor(t testing.TB, sessions int, change ...func(*hsmstore.Config)) (*faulty, *hsmfault.Control) {
 	t.Helper()
-	f.Members = f.Members[:1]
-	f.Members[0].Replication, f.Members[0].Sessions = hsmstore.ReplicateNative, sessions
+	f.HSMs = f.HSMs[:1]
+	f.HSMs[0].Replication, f.HSMs[0].Sessions = hsmstore.ReplicateNative, sessions
 	f.ctl["m1"].SetNoExport(true)
 	alone := func(cfg *hsmstore.Config) {
 		cfg.Enrolled = cfg.Enrolled[:1]
@@ -72,7 +72,7 @@ func TestNativeUnderLoad(t *testing.T) {
 			tc.inject(ctl)
 			before := l.done.Load()
 			if tc.restart {
-				f.await(t, "m1", func(s hsmstore.MemberStatus) bool { return isUp(s) && s.Starts > starts })
+				f.await(t, "m1", func(s hsmstore.HSMStatus) bool { return isUp(s) && s.Starts > starts })
 			} else if time.Sleep(1500 * time.Millisecond); f.status("m1").Starts != starts { // a window of the throttle and a half
 				t.Error("the worker was given up")
 			}
@@ -99,7 +99,7 @@ func TestNativeSessionCap(t *testing.T) {
 
 	starts := f.status("m1").Starts
 	must(hsmstore.ForTest(f.Store).WorkerProcess("m1").Kill())
-	f.await(t, "m1", func(s hsmstore.MemberStatus) bool { return isUp(s) && s.Starts > starts })
+	f.await(t, "m1", func(s hsmstore.HSMStatus) bool { return isUp(s) && s.Starts > starts })
 	l.more(t, l.done.Load()+100)
 	ctl.SetLatency(3 * time.Millisecond) // now more would help
 	l.more(t, l.done.Load()+200)

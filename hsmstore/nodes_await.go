@@ -44,7 +44,7 @@ func (s *Store) AwaitOtherNodes(ctx context.Context) {
 func (co *coordinator) isBehind(r KeyRecord) bool {
 	k := co.keys.lookup(r.Name)
 	if k == nil {
-		_, unloadable := newKey(co.door, r)
+		_, unloadable := newKey(co.signingPath, r)
 		return r.State != KeyUnproved && unloadable == nil
 	}
 	state := k.State()

@@ -18,11 +18,11 @@ type follower struct {
 
 func newFollower(t *testing.T, key hsmstore.KeyState, standing hsmstore.Standing, hsm hsmstore.State) (*follower, *hsmstore.Key) {
 	f := &follower{meanwhile: func() {}}
-	f.nodes = &hsmstore.Nodes{Rows: func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
+	f.nodes = &hsmstore.Nodes{Rows: func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.HSMRecord, error) {
 		keys := []hsmstore.KeyRecord{{Name: "k", State: hsmstore.KeyUsable, Members: []string{"beta"}}}
-		members := []hsmstore.MemberRecord{{Name: "beta", Standing: hsmstore.StandingActive}}
+		hsms := []hsmstore.HSMRecord{{Name: "beta", Standing: hsmstore.StandingActive}}
 		f.meanwhile()
-		return keys, members, nil
+		return keys, hsms, nil
 	}}
 
 	f.NodeHooks = hsmstore.NodeForTest(t.Context(), f.nodes, standing, hsm)
@@ -43,7 +43,7 @@ func TestDecidedWhileRowsAreRead(t *testing.T) {
 		}
 		must(s.Sync(t.Context()))
 
-		m := s.Members()[0]
+		m := s.HSMs()[0]
 		if k.State() != hsmstore.KeyDisabled || m.State != hsmstore.Fenced || m.Standing != hsmstore.StandingFenced {
 			t.Errorf("%s: key %s, member %s, standing %s", how, k.State(), m.State, m.Standing)
 		}
@@ -105,7 +105,7 @@ func TestAwaitOtherNodes(t *testing.T) {
 		reads := 0
 		s, k := newFollower(t, here, hsmstore.StandingActive, hsmstore.Up)
 		rows := s.nodes.Rows
-		s.nodes.Rows = func(ctx context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
+		s.nodes.Rows = func(ctx context.Context) ([]hsmstore.KeyRecord, []hsmstore.HSMRecord, error) {
 			if reads++; reads == 3 { // this node follows late
 				s.AwaitSyncRequest()
 				must(s.Sync(ctx))
@@ -123,10 +123,10 @@ func TestAwaitOtherNodes(t *testing.T) {
 func TestAKeyThatCannotBeLoadedHoldsUpNothing(t *testing.T) {
 	s, k := newFollower(t, hsmstore.KeyDisabled, hsmstore.StandingActive, hsmstore.Up)
 	rows, reads := s.nodes.Rows, 0
-	s.nodes.Rows = func(ctx context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
+	s.nodes.Rows = func(ctx context.Context) ([]hsmstore.KeyRecord, []hsmstore.HSMRecord, error) {
 		reads++
-		keys, members, err := rows(ctx)
-		return append([]hsmstore.KeyRecord{{Name: "broken", State: hsmstore.KeyUsable}}, keys...), members, err
+		keys, hsms, err := rows(ctx)
+		return append([]hsmstore.KeyRecord{{Name: "broken", State: hsmstore.KeyUsable}}, keys...), hsms, err
 	}
 	must(s.Sync(t.Context()))
 
@@ -142,7 +142,7 @@ func TestAdmittedElsewhereAndNotReachable(t *testing.T) {
 	must(s.Sync(t.Context()))
 
 	if !s.KeepsRestarting() || k.State() != hsmstore.KeyUsable {
-		t.Errorf("member %s has no supervision; key %s", s.Members()[0].State, k.State())
+		t.Errorf("member %s has no supervision; key %s", s.HSMs()[0].State, k.State())
 	}
 }
 

@@ -16,7 +16,7 @@ func (k *Key) nonceOf(sig []byte, message [32]byte) (record.SeenNonce, bool) {
 }
 
 // quarantine stops the use of a key that repeated a nonce, and records that in the audit log.
-func (dr *door) quarantine(ctx context.Context, k *Key) {
+func (dr *signingPath) quarantine(ctx context.Context, k *Key) {
 	if k.State() == KeyQuarantined {
 		return
 	}

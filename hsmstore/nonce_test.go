@@ -53,7 +53,7 @@ func newKnown() known {
 }
 
 // into puts the key on a member's token, as one of ours.
-func (k *known) into(t *testing.T, m hsmstore.MemberConfig) {
+func (k *known) into(t *testing.T, m hsmstore.HSMConfig) {
 	t.Helper()
 
 	a := pkcs11.NewAttribute
@@ -132,8 +132,8 @@ func faultyKnown(t *testing.T) (*faulty, known) {
 }
 
 // copyOf returns the members with SoftHSM's own module.
-func copyOf(f *faulty) (out []hsmstore.MemberConfig) {
-	for _, m := range f.Members {
+func copyOf(f *faulty) (out []hsmstore.HSMConfig) {
+	for _, m := range f.HSMs {
 		out = append(out, storetest.Layout(f.Dir, m.Name))
 	}
 	return out
@@ -246,7 +246,7 @@ type node struct {
 	stop   func()
 }
 
-func startNode(t *testing.T, url, name string, m hsmstore.MemberConfig) *node {
+func startNode(t *testing.T, url, name string, m hsmstore.HSMConfig) *node {
 	t.Helper()
 
 	ctx := context.Background()
@@ -263,10 +263,10 @@ func startNode(t *testing.T, url, name string, m hsmstore.MemberConfig) *node {
 	keys, err := n.db.Cluster().Keys(ctx)
 	must(err)
 
-	members, err := n.db.Cluster().Members(ctx)
+	hsms, err := n.db.Cluster().HSMs(ctx)
 	must(err)
 	m.JournalPath += "." + name
-	n.store, err = hsmstore.Open(ctx, hsmstore.Config{Members: []hsmstore.MemberConfig{m}, Ledger: n.ledger, Keys: keys, Enrolled: members})
+	n.store, err = hsmstore.Open(ctx, hsmstore.Config{HSMs: []hsmstore.HSMConfig{m}, Ledger: n.ledger, Keys: keys, Enrolled: hsms})
 	must(err)
 	n.stop = func() { n.store.Close(); cancel(); <-ended; n.db.Close() }
 	return n
@@ -312,7 +312,7 @@ func nonceInDatabase(t *testing.T, url string, together bool) {
 
 	k, err = b.store.Key("known")
 	must(err)
-	two.Projections = []audit.Projection{ca.ReserveSerial{Issuer: k.SPKIHash(), Serial: two.Serial, NotAfter: time.Unix(2e9, 0)}}
+	two.RowChanges = []audit.RowChange{ca.ReserveSerial{Issuer: k.SPKIHash(), Serial: two.Serial, NotAfter: time.Unix(2e9, 0)}}
 	op, err := k.Begin(ctx, two)
 	must(err)
 	_, err = op.SignMessage(nil, two.Message, k.Hash())

@@ -21,7 +21,7 @@ var softokn = func() string {
 }()
 
 // newNSS makes an NSS database with a PIN, as a member.
-func newNSS(t testing.TB, c *cluster, name string) hsmstore.MemberConfig {
+func newNSS(t testing.TB, c *cluster, name string) hsmstore.HSMConfig {
 	t.Helper()
 
 	if softokn == "" {
@@ -62,7 +62,7 @@ func newNSS(t testing.TB, c *cluster, name string) hsmstore.MemberConfig {
 
 	must(p.Finalize())
 	p.Destroy()
-	return hsmstore.MemberConfig{
+	return hsmstore.HSMConfig{
 		Name: name, Module: softokn, Reserved: reserved, TokenLabel: name, JournalPath: filepath.Join(c.Dir, name+".journal"),
 		PIN: func() (string, error) { return pin, nil }, WeakUnwrap: true,
 	}
@@ -74,9 +74,9 @@ func TestSecondVendor(t *testing.T) {
 	c := newCluster(t)
 	nss := newNSS(t, c, "nss")
 	spec := hsmstore.KeySpec{Name: "sealing", Purpose: audit.PurposeSecret, Algorithm: "AES-256"}
-	sealing, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	encryption, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
-	secret, err := sealing.Secret(t.Context(), "x", "test")
+	secret, err := encryption.Secret(t.Context(), "x", "test")
 	must(err)
 
 	strict := nss
@@ -87,7 +87,7 @@ func TestSecondVendor(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := c.Store.Membership.AddMember(t.Context(), granting(cand.Acts...), strict, nil); err == nil {
+	if err := c.Store.Membership.AddHSM(t.Context(), granting(cand.Acts...), strict, nil); err == nil {
 		t.Fatal("a module without unwrap templates joined unasked")
 	} else {
 		t.Logf("refused: %v", err)
@@ -100,7 +100,7 @@ func TestSecondVendor(t *testing.T) {
 		}
 	}
 
-	if again, err := sealing.Secret(t.Context(), "x", "test"); err != nil || again != secret {
+	if again, err := encryption.Secret(t.Context(), "x", "test"); err != nil || again != secret {
 		t.Errorf("another secret in NSS: %v", err)
 	}
 

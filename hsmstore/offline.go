@@ -40,10 +40,10 @@ type activation struct {
 }
 
 // replicates reports whether keys are copied to an HSM and from it.
-func (m *member) replicates() bool { return m.cfg.Role != RoleOffline }
+func (m *hsm) replicates() bool { return m.cfg.Role != RoleOffline }
 
 // offlineHolder returns the offline HSM that holds a key, nil if there is none.
-func (cl *cluster) offlineHolder(k *Key) *member {
+func (cl *cluster) offlineHolder(k *Key) *hsm {
 	for _, m := range cl.list() {
 		if m.cfg.Role == RoleOffline && k.isOn(m) {
 			return m
@@ -53,7 +53,7 @@ func (cl *cluster) offlineHolder(k *Key) *member {
 }
 
 // errIfInactive returns nil unless officers must activate the HSM first.
-func (m *member) errIfInactive() error {
+func (m *hsm) errIfInactive() error {
 	if m.status().State != Inactive {
 		return nil
 	}
@@ -61,8 +61,8 @@ func (m *member) errIfInactive() error {
 }
 
 // Offline names the offline HSM that holds the key, or is "". The error is an [InactiveError] unless the key can be used now.
-func (k *Key) Offline() (member string, inactive error) {
-	m := k.door.cluster.offlineHolder(k)
+func (k *Key) Offline() (hsmName string, inactive error) {
+	m := k.signingPath.cluster.offlineHolder(k)
 	if m == nil {
 		return "", nil
 	}
@@ -70,24 +70,24 @@ func (k *Key) Offline() (member string, inactive error) {
 }
 
 // Activate starts to activate an offline HSM, and returns as soon as officers can give their shares with [Custody.GiveShare]. With the last
-// share the HSM comes up, and stays so for lasts (0: DefaultActivation). Errors wrap ErrNoMember, ErrStanding, ErrPIN, ErrToken, ErrModule.
+// share the HSM comes up, and stays so for lasts (0: DefaultActivation). Errors wrap ErrNoHSM, ErrStanding, ErrPIN, ErrToken, ErrModule.
 //
 // While the HSM is active, it and its user PIN are as exposed as any other HSM and PIN. The PIN changes only at the next activation, so
 // after the last activation the PIN must be changed with the vendor's tools. The HSM's SO PIN should be split into shares too.
 func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time.Duration) (Collection, error) {
-	m := cu.cluster.member(name)
+	m := cu.cluster.hsm(name)
 	switch {
 	case m == nil:
-		return Collection{}, fmt.Errorf("%w: %q", ErrNoMember, name)
+		return Collection{}, fmt.Errorf("%w: %q", ErrNoHSM, name)
 	case m.cfg.Role != RoleOffline:
 		return Collection{}, fmt.Errorf("%w: HSM %s is not offline; only HSMs of role offline are activated", ErrStanding, name)
 	case lasts < 0 || lasts > MaxActivation:
 		return Collection{}, fmt.Errorf("%w: an activation lasts at most %v", ErrStanding, MaxActivation)
-	case !cu.shares.HasStore() || cu.mandates.History == nil:
+	case !cu.shares.HasStore() || cu.approvals.History == nil:
 		return Collection{}, fmt.Errorf("%w: there are no officers who hold the PIN of HSM %s", ErrStanding, name)
 	}
 
-	if _, err := cu.cluster.memberInState(name, Inactive); err != nil {
+	if _, err := cu.cluster.hsmInState(name, Inactive); err != nil {
 		return Collection{}, err
 	}
 	if lasts == 0 {
@@ -102,7 +102,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 	// who have given their shares agreed to that one.
 	for _, one := range cu.Collecting() {
 		switch {
-		case one.Member != name || one.Lasts() == 0:
+		case one.HSM != name || one.Lasts() == 0:
 		case one.Minutes != wanted.Minutes():
 			return Collection{}, fmt.Errorf(
 				"%w: HSM %s is waiting for the shares of an activation of %d minutes, until %s; "+
@@ -140,9 +140,9 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 }
 
 // activate waits for the officers and brings the HSM up.
-func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activation) error {
+func (cu *Custody) activate(ctx context.Context, m *hsm, wanted *shares.Activation) error {
 	cu.cluster.tellSigner(ctx)
-	chain, err := cu.mandates.RosterChain(ctx)
+	chain, err := cu.approvals.UserListChain(ctx)
 	if err != nil {
 		return err
 	}
@@ -151,11 +151,11 @@ func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activ
 
 	// The process starts without a PIN, and gets it from the shares.
 	cfg.WithKeeper = nil
-	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, protocol.Mandate{RosterChain: chain}, false)
+	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, protocol.Approval{UserListChain: chain}, false)
 	if err != nil {
 		return err
 	}
-	if err := cu.shares.Collect(ctx, cfg.Member, p, wanted); err != nil {
+	if err := cu.shares.Collect(ctx, cfg.HSM, p, wanted); err != nil {
 		p.End()
 		return err
 	}
@@ -169,7 +169,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activ
 	}
 	defer unlock()
 
-	now, err := cu.cluster.memberInState(m.cfg.Name, Inactive)
+	now, err := cu.cluster.hsmInState(m.cfg.Name, Inactive)
 	if err == nil && now != m {
 		err = fmt.Errorf("%w: HSM %s has been replaced", ErrStanding, m.cfg.Name)
 	}
@@ -198,7 +198,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activ
 }
 
 // deactivateAt deactivates an HSM when its activation expires.
-func (cu *Custody) deactivateAt(ctx context.Context, m *member, until time.Time) {
+func (cu *Custody) deactivateAt(ctx context.Context, m *hsm, until time.Time) {
 	m.mu.Lock()
 	a := m.activation
 	m.mu.Unlock()
@@ -225,9 +225,9 @@ func (cu *Custody) deactivateAt(ctx context.Context, m *member, until time.Time)
 }
 
 // Deactivate stops the worker of an offline HSM, and the process that keeps its PIN. Requests in progress finish first. Errors wrap
-// ErrNoMember, ErrStanding; the HSM is inactive even if the audit log did not accept the entry.
+// ErrNoHSM, ErrStanding; the HSM is inactive even if the audit log did not accept the entry.
 func (cu *Custody) Deactivate(ctx context.Context, name, reason string) error {
-	m, err := cu.cluster.memberInState(name, Up, Starting, Suspect, Down)
+	m, err := cu.cluster.hsmInState(name, Up, Starting, Suspect, Down)
 	if err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func (cu *Custody) Deactivate(ctx context.Context, name, reason string) error {
 	return cu.cluster.deactivate(ctx, m, reason)
 }
 
-func (cl *cluster) deactivate(ctx context.Context, m *member, reason string) error {
+func (cl *cluster) deactivate(ctx context.Context, m *hsm, reason string) error {
 	m.deactivateMu.Lock() // a second caller waits until the HSM is inactive
 	defer m.deactivateMu.Unlock()
 
@@ -268,10 +268,10 @@ func (cu *Custody) deactivateAll(ctx context.Context, reason string) {
 
 // recordActivation records that an HSM was activated or deactivated, in the audit log and in the HSM's state log. If the server is killed,
 // the state log tells the next start that the end of an activation is missing in the audit log.
-func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op, reason string, until time.Time) error {
+func (cl *cluster) recordActivation(ctx context.Context, m *hsm, op audit.Op, reason string, until time.Time) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, audit.Text(reason, 500))
-	f.Text(audit.TagMember, m.cfg.Name)
+	f.Text(audit.TagHSM, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	if op == audit.OpActivate {
 		f.Uint64(audit.TagExpires, uint64(until.Unix()))
@@ -319,21 +319,21 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 
 // generateUserPIN gives the token of a joining offline HSM a new user PIN, and splits it among the officers. The ceremony process stays as
 // its keeper for the rest of the joining. It needs the SO PIN.
-func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Mandate, m *member, cand Candidate) error {
-	if !cu.shares.HasStore() || cu.mandates.History == nil {
+func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Approval, m *hsm, cand Candidate) error {
+	if !cu.shares.HasStore() || cu.approvals.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the PIN of HSM %s among", ErrStanding, m.cfg.Name)
 	}
 
-	rosters, err := cu.mandates.History(ctx)
+	userLists, err := cu.approvals.History(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the officers: %w", err)
 	}
 
-	roster := rosters.Current()
-	if n := len(roster.ShareHolders()); n < roster.Quorum {
+	userList := userLists.Current()
+	if n := len(userList.ShareHolders()); n < userList.Quorum {
 		return fmt.Errorf(
 			"%w: the PIN of an offline HSM is held in shares, of which %d are needed, and %d officers have a CLI key for one; "+
-				"give others one first: chancery people change", ErrStanding, roster.Quorum, n)
+				"give others one first: chancery people change", ErrStanding, userList.Quorum, n)
 	}
 
 	cfg := m.cfg
@@ -342,7 +342,7 @@ func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Mandate, m
 	if err != nil {
 		return err
 	}
-	if err := cu.shares.RotatePIN(ctx, cfg.Name, p, PINOfUser, roster.Quorum); err != nil {
+	if err := cu.shares.RotatePIN(ctx, cfg.Name, p, PINOfUser, userList.Quorum); err != nil {
 		p.End()
 		return err
 	}
@@ -351,7 +351,7 @@ func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Mandate, m
 }
 
 // setKeeper makes a ceremony process that knows the PIN its keeper.
-func (m *member) setKeeper(ctx context.Context, p *process.Ceremony, until time.Time) error {
+func (m *hsm) setKeeper(ctx context.Context, p *process.Ceremony, until time.Time) error {
 	if err := p.Do(ctx, protocol.CmdKeep, struct{}{}, &struct{}{}); err != nil {
 		p.End()
 		return err
@@ -364,7 +364,7 @@ func (m *member) setKeeper(ctx context.Context, p *process.Ceremony, until time.
 }
 
 // endKeeper stops the process that keeps the PIN.
-func (m *member) endKeeper() {
+func (m *hsm) endKeeper() {
 	m.mu.Lock()
 	a := m.activation
 	m.activation = nil
@@ -376,7 +376,7 @@ func (m *member) endKeeper() {
 }
 
 // goInactive stops the keeper and the worker of an offline HSM. It records nothing.
-func (m *member) goInactive() {
+func (m *hsm) goInactive() {
 	m.endKeeper()
 	m.halt()
 	m.setState(Inactive, nil)
@@ -384,7 +384,7 @@ func (m *member) goInactive() {
 }
 
 // withKeeper calls start with the keeper, which is to write the PIN into the pipe of a new process.
-func (m *member) withKeeper(start func(keeper *process.Ceremony) error) error {
+func (m *hsm) withKeeper(start func(keeper *process.Ceremony) error) error {
 	m.mu.Lock()
 	a := m.activation
 	m.mu.Unlock()

@@ -24,7 +24,7 @@ type offline struct {
 
 // deepSpec is a key of the offline member.
 var deepSpec = hsmstore.KeySpec{
-	Name: "deep", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject, Members: []string{"vault"},
+	Name: "deep", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject, HSMs: []string{"vault"},
 }
 
 func newOffline(t *testing.T) *offline {
@@ -34,8 +34,8 @@ func newOffline(t *testing.T) *offline {
 	c := &offline{cluster: copyCluster(t), keys: keys, quorum: 2}
 	c.Start(t, func(cfg *hsmstore.Config) {
 		cfg.Shares = sharesOf{c.DB}
-		cfg.Rosters = func(context.Context) (admin.History, error) {
-			return admin.History{Base: quorum.Roster{Officers: officers, Quorum: c.quorum}}, nil
+		cfg.UserLists = func(context.Context) (admin.History, error) {
+			return admin.History{Base: quorum.UserList{Officers: officers, Quorum: c.quorum}}, nil
 		}
 	})
 
@@ -70,11 +70,11 @@ func (c *offline) give(t *testing.T, one hsmstore.Collection) {
 func (c *offline) activate(t *testing.T, lasts time.Duration) {
 	t.Helper()
 	c.give(t, c.ask(t, lasts))
-	c.await(t, "vault", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up })
+	c.await(t, "vault", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up })
 }
 
 // Keys are generated there while it is active, and none is copied to it or from it.
-func TestOfflineMemberKeepsItsKeys(t *testing.T) {
+func TestOfflineHSMKeepsItsKeys(t *testing.T) {
 	t.Parallel()
 
 	c := newOffline(t)
@@ -84,18 +84,18 @@ func TestOfflineMemberKeepsItsKeys(t *testing.T) {
 
 	c.activate(t, time.Hour)
 	both := deepSpec
-	both.Members = []string{"m1", "vault"}
+	both.HSMs = []string{"m1", "vault"}
 	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(both.Act()), both)
 	expect.Error(t, "a key on an offline member and on another one", err, "HSM vault is offline")
 
 	everywhere := hsmstore.KeySpec{Name: "shallow", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject}
-	if k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(everywhere.Act()), everywhere); err != nil || len(k.Members()) != 2 {
+	if k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(everywhere.Act()), everywhere); err != nil || len(k.HSMs()) != 2 {
 		t.Errorf("a key for all members: %v, %v", k, err)
 	}
 }
 
 // An offline member signs while officers have activated it, and no longer than they said.
-func TestOfflineMember(t *testing.T) {
+func TestOfflineHSM(t *testing.T) {
 	c := newOffline(t)
 	c.activate(t, time.Hour)
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(deepSpec.Act()), deepSpec)
@@ -105,11 +105,11 @@ func TestOfflineMember(t *testing.T) {
 
 	t.Run("signs after its worker died", func(t *testing.T) {
 		pid := 0
-		c.await(t, "vault", func(s hsmstore.MemberStatus) bool { pid = s.Pid; return pid > 0 })
+		c.await(t, "vault", func(s hsmstore.HSMStatus) bool { pid = s.Pid; return pid > 0 })
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		c.await(t, "vault", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Pid != pid })
+		c.await(t, "vault", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up && s.Pid != pid })
 		if err := once(t.Context(), k, issue(t, k)); err != nil {
 			t.Error(err)
 		}
@@ -130,7 +130,7 @@ func TestOfflineMember(t *testing.T) {
 	t.Run("stops when its time is over", func(t *testing.T) {
 		c.quorum = 3
 		c.activate(t, await.Scaled(2*time.Second))
-		c.await(t, "vault", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Inactive })
+		c.await(t, "vault", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Inactive })
 		if err := once(t.Context(), k, issue(t, k)); !asleep(err) {
 			t.Errorf("ATTACK WORKED: after its time: %v", err)
 		}
@@ -155,7 +155,7 @@ func TestOfflineMember(t *testing.T) {
 		}
 
 		c.give(t, one)
-		c.await(t, "vault", func(s hsmstore.MemberStatus) bool { return s.Err != nil }) // of the activation
+		c.await(t, "vault", func(s hsmstore.HSMStatus) bool { return s.Err != nil }) // of the activation
 		if s := c.status("vault"); s.State != hsmstore.Out {
 			t.Errorf("ATTACK WORKED: shares that were asked for before brought a drained member up: %s", s.State)
 		}
@@ -165,7 +165,7 @@ func TestOfflineMember(t *testing.T) {
 	})
 }
 
-func TestOnlineMemberIsNotActivated(t *testing.T) {
+func TestOnlineHSMIsNotActivated(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	if _, err := c.Store.Custody.Activate(t.Context(), "m1", "test", 0); !errors.Is(err, hsmstore.ErrStanding) {
@@ -176,5 +176,5 @@ func TestOnlineMemberIsNotActivated(t *testing.T) {
 // asleep reports whether an error names the member that officers must activate.
 func asleep(err error) bool {
 	e, ok := errors.AsType[*hsmstore.InactiveError](err)
-	return ok && e.Member == "vault"
+	return ok && e.HSM == "vault"
 }

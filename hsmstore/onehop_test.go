@@ -18,7 +18,7 @@ func TestOneHop(t *testing.T) {
 
 	c := copyCluster(t)
 	module := hsmfault.Build(t)
-	put := func(m hsmstore.MemberConfig, oneHop bool) hsmstore.MemberConfig {
+	put := func(m hsmstore.HSMConfig, oneHop bool) hsmstore.HSMConfig {
 		ctl := hsmfault.New(t, t.TempDir()+"/control")
 		ctl.Delegate(m.Module)
 		ctl.SetOneHop(oneHop)
@@ -27,8 +27,8 @@ func TestOneHop(t *testing.T) {
 	}
 
 	m3, m4 := put(c.NewToken(t, "m3"), true), put(c.NewToken(t, "m4"), false)
-	for i := range c.Members {
-		c.Members[i] = put(c.Members[i], true)
+	for i := range c.HSMs {
+		c.HSMs[i] = put(c.HSMs[i], true)
 	}
 
 	stop, err := c.Open(t.Context())
@@ -58,14 +58,14 @@ func TestOneHop(t *testing.T) {
 			continue
 		}
 
-		member, _ := l.Get(audit.TagMember)
+		hsm, _ := l.Get(audit.TagHSM)
 		mechanism, _ := l.Get(audit.TagMechanism)
-		if ways[string(member)] == nil {
-			ways[string(member)] = map[string]int{}
+		if ways[string(hsm)] == nil {
+			ways[string(hsm)] = map[string]int{}
 		}
 
 		way, _, _ := strings.Cut(string(mechanism), ",")
-		ways[string(member)][way]++
+		ways[string(hsm)][way]++
 	}
 
 	n := len(allSpecs) + 3

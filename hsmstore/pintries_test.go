@@ -31,9 +31,9 @@ func newRestarted(t *testing.T) *restarted {
 	t.Parallel()
 
 	f := copyFaulty(t)
-	f.Members = f.Members[:1]
+	f.HSMs = f.HSMs[:1]
 	r := &restarted{faulty: f, t: t, control: f.ctl["m1"], source: protocol.PINSource{Name: "credential:pin"}}
-	m := &f.Members[0]
+	m := &f.HSMs[0]
 	var err error
 	r.right, err = m.PIN()
 	must(err)
@@ -77,7 +77,7 @@ func TestAttack_HSM_01_RestartsDoNotRepeatARejectedPIN(t *testing.T) {
 	r.withheld(r.starts(5, 1))
 	r.pin = r.right // nothing shows this
 	r.withheld(r.starts(1, 1))
-	must(pintries.Forget(r.Members[0].JournalPath))
+	must(pintries.Forget(r.HSMs[0].JournalPath))
 	must(r.starts(2, 3))
 }
 
@@ -103,10 +103,10 @@ func TestRecordOfLoginsSaysNothingAboutThePIN(t *testing.T) {
 	for i, pin := range []string{"1234", "a much longer one"} {
 		r.pin = pin
 		r.withheld(r.starts(2, uint64(i+1)))
-		record, err := os.ReadFile(pintries.Path(r.Members[0].JournalPath))
+		record, err := os.ReadFile(pintries.Path(r.HSMs[0].JournalPath))
 		must(err)
 		records[string(record)] = true
-		must(pintries.Forget(r.Members[0].JournalPath))
+		must(pintries.Forget(r.HSMs[0].JournalPath))
 	}
 
 	if len(records) != 1 {
@@ -116,7 +116,7 @@ func TestRecordOfLoginsSaysNothingAboutThePIN(t *testing.T) {
 
 func TestDamagedRecordOfLoginsWithholdsThePIN(t *testing.T) {
 	r := newRestarted(t)
-	must(os.WriteFile(pintries.Path(r.Members[0].JournalPath), []byte(`{"serial":`), 0o600))
+	must(os.WriteFile(pintries.Path(r.HSMs[0].JournalPath), []byte(`{"serial":`), 0o600))
 	r.withheld(r.starts(1, 0))
 }
 
@@ -221,13 +221,13 @@ func TestAcceptedPINOutlastsCrashesOfTheModule(t *testing.T) {
 	r.start(t)
 	r.control.Crash(hsmfault.Login, hsmfault.Abort, 5)
 	must(hsmstore.ForTest(r.Store).WorkerProcess("m1").Kill())
-	r.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts == 7 })
+	r.await(t, "m1", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up && s.Starts == 7 })
 }
 
 func TestAdmitTriesARejectedPINAgain(t *testing.T) {
 	t.Parallel()
 	f := copyFaulty(t)
-	f.Members[1].PINSource = func() protocol.PINSource { return protocol.PINSource{Name: "env:PIN"} }
+	f.HSMs[1].PINSource = func() protocol.PINSource { return protocol.PINSource{Name: "env:PIN"} }
 	f.ctl["m2"].FailLogin(pkcs11.CKR_PIN_INCORRECT, 1)
 	f.start(t)
 	await.Receive(t, "the end of the supervision of m2", hsmstore.ForTest(f.Store).SupervisionEnded("m2"))

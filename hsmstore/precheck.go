@@ -25,14 +25,14 @@ func (lc *Lifecycle) MayDestroy(name string) error {
 }
 
 // MayRepair reports the same of [Lifecycle.Repair].
-func (lc *Lifecycle) MayRepair(name, member string) error {
-	_, _, _, err := lc.planRepair(name, member)
+func (lc *Lifecycle) MayRepair(name, hsmName string) error {
+	_, _, _, err := lc.planRepair(name, hsmName)
 	return ignoreUnavailable(err)
 }
 
-// MayRemove reports why [Membership.RemoveMember] would refuse even with a grant.
+// MayRemove reports why [Membership.RemoveHSM] would refuse even with a grant.
 func (ms *Membership) MayRemove(name string) error {
-	m, err := ms.cluster.memberInState(name, Out, Fenced, Absent)
+	m, err := ms.cluster.hsmInState(name, Out, Fenced, Absent)
 	if err == nil {
 		_, _, err = ms.planRemoval(m, name)
 	}
@@ -40,7 +40,7 @@ func (ms *Membership) MayRemove(name string) error {
 }
 
 // planRemoval returns the keys that an HSM holds, and the checkpoint keys that are retired with it.
-func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, err error) {
+func (ms *Membership) planRemoval(m *hsm, name string) (held, ends []*Key, err error) {
 	for _, k := range ms.keys.all() {
 		if k.isOn(m) {
 			held = append(held, k)
@@ -48,7 +48,7 @@ func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, er
 	}
 
 	for _, k := range held {
-		onlyCopy := len(k.Members()) == 1 && k.State() != KeyDestroyed
+		onlyCopy := len(k.HSMs()) == 1 && k.State() != KeyDestroyed
 		switch {
 		case !onlyCopy, k.purpose == audit.PurposeProbe:
 		// Another HSM has the key, or it is a probe key, which nothing else needs.

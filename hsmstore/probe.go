@@ -17,7 +17,7 @@ const (
 )
 
 // ProbeKeyName returns the name of the probe key of an HSM.
-func ProbeKeyName(member string) string { return "probe-" + member }
+func ProbeKeyName(hsmName string) string { return "probe-" + hsmName }
 
 // counts counts the signatures of an HSM that have no intent of their own.
 type counts struct{ probes, checkpoints atomic.Uint64 }
@@ -34,7 +34,7 @@ func (c *counts) add(k keyuse.Kind) {
 // Counts are the signatures without an intent that one HSM has made since the last [Store.TakeCounts]. Attempts are counted, so a number is
 // never below what the HSM has made.
 type Counts struct {
-	Member      string
+	HSM         string
 	Probes      uint64
 	Checkpoints uint64
 	JournalHead [32]byte // chain of the worker's journal
@@ -46,7 +46,7 @@ func (s *Store) TakeCounts() []Counts {
 	for _, m := range s.cluster.list() {
 		st := m.status()
 		out = append(out, Counts{
-			Member:      m.cfg.Name,
+			HSM:         m.cfg.Name,
 			Probes:      m.exemptCounts.probes.Swap(0),
 			Checkpoints: m.exemptCounts.checkpoints.Swap(0),
 			JournalHead: st.JournalHead,
@@ -73,7 +73,7 @@ func (s *Store) HourlyCounts(ctx context.Context) {
 	taken := s.TakeCounts()
 	var items [][]byte
 	for _, c := range taken {
-		items = append(items, []byte(c.Member), binary.BigEndian.AppendUint64(nil, c.Probes),
+		items = append(items, []byte(c.HSM), binary.BigEndian.AppendUint64(nil, c.Probes),
 			binary.BigEndian.AppendUint64(nil, c.Checkpoints), c.JournalHead[:])
 	}
 
@@ -82,7 +82,7 @@ func (s *Store) HourlyCounts(ctx context.Context) {
 
 	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpCounts, f)); err != nil {
 		for _, c := range taken {
-			if m := s.cluster.member(c.Member); m != nil {
+			if m := s.cluster.hsm(c.HSM); m != nil {
 				m.exemptCounts.probes.Add(c.Probes)
 				m.exemptCounts.checkpoints.Add(c.Checkpoints)
 			}
@@ -120,7 +120,7 @@ func (s *Store) probeIdle(ctx context.Context) {
 }
 
 // probeJob returns the request to sign the HSM's probe text with its probe key k.
-func (m *member) probeJob(k *Key) *signJob {
+func (m *hsm) probeJob(k *Key) *signJob {
 	text := keyuse.ProbeText(m.status().Serial)
 	return &signJob{
 		key:         k,

@@ -65,8 +65,8 @@ func reporting(t *testing.T) (c *cluster, pid int, r report) {
 
 	path := filepath.Join(t.TempDir(), "report")
 	c = newCluster(t, func(cfg *hsmstore.Config) {
-		cfg.Members = slices.Clone(cfg.Members)
-		cfg.Members[0].Env = append(slices.Clone(cfg.Members[0].Env), reportVariable+"="+path)
+		cfg.HSMs = slices.Clone(cfg.HSMs)
+		cfg.HSMs[0].Env = append(slices.Clone(cfg.HSMs[0].Env), reportVariable+"="+path)
 	})
 	pid = hsmstore.ForTest(c.Store).WorkerProcess("m1").Pid
 	must(syscall.Kill(pid, syscall.SIGUSR1))
@@ -84,7 +84,7 @@ func reporting(t *testing.T) (c *cluster, pid int, r report) {
 // Threat HSM-02 (HSMs and officers): PIN leaks from a process. Defence: passed by pipe; no core dumps.
 func TestAttack_HSM_02_SecretsOfWorker(t *testing.T) {
 	c, pid, r := reporting(t)
-	pin, err := c.Members[0].PIN()
+	pin, err := c.HSMs[0].PIN()
 	must(err)
 	if own := strings.Join(append(r.Arguments, r.Environment...), "\n"); !strings.Contains(own, "SOFTHSM2_CONF=") ||
 		strings.Contains(own, pin) {
@@ -113,11 +113,11 @@ func TestAttack_HSM_02_SecretsOfWorker(t *testing.T) {
 func parentProcess() {
 	c := &cluster{storetest.Empty(os.Args[2])}
 	for _, n := range []string{"m1", "m2"} {
-		c.Members = append(c.Members, storetest.Layout(c.Dir, n))
+		c.HSMs = append(c.HSMs, storetest.Layout(c.Dir, n))
 	}
 	_, err := c.Open(context.Background())
 	must(err)
-	for _, m := range c.Members {
+	for _, m := range c.HSMs {
 		fmt.Println(hsmstore.ForTest(c.Store).WorkerProcess(m.Name).Pid)
 	}
 	time.Sleep(await.Patience)

@@ -34,7 +34,7 @@ func TestProfileIsAdvice(t *testing.T) {
 		Lacks: []string{"RSA-2048"}, Sessions: 8,
 	}
 	f := copyFaulty(t)
-	f.Members[0].Profile = &profile
+	f.HSMs[0].Profile = &profile
 	f.vendor(t, 0)
 
 	spec := hsmstore.KeySpec{Name: "strict", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Strict")}
@@ -65,7 +65,7 @@ func TestShortIDs(t *testing.T) {
 	t.Parallel()
 
 	f := copyFaulty(t)
-	m := &f.Members[0]
+	m := &f.HSMs[0]
 	module, env := lookalike.OldYubiHSM.Play(t, f.ctl["m1"])
 	f.ctl["m1"].SetReadsOnce(false) // the check below is to see what was left
 	pin := m.PIN
@@ -112,7 +112,7 @@ func TestReplacement(t *testing.T) {
 
 	f, ctl := vendor(t, 0, func(cfg *hsmstore.Config) {
 		cfg.Settle = time.Hour
-		cfg.Reread = func(string) (m hsmstore.MemberConfig, _ error) {
+		cfg.Reread = func(string) (m hsmstore.HSMConfig, _ error) {
 			m.Replacement = fmt.Sprint(named.Load())
 			return m, nil
 		}
@@ -121,7 +121,7 @@ func TestReplacement(t *testing.T) {
 	refused := func(why string) {
 		t.Helper()
 		f.endWorker("m1")
-		f.await(t, "m1", func(s hsmstore.MemberStatus) bool {
+		f.await(t, "m1", func(s hsmstore.HSMStatus) bool {
 			return s.State == hsmstore.Down && strings.Contains(fmt.Sprint(s.Err), why)
 		})
 	}
@@ -136,7 +136,7 @@ func TestReplacement(t *testing.T) {
 	named.Store(protocol.AnySerial)
 	f.await(t, "m1", isUp)
 	entry := f.DB.Leaf(f.DB.Size() - 1)
-	if serial, _ := entry.Get(audit.TagSerialNumber); entry.Op != audit.OpMemberDevice || string(serial) != "SPARE" ||
+	if serial, _ := entry.Get(audit.TagSerialNumber); entry.Op != audit.OpHSMDevice || string(serial) != "SPARE" ||
 		f.status("m1").Serial != enrolled {
 		t.Errorf("the last entry is %v of %s; %+v", entry.Op, serial, f.status("m1"))
 	}
@@ -146,7 +146,7 @@ func TestReplacement(t *testing.T) {
 		t.Error(err)
 	}
 
-	f.initToken(t, f.Members[0], f.Members[0].TokenLabel, true)
+	f.initToken(t, f.HSMs[0], f.HSMs[0].TokenLabel, true)
 	refused("does not hold the HSM's probe key")
 }
 
@@ -168,15 +168,15 @@ func TestGoneTokenStaysDown(t *testing.T) {
 			defer func() { stop(); must(<-ended) }()
 
 			until(t, "the first check of the keys", func() bool { _, ok := c.Store.Drift.LastDrift(); return ok })
-			back := c.away(t, "m1")
-			took := c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down })
+			back := c.unavailable(t, "m1")
+			took := c.await(t, "m1", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Down })
 			t.Logf("down after %v", took)
 			await.Within(t, "noticing that the token is gone", took, 10*time.Second)
 
 			first := c.status("m1")
-			c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.Starts > first.Starts+2 })
+			c.await(t, "m1", func(s hsmstore.HSMStatus) bool { return s.Starts > first.Starts+2 })
 			if st := c.status("m1"); !st.Since.Equal(first.Since) || !errors.Is(st.Err, hsmstore.ErrToken) ||
-				!strings.Contains(st.Cure, "reconnect the HSM") {
+				!strings.Contains(st.Remedy, "reconnect the HSM") {
 				t.Errorf("since %v: %+v", first.Since, st)
 			}
 
@@ -191,7 +191,7 @@ func TestDoctorQuotesTheModule(t *testing.T) {
 	t.Parallel()
 
 	f := copyFaulty(t)
-	m := f.Members[0]
+	m := f.HSMs[0]
 	m.Module = lookalike.Named(t, "libopencryptoki.so.0")
 	f.ctl["m1"].Fail(hsmfault.Initialize, pkcs11.CKR_FUNCTION_FAILED, 1)
 	patient := doctor.Options{Timeout: time.Minute}
@@ -211,13 +211,13 @@ func TestKeyOfAnotherNode(t *testing.T) {
 
 	f, ctl := vendor(t, 0)
 	ctl.SetReadsOnce(true)
-	m, enrolled := f.Members[0], f.DB.Members()[:1]
+	m, enrolled := f.HSMs[0], f.DB.HSMs()[:1]
 	m.JournalPath, enrolled[0].Replication = m.JournalPath+"-second", hsmstore.ReplicateNative
 
 	second, err := hsmstore.Open(t.Context(), hsmstore.Config{
-		Members: []hsmstore.MemberConfig{m}, Ledger: f.Ledger, Keys: f.DB.Keys(), Enrolled: enrolled, Log: slog.New(slog.DiscardHandler),
+		HSMs: []hsmstore.HSMConfig{m}, Ledger: f.Ledger, Keys: f.DB.Keys(), Enrolled: enrolled, Log: slog.New(slog.DiscardHandler),
 		Nodes: &hsmstore.Nodes{
-			Rows: func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
+			Rows: func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.HSMRecord, error) {
 				return f.DB.Keys(), enrolled, nil
 			},
 			Exclusive: func(context.Context, string) (func(), error) { return func() {}, nil },

@@ -25,12 +25,12 @@ import (
 // quickAlgorithms are for tests that are not about algorithms: long RSA keys take seconds each.
 var quickAlgorithms = []string{"P-384", "RSA-2048", keyalg.AES256}
 
-func qualify(t *testing.T, m hsmstore.MemberConfig, algorithms ...string) doctor.Qualification {
+func qualify(t *testing.T, m hsmstore.HSMConfig, algorithms ...string) doctor.Qualification {
 	t.Helper()
 	return qualifyWithin(t, await.Patience, m, algorithms...)
 }
 
-func qualifyWithin(t *testing.T, timeout time.Duration, m hsmstore.MemberConfig, algorithms ...string) doctor.Qualification {
+func qualifyWithin(t *testing.T, timeout time.Duration, m hsmstore.HSMConfig, algorithms ...string) doctor.Qualification {
 	t.Helper()
 
 	m.TokenSerial = ""
@@ -58,9 +58,9 @@ func qualifyWithin(t *testing.T, timeout time.Duration, m hsmstore.MemberConfig,
 }
 
 // objectFiles returns the files of the objects on a member's token.
-func objectFiles(t *testing.T, dir, member string) []string {
+func objectFiles(t *testing.T, dir, hsm string) []string {
 	t.Helper()
-	all, err := filepath.Glob(filepath.Join(dir, "hsm", member, "tokens", "*", "*.object"))
+	all, err := filepath.Glob(filepath.Join(dir, "hsm", hsm, "tokens", "*", "*.object"))
 	must(err)
 
 	// Each token has one such file for itself.

@@ -36,8 +36,8 @@ func (f *faulty) atDevice(t *testing.T, names ...string) {
 
 		must(os.Remove(file))
 		f.ctl[name].SetProtectedPath(t, quorumCards, pin)
-		for i := range f.Members {
-			if m := &f.Members[i]; m.Name == name {
+		for i := range f.HSMs {
+			if m := &f.HSMs[i]; m.Name == name {
 				m.DeviceSO, m.SOPIN = true, nil
 			}
 		}
@@ -59,7 +59,7 @@ func (f *faulty) bearing(ctx context.Context, name string) <-chan error {
 func (f *faulty) waiting() (names []string) {
 	for _, one := range f.Store.Custody.Collecting() {
 		if one.Device {
-			names = append(names, one.Member)
+			names = append(names, one.HSM)
 		}
 	}
 	return names
@@ -78,36 +78,36 @@ func (f *faulty) soLogins() (n uint64) {
 func TestVendorQuorum(t *testing.T) {
 	tier.Real(t)
 
-	for what, members := range map[string][]string{"first": {"m1"}, "second": {"m2"}, "both": {"m1", "m2"}} {
+	for what, hsms := range map[string][]string{"first": {"m1"}, "second": {"m2"}, "both": {"m1", "m2"}} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 
 			f := copyFaulty(t)
-			f.atDevice(t, members...)
+			f.atDevice(t, hsms...)
 			f.start(t)
 
 			issuing := f.Key(t, "issuing")
 			ended, seen := f.bearing(t.Context(), "quorum"), map[string]bool{}
-			for range members { // the sending one first, then the other
+			for range hsms { // the sending one first, then the other
 				var one hsmstore.Collection
 				until(t, "a member to wait at the device", func() bool {
 					list := f.Store.Custody.Collecting()
 					if len(list) == 1 {
 						one = list[0]
 					}
-					return len(list) == 1 && !seen[one.Member]
+					return len(list) == 1 && !seen[one.HSM]
 				})
 
-				seen[one.Member] = true
-				ctl, before := f.ctl[one.Member], f.ctl[one.Member].SOLogins()
+				seen[one.HSM] = true
+				ctl, before := f.ctl[one.HSM], f.ctl[one.HSM].SOLogins()
 				if left := time.Until(one.Expires); one.Token == "" || left < 4*time.Minute || left > 5*time.Minute {
 					t.Errorf("the collection is %+v, want one that names a token and has 4 to 5 minutes left", one)
 				}
-				if err := f.Store.Custody.GiveShare(t.Context(), one.ID, "alice", "x", []byte("x")); !errors.Is(err, hsmstore.ErrNoMember) {
+				if err := f.Store.Custody.GiveShare(t.Context(), one.ID, "alice", "x", []byte("x")); !errors.Is(err, hsmstore.ErrNoHSM) {
 					t.Errorf("a share for a device: %v", err)
 				}
 
-				says := "HSM " + one.Member + " waits for the vendor's quorum at the device"
+				says := "HSM " + one.HSM + " waits for the vendor's quorum at the device"
 				until(t, "the log says "+says, func() bool { return strings.Contains(f.Log.String(), says) })
 				ctl.PresentCards(quorumCards - 1)
 
@@ -124,7 +124,7 @@ func TestVendorQuorum(t *testing.T) {
 				default:
 				}
 
-				if got := f.waiting(); len(got) != 1 || got[0] != one.Member || ctl.SOLogins() != before {
+				if got := f.waiting(); len(got) != 1 || got[0] != one.HSM || ctl.SOLogins() != before {
 					t.Errorf("%v wait, %d logins with %d of %d cards", got, ctl.SOLogins()-before, quorumCards-1, quorumCards)
 				}
 
@@ -145,7 +145,7 @@ func TestVendorQuorum(t *testing.T) {
 				}
 			}
 
-			for _, name := range members {
+			for _, name := range hsms {
 				if n := f.ctl[name].QuorumAsked(); n != 1 {
 					t.Errorf("member %s asked for the quorum %d times", name, n)
 				}
@@ -227,7 +227,7 @@ func TestVendorQuorumNoDevice(t *testing.T) {
 		t.Errorf("%d logins were tried", n-logins)
 	}
 
-	d := doctor.Diagnose(t.Context(), f.Members[0], doctor.Options{})
+	d := doctor.Diagnose(t.Context(), f.HSMs[0], doctor.Options{})
 	if s, bad := d.Trouble(); !bad || s.Code != "CKF_PROTECTED_AUTHENTICATION_PATH" || !strings.Contains(s.Next, "HSM m1") {
 		t.Errorf("the doctor says %+v", s)
 	}
@@ -238,13 +238,13 @@ func TestVendorQuorumNoPIN(t *testing.T) {
 	t.Parallel()
 
 	f := copyFaulty(t)
-	pin, err := f.Members[1].SOPIN()
+	pin, err := f.HSMs[1].SOPIN()
 	must(err)
 	f.atDevice(t, "m1")
 	f.ctl["m2"].SetProtectedPath(t, quorumCards, pin) // the configuration continues with the file
 	_, officers := people(t, 3)
 	f.start(t, func(cfg *hsmstore.Config) {
-		cfg.Shares, cfg.Rosters = sharesOf{f.DB}, rosterOf(officers)
+		cfg.Shares, cfg.UserLists = sharesOf{f.DB}, userListOf(officers)
 	})
 
 	grant := granting(quorum.RotateSOPINAct("m1", 2))
@@ -264,7 +264,7 @@ func TestVendorQuorumNoPIN(t *testing.T) {
 		t.Errorf("%d logins", n)
 	}
 
-	both := f.Members[1]
+	both := f.HSMs[1]
 	both.DeviceSO = true
 	_, err = f.Store.Membership.Inspect(t.Context(), both)
 	expect.Error(t, "Inspect with an SO at the device and in a file", err, "only one of device")

@@ -17,9 +17,9 @@ import (
 // and fails if it has become wrong since.
 
 // checkSOs reports why a ceremony could not log in as the SO on these HSMs.
-func (cl *cluster) checkSOs(ctx context.Context, effort admin.Effort, members ...*member) error {
+func (cl *cluster) checkSOs(ctx context.Context, effort admin.Effort, hsms ...*hsm) error {
 	var tokens []pincheck.Token
-	for _, m := range members {
+	for _, m := range hsms {
 		tokens = append(tokens, pincheck.Token{Launcher: m.cfg, Serial: m.status().Serial, SO: true})
 	}
 	return cl.logins.Check(ctx, effort, tokens...)
@@ -27,12 +27,12 @@ func (cl *cluster) checkSOs(ctx context.Context, effort admin.Effort, members ..
 
 // ReadyToGenerate reports what [Lifecycle.GenerateKey] lacks.
 func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, spec KeySpec) error {
-	members, err := lc.membersFor(spec)
+	hsms, err := lc.hsmsFor(spec)
 	if err != nil {
 		return nil
 	}
 
-	for _, m := range members {
+	for _, m := range hsms {
 		if err := m.errIfInactive(); err != nil {
 			return err
 		}
@@ -41,11 +41,11 @@ func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, s
 		}
 	}
 
-	return lc.readyToCopy(ctx, effort, spec, originAmong(members), members)
+	return lc.readyToCopy(ctx, effort, spec, originAmong(hsms), hsms)
 }
 
 // readyToCopy checks the logins with which a new key gets from its origin to its other HSMs and to the backup recipients.
-func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec KeySpec, origin *member, members []*member) error {
+func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec KeySpec, origin *hsm, hsms []*hsm) error {
 	var recipients []RecipientRecord
 	if spec.backedUp() {
 		all, err := lc.backups.Recipients(ctx)
@@ -66,10 +66,10 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 	}
 
 	// SO PINs are needed only if the key leaves its origin. A weak_unwrap HSM receives keys without its SO.
-	var needed []*member
+	var needed []*hsm
 	getsBackup := len(recipients) > 0 && origin.canWrap()
-	if len(members) > 1 || getsBackup {
-		needed = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m != origin && m.cfg.WeakUnwrap })
+	if len(hsms) > 1 || getsBackup {
+		needed = slices.DeleteFunc(slices.Clone(hsms), func(m *hsm) bool { return m != origin && m.cfg.WeakUnwrap })
 	}
 
 	return errors.Join(lc.cluster.checkSOs(ctx, effort, needed...), lc.backups.CheckRecipients(ctx, effort, recipients...))
@@ -88,13 +88,13 @@ func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id st
 		return nil
 	}
 
-	members, err := session.mayImport(spec)
+	hsms, err := session.mayImport(spec)
 	if err != nil {
 		return onlyUnavailable(err)
 	}
 
-	key := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}
-	return im.lifecycle.readyToCopy(ctx, effort, key, session.member, members)
+	key := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, HSMs: spec.HSMs}
+	return im.lifecycle.readyToCopy(ctx, effort, key, session.hsm, hsms)
 }
 
 // onlyUnavailable keeps only ErrUnavailable, the one refusal that waiting can resolve. It is the counterpart of [ignoreUnavailable].
@@ -106,8 +106,8 @@ func onlyUnavailable(err error) error {
 }
 
 // ReadyToRepair reports what [Lifecycle.Repair] lacks.
-func (lc *Lifecycle) ReadyToRepair(ctx context.Context, effort admin.Effort, name, memberName string) error {
-	_, to, from, err := lc.planRepair(name, memberName)
+func (lc *Lifecycle) ReadyToRepair(ctx context.Context, effort admin.Effort, name, hsmName string) error {
+	_, to, from, err := lc.planRepair(name, hsmName)
 	if err != nil {
 		return onlyUnavailable(err)
 	}
@@ -133,7 +133,7 @@ func (lc *Lifecycle) ReadyToExport(ctx context.Context, effort admin.Effort, p a
 
 // ReadyToAdopt reports what [Lifecycle.Adopt] lacks.
 func (lc *Lifecycle) ReadyToAdopt(name string) error {
-	if m := lc.cluster.member(name); m != nil && m.worker() == nil {
+	if m := lc.cluster.hsm(name); m != nil && m.worker() == nil {
 		return fmt.Errorf("HSM %s is %s; all HSMs of a new key must be up", name, m.status().State)
 	}
 	return nil
@@ -148,14 +148,14 @@ func (lc *Lifecycle) ReadyToDestroy(name string) error {
 	return onlyUnavailable(lc.checkDestroy(k))
 }
 
-// ReadyToAdd reports what [Membership.AddMember] lacks, for the token with a serial number.
-func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg MemberConfig, serial string) error {
-	joining := &member{cfg: process.Launcher{Member: cfg}}
+// ReadyToAdd reports what [Membership.AddHSM] lacks, for the token with a serial number.
+func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg HSMConfig, serial string) error {
+	joining := &hsm{cfg: process.Launcher{HSM: cfg}}
 	if p, inspected := ms.inspected.Load(serial); inspected {
 		joining.assumeProfile(p.(device.Profile))
 	}
 
-	var sources []*member
+	var sources []*hsm
 	for _, k := range ms.missingOn(joining) {
 		from := ms.cluster.wrappingSource(k)
 		if from == nil {
@@ -175,7 +175,7 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg M
 
 // ReadyToSplit reports what [Custody.SplitSOPIN] lacks.
 func (cu *Custody) ReadyToSplit(ctx context.Context, effort admin.Effort, name string) error {
-	m := cu.cluster.member(name)
+	m := cu.cluster.hsm(name)
 	if m == nil {
 		return nil
 	}

@@ -20,10 +20,10 @@ import (
 // to start before it.
 func (s *Store) Reconcile(ctx context.Context, keep ...uint64) (int, error) {
 	for _, intent := range keep {
-		s.door.ownIntents.Store(intent, struct{}{})
+		s.signingPath.ownIntents.Store(intent, struct{}{})
 	}
 
-	n, err := s.door.orphanOpenIntents(ctx, "left open by a crash; a signature may exist", 0)
+	n, err := s.signingPath.orphanOpenIntents(ctx, "left open by a crash; a signature may exist", 0)
 	if err != nil {
 		return n, err
 	}
@@ -33,7 +33,7 @@ func (s *Store) Reconcile(ctx context.Context, keep ...uint64) (int, error) {
 }
 
 // orphanOpenIntents closes this node's open intents that are at least age old and that no operation of this process will close.
-func (dr *door) orphanOpenIntents(ctx context.Context, why string, age time.Duration) (int, error) {
+func (dr *signingPath) orphanOpenIntents(ctx context.Context, why string, age time.Duration) (int, error) {
 	open, err := dr.ledger.OpenIntents(ctx)
 	if err != nil {
 		return 0, err
@@ -67,7 +67,7 @@ const (
 // sweep closes the intents whose closing entry the audit log rejected at the time, as when the disk was full, and the intents of dead
 // nodes. [Store.Run] calls it every sweepInterval. It is unrelated to the sweep of pending requests in package admin, and to the sweeper of
 // package audit/verify, which verifies the log.
-func (dr *door) sweep(ctx context.Context, age time.Duration) {
+func (dr *signingPath) sweep(ctx context.Context, age time.Duration) {
 	n, err := dr.orphanOpenIntents(ctx, "left open when the ledger could not be written; a signature may exist", age)
 	if err != nil && ctx.Err() == nil {
 		dr.log.Error("open intents could not be closed", "err", err)
@@ -85,7 +85,7 @@ func (dr *door) sweep(ctx context.Context, age time.Duration) {
 const abandonAge = 10 * time.Second
 
 // closeAbandoned closes, as orphans, the intents left open by a dead node.
-func (dr *door) closeAbandoned(ctx context.Context) error {
+func (dr *signingPath) closeAbandoned(ctx context.Context) error {
 	return dr.ledger.Abandoned(ctx, func(left audit.Left) error {
 		n := 0
 		for _, o := range left.Intents {

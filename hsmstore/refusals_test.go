@@ -25,7 +25,7 @@ func TestInvalidRequestsGetNoIntent(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	issuing := c.Key(t, "issuing")
-	spec := hsmstore.KeySpec{Name: "code", Purpose: audit.PurposeCode, Algorithm: "P-256", Members: []string{"m1"}}
+	spec := hsmstore.KeySpec{Name: "code", Purpose: audit.PurposeCode, Algorithm: "P-256", HSMs: []string{"m1"}}
 	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 
@@ -153,8 +153,8 @@ func TestOnlyAMatchingOpenIntentIsResumed(t *testing.T) {
 func underOperator(t *testing.T, c *cluster) {
 	signer := &hsmconfig.Signer{Folder: protocol.SignerFolder(t.TempDir())}
 	must(signer.Folder.Create())
-	for i := range c.Members {
-		c.Members[i].Signer = signer
+	for i := range c.HSMs {
+		c.HSMs[i].Signer = signer
 	}
 }
 
@@ -198,14 +198,14 @@ func TestChangesOfHSMsAndKeysNeedTheirOwnGrant(t *testing.T) {
 	c.Start(t, func(cfg *hsmstore.Config) {
 		cfg.Backup = c.DB
 		cfg.Shares = sharesOf{c.DB}
-		cfg.Rosters = rosterOf(officers)
+		cfg.UserLists = userListOf(officers)
 	})
 
 	other := granting("something else")
 	size := c.DB.Size()
 	expect.Error(t, "SplitSOPIN", c.Store.Custody.SplitSOPIN(ctx, other, "m1", 2), "is not in the grant")
-	expect.Error(t, "AddMember", c.Store.Membership.AddMember(ctx, other, spare, nil), "is not in the grant")
-	expect.Error(t, "BackUp", c.Store.Bootstrap.BackUp(ctx, other, []hsmstore.MemberConfig{spare}, nil), "started with another token")
+	expect.Error(t, "AddMember", c.Store.Membership.AddHSM(ctx, other, spare, nil), "is not in the grant")
+	expect.Error(t, "BackUp", c.Store.Bootstrap.BackUp(ctx, other, []hsmstore.HSMConfig{spare}, nil), "started with another token")
 	_, err := c.Store.Bootstrap.TryRecipient(ctx, spare)
 	expect.Error(t, "TryRecipient after genesis", err, "the audit log already exists")
 
@@ -218,27 +218,27 @@ func TestChangesOfHSMsAndKeysNeedTheirOwnGrant(t *testing.T) {
 	expect.Equal(t, "the size of the audit log", c.DB.Size(), size)
 
 	must(c.Store.Membership.Drain(ctx, "m2", "test", false))
-	expect.Error(t, "RemoveMember", c.Store.Membership.RemoveMember(ctx, other, "m2"), "is not in the grant")
+	expect.Error(t, "RemoveMember", c.Store.Membership.RemoveHSM(ctx, other, "m2"), "is not in the grant")
 }
 
 func TestHSMGetsNoKeyThatItMayNotHold(t *testing.T) {
 	t.Parallel()
 	c := copyCluster(t)
-	c.Members[0].Profile = &device.Profile{Manufacturer: "SoftHSM project", Model: "SoftHSM v2", NameLength: 5}
+	c.HSMs[0].Profile = &device.Profile{Manufacturer: "SoftHSM project", Model: "SoftHSM v2", NameLength: 5}
 	c.Start(t)
 
 	for name, reason := range map[string]string{"short": "", "longer": "key names of 5 characters"} {
-		spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeCode, Algorithm: "P-256", Members: []string{"m1"}}
+		spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeCode, Algorithm: "P-256", HSMs: []string{"m1"}}
 		_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 		expect.Outcome(t, "GenerateKey", err, reason)
 	}
 
 	hsmstore.ForTest(c.Store).SetRole("m2", hsmstore.RoleCheckpoint)
-	spec := hsmstore.AdoptSpec{Name: "k", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Member: "m2", Label: "chancery:ocsp:ocsp"}
+	spec := hsmstore.AdoptSpec{Name: "k", Purpose: audit.PurposeOCSP, Algorithm: "P-256", HSM: "m2", Label: "chancery:ocsp:ocsp"}
 	_, err := c.Store.Lifecycle.Adopt(t.Context(), nil, spec)
 	expect.Error(t, "Adopt", err, "holds no keys for ocsp")
 
-	named := hsmstore.KeySpec{Name: "k", Purpose: audit.PurposeCode, Algorithm: "P-256", Members: []string{"m2"}}
+	named := hsmstore.KeySpec{Name: "k", Purpose: audit.PurposeCode, Algorithm: "P-256", HSMs: []string{"m2"}}
 	_, err = c.Store.Lifecycle.GenerateKey(t.Context(), granting(named.Act()), named)
 	expect.Error(t, "GenerateKey", err, "holds no keys for code; name other HSMs")
 }
@@ -248,9 +248,9 @@ func TestBatchAboveTheHourlyLimitIsRefused(t *testing.T) {
 	tenAnHour := signlimit.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: signlimit.Encryption}
 	entries := signlimit.Entries{"key orders": {Version: 1, Allowances: []signlimit.Allowance{tenAnHour}}}
 	c := newCluster(t, func(cfg *hsmstore.Config) {
-		cfg.Ceilings = func(context.Context) (signlimit.Entries, error) { return entries, nil }
+		cfg.SigningLimits = func(context.Context) (signlimit.Entries, error) { return entries, nil }
 	})
-	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256, Members: []string{"m1"}}
+	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeEncryption, Algorithm: keyalg.HMAC256, HSMs: []string{"m1"}}
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 
@@ -272,8 +272,8 @@ func TestReplacementDeviceNeedsAProbeKey(t *testing.T) {
 	t.Parallel()
 	for reason, omitted := range map[string]audit.Purpose{"": audit.PurposeOCSP, "without a probe key": audit.PurposeProbe} {
 		f := copyFaulty(t)
-		f.Members[1].Replication = hsmstore.ReplicateNative
-		f.Members[1].Replacement = protocol.AnySerial
+		f.HSMs[1].Replication = hsmstore.ReplicateNative
+		f.HSMs[1].Replacement = protocol.AnySerial
 		f.ctl["m2"].SetSerial("0123456789abcdef")
 		f.Start(t, func(cfg *hsmstore.Config) {
 			cfg.Enrolled[1].Replication = hsmstore.ReplicateNative

@@ -28,11 +28,11 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return fmt.Errorf("restore: %w: the audit log has %d entries; restore into an empty database", audit.ErrExists, head.Size)
 	}
 
-	m, err := bs.restoreMember(r)
+	m, err := bs.restoreHSM(r)
 	if err != nil {
 		return err
 	}
-	restore, err := keybackup.NewRestore(bs.ledger, bs.log, grant, m.forBackup(), g.Roster, r)
+	restore, err := keybackup.NewRestore(bs.ledger, bs.log, grant, m.forBackup(), g.UserList, r)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err != nil {
 		return err
 	}
-	generators, err := bs.lifecycle.generateAtOrigins(ctx, protocol.Mandate{Acts: own, RosterChain: restore.Rosters()}, pending)
+	generators, err := bs.lifecycle.generateAtOrigins(ctx, protocol.Approval{Acts: own, UserListChain: restore.UserLists()}, pending)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err := bs.startLedger(ctx, grant, g, pending, func(*pendingKey) error { return nil }); err != nil {
 		return err
 	}
-	if err := restore.RecordWarrant(ctx); err != nil {
+	if err := restore.RecordSignedApproval(ctx); err != nil {
 		return err
 	}
 
@@ -103,7 +103,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 //
 // The token records that the signed approval was used before the entry is written. A crash in between costs a new approval. In the other
 // order, it would leave a working CA and an approval that could start a second CA.
-func (bs *Bootstrap) FinishRestore(ctx context.Context, carried uint64, done ...audit.Projection) error {
+func (bs *Bootstrap) FinishRestore(ctx context.Context, carried uint64, done ...audit.RowChange) error {
 	if bs.restore == nil {
 		return errors.New("no restore was started here")
 	}
@@ -115,8 +115,8 @@ func (bs *Bootstrap) RestoreActs(manifest [32]byte) []string {
 	return append(bs.GenesisActs(), quorum.RestoreAct(manifest))
 }
 
-// restoreMember returns the recipient as the only HSM of the new cluster.
-func (bs *Bootstrap) restoreMember(r Restoration) (*member, error) {
+// restoreHSM returns the recipient as the only HSM of the new cluster.
+func (bs *Bootstrap) restoreHSM(r Restoration) (*hsm, error) {
 	list := bs.cluster.list()
 	if len(list) != 1 || list[0].status().Serial != r.Recipient.Serial {
 		var have []string
@@ -147,7 +147,7 @@ func (bs *Bootstrap) restoreMember(r Restoration) (*member, error) {
 }
 
 // restoredKey describes a key of the predecessor that was unwrapped on m. Its proof returns it to the state that it had.
-func restoredKey(m *member, was KeyRecord, created protocol.CreatedKey) *pendingKey {
+func restoredKey(m *hsm, was KeyRecord, created protocol.CreatedKey) *pendingKey {
 	rec := was
 	rec.Origin = m.cfg.Name
 	rec.Members = []string{m.cfg.Name}
@@ -156,7 +156,7 @@ func restoredKey(m *member, was KeyRecord, created protocol.CreatedKey) *pending
 	rec.Adopted = nil
 	rec.Confined = false
 	return &pendingKey{
-		spec: KeySpec{Name: rec.Name}, finalState: was.State, members: []*member{m}, origin: m,
+		spec: KeySpec{Name: rec.Name}, finalState: was.State, hsms: []*hsm{m}, origin: m,
 		object: rec.Object(), created: created, rec: rec,
 	}
 }

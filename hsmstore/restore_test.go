@@ -27,12 +27,12 @@ func TestRestoreStartsOnlyAsApproved(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 	c := &cluster{storetest.Empty(t.TempDir())}
-	c.Members = []hsmstore.MemberConfig{c.NewToken(t, "far")}
+	c.HSMs = []hsmstore.HSMConfig{c.NewToken(t, "far")}
 	c.Start(t)
 
 	officers := officertest.New(t)
 	officers.Now = time.Now().Truncate(time.Second)
-	valid := restoreRequest{genesis: audit.Genesis{Domain: "ca.example", Roster: officers.Roster.Digest()}}
+	valid := restoreRequest{genesis: audit.Genesis{Domain: "ca.example", UserList: officers.UserList.Digest()}}
 	predecessor, err := valid.genesis.Leaf(officers.Now)
 	must(err)
 	valid.Genesis, err = predecessor.Encode()
@@ -40,8 +40,8 @@ func TestRestoreStartsOnlyAsApproved(t *testing.T) {
 
 	act := quorum.RestoreAct(valid.Manifest)
 	valid.Ledger = officers.Ledger
-	valid.Rosters = admin.History{Base: officers.Roster}
-	valid.Warrant = officers.Warrant(t, 1, act)
+	valid.UserLists = admin.History{Base: officers.UserList}
+	valid.SignedApproval = officers.SignedApproval(t, 1, act)
 	valid.Recipient = hsmstore.RecipientRecord{Name: "far", Serial: c.status("far").Serial}
 	valid.granted = c.Store.Bootstrap.RestoreActs(valid.Manifest)
 	valid.genesis.Acts = valid.granted
@@ -54,7 +54,7 @@ func TestRestoreStartsOnlyAsApproved(t *testing.T) {
 	for reason, change := range map[string]func(*restoreRequest){
 		"a restore begins with one HSM":   func(r *restoreRequest) { r.Recipient.Serial = "other" },
 		"omit the role":                   func(r *restoreRequest) { r.role = hsmstore.RoleCheckpoint },
-		"begins with officers other than": func(r *restoreRequest) { r.genesis.Roster[0]++ },
+		"begins with officers other than": func(r *restoreRequest) { r.genesis.UserList[0]++ },
 		"the officers did not sign":       func(r *restoreRequest) { r.Manifest[0]++ },
 		"entry 0 must list":               func(r *restoreRequest) { r.genesis.Acts = otherActs },
 		"is not in the grant":             func(r *restoreRequest) { r.granted = otherActs },

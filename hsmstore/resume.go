@@ -23,20 +23,20 @@ func (s *Store) Resume(ctx context.Context, intent uint64, message []byte) (*Ope
 
 	i := slices.IndexFunc(open, func(o audit.Opened) bool { return o.Index == intent })
 	if i < 0 {
-		s.door.ownIntents.Delete(intent)
+		s.signingPath.ownIntents.Delete(intent)
 		return nil, fmt.Errorf("%w: intent %d is closed", ErrUsed, intent)
 	}
 
-	op, err := s.door.resume(ctx, open[i], message)
+	op, err := s.signingPath.resume(ctx, open[i], message)
 	if err != nil {
-		s.door.ownIntents.Delete(intent) // the next sweep closes it
+		s.signingPath.ownIntents.Delete(intent) // the next sweep closes it
 		return nil, fmt.Errorf("resuming intent %d: %w", intent, err)
 	}
 
 	return op, nil
 }
 
-func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Operation, error) {
+func (dr *signingPath) resume(ctx context.Context, o audit.Opened, message []byte) (*Operation, error) {
 	// The message comes from the database, so it must be the message that the intent names (promise P2: what is signed is what was
 	// checked).
 	hash := sha256.Sum256(message)
@@ -56,8 +56,8 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 		return nil, err
 	}
 
-	checked := dr.ceilings.timeOfCheck()
-	warrant, err := dr.checkResumed(ctx, k, req, o)
+	checked := dr.signingLimits.timeOfCheck()
+	signedApproval, err := dr.checkResumed(ctx, k, req, o)
 	if err != nil {
 		return nil, err
 	}
@@ -78,21 +78,21 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 	dr.begun.Add(1)
 	return &Operation{ctx: ctx, key: k, req: req, opened: o, queued: true,
 		job: signJob{
-			key:         k,
-			intent:      o.Index,
-			message:     req.Message,
-			digest:      digest,
-			warrant:     warrant,
-			checked:     checked,
-			maxAttempts: uint8(maxAttempts - sum),
-			tries:       tries,
-			maybeSigned: true,
+			key:            k,
+			intent:         o.Index,
+			message:        req.Message,
+			digest:         digest,
+			signedApproval: signedApproval,
+			checked:        checked,
+			maxAttempts:    uint8(maxAttempts - sum),
+			tries:          tries,
+			maybeSigned:    true,
 		}}, nil
 }
 
-// checkResumed is [door.checkWarrants] for a message whose grant has ended with its process.
-func (dr *door) checkResumed(ctx context.Context, k *Key, req SignRequest, o audit.Opened) ([]byte, error) {
-	verdict, err := dr.ceilings.check(ctx, k, req)
+// checkResumed is [door.checkSignedApprovals] for a message whose grant has ended with its process.
+func (dr *signingPath) checkResumed(ctx context.Context, k *Key, req SignRequest, o audit.Opened) ([]byte, error) {
+	verdict, err := dr.signingLimits.check(ctx, k, req)
 	if err != nil {
 		return nil, err
 	}
@@ -101,19 +101,19 @@ func (dr *door) checkResumed(ctx context.Context, k *Key, req SignRequest, o aud
 	if verdict.Witnesses != nil {
 		return nil, unwitnessedError{k.name, errNotServing}
 	}
-	if len(verdict.Warrants) == 0 {
+	if len(verdict.SignedApprovals) == 0 {
 		return nil, nil
 	}
 
 	grant, _ := o.Leaf.Hash(audit.TagGrant)
-	if req.Warrant, err = dr.warrantOfGrant(ctx, grant); err != nil {
+	if req.SignedApproval, err = dr.signedApprovalOfGrant(ctx, grant); err != nil {
 		return nil, err
 	}
-	return dr.checkWarrants(ctx, k, req, verdict)
+	return dr.checkSignedApprovals(ctx, k, req, verdict)
 }
 
 // journalledAttempts counts by the HSMs' journals how often a key was used under an intent.
-func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.Attempt, sum uint64, err error) {
+func (dr *signingPath) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.Attempt, sum uint64, err error) {
 	for _, m := range dr.cluster.list() {
 		uses := journal.NewUses(m.cfg.JournalPath)
 		if err := uses.Read(map[uint64]bool{intent: true}); err != nil {
@@ -127,7 +127,7 @@ func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.
 			n++
 		}
 		if n > 0 {
-			tries = append(tries, audit.Attempt{Member: m.cfg.Name, Count: uint32(n)})
+			tries = append(tries, audit.Attempt{HSM: m.cfg.Name, Count: uint32(n)})
 			sum += n
 		}
 	}

@@ -18,7 +18,7 @@ const idleTimeout = 10 * time.Second
 
 // awaitIdle waits until no operation is between Begin and its signature, for at most idleTimeout. No intent may follow the entry
 // that retires the cluster, which audit verify checks.
-func (dr *door) awaitIdle(ctx context.Context) {
+func (dr *signingPath) awaitIdle(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	for tick := time.NewTicker(5 * time.Millisecond); dr.begun.Load() > 0; {
@@ -50,18 +50,18 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 	// begun.
 	s.cluster.retired.Store(true)
 	s.Backups.hooks.EndVerification()
-	s.door.awaitIdle(ctx)
+	s.signingPath.awaitIdle(ctx)
 
 	// 2. Record each HSM as retired. One such row is enough to keep the store from opening after a crash.
 	for _, m := range s.cluster.list() {
 		var f audit.Fields
 		f.Text(audit.TagReason, audit.Text(reason, 500))
-		f.Text(audit.TagMember, m.cfg.Name)
+		f.Text(audit.TagHSM, m.cfg.Name)
 		f.Text(audit.TagSerialNumber, m.status().Serial)
 		f.Text(audit.TagState, string(StandingRetired))
 		f.Hash(audit.TagGrant, grant.Hash())
-		if _, err := s.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpMemberState, f),
-			record.SetStanding{Member: m.cfg.Name, To: StandingRetired}); err != nil {
+		if _, err := s.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpHSMState, f),
+			record.SetStanding{HSM: m.cfg.Name, To: StandingRetired}); err != nil {
 			return fmt.Errorf("recording that HSM %s is retired: %w; signing has stopped here regardless", m.cfg.Name, err)
 		}
 	}
@@ -75,7 +75,7 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 
 	// 3. Have each worker note the retirement in its token's state log, where it holds even if an older database is restored.
 	for _, m := range s.cluster.list() {
-		s.cluster.retireMember(ctx, m)
+		s.cluster.retireHSM(ctx, m)
 	}
 
 	s.cluster.resizeQueue()
@@ -83,8 +83,8 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 	return nil
 }
 
-// retireMember retires an HSM permanently, here and in its worker's own state log.
-func (cl *cluster) retireMember(ctx context.Context, m *member) {
+// retireHSM retires an HSM permanently, here and in its worker's own state log.
+func (cl *cluster) retireHSM(ctx context.Context, m *hsm) {
 	if err := m.awaitIdle(ctx); err != nil {
 		m.log.Warn("retired with requests in progress", "err", err)
 	}
@@ -100,7 +100,7 @@ func (cl *cluster) retireMember(ctx context.Context, m *member) {
 	m.halt()
 }
 
-func (m *member) accountIsRetired() bool {
+func (m *hsm) accountIsRetired() bool {
 	a, err := statelog.Read(m.cfg.JournalPath + protocol.AccountSuffix)
 	return err == nil && a.Retired
 }

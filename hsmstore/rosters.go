@@ -13,34 +13,34 @@ import (
 	"chancery/hsmstore/protocol/statelog"
 )
 
-// RosterChanged sends the user list that has come into force to all running workers. From then on, no ceremony on their tokens accepts a
+// UserListChanged sends the user list that has come into force to all running workers. From then on, no ceremony on their tokens accepts a
 // signed approval of earlier officers, whatever the database says.
 //
 // The error names the HSMs that could not be told. They learn of the user list at their next ceremony, or when this is called again. It
 // wraps audit.ErrTampered if the history does not start at entry 0, or if an HSM knows a later user list.
-func (ms *Membership) RosterChanged(ctx context.Context, h admin.History) error {
+func (ms *Membership) UserListChanged(ctx context.Context, h admin.History) error {
 	genesis, err := ms.ledger.Leaf(ctx, 0)
 	if err != nil {
 		return fmt.Errorf("reading entry 0: %w", err)
 	}
-	first, _ := genesis.Hash(audit.TagRoster)
+	first, _ := genesis.Hash(audit.TagUserList)
 	changes, err := h.CheckChain(first)
 	if err != nil {
 		return err
 	}
-	return ms.cluster.broadcastRosters(ctx, protocol.NewRosterChain(ms.ledger.ID(), first, changes))
+	return ms.cluster.broadcastUserLists(ctx, protocol.NewUserListChain(ms.ledger.ID(), first, changes))
 }
 
-// broadcastCurrentRosters is [Membership.RosterChanged] with what another node has put into force.
-func (cl *cluster) broadcastCurrentRosters(ctx context.Context) error {
-	chain, err := cl.mandates.RosterChain(ctx)
+// broadcastCurrentUserLists is [Membership.UserListChanged] with what another node has put into force.
+func (cl *cluster) broadcastCurrentUserLists(ctx context.Context) error {
+	chain, err := cl.approvals.UserListChain(ctx)
 	if err != nil {
 		return err
 	}
 	if len(chain.Changes) == 0 {
 		return nil
 	}
-	return cl.broadcastRosters(ctx, chain)
+	return cl.broadcastUserLists(ctx, chain)
 }
 
 // tellSigner delivers what the officers have decided to the signer, before its workers are asked for something that depends on that.
@@ -54,7 +54,7 @@ func (cl *cluster) tellSigner(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cl.signTimeout)
 	defer cancel()
 
-	if err := cl.mandates.Deliver(ctx); err != nil {
+	if err := cl.approvals.Deliver(ctx); err != nil {
 		cl.log.Warn("the signer could not be told of the officers' decisions", "err", err)
 	}
 }
@@ -62,7 +62,7 @@ func (cl *cluster) tellSigner(ctx context.Context) {
 // signerWouldRefuse reports whether there is a signer that has not been told of an approved act, as after a delivery that failed.
 // Asking for it then would raise a false alarm.
 func (cl *cluster) signerWouldRefuse(act string) bool {
-	signer := cl.mandates.Signer
+	signer := cl.approvals.Signer
 	if !signer.IsRemote() {
 		return false
 	}
@@ -75,14 +75,14 @@ func (cl *cluster) signerWouldRefuse(act string) bool {
 	return true
 }
 
-func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterChain) error {
-	if cl.mandates.Signer != nil {
-		return cl.mandates.Deliver(ctx)
+func (cl *cluster) broadcastUserLists(ctx context.Context, chain protocol.UserListChain) error {
+	if cl.approvals.Signer != nil {
+		return cl.approvals.Deliver(ctx)
 	}
 
 	var errs []error
 	for _, m := range cl.list() {
-		err := approvalcheck.SendRosters(ctx, m.cfg.Member, m.worker(), chain)
+		err := approvalcheck.SendUserLists(ctx, m.cfg.HSM, m.worker(), chain)
 		if errors.Is(err, approvalcheck.ErrNotTold) && m.errIfInactive() != nil {
 			continue // the HSM learns when it is activated
 		}
@@ -94,19 +94,19 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 	return errors.Join(errs...)
 }
 
-// sendRostersAtStart sends the user lists to a starting worker. An HSM that was down when they changed learns of them before it signs
+// sendUserListsAtStart sends the user lists to a starting worker. An HSM that was down when they changed learns of them before it signs
 // again.
-func (cl *cluster) sendRostersAtStart(ctx context.Context, m *member, l *process.Link) error {
-	if cl.mandates.Signer != nil {
+func (cl *cluster) sendUserListsAtStart(ctx context.Context, m *hsm, l *process.Link) error {
+	if cl.approvals.Signer != nil {
 		return nil // the HSM was told before the worker started
 	}
 
-	chain, err := cl.mandates.RosterChain(ctx)
+	chain, err := cl.approvals.UserListChain(ctx)
 	if err != nil {
 		return err
 	}
-	if chain.Roster == "" { // there is no audit log yet
+	if chain.UserList == "" { // there is no audit log yet
 		return nil
 	}
-	return approvalcheck.SendRosters(ctx, m.cfg.Member, l, chain)
+	return approvalcheck.SendUserLists(ctx, m.cfg.HSM, l, chain)
 }

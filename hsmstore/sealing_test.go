@@ -31,7 +31,7 @@ func hmacOf(key, message []byte) []byte {
 
 func derive(t *testing.T, k *hsmstore.Key) []byte {
 	t.Helper()
-	got, err := new(batching.Gatherer).
+	got, err := new(batching.Batcher).
 		Do(t.Context(), batching.Lane{Key: k, Op: audit.OpSeal}, batching.Use{Message: sealMessage, Action: "seal"})
 	if err != nil {
 		t.Fatal(err)
@@ -40,14 +40,15 @@ func derive(t *testing.T, k *hsmstore.Key) []byte {
 }
 
 // A sealing key is imported or adopted, moves to new members of two vendors, and derives the same keys on all of them.
-func TestSealingKey(t *testing.T) {
+func TestEncryptionKey(t *testing.T) {
 	c, ctx := newCluster(t), t.Context()
 	value := bytes.Repeat([]byte{7}, 32)
 	check, err := keyalg.MarshalPublic(keyalg.HMACCheck(hmacOf(value, keyalg.CheckText)))
 	must(err)
 	i := c.importing(t)
-	spec := hsmstore.ImportSpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256, Mechanism: hsmstore.ImportRSAAES,
-		SPKI: check, Blob: wrapOctets(t, i, hsmstore.ImportRSAAES, value)}
+	spec := hsmstore.ImportSpec{Name: "orders", Purpose: audit.PurposeEncryption, Algorithm: keyalg.HMAC256,
+		Mechanism: hsmstore.ImportRSAAES,
+		SPKI:      check, Blob: wrapOctets(t, i, hsmstore.ImportRSAAES, value)}
 	k, err := i.Finish(ctx, granting(spec.Act()), spec)
 	if i.Close(); err != nil {
 		t.Fatal(err)
@@ -55,9 +56,9 @@ func TestSealingKey(t *testing.T) {
 	c.join(t, c.NewToken(t, "m3"))
 	c.join(t, newNSS(t, c, "nss"))
 	want := hmacOf(value, sealMessage)
-	for _, member := range []string{"m1", "m2", "m3", "nss"} {
-		if got, err := hsmstore.ForTest(c.Store).SignOn(ctx, k, member, 7, sealMessage); err != nil || !bytes.HasPrefix(got, want) {
-			t.Errorf("%s derives %x, %v", member, got, err)
+	for _, hsm := range []string{"m1", "m2", "m3", "nss"} {
+		if got, err := hsmstore.ForTest(c.Store).SignOn(ctx, k, hsm, 7, sealMessage); err != nil || !bytes.HasPrefix(got, want) {
+			t.Errorf("%s derives %x, %v", hsm, got, err)
 		}
 	}
 	for _, message := range [][]byte{keyalg.CheckText, sealMessage[1:], keyuse.SealMessage(3, keyuse.SealNonce{})} {
@@ -70,7 +71,7 @@ func TestSealingKey(t *testing.T) {
 	}
 
 	value[0]++
-	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
+	inToken(t, c.HSMs[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		var template []*pkcs11.Attribute
 		for attribute, v := range map[uint]any{
 			pkcs11.CKA_CLASS: pkcs11.CKO_SECRET_KEY, pkcs11.CKA_KEY_TYPE: pkcs11.CKK_GENERIC_SECRET, pkcs11.CKA_VALUE: value,
@@ -83,7 +84,7 @@ func TestSealingKey(t *testing.T) {
 		_, err := p.CreateObject(session, template)
 		must(err)
 	})
-	adopt := hsmstore.AdoptSpec{Name: "adopted", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256, Member: "m1", Label: "theirs",
+	adopt := hsmstore.AdoptSpec{Name: "adopted", Purpose: audit.PurposeEncryption, Algorithm: keyalg.HMAC256, HSM: "m1", Label: "theirs",
 		AcceptWeak: []string{"DECRYPT=true", "MODIFIABLE=true", "UNWRAP=true"}, DryRun: true}
 	report, err := c.Store.Lifecycle.Adopt(ctx, nil, adopt)
 	if adopt.DryRun = false; err == nil {
@@ -97,10 +98,10 @@ func TestSealingKey(t *testing.T) {
 	}
 }
 
-func TestSealingKeyInVendorCluster(t *testing.T) {
+func TestEncryptionKeyInVendorCluster(t *testing.T) {
 	t.Parallel()
 	f, _ := vendor(t, 4)
-	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256}
+	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeEncryption, Algorithm: keyalg.HMAC256}
 	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)
@@ -112,18 +113,18 @@ func TestSealingKeyInVendorCluster(t *testing.T) {
 
 // A batch reaches a fast member in few requests and a slow one message by message. The ledger accounts for each MAC that the
 // HSM counts, so that one outside it shows.
-func TestSealingBatches(t *testing.T) {
+func TestEncryptionBatches(t *testing.T) {
 	f := newFaulty(t, func(c *hsmstore.Config) { c.SignTimeout = await.Patience })
-	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256}
+	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeEncryption, Algorithm: keyalg.HMAC256}
 	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 	const n = 8
 	requests := func() (records int) {
 		uses := slices.Repeat([]batching.Use{{Message: sealMessage, Action: "open"}}, n)
-		got, err := new(batching.Gatherer).DoTogether(t.Context(), batching.Lane{Key: k, Op: audit.OpSeal}, uses)
+		got, err := new(batching.Batcher).DoTogether(t.Context(), batching.Lane{Key: k, Op: audit.OpSeal}, uses)
 		must(err)
 
-		for _, m := range f.Members {
+		for _, m := range f.HSMs {
 			all, err := journal.Read(m.JournalPath)
 			must(err)
 			for _, r := range all {
@@ -144,7 +145,7 @@ func TestSealingBatches(t *testing.T) {
 	must(err)
 	keys := f.DB.Keys()
 	id := keys[slices.IndexFunc(keys, func(r hsmstore.KeyRecord) bool { return r.Name == "orders" })].ID
-	for _, m := range f.Store.Members() {
+	for _, m := range f.Store.HSMs() {
 		compare := func() verify.Comparison {
 			count := verify.SignatureCount{Token: m.Serial, Key: k.SPKIHash(), Count: f.ctl[m.Name].Signatures(id[:]), To: time.Now()}
 			return tally.Compare(count, noJournals{}, 0)

@@ -26,12 +26,12 @@ import (
 // sharesOf reads share sets as a database would.
 type sharesOf struct{ DB *storetest.Memory }
 
-func (s sharesOf) Shares(_ context.Context, member string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, _ error) {
+func (s sharesOf) Shares(_ context.Context, hsm string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, _ error) {
 	s.DB.Mu.Lock()
 	defer s.DB.Mu.Unlock()
 
 	for _, p := range s.DB.Applied {
-		if p, ok := p.(record.PutShares); ok && p.Set.Member == member && p.Set.Of == of {
+		if p, ok := p.(record.PutShares); ok && p.Set.HSM == hsm && p.Set.Of == of {
 			set := p.Set
 			if p.Current {
 				current, next = &set, nil
@@ -63,21 +63,21 @@ func people(t testing.TB, n int) (keys []*admin.OfficerKey, officers []quorum.Of
 	return keys, officers
 }
 
-// rosterOf returns a roster of officers that never changed.
-func rosterOf(officers []quorum.Officer) func(context.Context) (admin.History, error) {
+// userListOf returns a roster of officers that never changed.
+func userListOf(officers []quorum.Officer) func(context.Context) (admin.History, error) {
 	return func(context.Context) (admin.History, error) {
-		return admin.History{Base: quorum.Roster{Officers: officers, Quorum: 2}}, nil
+		return admin.History{Base: quorum.UserList{Officers: officers, Quorum: 2}}, nil
 	}
 }
 
 // collecting waits for a ceremony of a member that wants shares.
-func (c *cluster) collecting(t testing.TB, member string) hsmstore.Collection {
+func (c *cluster) collecting(t testing.TB, hsm string) hsmstore.Collection {
 	t.Helper()
 
 	var found hsmstore.Collection
-	await.Until(t, "a ceremony of member "+member+" collects shares", func() bool {
+	await.Until(t, "a ceremony of member "+hsm+" collects shares", func() bool {
 		for _, one := range c.Store.Custody.Collecting() {
-			if one.Member == member {
+			if one.HSM == hsm {
 				found = one
 				return true
 			}
@@ -95,7 +95,7 @@ func splitPINs(t *testing.T) (*cluster, []*admin.OfficerKey) {
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
-		cfg.Shares, cfg.Rosters = sharesOf{c.DB}, rosterOf(officers)
+		cfg.Shares, cfg.UserLists = sharesOf{c.DB}, userListOf(officers)
 	}
 	stop, err := c.Open(t.Context(), change)
 	if err != nil {
@@ -116,8 +116,8 @@ func splitPINs(t *testing.T) (*cluster, []*admin.OfficerKey) {
 	}
 
 	stop()
-	for i := range c.Members {
-		c.Members[i].SplitSO, c.Members[i].SOPIN = true, nil
+	for i := range c.HSMs {
+		c.HSMs[i].SplitSO, c.HSMs[i].SOPIN = true, nil
 	}
 
 	c.Start(t, change)
@@ -172,7 +172,7 @@ func TestSplitSOPIN(t *testing.T) {
 
 	t.Run("the old shares open nothing", func(t *testing.T) {
 		err := c.generate(t, "late", func(one hsmstore.Collection) {
-			if err := c.give(t, one, keys[0], *before); !errors.Is(err, hsmstore.ErrRefused) && one.Member == "m1" {
+			if err := c.give(t, one, keys[0], *before); !errors.Is(err, hsmstore.ErrRefused) && one.HSM == "m1" {
 				t.Errorf("an old share: %v", err)
 			}
 			for _, k := range keys[:2] {
@@ -204,7 +204,7 @@ func generateWithShares(t *testing.T, c *cluster, keys []*admin.OfficerKey) {
 	err := c.generate(t, "shared", func(one hsmstore.Collection) {
 		set := one.Sets[0]
 		// An invalid share costs nothing: it is refused before any login.
-		forged, err := quorum.SealTo(one.Key, "chancery/so-share/v1 ceremony "+one.Member+" "+set.ID,
+		forged, err := quorum.SealTo(one.Key, "chancery/so-share/v1 ceremony "+one.HSM+" "+set.ID,
 			append([]byte{1}, make([]byte, 32)...))
 		if err != nil {
 			t.Error(err)
@@ -236,7 +236,7 @@ func generateWithShares(t *testing.T, c *cluster, keys []*admin.OfficerKey) {
 func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, before, after *hsmstore.ShareSet) {
 	c.DB.Mu.Lock()
 	for i, p := range c.DB.Applied {
-		if p, ok := p.(record.PutShares); ok && p.Current && p.Set.Member == "m1" {
+		if p, ok := p.(record.PutShares); ok && p.Current && p.Set.HSM == "m1" {
 			if p.Set.ID != after.ID && p.Set.ID != before.ID {
 				p.Current = false
 				c.DB.Applied[i] = p
@@ -245,7 +245,7 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 	}
 	c.DB.Mu.Unlock()
 
-	account := c.Members[0].JournalPath + ".mandates"
+	account := c.HSMs[0].JournalPath + ".mandates"
 	text, err := os.ReadFile(account)
 	must(err)
 	lines := strings.SplitAfter(strings.TrimSuffix(string(text), "\n"), "\n")
@@ -256,7 +256,7 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 	must(os.WriteFile(account, []byte(strings.Join(lines[:len(lines)-1], "")), 0o600))
 	crashed := len(c.DB.Applied)
 	err = c.generate(t, "after-crash", func(one hsmstore.Collection) {
-		if one.Member == "m1" && len(one.Sets) != 2 {
+		if one.HSM == "m1" && len(one.Sets) != 2 {
 			t.Errorf("%d sets of m1", len(one.Sets))
 		}
 
@@ -277,7 +277,7 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 	c.DB.Mu.Lock()
 	var order []bool
 	for _, p := range c.DB.Applied[crashed:] {
-		if p, ok := p.(record.PutShares); ok && p.Set.Member == "m1" {
+		if p, ok := p.(record.PutShares); ok && p.Set.HSM == "m1" {
 			order = append(order, p.Current)
 		}
 	}
@@ -294,7 +294,7 @@ func TestSharesMayUseTheLastAttempt(t *testing.T) {
 	f := copyFaulty(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
-		cfg.Shares, cfg.Rosters = sharesOf{f.DB}, rosterOf(officers)
+		cfg.Shares, cfg.UserLists = sharesOf{f.DB}, userListOf(officers)
 	}
 	split := func() error {
 		return f.Store.Custody.SplitSOPIN(t.Context(), granting(quorum.RotateSOPINAct("m1", 2)), "m1", 2)
@@ -304,7 +304,7 @@ func TestSharesMayUseTheLastAttempt(t *testing.T) {
 	must(err)
 	must(split())
 	stop()
-	f.Members[0].SplitSO, f.Members[0].SOPIN = true, nil
+	f.HSMs[0].SplitSO, f.HSMs[0].SOPIN = true, nil
 	f.start(t, change)
 	f.ctl["m1"].AddTokenFlags(pkcs11.CKF_SO_PIN_FINAL_TRY)
 
@@ -326,13 +326,13 @@ func TestShareOfWhoHangsUp(t *testing.T) {
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
-		cfg.Shares, cfg.Rosters = sharesOf{c.DB}, rosterOf(officers)
+		cfg.Shares, cfg.UserLists = sharesOf{c.DB}, userListOf(officers)
 	}
 	stop, err := c.Open(t.Context(), change)
 	must(err)
 	must(c.Store.Custody.SplitSOPIN(t.Context(), granting(quorum.RotateSOPINAct("m1", 2)), "m1", 2))
 	stop()
-	c.Members[0].SplitSO, c.Members[0].SOPIN = true, nil
+	c.HSMs[0].SplitSO, c.HSMs[0].SOPIN = true, nil
 
 	stop, err = c.Open(t.Context(), change)
 	must(err)

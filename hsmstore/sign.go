@@ -18,18 +18,18 @@ import (
 
 // signJob is one request to the cluster: the same bytes under the same intent, however many HSMs have to be tried.
 type signJob struct {
-	key         *Key
-	intent      uint64 // audit.NoIndex for checkpoints and probes
-	message     []byte
-	digest      []byte    // of message, by the key's hash
-	batchPart   [][]byte  // instead of message and digest: a part of a batch, sent as one request
-	contents    [][]byte  // the contents that travel with the messages, in their order; see [keyuse.Enclose]
-	warrant     []byte    // the signed approval that travels with message; nil: none
-	evidence    []byte    // evidence that the key's witnesses have seen the intent; nil: the key has no witnesses
-	checked     time.Time // when the job passed the server's check of the signing limits; zero unless a signer checks it again
-	onlyOn      *member   // the HSM that must sign; nil: any HSM that holds the key
-	maxAttempts uint8
-	exempt      keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0
+	key            *Key
+	intent         uint64 // audit.NoIndex for checkpoints and probes
+	message        []byte
+	digest         []byte    // of message, by the key's hash
+	batchPart      [][]byte  // instead of message and digest: a part of a batch, sent as one request
+	contents       [][]byte  // the contents that travel with the messages, in their order; see [keyuse.Enclose]
+	signedApproval []byte    // the signed approval that travels with message; nil: none
+	evidence       []byte    // evidence that the key's witnesses have seen the intent; nil: the key has no witnesses
+	checked        time.Time // when the job passed the server's check of the signing limits; zero unless a signer checks it again
+	onlyOn         *hsm      // the HSM that must sign; nil: any HSM that holds the key
+	maxAttempts    uint8
+	exempt         keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0
 
 	checkpoints *lastCheckpoints       // set for a checkpoint, each attempt at which gets its own proof
 	proof       *protocol.Continuation // of the present attempt
@@ -43,12 +43,12 @@ type signJob struct {
 }
 
 // countAttempt notes that an HSM is being asked to sign the job's messages.
-func (job *signJob) countAttempt(member string) {
+func (job *signJob) countAttempt(hsmName string) {
 	n := uint32(len(job.messages()))
 	if job.batchPart != nil && job.key.alg.Symmetric() {
 		n++ // the check value, so that the audit log agrees with the HSM's own count
 	}
-	job.addAttempt(audit.Attempt{Member: member, Count: n})
+	job.addAttempt(audit.Attempt{HSM: hsmName, Count: n})
 }
 
 func (job *signJob) messages() [][]byte {
@@ -75,8 +75,8 @@ func (job *signJob) requestFrame(id uint64) []byte {
 	if job.proof != nil {
 		return protocol.SignCheckpointFrame(id, *job.proof, frame)
 	}
-	if job.warrant != nil {
-		return protocol.SignWarrantedFrame(id, job.warrant, frame)
+	if job.signedApproval != nil {
+		return protocol.SignApprovedFrame(id, job.signedApproval, frame)
 	}
 	return frame
 }
@@ -101,7 +101,7 @@ func (job *signJob) verifyAnswer(answer []byte) bool {
 
 func (job *signJob) addAttempt(a audit.Attempt) {
 	for i := range job.tries {
-		if job.tries[i].Member == a.Member {
+		if job.tries[i].HSM == a.HSM {
 			job.tries[i].Count += a.Count
 			return
 		}
@@ -116,8 +116,8 @@ const retryPause = 2 * time.Millisecond
 // sign gets one verified signature from the cluster. If an HSM fails, another HSM is given the same bytes. An HSM that is merely slow keeps
 // its request, but its late answer is discarded, so at most one signature comes back. The error wraps ErrRefused if the worker would not
 // sign the message, and otherwise ErrUnavailable.
-func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
-	var last *member
+func (dr *signingPath) sign(ctx context.Context, job *signJob) ([]byte, error) {
+	var last *hsm
 	var err error
 	for i := range job.maxAttempts {
 		if i > 0 {
@@ -129,9 +129,9 @@ func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 			return nil, nonceError(job.key, job.intent)
 		}
 
-		m, l, noMember := dr.chooseOrWait(ctx, job, last)
-		if noMember != nil {
-			return nil, dr.withDiskFull(errors.Join(noMember, err))
+		m, l, noHSM := dr.chooseOrWait(ctx, job, last)
+		if noHSM != nil {
+			return nil, dr.withDiskFull(errors.Join(noHSM, err))
 		}
 		last = m
 
@@ -173,7 +173,7 @@ func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 
 // withDiskFull adds audit.ErrDiskFull to ErrUnavailable if a worker has exited because there is no disk space for its journal. The operator
 // must then look at the disk and not at the HSMs.
-func (dr *door) withDiskFull(err error) error {
+func (dr *signingPath) withDiskFull(err error) error {
 	if !errors.Is(err, ErrUnavailable) {
 		return err
 	}
@@ -191,7 +191,7 @@ const failoverAfter = 600 * time.Millisecond
 
 // attemptTimeout returns how long m gets for a signature. That is the full Config.SignTimeout unless another HSM is ready to take over.
 // Then it is failoverAfter, or four times m's usual latency if that is longer.
-func (dr *door) attemptTimeout(job *signJob, m *member) time.Duration {
+func (dr *signingPath) attemptTimeout(job *signJob, m *hsm) time.Duration {
 	if job.onlyOn != nil {
 		return dr.cluster.signTimeout
 	}
@@ -210,7 +210,7 @@ func (dr *door) attemptTimeout(job *signJob, m *member) time.Duration {
 //
 // If the timeout was shorter than Config.SignTimeout, the caller moves on while the HSM gets the rest of that time in the background. Until
 // it answers, other HSMs are preferred. A worker that has not answered after the full time is killed.
-func (cl *cluster) roundTrip(m *member, l *process.Link, request func(id uint64) []byte, timeout time.Duration) (protocol.Frame, error) {
+func (cl *cluster) roundTrip(m *hsm, l *process.Link, request func(id uint64) []byte, timeout time.Duration) (protocol.Frame, error) {
 	m.outstanding.Add(1)
 	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
@@ -249,7 +249,7 @@ func (cl *cluster) roundTrip(m *member, l *process.Link, request func(id uint64)
 }
 
 // attempt asks one HSM once, and verifies its answer.
-func (cl *cluster) attempt(m *member, l *process.Link, job *signJob, timeout time.Duration) ([]byte, error) {
+func (cl *cluster) attempt(m *hsm, l *process.Link, job *signJob, timeout time.Duration) ([]byte, error) {
 	// The attempt is counted before it is sent, so that the audit log's count is never below the HSM's own.
 	m.calls.Add(1)
 	m.exemptCounts.add(job.exempt)
@@ -311,7 +311,7 @@ func (cl *cluster) attempt(m *member, l *process.Link, job *signJob, timeout tim
 
 // chooseOrWait is [door.choose], but falls back to the HSM to avoid if there is no other HSM. If no HSM is up, it waits for at most
 // Config.SignTimeout.
-func (dr *door) chooseOrWait(ctx context.Context, job *signJob, avoid *member) (*member, *process.Link, error) {
+func (dr *signingPath) chooseOrWait(ctx context.Context, job *signJob, avoid *hsm) (*hsm, *process.Link, error) {
 	if m, l := dr.choose(job, avoid); m != nil {
 		return m, l, nil
 	}
@@ -346,9 +346,9 @@ func (dr *door) chooseOrWait(ctx context.Context, job *signJob, avoid *member) (
 // or a vendor's cluster moves to another node.
 const restartGrace = 2 * time.Second
 
-// awaitMember makes sure, before an intent is written, that an HSM can sign with the key. It waits only for an HSM that was available a
+// awaitHSM makes sure, before an intent is written, that an HSM can sign with the key. It waits only for an HSM that was available a
 // moment ago.
-func (dr *door) awaitMember(ctx context.Context, job *signJob) error {
+func (dr *signingPath) awaitHSM(ctx context.Context, job *signJob) error {
 	for {
 		woken := dr.cluster.upSignal()
 		if m, _ := dr.choose(job, nil); m != nil {
@@ -382,7 +382,7 @@ func (dr *door) awaitMember(ctx context.Context, job *signJob) error {
 }
 
 // graceLeft returns how much longer it is worth waiting for a restarting HSM that could sign the job.
-func (dr *door) graceLeft(job *signJob) time.Duration {
+func (dr *signingPath) graceLeft(job *signJob) time.Duration {
 	left := time.Duration(0)
 	for _, m := range dr.cluster.list() {
 		allowed := job.onlyOn == nil || job.onlyOn == m
@@ -415,7 +415,7 @@ const (
 //
 // avoid is the HSM that has just failed, or nil. After a failure, the HSM that has answered most recently is chosen instead, because the
 // same cause may have hit others without their having noticed yet.
-func (dr *door) choose(job *signJob, avoid *member) (best *member, link *process.Link) {
+func (dr *signingPath) choose(job *signJob, avoid *hsm) (best *hsm, link *process.Link) {
 	if job.onlyOn != nil {
 		if job.onlyOn == avoid {
 			return nil, nil

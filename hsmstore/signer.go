@@ -21,11 +21,11 @@ type ResolutionReader func(context.Context, admin.History) ([]quorum.Resolution,
 
 // Trust is an audit log that an operator has named to a signer.
 type Trust struct {
-	Ledger      audit.LedgerID
-	Genesis     audit.Leaf // entry 0; the caller has checked that the ledger ID is its hash
-	Rosters     admin.History
-	Resolutions ResolutionReader
-	Ceilings    signlimit.Entries // the signing limits that entry 0 names
+	Ledger        audit.LedgerID
+	Genesis       audit.Leaf // entry 0; the caller has checked that the ledger ID is its hash
+	UserLists     admin.History
+	Resolutions   ResolutionReader
+	SigningLimits signlimit.Entries // the signing limits that entry 0 names
 }
 
 // FoundSigner tells a signer which audit log it serves, and has it verify and record what the officers have decided since entry 0. Only an
@@ -35,19 +35,19 @@ func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
 		return errors.New("only root can tell the signer which CA it serves, and only where hsm.signer is set")
 	}
 
-	history := func(context.Context) (admin.History, error) { return t.Rosters, nil }
+	history := func(context.Context) (admin.History, error) { return t.UserLists, nil }
 	source := approvalcheck.Source{Signer: signer, History: history, Resolutions: t.Resolutions}
-	return source.Found(ctx, t.Ledger, t.Genesis, t.Ceilings)
+	return source.Found(ctx, t.Ledger, t.Genesis, t.SigningLimits)
 }
 
 // DropJournalPart deletes a closed part of an HSM's journal, once it is in the archive. A signer keeps its own parts for a time that the
 // server cannot shorten, and dropped is false until then.
-func DropJournalPart(m MemberConfig, part string) (dropped bool, err error) {
+func DropJournalPart(m HSMConfig, part string) (dropped bool, err error) {
 	if !m.Signer.IsRemote() {
 		return true, m.Signer.AsItsUser(func() error { return os.Remove(part) })
 	}
 
-	q := protocol.ServiceRequest{Member: m.Name, Part: filepath.Base(part)}
+	q := protocol.ServiceRequest{HSM: m.Name, Part: filepath.Base(part)}
 	err = process.AskService(m.Signer, protocol.OpDropPart, q, &dropped)
 	return dropped, err
 }

@@ -6,22 +6,22 @@ import (
 
 // Stats is a snapshot of the cluster's counters since the start of the server.
 type Stats struct {
-	Members   []MemberSnapshot
+	HSMs      []HSMSnapshot
 	Failovers uint64        // attempts that failed or were too slow
 	Waiting   map[Class]int // operations that wait for a slot, by class
 	Running   int           // signatures in progress
 	Findings  int           // of the last check of keys; see [Drift]
 }
 
-// MemberSnapshot is an HSM with its counters.
-type MemberSnapshot struct {
-	MemberStatus
-	MemberStats
+// HSMSnapshot is an HSM with its counters.
+type HSMSnapshot struct {
+	HSMStatus
+	HSMStats
 }
 
 // Stats takes a snapshot.
 func (s *Store) Stats() Stats {
-	out := Stats{Failovers: s.door.failovers.Load(), Waiting: map[Class]int{}}
+	out := Stats{Failovers: s.signingPath.failovers.Load(), Waiting: map[Class]int{}}
 	waiting, running := s.cluster.queue.Depth()
 	out.Running = running
 
@@ -29,7 +29,7 @@ func (s *Store) Stats() Stats {
 		out.Waiting[Class(c)] = n
 	}
 	for _, m := range s.cluster.list() {
-		out.Members = append(out.Members, MemberSnapshot{MemberStatus: m.publicStatus(), MemberStats: m.stats.Snapshot()})
+		out.HSMs = append(out.HSMs, HSMSnapshot{HSMStatus: m.publicStatus(), HSMStats: m.stats.Snapshot()})
 	}
 	if d, ok := s.Drift.LastDrift(); ok {
 		out.Findings = len(d.Findings)
@@ -40,7 +40,7 @@ func (s *Store) Stats() Stats {
 
 // LastOverload returns when [Key.CheckLoad] last found the HSMs at their limit, or zero if it never has.
 func (s *Store) LastOverload() time.Time {
-	if at := s.door.lastOverload.Load(); at != nil {
+	if at := s.signingPath.lastOverload.Load(); at != nil {
 		return *at
 	}
 	return time.Time{}

@@ -10,7 +10,7 @@ import (
 	"chancery/hsmstore/internal/process"
 )
 
-// Buckets are the upper bounds of the latency histogram of [MemberStats].
+// Buckets are the upper bounds of the latency histogram of [HSMStats].
 var Buckets = [...]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond, time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
 	10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond,
@@ -23,8 +23,8 @@ type Use struct {
 	Mechanism string // CKM_…
 }
 
-// MemberStats has the counters of one HSM since the start of the server.
-type MemberStats struct {
+// HSMStats has the counters of one HSM since the start of the server.
+type HSMStats struct {
 	Signatures map[Use]uint64
 	Latency    [len(Buckets) + 1]uint64 // signatures by time, request to answer; the last is beyond all Buckets
 	Sum        time.Duration
@@ -33,7 +33,7 @@ type MemberStats struct {
 }
 
 // Count returns how many signatures were verified.
-func (s *MemberStats) Count() (n uint64) {
+func (s *HSMStats) Count() (n uint64) {
 	for _, c := range s.Latency {
 		n += c
 	}
@@ -41,7 +41,7 @@ func (s *MemberStats) Count() (n uint64) {
 }
 
 // After returns what was counted since an earlier snapshot, except for Signatures.
-func (s *MemberStats) After(before *MemberStats) (out MemberStats) {
+func (s *HSMStats) After(before *HSMStats) (out HSMStats) {
 	for i := range s.Latency {
 		out.Latency[i] = s.Latency[i] - before.Latency[i]
 	}
@@ -53,7 +53,7 @@ func (s *MemberStats) After(before *MemberStats) (out MemberStats) {
 
 // Quantile returns the time within which a share of the signatures was made, 0 < share < 1. It is interpolated linearly
 // within a bucket, and capped at the last of [Buckets]. Without signatures it is 0.
-func (s *MemberStats) Quantile(share float64) time.Duration {
+func (s *HSMStats) Quantile(share float64) time.Duration {
 	want := share * float64(s.Count())
 	if want == 0 {
 		return 0
@@ -76,7 +76,7 @@ func (s *MemberStats) Quantile(share float64) time.Duration {
 // signatureCounter counts for one HSM. The zero value is ready, and safe for concurrent use.
 type signatureCounter struct {
 	mu    sync.Mutex
-	soFar MemberStats
+	soFar HSMStats
 }
 
 // Signed counts a verified signature that took the time d.
@@ -108,7 +108,7 @@ func (c *signatureCounter) Failed(err error) {
 }
 
 // Snapshot returns a copy of the counters.
-func (c *signatureCounter) Snapshot() MemberStats {
+func (c *signatureCounter) Snapshot() HSMStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := c.soFar

@@ -37,7 +37,7 @@ type Store struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	door        *door
+	signingPath *signingPath
 	coordinator *coordinator
 
 	reconciled atomic.Bool
@@ -49,14 +49,14 @@ type Store struct {
 func newStore(ctx context.Context, cfg Config) *Store {
 	s := &Store{ledger: cfg.Ledger, log: cfg.Log}
 	s.keys = &keyring{byName: map[string]*Key{}}
-	mandates := &approvalcheck.Source{Ledger: s.ledger, History: cfg.Rosters, Resolutions: cfg.Resolutions}
-	if len(cfg.Members) > 0 {
-		mandates.Signer = cfg.Members[0].Signer // all HSMs of a node have the same signer
+	approvals := &approvalcheck.Source{Ledger: s.ledger, History: cfg.UserLists, Resolutions: cfg.Resolutions}
+	if len(cfg.HSMs) > 0 {
+		approvals.Signer = cfg.HSMs[0].Signer // all HSMs of a node have the same signer
 	}
-	collector := shares.NewCollector(s.ledger, s.log, mandates, cfg.Shares)
+	collector := shares.NewCollector(s.ledger, s.log, approvals, cfg.Shares)
 	s.cluster = &cluster{
-		ledger: s.ledger, log: s.log, keys: s.keys, mandates: mandates, shares: collector,
-		configured: cfg.Members, signTimeout: cfg.SignTimeout, foreignTokenGrace: cfg.Settle, concurrency: cfg.Concurrency,
+		ledger: s.ledger, log: s.log, keys: s.keys, approvals: approvals, shares: collector,
+		configured: cfg.HSMs, signTimeout: cfg.SignTimeout, foreignTokenGrace: cfg.Settle, concurrency: cfg.Concurrency,
 		up: make(chan struct{}), syncRequests: make(chan struct{}, 1), reread: cfg.Reread, severalNodes: cfg.Nodes != nil,
 	}
 
@@ -64,36 +64,36 @@ func newStore(ctx context.Context, cfg Config) *Store {
 
 	// The context of Open bounds only the startup. The workers run until Close.
 	s.cluster.running, s.cluster.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	s.door = &door{
+	s.signingPath = &signingPath{
 		ledgerGates: newLedgerGates(),
 		ledger:      s.ledger, log: s.log, keys: s.keys, cluster: s.cluster,
-		maxBegun: cfg.Queue, ceremonyOnly: cfg.CeremonyOnly, ceilings: newCeilings(s.cluster, cfg.Ceilings),
+		maxBegun: cfg.Queue, ceremonyOnly: cfg.CeremonyOnly, signingLimits: newSigningLimits(s.cluster, cfg.SigningLimits),
 	}
-	s.coordinator = &coordinator{log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, nodes: cfg.Nodes}
+	s.coordinator = &coordinator{log: s.log, keys: s.keys, cluster: s.cluster, signingPath: s.signingPath, nodes: cfg.Nodes}
 	s.cluster.logins = pincheck.New(func(ctx context.Context) (func(), error) { return s.coordinator.lock(ctx, shortLockTimeout) })
-	s.Custody = &Custody{cluster: s.cluster, mandates: mandates, coordinator: s.coordinator, shares: collector}
+	s.Custody = &Custody{cluster: s.cluster, approvals: approvals, coordinator: s.coordinator, shares: collector}
 	s.Drift = &DriftChecker{
-		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, coordinator: s.coordinator,
+		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, signingPath: s.signingPath, coordinator: s.coordinator,
 	}
 
 	service, hooks := keybackup.New(keybackup.Config{
-		Ledger: s.ledger, Log: s.log, Cluster: backupView{s}, Mandates: mandates, Logins: s.cluster.logins,
+		Ledger: s.ledger, Log: s.log, Cluster: backupView{s}, Approvals: approvals, Logins: s.cluster.logins,
 		Stored: cfg.Backup, Token: cfg.BackupToken, AtDevice: collector.WaitAtDevice,
 	})
 	s.Backups = &Backups{Service: service, cluster: s.cluster, hooks: hooks}
 
 	s.Lifecycle = &Lifecycle{
-		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,
+		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, approvals: approvals, signingPath: s.signingPath,
 		coordinator: s.coordinator, backups: s.Backups,
 		inUse: cfg.InUse, recipientsOf: cfg.Backups, copier: transfer.NewCopier(cfg.Log), exportCAKeys: cfg.ExportCAKeys,
 	}
 
 	s.Imports = &Imports{
-		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,
+		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, approvals: approvals, signingPath: s.signingPath,
 		coordinator: s.coordinator, backups: s.Backups, lifecycle: s.Lifecycle,
 	}
 	s.Membership = &Membership{
-		ledger: s.ledger, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door, coordinator: s.coordinator,
+		ledger: s.ledger, keys: s.keys, cluster: s.cluster, approvals: approvals, signingPath: s.signingPath, coordinator: s.coordinator,
 		custody: s.Custody, backups: s.Backups, lifecycle: s.Lifecycle,
 	}
 	s.Bootstrap = &Bootstrap{
@@ -103,7 +103,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 }
 
 // Open starts one worker per HSM and waits until each is up or has failed. It fails if no HSM comes up; the error then wraps ErrUnavailable
-// and each HSM's error. An HSM that fails while another works is logged and shows in [Store.Members]. HSMs are supervised until
+// and each HSM's error. An HSM that fails while another works is logged and shows in [Store.HSMs]. HSMs are supervised until
 // [Store.Close].
 //
 // The caller must then call [Store.Reconcile] before it uses any key, and after that keep [Store.Run] running.
@@ -116,7 +116,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 
 	// A key that cannot be loaded is left out, because no stored object may keep the server from starting (promise P13).
 	for _, r := range cfg.Keys {
-		k, err := newKey(s.door, r)
+		k, err := newKey(s.signingPath, r)
 		if err != nil {
 			s.coordinator.log.Error(unloadableKey, "key", r.Name, "err", err)
 			continue
@@ -124,7 +124,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		s.keys.put(k)
 	}
 
-	members, err := s.cluster.enrolledMembers(cfg.Enrolled)
+	hsms, err := s.cluster.enrolledHSMs(cfg.Enrolled)
 	if err != nil {
 		return nil, err
 	}
@@ -135,18 +135,18 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("opening the HSM store: %w", protocol.ErrRetired)
 	}
 
-	s.cluster.members.Store(&members)
+	s.cluster.hsms.Store(&hsms)
 
 	// From here on, this node hears of the entries of others. One sync is requested at once, for what they have changed since the
 	// caller read the rows.
 	if cfg.Nodes != nil {
 		s.ledger.OnForeign(s.coordinator.onForeignEntry)
-		s.ledger.OnForeign(s.door.ceilings.onForeignEntry)
+		s.ledger.OnForeign(s.signingPath.signingLimits.onForeignEntry)
 		s.cluster.syncRequests <- struct{}{}
 	}
 
 	var runs []*supervision
-	for _, m := range members {
+	for _, m := range hsms {
 		if m.state == Starting {
 			runs = append(runs, m.launch(s.cluster.running))
 		} else if m.state == Out && !s.Membership.hasAllKeys(m) {
@@ -173,7 +173,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	}
 
 	err = fmt.Errorf("%w: no HSM came up", ErrUnavailable)
-	for _, st := range s.Members() {
+	for _, st := range s.HSMs() {
 		err = fmt.Errorf("%w; HSM %s: %w", err, st.Name, st.whyNotUp())
 	}
 	switch {
@@ -198,9 +198,9 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// Members returns the state of every HSM, in the order of the configuration.
-func (s *Store) Members() []MemberStatus {
-	out := make([]MemberStatus, 0, len(s.cluster.list()))
+// HSMs returns the state of every HSM, in the order of the configuration.
+func (s *Store) HSMs() []HSMStatus {
+	out := make([]HSMStatus, 0, len(s.cluster.list()))
 	for _, m := range s.cluster.list() {
 		out = append(out, m.publicStatus())
 	}
@@ -277,7 +277,7 @@ func (s *Store) KeyInAnyState(name string) (*Key, error) {
 
 // Keys lists all keys by name, including keys that are not usable yet.
 func (s *Store) Keys() []KeyInfo {
-	ceilings, _ := s.door.ceilings.enforced() // the check of a message reports the error
+	limits, _ := s.signingPath.signingLimits.enforced() // the check of a message reports the error
 
 	out := []KeyInfo{}
 	for _, k := range s.keys.all() {
@@ -292,8 +292,8 @@ func (s *Store) Keys() []KeyInfo {
 			}
 		}
 
-		info.Witnesses = ceilings.Witnesses(k.name)
-		info.Unwitnessed = s.door.whyUnwitnessed(info.Witnesses)
+		info.Witnesses = limits.Witnesses(k.name)
+		info.Unwitnessed = s.signingPath.whyUnwitnessed(info.Witnesses)
 		out = append(out, info)
 	}
 
@@ -353,10 +353,10 @@ func (s *Store) Run(ctx context.Context) error {
 				check.Reset(0)
 			}
 		case <-sweep.C:
-			s.door.sweep(ctx, sweepAge)
+			s.signingPath.sweep(ctx, sweepAge)
 		case <-hour.C:
 			// An idle node skips every second entry of counts. The audit log's sweeper allows 135 minutes between two such entries.
-			skipped = !s.door.usedSinceCounts.Swap(false) && !skipped
+			skipped = !s.signingPath.usedSinceCounts.Swap(false) && !skipped
 			if !skipped {
 				s.HourlyCounts(ctx)
 			}

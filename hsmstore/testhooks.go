@@ -25,7 +25,7 @@ func ForTest(s *Store) StoreHooks { return StoreHooks{s} }
 
 // SignRaw sends a message to the workers under a made-up intent.
 func (s StoreHooks) SignRaw(ctx context.Context, k *Key, intent uint64, message []byte) ([]byte, error) {
-	return s.door.sign(ctx, &signJob{key: k, intent: intent, message: message, digest: k.alg.Digest(message), maxAttempts: 3})
+	return s.signingPath.sign(ctx, &signJob{key: k, intent: intent, message: message, digest: k.alg.Digest(message), maxAttempts: 3})
 }
 
 // SignExempt sends a checkpoint or probe.
@@ -34,20 +34,20 @@ func (s StoreHooks) SignExempt(ctx context.Context, k *Key, message []byte) ([]b
 	if k.purpose == audit.PurposeCheckpoint {
 		exempt = keyuse.KindCheckpoint
 	}
-	return s.door.sign(ctx,
+	return s.signingPath.sign(ctx,
 		&signJob{key: k, intent: audit.NoIndex, message: message, digest: k.alg.Digest(message), maxAttempts: 3, exempt: exempt})
 }
 
 // SignOn is SignRaw on one HSM.
-func (s StoreHooks) SignOn(ctx context.Context, k *Key, member string, intent uint64, message []byte) ([]byte, error) {
-	return s.door.sign(ctx,
-		&signJob{key: k, intent: intent, message: message, digest: k.alg.Digest(message), maxAttempts: 1, onlyOn: s.cluster.member(member)})
+func (s StoreHooks) SignOn(ctx context.Context, k *Key, hsmName string, intent uint64, message []byte) ([]byte, error) {
+	return s.signingPath.sign(ctx,
+		&signJob{key: k, intent: intent, message: message, digest: k.alg.Digest(message), maxAttempts: 1, onlyOn: s.cluster.hsm(hsmName)})
 }
 
 // AskWorker sends a message to a worker and returns its answer as it is. Benchmarks measure the path to the HSM with it.
 func (s StoreHooks) AskWorker(ctx context.Context, k *Key, intent uint64, message []byte) ([]byte, error) {
 	r := &signJob{key: k, intent: intent, message: message}
-	m, l, err := s.door.chooseOrWait(ctx, r, nil)
+	m, l, err := s.signingPath.chooseOrWait(ctx, r, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -78,11 +78,11 @@ func (s StoreHooks) ProbeNow(ctx context.Context) {
 }
 
 // ProbeSpec returns the probe key that an HSM gets when it joins; its name is new if an HSM of that name has left before.
-func (s StoreHooks) ProbeSpec(member string) KeySpec { return s.keys.probeSpec(member) }
+func (s StoreHooks) ProbeSpec(hsmName string) KeySpec { return s.keys.probeSpec(hsmName) }
 
 // CheckPINHourly is the periodic check of the PIN of an HSM that logged in long ago.
-func (s StoreHooks) CheckPINHourly(ctx context.Context, member string) error {
-	m := s.cluster.member(member)
+func (s StoreHooks) CheckPINHourly(ctx context.Context, hsmName string) error {
+	m := s.cluster.hsm(hsmName)
 	m.mu.Lock()
 	m.since = m.since.Add(-driftInterval)
 	m.mu.Unlock()
@@ -90,8 +90,8 @@ func (s StoreHooks) CheckPINHourly(ctx context.Context, member string) error {
 }
 
 // WorkerProcess returns the process of an HSM's worker.
-func (s StoreHooks) WorkerProcess(member string) *os.Process {
-	m := s.cluster.member(member)
+func (s StoreHooks) WorkerProcess(hsmName string) *os.Process {
+	m := s.cluster.hsm(hsmName)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.link == nil {
@@ -102,20 +102,20 @@ func (s StoreHooks) WorkerProcess(member string) *os.Process {
 }
 
 // SupervisionEnded returns a channel that is closed when nothing starts workers for an HSM any more.
-func (s StoreHooks) SupervisionEnded(member string) <-chan struct{} {
-	m := s.cluster.member(member)
+func (s StoreHooks) SupervisionEnded(hsmName string) <-chan struct{} {
+	m := s.cluster.hsm(hsmName)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.run.ended
 }
 
 // Sweep closes open intents without waiting for its turn or for their age.
-func (s StoreHooks) Sweep(ctx context.Context) { s.door.sweep(ctx, 0) }
+func (s StoreHooks) Sweep(ctx context.Context) { s.signingPath.sweep(ctx, 0) }
 
 // Waiting reports how many operations are begun and how many signatures run.
 func (s StoreHooks) Waiting() (begun int64, running int) {
 	_, running = s.cluster.queue.Depth()
-	return s.door.begun.Load(), running
+	return s.signingPath.begun.Load(), running
 }
 
 // GenesisOfOld is a genesis as it was before HSMs generated checkpoint keys of their own: one key for all of them.
@@ -124,11 +124,11 @@ func (s StoreHooks) GenesisOfOld(ctx context.Context, grant *admin.Grant, g audi
 }
 
 // SetRole changes the role of an HSM in the store, and not on its token.
-func (s StoreHooks) SetRole(member string, r Role) { s.cluster.member(member).cfg.Role = r }
+func (s StoreHooks) SetRole(hsmName string, r Role) { s.cluster.hsm(hsmName).cfg.Role = r }
 
 // MarkDrift takes a key out of use on an HSM, as the drift check does when its proof fails.
-func (s StoreHooks) MarkDrift(member, key, why string) {
-	s.cluster.member(member).markDrift(s.keys.lookup(key), why)
+func (s StoreHooks) MarkDrift(hsmName, key, why string) {
+	s.cluster.hsm(hsmName).markDrift(s.keys.lookup(key), why)
 }
 
 // SetPinnedForTest makes the store expect the signatures of another key.
@@ -143,8 +143,8 @@ func SignJobForTest(alg *keyalg.Algorithm, pub crypto.PublicKey, digest []byte) 
 // NodeHooks are a store with the key "k" and the HSM "beta", but no worker, for tests of how a node follows the other nodes.
 type NodeHooks struct {
 	StoreHooks
-	key    *Key
-	member *member
+	key *Key
+	hsm *hsm
 }
 
 // NodeForTest returns such a store.
@@ -152,15 +152,15 @@ func NodeForTest(ctx context.Context, nodes *Nodes, standing Standing, state Sta
 	s := newStore(ctx, Config{Log: slog.New(slog.DiscardHandler)})
 	s.coordinator.nodes = nodes
 
-	k := &Key{door: s.door, name: "k"}
-	k.setMembers([]string{"beta"})
+	k := &Key{signingPath: s.signingPath, name: "k"}
+	k.setHSMs([]string{"beta"})
 	k.setState(KeyUsable)
 	s.keys.put(k)
 
-	m := s.cluster.newMember(MemberConfig{Name: "beta"}, state)
+	m := s.cluster.newHSM(HSMConfig{Name: "beta"}, state)
 	m.log = slog.New(slog.DiscardHandler)
 	m.standing = standing
-	s.cluster.members.Store(&[]*member{m})
+	s.cluster.hsms.Store(&[]*hsm{m})
 
 	return NodeHooks{ForTest(s), k, m}
 }
@@ -184,20 +184,20 @@ func (n NodeHooks) HearKeyState(to KeyState) { n.key.applyForeignState(to) }
 
 // Fence fences the HSM as this node's decision.
 func (n NodeHooks) Fence(cause error) {
-	n.member.setState(Fenced, cause)
-	n.member.noteOwnDecision(StandingFenced)
+	n.hsm.setState(Fenced, cause)
+	n.hsm.noteOwnDecision(StandingFenced)
 }
 
 // KeepsRestarting waits for the first attempt to start the HSM's worker, and reports whether more attempts follow.
 func (n NodeHooks) KeepsRestarting() bool {
-	n.member.mu.Lock()
-	run := n.member.run
-	n.member.mu.Unlock()
+	n.hsm.mu.Lock()
+	run := n.hsm.run
+	n.hsm.mu.Unlock()
 
 	select {
 	case <-run.ended:
 		return false
 	case <-run.settled:
-		return n.member.restarting()
+		return n.hsm.restarting()
 	}
 }

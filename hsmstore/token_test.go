@@ -28,7 +28,7 @@ import (
 )
 
 // inToken opens a member's token in this process, with its user logged in.
-func inToken(t *testing.T, m hsmstore.MemberConfig, fn func(*pkcs11.Ctx, pkcs11.SessionHandle)) {
+func inToken(t *testing.T, m hsmstore.HSMConfig, fn func(*pkcs11.Ctx, pkcs11.SessionHandle)) {
 	t.Helper()
 
 	k, v, _ := strings.Cut(m.Env[0], "=")
@@ -49,7 +49,7 @@ func inToken(t *testing.T, m hsmstore.MemberConfig, fn func(*pkcs11.Ctx, pkcs11.
 }
 
 // look calls fn for all objects of a member's token.
-func look(t *testing.T, m hsmstore.MemberConfig, fn func(get func(uint) []byte, class uint)) {
+func look(t *testing.T, m hsmstore.HSMConfig, fn func(get func(uint) []byte, class uint)) {
 	t.Helper()
 	inToken(t, m, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) { lookAt(t, p, session, fn) })
 }
@@ -78,7 +78,7 @@ func lookAt(t *testing.T, p *pkcs11.Ctx, session pkcs11.SessionHandle, fn func(g
 // transport key.
 func TestObjectsOnTokens(t *testing.T) {
 	c := copyCluster(t)
-	for _, m := range c.Members {
+	for _, m := range c.HSMs {
 		private, public := map[string]bool{}, map[string]bool{}
 		look(t, m, func(get func(uint) []byte, class uint) {
 			label := string(get(pkcs11.CKA_LABEL))
@@ -148,7 +148,7 @@ func TestGenerateNeedsGrant(t *testing.T) {
 		"issuer without subject": {hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeIssuer, Algorithm: "P-256"}, "have a subject"},
 		"name with a colon":      {hsmstore.KeySpec{Name: "x:y", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}, `key name "x:y"`},
 		"member that is not here": {
-			hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m9"}},
+			hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", HSMs: []string{"m9"}},
 			"are not all in the cluster",
 		},
 	} {
@@ -171,7 +171,7 @@ func TestUnfinishedKeyIsTakenUp(t *testing.T) {
 	t.Parallel()
 
 	c := copyCluster(t)
-	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Members, cfg.Enrolled = cfg.Members[:1], nil })
+	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.HSMs, cfg.Enrolled = cfg.HSMs[:1], nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,7 +294,7 @@ func TestSoftHSMLayoutIsPrivate(t *testing.T) {
 }
 
 // plant puts a key pair on a token as someone with the user PIN could, and gives its record.
-func plant(t *testing.T, m hsmstore.MemberConfig, label string, rec hsmstore.KeyRecord, change map[uint]bool) hsmstore.KeyRecord {
+func plant(t *testing.T, m hsmstore.HSMConfig, label string, rec hsmstore.KeyRecord, change map[uint]bool) hsmstore.KeyRecord {
 	t.Helper()
 
 	a := pkcs11.NewAttribute
@@ -353,7 +353,7 @@ func TestWeakKeysAreRefused(t *testing.T) {
 		{"chancery:ocsp:good", nil},
 	} {
 		rec := hsmstore.KeyRecord{ID: [16]byte{byte(i + 1)}, Name: fmt.Sprintf("planted-%d", i), Purpose: audit.PurposeOCSP}
-		recs = append(recs, plant(t, c.Members[0], tc.label, rec, tc.change))
+		recs = append(recs, plant(t, c.HSMs[0], tc.label, rec, tc.change))
 	}
 
 	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, recs...) })
@@ -375,10 +375,10 @@ func TestWeakKeysAreRefused(t *testing.T) {
 // from it.
 func TestDatabaseCannotChangePurpose(t *testing.T) {
 	c := copyCluster(t)
-	rec := plant(t, c.Members[0],
+	rec := plant(t, c.HSMs[0],
 		"chancery:document:d", hsmstore.KeyRecord{ID: [16]byte{1}, Name: "turned", Purpose: audit.PurposeIssuer}, nil)
 	rec.Subject = name("Issuing CA")
-	other := plant(t, c.Members[0], "chancery:issuer:o", hsmstore.KeyRecord{
+	other := plant(t, c.HSMs[0], "chancery:issuer:o", hsmstore.KeyRecord{
 		ID: [16]byte{2}, Name: "renamed", Purpose: audit.PurposeIssuer, Subject: name("Other CA"),
 	}, nil)
 	other.Subject = name("Issuing CA")

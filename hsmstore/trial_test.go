@@ -78,7 +78,7 @@ func TestModuleIgnoresTheHash(t *testing.T) {
 
 	expect.Equal(t, "the hash of an import", f.importing(t).Hash(), "SHA-1")
 
-	q := qualify(t, f.Members[1], keyalg.Probe)
+	q := qualify(t, f.HSMs[1], keyalg.Probe)
 	expect.Equal(t, "the number of keys that the qualification copied", len(q.Wrapping.Keys), 3)
 	for _, j := range q.Wrapping.Keys {
 		expect.Contains(t, "the qualification's way for "+j.Algorithm, j.Way, "OAEP SHA-1")
@@ -117,7 +117,7 @@ func TestImportIsTriedBeforeTheVote(t *testing.T) {
 	err = check()
 	expect.Error(t, "an import on a device that ignores the template", err, "the device of HSM m1 cannot import P-256 keys")
 	expect.Error(t, "an import on a device that ignores the template", err, "did not honour SENSITIVE=true")
-	wantVerdict(t, qualify(t, f.Members[0], keyalg.Probe), doctor.VerdictNative, "import of P-256: the token did not honour SENSITIVE=true")
+	wantVerdict(t, qualify(t, f.HSMs[0], keyalg.Probe), doctor.VerdictNative, "import of P-256: the token did not honour SENSITIVE=true")
 	f.ctl["m1"].SetBareUnwrap(false)
 
 	f.ctl["m1"].HideMechanisms(t, pkcs11.CKM_ECDSA)
@@ -145,7 +145,7 @@ func TestImportTrialPasses(t *testing.T) {
 	}{
 		{audit.PurposeDigest, keyalg.Secp256k1, keyalg.KoblitzKey(koblitz.PubKey().SerializeUncompressed()), 152},
 		{audit.PurposeDecrypt, "RSA-OAEP-2048", decrypting.Public(), 1232},
-		{audit.PurposeSealing, keyalg.HMAC256, keyalg.HMACCheck{1}, 40},
+		{audit.PurposeEncryption, keyalg.HMAC256, keyalg.HMACCheck{1}, 40},
 		{audit.PurposeCode, keyalg.MLDSA44, lattice.Public(), 64},   // the seed
 		{audit.PurposeCode, keyalg.MLDSA44, lattice.Public(), 2600}, // the expanded key
 		{audit.PurposeCode, keyalg.MLDSA44, lattice.Public(), 2640}, // both

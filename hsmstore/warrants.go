@@ -19,14 +19,14 @@ import (
 // This file is the server's side of the signed approvals. Like the signing limits, they are checked before the intent, with the signer's
 // own code.
 
-// checkWarrants refuses a request that lacks a signed approval which its verdict demands, and makes sure that a signer would accept the
-// request. It returns the approval as a guarded worker gets it, or nil if none is to be sent.
-func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v signlimit.Verdict) ([]byte, error) {
-	if len(v.Warrants) == 0 {
+// checkSignedApprovals refuses a request that lacks a signed approval which its verdict demands, and makes sure that a signer would accept
+// the request. It returns the approval as a guarded worker gets it, or nil if none is to be sent.
+func (dr *signingPath) checkSignedApprovals(ctx context.Context, k *Key, req SignRequest, v signlimit.Verdict) ([]byte, error) {
+	if len(v.SignedApprovals) == 0 {
 		return nil, nil
 	}
 
-	set, err := dr.ceilings.enforced()
+	set, err := dr.signingLimits.enforced()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
@@ -42,21 +42,21 @@ func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v si
 		return signlimit.OwnKey{Name: own.name, Purpose: own.purpose}, true
 	}
 
-	judge := terms.Judge{Ceilings: set, Clock: signlimit.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys}
-	if req.Warrant != nil {
+	evaluate := terms.Evaluation{SigningLimits: set, Clock: signlimit.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys}
+	if req.SignedApproval != nil {
 		// the approvals service has checked that the user list's requests still count
-		judge.Tenure = quorum.TenureOf(req.Warrant.Votes.Roster.Digest())
+		evaluate.Tenure = quorum.TenureOf(req.SignedApproval.Votes.UserList.Digest())
 	}
 
 	// A request with a signed approval has one message, and so at most one use.
 	var use *terms.Use
-	for _, need := range v.Warrants {
-		if use, err = judge.Check(k.name, need, req.messages()[need.Message], req.Warrant); err != nil {
-			return nil, refusalOfWarrant(req.Op, err)
+	for _, need := range v.SignedApprovals {
+		if use, err = evaluate.Check(k.name, need, req.messages()[need.Message], req.SignedApproval); err != nil {
+			return nil, refusalOfSignedApproval(req.Op, err)
 		}
 	}
 
-	if !dr.cluster.mandates.Signer.IsRemote() {
+	if !dr.cluster.approvals.Signer.IsRemote() {
 		return nil, nil
 	}
 	for _, own := range certified {
@@ -67,25 +67,25 @@ func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v si
 	if use == nil {
 		return nil, nil
 	}
-	return dr.readyWarrant(ctx, req, *use)
+	return dr.readySignedApproval(ctx, req, *use)
 }
 
-func refusalOfWarrant(op audit.Op, err error) error {
+func refusalOfSignedApproval(op audit.Op, err error) error {
 	return refusal.New(refusalCodes[opKinds[op].Form()], "warrant", "%v", err)
 }
 
-func (dr *door) signersRecords() spentapprovals.Records {
-	return spentapprovals.Of(dr.cluster.mandates.Signer.Folder)
+func (dr *signingPath) signersRecords() spentapprovals.Records {
+	return spentapprovals.Of(dr.cluster.approvals.Signer.Folder)
 }
 
 // proveToSigner has a key sign a proof, unless the signer knows it as its own. It does once a worker has verified such a signature.
-func (dr *door) proveToSigner(ctx context.Context, k *Key) error {
+func (dr *signingPath) proveToSigner(ctx context.Context, k *Key) error {
 	if _, known := dr.signersRecords().OwnKey(k.spkiHash); known {
 		return nil
 	}
 
 	job := &signJob{key: k}
-	if err := dr.awaitMember(ctx, job); err != nil {
+	if err := dr.awaitHSM(ctx, job); err != nil {
 		return fmt.Errorf("key %s must sign a proof before it is certified: %w", k.name, err)
 	}
 	m, _ := dr.choose(job, nil)
@@ -95,63 +95,63 @@ func (dr *door) proveToSigner(ctx context.Context, k *Key) error {
 	return dr.proveOn(ctx, nil, k, m)
 }
 
-// readyWarrant encodes the signed approval of a request, unless the signer would refuse it for a reason that only the signer knows.
-func (dr *door) readyWarrant(ctx context.Context, req SignRequest, use terms.Use) ([]byte, error) {
+// readySignedApproval encodes the signed approval of a request, unless the signer would refuse it for a reason that only the signer knows.
+func (dr *signingPath) readySignedApproval(ctx context.Context, req SignRequest, use terms.Use) ([]byte, error) {
 	err := dr.signersRecords().CheckUnspent(use)
 	if errors.Is(err, spentapprovals.ErrSpent) {
-		return nil, refusalOfWarrant(req.Op, err)
+		return nil, refusalOfSignedApproval(req.Op, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 
-	known, err := dr.signerHasRoster(ctx, req.Warrant.Votes.Roster.Digest())
+	known, err := dr.signerHasUserList(ctx, req.SignedApproval.Votes.UserList.Digest())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	if !known {
-		return nil, refusalOfWarrant(req.Op, errors.New("the signer and the request have different officers"))
+		return nil, refusalOfSignedApproval(req.Op, errors.New("the signer and the request have different officers"))
 	}
 
-	encoded, err := json.Marshal(req.Warrant)
+	encoded, err := json.Marshal(req.SignedApproval)
 	if err != nil {
 		return nil, fmt.Errorf("encoding the signed approval: %w", err)
 	}
 	return encoded, nil
 }
 
-// signerHasRoster reports whether the votes of a user list count at the signer, once the signer has been told of any change that it has
+// signerHasUserList reports whether the votes of a user list count at the signer, once the signer has been told of any change that it has
 // missed.
-func (dr *door) signerHasRoster(ctx context.Context, roster [32]byte) (bool, error) {
-	path := dr.cluster.mandates.Signer.Folder.Authority()
+func (dr *signingPath) signerHasUserList(ctx context.Context, userList [32]byte) (bool, error) {
+	path := dr.cluster.approvals.Signer.Folder.Authority()
 	a, err := statelog.Read(path)
 	if err != nil {
 		return false, err
 	}
-	if a.Tenure.Includes(roster) {
+	if a.Tenure.Includes(userList) {
 		return true, nil
 	}
 
-	if err := dr.cluster.mandates.Deliver(ctx); err != nil {
+	if err := dr.cluster.approvals.Deliver(ctx); err != nil {
 		return false, err
 	}
 	if a, err = statelog.Read(path); err != nil {
 		return false, err
 	}
-	return a.Tenure.Includes(roster), nil
+	return a.Tenure.Includes(userList), nil
 }
 
-// warrantOfGrant finds the signed approval of a request that brings a new CA, by the hash of its grant. It returns nil if there is none.
-// Such a request changes the signing limits, so it is among the resolutions.
-func (dr *door) warrantOfGrant(ctx context.Context, grant [32]byte) (*terms.Warrant, error) {
-	resolutions, err := dr.cluster.mandates.AllResolutions(ctx)
+// signedApprovalOfGrant finds the signed approval of a request that brings a new CA, by the hash of its grant. It returns nil if there is
+// none. Such a request changes the signing limits, so it is among the resolutions.
+func (dr *signingPath) signedApprovalOfGrant(ctx context.Context, grant [32]byte) (*terms.SignedApproval, error) {
+	resolutions, err := dr.cluster.approvals.AllResolutions(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, r := range resolutions {
-		if r.Warrant.Grant() == grant {
-			return &terms.Warrant{Votes: r.Warrant, Parameters: r.Parameters}, nil
+		if r.SignedApproval.Grant() == grant {
+			return &terms.SignedApproval{Votes: r.SignedApproval, Parameters: r.Parameters}, nil
 		}
 	}
 	return nil, nil
@@ -159,12 +159,12 @@ func (dr *door) warrantOfGrant(ctx context.Context, grant [32]byte) (*terms.Warr
 
 // ClaimedTime returns the time of signing in the message on which the signer has spent the signed approval of a signature. A signature that
 // has failed can be tried again only with the same bytes, and so with that time. The time is zero if any time will do, or if w is nil.
-func (k *Key) ClaimedTime(w *terms.Warrant) (time.Time, error) {
-	if w == nil || !k.door.cluster.mandates.Signer.IsRemote() {
+func (k *Key) ClaimedTime(w *terms.SignedApproval) (time.Time, error) {
+	if w == nil || !k.signingPath.cluster.approvals.Signer.IsRemote() {
 		return time.Time{}, nil
 	}
 
-	use, err := k.door.signersRecords().Spent(quorum.ProposalHash(w.Votes.Proposal), w.Leaf)
+	use, err := k.signingPath.signersRecords().Spent(quorum.ProposalHash(w.Votes.Proposal), w.Leaf)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}

@@ -40,7 +40,7 @@ func newWhole(b *testing.B, url string, slow bool) *whole {
 	b.Cleanup(func() { os.RemoveAll(dir) })
 
 	w := &whole{dir: dir}
-	var members []hsmstore.MemberConfig
+	var hsms []hsmstore.HSMConfig
 	for _, n := range []string{"m1", "m2"} {
 		m, err := softhsm.WriteConfig(w.dir, n)
 		must(err)
@@ -54,7 +54,7 @@ func newWhole(b *testing.B, url string, slow bool) *whole {
 			w.ctl = append(w.ctl, ctl)
 		}
 
-		members = append(members, m)
+		hsms = append(hsms, m)
 	}
 
 	db, err := tables.Open(ctx, url)
@@ -73,7 +73,7 @@ func newWhole(b *testing.B, url string, slow bool) *whole {
 	go func() { defer close(ended); _ = w.ledger.Run(run) }()
 	b.Cleanup(func() { cancel(); <-ended })
 
-	w.store, err = hsmstore.Open(ctx, hsmstore.Config{Members: members, Ledger: w.ledger, Log: log})
+	w.store, err = hsmstore.Open(ctx, hsmstore.Config{HSMs: hsms, Ledger: w.ledger, Log: log})
 	must(err)
 	b.Cleanup(func() { w.store.Close() })
 
@@ -222,7 +222,7 @@ func BenchmarkWhole(b *testing.B) {
 				far.operations(b, "document", 128)
 
 				sessions := 0
-				for _, m := range far.store.Members() {
+				for _, m := range far.store.HSMs() {
 					sessions += int(m.Sessions)
 				}
 				b.ReportMetric(float64(sessions)/(2*wholeWay).Seconds(), "limit-op/s")

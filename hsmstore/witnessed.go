@@ -40,12 +40,12 @@ type Witnesses interface {
 }
 
 // UseWitnesses is called when the process begins to submit its checkpoints. Until then, the keys that have witnesses cannot sign.
-func (s *Store) UseWitnesses(w Witnesses) { s.door.witnesses.Store(&w) }
+func (s *Store) UseWitnesses(w Witnesses) { s.signingPath.witnesses.Store(&w) }
 
 var errNotServing = errors.New("only a server that has started can reach them")
 
 // whyUnwitnessed returns why a quorum would not cosign now, or nil. So it does for the nil quorum of a key without witnesses.
-func (dr *door) whyUnwitnessed(q *cosign.Quorum) error {
+func (dr *signingPath) whyUnwitnessed(q *cosign.Quorum) error {
 	if q == nil {
 		return nil
 	}
@@ -59,12 +59,12 @@ func (dr *door) whyUnwitnessed(q *cosign.Quorum) error {
 
 // witnessesFor returns the witnesses for which an operation must wait, or nil. If they are known to be unavailable, it refuses before the
 // intent, so that nothing is left in the audit log to close.
-func (dr *door) witnessesFor(k *Key, op audit.Op, v signlimit.Verdict) (*cosign.Quorum, error) {
+func (dr *signingPath) witnessesFor(k *Key, op audit.Op, v signlimit.Verdict) (*cosign.Quorum, error) {
 	err := dr.whyUnwitnessed(v.Witnesses)
 
 	// A recovery must publish its CRLs before a server starts, and the witnesses may refuse the log until their operators have acted.
 	// The workers of such a command are not guarded, because whoever runs it has the PINs.
-	byCommand := errors.Is(err, errNotServing) && !dr.cluster.mandates.Signer.IsRemote()
+	byCommand := errors.Is(err, errNotServing) && !dr.cluster.approvals.Signer.IsRemote()
 	if byCommand && op == audit.OpCRL {
 		return nil, nil
 	}
@@ -77,14 +77,14 @@ func (dr *door) witnessesFor(k *Key, op audit.Op, v signlimit.Verdict) (*cosign.
 
 // ReadyForWitnesses returns an error that wraps [ErrUnwitnessed] while the key cannot sign for lack of its witnesses.
 func (k *Key) ReadyForWitnesses() error {
-	if err := k.door.whyUnwitnessed(k.door.ceilings.witnessesOf(k.name)); err != nil {
+	if err := k.signingPath.whyUnwitnessed(k.signingPath.signingLimits.witnessesOf(k.name)); err != nil {
 		return unwitnessedError{k.name, err}
 	}
 	return nil
 }
 
 // witnessesOf returns the witnesses of a key, or nil.
-func (c *ceilings) witnessesOf(key string) *cosign.Quorum {
+func (c *signingLimits) witnessesOf(key string) *cosign.Quorum {
 	set, _ := c.enforced() // the check of a message reports the error
 	return set.Witnesses(key)
 }
@@ -95,8 +95,8 @@ func (op *Operation) awaitWitnesses() error {
 		return nil
 	}
 
-	dr := op.key.door
-	evidence, err := op.gatherEvidence()
+	dr := op.key.signingPath
+	evidence, err := op.collectEvidence()
 	if err != nil {
 		return unwitnessedError{op.key.name, err}
 	}
@@ -115,8 +115,8 @@ func (op *Operation) awaitWitnesses() error {
 	return err
 }
 
-func (op *Operation) gatherEvidence() (e witnessed.Evidence, err error) {
-	dr := op.key.door
+func (op *Operation) collectEvidence() (e witnessed.Evidence, err error) {
+	dr := op.key.signingPath
 	genesis, err := dr.ledger.Leaf(op.ctx, 0)
 	if err != nil {
 		return e, fmt.Errorf("reading entry 0: %w", err)

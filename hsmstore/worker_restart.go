@@ -29,7 +29,7 @@ func (cl *cluster) awaitKeysVisible(ctx context.Context, pending []*pendingKey) 
 	for _, m := range cl.list() {
 		var ids []KeyID
 		for _, pk := range pending {
-			if slices.Contains(pk.members, m) {
+			if slices.Contains(pk.hsms, m) {
 				ids = append(ids, pk.rec.ID)
 			}
 		}
@@ -42,7 +42,7 @@ func (cl *cluster) awaitKeysVisible(ctx context.Context, pending []*pendingKey) 
 }
 
 // awaitKeysOn restarts the worker of an HSM that does not see keys. If that does not help either, their proofs say what is wrong.
-func (cl *cluster) awaitKeysOn(ctx context.Context, m *member, ids []KeyID) error {
+func (cl *cluster) awaitKeysOn(ctx context.Context, m *hsm, ids []KeyID) error {
 	began := time.Now()
 	for m.lacksAny(ids) {
 		mayAppearLater := m.native() && m.status().Profile.NewKeys != device.AfterRestart
@@ -65,14 +65,14 @@ func (cl *cluster) awaitKeysOn(ctx context.Context, m *member, ids []KeyID) erro
 }
 
 // lacksAny reports whether the HSM's worker found one of the keys nowhere on its token.
-func (m *member) lacksAny(ids []KeyID) bool {
+func (m *hsm) lacksAny(ids []KeyID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.ContainsFunc(ids, func(id KeyID) bool { return strings.HasPrefix(m.unusable[id], protocol.ErrAbsent.Error()) })
 }
 
 // restartWorker stops the worker of an HSM and waits for the next worker. Its pending requests are retried.
-func (cl *cluster) restartWorker(ctx context.Context, m *member) error {
+func (cl *cluster) restartWorker(ctx context.Context, m *hsm) error {
 	old := m.worker()
 	if old == nil {
 		return nil

@@ -69,7 +69,7 @@ func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 
 	c := newCluster(t)
 	ctx := t.Context()
-	origin, serial := c.Ledger.Origin(), c.Store.Members()[0].Serial
+	origin, serial := c.Ledger.Origin(), c.Store.HSMs()[0].Serial
 	cert := tbs(t, "Issuing CA", newSerial())
 	proof := func(key string, ledger audit.LedgerID, serial string) []byte {
 		return keyuse.ProofText(ledger, c.Key(t, key).SPKIHash(), serial, [32]byte{7})
@@ -142,7 +142,7 @@ func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 		})
 	}
 
-	for _, m := range c.Store.Members() {
+	for _, m := range c.Store.HSMs() {
 		if m.State != hsmstore.Up || m.Starts != 1 {
 			t.Errorf("a refusal harmed member %s: %+v", m.Name, m)
 		}
@@ -186,7 +186,7 @@ func TestWorkerDemandsIntent(t *testing.T) {
 func TestCheckpointsGrow(t *testing.T) {
 	t.Parallel()
 
-	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
+	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.HSMs = cfg.HSMs[:1] })
 	k, origin := c.Key(t, "checkpoint-m1"), c.Ledger.Origin()
 	sign := func(body []byte, ok bool) {
 		t.Helper()
@@ -234,7 +234,7 @@ func TestProbe(t *testing.T) {
 	hsmstore.ForTest(c.Store).ProbeNow(t.Context())
 	for _, n := range c.Store.TakeCounts() {
 		if n.Probes != 1 {
-			t.Errorf("member %s counts %d probes, want 1", n.Member, n.Probes)
+			t.Errorf("member %s counts %d probes, want 1", n.HSM, n.Probes)
 		}
 	}
 
@@ -257,8 +257,8 @@ func TestProbe(t *testing.T) {
 func TestJournal(t *testing.T) {
 	t.Parallel()
 
-	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
-	path := c.Members[0].JournalPath
+	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.HSMs = cfg.HSMs[:1] })
+	path := c.HSMs[0].JournalPath
 	before, err := journal.Read(path)
 	if err != nil {
 		t.Fatal(err)

@@ -44,19 +44,19 @@ func TestAccessRefuses(t *testing.T) {
 			r.key.Policy.Context = map[string]Patterns{"region": {"eu"}, "order": {"*"}}
 			c.change(&r)
 
-			expect.Outcome(t, "encrypting", r.key.checkAccess(r.caller, audit.PurposeSealing, rbac.SealData, r.context), c.encrypt)
-			expect.Outcome(t, "decrypting", r.key.checkAccess(r.caller, audit.PurposeSealing, rbac.OpenData, r.context), c.decrypt)
+			expect.Outcome(t, "encrypting", r.key.checkAccess(r.caller, audit.PurposeEncryption, rbac.EncryptData, r.context), c.encrypt)
+			expect.Outcome(t, "decrypting", r.key.checkAccess(r.caller, audit.PurposeEncryption, rbac.DecryptData, r.context), c.decrypt)
 		})
 	}
 }
 
 func ordersKey() *Key {
-	return &Key{Name: "orders", Purpose: audit.PurposeSealing, Policy: Policy{Openers: Patterns{"machine:shop"}}}
+	return &Key{Name: "orders", Purpose: audit.PurposeEncryption, Policy: Policy{Openers: Patterns{"machine:shop"}}}
 }
 
 func shopCaller() Caller {
-	roles := []rbac.Assignment{{Role: rbac.Sealer, Key: "orders"}, {Role: rbac.Opener, Key: "orders"}}
-	return Caller{Principal: admin.Principal{Kind: admin.ByMachine, Name: "shop", Assignments: roles}}
+	roles := []rbac.Assignment{{Role: rbac.Encrypter, Key: "orders"}, {Role: rbac.Decrypter, Key: "orders"}}
+	return Caller{Principal: admin.Principal{Kind: admin.ByServiceAccount, Name: "shop", Assignments: roles}}
 }
 
 func TestKeyExportRefusesOneSidedAccess(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 // their own.
 func allowances(s feature.Stock) signlimit.Needs {
 	needs := signlimit.Needs{}
-	for key, versions := range s.KeysFor(audit.PurposeSealing, audit.PurposeDecrypt) {
+	for key, versions := range s.KeysFor(audit.PurposeEncryption, audit.PurposeDecrypt) {
 		var p Policy
 		if d, has := s.Policies.Find(PolicyKind, key); has {
 			var err error

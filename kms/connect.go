@@ -19,11 +19,11 @@ const (
 	decryptOnly       connect.Use = "decrypt-only"
 )
 
-func offers() []connect.Offer {
-	offer := func(use connect.Use, place int, roles ...rbac.Role) connect.Offer {
-		o := connect.Offer{
+func templates() []connect.Template {
+	template := func(use connect.Use, place int, roles ...rbac.Role) connect.Template {
+		o := connect.Template{
 			Use: use, Place: place, Gives: connect.Token, PolicyKind: PolicyKind, Example: "shop",
-			Roles: roles, Purposes: []string{audit.PurposeSealing.String()}, Algorithm: keyalg.HMAC256,
+			Roles: roles, Purposes: []string{audit.PurposeEncryption.String()}, Algorithm: keyalg.HMAC256,
 			Encrypts: true, ExistingKey: use == decryptOnly, Lines: connectionLines,
 		}
 		if use != encryptAndDecrypt {
@@ -32,10 +32,10 @@ func offers() []connect.Offer {
 		return o
 	}
 
-	return []connect.Offer{
-		offer(encryptAndDecrypt, 1, rbac.Sealer, rbac.Opener),
-		offer(encryptOnly, 2, rbac.Sealer),
-		offer(decryptOnly, 3, rbac.Opener),
+	return []connect.Template{
+		template(encryptAndDecrypt, 1, rbac.Encrypter, rbac.Decrypter),
+		template(encryptOnly, 2, rbac.Encrypter),
+		template(decryptOnly, 3, rbac.Decrypter),
 	}
 }
 
@@ -112,7 +112,7 @@ func requireBackupToken(ctx context.Context, p *connect.Plan) error {
 }
 
 // connectionLines returns, for each kind of program, the lines that connect it and try its key.
-func connectionLines(s connect.Site, w connect.Wish, c connect.Credential) []connect.Recipe {
+func connectionLines(s connect.Site, w connect.Options, c connect.Credential) []connect.Snippet {
 	chancery, key, as := s.Program("chancery"), plaintext.ShellQuote(w.Key), " --context "+plaintext.ShellQuote(w.Name)
 	own := "echo hello | " + chancery + " encrypt - --key " + key + as
 	vault := "vault write -field=ciphertext transit/encrypt/" + key + " plaintext=aGVsbG8K"
@@ -130,16 +130,16 @@ func connectionLines(s connect.Site, w connect.Wish, c connect.Credential) []con
 		aws = "aws kms describe-key --key-id alias/" + key
 	}
 
-	list := []connect.Recipe{connect.NewRecipe("chancery", "Chancery", s.Login("chancery", w.Name, c), own)}
+	list := []connect.Snippet{connect.NewSnippet("chancery", "Chancery", s.Login("chancery", w.Name, c), own)}
 	if !s.WithoutVault {
-		list = append(list, connect.NewRecipe("vault", "Vault API", s.Bootstrap(), s.Vault(c), vault))
+		list = append(list, connect.NewSnippet("vault", "Vault API", s.Bootstrap(), s.Vault(c), vault))
 	}
 	if w.AWS || s.DevDir != "" {
-		list = append(list, connect.NewRecipe("aws", "AWS KMS API", s.AWS(w.Name, c), aws))
+		list = append(list, connect.NewSnippet("aws", "AWS KMS API", s.AWS(w.Name, c), aws))
 	}
 	if w.Use == encryptAndDecrypt {
 		plugin := chancery + " kms-plugin --key " + key + as + " --dry-run"
-		list = append(list, connect.NewRecipe("kubernetes", "Kubernetes", s.Login("chancery", w.Name, c), plugin))
+		list = append(list, connect.NewSnippet("kubernetes", "Kubernetes", s.Login("chancery", w.Name, c), plugin))
 	}
 	return list
 }

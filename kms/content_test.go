@@ -26,13 +26,13 @@ func TestContentKeysDifferAndShareOneIntent(t *testing.T) {
 		asked = append(asked, kms.ContentKey{Content: "film", ID: uuid.UUID{1}, Period: uint32(len(asked))})
 	}
 
-	before := f.SealIntents(t)
+	before := f.EncryptIntents(t)
 	distinct := map[[16]byte]bool{}
 	for _, key := range must(contentKeys(t, f, administrator, "orders", asked)) {
 		distinct[[16]byte(key)] = true
 	}
 
-	if intents := f.SealIntents(t) - before; len(distinct) != len(asked) || intents != 1 {
+	if intents := f.EncryptIntents(t) - before; len(distinct) != len(asked) || intents != 1 {
 		t.Errorf("%d different keys of %d, under %d intents", len(distinct), len(asked), intents)
 	}
 	if pending := must(f.Pending(t.Context(), administrator.Principal, "orders", 1, 0)); len(pending.Events) != len(asked) {
@@ -43,7 +43,7 @@ func TestContentKeysDifferAndShareOneIntent(t *testing.T) {
 func TestARotationChangesNoContentKey(t *testing.T) {
 	t.Parallel()
 
-	f := kmstest.New(t, kmstest.SealingKey("videos"), kmstest.SealingKey("videos.v2"))
+	f := kmstest.New(t, kmstest.EncryptionKey("videos"), kmstest.EncryptionKey("videos.v2"))
 	f.SetPolicies(kmstest.Policy("videos", backedUp))
 	of := func(key string) []byte { return must(contentKeys(t, f, administrator, key, film))[0] }
 	if !bytes.Equal(of("videos"), of("videos.v1")) || bytes.Equal(of("videos"), of("videos.v2")) {
@@ -63,7 +63,7 @@ func TestARotationChangesNoContentKey(t *testing.T) {
 func TestWhoGetsAContentKey(t *testing.T) {
 	f := withOrders(t, backedUp)
 	with := func(roles ...rbac.Role) kms.Caller {
-		p := admin.Principal{Kind: admin.ByMachine, Name: "packager"}
+		p := admin.Principal{Kind: admin.ByServiceAccount, Name: "packager"}
 		for _, role := range roles {
 			p.Assignments = append(p.Assignments, rbac.Assignment{Role: role})
 		}
@@ -76,13 +76,13 @@ func TestWhoGetsAContentKey(t *testing.T) {
 		}
 		return errOf(contentKeys(t, f, c, "orders", asked))
 	}
-	packager := with(rbac.Sealer, rbac.Opener)
+	packager := with(rbac.Encrypter, rbac.Decrypter)
 	want(t, "before a vote", refusal.Denied, fetch(packager, "news/1"))
 
 	f.SetPolicies(kmstest.Policy("orders",
 		`{"vendor_backup": true, "openers": ["machine:*"], "context": {"content": ["news/*"]}, "per_hour": 2}`))
-	want(t, "with the role to encrypt", refusal.Denied, fetch(with(rbac.Sealer), "news/1"))
-	want(t, "with the role to decrypt", refusal.Denied, fetch(with(rbac.Opener), "news/1"))
+	want(t, "with the role to encrypt", refusal.Denied, fetch(with(rbac.Encrypter), "news/1"))
+	want(t, "with the role to decrypt", refusal.Denied, fetch(with(rbac.Decrypter), "news/1"))
 	want(t, "other content among the allowed", refusal.Denied, fetch(packager, "news/1", "film", "news/2"))
 	want(t, "allowed content", "", fetch(packager, "news/1"))
 	want(t, "more than is left of the quota", refusal.QuotaSpent, fetch(packager, "news/2", "news/3"))

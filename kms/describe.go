@@ -121,7 +121,7 @@ func (s *Service) List(ctx context.Context, p admin.Principal) ([]Description, e
 		if err != nil {
 			return nil, err
 		}
-		if err := k.checkRequester(Caller{Principal: p}, rbac.OpenData); err != nil {
+		if err := k.checkRequester(Caller{Principal: p}, rbac.DecryptData); err != nil {
 			d.OpenRefused = err.Error()
 		}
 		out = append(out, d)
@@ -135,7 +135,7 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 	if err != nil && !refusal.Is(err, refusal.WrongState) { // without a backup the current version is 0
 		return Description{}, err
 	}
-	if k.Purpose != audit.PurposeSealing { // its public key is in use, with or without a backup
+	if k.Purpose != audit.PurposeEncryption { // its public key is in use, with or without a backup
 		current = k.Newest()
 	}
 

@@ -157,7 +157,7 @@ func (c *catalogue) familyOf(t *tenant.Key) *Key {
 	if family == nil {
 		return nil
 	}
-	if family.Purpose != audit.PurposeSealing || !family.isProved() {
+	if family.Purpose != audit.PurposeEncryption || !family.isProved() {
 		return nil
 	}
 	return family
@@ -184,7 +184,7 @@ func (c *catalogue) officersKey(name string) *Key {
 func byName(a, b *Key) int { return strings.Compare(a.Name, b.Name) }
 
 // explainDeleted adds the way back to the error of not finding a name, if the ciphertext's key gave it up and can still be enabled.
-func (ts Tenants) explainDeleted(ctx context.Context, p admin.Principal, in Sealed, err error) error {
+func (ts Tenants) explainDeleted(ctx context.Context, p admin.Principal, in Ciphertext, err error) error {
 	h, _ := blob.Parse(in.Blob) // without a header, the ID is not a tenant key's
 	if !refusal.Is(err, refusal.NoSuchItem) || !h.Key.OfTenant() {
 		return err

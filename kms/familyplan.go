@@ -19,7 +19,7 @@ func (ts Tenants) checkNames(ctx context.Context, now, then *Key) error {
 	if then.Policy.Family == nil && then.Policy.Aliases == nil {
 		return nil
 	}
-	if then.Policy.Family != nil && len(now.versions) > 0 && now.Purpose != audit.PurposeSealing {
+	if then.Policy.Family != nil && len(now.versions) > 0 && now.Purpose != audit.PurposeEncryption {
 		return fmt.Errorf("key %s has the purpose %s; a family needs an encryption key", now.Name, now.Purpose)
 	}
 

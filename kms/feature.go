@@ -13,7 +13,7 @@ func Feature() feature.Declaration {
 		PolicyKinds: policyKinds(),
 		Purposes:    purposes(),
 		Allowances:  allowances,
-		Offers:      offers(),
+		Templates:   templates(),
 		Records:     records(),
 		Manifest:    manifestMember(),
 	}

@@ -16,7 +16,7 @@ import (
 // KeyNeedsBackup reports that a new encryption key, or a new version of one, has not been backed up yet. It encrypts nothing until a
 // backup manifest contains it. See docs/encryption/keys.md.
 var KeyNeedsBackup = &healthcheck.Kind{
-	Name: "key-needs-backup", Job: healthcheck.Restore, Event: event.BackupIncomplete, NoticeSubject: "key {subject}",
+	Name: "key-needs-backup", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "key {subject}",
 }
 
 // health checks the encryption keys.
@@ -25,7 +25,7 @@ type health struct{ service *Service }
 func (s *Service) healthCheck() healthcheck.Check {
 	h := health{s}
 	return healthcheck.Check{
-		Gather:        h.gather,
+		Gather:        h.collect,
 		Guard:         h.guard,
 		Used:          hasDigestKey,
 		NeedsManifest: storesDataObject,
@@ -54,26 +54,26 @@ type KeyHealth struct {
 // HealthFacts are the facts of all encryption keys.
 type HealthFacts []KeyHealth
 
-func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
-	sealing, quotas, err := h.read(ctx, setup)
+func (h health) collect(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
+	encryption, quotas, err := h.read(ctx, setup)
 	if err != nil {
 		return healthcheck.Facts{}, err
 	}
-	return healthcheck.Facts{Quotas: quotas, Judge: sealing.Judge}, nil
+	return healthcheck.Facts{Quotas: quotas, Evaluator: encryption.Evaluate}, nil
 }
 
 func (h health) guard(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
-	sealing, _, err := h.read(ctx, setup)
+	encryption, _, err := h.read(ctx, setup)
 	if err != nil {
 		return healthcheck.Facts{}, err
 	}
-	return healthcheck.Facts{Judge: sealing.JudgeData}, nil
+	return healthcheck.Facts{Evaluator: encryption.EvaluateData}, nil
 }
 
 // searchTime bounds the searches of the audit log in one reading. Their answers are remembered, so the next reading gets further.
 const searchTime = 500 * time.Millisecond
 
-func (h health) read(ctx context.Context, setup *healthcheck.Setup) (sealing HealthFacts, quotas []healthcheck.Quota, err error) {
+func (h health) read(ctx context.Context, setup *healthcheck.Setup) (encryption HealthFacts, quotas []healthcheck.Quota, err error) {
 	keys, err := h.service.Inventory().Keys(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -85,7 +85,7 @@ func (h health) read(ctx context.Context, setup *healthcheck.Setup) (sealing Hea
 		quotas = append(quotas, healthcheck.Quota{Key: k.Name, Quota: k.Quota()})
 
 		newest := k.Newest()
-		if k.Purpose != audit.PurposeSealing || newest.State() == hsmstore.KeyDestroyed {
+		if k.Purpose != audit.PurposeEncryption || newest.State() == hsmstore.KeyDestroyed {
 			continue
 		}
 		one := KeyHealth{Name: k.Name, Encrypts: !newest.Lost() || !k.Policy.VendorBackup}
@@ -109,13 +109,13 @@ func (h health) read(ctx context.Context, setup *healthcheck.Setup) (sealing Hea
 				waiting++
 			}
 		}
-		sealing = append(sealing, one)
+		encryption = append(encryption, one)
 	}
-	return sealing, quotas, nil
+	return encryption, quotas, nil
 }
 
-// Judge finds the keys with which programs cannot encrypt or decrypt.
-func (keys HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) {
+// Evaluate finds the keys with which programs cannot encrypt or decrypt.
+func (keys HealthFacts) Evaluate(now *healthcheck.Present) (v healthcheck.Verdict) {
 	for _, k := range keys {
 		states := k.states(now)
 		if f, stopped := k.stopped(now, states); stopped {
@@ -128,7 +128,7 @@ func (keys HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) 
 			// A lost version can be destroyed only once a newer one encrypts.
 			f := lostVersion(now, name)
 			if k.Waiting != "" || slices.Contains(states.lost, k.Versions[len(k.Versions)-1]) {
-				f.Cure = k.newVersionCure(now)
+				f.Remedy = k.newVersionRemedy(now)
 			}
 			v.Add(f)
 		}
@@ -137,9 +137,9 @@ func (keys HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) 
 	return v
 }
 
-// JudgeData finds only what endangers encrypted data: a version that is lost, or in no backup. It is for the time in which the
+// EvaluateData finds only what endangers encrypted data: a version that is lost, or in no backup. It is for the time in which the
 // feature is off. No program waits for a key then, so nothing is broken.
-func (keys HealthFacts) JudgeData(now *healthcheck.Present) (v healthcheck.Verdict) {
+func (keys HealthFacts) EvaluateData(now *healthcheck.Present) (v healthcheck.Verdict) {
 	for _, k := range keys {
 		k.addWaiting(&v, now)
 		for _, name := range k.states(now).lost {
@@ -181,26 +181,26 @@ func (k KeyHealth) stopped(now *healthcheck.Present, s versionStates) (healthche
 	case len(s.disabled) > 0: // one disabled version stops the whole key, which somebody chose to do
 		o := now.KeyObstacle(s.disabled[0])
 		f.Text = neither(o.Why)
-		f.Cure = o.Cure
+		f.Remedy = o.Remedy
 		f.Severity = healthcheck.Warning
 		f.Public = ""
 	case len(s.lost) > 0 && len(s.usable) == 0:
 		f.Text = neither(now.KeyObstacle(s.lost[0]).Why)
-		f.Cure = k.newVersionCure(now)
+		f.Remedy = k.newVersionRemedy(now)
 	case len(k.Versions) == 0:
 		f.Text = neither(healthcheck.Say("its policy retires every version"))
-		f.Cure = healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")
+		f.Remedy = healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")
 	case len(s.lost) > 0 && !k.Encrypts:
 		f.Text = healthcheck.Say("Programs cannot encrypt with %s: %s", k.Name, now.KeyObstacle(s.lost[len(s.lost)-1]).Why)
-		f.Cure = k.newVersionCure(now)
+		f.Remedy = k.newVersionRemedy(now)
 	default:
 		return healthcheck.Finding{}, false
 	}
 	return f, true
 }
 
-// newVersionCure returns the next step towards a new version that encrypts.
-func (k KeyHealth) newVersionCure(now *healthcheck.Present) string {
+// newVersionRemedy returns the next step towards a new version that encrypts.
+func (k KeyHealth) newVersionRemedy(now *healthcheck.Present) string {
 	switch {
 	case k.Waiting == "":
 		return "chancery key rotate " + k.Name
@@ -209,7 +209,7 @@ func (k KeyHealth) newVersionCure(now *healthcheck.Present) string {
 			"No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its encryption policy: %s",
 			k.Waiting, "chancery apply -f DIR")
 	}
-	return now.BackupCure
+	return now.BackupRemedy
 }
 
 // addWaiting reports the version that waits for a backup, if there is one.
@@ -218,7 +218,7 @@ func (k KeyHealth) addWaiting(v *healthcheck.Verdict, now *healthcheck.Present) 
 		return
 	}
 
-	f := healthcheck.Finding{Kind: KeyNeedsBackup, Severity: healthcheck.Warning, Subject: k.Name, Cure: k.newVersionCure(now)}
+	f := healthcheck.Finding{Kind: KeyNeedsBackup, Severity: healthcheck.Warning, Subject: k.Name, Remedy: k.newVersionRemedy(now)}
 	f.Text = healthcheck.Say("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
 	if k.Encrypts {
 		f.Text = healthcheck.Say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
@@ -229,7 +229,7 @@ func (k KeyHealth) addWaiting(v *healthcheck.Verdict, now *healthcheck.Present) 
 func lostVersion(now *healthcheck.Present, name string) healthcheck.Finding {
 	o := now.KeyObstacle(name)
 	return healthcheck.Finding{
-		Kind: healthcheck.KeyStopped, Severity: healthcheck.Warning, Subject: name, Cure: o.Cure,
+		Kind: healthcheck.KeyStopped, Severity: healthcheck.Warning, Subject: name, Remedy: o.Remedy,
 		Text: healthcheck.Say("Requests that need %s are refused: %s", name, o.Why),
 	}
 }

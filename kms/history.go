@@ -38,7 +38,7 @@ type Storage interface {
 
 // CreatingActions are the actions after which data depends on a version.
 var CreatingActions = []string{
-	ActionSeal, ActionDataKey, ActionWrappedKey, ActionResealTo, ActionKeyExport, ActionMAC, ActionAESEncrypt, ActionContentKey,
+	ActionEncrypt, ActionDataKey, ActionWrappedKey, ActionReencryptTo, ActionKeyExport, ActionMAC, ActionAESEncrypt, ActionContentKey,
 }
 
 // noteRelated names the other ciphertext of a reseal.
@@ -349,7 +349,7 @@ func (s *Service) resealed(ctx context.Context, created Event) (bool, error) {
 	}
 
 	for _, e := range history.Events {
-		if e.Action != ActionResealFrom || !e.succeeded() || e.Related == "" {
+		if e.Action != ActionReencryptFrom || !e.succeeded() || e.Related == "" {
 			continue
 		}
 

@@ -140,7 +140,7 @@ func (k *Key) Allows(p admin.Principal, permission rbac.Permission) bool {
 }
 
 func (k *Key) visibleTo(p admin.Principal) bool {
-	uses := k.Allows(p, rbac.SealData) || k.Allows(p, rbac.OpenData)
+	uses := k.Allows(p, rbac.EncryptData) || k.Allows(p, rbac.DecryptData)
 	if k.Purpose == audit.PurposeDigest {
 		uses = k.Allows(p, rbac.SignDocuments)
 	}
@@ -191,7 +191,7 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 	c := &catalogue{keysVersion: version, policies: policies, keys: map[blob.KeyID]*Key{}, now: s.cfg.Now, dev: s.cfg.Dev}
 	for _, k := range s.cfg.Cluster.AllKeys() {
 		switch k.Purpose() {
-		case audit.PurposeSealing, audit.PurposeDecrypt, audit.PurposeDigest:
+		case audit.PurposeEncryption, audit.PurposeDecrypt, audit.PurposeDigest:
 			name, number := versions.Owner(policies, k.Name(), k.Purpose(), k.Algorithm())
 			c.add(name, Version{number, k})
 		case audit.PurposeSecret:
@@ -223,7 +223,7 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 func (c *catalogue) add(name string, v Version) {
 	id := blob.IDOf(name)
 	k := c.keys[id]
-	if k != nil && k.Purpose == audit.PurposeSealing && k.Purpose != v.Purpose() {
+	if k != nil && k.Purpose == audit.PurposeEncryption && k.Purpose != v.Purpose() {
 		return
 	}
 

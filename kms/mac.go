@@ -30,7 +30,7 @@ func (ms MACs) prepare(ctx context.Context, c Caller, in MAC) (*use, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := k.checkAccess(c, audit.PurposeSealing, rbac.SealData, nil); err != nil {
+	if err := k.checkAccess(c, audit.PurposeEncryption, rbac.EncryptData, nil); err != nil {
 		return nil, err
 	}
 	if err := k.checkNotObject(); err != nil {
@@ -91,7 +91,7 @@ func (ms MACs) Generate(ctx context.Context, c Caller, in MAC) (mac []byte, vers
 	if err != nil {
 		return nil, 0, err
 	}
-	if t := u.key.Tenant; t != nil && int(u.header.Version) < t.OldestSealing {
+	if t := u.key.Tenant; t != nil && int(u.header.Version) < t.OldestEncryption {
 		return nil, 0, Refuse(refusal.Invalid, "version %d of key %s is below its min_encryption_version", u.header.Version, u.key.Name)
 	}
 	mac, err = ms.compute(ctx, u, ActionMAC, in)

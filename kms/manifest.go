@@ -49,7 +49,7 @@ func (m manifestTenants) Check() error {
 func dropDestroyedValues(keys []tenant.Key, now time.Time) {
 	for _, k := range keys {
 		if k.Object != nil && k.State(now.AddDate(-2, 0, 0)) == tenant.Destroyed {
-			k.Object.Sealed = nil
+			k.Object.Encrypted = nil
 		}
 	}
 }

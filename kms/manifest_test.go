@@ -25,9 +25,9 @@ func TestARestoreNeitherRevivesNorEndsATenantKey(t *testing.T) {
 func TestAManifestKeepsTheValuesThatCanComeBack(t *testing.T) {
 	now := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	for destroyAt, want := range map[time.Time]int{{}: 1, now.AddDate(-1, 0, 0): 1, now.AddDate(-2, 0, 0): 0} {
-		keys := []tenant.Key{{}, {DestroyAt: destroyAt, Object: &tenant.Object{Sealed: []byte{1}}}}
+		keys := []tenant.Key{{}, {DestroyAt: destroyAt, Object: &tenant.Object{Encrypted: []byte{1}}}}
 		dropDestroyedValues(keys, now)
-		if got := len(keys[1].Object.Sealed); got != want {
+		if got := len(keys[1].Object.Encrypted); got != want {
 			t.Errorf("destroyed at %s: a value of %d bytes, want %d", destroyAt, got, want)
 		}
 	}

@@ -50,7 +50,7 @@ func (o Objects) family(ctx context.Context, p admin.Principal, name string) (*K
 	if err := k.checkOfficersKey(); err != nil {
 		return nil, err
 	}
-	if k.Purpose != audit.PurposeSealing || k.Policy.Family == nil {
+	if k.Purpose != audit.PurposeEncryption || k.Policy.Family == nil {
 		return nil, Refuse(refusal.Denied,
 			`key %s is not an encryption key with a family; add one with the names ["%[1]s/*"] to its policy, and run chancery apply`,
 			k.Name)
@@ -181,7 +181,7 @@ func (o Objects) checkNew(ctx context.Context, c Caller, family *Key, in p11obje
 		return Refuse(refusal.Invalid, "an object needs a label")
 	case in.Kind == p11object.Data && len(in.Value) != in.Size, in.Kind != p11object.Data && len(in.Value) > 0:
 		return Refuse(refusal.Invalid, "only a data object has a value, and size must be its length")
-	case !family.offers(c.Principal, name):
+	case !family.templates(c.Principal, name):
 		return Refuse(refusal.Denied, `the family %s does not have the name %s for %s; its policy needs the names ["%[1]s/*"]`,
 			family.Name, name, c.Requester())
 	}
@@ -198,20 +198,20 @@ func (o Objects) fill(ctx context.Context, c Caller, family *Key, t *tenant.Key,
 	}
 
 	k := family.tenantKey(*t)
-	if err := k.checkAccess(c, audit.PurposeSealing, rbac.SealData, nil); err != nil {
+	if err := k.checkAccess(c, audit.PurposeEncryption, rbac.EncryptData, nil); err != nil {
 		return err
 	}
 
-	u, err := o.service.sealingUse(ctx, c, k, blob.Binding{})
+	u, err := o.service.encryptionUse(ctx, c, k, blob.Binding{})
 	if err != nil {
 		return err
 	}
 
-	sealed, err := o.service.seal(ctx, u, ActionSeal, in.Value)
+	encrypted, err := o.service.encrypt(ctx, u, ActionEncrypt, in.Value)
 	if err != nil {
 		return err
 	}
-	t.Object.Sealed = sealed.Ciphertext
+	t.Object.Encrypted = encrypted.Ciphertext
 	return nil
 }
 
@@ -251,13 +251,13 @@ func (o Objects) Read(ctx context.Context, c Caller, in p11object.Read) (p11obje
 		return p11object.Result{}, err
 	}
 
-	sealed := k.Tenant.Object.Sealed
-	u, err := o.service.prepareOpen(ctx, c, Sealed{Key: k.Reference(), Blob: sealed}, rbac.OpenData)
+	encrypted := k.Tenant.Object.Encrypted
+	u, err := o.service.prepareOpen(ctx, c, Ciphertext{Key: k.Reference(), Blob: encrypted}, rbac.DecryptData)
 	if err != nil {
 		return p11object.Result{}, err
 	}
 
-	r, err := o.service.open(ctx, u, ActionOpen, sealed)
+	r, err := o.service.open(ctx, u, ActionOpen, encrypted)
 	if err != nil {
 		return p11object.Result{}, err
 	}

@@ -95,7 +95,7 @@ func TestWhoMayUseAnObject(t *testing.T) {
 		half := program("maker", "customers")
 		half.Assignments = half.Assignments[i : i+1]
 		f.refuses(refusal.Denied, errOf(f.Objects.Use(ctx, half, cbc(key))))
-		if half.Assignments[0].Role == rbac.Sealer {
+		if half.Assignments[0].Role == rbac.Encrypter {
 			f.refuses(refusal.Denied, errOf(f.Objects.Read(ctx, half, p11object.Read{Key: note})))
 		}
 	}
@@ -128,15 +128,15 @@ func TestEachUseOfAnObjectIsRecordedButNoDryRun(t *testing.T) {
 	f.compute(user, use)
 	f.compute(user, use)
 	use.DryRun = true
-	if got := f.compute(user, use); len(got) > 0 || f.SealIntents(t) != 2 {
-		t.Errorf("a dry run gave %x; %d intents, want 2", got, f.SealIntents(t))
+	if got := f.compute(user, use); len(got) > 0 || f.EncryptIntents(t) != 2 {
+		t.Errorf("a dry run gave %x; %d intents, want 2", got, f.EncryptIntents(t))
 	}
 }
 
 func TestOtherAPIsLeaveObjectsAlone(t *testing.T) {
 	f, ctx := newToken(t), t.Context()
 	key := f.keep(secretKey(p11object.AES, "a"))
-	f.refuses(refusal.WrongUsage, errOf(f.Seal(ctx, maker, key, []byte("x"), blob.Binding{})))
+	f.refuses(refusal.WrongUsage, errOf(f.Encrypt(ctx, maker, key, []byte("x"), blob.Binding{})))
 	_, _, err := f.MACs.Generate(ctx, maker, kms.MAC{Key: key})
 	f.refuses(refusal.WrongUsage, err)
 	f.refuses(refusal.WrongUsage, errOf(f.Tenants.Rotate(ctx, maker, key)))
@@ -189,8 +189,8 @@ func TestDataObjectsAreStoredEncryptedAndReplaced(t *testing.T) {
 	f.succeeds(err)
 	k, err := f.Key(ctx, user.Principal, key)
 	f.succeeds(err)
-	if string(r.Data) != "second value" || bytes.Contains(k.Tenant.Object.Sealed, r.Data) {
-		t.Errorf("read %q, stored %q", r.Data, k.Tenant.Object.Sealed)
+	if string(r.Data) != "second value" || bytes.Contains(k.Tenant.Object.Encrypted, r.Data) {
+		t.Errorf("read %q, stored %q", r.Data, k.Tenant.Object.Encrypted)
 	}
 	f.keep(dataObject("my_note: ü", ""))
 	if seen := f.labels(user, label); !slices.Equal(seen, []string{label}) {

@@ -51,7 +51,7 @@ func (o Objects) Use(ctx context.Context, c Caller, in p11object.Use) (p11object
 	if in.Kind() == p11object.AES {
 		err = k.key.checkBoth(c, nil)
 	} else {
-		err = k.key.checkAccess(c, audit.PurposeSealing, rbac.SealData, nil)
+		err = k.key.checkAccess(c, audit.PurposeEncryption, rbac.EncryptData, nil)
 	}
 	if err != nil {
 		return p11object.Result{}, err

@@ -116,7 +116,7 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 
 // lostBackup warns of a key that encrypts only because of a vendor_backup that the change drops.
 func (s *Service) lostBackup(ctx context.Context, now, then *Key) ([]string, error) {
-	if now.Purpose != audit.PurposeSealing || !now.Policy.VendorBackup || then.Policy.VendorBackup {
+	if now.Purpose != audit.PurposeEncryption || !now.Policy.VendorBackup || then.Policy.VendorBackup {
 		return nil, nil
 	}
 	_, err := s.Current(ctx, then)
@@ -231,7 +231,7 @@ func (ps Patterns) covers(others Patterns) bool {
 // retiredVersions says what still depends on the versions that would be retired. It reads one page of each.
 func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, then *Key) (warnings []string, err error) {
 	for _, v := range now.Versions() {
-		if now.retired(v) || !then.retired(v) || now.Purpose != audit.PurposeSealing {
+		if now.retired(v) || !then.retired(v) || now.Purpose != audit.PurposeEncryption {
 			continue
 		}
 

@@ -14,7 +14,8 @@ import (
 )
 
 var shop = kms.Caller{Principal: admin.Principal{
-	Kind: admin.ByMachine, Name: "shop", Owner: "officer:ada", Assignments: []rbac.Assignment{{Role: rbac.Sealer}, {Role: rbac.Opener}},
+	Kind: admin.ByServiceAccount, Name: "shop", Owner: "officer:ada",
+	Assignments: []rbac.Assignment{{Role: rbac.Encrypter}, {Role: rbac.Decrypter}},
 }}
 
 func change(kind, name, document string) policy.Change {
@@ -24,7 +25,7 @@ func change(kind, name, document string) policy.Change {
 func TestAPolicyThatCannotWorkIsRefused(t *testing.T) {
 	t.Parallel()
 
-	f := kmstest.New(t, kmstest.SealingKey("orders"), kmstest.SealingKey("orders.v2"))
+	f := kmstest.New(t, kmstest.EncryptionKey("orders"), kmstest.EncryptionKey("orders.v2"))
 	for document, says := range map[string]string{
 		`{"vendor_backup": true, "oldest_version": 2}`:  "",
 		`{"vendor_backup": true, "oldest_version": 20}`: "oldest_version 20 would stop",
@@ -37,8 +38,8 @@ func TestAPolicyThatCannotWorkIsRefused(t *testing.T) {
 
 func TestWarningsNameWhoIsAffected(t *testing.T) {
 	f, ctx := withOrders(t, `{"vendor_backup": true, "openers": ["machine:*"]}`), t.Context()
-	sealed := must(f.Seal(ctx, shop, "orders", nil, unbound))
-	must(f.Open(ctx, shop, kms.Sealed{Blob: sealed.Ciphertext}))
+	encrypted := must(f.Encrypt(ctx, shop, "orders", nil, unbound))
+	must(f.Open(ctx, shop, kms.Ciphertext{Blob: encrypted.Ciphertext}))
 
 	for _, c := range []struct {
 		change policy.Change
@@ -65,9 +66,9 @@ func TestWarningsNameWhoIsAffected(t *testing.T) {
 
 func TestAPolicyNamesTheAdminTokenAsWhoamiDoes(t *testing.T) {
 	f := withOrders(t, `{"vendor_backup": true, "sealers": ["api:admin-token"]}`)
-	_, err := f.Seal(t.Context(), administrator, "orders", nil, unbound)
+	_, err := f.Encrypt(t.Context(), administrator, "orders", nil, unbound)
 	want(t, "the admin token", "", err)
-	_, err = f.Seal(t.Context(), shop, "orders", nil, unbound)
+	_, err = f.Encrypt(t.Context(), shop, "orders", nil, unbound)
 	want(t, "a machine", refusal.Denied, err)
 }
 

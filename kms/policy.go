@@ -154,10 +154,10 @@ const maxContext = 8 << 10
 
 // checkRequester checks the permission, and that the policy lists the caller.
 func (k *Key) checkRequester(c Caller, permission rbac.Permission) error {
-	role := rbac.Sealer
+	role := rbac.Encrypter
 	allowed := k.Policy.Sealers
-	if permission == rbac.OpenData {
-		role = rbac.Opener
+	if permission == rbac.DecryptData {
+		role = rbac.Decrypter
 		allowed = k.Policy.Openers
 	}
 
@@ -170,7 +170,7 @@ func (k *Key) checkRequester(c Caller, permission rbac.Permission) error {
 	case !allowed.matchRequester(c.Requester()):
 		return Refuse(refusal.Denied, "the policy of key %s does not list %s among its %ss", k.Name, c.Requester(), role)
 	// An administrator creates service accounts alone, and unlike a signature a disclosure cannot be revoked.
-	case permission == rbac.OpenData && allowed == nil && c.Kind == admin.ByMachine && !k.dev && !c.InStore:
+	case permission == rbac.DecryptData && allowed == nil && c.Kind == admin.ByServiceAccount && !k.dev && !c.InStore:
 		return Refuse(refusal.Denied,
 			"a service account decrypts only after a vote: list %s under openers in sealing/%s.json, and run chancery apply -f DIR",
 			c.Requester(), k.Name)
@@ -209,14 +209,14 @@ func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission rbac.Permi
 
 // checkBoth checks the access of a caller who gets a key, or could decrypt by encrypting.
 func (k *Key) checkBoth(c Caller, context map[string]string) error {
-	if k.Allows(c.Principal, rbac.SealData) != k.Allows(c.Principal, rbac.OpenData) {
+	if k.Allows(c.Principal, rbac.EncryptData) != k.Allows(c.Principal, rbac.DecryptData) {
 		return Refuse(refusal.Denied, "this needs both roles, encrypt,key=%s and decrypt,key=%[1]s; %s has only one",
 			k.governing().Name, c.Requester())
 	}
-	if err := k.checkAccess(c, audit.PurposeSealing, rbac.SealData, context); err != nil {
+	if err := k.checkAccess(c, audit.PurposeEncryption, rbac.EncryptData, context); err != nil {
 		return err
 	}
-	return k.checkAccess(c, audit.PurposeSealing, rbac.OpenData, context)
+	return k.checkAccess(c, audit.PurposeEncryption, rbac.DecryptData, context)
 }
 
 // Store describes an external key store (XKS) through which AWS KMS uses encryption keys. The policy has the name of the store. The
@@ -225,9 +225,9 @@ type Store struct {
 	Name string `json:"-"`
 	// Keys lists the encryption keys that AWS may use. It is required.
 	Keys []string `json:"keys"`
-	// Machines names the one or two service accounts as which AWS authenticates. With two, you can replace one credential while the
+	// ServiceAccounts names the one or two service accounts as which AWS authenticates. With two, you can replace one credential while the
 	// other still works.
-	Machines []string `json:"machines"`
+	ServiceAccounts []string `json:"machines"`
 	// Principals lists the allowed callers in AWS, by ARN. An AWS service calls as "SERVICE.amazonaws.com" or "AWS Internal", so
 	// list those too. A final * matches any ending. The default is any caller.
 	Principals Patterns `json:"principals,omitzero"`
@@ -286,11 +286,11 @@ func ReadStore(name string, text []byte) (*Store, error) {
 	switch {
 	case strings.Contains(name, ".") || hsmconfig.CheckName("key store", name) != nil:
 		return nil, errors.New("the name of a key store is part of its path; use a-z, 0-9, '_' and '-'")
-	case slices.ContainsFunc(slices.Concat(s.Keys, s.Machines), func(n string) bool { return hsmconfig.CheckName("", n) != nil }):
+	case slices.ContainsFunc(slices.Concat(s.Keys, s.ServiceAccounts), func(n string) bool { return hsmconfig.CheckName("", n) != nil }):
 		return nil, errors.New("keys and machines must be lists of names")
 	case len(s.Keys) == 0:
 		return nil, errors.New("keys must name at least one encryption key")
-	case len(s.Machines) == 0 || len(s.Machines) > 2:
+	case len(s.ServiceAccounts) == 0 || len(s.ServiceAccounts) > 2:
 		return nil, errors.New("machines must name one or two service accounts, whose tokens are the credentials")
 	}
 

@@ -24,8 +24,8 @@ func policyKinds() []feature.PolicyKind {
 		OfKey:           true,
 		Example:         `{}`,
 		Form: []feature.Field{
-			{Path: "sealers", Control: feature.Lines, Values: "machine:app/*", Offers: feature.RequesterNames},
-			{Path: "openers", Control: feature.Lines, Values: "machine:app/officer:ada", Offers: feature.RequesterNames},
+			{Path: "sealers", Control: feature.Lines, Values: "machine:app/*", Templates: feature.RequesterNames},
+			{Path: "openers", Control: feature.Lines, Values: "machine:app/officer:ada", Templates: feature.RequesterNames},
 			{Path: "context", Control: feature.Pairs, Values: "customer=eu-*"},
 			{Path: "per_hour", Control: feature.Number},
 			{Path: "oldest_version", Control: feature.Number},
@@ -48,8 +48,8 @@ func policyKinds() []feature.PolicyKind {
 		Mistakes: feature.MistakesOf(ReadStore),
 		Example:  `{}`,
 		Form: []feature.Field{
-			{Path: "keys", Control: feature.Lines, Values: "orders", Offers: feature.EncryptionKeys},
-			{Path: "machines", Control: feature.Lines, Values: "aws-1", Offers: feature.AccountNames},
+			{Path: "keys", Control: feature.Lines, Values: "orders", Templates: feature.EncryptionKeys},
+			{Path: "machines", Control: feature.Lines, Values: "aws-1", Templates: feature.AccountNames},
 			{Path: "principals", Control: feature.Lines, Values: "arn:aws:iam::111122223333:*"},
 			{Path: "key_arns", Control: feature.Lines, Values: "arn:aws:kms:eu-west-1:111122223333:*"},
 			{Path: "via_services", Control: feature.Lines, Values: "s3.eu-west-1.amazonaws.com"},

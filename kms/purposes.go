@@ -17,7 +17,7 @@ func purposes() []feature.Purpose {
 	}
 	return []feature.Purpose{
 		{
-			ID: audit.PurposeSealing, Listed: 8, InForm: 1, Algorithms: []string{keyalg.HMAC256},
+			ID: audit.PurposeEncryption, Listed: 8, InForm: 1, Algorithms: []string{keyalg.HMAC256},
 			Retire: retireBefore,
 			IfExported: func(key string, version int) []string {
 				return append(decryptsAll(key, version), "The recipient can also make ciphertexts that this server accepts")

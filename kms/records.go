@@ -20,7 +20,7 @@ func records() []recoverypolicy.Kind {
 	return []recoverypolicy.Kind{{
 		What: "tenant keys", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 		Ops:       []audit.Op{audit.OpTenantKey},
-		Rows:      []audit.Projection{tenant.Put{}},
+		Rows:      []audit.RowChange{tenant.Put{}},
 		Journaled: []recoverypolicy.Format{recoverypolicy.Whole[tenant.Put]("tenant-key")},
 	}}
 }
@@ -76,7 +76,7 @@ func (p *tenantPass) replay(ctx context.Context, e *recoverypolicy.Entry, report
 			if previous.State(e.Time) == tenant.Destroyed {
 				return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 			}
-			keepWithdrawals(k, stored, report)
+			keepRevocations(k, stored, report)
 		}
 
 		k.Revision = previous.Revision + 1
@@ -95,9 +95,9 @@ func (p *tenantPass) replay(ctx context.Context, e *recoverypolicy.Entry, report
 	return c, nil
 }
 
-// keepWithdrawals narrows a record of the journal to what the database allows. A cancelled destruction is repeated, because the key
+// keepRevocations narrows a record of the journal to what the database allows. A cancelled destruction is repeated, because the key
 // would otherwise end; it stays disabled.
-func keepWithdrawals(k *tenant.Key, stored tenant.Key, report recoverypolicy.Report) {
+func keepRevocations(k *tenant.Key, stored tenant.Key, report recoverypolicy.Report) {
 	if stored.Disabled && !k.Disabled {
 		report.NotBack("that tenant key %s was enabled; it stays disabled: chancery encryption tenant enable %s", k.Name(), k.ID)
 	}

@@ -34,7 +34,7 @@ func TestAJournalNeverWidensAStoredTenantKey(t *testing.T) {
 	replay := func(at time.Time, journaled tenant.Key) (recoverypolicy.Change, error) {
 		lost, _ := tenant.Entry(tenant.Started, "", "", tenant.Put{Key: enabled})
 		e := &recoverypolicy.Entry{
-			Leaf: audit.Leaf{Time: at, Fields: lost.Fields.Sorted()}, Rows: []audit.Projection{tenant.Put{Key: journaled}},
+			Leaf: audit.Leaf{Time: at, Fields: lost.Fields.Sorted()}, Rows: []audit.RowChange{tenant.Put{Key: journaled}},
 		}
 		return Stored(oneTenant{key: doomed}).Replayers()[audit.OpTenantKey](t.Context(), e, report)
 	}
@@ -68,7 +68,7 @@ func TestChangesAfterACancelledDestructionAreRepeated(t *testing.T) {
 	for day, k := range []tenant.Key{cancelled, held} {
 		lost, _ := tenant.Entry(tenant.Changed, "", "", tenant.Put{Key: k})
 		leaf := audit.Leaf{Time: now.AddDate(0, 0, day), Fields: lost.Fields.Sorted()}
-		c, err := pass.replay(t.Context(), &recoverypolicy.Entry{Leaf: leaf, Rows: []audit.Projection{tenant.Put{Key: k}}},
+		c, err := pass.replay(t.Context(), &recoverypolicy.Entry{Leaf: leaf, Rows: []audit.RowChange{tenant.Put{Key: k}}},
 			recoverypolicy.Report{})
 		if err != nil {
 			t.Fatalf("the change of day %d: %v", day, err)

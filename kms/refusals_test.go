@@ -32,11 +32,11 @@ const refusalPolicy = `{"vendor_backup": true, "openers": ["*"], "family": {"nam
 func TestServiceRefuses(t *testing.T) {
 	t.Parallel()
 	pepper := hsmstore.KeySpec{Name: kms.PepperKey, Purpose: audit.PurposeSecret, Algorithm: "HMAC-256"}
-	shared := kmstest.New(t, kmstest.SealingKey("customers"), kmstest.SealingKey("plain"), kmstest.DecryptionKey("mail"), pepper)
+	shared := kmstest.New(t, kmstest.EncryptionKey("customers"), kmstest.EncryptionKey("plain"), kmstest.DecryptionKey("mail"), pepper)
 
 	for name, test := range map[string]func(*testing.T, family){
 		"encryption with an HMAC key": refusesEncryptionWithHMACKey,
-		"re-encryption by a sealer":   refusesResealWithoutDecryptRole,
+		"re-encryption by a sealer":   refusesReencryptWithoutDecryptRole,
 		"ciphertexts of another key":  refusesCiphertextOfAnotherKey,
 		"a disabled pepper key":       refusesDisabledPepperKey,
 		"HMACs":                       refusesHMACs,
@@ -60,7 +60,7 @@ func TestServiceRefuses(t *testing.T) {
 
 func refusesEncryptionWithHMACKey(t *testing.T, f family) {
 	must(f.Tenants.Create(t.Context(), maker, kms.NewTenant{Name: "t-hmac-only", MACOnly: true}))
-	expect.Error(t, "Seal", errOf(f.Seal(t.Context(), maker, "t-hmac-only", nil, unbound)), "is for HMACs")
+	expect.Error(t, "Seal", errOf(f.Encrypt(t.Context(), maker, "t-hmac-only", nil, unbound)), "is for HMACs")
 }
 
 func refusesHMACs(t *testing.T, f family) {
@@ -72,7 +72,7 @@ func refusesHMACs(t *testing.T, f family) {
 	f.succeeds(generate(user))
 
 	reader := user
-	reader.Assignments = []rbac.Assignment{{Role: rbac.Opener}}
+	reader.Assignments = []rbac.Assignment{{Role: rbac.Decrypter}}
 	expect.Error(t, "a caller who may only decrypt", generate(reader), "lacks the permission")
 
 	must(f.Tenants.Disable(t.Context(), maker, key, ""))
@@ -80,19 +80,19 @@ func refusesHMACs(t *testing.T, f family) {
 }
 
 func refusesUnknownCiphertexts(t *testing.T, f family) {
-	sealed := f.seal(user, "customers")
-	f.succeeds(f.open(user, "", sealed))
+	encrypted := f.encrypt(user, "customers")
+	f.succeeds(f.open(user, "", encrypted))
 
-	expect.Error(t, "no header", f.open(user, "", make([]byte, len(sealed))), "not a ciphertext of Chancery")
-	expect.Error(t, "no tag", f.open(user, "", sealed[:blob.HeaderSize]), "not a ciphertext of Chancery")
-	expect.Error(t, "a role for another key", f.open(program("user", "plain"), "", sealed), "for which you have no role")
+	expect.Error(t, "no header", f.open(user, "", make([]byte, len(encrypted))), "not a ciphertext of Chancery")
+	expect.Error(t, "no tag", f.open(user, "", encrypted[:blob.HeaderSize]), "not a ciphertext of Chancery")
+	expect.Error(t, "a role for another key", f.open(program("user", "plain"), "", encrypted), "for which you have no role")
 }
 
 // Another key or binding changes who can read the plaintext.
-func refusesResealWithoutDecryptRole(t *testing.T, f family) {
-	sealer := user
-	sealer.Assignments = []rbac.Assignment{{Role: rbac.Sealer}}
-	sealed := kms.Sealed{Blob: f.seal(sealer, "customers")}
+func refusesReencryptWithoutDecryptRole(t *testing.T, f family) {
+	encrypter := user
+	encrypter.Assignments = []rbac.Assignment{{Role: rbac.Encrypter}}
+	encrypted := kms.Ciphertext{Blob: f.encrypt(encrypter, "customers")}
 
 	for _, c := range []struct {
 		name, key string
@@ -104,16 +104,16 @@ func refusesResealWithoutDecryptRole(t *testing.T, f family) {
 		{"another context", "customers", blob.Binding{Context: map[string]string{"a": "b"}}, "lacks the permission"},
 		{"other associated data", "customers", blob.Binding{AAD: []byte("a")}, "lacks the permission"},
 	} {
-		expect.Outcome(t, c.name, errOf(f.Reseal(t.Context(), sealer, sealed, c.key, c.binding)), c.reason)
+		expect.Outcome(t, c.name, errOf(f.Reencrypt(t.Context(), encrypter, encrypted, c.key, c.binding)), c.reason)
 	}
 }
 
 func refusesCiphertextOfAnotherKey(t *testing.T, f family) {
-	sealed := f.seal(administrator, "plain")
-	f.succeeds(f.open(administrator, "plain", sealed))
+	encrypted := f.encrypt(administrator, "plain")
+	f.succeeds(f.open(administrator, "plain", encrypted))
 
-	want(t, "a caller who may use both keys", refusal.WrongKey, f.open(administrator, "customers", sealed))
-	want(t, "a caller who may use only the named key", refusal.WrongKey, f.open(user, "customers", sealed))
+	want(t, "a caller who may use both keys", refusal.WrongKey, f.open(administrator, "customers", encrypted))
+	want(t, "a caller who may use only the named key", refusal.WrongKey, f.open(user, "customers", encrypted))
 }
 
 func refusesDisabledPepperKey(t *testing.T, f family) {
@@ -177,7 +177,7 @@ func refusesRecovery(t *testing.T, f family) {
 	ctx := t.Context()
 	ciphertext := func(version, familyVersion int) []byte {
 		header := blob.NewTenantHeader(blob.NewTenantID(), version, familyVersion, time.Now())
-		return must(blob.Seal(make([]byte, 32), header, unbound, nil))
+		return must(blob.Encrypt(make([]byte, 32), header, unbound, nil))
 	}
 	must(f.Tenants.Recover(ctx, cryptoOfficer, kms.LostTenant{Family: "customers", Name: "t-found", Ciphertext: ciphertext(1000, 1)}))
 	expect.Error(t, "rotating beyond the last version", errOf(f.Tenants.Rotate(ctx, maker, "t-found")), "cannot have more")
@@ -189,7 +189,7 @@ func refusesRecovery(t *testing.T, f family) {
 	}{
 		{"tenant key as the family", "is a tenant key", func(l *kms.LostTenant) { l.Family = "t-found" }},
 		{"key without a family", "has no family", func(l *kms.LostTenant) { l.Family = "plain" }},
-		{"ciphertext of the family's key", "not a ciphertext of a", func(l *kms.LostTenant) { l.Ciphertext = f.seal(user, l.Family) }},
+		{"ciphertext of the family's key", "not a ciphertext of a", func(l *kms.LostTenant) { l.Ciphertext = f.encrypt(user, l.Family) }},
 		{"version 0", "not a ciphertext of a", func(l *kms.LostTenant) { l.Ciphertext = ciphertext(0, 1) }},
 		{"version above the limit", "not a ciphertext of a", func(l *kms.LostTenant) { l.Ciphertext = ciphertext(1001, 1) }},
 		{"unknown version of the family", "not a ciphertext of a", func(l *kms.LostTenant) { l.Ciphertext = ciphertext(1, 2) }},
@@ -266,7 +266,7 @@ func refusesLostAndDestroyedKeys(t *testing.T, f family) {
 	for key, reason := range map[string]string{"plain": "was destroyed", "customers": "was lost"} {
 		dryRun := administrator
 		dryRun.DryRun = true
-		expect.Error(t, key, errOf(service.Open(t.Context(), dryRun, kms.Sealed{Blob: f.seal(administrator, key)})), reason)
+		expect.Error(t, key, errOf(service.Open(t.Context(), dryRun, kms.Ciphertext{Blob: f.encrypt(administrator, key)})), reason)
 	}
 }
 

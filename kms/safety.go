@@ -196,7 +196,7 @@ func (s *Service) destroyableFrom(ctx context.Context, k *Key, v Version) (time.
 	}
 
 	since := start.Time
-	if since.IsZero() && k.Purpose == audit.PurposeSealing {
+	if since.IsZero() && k.Purpose == audit.PurposeEncryption {
 		if since, err = s.stoppedByAnother(ctx, k, v); err != nil {
 			return time.Time{}, err
 		}
@@ -288,7 +288,7 @@ func (s *Service) CheckDestroy(ctx context.Context, clusterKey string) error {
 // checkSucceeded lets a lost version be destroyed at once, as it protects no data. A newer version must encrypt by then, since no version
 // before a destroyed version does.
 func (s *Service) checkSucceeded(ctx context.Context, k *Key, v Version) error {
-	if !slices.ContainsFunc(k.Versions(), func(other Version) bool { return len(other.Members()) > 0 }) {
+	if !slices.ContainsFunc(k.Versions(), func(other Version) bool { return len(other.HSMs()) > 0 }) {
 		return nil // nothing is left that could stop
 	}
 

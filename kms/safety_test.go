@@ -42,15 +42,15 @@ func TestAnEarlierDisablingDoesNotShortenTheWait(t *testing.T) {
 	expect.ErrorIs(t, "with the first one in its place", f.CheckDestroy(ctx, "orders"), audit.ErrTampered)
 }
 
-func TestAKeyWhoseNameASealingKeyTookIsProtected(t *testing.T) {
+func TestAKeyWhoseNameAnEncryptionKeyTookIsProtected(t *testing.T) {
 	t.Parallel()
-	f := kmstest.New(t, kmstest.DecryptionKey("hidden"), kmstest.SealingKey("hidden.v2"))
+	f := kmstest.New(t, kmstest.DecryptionKey("hidden"), kmstest.EncryptionKey("hidden.v2"))
 	want(t, "destroying it", refusal.WrongState, f.CheckDestroy(t.Context(), "hidden"))
 }
 
 func TestLostVersionIsDestroyedOnlyAfterANewerOneEncrypts(t *testing.T) {
 	t.Parallel()
-	f := kmstest.New(t, kmstest.SealingKey("orders"), kmstest.SealingKey("orders.v2"))
+	f := kmstest.New(t, kmstest.EncryptionKey("orders"), kmstest.EncryptionKey("orders.v2"))
 	f.SetPolicies(kmstest.Policy("orders", backedUp))
 	key := must(f.Key(t.Context(), administrator.Principal, "orders"))
 

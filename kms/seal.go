@@ -28,18 +28,18 @@ import (
 
 // The actions that the audit log records.
 const (
-	ActionSeal       = "seal"
-	ActionOpen       = "open"
-	ActionDataKey    = "data-key"    // the caller got a new key, and its ciphertext
-	ActionWrappedKey = "wrapped-key" // the caller got only the ciphertext of a new key
-	ActionResealFrom = "reseal-from" // decrypted inside the server, to be encrypted again
-	ActionResealTo   = "reseal-to"
-	ActionKeyExport  = "key-export" // the caller got a derived key; what it does with that is not recorded
-	ActionDecrypt    = "decrypt"
-	ActionMAC        = "hmac"
-	ActionVerifyMAC  = "verify-hmac"
-	ActionAESEncrypt = "aes-encrypt" // with a key of a PKCS #11 program, which chose the IV
-	ActionAESDecrypt = "aes-decrypt"
+	ActionEncrypt       = "seal"
+	ActionOpen          = "open"
+	ActionDataKey       = "data-key"    // the caller got a new key, and its ciphertext
+	ActionWrappedKey    = "wrapped-key" // the caller got only the ciphertext of a new key
+	ActionReencryptFrom = "reseal-from" // decrypted inside the server, to be encrypted again
+	ActionReencryptTo   = "reseal-to"
+	ActionKeyExport     = "key-export" // the caller got a derived key; what it does with that is not recorded
+	ActionDecrypt       = "decrypt"
+	ActionMAC           = "hmac"
+	ActionVerifyMAC     = "verify-hmac"
+	ActionAESEncrypt    = "aes-encrypt" // with a key of a PKCS #11 program, which chose the IV
+	ActionAESDecrypt    = "aes-decrypt"
 )
 
 // MaxPlaintext bounds a message, in bytes. Anything larger is encrypted by the caller under a data key.
@@ -159,12 +159,12 @@ func (k *Key) TenantMaterial(version int) [32]byte {
 // derivedSize is the length of the derived key in the HSM's answer. The check value follows it.
 const derivedSize = 32
 
-func (s *Service) prepareSeal(ctx context.Context, c Caller, key string, b blob.Binding) (*use, error) {
+func (s *Service) prepareEncrypt(ctx context.Context, c Caller, key string, b blob.Binding) (*use, error) {
 	k, err := s.Key(ctx, c.Principal, key)
 	if err != nil {
 		return nil, err
 	}
-	if err := k.checkAccess(c, audit.PurposeSealing, rbac.SealData, b.Context); err != nil {
+	if err := k.checkAccess(c, audit.PurposeEncryption, rbac.EncryptData, b.Context); err != nil {
 		return nil, err
 	}
 
@@ -175,11 +175,11 @@ func (s *Service) prepareSeal(ctx context.Context, c Caller, key string, b blob.
 		return nil, err
 	}
 
-	return s.sealingUse(ctx, c, k, b)
+	return s.encryptionUse(ctx, c, k, b)
 }
 
-// sealingUse chooses the version and the header for a caller who may encrypt.
-func (s *Service) sealingUse(ctx context.Context, c Caller, k *Key, b blob.Binding) (*use, error) {
+// encryptionUse chooses the version and the header for a caller who may encrypt.
+func (s *Service) encryptionUse(ctx context.Context, c Caller, k *Key, b blob.Binding) (*use, error) {
 	v, err := s.Current(ctx, k)
 	if err != nil {
 		return nil, err
@@ -211,14 +211,14 @@ func (k *Key) NewHeader(v Version) blob.Header {
 // errDoesNotOpen is a fault of the server, so it must not wrap blob.ErrInvalid.
 var errDoesNotOpen = errors.New("a new ciphertext cannot be decrypted")
 
-func (s *Service) seal(ctx context.Context, u *use, action string, plaintext []byte) (Result, error) {
+func (s *Service) encrypt(ctx context.Context, u *use, action string, plaintext []byte) (Result, error) {
 	done, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
-		sealed, err := blob.Seal(derived[:derivedSize], u.header, u.binding, plaintext)
+		encrypted, err := blob.Encrypt(derived[:derivedSize], u.header, u.binding, plaintext)
 		if err != nil {
 			return nil, err
 		}
 
-		back, err := blob.Open(derived[:derivedSize], sealed, u.binding) // P2
+		back, err := blob.Open(derived[:derivedSize], encrypted, u.binding) // P2
 		if err != nil {
 			return nil, errDoesNotOpen
 		}
@@ -226,7 +226,7 @@ func (s *Service) seal(ctx context.Context, u *use, action string, plaintext []b
 			return nil, errDoesNotOpen
 		}
 
-		return sealed, nil
+		return encrypted, nil
 	})
 	if err != nil {
 		return Result{}, err
@@ -235,16 +235,16 @@ func (s *Service) seal(ctx context.Context, u *use, action string, plaintext []b
 	return u.result(done, nil, done.Value), nil
 }
 
-// Seal encrypts a message with the current version of a key.
-func (s *Service) Seal(ctx context.Context, c Caller, key string, plaintext []byte, b blob.Binding) (Result, error) {
+// Encrypt encrypts a message with the current version of a key.
+func (s *Service) Encrypt(ctx context.Context, c Caller, key string, plaintext []byte, b blob.Binding) (Result, error) {
 	if len(plaintext) > MaxPlaintext {
 		return Result{}, Refuse(refusal.Invalid, "the plaintext is larger than %d bytes; encrypt it under a data key", MaxPlaintext)
 	}
-	u, err := s.prepareSeal(ctx, c, key, b)
+	u, err := s.prepareEncrypt(ctx, c, key, b)
 	if err != nil {
 		return Result{}, err
 	}
-	return s.seal(ctx, u, ActionSeal, plaintext)
+	return s.encrypt(ctx, u, ActionEncrypt, plaintext)
 }
 
 // Generator makes a data key.
@@ -264,7 +264,7 @@ func RandomKey(size int) Generator {
 
 // DataKey generates a key and encrypts it. With reveal, the result also has the key itself.
 func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Generator, reveal bool, b blob.Binding) (Result, error) {
-	u, err := s.prepareSeal(ctx, c, key, b)
+	u, err := s.prepareEncrypt(ctx, c, key, b)
 	if err != nil {
 		return Result{}, err
 	}
@@ -274,10 +274,10 @@ func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Ge
 		return Result{}, err
 	}
 	if !reveal {
-		return s.seal(ctx, u, ActionWrappedKey, dataKey)
+		return s.encrypt(ctx, u, ActionWrappedKey, dataKey)
 	}
 
-	r, err := s.seal(ctx, u, ActionDataKey, dataKey)
+	r, err := s.encrypt(ctx, u, ActionDataKey, dataKey)
 	if err != nil {
 		return Result{}, err
 	}
@@ -285,15 +285,15 @@ func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Ge
 	return r, nil
 }
 
-// Sealed is a ciphertext to be decrypted.
-type Sealed struct {
+// Ciphertext is a ciphertext to be decrypted.
+type Ciphertext struct {
 	Key  string // the key that the ciphertext must belong to; "": whichever key it names
 	Blob []byte
 	blob.Binding
 }
 
 // keyToOpen finds the key that a ciphertext names.
-func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k *Key, h blob.Header, err error) {
+func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Ciphertext) (k *Key, h blob.Header, err error) {
 	if in.Key != "" {
 		if k, err = s.Key(ctx, p, in.Key); err != nil {
 			return nil, h, s.Tenants.explainDeleted(ctx, p, in, err)
@@ -332,12 +332,12 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 }
 
 // prepareOpen accepts a version of a tenant key that its record lacks, as after a restore: only a ciphertext that was made opens.
-func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permission rbac.Permission) (*use, error) {
+func (s *Service) prepareOpen(ctx context.Context, c Caller, in Ciphertext, permission rbac.Permission) (*use, error) {
 	k, h, err := keyToOpen(ctx, s, c.Principal, in)
 	if err != nil {
 		return nil, err
 	}
-	if err := k.checkAccess(c, audit.PurposeSealing, permission, in.Context); err != nil {
+	if err := k.checkAccess(c, audit.PurposeEncryption, permission, in.Context); err != nil {
 		return nil, err
 	}
 
@@ -366,9 +366,9 @@ func (s *Service) missingVersion(ctx context.Context, k *Key, number int) error 
 	return Refuse(refusal.BadCiphertext, "the ciphertext names version %d, which key %s does not have", number, k.Name)
 }
 
-func (s *Service) open(ctx context.Context, u *use, action string, sealed []byte) (Result, error) {
+func (s *Service) open(ctx context.Context, u *use, action string, encrypted []byte) (Result, error) {
 	done, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
-		return blob.Open(derived[:derivedSize], sealed, u.binding)
+		return blob.Open(derived[:derivedSize], encrypted, u.binding)
 	})
 	if err != nil {
 		return Result{}, err
@@ -377,25 +377,25 @@ func (s *Service) open(ctx context.Context, u *use, action string, sealed []byte
 }
 
 // Open decrypts. An attempt with a changed ciphertext or another context is recorded too, as a use that released nothing.
-func (s *Service) Open(ctx context.Context, c Caller, in Sealed) (Result, error) {
-	u, err := s.prepareOpen(ctx, c, in, rbac.OpenData)
+func (s *Service) Open(ctx context.Context, c Caller, in Ciphertext) (Result, error) {
+	u, err := s.prepareOpen(ctx, c, in, rbac.DecryptData)
 	if err != nil {
 		return Result{}, err
 	}
 	return s.open(ctx, u, ActionOpen, in.Blob)
 }
 
-// Reseal encrypts the content of a ciphertext again without revealing it. The permission to encrypt is enough to move it to the current
+// Reencrypt encrypts the content of a ciphertext again without revealing it. The permission to encrypt is enough to move it to the current
 // version of its key. Another key or binding changes who can read it, and needs the permission to decrypt.
-func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b blob.Binding) (Result, error) {
-	to, err := s.prepareSeal(ctx, c, key, b)
+func (s *Service) Reencrypt(ctx context.Context, c Caller, in Ciphertext, key string, b blob.Binding) (Result, error) {
+	to, err := s.prepareEncrypt(ctx, c, key, b)
 	if err != nil {
 		return Result{}, err
 	}
 
-	needs := rbac.OpenData
+	needs := rbac.DecryptData
 	if h, _ := blob.Parse(in.Blob); h.Key == to.key.ID && maps.Equal(in.Context, b.Context) && bytes.Equal(in.AAD, b.AAD) {
-		needs = rbac.SealData
+		needs = rbac.EncryptData
 	}
 
 	from, err := s.prepareOpen(ctx, c, in, needs)
@@ -405,12 +405,12 @@ func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b
 	from.caller.Note = c.Note.With(noteRelated, to.header.ID())
 	to.caller.Note = c.Note.With(noteRelated, from.header.ID())
 
-	opened, err := s.open(ctx, from, ActionResealFrom, in.Blob)
+	opened, err := s.open(ctx, from, ActionReencryptFrom, in.Blob)
 	if err != nil {
 		return Result{}, err
 	}
 
-	r, err := s.seal(ctx, to, ActionResealTo, opened.Plaintext)
+	r, err := s.encrypt(ctx, to, ActionReencryptTo, opened.Plaintext)
 	if err != nil {
 		return Result{}, err
 	}
@@ -495,7 +495,7 @@ func (s *Service) Decrypt(ctx context.Context, c Caller, key string, ciphertext 
 	if err != nil {
 		return Result{}, err
 	}
-	if err := k.checkAccess(c, audit.PurposeDecrypt, rbac.OpenData, nil); err != nil {
+	if err := k.checkAccess(c, audit.PurposeDecrypt, rbac.DecryptData, nil); err != nil {
 		return Result{}, err
 	}
 

@@ -49,22 +49,22 @@ func want(t *testing.T, what string, code refusal.Code, err error) {
 // withOrders has one sealing key, "orders", under a policy.
 func withOrders(t *testing.T, policy string) *kmstest.Fixture {
 	t.Parallel()
-	f := kmstest.New(t, kmstest.SealingKey("orders"))
+	f := kmstest.New(t, kmstest.EncryptionKey("orders"))
 	f.SetPolicies(kmstest.Policy("orders", policy))
 	return f
 }
 
 const backedUp = `{"vendor_backup": true}`
 
-func TestAKeyWithoutABackupDoesNotSeal(t *testing.T) {
+func TestAKeyWithoutABackupDoesNotEncrypt(t *testing.T) {
 	t.Parallel()
-	_, err := kmstest.New(t, kmstest.SealingKey("orders")).Seal(t.Context(), administrator, "orders", nil, unbound)
+	_, err := kmstest.New(t, kmstest.EncryptionKey("orders")).Encrypt(t.Context(), administrator, "orders", nil, unbound)
 	want(t, "sealing", refusal.WrongState, err)
 }
 
 func TestAnUnreadablePolicyAllowsNothing(t *testing.T) {
 	f := withOrders(t, `{"vendor_backup": true, "from_a_newer_version": 1}`)
-	_, err := f.Seal(t.Context(), administrator, "orders", nil, unbound)
+	_, err := f.Encrypt(t.Context(), administrator, "orders", nil, unbound)
 	want(t, "sealing", refusal.Denied, err)
 }
 
@@ -72,11 +72,11 @@ func TestCopiesFollowReseals(t *testing.T) {
 	tier.Journey(t)
 
 	f, ctx := withOrders(t, backedUp), t.Context()
-	sealed := must(f.Seal(ctx, administrator, "orders", nil, unbound)).Ciphertext
-	ids := blob.Find(sealed)
+	encrypted := must(f.Encrypt(ctx, administrator, "orders", nil, unbound)).Ciphertext
+	ids := blob.Find(encrypted)
 	for range 2 {
-		sealed = must(f.Reseal(ctx, administrator, kms.Sealed{Blob: sealed}, "orders", unbound)).Ciphertext
-		ids = append(ids, blob.Find(sealed)...)
+		encrypted = must(f.Reencrypt(ctx, administrator, kms.Ciphertext{Blob: encrypted}, "orders", unbound)).Ciphertext
+		ids = append(ids, blob.Find(encrypted)...)
 	}
 
 	if copies := must(f.Copies(ctx, ids[0], must(f.History(ctx, ids[0], 0)))); !slices.Equal(copies, ids[1:]) {
@@ -94,9 +94,9 @@ func TestAccessKeysNeedTheirKey(t *testing.T) {
 	want(t, "the pepper", refusal.Denied, err)
 }
 
-func TestAMachineOpensOnlyAfterAVote(t *testing.T) {
+func TestAServiceAccountOpensOnlyAfterAVote(t *testing.T) {
 	f := withOrders(t, backedUp)
-	sealed := must(f.Seal(t.Context(), administrator, "orders", nil, unbound)).Ciphertext
+	encrypted := must(f.Encrypt(t.Context(), administrator, "orders", nil, unbound)).Ciphertext
 	const voted = `{"vendor_backup": true, "openers": ["machine:app/officer:ada"]}`
 	for _, c := range []struct {
 		what, policy, owner string
@@ -109,9 +109,9 @@ func TestAMachineOpensOnlyAfterAVote(t *testing.T) {
 		{"the machine that was voted for", voted, "officer:ada", false, ""},
 	} {
 		f.SetPolicies(kmstest.Policy("orders", c.policy))
-		machine := admin.Principal{Kind: admin.ByMachine, Name: "app", Owner: c.owner,
-			Assignments: []rbac.Assignment{{Role: rbac.Opener}}}
-		_, err := f.Open(t.Context(), kms.Caller{Principal: machine, InStore: c.inStore}, kms.Sealed{Blob: sealed})
+		serviceAccount := admin.Principal{Kind: admin.ByServiceAccount, Name: "app", Owner: c.owner,
+			Assignments: []rbac.Assignment{{Role: rbac.Decrypter}}}
+		_, err := f.Open(t.Context(), kms.Caller{Principal: serviceAccount, InStore: c.inStore}, kms.Ciphertext{Blob: encrypted})
 		want(t, c.what, c.code, err)
 	}
 }
@@ -122,7 +122,7 @@ func TestLargeContextsSpreadOverBatches(t *testing.T) {
 	var callers sync.WaitGroup
 	for range 24 { // more than the notes of one batch can hold
 		callers.Go(func() {
-			_, err := f.Seal(t.Context(), administrator, "orders", nil, large)
+			_, err := f.Encrypt(t.Context(), administrator, "orders", nil, large)
 			want(t, "the largest context", "", err)
 		})
 	}

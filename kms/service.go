@@ -65,7 +65,7 @@ type Service struct {
 	cfg     Config
 	current atomic.Pointer[catalogue]
 	index   *tenant.Index
-	batches batching.Gatherer
+	batches batching.Batcher
 	backups sync.Map // *hsmstore.Key -> backupState
 
 	peppers  sync.Map // *hsmstore.Key -> []byte

@@ -80,7 +80,7 @@ func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 	// The key is looked up by its ID, because its name could also be an alias or the name of a tenant key. Keys of most other
 	// purposes are not found. A lookup that fails must not prevent an emergency stop, so every version is then disabled.
 	key, lookupErr := sw.service.Inventory().keyByID(ctx, blob.IDOf(name))
-	encrypts := lookupErr == nil && key.Purpose == audit.PurposeSealing
+	encrypts := lookupErr == nil && key.Purpose == audit.PurposeEncryption
 
 	for i, version := range usable {
 		_, number := versions.Split(version)

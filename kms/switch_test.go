@@ -16,11 +16,12 @@ import (
 
 func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 	t.Parallel()
-	f, ctx := kmstest.New(t, kmstest.SealingKey("orders"), kmstest.SealingKey("orders.v2"), kmstest.SealingKey("orders.v3")), t.Context()
+	f, ctx := kmstest.New(t, kmstest.EncryptionKey("orders"), kmstest.EncryptionKey("orders.v2"), kmstest.EncryptionKey("orders.v3")),
+		t.Context()
 	keys := f.Switch(f.HSM.Lifecycle)
 	seals := func(after string, code refusal.Code) {
 		t.Helper()
-		_, err := f.Seal(ctx, administrator, "orders", nil, unbound)
+		_, err := f.Encrypt(ctx, administrator, "orders", nil, unbound)
 		want(t, "sealing after "+after, code, err)
 	}
 	f.SetPolicies(kmstest.Policy("orders", `{"vendor_backup": true, "oldest_version": 2}`))
@@ -58,13 +59,13 @@ func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 	seals("a retired version was disabled", "")
 }
 
-func TestASigningKeyIsDisabledWholeAlthoughASealingKeyHasItsName(t *testing.T) {
+func TestASigningKeyIsDisabledWholeAlthoughAnEncryptionKeyHasItsName(t *testing.T) {
 	t.Parallel()
 
 	first := hsmstore.KeySpec{Name: "release", Purpose: audit.PurposeCode, Algorithm: "P-256"}
 	second := first
 	second.Name = "release.v2"
-	f := kmstest.New(t, kmstest.SealingKey("orders"), first, second)
+	f := kmstest.New(t, kmstest.EncryptionKey("orders"), first, second)
 	schedule := fmt.Appendf(nil, `{"purpose": %q, "algorithm": "P-256", "versions": 2}`, first.Purpose)
 	f.SetPolicies(kmstest.Policy("orders", `{"aliases": ["release"]}`),
 		policy.Document{Kind: versions.PolicyKind, Name: "release", JSON: schedule})

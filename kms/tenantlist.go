@@ -169,7 +169,7 @@ func (ts Tenants) listing(ctx context.Context, p admin.Principal, family string)
 	l := &listing{service: ts.service, catalogue: c, principal: p}
 	for _, above := range c.keys {
 		asked := family == "" || above.Name == family
-		if asked && above.Purpose == audit.PurposeSealing && above.visibleTo(p) {
+		if asked && above.Purpose == audit.PurposeEncryption && above.visibleTo(p) {
 			l.spans = append(l.spans, spansOf(above, p.Requester())...)
 		}
 	}

@@ -47,7 +47,7 @@ var ErrNoCreator = Refuse(refusal.Denied, "no family lets you create a key of th
 // creates reports whether a principal is among the creators of a key's family.
 func (k *Key) creates(p admin.Principal) bool {
 	f := k.Policy.Family
-	return f != nil && k.Purpose == audit.PurposeSealing && k.policyErr == nil && k.Allows(p, rbac.SealData) &&
+	return f != nil && k.Purpose == audit.PurposeEncryption && k.policyErr == nil && k.Allows(p, rbac.EncryptData) &&
 		f.Creators.matchRequester(p.Requester())
 }
 
@@ -59,8 +59,8 @@ func (k *Key) checkCreator(p admin.Principal) error {
 	return nil
 }
 
-// offers reports whether a key's family has a name for a principal.
-func (k *Key) offers(p admin.Principal, name string) bool {
+// templates reports whether a key's family has a name for a principal.
+func (k *Key) templates(p admin.Principal, name string) bool {
 	f := k.Policy.Family
 	return f != nil && f.Names.Match(name) && f.reaches(p.Requester(), name)
 }
@@ -69,7 +69,7 @@ func (c *catalogue) familyFor(p admin.Principal, in NewTenant) (*Key, error) {
 	var names []string
 	var found *Key
 	for _, k := range c.keys {
-		if k.creates(p) && cmp.Or(in.Family, k.Name) == k.Name && (in.Name == "" || k.offers(p, in.Name)) {
+		if k.creates(p) && cmp.Or(in.Family, k.Name) == k.Name && (in.Name == "" || k.templates(p, in.Name)) {
 			found = k
 			names = append(names, k.Name)
 		}
@@ -171,7 +171,7 @@ func (ts Tenants) Create(ctx context.Context, c Caller, in NewTenant) (*Key, err
 	}
 
 	event := tenant.Created
-	if t.Object != nil && t.Object.Sealed != nil {
+	if t.Object != nil && t.Object.Encrypted != nil {
 		event = tenant.Stored
 	}
 
@@ -355,9 +355,9 @@ func (ts Tenants) Configure(ctx context.Context, c Caller, key string, edit func
 	return ts.apply(ctx, c, key, change{event: tenant.Changed, edit: func(k *Key, t *tenant.Key) error {
 		edit(&t.Settings, &t.Oldest)
 		switch {
-		case min(t.Oldest, t.OldestSealing) < 0 || max(t.Oldest, t.OldestSealing) > t.Latest():
+		case min(t.Oldest, t.OldestEncryption) < 0 || max(t.Oldest, t.OldestEncryption) > t.Latest():
 			return Refuse(refusal.Invalid, "key %s has the versions 1 to %d", k.Name, t.Latest())
-		case t.OldestSealing > 0 && t.OldestSealing < t.Oldest:
+		case t.OldestEncryption > 0 && t.OldestEncryption < t.Oldest:
 			return Refuse(refusal.Invalid, "min_encryption_version cannot be below min_decryption_version")
 		}
 		return nil
@@ -470,7 +470,7 @@ func (ts Tenants) addName(ctx context.Context, c Caller, k *Key, t *tenant.Key, 
 	switch {
 	case k.heldFrom(c):
 		return errHeld(k)
-	case !k.offers(c.Principal, name):
+	case !k.templates(c.Principal, name):
 		return Refuse(refusal.Denied, "the family %s does not have the name %s for %s", t.Family, name, c.Requester())
 	case slices.Contains(t.Names, name):
 		return Refuse(refusal.NameTaken, "key %s has the name %s already", t.ID, name)
@@ -581,7 +581,7 @@ func (ts Tenants) Recover(ctx context.Context, c Caller, in LostTenant) (*Key, e
 		return nil, errNoFamily(family.Name)
 	case !h.Key.OfTenant() || h.Version == 0 || h.Version > maxTenantVersions || !derivable:
 		return nil, Refuse(refusal.BadCiphertext, "this is not a ciphertext of a tenant key in the family %s", family.Name)
-	case in.Name != "" && (checkName(in.Name) != nil || !family.offers(c.Principal, in.Name)):
+	case in.Name != "" && (checkName(in.Name) != nil || !family.templates(c.Principal, in.Name)):
 		return nil, Refuse(refusal.Denied, "the family %s does not have the name %s for %s", family.Name, in.Name, c.Requester())
 	}
 

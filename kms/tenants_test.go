@@ -26,8 +26,8 @@ const (
 )
 
 func program(name, key string) kms.Caller {
-	roles := []rbac.Assignment{{Role: rbac.Sealer, Key: key}, {Role: rbac.Opener, Key: key}}
-	return kms.Caller{Principal: admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: roles}}
+	roles := []rbac.Assignment{{Role: rbac.Encrypter, Key: key}, {Role: rbac.Decrypter, Key: key}}
+	return kms.Caller{Principal: admin.Principal{Kind: admin.ByServiceAccount, Name: name, Assignments: roles}}
 }
 
 var (
@@ -45,7 +45,9 @@ type family struct {
 
 func newFamily(t *testing.T) family {
 	t.Parallel()
-	f := family{kmstest.New(t, kmstest.SealingKey("customers"), kmstest.SealingKey("customers.v2"), kmstest.SealingKey("t-officers")), t}
+	f := family{
+		kmstest.New(t, kmstest.EncryptionKey("customers"), kmstest.EncryptionKey("customers.v2"), kmstest.EncryptionKey("t-officers")), t,
+	}
 	f.SetPolicies(kmstest.Policy("customers", fmt.Sprintf(familyPolicy, "")))
 	return f
 }
@@ -75,15 +77,15 @@ func (f family) create(c kms.Caller, name string) *kms.Key {
 	return k
 }
 
-func (f family) seal(c kms.Caller, key string) []byte {
+func (f family) encrypt(c kms.Caller, key string) []byte {
 	f.t.Helper()
-	r, err := f.Seal(f.t.Context(), c, key, []byte("hi"), blob.Binding{})
+	r, err := f.Encrypt(f.t.Context(), c, key, []byte("hi"), blob.Binding{})
 	f.succeeds(err)
 	return r.Ciphertext
 }
 
-func (f family) open(c kms.Caller, key string, sealed []byte) error {
-	r, err := f.Open(f.t.Context(), c, kms.Sealed{Key: key, Blob: sealed})
+func (f family) open(c kms.Caller, key string, encrypted []byte) error {
+	r, err := f.Open(f.t.Context(), c, kms.Ciphertext{Key: key, Blob: encrypted})
 	if err == nil && string(r.Plaintext) != "hi" {
 		return fmt.Errorf("it opens as %q", r.Plaintext)
 	}
@@ -117,14 +119,14 @@ func TestAProgramThatIsKeptToSomeNamesReachesNoOtherKey(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	other, nameless, own := f.create(maker, "t-1"), f.create(maker, ""), f.create(confined, "")
 	for _, k := range []*kms.Key{other, nameless} {
-		sealed := f.seal(user, k.Reference())
-		f.refuses(refusal.Denied, f.open(confined, "", sealed))
-		f.refuses(refusal.Denied, f.open(confined, own.Reference(), sealed))
-		f.refuses(refusal.NoSuchItem, f.open(confined, k.Name, sealed))
+		encrypted := f.encrypt(user, k.Reference())
+		f.refuses(refusal.Denied, f.open(confined, "", encrypted))
+		f.refuses(refusal.Denied, f.open(confined, own.Reference(), encrypted))
+		f.refuses(refusal.NoSuchItem, f.open(confined, k.Name, encrypted))
 		f.refuses(refusal.NoSuchItem, f.Tenants.AddName(ctx, confined, k.Reference(), "t-shop-1"))
-		f.refuses(refusal.Denied, errOf(f.Reseal(ctx, confined, kms.Sealed{Blob: sealed}, own.Reference(), blob.Binding{})))
-		copy(sealed[4:], own.ID[:])
-		f.refuses(refusal.BadCiphertext, f.open(confined, "", sealed))
+		f.refuses(refusal.Denied, errOf(f.Reencrypt(ctx, confined, kms.Ciphertext{Blob: encrypted}, own.Reference(), blob.Binding{})))
+		copy(encrypted[4:], own.ID[:])
+		f.refuses(refusal.BadCiphertext, f.open(confined, "", encrypted))
 	}
 
 	f.refuses(refusal.Denied, f.Tenants.AddName(ctx, confined, own.Reference(), "t-2"))
@@ -138,11 +140,11 @@ func TestATenantKeyHasItsOwnVersionsStateAndActivity(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	f.create(maker, "t-1")
 	f.create(maker, "t-2")
-	first, beside := f.seal(user, "t-1"), f.seal(user, "t-2")
+	first, beside := f.encrypt(user, "t-1"), f.encrypt(user, "t-2")
 	f.refuses(refusal.WrongKey, f.open(user, "t-2", first))
 	f.refuses(refusal.WrongKey, f.open(user, "t-all", first))
 	f.succeeds(errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
-	second := f.seal(user, "t-1")
+	second := f.encrypt(user, "t-1")
 	if h, _ := blob.Parse(first); h.Version != 1 || h.HSMVersion() != 2 || !strings.HasPrefix(blob.VaultText(second), "vault:v2:") {
 		t.Errorf("the first header is %+v, the second ciphertext %s", h, blob.VaultText(second))
 	}
@@ -186,43 +188,43 @@ func TestATenantKeyHasItsOwnVersionsStateAndActivity(t *testing.T) {
 func TestDestructionWaitsAndThenIsFinal(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	k := f.create(maker, "t-1")
-	sealed := f.seal(user, "t-1")
+	encrypted := f.encrypt(user, "t-1")
 	destroy := func() { f.succeeds(errOf(f.Tenants.Destroy(ctx, maker, "t-1", kms.Destruction{}))) }
 	destroy()
-	f.refuses(refusal.WrongState, f.open(user, "t-1", sealed))
+	f.refuses(refusal.WrongState, f.open(user, "t-1", encrypted))
 	f.refuses(refusal.NameTaken, errOf(f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1"})))
 	f.Ahead = week - time.Minute
 	f.succeeds(errOf(f.Tenants.Enable(ctx, cryptoOfficer, "t-1", "", true)))
-	f.succeeds(f.open(user, "t-1", sealed))
+	f.succeeds(f.open(user, "t-1", encrypted))
 
 	destroy()
 	f.Ahead += week + time.Minute
 	f.refuses(refusal.WrongState, errOf(f.Tenants.Enable(ctx, cryptoOfficer, k.Reference(), "", true)))
-	f.refuses(refusal.WrongState, errOf(f.Tenants.Recover(ctx, cryptoOfficer, kms.LostTenant{Family: "customers", Ciphertext: sealed})))
+	f.refuses(refusal.WrongState, errOf(f.Tenants.Recover(ctx, cryptoOfficer, kms.LostTenant{Family: "customers", Ciphertext: encrypted})))
 	f.create(maker, "t-1")
-	f.refuses(refusal.WrongKey, f.open(user, "t-1", sealed))
-	f.refuses(refusal.WrongState, f.open(user, "", sealed))
+	f.refuses(refusal.WrongKey, f.open(user, "t-1", encrypted))
+	f.refuses(refusal.WrongState, f.open(user, "", encrypted))
 
 	f.Ahead = 0 // the clock had jumped: nothing is lost, although the name is taken
 	f.succeeds(errOf(f.Tenants.Enable(ctx, cryptoOfficer, k.Reference(), "", true)))
-	f.succeeds(f.open(user, "t-1", sealed))
+	f.succeeds(f.open(user, "t-1", encrypted))
 }
 
 func TestAKeyWithoutARecordComesBackFromACiphertext(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	f.create(maker, "t-1")
-	sealed := f.seal(user, "t-1")
+	encrypted := f.encrypt(user, "t-1")
 	f.succeeds(errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
-	newer := f.seal(user, "t-1")
+	newer := f.encrypt(user, "t-1")
 	kmstest.Exec(t, f.Fixture, "DELETE FROM tenant_name", "DELETE FROM tenant_key")
-	f.refuses(refusal.Denied, f.open(user, "", sealed))
+	f.refuses(refusal.Denied, f.open(user, "", encrypted))
 	f.create(maker, "t-1") // as its program does at its next start
-	meanwhile := f.seal(user, "t-1")
+	meanwhile := f.encrypt(user, "t-1")
 
-	lost := kms.LostTenant{Family: "customers", Name: "t-1", Ciphertext: sealed[:blob.HeaderSize]}
+	lost := kms.LostTenant{Family: "customers", Name: "t-1", Ciphertext: encrypted[:blob.HeaderSize]}
 	f.refuses(refusal.Denied, errOf(f.Tenants.Recover(ctx, maker, lost)))
 	f.succeeds(errOf(f.Tenants.Recover(ctx, cryptoOfficer, lost)))
-	for _, one := range [][]byte{sealed, newer, meanwhile} {
+	for _, one := range [][]byte{encrypted, newer, meanwhile} {
 		f.succeeds(f.open(user, "t-1", one))
 	}
 }
@@ -234,7 +236,7 @@ func TestAFormerNameHoldsOnlyWithinItsFamily(t *testing.T) {
 	other, reader := program("other", "t-officers"), program("reader", "")
 	k, err := f.Tenants.Create(ctx, other, kms.NewTenant{Name: "t-1", Settings: tenant.Settings{DeletionAllowed: true}})
 	f.succeeds(err)
-	foreign := f.seal(other, "t-1")
+	foreign := f.encrypt(other, "t-1")
 	f.succeeds(errOf(f.Tenants.Destroy(ctx, other, "t-1", kms.Destruction{AsVault: true})))
 
 	f.create(maker, "t-1")
@@ -262,8 +264,8 @@ func TestConcurrentRotationsAreAllKeptAndAPeriodRotatesOnce(t *testing.T) {
 
 	together(func() error { return errOf(f.Tenants.Rotate(ctx, maker, "t-1")) })
 	f.Ahead = week + time.Minute
-	together(func() error { return errOf(f.Seal(ctx, user, "t-1", nil, blob.Binding{})) })
-	if h, _ := blob.Parse(f.seal(user, "t-1")); h.Version != 10 {
+	together(func() error { return errOf(f.Encrypt(ctx, user, "t-1", nil, blob.Binding{})) })
+	if h, _ := blob.Parse(f.encrypt(user, "t-1")); h.Version != 10 {
 		t.Errorf("version %d encrypts", h.Version)
 	}
 }
@@ -288,31 +290,31 @@ func TestEachVersionOfEachKeyHasItsOwnHMAC(t *testing.T) {
 }
 
 // deleted creates a key, and deletes it as Vault does. It returns its ID and a ciphertext.
-func (f family) deleted(name string) (id string, sealed []byte) {
+func (f family) deleted(name string) (id string, encrypted []byte) {
 	f.t.Helper()
 	k, err := f.Tenants.Create(f.t.Context(), maker, kms.NewTenant{Name: name, Settings: tenant.Settings{DeletionAllowed: true}})
 	f.succeeds(err)
-	sealed = f.seal(user, name)
+	encrypted = f.encrypt(user, name)
 	f.succeeds(errOf(f.Tenants.Destroy(f.t.Context(), maker, name, kms.Destruction{AsVault: true})))
-	return k.Reference(), sealed
+	return k.Reference(), encrypted
 }
 
 func TestDisablingANameStopsAllThatOpensUnderIt(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
-	old, sealed := f.deleted("t-1")
-	if err := f.open(user, "t-1", sealed); !strings.Contains(fmt.Sprint(err), "tenant enable "+old) {
+	old, encrypted := f.deleted("t-1")
+	if err := f.open(user, "t-1", encrypted); !strings.Contains(fmt.Sprint(err), "tenant enable "+old) {
 		t.Errorf("a deleted key says %v", err)
 	}
-	if err := f.open(confined, "t-1", sealed); strings.Contains(fmt.Sprint(err), "deleted") {
+	if err := f.open(confined, "t-1", encrypted); strings.Contains(fmt.Sprint(err), "deleted") {
 		t.Errorf("a confined program learns %v", err)
 	}
 
 	f.create(maker, "t-1")
 	f.succeeds(errOf(f.Tenants.Enable(ctx, cryptoOfficer, old, "", true)))
-	f.succeeds(f.open(user, "t-1", sealed))
+	f.succeeds(f.open(user, "t-1", encrypted))
 	f.succeeds(errOf(f.Tenants.Do(ctx, cryptoOfficer, kms.DisableAct, kms.TenantRequest{Key: "alias/t-1"})))
-	f.refuses(refusal.KeyDisabled, f.open(user, "t-1", sealed))
-	f.succeeds(f.open(user, old, sealed))
+	f.refuses(refusal.KeyDisabled, f.open(user, "t-1", encrypted))
+	f.succeeds(f.open(user, old, encrypted))
 	f.succeeds(errOf(f.Tenants.Show(ctx, cryptoOfficer.Principal, "alias/t-1", activity.Period{})))
 }
 
@@ -322,11 +324,11 @@ func TestBringingAKeyBackCanLoseItsNameToANewOne(t *testing.T) {
 
 	for i := range 10 {
 		name := fmt.Sprint("t-", i)
-		old, sealed := f.deleted(name)
+		old, encrypted := f.deleted(name)
 		unknown := blob.NewTenantID()
-		copy(sealed[4:], unknown[:])
+		copy(encrypted[4:], unknown[:])
 
-		lost := kms.LostTenant{Family: "customers", Name: name, Ciphertext: sealed}
+		lost := kms.LostTenant{Family: "customers", Name: name, Ciphertext: encrypted}
 		var errs [3]error
 		var racing sync.WaitGroup
 		racing.Go(func() { _, errs[0] = f.Tenants.Create(ctx, maker, kms.NewTenant{Name: name}) })
@@ -346,7 +348,7 @@ func TestTheWarningOfOnlyCountsWhatRealRequestersLose(t *testing.T) {
 	f := newFamily(t)
 	f.create(maker, "t-1")
 	f.create(maker, "t-2")
-	f.seal(user, "t-1")
+	f.encrypt(user, "t-1")
 
 	for only, want := range map[string]string{
 		`"machine:us*": ["t-1"]`:  "tenant keys that machine:user could no longer use: 1",

@@ -107,7 +107,7 @@ const (
 // the role encrypt.
 func (a TenantAct) Permission() rbac.Permission {
 	if a == CreateAct || a == RotateAct || a == DestroyAct {
-		return rbac.SealData
+		return rbac.EncryptData
 	}
 	return rbac.ManageKeys
 }

@@ -47,7 +47,7 @@ func TestEveryVersionOfAnRSAKeyDecrypts(t *testing.T) {
 
 func TestPreparedVersionReleasesNoKeyBeforeItsTurn(t *testing.T) {
 	t.Parallel()
-	f, ctx := kmstest.New(t, kmstest.SealingKey("db"), kmstest.SealingKey("db.v2")), t.Context()
+	f, ctx := kmstest.New(t, kmstest.EncryptionKey("db"), kmstest.EncryptionKey("db.v2")), t.Context()
 	schedule := fmt.Appendf(nil, `{"purpose": "sealing", "algorithm": "HMAC-256", "versions": 2, "next_version": 2, "next_at": %q,
 		"every_days": 1}`, time.Now().Add(24*time.Hour).UTC().Format(time.RFC3339))
 	f.SetPolicies(policy.Document{Kind: versions.PolicyKind, Name: "db", JSON: schedule}, kmstest.Policy("db", `{"vendor_backup": true}`))

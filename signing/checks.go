@@ -19,8 +19,8 @@ type Check struct {
 // byServer is the [Check].By of an upload. No requester has this name.
 const byServer = "@server"
 
-// checkLife is how long a check counts.
-const checkLife = 24 * time.Hour
+// checkLifetime is how long a check counts.
+const checkLifetime = 24 * time.Hour
 
 // PutChecks stores that somebody has checked some subjects, and deletes the checks from before Oldest.
 type PutChecks struct {
@@ -29,8 +29,8 @@ type PutChecks struct {
 	Oldest time.Time
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutChecks) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutChecks) RowChange() {}
 
 // checkBook remembers who has checked what.
 type checkBook struct {
@@ -41,7 +41,7 @@ type checkBook struct {
 
 func (b checkBook) note(ctx context.Context, by string, subjects ...[32]byte) error {
 	now := b.now()
-	err := b.ledger.Write(ctx, PutChecks{Subjects: subjects, Check: Check{By: by, At: now}, Oldest: now.Add(-checkLife)})
+	err := b.ledger.Write(ctx, PutChecks{Subjects: subjects, Check: Check{By: by, At: now}, Oldest: now.Add(-checkLifetime)})
 	if err != nil {
 		return fmt.Errorf("recording that a file was checked: %w", err)
 	}
@@ -56,7 +56,7 @@ func (b checkBook) recent(ctx context.Context, subject [32]byte) ([]Check, error
 
 	// A check from the future was made while the clock was wrong, and would otherwise count for years.
 	now := b.now()
-	return slices.DeleteFunc(checks, func(c Check) bool { return now.Sub(c.At).Abs() > checkLife }), nil
+	return slices.DeleteFunc(checks, func(c Check) bool { return now.Sub(c.At).Abs() > checkLifetime }), nil
 }
 
 func (b checkBook) checkedBy(ctx context.Context, by string, subject [32]byte) (bool, error) {

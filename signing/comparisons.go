@@ -59,8 +59,8 @@ type PutMismatches struct {
 	Expires time.Time // of the request
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutMismatches) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutMismatches) RowChange() {}
 
 func mismatchSubject(a *admin.Approval) [32]byte {
 	return audit.Digest("signing-mismatch", []byte(a.ID))

@@ -11,21 +11,21 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// offers declares the connection of a build to a key: by a service account, or by the login of a CI system.
-func offers() []connect.Offer {
-	all := []connect.Offer{accountOffer()}
+// templates declares the connection of a build to a key: by a service account, or by the login of a CI system.
+func templates() []connect.Template {
+	all := []connect.Template{accountTemplate()}
 	for _, c := range ciSystems {
-		all = append(all, c.offer())
+		all = append(all, c.template())
 	}
 	return all
 }
 
-// offerPlace is shared by all of them, so they keep their order.
-const offerPlace = 4
+// templatePlace is shared by all of them, so they keep their order.
+const templatePlace = 4
 
-func accountOffer() connect.Offer {
-	return connect.Offer{
-		Use: "signing", Place: offerPlace, Gives: connect.Token, PolicyKind: PolicyKind, Example: "ci", TakesApproval: true,
+func accountTemplate() connect.Template {
+	return connect.Template{
+		Use: "signing", Place: templatePlace, Gives: connect.Token, PolicyKind: PolicyKind, Example: "ci", TakesApproval: true,
 		Roles: []rbac.Role{rbac.Signer},
 		Purposes: []string{
 			audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeDigest.String(), audit.PurposeOpenPGP.String(),
@@ -125,7 +125,7 @@ func (s *Signer) planJobs(ctx context.Context, p *connect.Plan, system ciSystem,
 	return p.CheckNewKeys(ctx)
 }
 
-func connectionLines(s connect.Site, w connect.Wish, c connect.Credential) []connect.Recipe {
+func connectionLines(s connect.Site, w connect.Options, c connect.Credential) []connect.Snippet {
 	key := plaintext.ShellQuote(w.Key)
 	if w.Purpose != audit.PurposeDigest.String() {
 		sign := s.Program("chancery-sign") + " sign hello.txt --key " + key + " --context " + plaintext.ShellQuote(w.Name)
@@ -133,13 +133,13 @@ func connectionLines(s connect.Site, w connect.Wish, c connect.Credential) []con
 			sign += " --wait"
 		}
 		login := s.Login("chancery-sign", w.Name, c)
-		return []connect.Recipe{connect.NewRecipe("chancery-sign", "chancery-sign", login, "echo hello > hello.txt", sign)}
+		return []connect.Snippet{connect.NewSnippet("chancery-sign", "chancery-sign", login, "echo hello > hello.txt", sign)}
 	}
 
 	sign := "vault write transit/sign/" + key + " input=aGVsbG8K"
-	list := []connect.Recipe{connect.NewRecipe("vault", "Vault API", s.Bootstrap(), s.Vault(c), sign)}
+	list := []connect.Snippet{connect.NewSnippet("vault", "Vault API", s.Bootstrap(), s.Vault(c), sign)}
 	if w.AWS || s.DevDir != "" {
-		list = append(list, connect.NewRecipe("aws", "AWS KMS API", s.AWS(w.Name, c), "aws kms get-public-key --key-id alias/"+key))
+		list = append(list, connect.NewSnippet("aws", "AWS KMS API", s.AWS(w.Name, c), "aws kms get-public-key --key-id alias/"+key))
 	}
 	return list
 }

@@ -30,7 +30,7 @@ type ciSystem struct {
 	repository *regexp.Regexp
 	// claims returns what the token of a job must say, if it runs for one of some Git references.
 	claims   func(repository string, refs []string) map[string][]string
-	workflow func(connect.Site, connect.Wish) connect.Recipe
+	workflow func(connect.Site, connect.Options) connect.Snippet
 }
 
 // githubEvents start a job for the code of its own reference, and only at the request of somebody who may write to the repository. Others,
@@ -72,18 +72,18 @@ const (
 	timestampKey = "tsa"
 )
 
-func (c ciSystem) offer() connect.Offer {
-	return connect.Offer{
-		Use: c.use, Place: offerPlace, Gives: connect.Login, PolicyKind: PolicyKind, Example: "release", TakesApproval: true,
+func (c ciSystem) template() connect.Template {
+	return connect.Template{
+		Use: c.use, Place: templatePlace, Gives: connect.Login, PolicyKind: PolicyKind, Example: "release", TakesApproval: true,
 		Roles:     []rbac.Role{rbac.Signer},
 		Purposes:  []string{audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeOpenPGP.String()},
 		Algorithm: "RSA-3072", // NuGet and older versions of rpm take no other
 		NewKey:    newKeyForJobs,
-		DefaultName: func(w connect.Wish) string {
+		DefaultName: func(w connect.Options) string {
 			return path.Base(strings.TrimSuffix(strings.TrimSpace(w.Repository), ".git"))
 		},
-		Lines: func(s connect.Site, w connect.Wish, _ connect.Credential) []connect.Recipe {
-			return []connect.Recipe{c.workflow(s, w)}
+		Lines: func(s connect.Site, w connect.Options, _ connect.Credential) []connect.Snippet {
+			return []connect.Snippet{c.workflow(s, w)}
 		},
 	}
 }
@@ -106,7 +106,7 @@ func (c ciSystem) planLogin(p *connect.Plan) error {
 	}
 
 	role := &workload.Role{Claims: c.claims(p.Repository, refs), Grants: []string{string(rbac.Signer) + ",key=" + p.Key}}
-	role.Lifetimes = workload.Lifetimes{TTL: period.Duration(workload.BuildLife), MaxTTL: period.Duration(workload.BuildLife)}
+	role.Lifetimes = workload.Lifetimes{TTL: period.Duration(workload.BuildLifetime), MaxTTL: period.Duration(workload.BuildLifetime)}
 	login := workload.Login{Method: workload.JWT, Trust: oidc.Trust{Issuer: p.Issuer}, Roles: map[string]*workload.Role{jobRole: role}}
 	text, err := json.Marshal(login)
 	if err != nil {
@@ -203,7 +203,7 @@ func (s *Signer) planTimestamps(p *connect.Plan, rules *Policy) error {
 }
 
 // githubWorkflow uses the action in deploy/github-action.
-func githubWorkflow(s connect.Site, w connect.Wish) connect.Recipe {
+func githubWorkflow(s connect.Site, w connect.Options) connect.Snippet {
 	lines := []string{"name: Sign", "on:", "  push:"}
 	filter := func(kind string, names []string) {
 		if len(names) > 0 { // there, a single * does not match a slash
@@ -227,11 +227,11 @@ func githubWorkflow(s connect.Site, w connect.Wish) connect.Recipe {
 		"        with:",
 	)
 	lines = append(lines, workflowInputs("          ", s, w, "${{ vars.CHANCERY_CLIENT_URL }}", "${{ vars.CHANCERY_CLIENT_SHA256 }}")...)
-	return connect.NewRecipe("github", ".github/workflows/sign.yml", lines...)
+	return connect.NewSnippet("github", ".github/workflows/sign.yml", lines...)
 }
 
 // gitlabWorkflow uses the component in deploy/gitlab-component.
-func gitlabWorkflow(s connect.Site, w connect.Wish) connect.Recipe {
+func gitlabWorkflow(s connect.Site, w connect.Options) connect.Snippet {
 	lines := []string{
 		"include:",
 		"  - local: .gitlab/chancery-sign.yml # a copy of Chancery's file deploy/gitlab-component/templates/sign.yml",
@@ -250,11 +250,11 @@ func gitlabWorkflow(s connect.Site, w connect.Wish) connect.Recipe {
 	for _, name := range w.Branches {
 		rule("$CI_COMMIT_BRANCH", name)
 	}
-	return connect.NewRecipe("gitlab", ".gitlab-ci.yml", lines...)
+	return connect.NewSnippet("gitlab", ".gitlab-ci.yml", lines...)
 }
 
 // workflowInputs returns the inputs that the action and the component share. Names are quoted, as YAML takes some for numbers.
-func workflowInputs(indent string, s connect.Site, w connect.Wish, clientURL, clientSHA256 string) []string {
+func workflowInputs(indent string, s connect.Site, w connect.Options, clientURL, clientSHA256 string) []string {
 	inputs := []string{
 		"url: " + strings.TrimSuffix(s.URL, "/"),
 		fmt.Sprintf("fingerprint: %q", s.RootSHA256),

@@ -16,7 +16,7 @@ func Feature() feature.Declaration {
 		Purposes:    purposes(),
 		Allowances:  allowances,
 		Requests:    request.List{SignFile, SignRelease},
-		Offers:      offers(),
+		Templates:   templates(),
 		Records:     records(),
 	}
 }

@@ -121,7 +121,7 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 	}
 
 	undo = append(undo, background(h.ledger.Run))
-	if h.hsm, err = hsmstore.Open(ctx, hsmstore.Config{Members: []hsmstore.MemberConfig{member}, Ledger: h.ledger, Log: log}); err != nil {
+	if h.hsm, err = hsmstore.Open(ctx, hsmstore.Config{HSMs: []hsmstore.HSMConfig{member}, Ledger: h.ledger, Log: log}); err != nil {
 		return nil, err
 	}
 
@@ -230,7 +230,7 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 		if err != nil {
 			return fmt.Errorf("issuer %s: %w", spec.Name, err)
 		}
-		if _, err := h.ca.Issue(ctx, p, ca.Projections{}); err != nil {
+		if _, err := h.ca.Issue(ctx, p, ca.RowChanges{}); err != nil {
 			return err
 		}
 	}

@@ -30,7 +30,7 @@ var (
 	// NoTimestamps reports that the server refuses to issue timestamps, because its clock is not synchronized. See
 	// docs/signing/keys.md.
 	NoTimestamps = &healthcheck.Kind{
-		Name: "no-timestamps", Job: healthcheck.Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}",
+		Name: "no-timestamps", Job: healthcheck.Keys, Event: event.ServerProblem, NotificationSubject: "timestamps at {node}",
 	}
 )
 
@@ -45,13 +45,13 @@ type health struct {
 	keys    Keys
 	storage Storage
 	blocked BlockedKeys
-	users   admin.RosterSource
+	users   admin.UserListSource
 }
 
 func (s *Signer) healthCheck() healthcheck.Check {
 	h := health{keys: s.cfg.Keys, storage: s.cfg.Storage, blocked: s.cfg.Blocked, users: s.cfg.Users}
 	return healthcheck.Check{
-		Gather: h.gather,
+		Gather: h.collect,
 		Used:   h.hasSigned,
 	}
 }
@@ -73,7 +73,7 @@ type HealthFacts struct {
 	Unapprovable []string             // the keys of which too few approvers are left
 }
 
-func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
+func (h health) collect(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	own := HealthFacts{Supplied: map[string]time.Time{}, Profiles: map[string]string{}, Blocked: map[string]bool{}}
 	var facts healthcheck.Facts
 	for _, d := range setup.Policies.Kind(PolicyKind) {
@@ -117,7 +117,7 @@ func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthche
 		}
 	}
 
-	facts.Judge = own.Judge
+	facts.Evaluator = own.Evaluate
 	return facts, nil
 }
 
@@ -126,20 +126,20 @@ func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, 
 	if panel == nil {
 		return false, nil
 	}
-	rosters, err := h.users.Rosters(ctx)
+	userLists, err := h.users.UserLists(ctx)
 	if err != nil {
 		return false, fmt.Errorf("reading the users: %w", err)
 	}
 
-	return !rosters.Current().Deciding(panel).CanStillApprove("", nil), nil
+	return !userLists.Current().Deciding(panel).CanStillApprove("", nil), nil
 }
 
-// Judge finds the keys whose certificates expire or whose approvers have left, and a clock that stops timestamps. Certificates from this CA
-// are issued and renewed when they are needed, so their expiry is a finding only while that would fail.
-func (f HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) {
+// Evaluate finds the keys whose certificates expire or whose approvers have left, and a clock that stops timestamps. Certificates from this
+// CA are issued and renewed when they are needed, so their expiry is a finding only while that would fail.
+func (f HealthFacts) Evaluate(now *healthcheck.Present) (v healthcheck.Verdict) {
 	fromAnotherCA := &healthcheck.Obstacle{
-		Why:  healthcheck.Say("it comes from another CA"),
-		Cure: healthcheck.Say("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
+		Why:    healthcheck.Say("it comes from another CA"),
+		Remedy: healthcheck.Say("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
 	}
 	renewals := map[string]*healthcheck.Obstacle{} // by profile
 	stamps := false
@@ -155,8 +155,8 @@ func (f HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) {
 		if f.Blocked[k.Name] {
 			v.Add(healthcheck.Finding{
 				Kind: KeyCertificate, Severity: healthcheck.Broken, Subject: k.Name, Public: healthcheck.SomeKey,
-				Text: healthcheck.Say("The key %s signs nothing, because it is blocked as compromised", k.Name),
-				Cure: healthcheck.Say("Rotate or disable it: %s", "chancery key rotate NAME"),
+				Text:   healthcheck.Say("The key %s signs nothing, because it is blocked as compromised", k.Name),
+				Remedy: healthcheck.Say("Rotate or disable it: %s", "chancery key rotate NAME"),
 			})
 			continue
 		}
@@ -164,13 +164,13 @@ func (f HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) {
 		if slices.Contains(f.Unapprovable, k.Name) {
 			v.Add(healthcheck.Finding{
 				Kind: NoApprovers, Severity: healthcheck.Broken, Subject: k.Name, Public: healthcheck.SomeKey,
-				Text: healthcheck.Say("The key %s signs nothing, because too few of its approvers are left", k.Name),
-				Cure: healthcheck.Say("Name other approvers in the signing policy of the key: %s", "chancery apply -f DIR"),
+				Text:   healthcheck.Say("The key %s signs nothing, because too few of its approvers are left", k.Name),
+				Remedy: healthcheck.Say("Name other approvers in the signing policy of the key: %s", "chancery apply -f DIR"),
 			})
 		}
 
 		if ends, supplied := f.Supplied[k.Name]; supplied {
-			judgeCertificate(&v, now, k, ends, fromAnotherCA)
+			evaluateCertificate(&v, now, k, ends, fromAnotherCA)
 			continue
 		}
 
@@ -182,23 +182,25 @@ func (f HealthFacts) Judge(now *healthcheck.Present) (v healthcheck.Verdict) {
 			renewals[profile] = now.ProfileObstacle(profile)
 		}
 		ends := now.CertificateEnds(sha256.Sum256(k.SPKI), profile)
-		judgeCertificate(&v, now, k, ends, renewals[profile].ToRenewal(ends))
+		evaluateCertificate(&v, now, k, ends, renewals[profile].ToRenewal(ends))
 	}
 
 	if stamps && now.Unsynchronized {
 		v.Add(healthcheck.Finding{
 			Kind: NoTimestamps, Severity: healthcheck.Broken, Subject: "timestamps",
 			Text:   healthcheck.Say("No timestamps are issued while no time service sets the clock"),
-			Cure:   "timedatectl set-ntp true",
+			Remedy: "timedatectl set-ntp true",
 			Public: "no timestamps are issued",
 		})
 	}
 	return v
 }
 
-// judgeCertificate evaluates the certificate of one key. ends is zero if it never had a certificate, and renewal is nil if nothing prevents
-// a renewal.
-func judgeCertificate(v *healthcheck.Verdict, now *healthcheck.Present, k hsmstore.KeyInfo, ends time.Time, renewal *healthcheck.Obstacle) {
+// evaluateCertificate evaluates the certificate of one key. ends is zero if it never had a certificate, and renewal is nil if nothing
+// prevents a renewal.
+func evaluateCertificate(
+	v *healthcheck.Verdict, now *healthcheck.Present, k hsmstore.KeyInfo, ends time.Time, renewal *healthcheck.Obstacle,
+) {
 	valid := now.Now.Before(ends)
 	if valid {
 		kind := endOfSigning
@@ -211,7 +213,7 @@ func judgeCertificate(v *healthcheck.Verdict, now *healthcheck.Present, k hsmsto
 		return
 	}
 
-	f := healthcheck.Finding{Kind: KeyCertificate, Severity: healthcheck.Warning, Subject: k.Name, Cure: renewal.Cure, Ends: ends}
+	f := healthcheck.Finding{Kind: KeyCertificate, Severity: healthcheck.Warning, Subject: k.Name, Remedy: renewal.Remedy, Ends: ends}
 	f.Text = healthcheck.Say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
 	switch {
 	case ends.IsZero(): // the key has never been used

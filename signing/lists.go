@@ -79,8 +79,8 @@ func (s *Signer) loadList(ctx context.Context, hash string) (*indexedList, error
 	return s.lists.put(hash, list), nil
 }
 
-// listLife is how long a list is kept. Its request has long ended by then.
-const listLife = 30 * 24 * time.Hour
+// listLifetime is how long a list is kept. Its request has long ended by then.
+const listLifetime = 30 * 24 * time.Hour
 
 // PutList stores the JSON of a list, and deletes the lists from before Oldest.
 type PutList struct {
@@ -88,12 +88,12 @@ type PutList struct {
 	At, Oldest time.Time
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutList) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutList) RowChange() {}
 
 func (r *Releases) storeList(ctx context.Context, encoded []byte) error {
 	now := r.signer.cfg.Now()
-	if err := r.signer.cfg.Ledger.Write(ctx, PutList{JSON: encoded, At: now, Oldest: now.Add(-listLife)}); err != nil {
+	if err := r.signer.cfg.Ledger.Write(ctx, PutList{JSON: encoded, At: now, Oldest: now.Add(-listLifetime)}); err != nil {
 		return fmt.Errorf("storing the list of a release: %w", err)
 	}
 	return nil

@@ -145,7 +145,7 @@ func (s *Signer) openPGPVersion(ctx context.Context, name string, key *hsmstore.
 	cert, err := pgp.Certificate(user, func(message []byte) ([]byte, error) {
 		if op, err = key.Begin(ctx,
 			hsmstore.SignRequest{Op: audit.OpOpenPGP, Message: message, Evidence: id, Requester: requester, Class: hsmstore.ClassBulk,
-				Projections: []audit.Projection{Begin{ID: id, Order: id, Key: spki, At: now}}}); err != nil {
+				RowChanges: []audit.RowChange{Begin{ID: id, Order: id, Key: spki, At: now}}}); err != nil {
 			return nil, err
 		}
 		return op.SignMessage(rand.Reader, message, nil)

@@ -23,7 +23,7 @@ func policyKind() feature.PolicyKind {
 		Form: []feature.Field{
 			{Path: "formats", Control: feature.Ticks, Values: strings.Join(Formats(), " ")},
 			{Path: "hashes", Control: feature.Ticks, Values: "sha256 sha384 sha512", AllIfNone: true},
-			{Path: "requesters", Control: feature.Lines, Values: "machine:*", Offers: feature.RequesterNames},
+			{Path: "requesters", Control: feature.Lines, Values: "machine:*", Templates: feature.RequesterNames},
 			{Path: "hours.days", Control: feature.Ticks, Values: "mon tue wed thu fri sat sun", AllIfNone: true},
 			{Path: "hours.from", Control: feature.OneLine, Values: "08:00"},
 			{Path: "hours.to", Control: feature.OneLine, Values: "18:00"},
@@ -33,7 +33,7 @@ func policyKind() feature.PolicyKind {
 			{Path: "stamp", Control: feature.Menu, Values: "always never"},
 			{Path: "approval", Control: feature.Flag},
 			{Path: "checked", Control: feature.Flag},
-			{Path: "approvers.people", Control: feature.Lines, Values: "rita", Offers: feature.ApproverNames},
+			{Path: "approvers.people", Control: feature.Lines, Values: "rita", Templates: feature.ApproverNames},
 			{Path: "approvers.need", Control: feature.Number, Values: "1"},
 		},
 	}

@@ -7,6 +7,6 @@ import (
 
 // records says what becomes of the rows of signatures when the database is lost. They are part of the audit log.
 func records() []recoverypolicy.Kind {
-	rows := []audit.Projection{Begin{}, PutSignature{}, PutChecks{}, PutMismatches{}, PutList{}}
+	rows := []audit.RowChange{Begin{}, PutSignature{}, PutChecks{}, PutMismatches{}, PutList{}}
 	return []recoverypolicy.Kind{{What: recoverypolicy.AuditLog, Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone, Rows: rows}}
 }

@@ -17,8 +17,8 @@ import (
 	"chancery/signing/release"
 )
 
-// Board is the approvals service, which decides on releases; *admin.Board implements it.
-type Board interface {
+// Approvals is the approvals service, which decides on releases; *admin.Approvals implements it.
+type Approvals interface {
 	Check(ctx context.Context, a admin.Ask) error
 	Room(ctx context.Context, requester string) error
 	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
@@ -30,12 +30,12 @@ type Board interface {
 // Releases has many files approved in one request. [Releases.Ask] makes the request, and after the vote the requester collects each
 // signature from [Signer.Sign], with the [Release] that [Releases.Open] has verified.
 type Releases struct {
-	signer *Signer
-	board  Board
+	signer    *Signer
+	approvals Approvals
 }
 
 // NewReleases returns the releases of a signer's keys.
-func NewReleases(s *Signer, b Board) *Releases { return &Releases{signer: s, board: b} }
+func NewReleases(s *Signer, b Approvals) *Releases { return &Releases{signer: s, approvals: b} }
 
 // ReleaseOrder asks for the approval of a list of files. Its order has no statement.
 type ReleaseOrder struct {
@@ -86,10 +86,10 @@ func (r *Releases) Ask(ctx context.Context, o ReleaseOrder) (*admin.Approval, er
 	}
 
 	// 3. The list is stored before the request that names it, but only if that request can be made.
-	if err := r.board.Check(ctx, ask); err != nil {
+	if err := r.approvals.Check(ctx, ask); err != nil {
 		return nil, err
 	}
-	if err := r.board.Room(ctx, ask.Requester); err != nil {
+	if err := r.approvals.Room(ctx, ask.Requester); err != nil {
 		return nil, err
 	}
 	if err := r.storeList(ctx, list); err != nil {
@@ -107,7 +107,7 @@ func (r *Releases) Ask(ctx context.Context, o ReleaseOrder) (*admin.Approval, er
 	if policy.Approvers != nil {
 		ask.PanelPolicy = policy.document
 	}
-	return r.board.Propose(ctx, ask)
+	return r.approvals.Propose(ctx, ask)
 }
 
 // checkList refuses a list with a file that the key would not sign.
@@ -203,7 +203,7 @@ func (r *Releases) pendingTwin(ctx context.Context, key *KeyView, o ReleaseOrder
 	if err != nil {
 		return nil, err
 	}
-	pending, err := r.board.List(ctx, admin.Pending)
+	pending, err := r.approvals.List(ctx, admin.Pending)
 	if err != nil {
 		return nil, err
 	}
@@ -234,14 +234,14 @@ func (r *Releases) pendingTwin(ctx context.Context, key *KeyView, o ReleaseOrder
 // continued returns the request under which the files of an order can be signed, or nil. An approved request comes before the request that
 // the order names, because a run with other files may have made that request in between.
 func (r *Releases) continued(ctx context.Context, key *KeyView, o ReleaseOrder) (*admin.Approval, error) {
-	candidates, err := r.board.List(ctx, admin.Done)
+	candidates, err := r.approvals.List(ctx, admin.Done)
 	if err != nil {
 		return nil, err
 	}
 	candidates = slices.DeleteFunc(candidates, func(a *admin.Approval) bool { return a.Asked.Requester != o.Proposer })
 
 	if o.Continues != "" {
-		named, err := r.board.Show(ctx, o.Continues)
+		named, err := r.approvals.Show(ctx, o.Continues)
 		switch {
 		case refusal.As(err) != nil: // the request no longer exists
 		case err != nil:
@@ -275,7 +275,7 @@ func (r *Releases) checkCovers(ctx context.Context, a *admin.Approval, key *KeyV
 		return err
 	}
 	if undecided := a.State == admin.Pending || a.State == admin.Approved; !undecided {
-		if _, err := r.board.Permit(ctx, a.ID); err != nil {
+		if _, err := r.approvals.Permit(ctx, a.ID); err != nil {
 			return err
 		}
 	}
@@ -309,7 +309,7 @@ type Release struct {
 
 // Open verifies the approval of a release, for its requester. Errors: *refusal.Error, and errors from the audit log.
 func (r *Releases) Open(ctx context.Context, id string, by Order) (*Release, error) {
-	permit, err := r.board.Permit(ctx, id)
+	permit, err := r.approvals.Permit(ctx, id)
 	if err != nil {
 		return nil, err
 	}

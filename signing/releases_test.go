@@ -32,14 +32,14 @@ type withOfficers struct {
 	history admin.History
 }
 
-func (s withOfficers) Rosters(context.Context) (admin.History, error) { return s.history, nil }
+func (s withOfficers) UserLists(context.Context) (admin.History, error) { return s.history, nil }
 
 // releaser is a client that has its files approved by two officers.
 type releaser struct {
 	*client
-	board      *admin.Board
-	request    signing.ReleaseOrder
-	boardAhead time.Duration
+	approvals      *admin.Approvals
+	request        signing.ReleaseOrder
+	approvalsAhead time.Duration
 }
 
 func newReleaser(t *testing.T) *releaser {
@@ -47,35 +47,35 @@ func newReleaser(t *testing.T) *releaser {
 	r.request = signing.ReleaseOrder{List: &release.List{Files: []release.File{r.file()}}, Proposer: "machine:" + rand.Text()}
 
 	officers := []quorum.Officer{must(officerKeys()["ada"].Officer()), must(officerKeys()["bob"].Officer())}
-	history := admin.History{Base: quorum.Roster{Quorum: 2, Officers: officers}}
-	r.board = must(admin.NewBoard(admin.Config{
-		Ledger: r.h.ledger, Storage: withOfficers{r.h.db.People(), history}, Rosters: history, Actions: r.Running().Actions,
-		Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return time.Now().Add(r.boardAhead) },
+	history := admin.History{Base: quorum.UserList{Quorum: 2, Officers: officers}}
+	r.approvals = must(admin.NewApprovals(admin.Config{
+		Ledger: r.h.ledger, Storage: withOfficers{r.h.db.Users(), history}, UserLists: history, Actions: r.Running().Actions,
+		Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return time.Now().Add(r.approvalsAhead) },
 	}))
 	return r
 }
 
-func (r *releaser) ask(board signing.Board) (*admin.Approval, error) {
+func (r *releaser) ask(approvals signing.Approvals) (*admin.Approval, error) {
 	r.request.Order = r.order
-	return signing.NewReleases(r.Signer, board).Ask(r.t.Context(), r.request)
+	return signing.NewReleases(r.Signer, approvals).Ask(r.t.Context(), r.request)
 }
 
 func (r *releaser) open(id string) (*signing.Release, error) {
-	return signing.NewReleases(r.Signer, r.board).Open(r.t.Context(), id, r.order)
+	return signing.NewReleases(r.Signer, r.approvals).Open(r.t.Context(), id, r.order)
 }
 
 // approve has the list approved, puts the release into the order, and returns the ID of the request.
 func (r *releaser) approve() string {
 	ctx := r.t.Context()
-	a := must(r.ask(r.board))
+	a := must(r.ask(r.approvals))
 	for name, key := range officerKeys() {
 		signature := must(key.SignVote(quorum.Approve, a.Proposal))
-		must(r.board.Vote(ctx, a.ID, admin.Ballot{Officer: name, Decision: quorum.Approve, Signature: signature}))
+		must(r.approvals.Vote(ctx, a.ID, admin.Ballot{Officer: name, Decision: quorum.Approve, Signature: signature}))
 	}
 
-	stop := background(r.board.Run)
+	stop := background(r.approvals.Run)
 	defer stop()
-	await.Until(r.t, "the release is approved", func() bool { return must(r.board.Show(ctx, a.ID)).State == admin.Done })
+	await.Until(r.t, "the release is approved", func() bool { return must(r.approvals.Show(ctx, a.ID)).State == admin.Done })
 
 	// The head of the audit log can lag behind the database. A write waits until it has caught up.
 	r.accepts(r.h.ledger.Write(ctx, audit.Probe{Node: "n1"}))
@@ -127,23 +127,23 @@ func TestAskRefuses(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := newReleaser(t)
 			c.change(r)
-			r.refuses(c.reason, func() error { return errOf(r.ask(r.board)) })
+			r.refuses(c.reason, func() error { return errOf(r.ask(r.approvals)) })
 		})
 	}
 }
 
-// hookedBoard runs a function in place of the board's check of a new request.
-type hookedBoard struct {
-	*admin.Board
+// hookedApprovals runs a function in place of the board's check of a new request.
+type hookedApprovals struct {
+	*admin.Approvals
 	check func() error
 }
 
-func (b hookedBoard) Check(context.Context, admin.Ask) error { return b.check() }
+func (b hookedApprovals) Check(context.Context, admin.Ask) error { return b.check() }
 
 func TestAskRefusesBeforeStoringList(t *testing.T) {
 	r := newReleaser(t)
-	board := hookedBoard{r.board, func() error { return errors.New("the board refuses") }}
-	r.refuses("the board refuses", func() error { return errOf(r.ask(board)) })
+	approvals := hookedApprovals{r.approvals, func() error { return errors.New("the board refuses") }}
+	r.refuses("the board refuses", func() error { return errOf(r.ask(approvals)) })
 
 	hash := sha256.Sum256(must(r.request.List.Encode()))
 	expect.ErrorIs(t, "reading the list", errOf(r.storage.ReleaseList(t.Context(), hash)), audit.ErrNotFound)
@@ -151,16 +151,16 @@ func TestAskRefusesBeforeStoringList(t *testing.T) {
 
 func TestAskRefusesApproversChangedMeanwhile(t *testing.T) {
 	r := newReleaser(t)
-	board := hookedBoard{r.board, func() error {
+	approvals := hookedApprovals{r.approvals, func() error {
 		r.policy = approversPolicy
 		return nil
 	}}
-	r.refuses("have just changed", func() error { return errOf(r.ask(board)) })
+	r.refuses("have just changed", func() error { return errOf(r.ask(approvals)) })
 }
 
 func TestAskRefusesToContinueOutdatedRequest(t *testing.T) {
 	for name, change := range map[string]func(*releaser){
-		"expired approval":  func(r *releaser) { r.boardAhead = 365 * 24 * time.Hour },
+		"expired approval":  func(r *releaser) { r.approvalsAhead = 365 * 24 * time.Hour },
 		"another requester": func(r *releaser) { r.order.Requester = "machine:other" },
 		"another file":      func(r *releaser) { r.request.List.Files[0].Statement.Size++ },
 		"other options":     func(r *releaser) { r.request.List.Recipe.Replace = true },
@@ -169,11 +169,11 @@ func TestAskRefusesToContinueOutdatedRequest(t *testing.T) {
 			r := newReleaser(t)
 			r.request.Continues = r.approve()
 			errNewRequest := errors.New("a new request would be made")
-			board := hookedBoard{r.board, func() error { return errNewRequest }}
-			expect.Equal(t, "the continued request", must(r.ask(board)).ID, r.request.Continues)
+			approvals := hookedApprovals{r.approvals, func() error { return errNewRequest }}
+			expect.Equal(t, "the continued request", must(r.ask(approvals)).ID, r.request.Continues)
 
 			change(r)
-			expect.ErrorIs(t, "Ask", errOf(r.ask(board)), errNewRequest)
+			expect.ErrorIs(t, "Ask", errOf(r.ask(approvals)), errNewRequest)
 		})
 	}
 }
@@ -268,19 +268,19 @@ func TestAskFindsTheApprovalOfTheSameFiles(t *testing.T) {
 	stray := r.file()
 	stray.Name = "stray"
 	r.request.List.Files = append(r.request.List.Files, stray)
-	withStray := must(r.ask(r.board))
+	withStray := must(r.ask(r.approvals))
 	expect.Equal(t, "the state with a further file", withStray.State, admin.Pending)
 
 	r.request.List.Files = r.request.List.Files[:1]
 	r.request.Continues = withStray.ID
-	expect.Equal(t, "the request for the approved files", must(r.ask(r.board)).ID, approved)
+	expect.Equal(t, "the request for the approved files", must(r.ask(r.approvals)).ID, approved)
 
 	r.request.Continues = ""
 	r.request.List.Recipe.Time = time.Now()
-	expect.Equal(t, "the request of a run without its journal", must(r.ask(r.board)).ID, approved)
+	expect.Equal(t, "the request of a run without its journal", must(r.ask(r.approvals)).ID, approved)
 
 	r.order.Requester += "-other"
-	expect.Equal(t, "the state for another requester", must(r.ask(r.board)).State, admin.Pending)
+	expect.Equal(t, "the state for another requester", must(r.ask(r.approvals)).State, admin.Pending)
 }
 
 func TestRetriedJobJoinsItsPendingRequest(t *testing.T) {
@@ -288,20 +288,20 @@ func TestRetriedJobJoinsItsPendingRequest(t *testing.T) {
 	stray := r.file()
 	stray.Name = "stray"
 	r.request.List.Files = append(r.request.List.Files, stray)
-	first := must(r.ask(r.board)).ID
+	first := must(r.ask(r.approvals)).ID
 
 	r.request.List.Recipe.Time = time.Now()
-	expect.Equal(t, "the request of a run without its journal", must(r.ask(r.board)).ID, first)
+	expect.Equal(t, "the request of a run without its journal", must(r.ask(r.approvals)).ID, first)
 
 	r.request.List.Files = r.request.List.Files[:1]
-	expect.Equal(t, "whether a run with fewer files joins it", must(r.ask(r.board)).ID == first, false)
+	expect.Equal(t, "whether a run with fewer files joins it", must(r.ask(r.approvals)).ID == first, false)
 }
 
 func TestMismatchLastsUntilTheSameApproverHasAMatch(t *testing.T) {
 	r := newReleaser(t)
 	ctx := t.Context()
-	releases := signing.NewReleases(r.Signer, r.board)
-	a := must(r.ask(r.board))
+	releases := signing.NewReleases(r.Signer, r.approvals)
+	a := must(r.ask(r.approvals))
 	matches := release.Result{Matching: []int{0}}
 	differs := release.Result{Differing: []int{0}}
 

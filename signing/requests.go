@@ -27,12 +27,12 @@ func (o Order) For(by admin.Caller) (Order, error) {
 
 // Requests asks the officers to approve single signatures, and shows requesters what became of their requests.
 type Requests struct {
-	Board      RequestBoard
+	Approvals  RequestApprovals
 	Signatures SignatureFinder
 }
 
-// RequestBoard is implemented by [*admin.Board].
-type RequestBoard interface {
+// RequestApprovals is implemented by [*admin.Approvals].
+type RequestApprovals interface {
 	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
 	Show(ctx context.Context, id string) (*admin.Approval, error)
 }
@@ -64,7 +64,9 @@ func (r Requests) Ask(ctx context.Context, by admin.Principal, o Order, reason s
 		return nil, fmt.Errorf("encoding the request for the officers: %w", err)
 	}
 
-	return r.Board.Propose(ctx, admin.Ask{Action: admin.SignFile, Parameters: parameters, Requester: by.VouchedProposer(), Vouched: true})
+	return r.Approvals.Propose(ctx, admin.Ask{
+		Action: admin.SignFile, Parameters: parameters, Requester: by.VouchedProposer(), Vouched: true,
+	})
 }
 
 // ErrNoRequest is returned for a signing request that does not exist, or is not the caller's.
@@ -82,7 +84,7 @@ func (r Requests) Find(ctx context.Context, by admin.Principal, id string) (Outc
 		return r.findSignature(ctx, by, [32]byte(raw))
 	}
 
-	request, err := r.Board.Show(ctx, id)
+	request, err := r.Approvals.Show(ctx, id)
 	if err != nil {
 		return Outcome{}, err
 	}

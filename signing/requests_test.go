@@ -15,7 +15,7 @@ import (
 )
 
 func signerOf(key, name string) admin.Principal {
-	return admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: []rbac.Assignment{{Role: rbac.Signer, Key: key}}}
+	return admin.Principal{Kind: admin.ByServiceAccount, Name: name, Assignments: []rbac.Assignment{{Role: rbac.Signer, Key: key}}}
 }
 
 // oneRequest has one finished request of machine:ci for the key release, and its signature.
@@ -51,13 +51,13 @@ func TestOrderNeedsTheRoleForItsKey(t *testing.T) {
 }
 
 func TestSingleSignOnCannotRequestASignature(t *testing.T) {
-	requests := signing.Requests{Board: oneRequest{}}
+	requests := signing.Requests{Approvals: oneRequest{}}
 	_, err := requests.Ask(t.Context(), admin.Principal{Kind: admin.ByOIDC}, signing.Order{}, "")
 	expect.Error(t, "Ask", err, string(rbac.Propose))
 }
 
 func TestOnlyItsRequesterCollectsASignature(t *testing.T) {
-	requests := signing.Requests{Board: oneRequest{admin.SignFile}, Signatures: oneRequest{}}
+	requests := signing.Requests{Approvals: oneRequest{admin.SignFile}, Signatures: oneRequest{}}
 	find := func(by admin.Principal, id string) error {
 		_, err := requests.Find(t.Context(), by, id)
 		return err
@@ -69,6 +69,6 @@ func TestOnlyItsRequesterCollectsASignature(t *testing.T) {
 		expect.ErrorIs(t, "the requester, who has lost the role", find(signerOf("other", "ci"), id), signing.ErrNoRequest)
 	}
 
-	requests.Board = oneRequest{admin.GenerateKey}
+	requests.Approvals = oneRequest{admin.GenerateKey}
 	expect.ErrorIs(t, "a request for something else", find(signerOf("release", "ci"), "a request"), signing.ErrNoRequest)
 }

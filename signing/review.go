@@ -136,15 +136,15 @@ func (s *Signer) checkApprovers(ctx context.Context, r *feature.Review) error {
 			continue
 		}
 
-		rosters, err := s.cfg.Users.Rosters(ctx)
+		userLists, err := s.cfg.Users.UserLists(ctx)
 		if err != nil {
 			return err
 		}
 
-		roster := rosters.Current()
+		userList := userLists.Current()
 		for _, name := range panel.People {
-			person, listed := roster.Officer(name)
-			if !listed || !admin.PrincipalOf(roster, person).MaySome(rbac.Vote) {
+			person, listed := userList.Officer(name)
+			if !listed || !admin.PrincipalOf(userList, person).MaySome(rbac.Vote) {
 				return fmt.Errorf("key %s: %q cannot approve; chancery people list must show that name, with the role approver",
 					c.Name, name)
 			}

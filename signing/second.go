@@ -20,8 +20,8 @@ func (p *plan) withSecond(ctx context.Context, request hsmstore.SignRequest, fir
 	}
 
 	request.Message = text.Second
-	request.Warrant = p.warrants[1]
-	request.Projections = nil
+	request.SignedApproval = p.signedApprovals[1]
+	request.RowChanges = nil
 	op, err := p.key.Begin(ctx, request)
 	if err != nil {
 		return nil, err

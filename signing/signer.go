@@ -87,7 +87,7 @@ type Config struct {
 	Ledger    *audit.Ledger
 	Storage   Storage
 	Policy    func(ctx context.Context, key string) (*Policy, error) // in force; nil: none is
-	Users     admin.RosterSource                                     // whom a policy may name as approvers
+	Users     admin.UserListSource                                   // whom a policy may name as approvers
 	Blocked   BlockedKeys                                            // nil: no key is
 	Schedules Schedules
 	Stamps    Stamps
@@ -127,7 +127,7 @@ type Signer struct {
 	chains  chains
 	checks  checkBook
 	lists   listCache
-	batches batching.Gatherer
+	batches batching.Batcher
 }
 
 // New creates a signer.
@@ -224,14 +224,14 @@ type PutSignature struct {
 	At      time.Time
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (Begin) Projection()        {}
-func (PutSignature) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (Begin) RowChange()        {}
+func (PutSignature) RowChange() {}
 
 // NameOf returns the [Order].Name of a caller. Only users and service accounts have a name.
 func NameOf(p admin.Principal) string {
 	switch p.Kind {
-	case admin.ByOfficer, admin.ByMachine:
+	case admin.ByOfficer, admin.ByServiceAccount:
 		return p.Name
 	case admin.ByOIDC:
 		return cmp.Or(p.User, p.Name)
@@ -312,7 +312,7 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 
 	// 3. What exactly the key must sign. A second attempt under a signed approval has the time of the first, but counts now.
 	now := plan.at
-	if err := plan.takeWarrants(); err != nil {
+	if err := plan.takeSignedApprovals(); err != nil {
 		return nil, err
 	}
 	d, err := s.draft(ctx, plan)
@@ -322,14 +322,14 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 
 	// 4. Through the signing path. The signature is counted and the request stored before the HSM is called.
 	quota := batching.Quota{Counter: plan.versions.Counter, PerHour: plan.policy.PerHour, Total: plan.policy.Total}
-	var counted audit.Projection = batching.Spend{Quota: quota, Uses: 1, At: now}
+	var counted audit.RowChange = batching.Spend{Quota: quota, Uses: 1, At: now}
 	if repeatable {
 		counted = Begin{ID: o.ID, Order: digest, Key: quota.Counter, At: now, PerHour: quota.PerHour, Total: quota.Total}
 	}
 
 	request := hsmstore.SignRequest{Op: plan.op, Message: d.message(), Evidence: [32]byte(o.Statement.Artefact), Requester: o.Requester,
 		Class: hsmstore.ClassBulk, Grant: consent.grant, Checked: consent.checked, Private: o.private(),
-		Warrant: plan.warrants[0], Projections: []audit.Projection{counted}}
+		SignedApproval: plan.signedApprovals[0], RowChanges: []audit.RowChange{counted}}
 	op, err := plan.key.Begin(ctx, request)
 	if errors.Is(err, audit.ErrConflict) {
 		if again, rerr := s.agreedSignature(ctx, plan, o.ID, digest); again != nil || rerr != nil { // another request was faster
@@ -441,15 +441,15 @@ func (s *Signer) requester(ctx context.Context, done uint64) (string, error) {
 
 // plan is an order that the key's policy allows.
 type plan struct {
-	key      *hsmstore.Key // the current version
-	versions versions.Signing
-	policy   *Policy
-	frame    formats.Frame
-	order    Order
-	op       audit.Op
-	at       time.Time
-	stamp    bool
-	warrants [2]*terms.Warrant // for the message, and for a second text; nil: none
+	key             *hsmstore.Key // the current version
+	versions        versions.Signing
+	policy          *Policy
+	frame           formats.Frame
+	order           Order
+	op              audit.Op
+	at              time.Time
+	stamp           bool
+	signedApprovals [2]*terms.SignedApproval // for the message, and for a second text; nil: none
 }
 
 // Check reports whether an order could be signed, and whether officers must approve it first. Nothing is signed. Errors: as

@@ -27,7 +27,7 @@ import (
 type Authority struct {
 	cfg     AuthorityConfig
 	chains  chains
-	batches batching.Gatherer
+	batches batching.Batcher
 	newest  atomic.Pointer[datedHead]
 
 	mu    sync.Mutex

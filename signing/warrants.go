@@ -110,8 +110,8 @@ func (l *leaves) check(key string, t terms.Terms) error {
 	return nil
 }
 
-// warrantsFor returns a request's signed approval for each message of a statement.
-func (l *leaves) warrantsFor(w terms.Warrant, s formats.Statement) (all []*terms.Warrant, err error) {
+// signedApprovalsFor returns a request's signed approval for each message of a statement.
+func (l *leaves) signedApprovalsFor(w terms.SignedApproval, s formats.Statement) (all []*terms.SignedApproval, err error) {
 	for _, index := range l.indexes[release.StatementIdentity(s)] {
 		one, err := l.tree.Prove(w, index)
 		if err != nil {
@@ -172,8 +172,9 @@ func CheckReleaseTerms(key string, list *release.List, t terms.Terms) error {
 	return l.check(key, t)
 }
 
-// warrantsOf returns the signed approvals for the messages of an order that has its consent. There are none unless its request has terms.
-func warrantsOf(o Order) ([]*terms.Warrant, error) {
+// signedApprovalsOf returns the signed approvals for the messages of an order that has its consent. There are none unless its request has
+// terms.
+func signedApprovalsOf(o Order) ([]*terms.SignedApproval, error) {
 	w := o.Grant.ForSigner()
 	approved := func() (*leaves, error) { return leavesOf(o.Statement) }
 	if o.Release != nil {
@@ -188,19 +189,19 @@ func warrantsOf(o Order) ([]*terms.Warrant, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.warrantsFor(*w, o.Statement)
+	return l.signedApprovalsFor(*w, o.Statement)
 }
 
-// takeWarrants gives a plan its signed approvals. If an earlier attempt has spent the first, the plan gets that attempt's time, and so its
-// bytes.
-func (p *plan) takeWarrants() error {
-	all, err := warrantsOf(p.order)
+// takeSignedApprovals gives a plan its signed approvals. If an earlier attempt has spent the first, the plan gets that attempt's time, and
+// so its bytes.
+func (p *plan) takeSignedApprovals() error {
+	all, err := signedApprovalsOf(p.order)
 	if err != nil {
 		return err
 	}
-	copy(p.warrants[:], all)
+	copy(p.signedApprovals[:], all)
 
-	claimed, err := p.key.ClaimedTime(p.warrants[0])
+	claimed, err := p.key.ClaimedTime(p.signedApprovals[0])
 	if err != nil {
 		return err
 	}

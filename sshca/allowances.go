@@ -17,7 +17,7 @@ func allowances(stock feature.Stock) signlimit.Needs {
 		for _, s := range c.Signers() {
 			keys := stock.VersionsOf(s.Key, s.Type.Purpose())
 			for _, r := range s.SortedRoles() {
-				needs[name] = append(needs[name], signlimit.Allowance{Keys: keys, PerHour: s.Ceiling.Rate(), SSH: r.bounds()})
+				needs[name] = append(needs[name], signlimit.Allowance{Keys: keys, PerHour: s.SigningLimit.Rate(), SSH: r.bounds()})
 			}
 		}
 	}

@@ -129,8 +129,8 @@ const KeptAfterEnd = 400 * 24 * time.Hour
 // PutCertificate commits with the signature, and removes certificates that expired more than [KeptAfterEnd] ago.
 type PutCertificate struct{ Certificate }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutCertificate) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutCertificate) RowChange() {}
 
 // Query selects certificates. What is zero selects all.
 type Query struct {
@@ -234,9 +234,9 @@ func (s *Service) Get(ctx context.Context, by admin.Principal, needs rbac.Permis
 // within 30 days of its expiry. It is the expiry for users, and for hosts that come and go within a day.
 func (c Certificate) OverdueAt() time.Time {
 	from, until := Validity(c.Certificate)
-	life := until.Sub(from) - backdate
-	if c.CertType != ssh.HostCert || life <= 24*time.Hour {
+	lifetime := until.Sub(from) - backdate
+	if c.CertType != ssh.HostCert || lifetime <= 24*time.Hour {
 		return until
 	}
-	return until.Add(-min(life/4, 30*24*time.Hour))
+	return until.Add(-min(lifetime/4, 30*24*time.Hour))
 }

@@ -20,23 +20,23 @@ import (
 // Use identifies the request for an SSH CA with its keys.
 const Use connect.Use = "ssh"
 
-func offer() connect.Offer {
-	return connect.Offer{
+func template() connect.Template {
+	return connect.Template{
 		Use: Use, Place: 8, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "SSH", Command: "ssh create",
 		Describe: describeOffer, NewKey: keyToGenerate, Outline: outline, Lines: setupLines,
 		Traces: func(connect.Parameters) connect.Traces { return connect.Traces{Paths: []string{"/ssh/"}} },
 	}
 }
 
-func outline(w connect.Wish) ([]byte, error) {
+func outline(w connect.Options) ([]byte, error) {
 	if len(w.Users)+len(w.Domains) == 0 || w.Profile != "" {
 		return nil, connect.Refuse("users", "for SSH, name the users who log in or the domains of the hosts, and no profile")
 	}
 	return Outline{Users: w.Users, Hosts: w.Domains}.Document()
 }
 
-func setupLines(s connect.Site, w connect.Wish, _ connect.Credential) []connect.Recipe {
-	return []connect.Recipe{connect.NewRecipe("ssh", "OpenSSH", s.AsAdministrator("ssh setup --ca "+plaintext.ShellQuote(w.Name)))}
+func setupLines(s connect.Site, w connect.Options, _ connect.Credential) []connect.Snippet {
+	return []connect.Snippet{connect.NewSnippet("ssh", "OpenSSH", s.AsAdministrator("ssh setup --ca "+plaintext.ShellQuote(w.Name)))}
 }
 
 // arrival looks for a certificate of a CA among the newest.

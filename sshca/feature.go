@@ -15,7 +15,7 @@ func Feature() feature.Declaration {
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Purposes:    purposes(),
 		Allowances:  allowances,
-		Offers:      []connect.Offer{offer()},
+		Templates:   []connect.Template{template()},
 		Records:     records(),
 		Manifest:    manifestMember(),
 		Endings:     endings(),

@@ -76,7 +76,7 @@ var sharedBackend = sync.OnceValue(func() (b backend) {
 
 	token := must(softhsm.WriteConfig(dir, "m1"))
 	check(softhsm.InitToken(ctx, token, token.TokenLabel))
-	config := hsmstore.Config{Members: []hsmstore.MemberConfig{token}, Ledger: b.ledger, Log: log, SignTimeout: await.Patience}
+	config := hsmstore.Config{HSMs: []hsmstore.HSMConfig{token}, Ledger: b.ledger, Log: log, SignTimeout: await.Patience}
 	b.hsm = must(hsmstore.Open(ctx, config))
 	cleanups = append(cleanups, func() { b.hsm.Close() })
 

@@ -16,12 +16,12 @@ var HostEnds = &healthcheck.Kind{Name: "ssh-host-ends", Job: healthcheck.Certifi
 
 func (s *Service) healthCheck() healthcheck.Check {
 	return healthcheck.Check{
-		Gather: s.gatherHealth,
+		Gather: s.collectHealth,
 	}
 }
 
-// gatherHealth returns a route for each signer that officers have put into force, and reads the hosts that are overdue.
-func (s *Service) gatherHealth(ctx context.Context, _ *healthcheck.Setup) (healthcheck.Facts, error) {
+// collectHealth returns a route for each signer that officers have put into force, and reads the hosts that are overdue.
+func (s *Service) collectHealth(ctx context.Context, _ *healthcheck.Setup) (healthcheck.Facts, error) {
 	all, err := s.CAs(ctx)
 	if err != nil {
 		return healthcheck.Facts{}, err
@@ -59,7 +59,7 @@ func (s *Service) gatherHealth(ctx context.Context, _ *healthcheck.Setup) (healt
 	}
 	slices.SortFunc(hosts, func(a, b overdueHost) int { return a.ends.Compare(b.ends) })
 
-	return healthcheck.Facts{Routes: routes, Judge: hosts.judge}, nil
+	return healthcheck.Facts{Routes: routes, Evaluator: hosts.evaluate}, nil
 }
 
 // overdueHost is a host that should have renewed its certificate.
@@ -71,9 +71,9 @@ type overdueHost struct {
 // overdueHosts are sorted by expiry.
 type overdueHosts []overdueHost
 
-// judge makes one finding for all overdue hosts, as one cause often stops many. A host whose certificate has expired stays in the finding
-// until it has enrolled again or is revoked.
-func (hosts overdueHosts) judge(now *healthcheck.Present) (v healthcheck.Verdict) {
+// evaluate makes one finding for all overdue hosts, as one cause often stops many. A host whose certificate has expired stays in the
+// finding until it has enrolled again or is revoked.
+func (hosts overdueHosts) evaluate(now *healthcheck.Present) (v healthcheck.Verdict) {
 	if len(hosts) == 0 {
 		return v
 	}
@@ -88,12 +88,13 @@ func (hosts overdueHosts) judge(now *healthcheck.Present) (v healthcheck.Verdict
 		f.Severity = healthcheck.Warning
 		f.Text = healthcheck.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these expire first: %s",
 			len(hosts), healthcheck.Date(hosts[0].ends), hosts.firstNames())
-		f.Cure = healthcheck.Say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d")
+		f.Remedy = healthcheck.Say("Renew on the hosts, or revoke those that are gone: %s",
+			"chancery ssh list --type host --ends-within 30d")
 	} else {
 		f.Severity = healthcheck.Broken
 		f.Text = healthcheck.Say("SSH hosts whose certificates have expired: %d, among them %s. Others that have not renewed: %d",
 			expired, hosts[:expired].firstNames(), len(hosts)-expired)
-		f.Cure = healthcheck.Say("Invite them again, or revoke those that are gone: %s",
+		f.Remedy = healthcheck.Say("Invite them again, or revoke those that are gone: %s",
 			"chancery ssh list --type host --expired --ends-within 30d")
 	}
 

@@ -71,7 +71,7 @@ func (s *Service) Invite(
 		return nil
 	}
 
-	r, names, err := signer.choose(role, admit, func(r *Role) ([]string, error) { return r.judge(hosts, nil) })
+	r, names, err := signer.choose(role, admit, func(r *Role) ([]string, error) { return r.evaluate(hosts, nil) })
 	if err != nil {
 		return devices.Invited{}, err
 	}
@@ -140,7 +140,7 @@ func (s *Service) enrol(ctx context.Context, address, password string, key ssh.P
 		return Certificate{}, err
 	}
 
-	names, err := r.judge(i.Names, nil)
+	names, err := r.evaluate(i.Names, nil)
 	if err != nil {
 		return Certificate{}, err
 	}
@@ -153,7 +153,7 @@ func (s *Service) enrol(ctx context.Context, address, password string, key ssh.P
 
 	issued, err := s.issue(ctx, r, Order{Key: key, Principals: names}, entitlement{
 		requester: r.provisioner() + "/" + string(devices.ByInvitation), address: address, proof: i.Proof(), lineage: r.lineage(i.ID),
-		spend: func(serial Serial) audit.Projection {
+		spend: func(serial Serial) audit.RowChange {
 			return devices.EndInvitation{ID: i.ID, At: s.cfg.Now(), Serial: serial.String()}
 		},
 	})
@@ -219,7 +219,7 @@ func (s *Service) Renew(ctx context.Context, address string, asked Renewal) (Cer
 	if err := s.checkNotBlocked(ctx, old.Key); err != nil {
 		return Certificate{}, err
 	}
-	names, err := r.judge(old.ValidPrincipals, nil)
+	names, err := r.evaluate(old.ValidPrincipals, nil)
 	if err != nil {
 		return Certificate{}, err
 	}

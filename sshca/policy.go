@@ -88,8 +88,8 @@ type Signer struct {
 	// else the only role that fits.
 	Roles map[string]*Role `json:"roles"`
 
-	// Ceiling holds the signing limit for this key.
-	Ceiling signlimit.Limits `json:"ceiling,omitzero"`
+	// SigningLimit holds the signing limit for this key.
+	SigningLimit signlimit.Limits `json:"ceiling,omitzero"`
 
 	Type Type `json:"-"`
 	CA   *CA  `json:"-"`
@@ -213,7 +213,7 @@ func (s *Signer) check() error {
 	if !pathForm.MatchString(s.Path) || slices.Contains([]string{"sys", "auth", "transit"}, first) {
 		return errors.New("path: write it like ssh-client-signer, outside sys, auth and transit")
 	}
-	if err := s.Ceiling.Check(); err != nil {
+	if err := s.SigningLimit.Check(); err != nil {
 		return err
 	}
 	if len(s.Roles) == 0 {

@@ -67,7 +67,7 @@ func TestEveryoneGetsTheirOwnName(t *testing.T) {
 	r := role(t, users(`"principals": ["{user}", "ci-{account}", "pod-{namespace}"], "domain": "corp.example", "deny": ["post*"]`))
 	for want, all := range map[string][]admin.Principal{
 		"jane":     {{Kind: admin.ByOfficer, Name: "jane"}, {Kind: admin.ByOIDC, Name: "u-1", User: "Jane@Corp.Example"}},
-		"ci-jane":  {{Kind: admin.ByMachine, Name: "jane"}},
+		"ci-jane":  {{Kind: admin.ByServiceAccount, Name: "jane"}},
 		"pod-shop": {{Kind: admin.ByLogin, Claims: map[string]string{"namespace": "shop", "user": "jane"}}},
 		"": {
 			{Kind: admin.ByAdminToken}, {Kind: admin.ByOfficer, Name: "root"}, {Kind: admin.ByOfficer, Name: "Postgres"},
@@ -89,7 +89,7 @@ func TestEveryoneGetsTheirOwnName(t *testing.T) {
 func TestHostsAreJudgedAsSSHComparesThem(t *testing.T) {
 	r := role(t, hosts(`"principals": ["dns:**.corp.example", "ip:10.1.0.0/20", "ip:fd00::/8", "ip:10.9.0.7"],
 		"deny": ["dns:ca.corp.example"]`))
-	got, err := r.judge([]string{"Web1.Corp.Example", "web1.corp.example", "10.1.0.7", "FD00:0::1"}, nil)
+	got, err := r.evaluate([]string{"Web1.Corp.Example", "web1.corp.example", "10.1.0.7", "FD00:0::1"}, nil)
 	if want := []string{"web1.corp.example", "10.1.0.7", "fd00::1"}; !slices.Equal(got, want) {
 		t.Errorf("judge = %q, %v; want %q", got, err, want)
 	}
@@ -99,7 +99,7 @@ func TestHostsAreJudgedAsSSHComparesThem(t *testing.T) {
 		"*.corp.example": notOneHost, "a?.corp.example": notOneHost, "x,a.corp.example": notOneHost, "": notOneHost,
 		"CA.corp.example": notGiven, "10.2.0.1": notGiven, "web1": notGiven,
 	} {
-		_, err := r.judge([]string{name}, nil)
+		_, err := r.evaluate([]string{name}, nil)
 		expect.Error(t, fmt.Sprintf("judge(%q)", name), err, reason)
 	}
 
@@ -129,7 +129,7 @@ func FuzzPolicy(f *testing.F) {
 				t.Errorf("known_hosts gets %q", s.HostPatterns())
 			}
 			for _, r := range s.Roles {
-				given, _ := r.judge([]string{name}, map[string]string{"user": name})
+				given, _ := r.evaluate([]string{name}, map[string]string{"user": name})
 				if strings.ContainsAny(strings.Join(given, ""), ",*?!\t\n") {
 					t.Errorf("a certificate gets %q", given)
 				}
@@ -141,7 +141,7 @@ func FuzzPolicy(f *testing.F) {
 func TestRoleIsVisibleToItsRequestersAndToReadersOfPolicies(t *testing.T) {
 	role := &Role{Requesters: []string{"machine:ci"}}
 	visible := func(name string, roles ...rbac.Assignment) bool {
-		return role.VisibleTo(Caller{Principal: admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: roles}})
+		return role.VisibleTo(Caller{Principal: admin.Principal{Kind: admin.ByServiceAccount, Name: name, Assignments: roles}})
 	}
 
 	expect.Equal(t, "visible to its requester", visible("ci"), true)

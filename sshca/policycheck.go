@@ -23,12 +23,12 @@ func policyKind() feature.PolicyKind {
 		Example: `{"users": {"roles": {"default": {"requesters": ["officer:*"], "principals": ["{user}"], "ttl": "8h"}}}, ` +
 			`"hosts": {"roles": {"default": {"principals": ["dns:**.net.example"], "ttl": "30d"}}}}`,
 		Form: []feature.Field{
-			{Path: "users.roles.*.requesters", Control: feature.Lines, Values: "group:staff", Offers: feature.RequesterNames},
+			{Path: "users.roles.*.requesters", Control: feature.Lines, Values: "group:staff", Templates: feature.RequesterNames},
 			{Path: "users.roles.*.principals", Control: feature.Lines, Values: "{user}"},
 			{Path: "users.roles.*.domain", Control: feature.OneLine, Values: "example.com"},
 			{Path: "users.roles.*.ttl", Control: feature.OneLine, Values: "8h"},
 			{Path: "hosts.roles.*.principals", Control: feature.Lines, Values: "dns:**.net.example"},
-			{Path: "hosts.roles.*.requesters", Control: feature.Lines, Values: "machine:ansible/*", Offers: feature.RequesterNames},
+			{Path: "hosts.roles.*.requesters", Control: feature.Lines, Values: "machine:ansible/*", Templates: feature.RequesterNames},
 			{Path: "hosts.roles.*.ttl", Control: feature.OneLine, Values: "30d"},
 		},
 	}

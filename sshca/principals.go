@@ -28,7 +28,7 @@ type Caller struct {
 func (r *Role) values(c Caller) map[string]string {
 	values := map[string]string{}
 	switch c.Kind {
-	case admin.ByMachine:
+	case admin.ByServiceAccount:
 		values["account"] = c.Name
 	case admin.ByOfficer:
 		values[userVariable] = c.Name
@@ -163,8 +163,8 @@ func hostName(text string) (san.Name, error) {
 	return name, nil
 }
 
-// judge returns principals as the certificate has them, if the role allows each.
-func (r *Role) judge(asked []string, values map[string]string) (names []string, err error) {
+// evaluate returns principals as the certificate has them, if the role allows each.
+func (r *Role) evaluate(asked []string, values map[string]string) (names []string, err error) {
 	if len(asked) == 0 || len(asked) > maxPrincipals {
 		return nil, refusal.New(refusal.BadName, "principals", "name 1 to %d principals; role %s allows %s",
 			maxPrincipals, r.Name, r.rulesFor(values))

@@ -20,12 +20,12 @@ func records() []recoverypolicy.Kind {
 			What: "the list of SSH certificates", Place: recoverypolicy.AfterSessions, Recovery: recoverypolicy.Gone,
 			Restore: recoverypolicy.Gone,
 			Ops:     []audit.Op{audit.OpSSHUser, audit.OpSSHHost},
-			Rows:    []audit.Projection{PutCertificate{}},
+			Rows:    []audit.RowChange{PutCertificate{}},
 		},
 		{
 			What: "SSH revocations", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
 			Ops:  []audit.Op{audit.OpSSHRevoke},
-			Rows: []audit.Projection{PutRevocation{}},
+			Rows: []audit.RowChange{PutRevocation{}},
 		},
 	}
 }
@@ -40,5 +40,5 @@ func replayRevocation(_ context.Context, e *recoverypolicy.Entry, _ recoverypoli
 	if err != nil {
 		return recoverypolicy.Change{}, err
 	}
-	return recoverypolicy.Change{Rows: []audit.Projection{PutRevocation{}}, Says: r.What() + " is revoked"}, nil
+	return recoverypolicy.Change{Rows: []audit.RowChange{PutRevocation{}}, Says: r.What() + " is revoked"}, nil
 }

@@ -36,8 +36,8 @@ type Revocation struct {
 // PutRevocation commits with the entry of every revocation, and copies it to where nobody can hide or change it.
 type PutRevocation struct{}
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutRevocation) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutRevocation) RowChange() {}
 
 // Entry returns the record of a revocation in the audit log. It is appended with [PutRevocation].
 func (r Revocation) Entry() audit.Entry {

@@ -62,7 +62,7 @@ func (s *Service) Sign(ctx context.Context, c Caller, signer *Signer, o Order) (
 		if len(asked) == 0 && o.Otherwise != "" {
 			asked = []string{o.Otherwise}
 		}
-		names, err := r.judge(asked, r.values(c))
+		names, err := r.evaluate(asked, r.values(c))
 		if err != nil {
 			return nil, err
 		}
@@ -135,10 +135,10 @@ func (s *Signer) choose(name string, admit func(*Role) error, principals func(*R
 // entitlement is why a certificate is issued.
 type entitlement struct {
 	requester, address, proof string
-	lineage                   string                               // the key ID of a host that renews; see [Role.lineage]
-	spend                     func(serial Serial) audit.Projection // commits with the certificate; may be nil
-	facts                     audit.Evidence                       // what else the evidence says
-	values                    map[string]string                    // of the requester; see [Role.values]
+	lineage                   string                              // the key ID of a host that renews; see [Role.lineage]
+	spend                     func(serial Serial) audit.RowChange // commits with the certificate; may be nil
+	facts                     audit.Evidence                      // what else the evidence says
+	values                    map[string]string                   // of the requester; see [Role.values]
 }
 
 // backdate allows for servers whose clocks are behind.
@@ -203,7 +203,7 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 	}
 
 	// The invitation comes first. If it is spent, the database never sees the certificate.
-	var rows []audit.Projection
+	var rows []audit.RowChange
 	if e.spend != nil {
 		rows = append(rows, e.spend(Serial(cert.Serial)))
 	}

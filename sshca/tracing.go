@@ -67,7 +67,7 @@ func (s *Service) findCertificates(ctx context.Context, search lineage.Search) e
 
 		found := lineage.Finding{Sure: lineage.Certain}
 		if origin.Serial != search.Line {
-			if found, err = search.Judge(ctx, d, origin); err != nil {
+			if found, err = search.Evaluate(ctx, d, origin); err != nil {
 				return err
 			}
 		}

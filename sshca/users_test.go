@@ -15,7 +15,7 @@ func TestNamesOfAccounts(t *testing.T) {
 		`corp\jane`, `CORP.example\Jane Doe`, `nt service\sshd`, "jane@corp.example", "jörg", "山田", "o'brien", "web$", "zone/web",
 		"jane_other.example#EXT#@corp.example", "प्रिया",
 	} {
-		got, err := r.judge([]string{name}, nil)
+		got, err := r.evaluate([]string{name}, nil)
 		expect.ErrorIs(t, fmt.Sprintf("judge(%q)", name), err, nil)
 		expect.Equal(t, "the principals", got, []string{name})
 	}
@@ -26,7 +26,7 @@ func TestNamesOfAccounts(t *testing.T) {
 		"a,b", "a*", "a?", "!a", `a"b`, "a;b", "a`b", "ja\u200bne", "jane\u3164", "jane\ufe0f", "jo\u0308rg", "r\u043eot", "a\xff",
 		strings.Repeat("a", 129),
 	} {
-		_, err := r.judge([]string{name}, nil)
+		_, err := r.evaluate([]string{name}, nil)
 		expect.Error(t, fmt.Sprintf("judge(%q)", name), err, "is not the name of one user")
 	}
 }
@@ -60,7 +60,7 @@ func TestRulesAndDomains(t *testing.T) {
 		{`"principals": ["*"], "deny": ["postgres"]`, "pöſtgres", notGiven},
 		{`"principals": ["*"], "deny": ["root"]`, "ｒｏｏｔ", notGiven},
 	} {
-		_, err := role(t, users(c.settings)).judge([]string{c.name}, map[string]string{"user": "jane"})
+		_, err := role(t, users(c.settings)).evaluate([]string{c.name}, map[string]string{"user": "jane"})
 		expect.Outcome(t, fmt.Sprintf("%q under %s", c.name, c.settings), err, c.refusal)
 	}
 }

@@ -231,7 +231,7 @@ func TestAttack_WEB_07_EveryRoute(t *testing.T) {
 		Method: "POST", Path: "/api/v1/approvals", Body: `{"action": "generate-key", "parameters": {"name": "k1"}}`,
 		Header: map[string]string{"Authorization": "Bearer role:crypto-officer"},
 	})
-	if asked := f.Parts.Approvals.(*FakeBoard).Asked; asked.Requester != "machine:robot/officer:ada" || asked.Officer != "" {
+	if asked := f.Parts.Approvals.(*FakeApprovals).Asked; asked.Requester != "machine:robot/officer:ada" || asked.Officer != "" {
 		t.Errorf("it asked as %q", asked.Requester)
 	}
 }
@@ -259,7 +259,7 @@ func TestWhoami(t *testing.T) {
 //
 // Threat WEB-10 (API and console): Bad client certificate, forged headers. Defence: chain, EKU, key and revocation checked. See also
 // TestAttack_WEB_10*.
-func TestAttack_WEB_10_AdminDoor(t *testing.T) {
+func TestAttack_WEB_10_AdminListener(t *testing.T) {
 	f := NewFixture(t)
 	for name, h := range map[string]map[string]string{
 		"nothing": {"Authorization": ""}, "the admin token": {"Authorization": "Bearer " + Token},
@@ -301,16 +301,16 @@ func (c clients) CertificateByDER(ctx context.Context, der []byte) (*ca.Certific
 }
 
 type oneCertificate struct {
-	FakeMachines
+	FakeServiceAccounts
 	issuer, spki [32]byte
 }
 
 func (m oneCertificate) ByCertificate(_ context.Context, issuer, spki [32]byte) (admin.Principal, error) {
 	if issuer != m.issuer || spki != m.spki {
-		return admin.Principal{}, admin.ErrUnknownMachine
+		return admin.Principal{}, admin.ErrUnknownServiceAccount
 	}
 	return admin.Principal{
-		Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada", Assignments: []rbac.Assignment{{Role: rbac.Auditor}},
+		Kind: admin.ByServiceAccount, Name: "robot", Owner: "officer:ada", Assignments: []rbac.Assignment{{Role: rbac.Auditor}},
 	}, nil
 }
 
@@ -387,7 +387,7 @@ func TestAttack_WEB_10_EachRequest(t *testing.T) {
 		f := NewFixture(t, func(cfg *Parts) {
 			have.FakeCA = cfg.CA.(*FakeCA)
 			cfg.CA = have
-			cfg.Machines = oneCertificate{cfg.Machines.(FakeMachines), sha256.Sum256(issuer.RawSubjectPublicKeyInfo),
+			cfg.ServiceAccounts = oneCertificate{cfg.ServiceAccounts.(FakeServiceAccounts), sha256.Sum256(issuer.RawSubjectPublicKeyInfo),
 				sha256.Sum256(good.RawSubjectPublicKeyInfo)}
 		})
 

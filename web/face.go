@@ -13,8 +13,8 @@ import (
 	"chancery/feature"
 )
 
-// Face is a group of routes. It is a pointer to a struct whose exported fields are what its handlers need.
-type Face interface {
+// Handlers is a group of routes. It is a pointer to a struct whose exported fields are what its handlers need.
+type Handlers interface {
 	// Routes is called once, before any request.
 	Routes(site Site) []Route
 }
@@ -28,12 +28,12 @@ type Site struct {
 	Log      *slog.Logger
 }
 
-// PageDoors returns the listeners that serve web pages. In dev no browser trusts the root yet, so the HTTP listener does too.
-func (s Site) PageDoors() Door {
+// PageListeners returns the listeners that serve web pages. In dev no browser trusts the root yet, so the HTTP listener does too.
+func (s Site) PageListeners() Listener {
 	if s.Dev {
-		return DoorHTTPS | DoorHTTP
+		return ListenerHTTPS | ListenerHTTP
 	}
-	return DoorHTTPS
+	return ListenerHTTPS
 }
 
 // Context is a request with its response. Faces use this name, so that only this package imports the framework.
@@ -49,20 +49,20 @@ var ErrNoRoute error = echo.ErrNotFound
 type Mount struct {
 	Prefix  string // with both slashes: "/acme/"
 	Handler http.Handler
-	Pages   bool     // the handler serves web pages; see [Site.PageDoors]
+	Pages   bool     // the handler serves web pages; see [Site.PageListeners]
 	Plain   bool     // the handler is on the HTTP listener too
 	Methods []string // the methods that it accepts beyond the standard HTTP methods
 }
 
-// Routes implements [Face].
+// Routes implements [Handlers].
 func (m *Mount) Routes(site Site) []Route {
 	r := Custom(api.Operation{Method: anyMethod, Path: m.Prefix + "{path}", Permission: api.Public}, echo.WrapHandler(m.Handler))
 	r.moreMethods = m.Methods
 	if m.Pages {
-		r.doors = site.PageDoors()
+		r.listeners = site.PageListeners()
 	}
 	if m.Plain {
-		r.doors |= DoorHTTP
+		r.listeners |= ListenerHTTP
 	}
 	return []Route{r}
 }

@@ -8,16 +8,18 @@ import (
 
 // ofFeature is a handler set whose routes belong to a feature.
 type ofFeature struct {
-	name feature.Name
-	face Face
+	name     feature.Name
+	handlers Handlers
 }
 
 // Of returns a handler set whose routes are served only while a feature is on.
-func Of(name feature.Name, face Face) Face { return ofFeature{name: name, face: face} }
+func Of(name feature.Name, handlers Handlers) Handlers {
+	return ofFeature{name: name, handlers: handlers}
+}
 
-// Routes implements [Face].
+// Routes implements [Handlers].
 func (f ofFeature) Routes(site Site) []Route {
-	routes := f.face.Routes(site)
+	routes := f.handlers.Routes(site)
 	for i := range routes {
 		routes[i].feature = cmp.Or(routes[i].feature, f.name)
 	}
@@ -25,11 +27,11 @@ func (f ofFeature) Routes(site Site) []Route {
 }
 
 // unwrapped returns the struct that has a handler set's dependencies.
-func unwrapped(face Face) Face {
-	if f, ok := face.(ofFeature); ok {
-		return f.face
+func unwrapped(handlers Handlers) Handlers {
+	if f, ok := handlers.(ofFeature); ok {
+		return f.handlers
 	}
-	return face
+	return handlers
 }
 
 // refusalOf returns what the HTTP server answers in place of a route whose feature is off, or nil if the route is served. No code of the

@@ -22,8 +22,8 @@ import (
 // keyRequestID is where a request's id is kept in its echo.Context.
 const keyRequestID = "chancery.request-id"
 
-// keyDoor is where the listener of a request is kept.
-const keyDoor = "chancery.door"
+// keyListener is where the listener of a request is kept.
+const keyListener = "chancery.door"
 
 // keyPeer is where the original context of a request is kept, which ends only when the client hangs up.
 const keyPeer = "chancery.peer"
@@ -60,10 +60,10 @@ var browserHeaders = http.Header{
 
 // identify gives the request an id of our own (none is taken from outside) and the response the headers that all responses
 // have.
-func (s *Server) identify(d Door) echo.MiddlewareFunc {
+func (s *Server) identify(d Listener) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
-			c.Set(keyDoor, d)
+			c.Set(keyListener, d)
 			h := c.Response().Header()
 			h.Set("X-Content-Type-Options", "nosniff")
 			if asksOCSP(c.Request()) {
@@ -74,7 +74,7 @@ func (s *Server) identify(d Door) echo.MiddlewareFunc {
 			maps.Copy(h, browserHeaders)
 
 			// Not in dev: HSTS ignores ports and would make http://localhost:8080 unreachable.
-			if d != DoorHTTP && !s.site.Dev {
+			if d != ListenerHTTP && !s.site.Dev {
 				h.Set("Strict-Transport-Security", "max-age=31536000")
 			}
 
@@ -91,7 +91,7 @@ func (s *Server) identify(d Door) echo.MiddlewareFunc {
 
 // logged writes the access log: no query, no header, no body, so that no token can get there. Errors become responses here,
 // so that the log has their status.
-func (s *Server) logged(d Door) echo.MiddlewareFunc {
+func (s *Server) logged(d Listener) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
 			start := time.Now()
@@ -155,11 +155,11 @@ func (s *Server) limitRequests(next echo.HandlerFunc) echo.HandlerFunc {
 // guarded refuses what no route wants: methods that only reflect or tunnel, and
 // requests that a browser sends on behalf of another site. ACME is left alone, as
 // each of its requests is signed and says for which URL, and OCSP, which changes nothing.
-func (s *Server) guarded(d Door) echo.MiddlewareFunc {
+func (s *Server) guarded(d Listener) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
 			r := c.Request()
-			if d == DoorHTTP && r.ProtoMajor != 1 { // HTTP/2 with prior knowledge: net/http hands its preface on as a request
+			if d == ListenerHTTP && r.ProtoMajor != 1 { // HTTP/2 with prior knowledge: net/http hands its preface on as a request
 				c.Response().Header().Set("Connection", "close")
 				return problem.New(problem.MalformedRequest, "this listener speaks HTTP/1.1")
 			}
@@ -167,12 +167,12 @@ func (s *Server) guarded(d Door) echo.MiddlewareFunc {
 				c.Response().Header().Set("Allow", "GET, HEAD, POST")
 				return problem.New(problem.MethodNotAllowed, "%s is not served here", r.Method)
 			}
-			if strings.HasPrefix(r.URL.Path, "/acme/") && d == DoorHTTPS || asksOCSP(r) {
+			if strings.HasPrefix(r.URL.Path, "/acme/") && d == ListenerHTTPS || asksOCSP(r) {
 				return next(c)
 			}
 
 			below := func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }
-			if d == DoorHTTP && (below("/acme/") || below("/api/") || below(estPrefix)) {
+			if d == ListenerHTTP && (below("/acme/") || below("/api/") || below(estPrefix)) {
 				return problem.New(problem.NotFound,
 					"this is served over HTTPS only, at %s; if you sent a token here, it crossed the network in clear: replace it",
 					s.site.Base)

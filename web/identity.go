@@ -31,9 +31,9 @@ type Logins interface {
 	Principal(ctx context.Context, token string) (admin.Principal, error)
 }
 
-// Machines are the programs that have access to the API.
-type Machines interface {
-	// ByToken and ByCertificate return the principal, or admin.ErrUnknownMachine.
+// ServiceAccounts are the programs that have access to the API.
+type ServiceAccounts interface {
+	// ByToken and ByCertificate return the principal, or admin.ErrUnknownServiceAccount.
 	ByToken(ctx context.Context, token string) (admin.Principal, error)
 	ByCertificate(ctx context.Context, issuer, spki [32]byte) (admin.Principal, error)
 }
@@ -56,7 +56,7 @@ type Registry interface {
 // §2.1).
 func (s *Server) authenticate(c Context) (admin.Principal, error) {
 	h := c.Request().Header.Values("Authorization")
-	if c.Get(keyDoor) == DoorAdmin {
+	if c.Get(keyListener) == ListenerAdmin {
 		if len(h) > 0 {
 			return admin.Principal{}, problem.New(problem.Unauthorized,
 				"on this listener the client certificate identifies the caller; omit the Authorization header, or send the request to %s",
@@ -109,8 +109,8 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		return p, err
 	}
 
-	p, err := s.cfg.Machines.ByToken(c.Request().Context(), token)
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	p, err := s.cfg.ServiceAccounts.ByToken(c.Request().Context(), token)
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return p, problem.New(problem.Unauthorized,
 			"the bearer token gives no access here: it is unknown, revoked or expired, or its owner may no longer grant its roles")
 	}
@@ -132,7 +132,7 @@ func (s *Server) byCertificate(r *http.Request) (admin.Principal, error) {
 	if denied, ok := errors.AsType[*credential.Denial](err); ok {
 		return admin.Principal{}, problem.New(problem.Unauthorized, "the client certificate gives no access here: %s", denied.Why)
 	}
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return admin.Principal{}, none
 	}
 	return who, err
@@ -148,7 +148,8 @@ func (s *Server) accountOf(ctx context.Context, chain []*x509.Certificate) (admi
 		return admin.Principal{}, err
 	}
 
-	return s.cfg.Machines.ByCertificate(ctx, sha256.Sum256(issuer.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo))
+	return s.cfg.ServiceAccounts.ByCertificate(ctx, sha256.Sum256(issuer.RawSubjectPublicKeyInfo),
+		sha256.Sum256(cert.RawSubjectPublicKeyInfo))
 }
 
 // ByCertificate returns the service account of a request's client certificate, for a login. Errors: *workload.Denial, and the errors of the

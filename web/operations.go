@@ -57,7 +57,7 @@ func CustomResponse[In, Out any](op api.Action[In, Out], handle func(context.Con
 // Every route is on the HTTPS listener, and its handler runs only for a caller who has the operation's permission on at least one
 // resource. The service that the handler calls checks the permission on the resource.
 func Custom(op api.Operation, handle Handler) Route {
-	return Route{op: op, doors: DoorHTTPS, handle: handle}
+	return Route{op: op, listeners: ListenerHTTPS, handle: handle}
 }
 
 // Body reads the request of an operation as [ReadJSON] does, within the operation's size limit.

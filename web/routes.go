@@ -9,20 +9,20 @@ import (
 	"chancery/templates"
 )
 
-// Door is one of the listeners, or several.
-type Door int
+// Listener is one of the listeners, or several.
+type Listener int
 
 const (
-	DoorHTTPS Door = 1 << iota
-	DoorHTTP
-	DoorAdmin // client certificates only
+	ListenerHTTPS Listener = 1 << iota
+	ListenerHTTP
+	ListenerAdmin // client certificates only
 )
 
-func (d Door) String() string {
+func (d Listener) String() string {
 	switch d {
-	case DoorHTTPS:
+	case ListenerHTTPS:
 		return "https"
-	case DoorAdmin:
+	case ListenerAdmin:
 		return "admin"
 	}
 	return "http"
@@ -35,7 +35,7 @@ const anyMethod = "*"
 type Route struct {
 	op          api.Operation
 	moreMethods []string // with anyMethod: the methods that HTTP does not define
-	doors       Door
+	listeners   Listener
 	handle      Handler
 	basic       bool
 	feature     feature.Name // "": every CA has it
@@ -54,8 +54,8 @@ func Post(path string, needs rbac.Permission, h Handler) Route {
 }
 
 // At serves the route on these listeners instead.
-func (r Route) At(doors Door) Route {
-	r.doors = doors
+func (r Route) At(listeners Listener) Route {
+	r.listeners = listeners
 	return r
 }
 
@@ -90,17 +90,17 @@ func (r Route) EvenIfOff() Route {
 }
 
 // routeTable joins the routes of the HTTP server and its handler sets; openapi.yaml describes the same routes.
-func (s *Server) routeTable(faces []Face) []Route {
+func (s *Server) routeTable(handlers []Handlers) []Route {
 	table := s.ownRoutes()
-	for _, f := range faces {
+	for _, f := range handlers {
 		table = append(table, f.Routes(s.site)...)
 	}
 
 	for i := range table { // the whole API is on the admin listener too
-		if r := &table[i]; r.doors&DoorHTTPS != 0 &&
+		if r := &table[i]; r.listeners&ListenerHTTPS != 0 &&
 			(strings.HasPrefix(r.op.Path, "/api/v1/") || strings.HasPrefix(r.op.Path, "/ledger/") ||
 				strings.HasPrefix(r.op.Path, SignServerPrefix) || r.op.Path == "/healthz" || r.op.Path == "/readyz") {
-			r.doors |= DoorAdmin
+			r.listeners |= ListenerAdmin
 		}
 	}
 
@@ -112,11 +112,11 @@ func (s *Server) ownRoutes() []Route {
 	return []Route{
 		Query(api.ShowCaller, s.whoami),
 		Custom(api.OpenAPI.Operation, s.openAPI),
-		Get("/healthz", api.Public, s.healthz).At(DoorHTTPS | DoorHTTP),
+		Get("/healthz", api.Public, s.healthz).At(ListenerHTTPS | ListenerHTTP),
 		Custom(api.Readiness.Operation, s.readyz),
-		Get("/problems", api.Public, s.problemIndex).At(s.site.PageDoors()),
-		Get("/problems/{slug}", api.Public, s.problemPage).At(s.site.PageDoors()),
-		Get(templates.CSSPath, api.Public, s.css).At(s.site.PageDoors()),
+		Get("/problems", api.Public, s.problemIndex).At(s.site.PageListeners()),
+		Get("/problems/{slug}", api.Public, s.problemPage).At(s.site.PageListeners()),
+		Get(templates.CSSPath, api.Public, s.css).At(s.site.PageListeners()),
 	}
 }
 
@@ -147,9 +147,9 @@ func (s *Server) Routes() []RouteInfo {
 
 		out = append(out, RouteInfo{
 			Operation: r.op,
-			HTTPS:     r.doors&DoorHTTPS != 0,
-			HTTP:      r.doors&DoorHTTP != 0,
-			Admin:     r.doors&DoorAdmin != 0,
+			HTTPS:     r.listeners&ListenerHTTPS != 0,
+			HTTP:      r.listeners&ListenerHTTP != 0,
+			Admin:     r.listeners&ListenerAdmin != 0,
 			Feature:   r.feature,
 			EvenIfOff: r.evenIfOff,
 			Public:    r.op.Permission == api.Public,

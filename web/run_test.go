@@ -23,7 +23,7 @@ func run(t *testing.T, edit ...func(*Parts)) *Running {
 	return RunWith(t, nil, edit...)
 }
 
-func TestRunServesBothDoors(t *testing.T) {
+func TestRunServesBothListeners(t *testing.T) {
 	r := run(t)
 	for _, url := range []string{"https://" + r.HTTPSAddr + "/healthz", "http://" + r.HTTPAddr + "/healthz"} {
 		res, err := r.Client().Get(url)

@@ -24,15 +24,15 @@ import (
 
 // Config is what the HTTP server itself needs, mostly to find out who is asking. Every field without a remark must be set.
 type Config struct {
-	Features    feature.Set // the zero value has all
-	Registry    Registry
-	Lineage     admin.Lineage // nil: no issuer has a successor
-	Credentials Credentials
-	Board       admin.RosterSource // access to a route decides nothing: only the officers' signatures count
-	Machines    Machines
-	Workloads   Workloads
-	Logins      Logins
-	Bodies      *bodies.Budget
+	Features        feature.Set // the zero value has all
+	Registry        Registry
+	Lineage         admin.Lineage // nil: no issuer has a successor
+	Credentials     Credentials
+	Approvals       admin.UserListSource // access to a route decides nothing: only the officers' signatures count
+	ServiceAccounts ServiceAccounts
+	Workloads       Workloads
+	Logins          Logins
+	Bodies          *bodies.Budget
 	// AdminToken compares a token with the stored hash in constant time.
 	AdminToken func(token string) bool
 	// TokenOver reports whether the admin token is refused: someone has better access.
@@ -68,7 +68,7 @@ type Server struct {
 }
 
 // New checks cfg and builds the listeners' handlers. A route exists only if one of the handler sets has it.
-func New(cfg Config, faces ...Face) (*Server, error) {
+func New(cfg Config, handlers ...Handlers) (*Server, error) {
 	s := &Server{
 		cfg:         cfg,
 		site:        Site{Dev: cfg.Dev, Log: cfg.Log, Features: cfg.Features},
@@ -91,20 +91,20 @@ func New(cfg Config, faces ...Face) (*Server, error) {
 		return nil, err
 	}
 
-	for _, f := range faces {
+	for _, f := range handlers {
 		if err := checkWired(unwrapped(f)); err != nil {
 			return nil, err
 		}
 	}
 
-	s.routes = s.routeTable(faces)
-	if s.https, err = s.door(DoorHTTPS); err != nil {
+	s.routes = s.routeTable(handlers)
+	if s.https, err = s.listener(ListenerHTTPS); err != nil {
 		return nil, err
 	}
-	if s.http, err = s.door(DoorHTTP); err != nil {
+	if s.http, err = s.listener(ListenerHTTP); err != nil {
 		return nil, err
 	}
-	if s.admin, err = s.door(DoorAdmin); err != nil {
+	if s.admin, err = s.listener(ListenerAdmin); err != nil {
 		return nil, err
 	}
 
@@ -121,8 +121,8 @@ func baseURL(text, scheme string) (string, error) {
 	return u.Scheme + "://" + u.Host, nil
 }
 
-// door makes the handler of one listener from the route table.
-func (s *Server) door(d Door) (http.Handler, error) {
+// listener makes the handler of one listener from the route table.
+func (s *Server) listener(d Listener) (http.Handler, error) {
 	e := echo.New()
 	e.HideBanner, e.HidePort = true, true
 	e.Logger.SetOutput(io.Discard) // anything worth logging goes to slog
@@ -131,7 +131,7 @@ func (s *Server) door(d Door) (http.Handler, error) {
 	e.Use(s.identify(d), s.logged(d), s.recovered, s.limitRequests, s.guarded(d))
 
 	for _, r := range s.routes {
-		if r.doors&d == 0 {
+		if r.listeners&d == 0 {
 			continue
 		}
 

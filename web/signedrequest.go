@@ -39,13 +39,13 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 		return admin.Principal{}, err
 	}
 
-	rosters, err := s.cfg.Board.Rosters(r.Context())
+	userLists, err := s.cfg.Approvals.UserLists(r.Context())
 	if err != nil {
 		return admin.Principal{}, err
 	}
 
-	roster, at, now := rosters.Current(), time.Unix(h.Time, 0), time.Now()
-	o, ok := roster.Officer(h.Officer)
+	userList, at, now := userLists.Current(), time.Unix(h.Time, 0), time.Now()
+	o, ok := userList.Officer(h.Officer)
 	signed := admin.RequestText(strings.ToLower(r.Host), r.Method, r.URL.RequestURI(), at, [16]byte(h.Nonce), sum)
 	inTime := now.Sub(at).Abs() <= admin.RequestTime
 	if !ok || !inTime || !admin.VerifyRequest(o, signed, h.Signature) ||
@@ -53,7 +53,7 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 		return admin.Principal{}, none
 	}
 
-	officer := admin.PrincipalOf(roster, o)
+	officer := admin.PrincipalOf(userList, o)
 	if !isAnnounced {
 		return officer, nil
 	}

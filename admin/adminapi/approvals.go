@@ -84,10 +84,10 @@ type ApprovalList struct {
 
 // Terms is what a client needs to know to make a proposal.
 type Terms struct {
-	Ledger       string        `json:"ledger"` // hex
-	Roster       quorum.Roster `json:"roster"`
-	RosterDigest string        `json:"roster_digest"` // hex
-	PolicyDigest string        `json:"policy_digest"` // hex
+	Ledger         string          `json:"ledger"` // hex
+	UserList       quorum.UserList `json:"roster"`
+	UserListDigest string          `json:"roster_digest"` // hex
+	PolicyDigest   string          `json:"policy_digest"` // hex
 	// ForSigner means that an officer who asks must first get the request's terms from POST /api/v1/approvals/terms.
 	ForSigner bool `json:"for_signer,omitzero"`
 }

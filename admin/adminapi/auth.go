@@ -11,11 +11,11 @@ var (
 	// ListAuth lists the workload logins, and the mounts of Vault's API.
 	ListAuth = api.Get[Auth]("/api/v1/auth", rbac.ReadPolicies)
 	// ListRefusals lists the newest refusals of logins, tokens, requests to PKI mounts and devices, with their causes.
-	ListRefusals = api.Get[RefusalList]("/api/v1/auth/refusals", rbac.ReadMachines)
+	ListRefusals = api.Get[RefusalList]("/api/v1/auth/refusals", rbac.ReadServiceAccounts)
 	// ListDeviceRefusals lists the newest refusals of devices by EST and SCEP.
 	ListDeviceRefusals = api.Get[RefusalList]("/api/v1/enrol/refusals", rbac.ReadCertificates, api.Unscoped)
 	// RevokeShortTokens revokes the short-lived tokens of a login, a role or a requester; their holders can log in again.
-	RevokeShortTokens = api.Post[RevokeTokens, api.Empty]("/api/v1/auth/revoke", rbac.ManageMachines)
+	RevokeShortTokens = api.Post[RevokeTokens, api.Empty]("/api/v1/auth/revoke", rbac.ManageServiceAccounts)
 )
 
 // ProgramLogin is a way for programs to log in.

@@ -9,10 +9,10 @@ import (
 )
 
 // ShowLimits shows each key's signing limits, and where they differ from what the policies need.
-var ShowLimits = api.Get[Ceilings]("/api/v1/hsm/ceilings", rbac.ReadApprovals)
+var ShowLimits = api.Get[SigningLimits]("/api/v1/hsm/ceilings", rbac.ReadApprovals)
 
-// Ceilings is the response to GET /api/v1/hsm/ceilings.
-type Ceilings struct {
+// SigningLimits is the response to GET /api/v1/hsm/ceilings.
+type SigningLimits struct {
 	Digest   string            `json:"digest,omitempty"`   // of Approved; "": there are none
 	Enforced string            `json:"enforced,omitempty"` // the digest of the signing limits that this node enforces
 	Approved signlimit.Entries `json:"approved"`

@@ -11,28 +11,29 @@ import (
 // The operations on service accounts.
 var (
 	// ListServiceAccounts lists the API tokens and client certificates, newest first.
-	ListServiceAccounts = api.Get[MachineList]("/api/v1/machines", rbac.ReadMachines)
+	ListServiceAccounts = api.Get[ServiceAccountList]("/api/v1/machines", rbac.ReadServiceAccounts)
 	// CreateServiceAccount gives a program access, by a token or by a client certificate.
-	CreateServiceAccount = api.Post[MachineRequest, Machine]("/api/v1/machines", rbac.ManageMachines, api.Created)
+	CreateServiceAccount = api.Post[ServiceAccountRequest, ServiceAccount]("/api/v1/machines", rbac.ManageServiceAccounts, api.Created)
 	// RotateServiceAccount gives one of the caller's service accounts a new credential.
-	RotateServiceAccount = api.Post[RotationRequest, Machine]("/api/v1/machines/{id}/rotate", rbac.ManageMachines, api.Created)
+	RotateServiceAccount = api.Post[RotationRequest, ServiceAccount]("/api/v1/machines/{id}/rotate", rbac.ManageServiceAccounts,
+		api.Created)
 	// RevokeServiceAccount revokes all credentials of a service account immediately.
-	RevokeServiceAccount = api.Post[MachineRevocation, api.Empty]("/api/v1/machines/{id}/revoke", rbac.ManageMachines)
+	RevokeServiceAccount = api.Post[ServiceAccountRevocation, api.Empty]("/api/v1/machines/{id}/revoke", rbac.ManageServiceAccounts)
 	// RenewOwnToken exchanges the API token that authenticates this request for its successor.
-	RenewOwnToken = api.Post[OwnTokenRequest, Machine]("/api/v1/token/renew", api.Authenticated, api.Created)
+	RenewOwnToken = api.Post[OwnTokenRequest, ServiceAccount]("/api/v1/token/renew", api.Authenticated, api.Created)
 )
 
-// Machine is a service account as the API shows it.
-type Machine struct {
-	ID       string            `json:"id"`
-	Name     string            `json:"name"`
-	Kind     admin.MachineKind `json:"kind"`
-	Roles    []string          `json:"roles"`
-	Owner    string            `json:"owner"`
-	Created  time.Time         `json:"created"`
-	Expires  time.Time         `json:"expires"`
-	LastUsed *time.Time        `json:"last_used"` // to the minute; null: never
-	Revoked  *time.Time        `json:"revoked"`   // null: not
+// ServiceAccount is a service account as the API shows it.
+type ServiceAccount struct {
+	ID       string                   `json:"id"`
+	Name     string                   `json:"name"`
+	Kind     admin.ServiceAccountKind `json:"kind"`
+	Roles    []string                 `json:"roles"`
+	Owner    string                   `json:"owner"`
+	Created  time.Time                `json:"created"`
+	Expires  time.Time                `json:"expires"`
+	LastUsed *time.Time               `json:"last_used"` // to the minute; null: never
+	Revoked  *time.Time               `json:"revoked"`   // null: not
 
 	KeyProblem string `json:"key_problem,omitzero"` // in a list: why the key of its certificate gives no access
 	Token      string `json:"token,omitempty"`      // only when created
@@ -44,13 +45,13 @@ type Machine struct {
 	Organisation  bool       `json:"organisation"`
 }
 
-// MachineList is the response to GET /api/v1/machines.
-type MachineList struct {
-	Machines []Machine `json:"machines"`
+// ServiceAccountList is the response to GET /api/v1/machines.
+type ServiceAccountList struct {
+	ServiceAccounts []ServiceAccount `json:"machines"`
 }
 
-// MachineRequest is the body of POST /api/v1/machines.
-type MachineRequest struct {
+// ServiceAccountRequest is the body of POST /api/v1/machines.
+type ServiceAccountRequest struct {
 	Name        string   `json:"name"`
 	Roles       []string `json:"roles"`                // e.g. "signer,key=release"
 	Lifetime    int64    `json:"lifetime"`             // seconds
@@ -67,12 +68,12 @@ type OwnTokenRequest struct {
 // RotationRequest is the body of POST /api/v1/machines/{id}/rotate.
 type RotationRequest struct {
 	OwnTokenRequest
-	TokenLifetime int64  `json:"token_lifetime,omitzero"` // as in [MachineRequest]; 0: as before
-	Certificate   string `json:"certificate,omitempty"`   // as in [MachineRequest]
+	TokenLifetime int64  `json:"token_lifetime,omitzero"` // as in [ServiceAccountRequest]; 0: as before
+	Certificate   string `json:"certificate,omitempty"`   // as in [ServiceAccountRequest]
 }
 
-// MachineRevocation is the body of POST /api/v1/machines/{id}/revoke.
-type MachineRevocation struct {
+// ServiceAccountRevocation is the body of POST /api/v1/machines/{id}/revoke.
+type ServiceAccountRevocation struct {
 	Reason   string `json:"reason"`
 	Replaced bool   `json:"replaced,omitzero"` // only the credential that was replaced
 }

@@ -23,13 +23,13 @@ var (
 
 // OfficerList is the response to GET /api/v1/officers.
 type OfficerList struct {
-	Version      uint64        `json:"version"`
-	Entry        uint64        `json:"entry"`         // the entry that put the user list into force
-	RosterDigest string        `json:"roster_digest"` // hex
-	Roster       quorum.Roster `json:"roster"`
-	Enrolments   []Enrolment   `json:"enrolments"`
+	Version        uint64          `json:"version"`
+	Entry          uint64          `json:"entry"`         // the entry that put the user list into force
+	UserListDigest string          `json:"roster_digest"` // hex
+	UserList       quorum.UserList `json:"roster"`
+	Enrolments     []Enrolment     `json:"enrolments"`
 	// Earlier is the user list with the digest in the query's "earlier", if users were only added to that list since.
-	Earlier *quorum.Roster `json:"earlier,omitzero"`
+	Earlier *quorum.UserList `json:"earlier,omitzero"`
 }
 
 // Enrolment is a link as the API shows it.

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// CodeLife is how long a code can be confirmed.
-	CodeLife = 10 * time.Minute
-	// Life is how long a login lasts: as long as a session of the console at most.
-	Life = sessions.MaxAge
+	// CodeLifetime is how long a code can be confirmed.
+	CodeLifetime = 10 * time.Minute
+	// Lifetime is how long a login lasts: as long as a session of the console at most.
+	Lifetime = sessions.MaxAge
 	// FreshTime is how long after its confirmation a login may grant access to others, for which the console asks for the
 	// passkey again.
 	FreshTime = 15 * time.Minute
@@ -81,10 +81,10 @@ type Confirm struct{ Login }
 // End removes a login. A login that is missing, or whose code is no longer Code, is audit.ErrConflict.
 type End struct{ ID, Code string }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (Put) Projection()     {}
-func (Confirm) Projection() {}
-func (End) Projection()     {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (Put) RowChange()     {}
+func (Confirm) RowChange() {}
+func (End) RowChange()     {}
 
 // Storage reads the rows that the row changes wrote, whether it has expired or not. Package dbstore implements it.
 type Storage interface {

@@ -47,7 +47,8 @@ func TestSingleSignOn(t *testing.T) {
 	}
 
 	who, err := s.Principal(t.Context(), "chl_x")
-	if who.Requester() != "oidc:eve" || !who.MaySome(rbac.ReadKeys) || who.MaySome(rbac.Propose) || who.MaySome(rbac.ManageMachines) {
+	if who.Requester() != "oidc:eve" || !who.MaySome(rbac.ReadKeys) || who.MaySome(rbac.Propose) ||
+		who.MaySome(rbac.ManageServiceAccounts) {
 		t.Errorf("the terminal is %+v, %v", who, err)
 	}
 
@@ -59,9 +60,9 @@ func TestSingleSignOn(t *testing.T) {
 
 func TestEndedLoginStaysEnded(t *testing.T) {
 	ada, bob := quorum.Officer{Name: "ada"}, quorum.Officer{Name: "bob"}
-	history := admin.History{Base: quorum.Roster{Officers: []quorum.Officer{ada}}}
+	history := admin.History{Base: quorum.UserList{Officers: []quorum.Officer{ada}}}
 	change := func(officers ...quorum.Officer) {
-		history.Changes = append(history.Changes, quorum.RosterChange{Roster: quorum.Roster{Officers: officers}})
+		history.Changes = append(history.Changes, quorum.UserListChange{UserList: quorum.UserList{Officers: officers}})
 	}
 
 	s := fakelogins.New(func(context.Context) (admin.History, error) { return history, nil }, time.Now)

@@ -19,7 +19,7 @@ import (
 type Service struct {
 	Ledger  admin.EnrolmentLedger
 	Storage Storage
-	Users   admin.RosterSource
+	Users   admin.UserListSource
 	// Provider is the OpenID provider, if there is one. Logins that were confirmed under other settings are no longer valid.
 	Provider interface{ Fingerprint() [32]byte } `optional:"true"`
 	Now      func() time.Time
@@ -36,7 +36,7 @@ func (s *Service) Ask(ctx context.Context, token Digest, device, address string)
 	now := s.Now().UTC().Truncate(time.Second)
 	one := Login{
 		Op: audit.NewOpID(), Token: token, Code: newCode(), Device: audit.Text(device, maxDevice), Address: address,
-		Created: now, Expires: now.Add(CodeLife),
+		Created: now, Expires: now.Add(CodeLifetime),
 	}
 	id := audit.Digest("login", one.Op[:])
 	one.ID = hex.EncodeToString(id[:8])
@@ -83,7 +83,7 @@ func (s *Service) Waiting(ctx context.Context, typed string) (Login, error) {
 func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) error {
 	one.Person = Person{Kind: by.Kind, Subject: by.Subject, Entry: by.Entry, Roles: by.Roles}
 	if by.Kind == sessions.Officer {
-		history, err := s.Users.Rosters(ctx)
+		history, err := s.Users.UserLists(ctx)
 		if err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) e
 	}
 
 	one.Created = s.Now().UTC().Truncate(time.Second)
-	one.Expires = one.Created.Add(Life)
+	one.Expires = one.Created.Add(Lifetime)
 
 	// The update requires the login to be still waiting, so of two users who type the same code only one succeeds.
 	_, err = s.Ledger.Append(ctx, one.event(who.Requester(), "signed in at the command line", ""), Confirm{one})
@@ -167,14 +167,14 @@ func (s *Service) principal(ctx context.Context, one Login) (admin.Principal, er
 }
 
 func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error) {
-	history, err := s.Users.Rosters(ctx)
+	history, err := s.Users.UserLists(ctx)
 	if err != nil {
 		return admin.Principal{}, err
 	}
 
-	roster := history.Current()
-	o, listed := roster.Officer(p.Subject)
-	entry, err := sessions.EntryDigest(roster, o)
+	userList := history.Current()
+	o, listed := userList.Officer(p.Subject)
+	entry, err := sessions.EntryDigest(userList, o)
 	if err != nil {
 		return admin.Principal{}, err
 	}
@@ -182,7 +182,7 @@ func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error
 		return admin.Principal{}, ErrUnknown
 	}
 
-	return admin.PrincipalOf(roster, o), nil
+	return admin.PrincipalOf(userList, o), nil
 }
 
 // tenure returns a digest of an officer's entry on the user list, together with the number of the change since which that entry has been

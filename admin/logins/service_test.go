@@ -68,8 +68,8 @@ func TestLoginBecomesStaleAndThenExpires(t *testing.T) {
 		{age: -time.Hour, want: logins.ErrUnknown},
 		{age: logins.FreshTime - time.Second},
 		{age: logins.FreshTime, stale: true},
-		{age: logins.Life - time.Second, stale: true},
-		{age: logins.Life, want: logins.ErrUnknown},
+		{age: logins.Lifetime - time.Second, stale: true},
+		{age: logins.Lifetime, want: logins.ErrUnknown},
 	} {
 		s.Now = start.Add(c.age).UTC
 		who, err := s.Principal(t.Context(), evesToken)

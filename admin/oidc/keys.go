@@ -196,8 +196,8 @@ func NewIssuer(t Trust, client func(roots *x509.CertPool) *http.Client, loopback
 	return i, nil
 }
 
-// ErrAway means that an issuer's keys cannot be fetched.
-var ErrAway = errors.New("the keys of the token's issuer cannot be fetched")
+// ErrUnavailable means that an issuer's keys cannot be fetched.
+var ErrUnavailable = errors.New("the keys of the token's issuer cannot be fetched")
 
 // currentKeys fetches the keys if they are old, or if missed says that none of them fits a token. An issuer that hangs does not hold up
 // callers for whom the old keys will do.
@@ -211,9 +211,9 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 	}
 
 	// A caller who can fall back on the old keys waits only briefly. For the others the channel stays nil, and never fires.
-	var impatient <-chan time.Time
+	var withTimeout <-chan time.Time
 	if age <= staleFor && !missed {
-		impatient = time.After(patience)
+		withTimeout = time.After(patience)
 	}
 
 	// All callers share one fetch, so it must not end with the request that happened to start it.
@@ -223,16 +223,16 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 	})
 	select {
 	case <-done:
-	case <-impatient:
+	case <-withTimeout:
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrAway, ctx.Err())
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 	}
 
 	have = i.keys.Load()
 
 	// An outage of the issuer is bridged with the old keys, but only for a limited time: it may have revoked one of them.
 	if failure := i.failure.Load(); failure != nil && now.Sub(have.at).Abs() > staleFor {
-		return nil, fmt.Errorf("%w: %w", ErrAway, *failure)
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, *failure)
 	}
 
 	return have.all, nil

@@ -20,14 +20,14 @@ import (
 
 // slowKeys serves one key, and takes longer than a caller waits who can do without it.
 type slowKeys struct {
-	id   string
-	key  *ecdsa.PrivateKey
-	away bool
+	id          string
+	key         *ecdsa.PrivateKey
+	unavailable bool
 }
 
 func (s *slowKeys) RoundTrip(*http.Request) (*http.Response, error) {
 	time.Sleep(3 * time.Second)
-	if s.away {
+	if s.unavailable {
 		return nil, errors.New("no route")
 	}
 
@@ -64,8 +64,8 @@ func TestANewKeyIDMakesTheKeysBeFetched(t *testing.T) {
 		expect.ErrorIs(t, "the first token of the next key", verifyLater("tuesday"), nil)
 		expect.ErrorIs(t, "a key that the issuer does not have", verifyLater("wednesday"), oidc.ErrNoKeyFits)
 
-		served.away = true
-		expect.ErrorIs(t, "an unknown key while the issuer is away", verifyLater("wednesday"), oidc.ErrAway)
+		served.unavailable = true
+		expect.ErrorIs(t, "an unknown key while the issuer is away", verifyLater("wednesday"), oidc.ErrUnavailable)
 		expect.ErrorIs(t, "a known key while the issuer is away", verifyLater("tuesday"), nil)
 	})
 }

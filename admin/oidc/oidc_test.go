@@ -313,9 +313,9 @@ func TestConfig(t *testing.T) {
 	}
 
 	// A provider that is down is not a refusal: it may come back.
-	away := idp.New(t)
-	c := config(away)
-	away.Close()
+	unavailable := idp.New(t)
+	c := config(unavailable)
+	unavailable.Close()
 	_, _, err := must(oidc.New(c)).Start(t.Context(), now, false)
 	expect.Error(t, "Start with a provider that is down", err, "contacting the OpenID provider")
 	if errors.Is(err, oidc.ErrRefused) {

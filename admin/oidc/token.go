@@ -71,7 +71,7 @@ type Token struct {
 	members map[string]jsontext.Value // of the payload
 }
 
-// Verify checks the signature, issuer and times of a token. Errors: *TokenError, ErrAway.
+// Verify checks the signature, issuer and times of a token. Errors: *TokenError, ErrUnavailable.
 func (i *Issuer) Verify(ctx context.Context, token string, now time.Time) (*Token, error) {
 	issuer, err := IssuerOf(token)
 	if err != nil {
@@ -144,7 +144,7 @@ func (i *Issuer) signedPayload(ctx context.Context, token string, now time.Time)
 	// While the issuer does not answer, a key that we do not know may be its new key.
 	knowsID := slices.ContainsFunc(i.keys.Load().all, func(key jose.JSONWebKey) bool { return key.KeyID == id })
 	if failure := i.failure.Load(); failure != nil && id != "" && !knowsID {
-		return nil, fmt.Errorf("%w: %w", ErrAway, *failure)
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, *failure)
 	}
 
 	return nil, ErrNoKeyFits

@@ -19,8 +19,8 @@ type memory struct {
 	active  []policy.Document
 }
 
-func (m *memory) OnForeign(func(uint64, audit.Leaf))               {}
-func (m *memory) Write(context.Context, ...audit.Projection) error { return nil }
+func (m *memory) OnForeign(func(uint64, audit.Leaf))              {}
+func (m *memory) Write(context.Context, ...audit.RowChange) error { return nil }
 func (m *memory) Leaf(_ context.Context, index uint64) (audit.Leaf, error) {
 	return m.entries[index], nil
 }
@@ -29,7 +29,7 @@ func (m *memory) PolicyVersions(context.Context, string, string) ([]policy.Docum
 	return nil, nil
 }
 
-func (m *memory) Append(_ context.Context, e audit.Entry, changes ...audit.Projection) (audit.Appended, error) {
+func (m *memory) Append(_ context.Context, e audit.Entry, changes ...audit.RowChange) (audit.Appended, error) {
 	row := changes[0].(policy.Enforce)
 	m.active = append(m.active, policy.Document{Kind: row.Kind, Name: row.Name, JSON: row.JSON, Leaf: uint64(len(m.entries))})
 

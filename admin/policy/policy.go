@@ -76,10 +76,10 @@ type Enforce struct {
 // Reinstate writes a document and puts it into force, with the entry of a recovery or a restore.
 type Reinstate struct{ Document }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (Put) Projection()       {}
-func (Enforce) Projection()   {}
-func (Reinstate) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (Put) RowChange()       {}
+func (Enforce) RowChange()   {}
+func (Reinstate) RowChange() {}
 
 // Storage reads the rows that the row changes have written.
 type Storage interface {
@@ -93,8 +93,8 @@ type Storage interface {
 // Ledger has the methods that the book needs from *audit.Ledger.
 type Ledger interface {
 	Leaf(ctx context.Context, index uint64) (audit.Leaf, error)
-	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
-	Write(ctx context.Context, p ...audit.Projection) error
+	Append(ctx context.Context, e audit.Entry, p ...audit.RowChange) (audit.Appended, error)
+	Write(ctx context.Context, p ...audit.RowChange) error
 	OnForeign(fn func(index uint64, leaf audit.Leaf))
 }
 

@@ -78,8 +78,8 @@ func RenewIssuerAct(name string, spki, certificate [32]byte) string {
 	return Act("renew-issuer", name, HexHash(spki), HexHash(certificate))
 }
 
-// RenewMachineAct extends the access of a service account until a time.
-func RenewMachineAct(id, name string, until time.Time) string {
+// RenewServiceAccountAct extends the access of a service account until a time.
+func RenewServiceAccountAct(id, name string, until time.Time) string {
 	return Act("renew-machine", id, name, until.UTC().Format(time.RFC3339))
 }
 
@@ -89,17 +89,17 @@ func SignFileAct(key, format string, artefact, order [32]byte) string {
 	return Act("sign-file", key, format, HexHash(artefact), HexHash(order))
 }
 
-// AddMemberAct allows one HSM to join the cluster with one token. serial is the token's serial number (PKCS#11 CK_TOKEN_INFO), role is what
+// AddHSMAct allows one HSM to join the cluster with one token. serial is the token's serial number (PKCS#11 CK_TOKEN_INFO), role is what
 // the token is for, "" for all keys.
-func AddMemberAct(name, serial, role string) string {
+func AddHSMAct(name, serial, role string) string {
 	if role == "" {
 		return Act("add-member", name, serial)
 	}
 	return Act("add-member", name, serial, role)
 }
 
-// RemoveMemberAct allows one HSM to leave the cluster; name and serial are as for [AddMemberAct].
-func RemoveMemberAct(name, serial string) string { return Act("remove-member", name, serial) }
+// RemoveHSMAct allows one HSM to leave the cluster; name and serial are as for [AddHSMAct].
+func RemoveHSMAct(name, serial string) string { return Act("remove-member", name, serial) }
 
 // RotateSOPINAct allows an HSM's SO PIN to be changed to a PIN that threshold of the officers hold in shares.
 func RotateSOPINAct(member string, threshold int) string {
@@ -134,8 +134,8 @@ func ReplaceAct(size uint64, root [32]byte, key []byte) string {
 	return Act("replace-hsms", strconv.FormatUint(size, 10), HexHash(root), HexHash(sha256.Sum256(key)))
 }
 
-// ChangeRosterAct lets a user list, identified by its version and [Roster.Digest], replace the user list whose digest is before.
-func ChangeRosterAct(version uint64, before, after [32]byte) string {
+// ChangeUserListAct lets a user list, identified by its version and [UserList.Digest], replace the user list whose digest is before.
+func ChangeUserListAct(version uint64, before, after [32]byte) string {
 	return Act("change-roster", strconv.FormatUint(version, 10), HexHash(before), HexHash(after))
 }
 
@@ -148,14 +148,14 @@ func ChangePolicyAct(kind, name, state string, digest [32]byte) string {
 // RetireAct retires every key of a cluster, because another cluster continues with them.
 func RetireAct() string { return Act("retire-cluster") }
 
-// SetCeilingsAct brings the signing limits in the terms of its request into force.
-func SetCeilingsAct() string { return Act("set-ceilings") }
+// SetSigningLimitsAct brings the signing limits in the terms of its request into force.
+func SetSigningLimitsAct() string { return Act("set-ceilings") }
 
-// FirstCeilingsAct is how entry 0 names the signing limits with which its audit log begins, by their digest.
-func FirstCeilingsAct(digest string) string { return Act("first-ceilings", digest) }
+// FirstSigningLimitsAct is how entry 0 names the signing limits with which its audit log begins, by their digest.
+func FirstSigningLimitsAct(digest string) string { return Act("first-ceilings", digest) }
 
-// FirstCeilingsIn returns the digest in a [FirstCeilingsAct], and false for any other act.
-func FirstCeilingsIn(act string) (digest string, ok bool) {
+// FirstSigningLimitsIn returns the digest in a [FirstSigningLimitsAct], and false for any other act.
+func FirstSigningLimitsIn(act string) (digest string, ok bool) {
 	return strings.CutPrefix(act, "first-ceilings ")
 }
 

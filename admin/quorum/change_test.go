@@ -11,7 +11,7 @@ import (
 )
 
 // successor returns the next version of a roster, with more officers.
-func successor(r quorum.Roster, added ...string) quorum.Roster {
+func successor(r quorum.UserList, added ...string) quorum.UserList {
 	next := r.Successor()
 	for _, name := range added {
 		next.Officers = append(next.Officers, user(name, rbac.CryptoOfficer))
@@ -19,56 +19,56 @@ func successor(r quorum.Roster, added ...string) quorum.Roster {
 	return next
 }
 
-func approveChange(from, to quorum.Roster) quorum.RosterChange {
+func approveChange(from, to quorum.UserList) quorum.UserListChange {
 	p := proposalFor(from)
-	p.Action = quorum.ChangeRoster
-	p.Acts = []string{quorum.ChangeRosterAct(to.Version, from.Digest(), to.Digest())}
-	return quorum.RosterChange{Roster: to, Warrant: approve(from, p, "ada", "bob")}
+	p.Action = quorum.ChangeUserList
+	p.Acts = []string{quorum.ChangeUserListAct(to.Version, from.Digest(), to.Digest())}
+	return quorum.UserListChange{UserList: to, SignedApproval: approve(from, p, "ada", "bob")}
 }
 
-func TestEvenAnApprovedRosterMustBeValid(t *testing.T) {
-	first := newRoster()
+func TestEvenAnApprovedUserListMustBeValid(t *testing.T) {
+	first := newUserList()
 
 	for _, c := range []struct {
 		name   string
-		change func(*quorum.Roster)
+		change func(*quorum.UserList)
 		reason string
 	}{
-		{"a higher quorum", func(r *quorum.Roster) { r.Quorum = 3 }, ""},
-		{"a quorum of one", func(r *quorum.Roster) { r.Quorum = 1 }, "is not possible"},
-		{"a skipped version", func(r *quorum.Roster) { r.Version++ }, "cannot follow"},
-		{"a shared key", func(r *quorum.Roster) { r.Officers[2].SPKI = spkiOf("ada") }, "name or key twice"},
-		{"a shared name", func(r *quorum.Roster) { r.Officers[2].Name = "ada" }, "name or key twice"},
-		{"a passkey without an ID", func(r *quorum.Roster) { r.Officers[2].Passkeys[0].ID = nil }, "must have an ID"},
-		{"a label of two lines", func(r *quorum.Roster) { r.Officers[2].Passkeys[0].Label = "a\nb" }, "and a label"},
+		{"a higher quorum", func(r *quorum.UserList) { r.Quorum = 3 }, ""},
+		{"a quorum of one", func(r *quorum.UserList) { r.Quorum = 1 }, "is not possible"},
+		{"a skipped version", func(r *quorum.UserList) { r.Version++ }, "cannot follow"},
+		{"a shared key", func(r *quorum.UserList) { r.Officers[2].SPKI = spkiOf("ada") }, "name or key twice"},
+		{"a shared name", func(r *quorum.UserList) { r.Officers[2].Name = "ada" }, "name or key twice"},
+		{"a passkey without an ID", func(r *quorum.UserList) { r.Officers[2].Passkeys[0].ID = nil }, "must have an ID"},
+		{"a label of two lines", func(r *quorum.UserList) { r.Officers[2].Passkeys[0].Label = "a\nb" }, "and a label"},
 	} {
-		next := successor(newRoster())
+		next := successor(newUserList())
 		c.change(&next)
 		expect.Outcome(t, c.name, approveChange(first, next).Follows(first.Digest()), c.reason)
 	}
 }
 
-func TestRosterChangeMustBeTheApprovedOne(t *testing.T) {
-	first := newRoster()
+func TestUserListChangeMustBeTheApprovedOne(t *testing.T) {
+	first := newUserList()
 	change := approveChange(first, successor(first, "dan"))
 	expect.Outcome(t, "the approved roster", change.Follows(first.Digest()), "")
-	expect.Error(t, "another predecessor", change.Follows(change.Roster.Digest()), "not those in force")
+	expect.Error(t, "another predecessor", change.Follows(change.UserList.Digest()), "not those in force")
 
-	swapped := quorum.RosterChange{Roster: successor(first, "mallory"), Warrant: change.Warrant}
+	swapped := quorum.UserListChange{UserList: successor(first, "mallory"), SignedApproval: change.SignedApproval}
 	expect.Error(t, "another roster", swapped.Follows(first.Digest()), "did not sign")
 
-	p := must(quorum.DecodeProposal(change.Warrant.Proposal))
+	p := must(quorum.DecodeProposal(change.SignedApproval.Proposal))
 	p.Action = "generate-key"
-	change.Warrant = approve(first, p, "ada", "bob")
+	change.SignedApproval = approve(first, p, "ada", "bob")
 	expect.Error(t, "another action", change.Follows(first.Digest()), "did not sign")
 }
 
-func TestMergedRosterHasOnlyApprovedChanges(t *testing.T) {
-	first := newRoster()
+func TestMergedUserListHasOnlyApprovedChanges(t *testing.T) {
+	first := newUserList()
 	second := successor(first, "dan")
 	tenure := quorum.TenureOf(first.Digest()).Then(approveChange(first, second))
-	verify := func(approved, merged quorum.Roster) error {
-		return tenure.Verify(quorum.RosterChange{Roster: merged, Warrant: approveChange(first, approved).Warrant})
+	verify := func(approved, merged quorum.UserList) error {
+		return tenure.Verify(quorum.UserListChange{UserList: merged, SignedApproval: approveChange(first, approved).SignedApproval})
 	}
 
 	approved := successor(first, "fay")
@@ -87,7 +87,7 @@ func TestMergedRosterHasOnlyApprovedChanges(t *testing.T) {
 }
 
 func TestOnlyAdditionsKeepEarlierApprovalsValid(t *testing.T) {
-	first := newRoster()
+	first := newUserList()
 	next := successor(first, "dan")
 	expect.Equal(t, "OnlyAddsTo after an addition", next.OnlyAddsTo(first), true)
 
@@ -99,9 +99,9 @@ func TestOnlyAdditionsKeepEarlierApprovalsValid(t *testing.T) {
 	expect.Equal(t, "OnlyAddsTo of version 0 with passkeys", successor(first, "dan").OnlyAddsTo(first), false)
 }
 
-func TestRosterVersionDoesNotWrapAround(t *testing.T) {
-	last := newRoster()
+func TestUserListVersionDoesNotWrapAround(t *testing.T) {
+	last := newUserList()
 	last.Version = math.MaxUint64
-	next := quorum.Roster{Quorum: 2, Officers: []quorum.Officer{{Name: "ada", SPKI: spkiOf("ada")}, {Name: "bob", SPKI: spkiOf("bob")}}}
+	next := quorum.UserList{Quorum: 2, Officers: []quorum.Officer{{Name: "ada", SPKI: spkiOf("ada")}, {Name: "bob", SPKI: spkiOf("bob")}}}
 	expect.Error(t, "Follows", approveChange(last, next).Follows(last.Digest()), "cannot follow")
 }

@@ -1,7 +1,7 @@
-// Package quorum has the formats in which officers decide, and the rules by which anybody can verify a decision: the [Roster] of users, the
-// [Proposal] with its acts, the votes, and the [Warrant] that combines them. It stores nothing and asks no server, so the processes that
-// hold a PIN use it to check the officers' signatures for themselves. Package admin takes a request from its proposal to its result, and
-// explains the terms.
+// Package quorum has the formats in which officers decide, and the rules by which anybody can verify a decision: the [UserList] of users,
+// the [Proposal] with its acts, the votes, and the [SignedApproval] that combines them. It stores nothing and asks no server, so the
+// processes that hold a PIN use it to check the officers' signatures for themselves. Package admin takes a request from its proposal to its
+// result, and explains the terms.
 //
 // Begin with proposal.go and warrant.go. roster.go and change.go have the officers, and acts.go the words that they sign.
 package quorum

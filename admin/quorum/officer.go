@@ -46,9 +46,9 @@ func ParseOfficer(name string, spki []byte) (Officer, error) {
 	return Officer{Name: name, SPKI: spki}, nil
 }
 
-// RosterDigest returns H("roster", quorum u16 ‖ (name, SPKI)*) with the officers in the order of their SPKI and each text prefixed with its
-// u32 length, so that one user list has one digest in whatever order it is given.
-func RosterDigest(officers []Officer, quorum int) [32]byte {
+// UserListDigest returns H("roster", quorum u16 ‖ (name, SPKI)*) with the officers in the order of their SPKI and each text prefixed with
+// its u32 length, so that one user list has one digest in whatever order it is given.
+func UserListDigest(officers []Officer, quorum int) [32]byte {
 	sorted := append([]Officer(nil), officers...)
 	sort.Slice(sorted, func(i, j int) bool { return string(sorted[i].SPKI) < string(sorted[j].SPKI) })
 	b := binary.BigEndian.AppendUint16(nil, uint16(quorum))

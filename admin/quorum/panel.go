@@ -52,12 +52,12 @@ func (p *Panel) String() string { return fmt.Sprintf("%d of %s", p.Need, strings
 
 // Deciding returns the users who decide a request: the user list itself, or a list in which only the users of a panel vote. The result is
 // for counting votes, and its digest means nothing.
-func (r Roster) Deciding(p *Panel) Roster {
+func (r UserList) Deciding(p *Panel) UserList {
 	if p == nil {
 		return r
 	}
 
-	panel := Roster{Quorum: max(1, p.Need), Version: r.Version, RPID: r.RPID, Origins: r.Origins}
+	panel := UserList{Quorum: max(1, p.Need), Version: r.Version, RPID: r.RPID, Origins: r.Origins}
 	for _, o := range r.Officers {
 		if slices.Contains(p.People, o.Name) {
 			o.Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer}}
@@ -68,6 +68,6 @@ func (r Roster) Deciding(p *Panel) Roster {
 }
 
 // OfPanel implements base.Electorate.
-func (r Roster) OfPanel(people []string, need int) base.Electorate {
-	return r.Deciding(&Panel{People: people, Need: need})
+func (r UserList) OfPanel(users []string, need int) base.Electorate {
+	return r.Deciding(&Panel{People: users, Need: need})
 }

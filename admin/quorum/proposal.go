@@ -21,8 +21,8 @@ type Proposal struct {
 	Action     string   // what is to be done, one word: "generate-key"
 	Parameters [32]byte // digest of all parameters, see [ParametersDigest]
 	Acts       []string // the targets: what the grant will allow, each once per line
-	Policy     [32]byte // digest of the rule by which the officers decide, see [Roster.Policy]
-	Roster     [32]byte // digest of the user list in force when it is made, see [RosterDigest]
+	Policy     [32]byte // digest of the rule by which the officers decide, see [UserList.Policy]
+	UserList   [32]byte // digest of the user list in force when it is made, see [UserListDigest]
 	Requester  string   // [AdminToken] or [OfficerRequester]
 	Nonce      [32]byte
 	NotBefore  time.Time // whole seconds
@@ -43,7 +43,7 @@ const (
 	pParameters = 3  // 32 bytes
 	pTargets    = 4  // list of text, each prefixed with its u16 length
 	pPolicy     = 5  // 32 bytes
-	pRoster     = 6  // 32 bytes
+	pUserList   = 6  // 32 bytes
 	pRequester  = 7  // text
 	pNonce      = 8  // 32 bytes
 	pNotBefore  = 9  // u64: seconds since 1970
@@ -84,7 +84,7 @@ func (p Proposal) Encode() ([]byte, error) {
 	// The values are listed in the order of their tags, which are consecutive.
 	seconds := func(t time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t.Unix())) }
 	var b []byte
-	for i, v := range [][]byte{p.Ledger[:], []byte(p.Action), p.Parameters[:], targets, p.Policy[:], p.Roster[:],
+	for i, v := range [][]byte{p.Ledger[:], []byte(p.Action), p.Parameters[:], targets, p.Policy[:], p.UserList[:],
 		[]byte(p.Requester), p.Nonce[:], seconds(p.NotBefore), seconds(p.Expires)} {
 		b = binary.BigEndian.AppendUint16(b, uint16(pLedger+i))
 		b = binary.BigEndian.AppendUint32(b, uint32(len(v)))
@@ -111,7 +111,7 @@ func DecodeProposal(b []byte) (Proposal, error) {
 		pLedger:     (*[32]byte)(&p.Ledger),
 		pParameters: &p.Parameters,
 		pPolicy:     &p.Policy,
-		pRoster:     &p.Roster,
+		pUserList:   &p.UserList,
 		pNonce:      &p.Nonce,
 	} {
 		if len(values[tag]) != 32 {
@@ -204,8 +204,8 @@ func (p Proposal) check() error {
 	if !inRange || !wholeSeconds {
 		return fmt.Errorf("%w: its times must be whole seconds after 1970", ErrProposal)
 	}
-	if life := p.Expires.Sub(p.NotBefore); life <= 0 || life > MaxLifetime {
-		return fmt.Errorf("%w: its lifetime is %s, must be positive and at most %s", ErrProposal, life, MaxLifetime)
+	if lifetime := p.Expires.Sub(p.NotBefore); lifetime <= 0 || lifetime > MaxLifetime {
+		return fmt.Errorf("%w: its lifetime is %s, must be positive and at most %s", ErrProposal, lifetime, MaxLifetime)
 	}
 
 	return nil
@@ -236,8 +236,8 @@ func ParametersDigest(canonical []byte) [32]byte { return base.Digest("parameter
 // IsOwnRequest reports whether a requester, as a proposal names it, is this officer or a service account that this officer owns.
 // It enforces the separation of duties: nobody votes on their own request.
 func IsOwnRequest(requester, officer string) bool {
-	if machine, ok := strings.CutPrefix(requester, "machine:"); ok {
-		_, owner, _ := strings.Cut(machine, "/")
+	if serviceAccount, ok := strings.CutPrefix(requester, "machine:"); ok {
+		_, owner, _ := strings.Cut(serviceAccount, "/")
 		requester = owner
 	}
 	return requester == OfficerRequester(officer)

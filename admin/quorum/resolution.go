@@ -9,14 +9,14 @@ import (
 // Resolution is an approved request whose effect lasts, such as the adoption of a key. A signer records it once, and so knows what the
 // officers have decided without trusting the database.
 type Resolution struct {
-	Warrant    Warrant `json:"warrant"`
-	Parameters []byte  `json:"parameters"` // canonical JSON
+	SignedApproval SignedApproval `json:"warrant"`
+	Parameters     []byte         `json:"parameters"` // canonical JSON
 }
 
 // Check verifies that the officers of a user list approved exactly these parameters in an audit log, and returns their proposal. The
 // current time is not checked, so that a node which was off can catch up. Every error wraps [ErrNotGranted].
-func (r Resolution) Check(ledger base.LedgerID, roster [32]byte) (Proposal, error) {
-	p, err := DecodeProposal(r.Warrant.Proposal)
+func (r Resolution) Check(ledger base.LedgerID, userList [32]byte) (Proposal, error) {
+	p, err := DecodeProposal(r.SignedApproval.Proposal)
 	if err != nil {
 		return Proposal{}, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
@@ -26,5 +26,5 @@ func (r Resolution) Check(ledger base.LedgerID, roster [32]byte) (Proposal, erro
 	if !bareRecovery && ParametersDigest(r.Parameters) != p.Parameters {
 		return Proposal{}, fmt.Errorf("%w: the parameters are not those that were signed", ErrNotGranted)
 	}
-	return r.Warrant.CheckFor(nil, ledger, roster, p.NotBefore)
+	return r.SignedApproval.CheckFor(nil, ledger, userList, p.NotBefore)
 }

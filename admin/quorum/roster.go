@@ -17,10 +17,10 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Roster lists the users of a CA, what each may do, and how many must approve a sensitive operation. The first user list has version 0, in
-// which every officer has a CLI key and a vote. It has version 1 if it gives roles, since the digest of version 0 covers none. Each later
-// list is approved by the officers of the previous user list and has the next version; see [RosterChange].
-type Roster struct {
+// UserList lists the users of a CA, what each may do, and how many must approve a sensitive operation. The first user list has version 0,
+// in which every officer has a CLI key and a vote. It has version 1 if it gives roles, since the digest of version 0 covers none. Each
+// later list is approved by the officers of the previous user list and has the next version; see [UserListChange].
+type UserList struct {
 	Officers []Officer `json:"officers"`
 	Quorum   int       `json:"quorum"` // M of all who vote
 
@@ -54,7 +54,7 @@ const (
 )
 
 // Check validates r and checks that it can reach a decision.
-func (r Roster) Check() error {
+func (r UserList) Check() error {
 	tooLarge := len(r.Officers) > MaxOfficers || len(r.Groups) > maxGroups || len(r.Origins) > maxOrigins
 	if tooLarge {
 		return fmt.Errorf("a list of users has at most %d officers, %d groups and %d origins", MaxOfficers, maxGroups, maxOrigins)
@@ -106,7 +106,7 @@ func (r Roster) Check() error {
 }
 
 // CheckOfficer validates one person as an entry of this user list.
-func (r Roster) CheckOfficer(o Officer) error {
+func (r UserList) CheckOfficer(o Officer) error {
 	if o.Name == "" || plaintext.Normalize(o.Name, 64) != o.Name {
 		return fmt.Errorf("officer name %q: must be 1 to 64 bytes of plain text", o.Name)
 	}
@@ -156,7 +156,7 @@ var ErrNoKey = errors.New("needs at least one key, a CLI key or a passkey")
 
 // checkRelyingParty requires a user list with passkeys to name their relying party, which is a host name, and origins at or below that host
 // (WebAuthn Level 3 §5.1.3).
-func (r Roster) checkRelyingParty() error {
+func (r UserList) checkRelyingParty() error {
 	named := r.RPID != "" || len(r.Origins) > 0
 	if !named && !r.Enrolled() {
 		return nil
@@ -198,7 +198,7 @@ func isOriginOf(rpID, origin string) bool {
 }
 
 // checkGroups requires that the further quorums can be reached: the quorum of approvals by CLI keys, and the quorum of each group.
-func (r Roster) checkGroups() error {
+func (r UserList) checkGroups() error {
 	cli := 0
 	for _, o := range r.voting() {
 		if o.SPKI != nil {
@@ -220,8 +220,8 @@ func (r Roster) checkGroups() error {
 
 		names[g.Name] = true
 		for i, m := range g.Members {
-			o, onRoster := r.Officer(m)
-			isVoter := onRoster && o.votes(r.Version)
+			o, onUserList := r.Officer(m)
+			isVoter := onUserList && o.votes(r.Version)
 			if !isVoter || slices.Contains(g.Members[:i], m) {
 				return fmt.Errorf("group %s: %q is not a voting officer, or is listed twice", g.Name, plaintext.Normalize(m, 64))
 			}
@@ -257,9 +257,9 @@ func (o Officer) votes(version uint64) bool {
 }
 
 // Votes reports whether an officer of this user list has a vote: crypto officers without a limit do.
-func (r Roster) Votes(o Officer) bool { return o.votes(r.Version) }
+func (r UserList) Votes(o Officer) bool { return o.votes(r.Version) }
 
-func (r Roster) voting() (out []Officer) {
+func (r UserList) voting() (out []Officer) {
 	for _, o := range r.Officers {
 		if o.votes(r.Version) {
 			out = append(out, o)
@@ -269,13 +269,13 @@ func (r Roster) voting() (out []Officer) {
 }
 
 // ShareHolders returns the officers who vote and have a CLI key, to which a share of a secret can be encrypted.
-func (r Roster) ShareHolders() []Officer {
+func (r UserList) ShareHolders() []Officer {
 	return slices.DeleteFunc(r.voting(), func(o Officer) bool { return o.SPKI == nil })
 }
 
 // Successor returns a deep copy of r with the next version, for editing. Officers of version 0 explicitly become crypto
 // officers.
-func (r Roster) Successor() Roster {
+func (r UserList) Successor() UserList {
 	next := r
 	next.Version++
 	next.Officers = slices.Clone(r.Officers)
@@ -299,7 +299,7 @@ func (r Roster) Successor() Roster {
 }
 
 // Officer finds an officer by name.
-func (r Roster) Officer(name string) (Officer, bool) {
+func (r UserList) Officer(name string) (Officer, bool) {
 	for _, o := range r.Officers {
 		if o.Name == name {
 			return o, true
@@ -309,7 +309,7 @@ func (r Roster) Officer(name string) (Officer, bool) {
 }
 
 // ByPasskey finds an officer by the ID of a credential.
-func (r Roster) ByPasskey(id []byte) (Officer, Passkey, bool) {
+func (r UserList) ByPasskey(id []byte) (Officer, Passkey, bool) {
 	for _, o := range r.Officers {
 		for _, k := range o.Passkeys {
 			if bytes.Equal(k.ID, id) {
@@ -321,13 +321,13 @@ func (r Roster) ByPasskey(id []byte) (Officer, Passkey, bool) {
 }
 
 // Enrolled reports whether someone can sign in with a passkey.
-func (r Roster) Enrolled() bool {
+func (r UserList) Enrolled() bool {
 	return slices.ContainsFunc(r.Officers, func(o Officer) bool { return len(o.Passkeys) > 0 })
 }
 
 // checkQuorum returns nil if the approvals of these officers are enough, and otherwise what is missing. cli is how many of them
 // approved with a CLI key.
-func (r Roster) checkQuorum(approved []string, cli int) error {
+func (r UserList) checkQuorum(approved []string, cli int) error {
 	if len(approved) < r.Quorum {
 		return fmt.Errorf("%d approvals, %d needed", len(approved), r.Quorum)
 	}
@@ -351,7 +351,7 @@ func (r Roster) checkQuorum(approved []string, cli int) error {
 }
 
 // Signer implements base.Electorate.
-func (r Roster) Signer(key [32]byte, decision uint8, proposal, signature []byte) (officer string, cli bool, err error) {
+func (r UserList) Signer(key [32]byte, decision uint8, proposal, signature []byte) (officer string, cli bool, err error) {
 	for _, o := range r.Officers {
 		for _, k := range o.Keys() {
 			if sha256.Sum256(k) != key {
@@ -368,16 +368,16 @@ func (r Roster) Signer(key [32]byte, decision uint8, proposal, signature []byte)
 }
 
 // Enough implements base.Electorate.
-func (r Roster) Enough(officers []string, cli int) error { return r.checkQuorum(officers, cli) }
+func (r UserList) Enough(officers []string, cli int) error { return r.checkQuorum(officers, cli) }
 
 // Asked implements base.Electorate.
-func (r Roster) Asked(requester, officer string) bool { return IsOwnRequest(requester, officer) }
+func (r UserList) Asked(requester, officer string) bool { return IsOwnRequest(requester, officer) }
 
-var _ base.Electorate = Roster{}
+var _ base.Electorate = UserList{}
 
 // CanStillApprove reports whether the quorum can still be reached without the requester, and without the officers who have
 // rejected the proposal.
-func (r Roster) CanStillApprove(requester string, rejected []string) bool {
+func (r UserList) CanStillApprove(requester string, rejected []string) bool {
 	var left []string
 	cli := 0
 	for _, o := range r.voting() {
@@ -393,12 +393,12 @@ func (r Roster) CanStillApprove(requester string, rejected []string) bool {
 	return r.checkQuorum(left, cli) == nil
 }
 
-// Digest returns the user list digest of entry 0 and of proposals. Version 0: see [RosterDigest]. Others: H("people", version u64 ‖ quorum
-// u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), where a text is prefixed with its u32 length and a list with the u16 number of its
-// items; officers and groups are in the order of their names, everything else in the order given.
-func (r Roster) Digest() [32]byte {
+// Digest returns the user list digest of entry 0 and of proposals. Version 0: see [UserListDigest]. Others: H("people", version u64 ‖
+// quorum u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), where a text is prefixed with its u32 length and a list with the u16 number
+// of its items; officers and groups are in the order of their names, everything else in the order given.
+func (r UserList) Digest() [32]byte {
 	if r.Version == 0 {
-		return RosterDigest(r.Officers, r.Quorum)
+		return UserListDigest(r.Officers, r.Quorum)
 	}
 
 	b := binary.BigEndian.AppendUint64(nil, r.Version)
@@ -453,7 +453,7 @@ const (
 //
 // The user list's digest already covers the quorum. The text adds the rules that are fixed in the program: the requester has no vote, a
 // vote is final, and a proposal has a longest lifetime. So it differs for the same user list only if a release changes those rules.
-func (r Roster) Policy() string {
+func (r UserList) Policy() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "chancery/policy/v1\napprove %d of %d\n", r.Quorum, len(r.voting()))
 	if r.CLI > 0 {
@@ -467,4 +467,4 @@ func (r Roster) Policy() string {
 }
 
 // PolicyDigest returns H("policy", text of the policy).
-func (r Roster) PolicyDigest() [32]byte { return base.Digest("policy", []byte(r.Policy())) }
+func (r UserList) PolicyDigest() [32]byte { return base.Digest("policy", []byte(r.Policy())) }

@@ -16,33 +16,33 @@ func TestEveryOriginBelongsToTheRelyingParty(t *testing.T) {
 		"https://ca.example/path":    foreign,
 		"http://ca.example":          foreign,
 	} {
-		roster := newRoster()
-		roster.Origins = append(roster.Origins, origin)
-		expect.Outcome(t, origin, roster.Check(), reason)
+		userList := newUserList()
+		userList.Origins = append(userList.Origins, origin)
+		expect.Outcome(t, origin, userList.Check(), reason)
 	}
 }
 
 func TestRelyingPartyIsAHostName(t *testing.T) {
 	for _, id := range []string{"", "CA.example", "192.0.2.1", "ca.example:443"} {
-		roster := newRoster()
-		roster.RPID = id
-		roster.Origins = []string{"https://" + id}
-		expect.Error(t, id, roster.Check(), "passkeys need rp_id")
+		userList := newUserList()
+		userList.RPID = id
+		userList.Origins = []string{"https://" + id}
+		expect.Error(t, id, userList.Check(), "passkeys need rp_id")
 	}
 }
 
 func TestCanStillApproveCountsOnlyRemainingVoters(t *testing.T) {
-	roster := newRoster()
-	expect.Equal(t, "an officer's request", roster.CanStillApprove("officer:ada", nil), true)
-	expect.Equal(t, "after a rejection", roster.CanStillApprove("officer:ada", []string{"bob"}), false)
+	userList := newUserList()
+	expect.Equal(t, "an officer's request", userList.CanStillApprove("officer:ada", nil), true)
+	expect.Equal(t, "after a rejection", userList.CanStillApprove("officer:ada", []string{"bob"}), false)
 
-	roster.CLI = 2
-	roster.Officers[1].SPKI = nil
-	expect.Equal(t, "with too few CLI keys", roster.CanStillApprove("officer:ada", nil), false)
+	userList.CLI = 2
+	userList.Officers[1].SPKI = nil
+	expect.Equal(t, "with too few CLI keys", userList.CanStillApprove("officer:ada", nil), false)
 }
 
-func TestEqualPanelsHaveTheSamePeopleAndThreshold(t *testing.T) {
-	panel := func(need int, people ...string) *quorum.Panel { return &quorum.Panel{People: people, Need: need} }
+func TestEqualPanelsHaveTheSameUsersAndThreshold(t *testing.T) {
+	panel := func(need int, users ...string) *quorum.Panel { return &quorum.Panel{People: users, Need: need} }
 	both := panel(2, "ada", "bob")
 
 	expect.Equal(t, "another order", both.Equal(panel(2, "bob", "ada")), true)

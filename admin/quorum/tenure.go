@@ -11,7 +11,7 @@ import (
 // list in force too, and the quorum is the same. Any other change begins a new tenure, and so cancels all earlier requests.
 type Tenure struct {
 	digests [][32]byte // oldest first
-	inForce *Roster    // nil if only its digest is known
+	inForce *UserList  // nil if only its digest is known
 }
 
 // TenureOf returns the tenure of some user lists, oldest first, for a caller who has verified them. It takes at least one.
@@ -38,43 +38,43 @@ func (t Tenure) Includes(digest [32]byte) bool { return slices.Contains(t.digest
 
 // Trusted returns the digest to check a signed approval against: the digest of its own user list if the tenure includes it, or else the
 // digest of the list in force.
-func (t Tenure) Trusted(w *Warrant) [32]byte {
-	if own := w.Roster.Digest(); t.Includes(own) {
+func (t Tenure) Trusted(w *SignedApproval) [32]byte {
+	if own := w.UserList.Digest(); t.Includes(own) {
 		return own
 	}
 	return t.InForce()
 }
 
 // Then returns the tenure after a change. It does not verify the change; [Tenure.Verify] does.
-func (t Tenure) Then(c RosterChange) Tenure {
-	next := Tenure{inForce: &c.Roster}
+func (t Tenure) Then(c UserListChange) Tenure {
+	next := Tenure{inForce: &c.UserList}
 
 	before := t.inForce
-	if before == nil && c.Warrant.Roster.Digest() == t.InForce() {
-		before = &c.Warrant.Roster
+	if before == nil && c.SignedApproval.UserList.Digest() == t.InForce() {
+		before = &c.SignedApproval.UserList
 	}
-	if before != nil && c.Roster.OnlyAddsTo(*before) {
+	if before != nil && c.UserList.OnlyAddsTo(*before) {
 		next.digests = slices.Clone(t.digests)
 	}
 
-	next.digests = append(next.digests, c.Roster.Digest())
+	next.digests = append(next.digests, c.UserList.Digest())
 	return next
 }
 
 // Verify checks that a change may follow the user list in force. Either its officers approved exactly this successor, or the officers of an
 // earlier user list of the tenure approved a list that lacks only the users who were added since.
-func (t Tenure) Verify(c RosterChange) error {
-	asked := t.Trusted(&c.Warrant)
+func (t Tenure) Verify(c UserListChange) error {
+	asked := t.Trusted(&c.SignedApproval)
 	if asked == t.InForce() || t.inForce == nil {
 		return c.Follows(t.InForce())
 	}
 
 	// The signed approval has only the digest of what was approved. So that user list is derived from the result, and must lead to it
 	// again.
-	approved := c.Roster.without(t.inForce.addedTo(c.Warrant.Roster))
-	approved.Version = c.Warrant.Roster.Version + 1
+	approved := c.UserList.without(t.inForce.addedTo(c.SignedApproval.UserList))
+	approved.Version = c.SignedApproval.UserList.Version + 1
 	err := t.verifyMerged(c, approved)
-	if err == nil || c.Warrant.Roster.RPID != "" {
+	if err == nil || c.SignedApproval.UserList.RPID != "" {
 		return err
 	}
 
@@ -84,26 +84,26 @@ func (t Tenure) Verify(c RosterChange) error {
 	return t.verifyMerged(c, approved)
 }
 
-func (t Tenure) verifyMerged(c RosterChange, approved Roster) error {
-	asked := c.Warrant.Roster
-	if err := (RosterChange{Roster: approved, Warrant: c.Warrant}).Follows(asked.Digest()); err != nil {
+func (t Tenure) verifyMerged(c UserListChange, approved UserList) error {
+	asked := c.SignedApproval.UserList
+	if err := (UserListChange{UserList: approved, SignedApproval: c.SignedApproval}).Follows(asked.Digest()); err != nil {
 		return err
 	}
 
 	merged, err := Merge(asked, approved, *t.inForce)
 	if err != nil {
-		return fmt.Errorf("%w: list of users, version %d: %w", ErrNotGranted, c.Roster.Version, err)
+		return fmt.Errorf("%w: list of users, version %d: %w", ErrNotGranted, c.UserList.Version, err)
 	}
-	if merged.Digest() != c.Roster.Digest() {
+	if merged.Digest() != c.UserList.Digest() {
 		return fmt.Errorf("%w: version %d of the list of users is not the approved list plus the users who were added since",
-			ErrNotGranted, c.Roster.Version)
+			ErrNotGranted, c.UserList.Version)
 	}
-	return c.Roster.Check()
+	return c.UserList.Check()
 }
 
 // Merge returns the successor of the user list in force for a change that was asked under an earlier user list of its tenure: the approved
 // user list, with the users who were added since. It fails if the two do not fit together, as when both add the same person.
-func Merge(asked, approved, inForce Roster) (Roster, error) {
+func Merge(asked, approved, inForce UserList) (UserList, error) {
 	merged := approved
 	merged.Version = inForce.Version + 1
 	merged.Officers = slices.Concat(approved.Officers, inForce.addedTo(asked))
@@ -111,21 +111,21 @@ func Merge(asked, approved, inForce Roster) (Roster, error) {
 	// The first person with a passkey brings the relying party.
 	if asked.RPID == "" && inForce.RPID != "" {
 		if approved.RPID != "" && (approved.RPID != inForce.RPID || !slices.Equal(approved.Origins, inForce.Origins)) {
-			return Roster{}, errors.New("passkeys were given another address in the meantime")
+			return UserList{}, errors.New("passkeys were given another address in the meantime")
 		}
 		merged.RPID = inForce.RPID
 		merged.Origins = inForce.Origins
 	}
 
 	if err := merged.Check(); err != nil {
-		return Roster{}, err
+		return UserList{}, err
 	}
 	return merged, nil
 }
 
 // OnlyAddsTo reports whether r is the successor of a user list with further users, and no other change. If there was no relying party, it
 // may name one.
-func (r Roster) OnlyAddsTo(before Roster) bool {
+func (r UserList) OnlyAddsTo(before UserList) bool {
 	// The digest of version 0 does not cover groups, so somebody could claim that it had the groups which came later.
 	if before.Version == 0 && before.Check() != nil {
 		return false
@@ -143,11 +143,11 @@ func (r Roster) OnlyAddsTo(before Roster) bool {
 }
 
 // addedTo returns the users whose names an earlier user list does not have.
-func (r Roster) addedTo(earlier Roster) []Officer { return r.without(earlier.Officers).Officers }
+func (r UserList) addedTo(earlier UserList) []Officer { return r.without(earlier.Officers).Officers }
 
-func (r Roster) without(people []Officer) Roster {
+func (r UserList) without(users []Officer) UserList {
 	r.Officers = slices.DeleteFunc(slices.Clone(r.Officers), func(o Officer) bool {
-		return slices.ContainsFunc(people, func(other Officer) bool { return other.Name == o.Name })
+		return slices.ContainsFunc(users, func(other Officer) bool { return other.Name == o.Name })
 	})
 	return r
 }

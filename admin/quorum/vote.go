@@ -60,7 +60,7 @@ func VoteText(d Decision, proposal []byte) []byte {
 //
 // ECDSA signatures are malleable: anyone can turn one into a second valid one. So votes are counted by officer, never by
 // signature.
-func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signature []byte) error {
+func (r UserList) VerifyVote(o Officer, spki []byte, d Decision, proposal, signature []byte) error {
 	if !o.Holds(spki) {
 		return fmt.Errorf("the key does not belong to officer %s", o.Name)
 	}
@@ -93,7 +93,7 @@ func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signatu
 
 // VerifyBallot finds the key that signed a ballot, verifies the vote with it, and returns its SPKI. The key is the passkey with
 // the given ID, or the officer's CLI key if there is no ID.
-func (r Roster) VerifyBallot(o Officer, passkey []byte, d Decision, proposal, signature []byte) (spki []byte, err error) {
+func (r UserList) VerifyBallot(o Officer, passkey []byte, d Decision, proposal, signature []byte) (spki []byte, err error) {
 	spki = o.SPKI
 	if passkey != nil {
 		holder, k, ok := r.ByPasskey(passkey)
@@ -111,7 +111,7 @@ func (r Roster) VerifyBallot(o Officer, passkey []byte, d Decision, proposal, si
 }
 
 // DecidingVotes returns the earliest approvals that together reach the quorum, if any.
-func (r Roster) DecidingVotes(approvals []VoteRecord) ([]VoteRecord, bool) {
+func (r UserList) DecidingVotes(approvals []VoteRecord) ([]VoteRecord, bool) {
 	for n := range len(approvals) {
 		if r.checkApprovals(approvals[:n+1]) == nil {
 			return approvals[:n+1], true
@@ -122,7 +122,7 @@ func (r Roster) DecidingVotes(approvals []VoteRecord) ([]VoteRecord, bool) {
 
 // checkApprovals returns nil if these approvals reach the quorum, and otherwise what is missing. It counts each officer once, and does
 // not verify their signatures.
-func (r Roster) checkApprovals(approvals []VoteRecord) error {
+func (r UserList) checkApprovals(approvals []VoteRecord) error {
 	var names []string
 	cli := 0
 	for _, v := range approvals {

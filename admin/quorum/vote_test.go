@@ -36,7 +36,7 @@ func passkeyApproval(name string, proposal []byte, change func(*quorum.Assertion
 func unchanged(*quorum.Assertion) {}
 
 func TestPasskeyVoteIsBoundToTheRequestAndTheSite(t *testing.T) {
-	roster := newRoster()
+	userList := newUserList()
 	proposal := []byte("proposal")
 	vote := func(change func(*quorum.Assertion)) []byte { return passkeyApproval("ada", proposal, change) }
 	replacing := func(from, to string) []byte {
@@ -64,59 +64,59 @@ func TestPasskeyVoteIsBoundToTheRequestAndTheSite(t *testing.T) {
 		{"user not verified", vote(func(a *quorum.Assertion) { a.AuthenticatorData[32] = 0x01 }), "did not verify its user"},
 		{"user not present", vote(func(a *quorum.Assertion) { a.AuthenticatorData[32] = 0x04 }), "did not verify its user"},
 	} {
-		_, err := roster.VerifyBallot(roster.Officers[0], []byte("ada"), quorum.Approve, proposal, c.signature)
+		_, err := userList.VerifyBallot(userList.Officers[0], []byte("ada"), quorum.Approve, proposal, c.signature)
 		expect.Outcome(t, c.name, err, c.reason)
 	}
 }
 
 func TestOfficersVoteOnlyWithTheirOwnKeys(t *testing.T) {
-	roster := newRoster()
-	ada := roster.Officers[0]
-	bob := roster.Officers[1]
+	userList := newUserList()
+	ada := userList.Officers[0]
+	bob := userList.Officers[1]
 	passkey := bob.Passkeys[0]
 	proposal := []byte("proposal")
 	signature := passkeyApproval("bob", proposal, unchanged)
 
-	expect.Outcome(t, "bob's key for bob", roster.VerifyVote(bob, passkey.SPKI, quorum.Approve, proposal, signature), "")
-	expect.Error(t, "bob's key for ada", roster.VerifyVote(ada, passkey.SPKI, quorum.Approve, proposal, signature), "does not belong")
+	expect.Outcome(t, "bob's key for bob", userList.VerifyVote(bob, passkey.SPKI, quorum.Approve, proposal, signature), "")
+	expect.Error(t, "bob's key for ada", userList.VerifyVote(ada, passkey.SPKI, quorum.Approve, proposal, signature), "does not belong")
 
-	_, err := roster.VerifyBallot(ada, passkey.ID, quorum.Approve, proposal, signature)
+	_, err := userList.VerifyBallot(ada, passkey.ID, quorum.Approve, proposal, signature)
 	expect.Error(t, "bob's passkey ID for ada", err, "the passkey does not belong")
 
 	bob.SPKI = nil
-	_, err = roster.VerifyBallot(bob, nil, quorum.Approve, proposal, signAs("bob", quorum.VoteText(quorum.Approve, proposal)))
+	_, err = userList.VerifyBallot(bob, nil, quorum.Approve, proposal, signAs("bob", quorum.VoteText(quorum.Approve, proposal)))
 	expect.Error(t, "a removed CLI key", err, "has no CLI key")
 }
 
 func TestPasskeyDoesNotCountAsACLIVote(t *testing.T) {
 	for needed, reason := range map[int]string{1: "", 2: "1 approvals by a CLI key"} {
-		roster := newRoster()
-		roster.CLI = needed
-		w := approve(roster, proposalFor(roster), "ada", "bob")
-		w.Votes[1].SPKI = roster.Officers[1].Passkeys[0].SPKI
+		userList := newUserList()
+		userList.CLI = needed
+		w := approve(userList, proposalFor(userList), "ada", "bob")
+		w.Votes[1].SPKI = userList.Officers[1].Passkeys[0].SPKI
 		w.Votes[1].Signature = passkeyApproval("bob", w.Proposal, unchanged)
 
-		_, _, err := w.Check(ledger, roster.Digest(), now)
+		_, _, err := w.Check(ledger, userList.Digest(), now)
 		expect.Outcome(t, fmt.Sprint(needed, " CLI votes needed"), err, reason)
 	}
 }
 
 func TestPasskeyVoteNeedsARelyingParty(t *testing.T) {
-	roster := newRoster()
-	roster.RPID = ""
+	userList := newUserList()
+	userList.RPID = ""
 	empty := sha256.Sum256(nil)
 	signature := passkeyApproval("ada", nil, func(a *quorum.Assertion) { copy(a.AuthenticatorData, empty[:]) })
 
-	_, err := roster.VerifyBallot(roster.Officers[0], []byte("ada"), quorum.Approve, nil, signature)
+	_, err := userList.VerifyBallot(userList.Officers[0], []byte("ada"), quorum.Approve, nil, signature)
 	expect.Error(t, "VerifyBallot", err, "comes from the origin")
 }
 
 func TestCLIVoteNeedsAnECDSAKey(t *testing.T) {
-	roster := newRoster()
-	ada := roster.Officers[0]
+	userList := newUserList()
+	ada := userList.Officers[0]
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	ada.SPKI = must(x509.MarshalPKIXPublicKey(key.Public()))
 
-	_, err := roster.VerifyBallot(ada, nil, quorum.Approve, nil, signAs("ada", quorum.VoteText(quorum.Approve, nil)))
+	_, err := userList.VerifyBallot(ada, nil, quorum.Approve, nil, signAs("ada", quorum.VoteText(quorum.Approve, nil)))
 	expect.Error(t, "VerifyBallot", err, "not by officer ada")
 }

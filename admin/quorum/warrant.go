@@ -9,12 +9,12 @@ import (
 	"chancery/audit/base"
 )
 
-// Warrant is the evidence behind a grant of the officers. It is self-contained: anyone who knows the audit log and the user list digest can
-// check it without the server. Its JSON uses base64 for bytes.
-type Warrant struct {
+// SignedApproval is the evidence behind a grant of the officers. It is self-contained: anyone who knows the audit log and the user list
+// digest can check it without the server. Its JSON uses base64 for bytes.
+type SignedApproval struct {
 	Proposal []byte       `json:"proposal"`
 	Votes    []VoteRecord `json:"votes"` // the approvals that make the grant, by entry index
-	Roster   Roster       `json:"roster"`
+	UserList UserList     `json:"roster"`
 }
 
 // VoteRecord is one vote as the audit log has it.
@@ -29,19 +29,19 @@ type VoteRecord struct {
 // Check verifies a signed approval from its bytes alone. It requires that:
 //
 //   - the proposal belongs to this ledger, and is valid at the time now;
-//   - the roster has the digest rosterDigest, and the proposal was made for that roster and its rule of decision;
+//   - the roster has the digest userListDigest, and the proposal was made for that roster and its rule of decision;
 //   - a quorum of its voting officers, none of whom is the requester, signed their approval of exactly this proposal.
 //
 // It returns the granted acts and the proposal's nonce. Every error wraps [ErrNotGranted].
 //
 // Check cannot know whether the signed approval was used before. The caller prevents a replay by refusing nonces that it has seen.
-func (w *Warrant) Check(ledger base.LedgerID, rosterDigest [32]byte, now time.Time) (acts []string, nonce [32]byte, err error) {
-	p, err := w.CheckFor(nil, ledger, rosterDigest, now)
+func (w *SignedApproval) Check(ledger base.LedgerID, userListDigest [32]byte, now time.Time) (acts []string, nonce [32]byte, err error) {
+	p, err := w.CheckFor(nil, ledger, userListDigest, now)
 	return p.Acts, p.Nonce, err
 }
 
-// CheckFor is [Warrant.Check] with the votes of a panel, if there is one, in place of the officers' quorum.
-func (w *Warrant) CheckFor(panel *Panel, ledger base.LedgerID, rosterDigest [32]byte, now time.Time) (Proposal, error) {
+// CheckFor is [SignedApproval.Check] with the votes of a panel, if there is one, in place of the officers' quorum.
+func (w *SignedApproval) CheckFor(panel *Panel, ledger base.LedgerID, userListDigest [32]byte, now time.Time) (Proposal, error) {
 	if w == nil {
 		return Proposal{}, fmt.Errorf("%w: there is no signed approval", ErrNotGranted)
 	}
@@ -52,25 +52,25 @@ func (w *Warrant) CheckFor(panel *Panel, ledger base.LedgerID, rosterDigest [32]
 	}
 
 	// The signed approval brings its own user list, which counts only because its digest is the digest that the caller trusts.
-	roster := w.Roster
-	if err := roster.Check(); err != nil {
+	userList := w.UserList
+	if err := userList.Check(); err != nil {
 		return Proposal{}, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
 
-	digest := roster.Digest()
+	digest := userList.Digest()
 	switch {
 	case p.Ledger != ledger:
 		err = fmt.Errorf("the proposal belongs to audit log %x, this is audit log %x", p.Ledger[:8], ledger[:8])
-	case digest != rosterDigest || p.Roster != rosterDigest:
+	case digest != userListDigest || p.UserList != userListDigest:
 		err = fmt.Errorf("the officers or the quorum are not those in force")
-	case p.Policy != roster.PolicyDigest():
-		// This policy is the rule of the quorum. [Roster.Policy] says what it adds to the user list's digest.
+	case p.Policy != userList.PolicyDigest():
+		// This policy is the rule of the quorum. [UserList.Policy] says what it adds to the user list's digest.
 		err = fmt.Errorf("the proposal was made under another policy")
 	case now.Before(p.NotBefore) || !now.Before(p.Expires):
 		err = fmt.Errorf("it is %s; the proposal is valid from %s until before %s",
 			now.UTC().Format(time.RFC3339), p.NotBefore.Format(time.RFC3339), p.Expires.Format(time.RFC3339))
 	default:
-		err = w.checkVotes(p, roster.Deciding(panel))
+		err = w.checkVotes(p, userList.Deciding(panel))
 	}
 
 	if err != nil {
@@ -82,11 +82,11 @@ func (w *Warrant) CheckFor(panel *Panel, ledger base.LedgerID, rosterDigest [32]
 
 // checkVotes requires every vote to be valid, and not only a quorum of them. The votes must be in the order of their entries,
 // which is the order in which the grant's hash covers them.
-func (w *Warrant) checkVotes(p Proposal, roster Roster) error {
+func (w *SignedApproval) checkVotes(p Proposal, userList UserList) error {
 	voted := map[string]bool{}
 	for i, v := range w.Votes {
-		o, onRoster := roster.Officer(v.Officer)
-		isVoter := onRoster && roster.Votes(o)
+		o, onUserList := userList.Officer(v.Officer)
+		isVoter := onUserList && userList.Votes(o)
 		switch {
 		case !isVoter || !o.Holds(v.SPKI):
 			return fmt.Errorf("vote %d: no voting officer %q has this key in the list of users", i, v.Officer)
@@ -100,17 +100,17 @@ func (w *Warrant) checkVotes(p Proposal, roster Roster) error {
 			return fmt.Errorf("vote %d: entry indexes must increase", i)
 		}
 
-		if err := roster.VerifyVote(o, v.SPKI, Approve, w.Proposal, v.Signature); err != nil {
+		if err := userList.VerifyVote(o, v.SPKI, Approve, w.Proposal, v.Signature); err != nil {
 			return fmt.Errorf("vote %d: %w", i, err)
 		}
 		voted[o.Name] = true
 	}
 
-	return roster.checkApprovals(w.Votes)
+	return userList.checkApprovals(w.Votes)
 }
 
 // Grant returns the hash of the grant that the signed approval supports, see [GrantHash].
-func (w *Warrant) Grant() [32]byte {
+func (w *SignedApproval) Grant() [32]byte {
 	var leaves []uint64
 	for _, v := range w.Votes {
 		leaves = append(leaves, v.Leaf)
@@ -118,9 +118,9 @@ func (w *Warrant) Grant() [32]byte {
 	return GrantHash(ProposalHash(w.Proposal), leaves)
 }
 
-// Evidence returns the signed approval as in TagWarrant: the proposal, then for each vote the SHA-256 of the officer's SPKI DER ‖
+// Evidence returns the signed approval as in TagSignedApproval: the proposal, then for each vote the SHA-256 of the officer's SPKI DER ‖
 // signature.
-func (w *Warrant) Evidence() [][]byte {
+func (w *SignedApproval) Evidence() [][]byte {
 	items := [][]byte{w.Proposal}
 	for _, v := range w.Votes {
 		officer := sha256.Sum256(v.SPKI)

@@ -52,9 +52,9 @@ func user(name string, role rbac.Role) quorum.Officer {
 	}
 }
 
-// newRoster needs two of ada, bob and cy. The administrator eve does not vote.
-func newRoster() quorum.Roster {
-	return quorum.Roster{
+// newUserList needs two of ada, bob and cy. The administrator eve does not vote.
+func newUserList() quorum.UserList {
+	return quorum.UserList{
 		Version: 1,
 		Quorum:  2,
 		RPID:    "ca.example",
@@ -66,22 +66,22 @@ func newRoster() quorum.Roster {
 	}
 }
 
-func proposalFor(r quorum.Roster) quorum.Proposal {
+func proposalFor(r quorum.UserList) quorum.Proposal {
 	return quorum.Proposal{
 		Ledger:     ledger,
 		Action:     "generate-key",
 		Parameters: quorum.ParametersDigest([]byte("{}")),
 		Acts:       []string{"generate-key a"},
 		Policy:     r.PolicyDigest(),
-		Roster:     r.Digest(),
+		UserList:   r.Digest(),
 		Requester:  quorum.AdminToken,
 		NotBefore:  now.Add(-time.Hour),
 		Expires:    now.Add(time.Hour),
 	}
 }
 
-func approve(r quorum.Roster, p quorum.Proposal, voters ...string) quorum.Warrant {
-	w := quorum.Warrant{Roster: r, Proposal: must(p.Encode())}
+func approve(r quorum.UserList, p quorum.Proposal, voters ...string) quorum.SignedApproval {
+	w := quorum.SignedApproval{UserList: r, Proposal: must(p.Encode())}
 	for i, name := range voters {
 		w.Votes = append(w.Votes, quorum.VoteRecord{
 			Officer:   name,
@@ -95,7 +95,7 @@ func approve(r quorum.Roster, p quorum.Proposal, voters ...string) quorum.Warran
 }
 
 func TestApprovalIsBoundToItsCAAndPeriod(t *testing.T) {
-	roster := newRoster()
+	userList := newUserList()
 
 	for _, c := range []struct {
 		name   string
@@ -106,15 +106,15 @@ func TestApprovalIsBoundToItsCAAndPeriod(t *testing.T) {
 		{"not yet valid", func(p *quorum.Proposal) { p.NotBefore = now.Add(time.Second) }, "the proposal is valid from"},
 		{"expired", func(p *quorum.Proposal) { p.Expires = now }, "the proposal is valid from"},
 		{"another CA", func(p *quorum.Proposal) { p.Ledger[0]++ }, "belongs to audit log"},
-		{"other officers", func(p *quorum.Proposal) { p.Roster[0]++ }, "not those in force"},
+		{"other officers", func(p *quorum.Proposal) { p.UserList[0]++ }, "not those in force"},
 		{"another policy", func(p *quorum.Proposal) { p.Policy[0]++ }, "another policy"},
 		{"a voter's request", func(p *quorum.Proposal) { p.Requester = "officer:bob" }, "bob is the requester"},
 		{"a voter's service account", func(p *quorum.Proposal) { p.Requester = "machine:ci/officer:bob" }, "bob is the requester"},
 	} {
-		p := proposalFor(roster)
+		p := proposalFor(userList)
 		c.change(&p)
-		w := approve(roster, p, "ada", "bob")
-		_, _, err := w.Check(ledger, roster.Digest(), now)
+		w := approve(userList, p, "ada", "bob")
+		_, _, err := w.Check(ledger, userList.Digest(), now)
 		expect.Outcome(t, c.name, err, c.reason)
 	}
 }
@@ -140,65 +140,65 @@ func TestApprovalNeedsAQuorumOfDistinctVoters(t *testing.T) {
 		{voters: "ada cy", groups: group},
 		{voters: "ada bob", groups: group, reason: "0 approvals of group security"},
 	} {
-		roster := newRoster()
-		roster.Groups = c.groups
-		w := approve(roster, proposalFor(roster), strings.Fields(c.voters)...)
-		_, err := w.CheckFor(c.panel, ledger, roster.Digest(), now)
+		userList := newUserList()
+		userList.Groups = c.groups
+		w := approve(userList, proposalFor(userList), strings.Fields(c.voters)...)
+		_, err := w.CheckFor(c.panel, ledger, userList.Digest(), now)
 		expect.Outcome(t, "the votes of "+c.voters, err, c.reason)
 	}
 }
 
 func TestAlteredApprovalIsRefused(t *testing.T) {
-	roster := newRoster()
+	userList := newUserList()
 
 	for _, c := range []struct {
 		name   string
-		change func(*quorum.Warrant)
+		change func(*quorum.SignedApproval)
 		reason string
 	}{
-		{"unchanged", func(*quorum.Warrant) {}, ""},
-		{"no proposal", func(w *quorum.Warrant) { w.Proposal = nil }, "invalid proposal"},
-		{"a quorum of one", func(w *quorum.Warrant) { w.Roster.Quorum = 1 }, "is not possible"},
-		{"a replaced officer", func(w *quorum.Warrant) { w.Roster.Officers[2].SPKI = spkiOf("mallory") }, "not those in force"},
-		{"a rejection", func(w *quorum.Warrant) { w.Votes[1].Decision = quorum.Reject }, "did not approve"},
-		{"a colleague's key", func(w *quorum.Warrant) { w.Votes[1].SPKI = w.Votes[0].SPKI }, "has this key"},
-		{"a colleague's signature", func(w *quorum.Warrant) { w.Votes[1].Signature = w.Votes[0].Signature }, "not by officer bob"},
-		{"one entry for both votes", func(w *quorum.Warrant) { w.Votes[1].Leaf = w.Votes[0].Leaf }, "must increase"},
+		{"unchanged", func(*quorum.SignedApproval) {}, ""},
+		{"no proposal", func(w *quorum.SignedApproval) { w.Proposal = nil }, "invalid proposal"},
+		{"a quorum of one", func(w *quorum.SignedApproval) { w.UserList.Quorum = 1 }, "is not possible"},
+		{"a replaced officer", func(w *quorum.SignedApproval) { w.UserList.Officers[2].SPKI = spkiOf("mallory") }, "not those in force"},
+		{"a rejection", func(w *quorum.SignedApproval) { w.Votes[1].Decision = quorum.Reject }, "did not approve"},
+		{"a colleague's key", func(w *quorum.SignedApproval) { w.Votes[1].SPKI = w.Votes[0].SPKI }, "has this key"},
+		{"a colleague's signature", func(w *quorum.SignedApproval) { w.Votes[1].Signature = w.Votes[0].Signature }, "not by officer bob"},
+		{"one entry for both votes", func(w *quorum.SignedApproval) { w.Votes[1].Leaf = w.Votes[0].Leaf }, "must increase"},
 	} {
-		w := approve(newRoster(), proposalFor(roster), "ada", "bob")
+		w := approve(newUserList(), proposalFor(userList), "ada", "bob")
 		c.change(&w)
-		_, _, err := w.Check(ledger, roster.Digest(), now)
+		_, _, err := w.Check(ledger, userList.Digest(), now)
 		expect.Outcome(t, c.name, err, c.reason)
 	}
 
-	var missing *quorum.Warrant
-	_, _, err := missing.Check(ledger, roster.Digest(), now)
+	var missing *quorum.SignedApproval
+	_, _, err := missing.Check(ledger, userList.Digest(), now)
 	expect.ErrorIs(t, "no approval", err, quorum.ErrNotGranted)
 }
 
 func TestResolutionNeedsTheSignedParameters(t *testing.T) {
-	roster := newRoster()
-	w := approve(roster, proposalFor(roster), "ada", "bob")
+	userList := newUserList()
+	w := approve(userList, proposalFor(userList), "ada", "bob")
 
 	for _, c := range []struct {
 		name               string
-		warrant            quorum.Warrant
+		signedApproval     quorum.SignedApproval
 		parameters, reason string
 	}{
 		{"the signed parameters", w, "{}", ""},
 		{"other parameters", w, `{"a":1}`, "not those that were signed"},
 		{"no parameters", w, "", "not those that were signed"},
-		{"one vote", approve(roster, proposalFor(roster), "ada"), "{}", "2 needed"},
-		{"no proposal", quorum.Warrant{Roster: roster}, "{}", "invalid proposal"},
+		{"one vote", approve(userList, proposalFor(userList), "ada"), "{}", "2 needed"},
+		{"no proposal", quorum.SignedApproval{UserList: userList}, "{}", "invalid proposal"},
 	} {
-		_, err := quorum.Resolution{Warrant: c.warrant, Parameters: []byte(c.parameters)}.Check(ledger, roster.Digest())
+		_, err := quorum.Resolution{SignedApproval: c.signedApproval, Parameters: []byte(c.parameters)}.Check(ledger, userList.Digest())
 		expect.Outcome(t, c.name, err, c.reason)
 	}
 }
 
 func TestProposalLifetimeIsLimited(t *testing.T) {
 	for lifetime, reason := range map[time.Duration]string{quorum.MaxLifetime: "", quorum.MaxLifetime + time.Second: "its lifetime"} {
-		p := proposalFor(newRoster())
+		p := proposalFor(newUserList())
 		p.Expires = p.NotBefore.Add(lifetime)
 		_, err := p.Encode()
 		expect.Outcome(t, lifetime.String(), err, reason)

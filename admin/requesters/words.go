@@ -121,18 +121,18 @@ func acmeAccount(id string) phrase.Phrase {
 // enrolled reads PROVISIONER/WAY.
 func enrolled(protocol, text string) phrase.Phrase {
 	provisioner, way, _ := strings.Cut(text, "/")
-	door := protocol + " " + provisioner
+	protocolName := protocol + " " + provisioner
 	switch way {
 	case "invitation":
-		return phrase.Of("an invited device (%s)", door)
+		return phrase.Of("an invited device (%s)", protocolName)
 	case "renewal":
-		return phrase.Of("a renewing device (%s)", door)
+		return phrase.Of("a renewing device (%s)", protocolName)
 	case "manufacturer":
-		return phrase.Of("a device with its maker's certificate (%s)", door)
+		return phrase.Of("a device with its maker's certificate (%s)", protocolName)
 	case "intune":
-		return phrase.Of("a device of Intune (%s)", door)
+		return phrase.Of("a device of Intune (%s)", protocolName)
 	case "account":
-		return phrase.Of("a service account for a device (%s)", door)
+		return phrase.Of("a service account for a device (%s)", protocolName)
 	}
-	return phrase.Of("any device (%s)", door)
+	return phrase.Of("any device (%s)", protocolName)
 }

@@ -52,7 +52,7 @@ func (s Session) Ended(now time.Time) bool {
 }
 
 // EntryDigest covers an officer's entry on the user list and the relying party. A session is revoked when it changes.
-func EntryDigest(r quorum.Roster, o quorum.Officer) ([32]byte, error) {
+func EntryDigest(r quorum.UserList, o quorum.Officer) ([32]byte, error) {
 	b, err := json.Marshal(o, json.Deterministic(true))
 	if err != nil {
 		return [32]byte{}, fmt.Errorf("the entry of officer %s: %w", o.Name, err)
@@ -106,11 +106,11 @@ type PutView struct {
 // DropView forgets a view; a missing view is not an error.
 type DropView struct{ Kind, Subject, Name string }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (Put) Projection()      {}
-func (Rotate) Projection()   {}
-func (Touch) Projection()    {}
-func (Close) Projection()    {}
-func (Spend) Projection()    {}
-func (PutView) Projection()  {}
-func (DropView) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (Put) RowChange()      {}
+func (Rotate) RowChange()   {}
+func (Touch) RowChange()    {}
+func (Close) RowChange()    {}
+func (Spend) RowChange()    {}
+func (PutView) RowChange()  {}
+func (DropView) RowChange() {}

@@ -67,7 +67,7 @@ func lab() signlimit.Entries {
 		c.CommonName = signlimit.RepeatsName
 		c.Wildcards = true
 	})
-	people := profile(365*day, clientAuth, func(c *signlimit.Certificates) {
+	users := profile(365*day, clientAuth, func(c *signlimit.Certificates) {
 		c.Names.Permit = []string{"email:lab.example", "uri:spiffe://lab/build"}
 		c.Subject = signlimit.Rules{Permit: []string{"2.5.4.3=*", "2.5.4.10=Lab"}, Deny: []string{"2.5.4.3=system:*"}}
 		c.Extensions = []string{"1.2.3.4"}
@@ -96,7 +96,7 @@ func lab() signlimit.Entries {
 		"issuer issuing": issuer("issuing", false),
 		"issuer root":    issuer("root", true),
 		"profile web":    entry(web),
-		"profile people": entry(people),
+		"profile people": entry(users),
 		"profile voted":  entry(voted),
 		"profile code":   entry(profile(day, "1.3.6.1.5.5.7.3.3", func(*signlimit.Certificates) {})),
 		"mount mesh":     entry(mesh),
@@ -208,7 +208,7 @@ func TestCertificateMustFitOneAllowanceWholly(t *testing.T) {
 	} {
 		v, err := check("issuing", signlimit.OfCertificate, tbs(c.change))
 		expect.Outcome(t, c.name, err, c.refusal)
-		expect.Equal(t, "the warrants for "+c.name, len(v.Warrants), 0)
+		expect.Equal(t, "the warrants for "+c.name, len(v.SignedApprovals), 0)
 	}
 }
 
@@ -270,15 +270,15 @@ func TestAllowanceForOwnKeysServesNoOthers(t *testing.T) {
 	}))
 	set := must(signlimit.NewSet(entries))
 
-	for host, warrants := range map[string]int{"www.lab.example": 0, "bank.example": 1} {
+	for host, signedApprovals := range map[string]int{"www.lab.example": 0, "bank.example": 1} {
 		v := must(set.Check(signlimit.Request{
 			Key: "issuing", Form: signlimit.OfCertificate, Messages: [][]byte{tbs(withHost(host))},
 		}, clock))
-		expect.Equal(t, "the warrants for "+host, len(v.Warrants), warrants)
+		expect.Equal(t, "the warrants for "+host, len(v.SignedApprovals), signedApprovals)
 	}
 }
 
-func TestSignerWithoutCeilingsSignsOnlyFixedMessages(t *testing.T) {
+func TestSignerWithoutSigningLimitsSignsOnlyFixedMessages(t *testing.T) {
 	for form := signlimit.Fixed; form <= signlimit.OfEncryption; form++ {
 		q := signlimit.Request{Key: "issuing", Form: form, Messages: [][]byte{tbs(func(*x509.Certificate) {})}}
 		_, err := signlimit.Nothing.Check(q, clock)
@@ -286,7 +286,7 @@ func TestSignerWithoutCeilingsSignsOnlyFixedMessages(t *testing.T) {
 	}
 }
 
-func TestCheckSaysWhatNeedsAWarrant(t *testing.T) {
+func TestCheckSaysWhatNeedsASignedApproval(t *testing.T) {
 	type cert = x509.Certificate
 	network := func(text string) []*net.IPNet {
 		_, n, _ := net.ParseCIDR(text)
@@ -335,14 +335,14 @@ func TestCheckSaysWhatNeedsAWarrant(t *testing.T) {
 		expect.Outcome(t, c.name, err, "")
 
 		var got signlimit.Cause
-		for _, w := range v.Warrants {
+		for _, w := range v.SignedApprovals {
 			got = w.Because
 		}
 		expect.Equal(t, "why "+c.name+" needs a warrant", got, c.want)
 	}
 
 	v := must(check("release", signlimit.OfSignature, nil))
-	expect.Equal(t, "the approvers of a release", v.Warrants[0].Allowance.Approvers.People, []string{"rita"})
+	expect.Equal(t, "the approvers of a release", v.SignedApprovals[0].Allowance.Approvers.People, []string{"rita"})
 }
 
 func sshCertificate(change func(*ssh.Certificate)) []byte {
@@ -568,7 +568,7 @@ func FuzzCheck(f *testing.F) {
 		ed25519ID := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 3, 101, 112}}
 		whole, _ := asn1.Marshal([]any{asn1.RawValue{FullBytes: message}, ed25519ID, asn1.BitString{}})
 		c, unreadable := x509.ParseCertificate(whole)
-		if refused != nil || unreadable != nil || len(v.Warrants) > 0 {
+		if refused != nil || unreadable != nil || len(v.SignedApprovals) > 0 {
 			return
 		}
 

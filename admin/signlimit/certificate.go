@@ -142,7 +142,7 @@ func checkCertificate(rules []*rule, tbs []byte, clock Clock) (*Allowance, Cause
 		c.extKeyUsage = onlyAnyUsage
 	}
 
-	fitting, cause, err := choose(rules, func(r *rule) misfit { return r.certificates.judge(c, clock) })
+	fitting, cause, err := choose(rules, func(r *rule) misfit { return r.certificates.evaluate(c, clock) })
 
 	// No allowance is wide enough for the CAs that officers vote on. The signed approval says what each of these CAs may be.
 	if err != nil && c.signsForCAs() {
@@ -204,7 +204,7 @@ func (r *certificateRule) allowsAsHost(cn attribute, names []name) bool {
 	return hasHost || isAddress || strings.Contains(cn.value, " ") || r.allowsName(textName(kindDNS, cn.value))
 }
 
-func (r *certificateRule) judge(c *certificate, clock Clock) misfit {
+func (r *certificateRule) evaluate(c *certificate, clock Clock) misfit {
 	if r == nil || c.signsForCAs() != (r.Constraints != nil) {
 		return misfit{part: partKind}
 	}

@@ -72,14 +72,14 @@ type Verdict struct {
 	Counter string
 	PerHour uint64
 
-	Warrants []NeededWarrant
+	SignedApprovals []NeededSignedApproval
 
 	// Witnesses must have seen the intent. It is nil if the key has none.
 	Witnesses *cosign.Quorum
 }
 
-// NeededWarrant is a message that only a signed approval can allow.
-type NeededWarrant struct {
+// NeededSignedApproval is a message that only a signed approval can allow.
+type NeededSignedApproval struct {
 	Message   int // its index
 	Because   Cause
 	Allowance *Allowance // the allowance that the message fits, with the approvers; nil for [IsCA]
@@ -117,7 +117,7 @@ func (s *Set) Check(q Request, clock Clock) (Verdict, error) {
 			return Verdict{}, fmt.Errorf("%w of key %s: %w", ErrExceeded, q.Key, err)
 		}
 		if cause != 0 {
-			v.Warrants = append(v.Warrants, NeededWarrant{Message: i, Because: cause, Allowance: fitting})
+			v.SignedApprovals = append(v.SignedApprovals, NeededSignedApproval{Message: i, Because: cause, Allowance: fitting})
 		}
 	}
 
@@ -164,40 +164,40 @@ func checkMessage(rules []*rule, q Request, i int, clock Clock) (*Allowance, Cau
 		return checkCertificate(rules, q.Messages[i], clock)
 	}
 
-	judge, err := judgeOf(q, i, clock)
+	evaluate, err := evaluatorOf(q, i, clock)
 	if err != nil {
 		return nil, 0, err
 	}
-	return choose(rules, judge)
+	return choose(rules, evaluate)
 }
 
-// judgeOf parses a message once, and returns the function that compares it with an allowance.
-func judgeOf(q Request, i int, clock Clock) (func(*rule) misfit, error) {
+// evaluatorOf parses a message once, and returns the function that compares it with an allowance.
+func evaluatorOf(q Request, i int, clock Clock) (func(*rule) misfit, error) {
 	switch q.Form {
 	case OfCRL:
 		next, err := nextUpdateOfCRL(q.Messages[i])
-		return func(r *rule) misfit { return r.CA.judgeCRL(next, clock) }, err
+		return func(r *rule) misfit { return r.CA.evaluateCRL(next, clock) }, err
 	case OfOCSP:
 		next, err := nextUpdateOfOCSP(q.Messages[i])
-		return func(r *rule) misfit { return r.OCSP.judge(next, clock) }, err
+		return func(r *rule) misfit { return r.OCSP.evaluate(next, clock) }, err
 	case OfSSH:
 		cert, err := parseSSH(q.Messages[i])
-		return func(r *rule) misfit { return r.judgeSSH(cert, clock) }, err
+		return func(r *rule) misfit { return r.evaluateSSH(cert, clock) }, err
 	case OfTimestamp:
 		if len(q.Contents) != len(q.Messages) {
 			return nil, errors.New("a timestamp must come with its TSTInfo")
 		}
 		at, err := timeOfStamp(q.Messages[i], q.Contents[i])
-		return func(r *rule) misfit { return r.Timestamps.judge(at, clock) }, err
+		return func(r *rule) misfit { return r.Timestamps.evaluate(at, clock) }, err
 	case OfSignature:
-		return judgeOfUse(Signatures), nil
+		return evaluatorOfUse(Signatures), nil
 	case OfEncryption:
-		return judgeOfUse(Encryption), nil
+		return evaluatorOfUse(Encryption), nil
 	}
 	return nil, errors.New("no allowance is for such messages")
 }
 
-func judgeOfUse(use Use) func(*rule) misfit {
+func evaluatorOfUse(use Use) func(*rule) misfit {
 	return func(r *rule) misfit {
 		if r.Use != use {
 			return misfit{part: partKind}
@@ -208,12 +208,12 @@ func judgeOfUse(use Use) func(*rule) misfit {
 
 // choose returns an allowance that a message fits, if possible an allowance without a condition, or else an allowance for the signer's own
 // keys. If it fits none, the error says what conflicts with the allowance that comes closest.
-func choose(rules []*rule, judge func(*rule) misfit) (*Allowance, Cause, error) {
+func choose(rules []*rule, evaluate func(*rule) misfit) (*Allowance, Cause, error) {
 	var forOwnKeys, withApproval *Allowance
 	var closest *rule
 	why := misfit{part: partKind}
 	for _, r := range rules {
-		m := judge(r)
+		m := evaluate(r)
 		switch {
 		case m == fits && r.Approval:
 			withApproval = r.Allowance

@@ -66,7 +66,7 @@ func (rules *principalRules) allows(principal string) bool {
 	return slices.ContainsFunc(rules.permit, permits) && !slices.ContainsFunc(rules.deny, denies)
 }
 
-func (r *rule) judgeSSH(cert *ssh.Certificate, clock Clock) misfit {
+func (r *rule) evaluateSSH(cert *ssh.Certificate, clock Clock) misfit {
 	a := r.SSH
 	if a == nil {
 		return misfit{part: partKind}
@@ -90,16 +90,16 @@ func (r *rule) judgeSSH(cert *ssh.Certificate, clock Clock) misfit {
 			return misfit{partConstraints, required.Name}
 		}
 	}
-	if m := judgeOptions(a.Required, cert.CriticalOptions); m != fits {
+	if m := evaluateOptions(a.Required, cert.CriticalOptions); m != fits {
 		return m
 	}
-	return judgeOptions(a.Extensions, cert.Extensions)
+	return evaluateOptions(a.Extensions, cert.Extensions)
 }
 
 // sshTime converts seconds since 1970. It caps values that would overflow a time, and so come out as early times.
 func sshTime(seconds uint64) time.Time { return time.Unix(int64(min(seconds, math.MaxInt64/4)), 0) }
 
-func judgeOptions(allowed []Option, options map[string]string) misfit {
+func evaluateOptions(allowed []Option, options map[string]string) misfit {
 	for name, value := range options {
 		allows := func(o Option) bool { return o.Name == name && (o.AnyValue || o.Value == value) }
 		if !slices.ContainsFunc(allowed, allows) {

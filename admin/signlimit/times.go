@@ -32,7 +32,7 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-func (a *CA) judgeCRL(next time.Time, clock Clock) misfit {
+func (a *CA) evaluateCRL(next time.Time, clock Clock) misfit {
 	switch {
 	case a == nil:
 		return misfit{part: partKind}
@@ -68,7 +68,7 @@ func nextUpdateOfOCSP(data []byte) (latest time.Time, err error) {
 	return latest, nil
 }
 
-func (a *OCSP) judge(next time.Time, clock Clock) misfit {
+func (a *OCSP) evaluate(next time.Time, clock Clock) misfit {
 	switch {
 	case a == nil:
 		return misfit{part: partKind}
@@ -123,7 +123,7 @@ func isDigestOf(digest, content []byte) bool {
 	return bytes.Equal(digest, short[:]) || bytes.Equal(digest, middle[:]) || bytes.Equal(digest, long[:])
 }
 
-func (a *Timestamps) judge(at time.Time, clock Clock) misfit {
+func (a *Timestamps) evaluate(at time.Time, clock Clock) misfit {
 	switch {
 	case a == nil:
 		return misfit{part: partKind}

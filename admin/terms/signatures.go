@@ -19,9 +19,9 @@ import (
 // Signatures are the signatures that a request approves. Users approve files, but a worker sees signed attributes or a text. So the terms
 // have the root of a Merkle tree (RFC 6962 §2.1), with one leaf for each signature: the part of its message that the file determines.
 type Signatures struct {
-	Ceiling string `json:"ceiling"` // the entry of the signing limits that lists the versions of the key
-	Count   int64  `json:"count"`
-	Root    string `json:"root"` // in hex
+	SigningLimit string `json:"ceiling"` // the entry of the signing limits that lists the versions of the key
+	Count        int64  `json:"count"`
+	Root         string `json:"root"` // in hex
 }
 
 // MaxSignatures is well above what the longest release needs.
@@ -30,7 +30,7 @@ const MaxSignatures = 100_000
 func (s *Signatures) check() error {
 	_, isHash := quorum.ParseHash(s.Root)
 	inRange := s.Count > 0 && s.Count <= MaxSignatures
-	if s.Ceiling == "" || !inRange || !isHash {
+	if s.SigningLimit == "" || !inRange || !isHash {
 		return errors.New("signatures need a signing limit, a count and a root")
 	}
 	return nil
@@ -71,16 +71,16 @@ func (t *Tree) Add(message []byte) (int64, error) {
 }
 
 // Signatures returns the terms for all messages, by the key with that entry of the signing limits.
-func (t *Tree) Signatures(ceiling string) (*Signatures, error) {
+func (t *Tree) Signatures(signingLimit string) (*Signatures, error) {
 	root, err := tlog.TreeHash(t.count, t.hashes)
 	if err != nil {
 		return nil, err
 	}
-	return &Signatures{Ceiling: ceiling, Count: t.count, Root: quorum.HexHash(root)}, nil
+	return &Signatures{SigningLimit: signingLimit, Count: t.count, Root: quorum.HexHash(root)}, nil
 }
 
 // Prove returns the signed approval of a request for the message with an index.
-func (t *Tree) Prove(w Warrant, index int64) (*Warrant, error) {
+func (t *Tree) Prove(w SignedApproval, index int64) (*SignedApproval, error) {
 	proof, err := tlog.ProveRecord(t.count, index, t.hashes)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@
 // A request has terms only once the installation has signing limits, or if it asks for the first ones.
 //
 // Terms change the signing limits, or say which certificates and signatures a request approves. Such a request with its votes is a
-// [Warrant], and a [Judge] compares it with the message that a key is asked to sign.
+// [SignedApproval], and a [Evaluation] compares it with the message that a key is asked to sign.
 //
 // To add a kind of term, give it a member in [Terms], and a line each in [Terms.Check] and [Terms.Words].
 package terms
@@ -26,8 +26,8 @@ import (
 
 // Terms are the terms of one request.
 type Terms struct {
-	// Ceilings are the entries that come into force with the grant.
-	Ceilings signlimit.Entries `json:"ceilings,omitempty"`
+	// SigningLimits are the entries that come into force with the grant.
+	SigningLimits signlimit.Entries `json:"ceilings,omitempty"`
 
 	// Each of these may be signed once, under the request's signed approval.
 	Certificates []signlimit.Approved `json:"certificates,omitempty"`
@@ -36,8 +36,8 @@ type Terms struct {
 
 const member = "terms"
 
-// changesCeilings lists the actions whose terms may have signing limits. Only a quorum of the officers decides on any of them.
-var changesCeilings = []string{
+// changesSigningLimits lists the actions whose terms may have signing limits. Only a quorum of the officers decides on any of them.
+var changesSigningLimits = []string{
 	"set-ceilings", "change-policy", "connect-program", "generate-key", "adopt-key", "import-key", "rotate-key", "make-issuer",
 	"adopt-issuer", "rotate-issuer",
 }
@@ -51,15 +51,15 @@ const (
 // mostCertificates says how many certificates the terms of an action may have.
 var mostCertificates = map[string]int{"make-issuer": 1, "rotate-issuer": 2, "cross-sign": 1, "sign-subordinate": 1, issueCertificate: 1}
 
-// MayChangeCeilings reports whether the terms of an action may have signing limits.
-func MayChangeCeilings(action string) bool { return slices.Contains(changesCeilings, action) }
+// MayChangeSigningLimits reports whether the terms of an action may have signing limits.
+func MayChangeSigningLimits(action string) bool { return slices.Contains(changesSigningLimits, action) }
 
 // Check refuses terms that an action may not have, or that this version does not wholly understand.
 func (t Terms) Check(action string) error {
-	if len(t.Ceilings) > 0 && !MayChangeCeilings(action) {
+	if len(t.SigningLimits) > 0 && !MayChangeSigningLimits(action) {
 		return fmt.Errorf("terms: a request to %.64q cannot change signing limits", action)
 	}
-	if _, err := signlimit.NewSet(t.Ceilings); err != nil {
+	if _, err := signlimit.NewSet(t.SigningLimits); err != nil {
 		return fmt.Errorf("terms: %w", err)
 	}
 
@@ -102,31 +102,31 @@ func (t Terms) checkSignatures(action string) error {
 
 // The kinds of a [Line].
 const (
-	OfCeiling = "ceiling"
-	OfWarrant = "warrant"
+	OfSigningLimit   = "ceiling"
+	OfSignedApproval = "warrant"
 )
 
 // Line is one term in words.
 type Line struct {
-	Kind    string // [OfCeiling] or [OfWarrant]
+	Kind    string // [OfSigningLimit] or [OfSignedApproval]
 	Subject string // what it is about
 	Text    string
 }
 
 // Words returns all that the terms say. They must have passed [Terms.Check].
 func (t Terms) Words() (lines []Line) {
-	for _, entry := range t.Ceilings.Words() {
+	for _, entry := range t.SigningLimits.Words() {
 		for _, allowance := range entry.Allowances {
-			lines = append(lines, Line{Kind: OfCeiling, Subject: entry.Entry, Text: allowance})
+			lines = append(lines, Line{Kind: OfSigningLimit, Subject: entry.Entry, Text: allowance})
 		}
 	}
 
 	for _, a := range t.Certificates {
-		lines = append(lines, Line{Kind: OfWarrant, Subject: "issuer " + plaintext.Visible(a.Issuer), Text: a.Words()})
+		lines = append(lines, Line{Kind: OfSignedApproval, Subject: "issuer " + plaintext.Visible(a.Issuer), Text: a.Words()})
 	}
 	if s := t.Signatures; s != nil {
 		text := fmt.Sprintf("signatures: %d, each once; the tree of their digests has the root %s", s.Count, s.Root)
-		lines = append(lines, Line{Kind: OfWarrant, Subject: plaintext.Visible(s.Ceiling), Text: text})
+		lines = append(lines, Line{Kind: OfSignedApproval, Subject: plaintext.Visible(s.SigningLimit), Text: text})
 	}
 	return lines
 }

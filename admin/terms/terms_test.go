@@ -30,7 +30,7 @@ func TestTermsAreOneMemberOfTheParameters(t *testing.T) {
 
 func TestEmptyTermsChangeNothing(t *testing.T) {
 	for _, parameters := range []string{own, complete} {
-		got, err := terms.With([]byte(parameters), terms.Terms{Ceilings: signlimit.Entries{}})
+		got, err := terms.With([]byte(parameters), terms.Terms{SigningLimits: signlimit.Entries{}})
 		expect.Outcome(t, "With", err, "")
 		expect.Equal(t, "the parameters", string(got), own)
 	}

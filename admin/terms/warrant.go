@@ -20,10 +20,10 @@ import (
 // the signatures of a release afterwards.
 const Grace = 24 * time.Hour
 
-// Warrant is the votes for a request with the parameters that they sign. It comes with a message that needs approval.
-type Warrant struct {
-	Votes      quorum.Warrant `json:"votes"`
-	Parameters []byte         `json:"parameters"` // canonical JSON
+// SignedApproval is the votes for a request with the parameters that they sign. It comes with a message that needs approval.
+type SignedApproval struct {
+	Votes      quorum.SignedApproval `json:"votes"`
+	Parameters []byte                `json:"parameters"` // canonical JSON
 
 	// For a signature, these place the message among the [Signatures] of the terms.
 	Leaf  int64            `json:"leaf,omitzero"`
@@ -39,18 +39,19 @@ type Use struct {
 	Claimed time.Time // the time of signing that the message claims; zero: none
 }
 
-// Judge decides on the messages for which [signlimit.Set.Check] demands a signed approval. It keeps nothing, so it cannot know of a replay.
-type Judge struct {
-	Ceilings *signlimit.Set
-	Clock    signlimit.Clock
-	Ledger   base.LedgerID
-	Tenure   quorum.Tenure
-	OwnKeys  signlimit.OwnKeys
+// Evaluation decides on the messages for which [signlimit.Set.Check] demands a signed approval. It keeps nothing, so it cannot know of a
+// replay.
+type Evaluation struct {
+	SigningLimits *signlimit.Set
+	Clock         signlimit.Clock
+	Ledger        base.LedgerID
+	Tenure        quorum.Tenure
+	OwnKeys       signlimit.OwnKeys
 }
 
 // Check refuses a message that a key is asked to sign, unless the signed approval, which may be nil, is for exactly that. The caller must
 // spend the use before the key signs. There is none for a message that turns out to need no signed approval.
-func (j Judge) Check(key string, need signlimit.NeededWarrant, message []byte, w *Warrant) (*Use, error) {
+func (j Evaluation) Check(key string, need signlimit.NeededSignedApproval, message []byte, w *SignedApproval) (*Use, error) {
 	why := j.whyNeeded(need, message)
 	if why == "" {
 		return nil, nil
@@ -69,7 +70,7 @@ func (j Judge) Check(key string, need signlimit.NeededWarrant, message []byte, w
 }
 
 // whyNeeded describes a message that needs a signed approval, and returns "" for the two kinds that the server gets for its own keys.
-func (j Judge) whyNeeded(need signlimit.NeededWarrant, message []byte) string {
+func (j Evaluation) whyNeeded(need signlimit.NeededSignedApproval, message []byte) string {
 	switch {
 	case need.Because == signlimit.IsCA:
 		return "the certificate of a CA"
@@ -96,7 +97,7 @@ func isOfUserID(message []byte) bool {
 	return err == nil && trailer.Type == pgptrailer.Certification
 }
 
-func (j Judge) check(key string, need signlimit.NeededWarrant, message []byte, w *Warrant) (Use, error) {
+func (j Evaluation) check(key string, need signlimit.NeededSignedApproval, message []byte, w *SignedApproval) (Use, error) {
 	isSignature := need.Allowance != nil && need.Allowance.Use == signlimit.Signatures
 
 	// The approvers come from the signing limit, so a request cannot bring its own approvers. They decide on no certificate.
@@ -124,7 +125,7 @@ func (j Judge) check(key string, need signlimit.NeededWarrant, message []byte, w
 }
 
 // verify returns the request of a signed approval that is valid now, and that the approvers or else the officers in force have signed.
-func (j Judge) verify(w *Warrant, approvers *quorum.Panel) (quorum.Proposal, error) {
+func (j Evaluation) verify(w *SignedApproval, approvers *quorum.Panel) (quorum.Proposal, error) {
 	p, err := quorum.DecodeProposal(w.Votes.Proposal)
 	if err != nil {
 		return p, err
@@ -149,14 +150,14 @@ func saysChecked(p quorum.Proposal) bool {
 	return p.Action == signRelease && byOthers
 }
 
-func (j Judge) findCertificate(approved []signlimit.Approved, key string, tbs []byte, asked time.Time) (Use, error) {
+func (j Evaluation) findCertificate(approved []signlimit.Approved, key string, tbs []byte, asked time.Time) (Use, error) {
 	if len(approved) == 0 {
 		return Use{}, errors.New("it is for no certificate")
 	}
 
 	var reasons []string
 	for i, a := range approved {
-		err := j.Ceilings.CheckApproved(a, key, tbs, asked, j.Clock, j.OwnKeys)
+		err := j.SigningLimits.CheckApproved(a, key, tbs, asked, j.Clock, j.OwnKeys)
 		if err == nil {
 			return Use{Index: int64(i)}, nil
 		}
@@ -165,13 +166,13 @@ func (j Judge) findCertificate(approved []signlimit.Approved, key string, tbs []
 	return Use{}, fmt.Errorf("the certificate is not the approved one: %s", strings.Join(reasons, ", or "))
 }
 
-func (j Judge) findSignature(approved *Signatures, key string, message []byte, w *Warrant, asked time.Time) (Use, error) {
+func (j Evaluation) findSignature(approved *Signatures, key string, message []byte, w *SignedApproval, asked time.Time) (Use, error) {
 	if approved == nil {
 		return Use{}, errors.New("it is for no signature")
 	}
 
 	listsKey := func(a signlimit.Allowance) bool { return slices.Contains(a.Keys, key) }
-	if !slices.ContainsFunc(j.Ceilings.Entries()[approved.Ceiling].Allowances, listsKey) {
+	if !slices.ContainsFunc(j.SigningLimits.Entries()[approved.SigningLimit].Allowances, listsKey) {
 		return Use{}, errors.New("it is for another key")
 	}
 

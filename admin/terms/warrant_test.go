@@ -50,18 +50,18 @@ func openPGP(file string, kind byte, at time.Time) []byte {
 
 // court has the officers alice and bob, of whom bob alone approves for the key release. The officers approve for the key other.
 type court struct {
-	terms.Judge
-	roster quorum.Roster
-	people []*admin.OfficerKey
-	tree   terms.Tree
+	terms.Evaluation
+	userList quorum.UserList
+	people   []*admin.OfficerKey
+	tree     terms.Tree
 }
 
 func newCourt() *court {
-	c := &court{roster: quorum.Roster{Quorum: 2}}
+	c := &court{userList: quorum.UserList{Quorum: 2}}
 	for _, name := range []string{"alice", "bob"} {
 		key := must(admin.NewOfficerKey(name))
 		c.people = append(c.people, key)
-		c.roster.Officers = append(c.roster.Officers, must(key.Officer()))
+		c.userList.Officers = append(c.userList.Officers, must(key.Officer()))
 	}
 
 	entry := func(key string, approvers *quorum.Panel) signlimit.Entry {
@@ -69,12 +69,12 @@ func newCourt() *court {
 		a.Approvers = approvers
 		return signlimit.Entry{Version: 1, Allowances: []signlimit.Allowance{a}}
 	}
-	c.Ceilings = must(signlimit.NewSet(signlimit.Entries{
+	c.SigningLimits = must(signlimit.NewSet(signlimit.Entries{
 		"signing release": entry("release", &quorum.Panel{People: []string{"bob"}, Need: 1}),
 		"signing other":   entry("other", nil),
 	}))
 	c.Clock = signlimit.SignerClock(asked.Add(time.Hour))
-	c.Tenure = quorum.TenureOf(c.roster.Digest())
+	c.Tenure = quorum.TenureOf(c.userList.Digest())
 
 	for _, m := range [][]byte{attributes("one"), []byte("DSSEv1 two"), openPGP("three", pgptrailer.Binary, asked)} {
 		must(c.tree.Add(m))
@@ -82,13 +82,13 @@ func newCourt() *court {
 	return c
 }
 
-// warrant returns that for a leaf of the tree, with the votes of some people.
-func (c *court) warrant(leaf int64, checkedBy string, voters ...*admin.OfficerKey) *terms.Warrant {
+// signedApproval returns that for a leaf of the tree, with the votes of some people.
+func (c *court) signedApproval(leaf int64, checkedBy string, voters ...*admin.OfficerKey) *terms.SignedApproval {
 	parameters := must(terms.With([]byte("{}"), terms.Terms{Signatures: must(c.tree.Signatures("signing release"))}))
-	draft := admin.Terms{RosterDigest: c.roster.Digest(), PolicyDigest: c.roster.PolicyDigest()}
+	draft := admin.Terms{UserListDigest: c.userList.Digest(), PolicyDigest: c.userList.PolicyDigest()}
 	acts := []string{"sign-release release checked-by " + checkedBy}
 
-	votes := quorum.Warrant{Roster: c.roster}
+	votes := quorum.SignedApproval{UserList: c.userList}
 	votes.Proposal = must(draft.Draft(admin.SignRelease, acts, parameters, quorum.AdminToken, asked, time.Hour).Encode())
 	for i, key := range voters {
 		votes.Votes = append(votes.Votes, quorum.VoteRecord{
@@ -96,14 +96,16 @@ func (c *court) warrant(leaf int64, checkedBy string, voters ...*admin.OfficerKe
 			Signature: must(key.SignVote(quorum.Approve, votes.Proposal)), Leaf: uint64(i),
 		})
 	}
-	return must(c.tree.Prove(terms.Warrant{Votes: votes, Parameters: parameters}, leaf))
+	return must(c.tree.Prove(terms.SignedApproval{Votes: votes, Parameters: parameters}, leaf))
 }
 
-func (c *court) byBob(leaf int64) *terms.Warrant { return c.warrant(leaf, "approvers", c.people[1]) }
+func (c *court) byBob(leaf int64) *terms.SignedApproval {
+	return c.signedApproval(leaf, "approvers", c.people[1])
+}
 
-func (c *court) sign(key string, message []byte, w *terms.Warrant) (*terms.Use, error) {
-	verdict := must(c.Ceilings.Check(signlimit.Request{Key: key, Form: signlimit.OfSignature, Messages: [][]byte{message}}, c.Clock))
-	return c.Check(key, verdict.Warrants[0], message, w)
+func (c *court) sign(key string, message []byte, w *terms.SignedApproval) (*terms.Use, error) {
+	verdict := must(c.SigningLimits.Check(signlimit.Request{Key: key, Form: signlimit.OfSignature, Messages: [][]byte{message}}, c.Clock))
+	return c.Check(key, verdict.SignedApprovals[0], message, w)
 }
 
 func TestOnlyApprovedFilesAreSigned(t *testing.T) {
@@ -134,29 +136,29 @@ func TestOnlyApprovedFilesAreSigned(t *testing.T) {
 	}
 }
 
-func TestOnlyTheApproversOfTheCeilingDecide(t *testing.T) {
+func TestOnlyTheApproversOfTheSigningLimitDecide(t *testing.T) {
 	c := newCourt()
 	edited := c.byBob(0)
 	edited.Parameters = []byte("{}")
 
 	for _, try := range []struct {
-		name, key string
-		warrant   *terms.Warrant
-		reason    string
+		name, key      string
+		signedApproval *terms.SignedApproval
+		reason         string
 	}{
 		{"no signed approval", "release", nil, "there is none"},
-		{"an officer who is no approver", "release", c.warrant(0, "approvers", c.people[0]), "no voting officer"},
-		{"files that nobody has checked", "release", c.warrant(0, "nobody", c.people[1]), "nobody has checked"},
+		{"an officer who is no approver", "release", c.signedApproval(0, "approvers", c.people[0]), "no voting officer"},
+		{"files that nobody has checked", "release", c.signedApproval(0, "nobody", c.people[1]), "nobody has checked"},
 		{"other parameters", "release", edited, "not those that were signed"},
-		{"the warrant of another key", "other", c.warrant(0, "approvers", c.people...), "for another key"},
+		{"the warrant of another key", "other", c.signedApproval(0, "approvers", c.people...), "for another key"},
 		{"the people of another CA", "release", newCourt().byBob(0), "not those in force"},
 	} {
-		_, err := c.sign(try.key, attributes("one"), try.warrant)
+		_, err := c.sign(try.key, attributes("one"), try.signedApproval)
 		expect.Error(t, try.name, err, try.reason)
 	}
 }
 
-func TestWarrantOutlastsItsRequestByADay(t *testing.T) {
+func TestSignedApprovalOutlastsItsRequestByADay(t *testing.T) {
 	c := newCourt()
 	for after, reason := range map[time.Duration]string{-time.Hour: "valid from", 25 * time.Hour: "", 26 * time.Hour: "valid from"} {
 		c.Clock.Now = asked.Add(after)
@@ -165,7 +167,7 @@ func TestWarrantOutlastsItsRequestByADay(t *testing.T) {
 	}
 }
 
-func TestUserIDNeedsNoWarrant(t *testing.T) {
+func TestUserIDNeedsNoSignedApproval(t *testing.T) {
 	use, err := newCourt().sign("release", openPGP("Releases", pgptrailer.Certification, asked), nil)
 	expect.Outcome(t, "its signature", err, "")
 	expect.Equal(t, "what it spends", use, nil)
@@ -182,7 +184,7 @@ func TestActionsApproveOnlyTheirOwnKind(t *testing.T) {
 }
 
 // Whatever comes as a warrant, only a message with an approved leaf is signed.
-func FuzzWarrant(f *testing.F) {
+func FuzzSignedApproval(f *testing.F) {
 	c := newCourt()
 	f.Add(attributes("one", asked), must(json.Marshal(c.byBob(0))))
 	f.Add(openPGP("three", pgptrailer.Binary, asked), must(json.Marshal(c.byBob(2))))
@@ -191,7 +193,7 @@ func FuzzWarrant(f *testing.F) {
 		var alone terms.Tree
 		_, unreadable := alone.Add(message)
 
-		var w *terms.Warrant
+		var w *terms.SignedApproval
 		_ = json.Unmarshal(encoded, &w) // what could be read is tried too
 		use, _ := c.sign("release", message, w)
 		if use != nil && (unreadable != nil || use.Index < 0 || use.Index > 2) {

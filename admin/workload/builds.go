@@ -25,8 +25,8 @@ type Build struct {
 	Roles    []rbac.Assignment
 }
 
-// BuildLife is how long a token of [Service.Exchange] lasts at most. It cannot be renewed.
-const BuildLife = 10 * time.Minute
+// BuildLifetime is how long a token of [Service.Exchange] lasts at most. It cannot be renewed.
+const BuildLifetime = 10 * time.Minute
 
 func (s *Service) trustBuilders() (err error) {
 	for i, b := range s.cfg.Builds {
@@ -58,7 +58,8 @@ func (b Build) Mistakes() []patterns.Mistake {
 	return (&Role{Claims: b.Claims, Glob: b.Glob}).claimMistakes("claims", JWT)
 }
 
-// exchangeBySetting gives a build a token with the roles of all rules that its ID token matches. Errors: *oidc.TokenError, oidc.ErrAway.
+// exchangeBySetting gives a build a token with the roles of all rules that its ID token matches. Errors: *oidc.TokenError,
+// oidc.ErrUnavailable.
 func (s *Service) exchangeBySetting(ctx context.Context, issuer, token string) (*Token, error) {
 	t, err := s.builders[issuer].Verify(ctx, token, s.cfg.Now())
 	if err != nil {
@@ -75,7 +76,7 @@ func (s *Service) exchangeBySetting(ctx context.Context, issuer, token string) (
 	}
 
 	c := content{Kind: admin.ByWorkload, Subject: name + "/" + t.Subject, Roles: roleTexts(roles), Claims: t.ForPolicies()}
-	return s.issueFirst(ctx, c, Lifetimes{TTL: period.Duration(BuildLife), MaxTTL: period.Duration(BuildLife)})
+	return s.issueFirst(ctx, c, Lifetimes{TTL: period.Duration(BuildLifetime), MaxTTL: period.Duration(BuildLifetime)})
 }
 
 func (s *Service) rolesOfBuild(issuer string, t *oidc.Token) (roles []rbac.Assignment, err error) {

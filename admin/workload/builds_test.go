@@ -178,9 +178,9 @@ func TestWorkloadRules(t *testing.T) {
 		})
 	}
 
-	away := logintest.New(t, workload.Build{Issuer: "http://127.0.0.1:1", Audience: audience, Claims: claims, Roles: release})
+	unavailable := logintest.New(t, workload.Build{Issuer: "http://127.0.0.1:1", Audience: audience, Claims: claims, Roles: release})
 	job(i)
 	i.Claims["iss"] = "http://127.0.0.1:1"
-	_, err := away.Exchange(t.Context(), i.Token(), "")
-	expect.ErrorIs(t, "Exchange with an issuer that is down", err, oidc.ErrAway)
+	_, err := unavailable.Exchange(t.Context(), i.Token(), "")
+	expect.ErrorIs(t, "Exchange with an issuer that is down", err, oidc.ErrUnavailable)
 }

@@ -21,7 +21,7 @@ func (c content) origin() *admin.ShortToken {
 // invalid when administrators or officers revoke the token. Errors: admin.ErrAccessEnded, and errors from the storage.
 func (s *Service) Creator(ctx context.Context, creator admin.Creator) (admin.Principal, error) {
 	who, err := s.creator(ctx, creator)
-	if _, denied := errors.AsType[*Denial](err); denied || errors.Is(err, admin.ErrUnknownMachine) {
+	if _, denied := errors.AsType[*Denial](err); denied || errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return admin.Principal{}, admin.ErrAccessEnded
 	}
 	if err != nil {
@@ -38,7 +38,7 @@ func (s *Service) creator(ctx context.Context, creator admin.Creator) (admin.Pri
 		return s.holderOfRole(ctx, name)
 	}
 	if token == nil {
-		return s.cfg.Machines.Creator(ctx, creator)
+		return s.cfg.ServiceAccounts.Creator(ctx, creator)
 	}
 
 	// These are the checks of a token in use, without its expiry and its own revocation.
@@ -61,7 +61,7 @@ func (s *Service) creator(ctx context.Context, creator admin.Creator) (admin.Pri
 	if c.Kind == admin.ByLogin {
 		return c.programPrincipal()
 	}
-	return s.cfg.Machines.Creator(ctx, creator)
+	return s.cfg.ServiceAccounts.Creator(ctx, creator)
 }
 
 // holderOfRole returns a pod or job that is known only by its name, LOGIN/ROLE/SUBJECT, with what that role grants now.

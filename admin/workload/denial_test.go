@@ -65,7 +65,7 @@ func TestTokenIsDeniedOnceItsCertificateIsRevoked(t *testing.T) {
 	c.SetLogins(map[string]string{"cert": `{"method": "cert"}`})
 
 	expires := time.Now().Add(time.Hour)
-	c.Accounts["app"] = admin.Principal{Kind: admin.ByMachine, Name: "app", Credential: "app", Expires: expires}
+	c.Accounts["app"] = admin.Principal{Kind: admin.ByServiceAccount, Name: "app", Credential: "app", Expires: expires}
 	client := func() (admin.Principal, *x509.Certificate, error) {
 		return c.Accounts["app"], &x509.Certificate{Raw: []byte{1}, NotAfter: expires}, nil
 	}

@@ -13,13 +13,13 @@ import (
 	"chancery/internal/period"
 )
 
-// Exchange gives a CI job a token that can only sign, for at most [BuildLife]. The same ID token can be exchanged again until it
+// Exchange gives a CI job a token that can only sign, for at most [BuildLifetime]. The same ID token can be exchanged again until it
 // expires: GitLab gives a job only one, and a job signs more than one file.
 //
 // choice is LOGIN or LOGIN/ROLE. If it is empty, the setting signing.workloads comes first, so that a job which it admits keeps its name
 // in policies. Otherwise the job gets the one role of a login that admits it and may sign.
 //
-// Errors: *Denial, *oidc.TokenError, oidc.ErrAway, and errors from the storage.
+// Errors: *Denial, *oidc.TokenError, oidc.ErrUnavailable, and errors from the storage.
 func (s *Service) Exchange(ctx context.Context, token, choice string) (*Token, error) {
 	// The unverified issuer only chooses among the issuers that are trusted, so a token cannot make the server fetch keys from elsewhere.
 	issuer, err := oidc.IssuerOf(token)
@@ -124,8 +124,8 @@ func (s *Service) exchangeByLogin(ctx context.Context, candidates []loginRole, t
 	r := admitted[0]
 	holder.Login = r.login.Name
 	holder.Roles = roleTexts(r.signerRoles())
-	life := min(r.login.Roles[r.name].TTL, period.Duration(BuildLife))
-	return s.issueFirst(ctx, holder, Lifetimes{TTL: life, MaxTTL: life})
+	lifetime := min(r.login.Roles[r.name].TTL, period.Duration(BuildLifetime))
+	return s.issueFirst(ctx, holder, Lifetimes{TTL: lifetime, MaxTTL: lifetime})
 }
 
 // noneAdmits joins the denials of all candidates. Of several, only administrators learn the names.

@@ -30,7 +30,7 @@ func TestExchangeFindsTheLogin(t *testing.T) {
 	who := must(f.Principal(t.Context(), token.Text))
 	expect.Equal(t, "the requester", who.Requester(), "login:app/sign/repo:example/app:ref:refs/tags/v1")
 	expect.Equal(t, "may sign", who.May(rbac.SignDocuments, rbac.Resource{Key: "release"}), true)
-	expect.Equal(t, "may decrypt", who.MaySome(rbac.OpenData), false)
+	expect.Equal(t, "may decrypt", who.MaySome(rbac.DecryptData), false)
 	expect.Equal(t, "the lifetime", token.TTL, 10*time.Minute)
 
 	f.SetLogins(map[string]string{"app": signingLogin(i, "example/other")})

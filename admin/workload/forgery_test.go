@@ -102,7 +102,7 @@ func TestOnlyConfiguredKindsOfTokensExist(t *testing.T) {
 	}
 }
 
-func TestWhatAShortTokenCreatedEndsWithItsWithdrawal(t *testing.T) {
+func TestWhatAShortTokenCreatedEndsWithItsRevocation(t *testing.T) {
 	for name, test := range map[string]struct {
 		then  func(c *cluster, token *workload.Token) error
 		ended bool

@@ -42,7 +42,7 @@ type Proof struct {
 	Client func() (admin.Principal, *x509.Certificate, error)
 }
 
-// LogIn gives a token at the login with that path. Errors: *Denial, oidc.ErrAway, and errors from the storage.
+// LogIn gives a token at the login with that path. Errors: *Denial, oidc.ErrUnavailable, and errors from the storage.
 func (s *Service) LogIn(ctx context.Context, path string, p Proof) (*Token, error) {
 	all, err := s.Logins(ctx)
 	if err != nil {
@@ -81,8 +81,8 @@ func (s *Service) LogIn(ctx context.Context, path string, p Proof) (*Token, erro
 
 func (s *Service) byAppRole(ctx context.Context, _ *Login, p Proof) (content, error) {
 	wrong := deny("invalid role or secret ID: role_id is the name of a service account, and secret_id its API token")
-	who, err := s.cfg.Machines.ByToken(ctx, strings.TrimSpace(p.SecretID))
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	who, err := s.cfg.ServiceAccounts.ByToken(ctx, strings.TrimSpace(p.SecretID))
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return content{}, wrong.because("secret_id is not an API token, or it is no longer valid, or its owner may no longer grant its " +
 			"roles")
 	}

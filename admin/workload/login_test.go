@@ -70,7 +70,7 @@ func TestPodLogsIn(t *testing.T) {
 		t.Errorf("the evidence is %q, want a line that names the pod api-1", record)
 	}
 	for _, p := range rbac.Permissions() {
-		want := p == rbac.EnrolCertificates || p == rbac.SealData
+		want := p == rbac.EnrolCertificates || p == rbac.EncryptData
 		expect.Equal(t, fmt.Sprintf("May(%s) of a pod", p), who.May(p, rbac.Resource{Key: "orders"}), want)
 	}
 }
@@ -127,8 +127,8 @@ func TestSourcesOfKeys(t *testing.T) {
 	for members, want := range map[string]error{
 		fmt.Sprintf(`"keys": [%q]`, "\ufeff"+strings.ReplaceAll(string(public), "\n", "\r\n")): nil,
 		fmt.Sprintf(`"keys_url": "%s/keys", "bearer_file": %q`, c.issuer.URL, bearer):          nil,
-		fmt.Sprintf(`"keys_url": "%s/keys", "bearer_file": %q`, c.issuer.URL, pin):             oidc.ErrAway,
-		fmt.Sprintf(`"keys_url": "%s/none"`, c.issuer.URL):                                     oidc.ErrAway,
+		fmt.Sprintf(`"keys_url": "%s/keys", "bearer_file": %q`, c.issuer.URL, pin):             oidc.ErrUnavailable,
+		fmt.Sprintf(`"keys_url": "%s/none"`, c.issuer.URL):                                     oidc.ErrUnavailable,
 	} {
 		c.SetLogins(map[string]string{
 			"k8s": fmt.Sprintf(`{"method": "kubernetes", "issuer": %q, %s, "roles": {%s}}`, c.issuer.URL, members, webRole),
@@ -221,7 +221,7 @@ func TestChildren(t *testing.T) {
 	c := newCluster(t)
 	parent := must(c.logIn())
 	child := must(c.Child(t.Context(), parent, workload.Child{TTL: 20 * time.Hour, Roles: []string{"enroller"}, Renewable: true}))
-	expect.Equal(t, "the child's MaySome(SealData)", child.MaySome(rbac.SealData), false)
+	expect.Equal(t, "the child's MaySome(SealData)", child.MaySome(rbac.EncryptData), false)
 	expect.Equal(t, "the child's MaySome(EnrolCertificates)", child.MaySome(rbac.EnrolCertificates), true)
 	expect.Equal(t, "the child's end", child.Expires, parent.Expires)
 
@@ -231,7 +231,7 @@ func TestChildren(t *testing.T) {
 	}
 
 	grandchild, sibling := must(c.Child(t.Context(), child, workload.Child{})), must(c.Child(t.Context(), parent, workload.Child{}))
-	if grandchild.MaySome(rbac.SealData) {
+	if grandchild.MaySome(rbac.EncryptData) {
 		t.Error("ATTACK WORKED: a grandchild got back what its parent gave up")
 	}
 	if err := c.Revoke(t.Context(), child); err != nil {
@@ -255,7 +255,7 @@ func TestChildOfTheAdminTokenCannotLookWeaker(t *testing.T) {
 	expect.Error(t, "a child without roles", err, "all its rights")
 }
 
-func TestWithdrawal(t *testing.T) {
+func TestRevocation(t *testing.T) {
 	c := newCluster(t)
 	token := must(c.logIn())
 	c.setRoles(webRole + `, "other": {"namespaces": ["blog"], "service_accounts": ["*"]}`)
@@ -301,8 +301,9 @@ func TestTheClockJumps(t *testing.T) {
 
 func TestAppRole(t *testing.T) {
 	c := newCluster(t)
-	account := admin.Principal{Kind: admin.ByMachine, Name: "deploy", Owner: "officer:ada", Expires: time.Now().Add(10 * time.Minute),
-		Assignments: []rbac.Assignment{{Role: rbac.Signer}, {Role: rbac.Sealer}}}
+	account := admin.Principal{Kind: admin.ByServiceAccount, Name: "deploy", Owner: "officer:ada", Expires: time.Now().
+		Add(10 * time.Minute),
+		Assignments: []rbac.Assignment{{Role: rbac.Signer}, {Role: rbac.Encrypter}}}
 	c.Accounts["secret"] = account
 	for _, p := range []workload.Proof{{RoleID: "deploy"}, {RoleID: "other", SecretID: "secret"}, {SecretID: "secret"}} {
 		token, err := c.LogIn(t.Context(), "approle", p)
@@ -322,7 +323,7 @@ func TestAppRole(t *testing.T) {
 
 	account.Assignments = account.Assignments[:1]
 	c.Accounts["secret"] = account
-	if must(c.Principal(t.Context(), token.Text)).MaySome(rbac.SealData) {
+	if must(c.Principal(t.Context(), token.Text)).MaySome(rbac.EncryptData) {
 		t.Error("the token keeps a role that its account has lost")
 	}
 
@@ -371,7 +372,8 @@ func FuzzReadLogin(f *testing.F) {
 			return
 		}
 		for name, r := range l.Roles {
-			if life := l.Lifetime(r); life.TTL <= 0 || life.TTL > life.MaxTTL || admin.CheckProgramRoles(r.Assignments()) != nil {
+			if lifetime := l.Lifetime(r); lifetime.TTL <= 0 || lifetime.TTL > lifetime.MaxTTL ||
+				admin.CheckProgramRoles(r.Assignments()) != nil {
 				t.Errorf("role %s: %+v", name, r)
 			}
 		}

@@ -82,14 +82,14 @@ type Lifetimes struct {
 
 // The default is Vault's limit: Vault Agent asks for all its certificates again after each login.
 const (
-	defaultTTL = period.Duration(time.Hour)
-	maxTTL     = period.Duration(24 * time.Hour)
-	maxLife    = period.Duration(32 * 24 * time.Hour)
+	defaultTTL  = period.Duration(time.Hour)
+	maxTTL      = period.Duration(24 * time.Hour)
+	maxLifetime = period.Duration(32 * 24 * time.Hour)
 )
 
 // withDefaults fills in what is missing, from other lifetimes and then from the defaults.
 func (l Lifetimes) withDefaults(other Lifetimes) Lifetimes {
-	l.MaxTTL = cmp.Or(l.MaxTTL, other.MaxTTL, maxLife)
+	l.MaxTTL = cmp.Or(l.MaxTTL, other.MaxTTL, maxLifetime)
 	l.TTL = cmp.Or(l.TTL, min(cmp.Or(other.TTL, defaultTTL), l.MaxTTL))
 	return l
 }
@@ -98,8 +98,8 @@ func (l Lifetimes) check() error {
 	switch {
 	case l.TTL > maxTTL:
 		return fmt.Errorf("ttl must be at most %s; programs renew their tokens", maxTTL)
-	case l.MaxTTL > maxLife:
-		return fmt.Errorf("max_ttl must be at most %s; programs then log in again", maxLife)
+	case l.MaxTTL > maxLifetime:
+		return fmt.Errorf("max_ttl must be at most %s; programs then log in again", maxLifetime)
 	case l.TTL > l.MaxTTL:
 		return errors.New("ttl is longer than max_ttl")
 	}
@@ -429,7 +429,7 @@ func (l *Login) EndedBy(others []*Login) []string {
 
 // Ended returns the rows that revoke the tokens which a change of policies has invalidated. Without them, those tokens would work again if
 // the officers undid the change.
-func Ended(before, after *policy.Set) (rows []audit.Projection) {
+func Ended(before, after *policy.Set) (rows []audit.RowChange) {
 	logins := LoginsOf(after)
 	for _, old := range LoginsOf(before) {
 		if !slices.ContainsFunc(logins, func(l *Login) bool { return l.Name == old.Name && l.Method == old.Method }) {

@@ -23,8 +23,8 @@ type Refusal struct {
 // PutRefusal stores a refusal, and removes the oldest beyond [KeptRefusals].
 type PutRefusal struct{ Refusal }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutRefusal) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutRefusal) RowChange() {}
 
 // Anyone can cause a refusal, so their number and rate are bounded.
 const (

@@ -28,8 +28,8 @@ import (
 
 // Ledger has the methods that the service needs from *audit.Ledger.
 type Ledger interface {
-	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
-	Write(ctx context.Context, p ...audit.Projection) error
+	Append(ctx context.Context, e audit.Entry, p ...audit.RowChange) (audit.Appended, error)
+	Write(ctx context.Context, p ...audit.RowChange) error
 }
 
 // Storage reads the rows that the row changes have written.
@@ -40,22 +40,22 @@ type Storage interface {
 	Refusals(ctx context.Context) ([]Refusal, error)
 }
 
-// Machines are the service accounts. Errors: admin.ErrUnknownMachine, or errors from the storage.
-type Machines interface {
+// ServiceAccounts are the service accounts. Errors: admin.ErrUnknownServiceAccount, or errors from the storage.
+type ServiceAccounts interface {
 	ByToken(ctx context.Context, token string) (admin.Principal, error)
 	ByID(ctx context.Context, id string) (admin.Principal, error)
-	List(ctx context.Context) ([]admin.Machine, error)
+	List(ctx context.Context) ([]admin.ServiceAccount, error)
 	admin.Creators // of callers that did not present a short token
 }
 
 // Config holds the dependencies of a [Service].
 type Config struct {
-	Ledger   Ledger
-	Storage  Storage
-	Machines Machines
-	Lineage  admin.Lineage
-	Policies policy.Source
-	Secret   func(context.Context) (Secret, error)
+	Ledger          Ledger
+	Storage         Storage
+	ServiceAccounts ServiceAccounts
+	Lineage         admin.Lineage
+	Policies        policy.Source
+	Secret          func(context.Context) (Secret, error)
 	// AdminToken compares a token with the admin token; TokenOver reports whether that is refused by now.
 	AdminToken func(token string) bool
 	TokenOver  func(context.Context) (bool, error)

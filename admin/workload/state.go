@@ -38,8 +38,8 @@ type PutState struct {
 	At time.Time
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (PutState) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (PutState) RowChange() {}
 
 // everything is the scope of all tokens.
 const everything = "*"
@@ -155,11 +155,11 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 	namesBuild := kind == "oidc" && rest != ""
 	known := alwaysExists || namesBuild
 	if kind == "machine" {
-		accounts, err := s.cfg.Machines.List(ctx)
+		accounts, err := s.cfg.ServiceAccounts.List(ctx)
 		if err != nil {
 			return err
 		}
-		known = slices.ContainsFunc(accounts, func(m admin.Machine) bool { return rest == m.Name || rest == m.Name+"/"+m.Owner })
+		known = slices.ContainsFunc(accounts, func(m admin.ServiceAccount) bool { return rest == m.Name || rest == m.Name+"/"+m.Owner })
 	}
 
 	for _, l := range all {

@@ -39,7 +39,7 @@ func (s *Service) Authenticate(ctx context.Context, text string) (*Token, error)
 	}
 
 	who, err := s.byLongLivedToken(ctx, text)
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return nil, deny("the token is unknown, revoked or expired, or its owner may no longer grant its roles")
 	}
 	if err != nil {
@@ -54,7 +54,7 @@ func (s *Service) byLongLivedToken(ctx context.Context, text string) (admin.Prin
 	if s.cfg.AdminToken(text) {
 		return s.adminToken(ctx)
 	}
-	return s.cfg.Machines.ByToken(ctx, text)
+	return s.cfg.ServiceAccounts.ByToken(ctx, text)
 }
 
 // adminToken returns the principal of the admin token, unless that token is refused by now.
@@ -64,7 +64,7 @@ func (s *Service) adminToken(ctx context.Context) (admin.Principal, error) {
 		return admin.Principal{}, err
 	}
 	if over {
-		return admin.Principal{}, admin.ErrUnknownMachine
+		return admin.Principal{}, admin.ErrUnknownServiceAccount
 	}
 	return admin.Principal{Kind: admin.ByAdminToken}, nil
 }
@@ -79,10 +79,10 @@ func (s *Service) Principal(ctx context.Context, text string) (admin.Principal, 
 }
 
 // issueFirst makes the first token of a chain.
-func (s *Service) issueFirst(ctx context.Context, c content, life Lifetimes) (*Token, error) {
+func (s *Service) issueFirst(ctx context.Context, c content, lifetime Lifetimes) (*Token, error) {
 	now := s.cfg.Now().Unix()
-	first := link{ID: rand.Text(), Issued: now, TTL: seconds(life.TTL.Std()), EndsBy: now + seconds(life.MaxTTL.Std())}
-	first.Extends = life.MaxTTL > life.TTL
+	first := link{ID: rand.Text(), Issued: now, TTL: seconds(lifetime.TTL.Std()), EndsBy: now + seconds(lifetime.MaxTTL.Std())}
+	first.Extends = lifetime.MaxTTL > lifetime.TTL
 	return s.issueLinked(ctx, c, first)
 }
 
@@ -202,9 +202,9 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 	fromLoginInForce := c.Kind == admin.ByLogin && c.Login != ""
 	fromConfiguredBuild := c.Kind == admin.ByWorkload && s.buildsMayHave(c.Roles)
 	switch {
-	case c.Kind == admin.ByMachine:
+	case c.Kind == admin.ByServiceAccount:
 		// The token has only the roles that it was issued with and that the account still has.
-		t.Principal, err = s.cfg.Machines.ByID(ctx, c.Credential)
+		t.Principal, err = s.cfg.ServiceAccounts.ByID(ctx, c.Credential)
 		t.Assignments = c.narrow(t.Assignments)
 	case c.Kind == admin.ByAdminToken:
 		t.Principal, err = s.adminToken(ctx)
@@ -213,7 +213,7 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 	default:
 		return deny("the server's configuration no longer allows this token; log in again")
 	}
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return deny("the credential that the token was made from is revoked or expired")
 	}
 	if err != nil {
@@ -244,7 +244,7 @@ func (s *Service) checkLogin(ctx context.Context, c content) (path string, err e
 		// The token of a pod or job needs its role to be unchanged, and the token of a service account only a login for service accounts.
 		roleUnchanged := c.Kind == admin.ByLogin && l.hasRole(c.Role, c.Terms)
 		byRole := roleUnchanged && s.gives(l.Roles[c.Role].assignments, c.Roles)
-		byAccount := c.Kind == admin.ByMachine && !l.Method.TakesJWT()
+		byAccount := c.Kind == admin.ByServiceAccount && !l.Method.TakesJWT()
 		if byRole || byAccount {
 			return l.Path, nil
 		}
@@ -293,7 +293,7 @@ func (c content) programPrincipal() (admin.Principal, error) {
 	for _, text := range c.Roles {
 		a, err := rbac.ParseAssignment(text)
 		if err != nil {
-			return admin.Principal{}, admin.ErrUnknownMachine
+			return admin.Principal{}, admin.ErrUnknownServiceAccount
 		}
 		who.Assignments = append(who.Assignments, a)
 	}
@@ -301,7 +301,7 @@ func (c content) programPrincipal() (admin.Principal, error) {
 	isProgram := c.Kind == admin.ByLogin || c.Kind == admin.ByWorkload
 	hasOnlyProgramRoles := admin.CheckProgramRoles(who.Assignments) == nil
 	if !isProgram || !hasOnlyProgramRoles {
-		return admin.Principal{}, admin.ErrUnknownMachine
+		return admin.Principal{}, admin.ErrUnknownServiceAccount
 	}
 
 	return who, nil
@@ -353,8 +353,8 @@ func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token
 	}
 
 	now := s.cfg.Now().Unix()
-	life := min(cmp.Or(asked.MaxTTL, maxLife.Std()), maxLife.Std())
-	ttl := min(cmp.Or(asked.TTL, parent.TTL, defaultTTL.Std()), maxTTL.Std(), life)
-	child := link{ID: rand.Text(), Issued: now, TTL: seconds(ttl), EndsBy: now + seconds(life), Extends: asked.Renewable}
+	lifetime := min(cmp.Or(asked.MaxTTL, maxLifetime.Std()), maxLifetime.Std())
+	ttl := min(cmp.Or(asked.TTL, parent.TTL, defaultTTL.Std()), maxTTL.Std(), lifetime)
+	child := link{ID: rand.Text(), Issued: now, TTL: seconds(ttl), EndsBy: now + seconds(lifetime), Extends: asked.Renewable}
 	return s.issueLinked(ctx, c, child)
 }

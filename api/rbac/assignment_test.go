@@ -23,8 +23,8 @@ func TestEachRoleHasExactlyItsPermissions(t *testing.T) {
 		rbac.Enroller:            "certificates.enrol",
 		rbac.Signer:              "documents.sign",
 		rbac.Approver:            "approvals.assigned.read approvals.vote",
-		rbac.Sealer:              "data.seal",
-		rbac.Opener:              "data.open",
+		rbac.Encrypter:           "data.seal",
+		rbac.Decrypter:           "data.open",
 		rbac.Auditor:             reading,
 	}
 

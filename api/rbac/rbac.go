@@ -15,34 +15,34 @@ type Permission string
 
 // The permissions.
 const (
-	ReadCertificates   Permission = "certificates.read"
-	IssueCertificates  Permission = "certificates.issue"
-	EnrolCertificates  Permission = "certificates.enrol" // where a policy must also name the requester
-	RevokeCertificates Permission = "certificates.revoke"
-	SignDocuments      Permission = "documents.sign"
-	SealData           Permission = "data.seal"
-	OpenData           Permission = "data.open"
-	ReadKeys           Permission = "keys.read"
-	ManageKeys         Permission = "keys.manage" // disable, enable, describe; officers decide on generation and destruction
-	ReadHSM            Permission = "hsm.read"
-	ManageHSM          Permission = "hsm.manage"
-	ReadBackups        Permission = "backups.read"
-	ManageBackups      Permission = "backups.manage"
-	ReadApprovals      Permission = "approvals.read"
-	ReviewApprovals    Permission = "approvals.assigned.read" // without ReadApprovals: only the releases that one decides
-	Propose            Permission = "approvals.propose"
-	Vote               Permission = "approvals.vote" // to submit a vote; what counts is its signature
-	CancelApprovals    Permission = "approvals.cancel"
-	ReadLedger         Permission = "ledger.read"
-	EraseLedger        Permission = "ledger.erase"
-	TestNotices        Permission = "notices.test"
-	ReadOfficers       Permission = "officers.read"
-	ManageOfficers     Permission = "officers.manage" // enrolment links; who is on the user list is the officers' decision
-	ReadMachines       Permission = "machines.read"
-	ManageMachines     Permission = "machines.manage" // API tokens and client certificates
-	ReadPolicies       Permission = "policies.read"
-	WritePolicies      Permission = "policies.write" // drafts only; the officers decide what comes into force
-	ReadSettings       Permission = "settings.read"  // configuration and health of the server
+	ReadCertificates      Permission = "certificates.read"
+	IssueCertificates     Permission = "certificates.issue"
+	EnrolCertificates     Permission = "certificates.enrol" // where a policy must also name the requester
+	RevokeCertificates    Permission = "certificates.revoke"
+	SignDocuments         Permission = "documents.sign"
+	EncryptData           Permission = "data.seal"
+	DecryptData           Permission = "data.open"
+	ReadKeys              Permission = "keys.read"
+	ManageKeys            Permission = "keys.manage" // disable, enable, describe; officers decide on generation and destruction
+	ReadHSM               Permission = "hsm.read"
+	ManageHSM             Permission = "hsm.manage"
+	ReadBackups           Permission = "backups.read"
+	ManageBackups         Permission = "backups.manage"
+	ReadApprovals         Permission = "approvals.read"
+	ReviewApprovals       Permission = "approvals.assigned.read" // without ReadApprovals: only the releases that one decides
+	Propose               Permission = "approvals.propose"
+	Vote                  Permission = "approvals.vote" // to submit a vote; what counts is its signature
+	CancelApprovals       Permission = "approvals.cancel"
+	ReadAuditLog          Permission = "ledger.read"
+	EraseAuditLog         Permission = "ledger.erase"
+	TestNotifications     Permission = "notices.test"
+	ReadOfficers          Permission = "officers.read"
+	ManageOfficers        Permission = "officers.manage" // enrolment links; who is on the user list is the officers' decision
+	ReadServiceAccounts   Permission = "machines.read"
+	ManageServiceAccounts Permission = "machines.manage" // API tokens and client certificates
+	ReadPolicies          Permission = "policies.read"
+	WritePolicies         Permission = "policies.write" // drafts only; the officers decide what comes into force
+	ReadSettings          Permission = "settings.read"  // configuration and health of the server
 )
 
 // Role is a set of permissions, named by industry convention (RFC 3647 §4.5.2; CloudHSM for the crypto officer).
@@ -56,13 +56,13 @@ const (
 	Enroller            Role = "enroller"             // gets certificates from the PKI mounts that name it
 	Signer              Role = "signer"               // signs documents and code
 	Approver            Role = "approver"             // decides on the releases of signing keys whose policy names the person
-	Sealer              Role = "sealer"               // encrypts data
-	Opener              Role = "opener"               // decrypts data
+	Encrypter           Role = "sealer"               // encrypts data
+	Decrypter           Role = "opener"               // decrypts data
 	Auditor             Role = "auditor"              // reads everything, changes nothing
 )
 
 // Roles lists all roles.
-var Roles = []Role{Administrator, CryptoOfficer, RegistrationOfficer, Enroller, Signer, Approver, Sealer, Opener, Auditor}
+var Roles = []Role{Administrator, CryptoOfficer, RegistrationOfficer, Enroller, Signer, Approver, Encrypter, Decrypter, Auditor}
 
 // RoleWords lists all roles for users.
 func RoleWords() string {
@@ -87,34 +87,34 @@ var permissions = map[Permission]struct {
 	scope dimension
 	roles []Role
 }{
-	ReadCertificates:   {byIssuer | byProfile, []Role{Administrator, CryptoOfficer, RegistrationOfficer, Auditor}},
-	IssueCertificates:  {byIssuer | byProfile, []Role{RegistrationOfficer}},
-	EnrolCertificates:  {byIssuer | byProfile, []Role{RegistrationOfficer, Enroller}},
-	RevokeCertificates: {byIssuer | byProfile, []Role{RegistrationOfficer}},
-	SignDocuments:      {byKey, []Role{Signer}},
-	SealData:           {byKey, []Role{Sealer}},
-	OpenData:           {byKey, []Role{Opener}},
-	ReadKeys:           {byKey, []Role{Administrator, CryptoOfficer, Auditor}},
-	ManageKeys:         {byKey, []Role{CryptoOfficer}},
-	ReadHSM:            {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	ManageHSM:          {0, []Role{CryptoOfficer}},
-	ReadBackups:        {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	ManageBackups:      {0, []Role{CryptoOfficer}},
-	ReadApprovals:      {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	ReviewApprovals:    {0, []Role{Administrator, CryptoOfficer, Approver, Auditor}},
-	Propose:            {0, []Role{Administrator, CryptoOfficer}},
-	Vote:               {0, []Role{Administrator, CryptoOfficer, Approver}}, // only signatures count, so one may submit another's
-	CancelApprovals:    {0, []Role{Administrator, CryptoOfficer}},
-	ReadLedger:         {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	EraseLedger:        {0, []Role{Administrator}},
-	TestNotices:        {0, []Role{Administrator, CryptoOfficer}},
-	ReadOfficers:       {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	ManageOfficers:     {0, []Role{Administrator}},
-	ReadMachines:       {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	ReadPolicies:       {0, []Role{Administrator, CryptoOfficer, RegistrationOfficer, Auditor}},
-	WritePolicies:      {0, []Role{Administrator, CryptoOfficer}},
-	ReadSettings:       {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	ManageMachines:     {0, []Role{Administrator, CryptoOfficer}}, // crypto officers: their own, to vote at the command line
+	ReadCertificates:      {byIssuer | byProfile, []Role{Administrator, CryptoOfficer, RegistrationOfficer, Auditor}},
+	IssueCertificates:     {byIssuer | byProfile, []Role{RegistrationOfficer}},
+	EnrolCertificates:     {byIssuer | byProfile, []Role{RegistrationOfficer, Enroller}},
+	RevokeCertificates:    {byIssuer | byProfile, []Role{RegistrationOfficer}},
+	SignDocuments:         {byKey, []Role{Signer}},
+	EncryptData:           {byKey, []Role{Encrypter}},
+	DecryptData:           {byKey, []Role{Decrypter}},
+	ReadKeys:              {byKey, []Role{Administrator, CryptoOfficer, Auditor}},
+	ManageKeys:            {byKey, []Role{CryptoOfficer}},
+	ReadHSM:               {0, []Role{Administrator, CryptoOfficer, Auditor}},
+	ManageHSM:             {0, []Role{CryptoOfficer}},
+	ReadBackups:           {0, []Role{Administrator, CryptoOfficer, Auditor}},
+	ManageBackups:         {0, []Role{CryptoOfficer}},
+	ReadApprovals:         {0, []Role{Administrator, CryptoOfficer, Auditor}},
+	ReviewApprovals:       {0, []Role{Administrator, CryptoOfficer, Approver, Auditor}},
+	Propose:               {0, []Role{Administrator, CryptoOfficer}},
+	Vote:                  {0, []Role{Administrator, CryptoOfficer, Approver}}, // only signatures count, so one may submit another's
+	CancelApprovals:       {0, []Role{Administrator, CryptoOfficer}},
+	ReadAuditLog:          {0, []Role{Administrator, CryptoOfficer, Auditor}},
+	EraseAuditLog:         {0, []Role{Administrator}},
+	TestNotifications:     {0, []Role{Administrator, CryptoOfficer}},
+	ReadOfficers:          {0, []Role{Administrator, CryptoOfficer, Auditor}},
+	ManageOfficers:        {0, []Role{Administrator}},
+	ReadServiceAccounts:   {0, []Role{Administrator, CryptoOfficer, Auditor}},
+	ReadPolicies:          {0, []Role{Administrator, CryptoOfficer, RegistrationOfficer, Auditor}},
+	WritePolicies:         {0, []Role{Administrator, CryptoOfficer}},
+	ReadSettings:          {0, []Role{Administrator, CryptoOfficer, Auditor}},
+	ManageServiceAccounts: {0, []Role{Administrator, CryptoOfficer}}, // crypto officers: their own, to vote at the command line
 }
 
 // Permissions lists all permissions, in the order of their names.

@@ -21,9 +21,9 @@ const (
 // The operations.
 var (
 	// FindRecords finds the entries that record a certificate, a signature or a ciphertext, with their proofs.
-	FindRecords = api.Post[Question, Answer]("/api/v1/ledger/why", rbac.ReadLedger, api.Cancellable, api.Slow).UpTo(MaxQuestion)
+	FindRecords = api.Post[Question, Answer]("/api/v1/ledger/why", rbac.ReadAuditLog, api.Cancellable, api.Slow).UpTo(MaxQuestion)
 	// ListKeys lists the public keys whose signature on a file must have an entry.
-	ListKeys = api.Get[KeyList]("/api/v1/ledger/why/keys", rbac.ReadLedger)
+	ListKeys = api.Get[KeyList]("/api/v1/ledger/why/keys", rbac.ReadAuditLog)
 )
 
 // Question names one object that a key may have made. Exactly one member is set.

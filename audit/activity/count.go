@@ -59,8 +59,8 @@ type Put struct {
 	Counts   []Count
 }
 
-// Projection implements [audit.Projection].
-func (Put) Projection() {}
+// RowChange implements [audit.RowChange].
+func (Put) RowChange() {}
 
 // Storage reads what [Put] has written.
 type Storage interface {
@@ -77,7 +77,7 @@ type Counter struct {
 	Storage Storage
 	Size    func() uint64 // the size of the audit log
 	Leaves  func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
-	Write   func(ctx context.Context, p ...audit.Projection) error
+	Write   func(ctx context.Context, p ...audit.RowChange) error
 	Log     *slog.Logger
 }
 

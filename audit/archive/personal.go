@@ -59,7 +59,7 @@ func (k Key) aead() (cipher.AEAD, error) {
 }
 
 // WritePersonal stores the openings of a segment under a new key, and reads them back.
-func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.StoredOpenings) (Personal, error) {
+func (a *Archive) WritePersonal(ctx context.Context, s Segment, all []audit.StoredOpenings) (Personal, error) {
 	p := Personal{Place: InBoth, Revision: s.Personal.Revision}
 	if len(all) == 0 {
 		return p, nil
@@ -88,7 +88,7 @@ func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.Stor
 }
 
 // Personal returns the openings of a segment that are not InDatabase, by entry.
-func (a *Archive) Personal(ctx context.Context, s Stretch) ([]audit.StoredOpenings, error) {
+func (a *Archive) Personal(ctx context.Context, s Segment) ([]audit.StoredOpenings, error) {
 	if s.Personal.KeyState == KeyLocked {
 		return nil, s.file("personal-*.bin").fails(ErrLocked)
 	}

@@ -36,34 +36,34 @@ type (
 	Cleared struct{ From, To uint64 }
 	// DropCertificates deletes certificates of one segment by their done entries, unless they are revoked.
 	DropCertificates struct {
-		Stretch uint64 // its first entry
+		Segment uint64 // its first entry
 		Done    []uint64
 		Before  time.Time // certificates that CRLs could still list at this time stay
 	}
 	// PutPersonal makes the encrypted copy authoritative. It is a compare-and-swap on Revision: audit.ErrConflict if something was erased
 	// since the copy was made, which the copy would bring back.
 	PutPersonal struct {
-		Stretch uint64
+		Segment uint64
 		Personal
 	}
 	// DropPersonal deletes the openings of entries From..To-1; audit.ErrConflict unless the copy with that key counts.
 	DropPersonal struct {
-		Stretch  uint64
+		Segment  uint64
 		Key      Key
 		From, To uint64
 	}
 )
 
-func (Claim) Projection()            {}
-func (Put) Projection()              {}
-func (DropEntries) Projection()      {}
-func (DropUses) Projection()         {}
-func (DropSerial) Projection()       {}
-func (DropOrders) Projection()       {}
-func (Cleared) Projection()          {}
-func (DropCertificates) Projection() {}
-func (PutPersonal) Projection()      {}
-func (DropPersonal) Projection()     {}
+func (Claim) RowChange()            {}
+func (Put) RowChange()              {}
+func (DropEntries) RowChange()      {}
+func (DropUses) RowChange()         {}
+func (DropSerial) RowChange()       {}
+func (DropOrders) RowChange()       {}
+func (Cleared) RowChange()          {}
+func (DropCertificates) RowChange() {}
+func (PutPersonal) RowChange()      {}
+func (DropPersonal) RowChange()     {}
 
 // Expired is a certificate in the database that may leave.
 type Expired struct {

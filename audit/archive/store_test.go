@@ -26,8 +26,8 @@ func TestFolderReadsOnlyPlainFilesOfLimitedSize(t *testing.T) {
 }
 
 func TestFolderIsNotCreated(t *testing.T) {
-	away := archive.Folder(filepath.Join(t.TempDir(), "not mounted"))
+	unavailable := archive.Folder(filepath.Join(t.TempDir(), "not mounted"))
 	for _, name := range []string{"file", "a/b/file"} {
-		expect.Error(t, "Put of "+name, away.Put(t.Context(), name, nil), "does not exist; create or mount it")
+		expect.Error(t, "Put of "+name, unavailable.Put(t.Context(), name, nil), "does not exist; create or mount it")
 	}
 }

@@ -97,8 +97,8 @@ type Attempts struct {
 	Count  uint64 `json:"count"`
 }
 
-// Stretch is an archived part of the audit log, as the database has it.
-type Stretch struct {
+// Segment is an archived part of the audit log, as the database has it.
+type Segment struct {
 	Record
 	Raw      []byte // the record as its entry commits to it
 	Entry    uint64 // index of that entry
@@ -106,7 +106,7 @@ type Stretch struct {
 	Personal Personal
 }
 
-// ParseRecord reads [Stretch.Raw].
+// ParseRecord reads [Segment.Raw].
 func ParseRecord(raw []byte) (Record, error) {
 	var r Record
 	if err := json.Unmarshal(raw, &r); err != nil {
@@ -159,7 +159,7 @@ func Announced(l audit.Leaf) (from, to uint64) {
 }
 
 // AnnouncedBy reports whether an entry commits to the segment.
-func (s Stretch) AnnouncedBy(l audit.Leaf) bool {
+func (s Segment) AnnouncedBy(l audit.Leaf) bool {
 	if from, to := Announced(l); from != s.From || to != s.To {
 		return false
 	}

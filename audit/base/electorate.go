@@ -3,7 +3,7 @@ package base
 // Electorate is the officers of a user list with their quorum, as far as checking their votes needs it. Package quorum implements it, and
 // cmd/chancery-verify has an independent implementation of the same rules.
 type Electorate interface {
-	// Digest returns the hash by which entry 0, proposals and OpRoster entries refer to the user list.
+	// Digest returns the hash by which entry 0, proposals and OpUserList entries refer to the user list.
 	Digest() [32]byte
 	// Signer verifies the signature of a decision about a proposal, by the key whose SPKI has the given SHA-256. It returns the
 	// officer who has that key, and whether it is a CLI key rather than a passkey. It fails if no officer's key made the signature.

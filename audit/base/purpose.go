@@ -18,7 +18,7 @@ const (
 	PurposeSecret     Purpose = 8  // texts that secrets of the server are derived from
 	PurposeOpenPGP    Purpose = 9  // OpenPGP signatures of version 4, RFC 9580 §5.2.4
 	PurposeDigest     Purpose = 10 // digests that callers supply
-	PurposeSealing    Purpose = 11 // inputs from which the keys of messages are derived
+	PurposeEncryption Purpose = 11 // inputs from which the keys of messages are derived
 	PurposeDecrypt    Purpose = 12 // nothing; it decrypts RSA ciphertexts
 	PurposeEnvelope   Purpose = 13 // signed attributes of SCEP replies; it also decrypts the content keys of SCEP requests
 	PurposeSSHUser    Purpose = 14 // SSH certificates of users

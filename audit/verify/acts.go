@@ -10,18 +10,18 @@ import (
 	"chancery/audit"
 )
 
-// mandate is what a grant allows, and how much of that has been used.
+// approval is what a grant allows, and how much of that has been used.
 //
 // An act is a line of words, as package admin writes it into the proposal that the officers sign. The first word says what is done and the
 // next words to what, as in "generate-key NAME PURPOSE …".
-type mandate struct {
+type approval struct {
 	acts  []string
 	used  map[string]bool // the acts that can be carried out only once, and have been
 	ended bool            // the grant's result is recorded, so it allows nothing more
 }
 
-func newMandate(list []byte) *mandate {
-	m := &mandate{used: map[string]bool{}}
+func newApproval(list []byte) *approval {
+	m := &approval{used: map[string]bool{}}
 	items, _ := audit.ParseList(list) // a list that cannot be read allows nothing
 	for _, b := range items {
 		m.acts = append(m.acts, string(b))
@@ -30,7 +30,7 @@ func newMandate(list []byte) *mandate {
 }
 
 // spend uses up an act, and reports whether the grant had exactly this act left.
-func (m *mandate) spend(act string) bool {
+func (m *approval) spend(act string) bool {
 	if m.used[act] || !slices.Contains(m.acts, act) {
 		return false
 	}
@@ -38,8 +38,8 @@ func (m *mandate) spend(act string) bool {
 	return true
 }
 
-// rosterChangeFrom returns the act that changes the user list with a digest, or "".
-func (m *mandate) rosterChangeFrom(before [32]byte) string {
+// userListChangeFrom returns the act that changes the user list with a digest, or "".
+func (m *approval) userListChangeFrom(before [32]byte) string {
 	for _, act := range m.acts {
 		words := strings.Fields(act)
 		if len(words) == 4 && words[0] == "change-roster" && words[2] == hex.EncodeToString(before[:]) {
@@ -56,7 +56,7 @@ type actMatch struct {
 }
 
 // find reports whether the grant has an act that begins with these words. It quotes the words in place.
-func (m *mandate) find(how actMatch, words []string) bool {
+func (m *approval) find(how actMatch, words []string) bool {
 	for i, w := range words {
 		words[i] = actWord(w)
 	}
@@ -80,7 +80,7 @@ func (m *mandate) find(how actMatch, words []string) bool {
 // such as the HSMs that get a new key, are not compared: they are the further words of an act.
 //
 // For a renewal of service accounts, the verifiers check how many accounts the officers approved, but not which accounts or for how long.
-func (m *mandate) allows(l audit.Leaf) bool {
+func (m *approval) allows(l audit.Leaf) bool {
 	if m.ended {
 		return false
 	}
@@ -89,7 +89,7 @@ func (m *mandate) allows(l audit.Leaf) bool {
 	key, _ := l.Hash(audit.TagKey)
 	purpose, _ := l.Uint(audit.TagPurpose)
 	name := text(audit.TagKeyName)
-	member := text(audit.TagMember)
+	hsm := text(audit.TagHSM)
 	serial := text(audit.TagSerialNumber)
 	recipient := text(audit.TagRecipient)
 	state := text(audit.TagState)
@@ -102,8 +102,8 @@ func (m *mandate) allows(l audit.Leaf) bool {
 	createsKey := func() bool { return has("generate-key", name) || has("import-key", name) }
 
 	// This act is matched exactly, because adding an HSM with a role is a different act.
-	joins := []string{"add-member", member, serial}
-	if role := text(audit.TagRole); l.Op == audit.OpMemberAdd && role != "" {
+	joins := []string{"add-member", hsm, serial}
+	if role := text(audit.TagRole); l.Op == audit.OpHSMAdd && role != "" {
 		joins = append(joins, role)
 	}
 
@@ -120,19 +120,19 @@ func (m *mandate) allows(l audit.Leaf) bool {
 		if createsKey() {
 			return true
 		}
-		return has("repair-key", name, member) || m.find(actMatch{exact: true}, joins)
+		return has("repair-key", name, hsm) || m.find(actMatch{exact: true}, joins)
 
 	case audit.OpKeyExport:
 		return spend("export-key", name, hash, recipient)
 	case audit.OpKeyDestroy:
 		return has("destroy-key", name, hash)
-	case audit.OpMemberAdd:
+	case audit.OpHSMAdd:
 		return spendExactly(joins...)
 
-	case audit.OpMemberState:
+	case audit.OpHSMState:
 		switch state {
 		case "removed":
-			return has("remove-member", member, serial)
+			return has("remove-member", hsm, serial)
 		case "retired":
 			return has("retire-cluster")
 		}
@@ -163,7 +163,7 @@ func (m *mandate) allows(l audit.Leaf) bool {
 		cert, _ := l.Hash(audit.TagArtefact)
 		return spendExactly("renew-issuer", text(audit.TagIssuerName), hex.EncodeToString(issuer[:]), hex.EncodeToString(cert[:]))
 
-	case audit.OpMachine:
+	case audit.OpServiceAccount:
 		// The entry names the service account only by a digest, so just the number of renewals is compared.
 		return spend("renew-machine")
 

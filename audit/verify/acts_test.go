@@ -27,7 +27,7 @@ func TestGrantIsForItsActs(t *testing.T) {
 	key := [32]byte{0xab}
 	const hash = "ab00000000000000000000000000000000000000000000000000000000000000"
 	born := fields(audit.TagKeyName, "k", audit.TagPurpose, audit.PurposeDocument)
-	member := fields(audit.TagMember, "m", audit.TagSerialNumber, "0a 1b")
+	hsm := fields(audit.TagHSM, "m", audit.TagSerialNumber, "0a 1b")
 	for what, c := range map[string]struct {
 		op       audit.Op
 		f        audit.Fields
@@ -41,23 +41,23 @@ func TestGrantIsForItsActs(t *testing.T) {
 		"import":                 {audit.OpKeyImport, born, "import-key k document P-256 " + hash, true, true},
 		"import by a birth":      {audit.OpKeyImport, born, "generate-key k document P-256", true, false},
 		"copy of a birth":        {audit.OpKeyReplicate, born, "generate-key k document P-256", false, true},
-		"copy of a repair": {audit.OpKeyReplicate, fields(audit.TagKeyName, "k", audit.TagMember, "m"),
+		"copy of a repair": {audit.OpKeyReplicate, fields(audit.TagKeyName, "k", audit.TagHSM, "m"),
 			"repair-key k m", false, true},
-		"copy to who joins":      {audit.OpKeyReplicate, member, `add-member m "0a 1b"`, false, true},
-		"copy to another":        {audit.OpKeyReplicate, member, "add-member m 0a", false, false},
-		"joining":                {audit.OpMemberAdd, member, `add-member m "0a 1b"`, true, true},
-		"joining without a role": {audit.OpMemberAdd, member, `add-member m "0a 1b" offline`, true, false},
-		"copy to an offline HSM": {audit.OpKeyReplicate, member, `add-member m "0a 1b" offline`, false, false},
+		"copy to who joins":      {audit.OpKeyReplicate, hsm, `add-member m "0a 1b"`, false, true},
+		"copy to another":        {audit.OpKeyReplicate, hsm, "add-member m 0a", false, false},
+		"joining":                {audit.OpHSMAdd, hsm, `add-member m "0a 1b"`, true, true},
+		"joining without a role": {audit.OpHSMAdd, hsm, `add-member m "0a 1b" offline`, true, false},
+		"copy to an offline HSM": {audit.OpKeyReplicate, hsm, `add-member m "0a 1b" offline`, false, false},
 		"lost without recovery":  {audit.OpRevoke, fields(audit.TagState, stateLost), "revoke-certificates", false, false},
 		"end of a key": {audit.OpKeyDestroy, fields(audit.TagKeyName, "k", audit.TagKey, key),
 			"destroy-key k " + hash, false, true},
 		"end of its namesake": {audit.OpKeyDestroy, fields(audit.TagKeyName, "k", audit.TagKey, key),
 			"destroy-key k " + hash[:62] + "11", false, false},
-		"leaving": {audit.OpMemberState, fields(audit.TagMember, "m", audit.TagSerialNumber, "1", audit.TagState, "removed"),
+		"leaving": {audit.OpHSMState, fields(audit.TagHSM, "m", audit.TagSerialNumber, "1", audit.TagState, "removed"),
 			"remove-member m 1", false, true},
-		"end of all": {audit.OpMemberState, fields(audit.TagMember, "m", audit.TagState, "retired"),
+		"end of all": {audit.OpHSMState, fields(audit.TagHSM, "m", audit.TagState, "retired"),
 			"retire-cluster", false, true},
-		"end of all by leaving": {audit.OpMemberState, fields(audit.TagMember, "m", audit.TagSerialNumber, "1", audit.TagState, "retired"),
+		"end of all by leaving": {audit.OpHSMState, fields(audit.TagHSM, "m", audit.TagSerialNumber, "1", audit.TagState, "retired"),
 			"remove-member m 1", false, false},
 		"recipient": {audit.OpBackup,
 			fields(audit.TagRecipient, "r", audit.TagSerialNumber, "1", audit.TagState, "designated"), "backup-recipient r 1", true, true},
@@ -128,7 +128,7 @@ func TestGenesisBacksUpOnlyWhatItLists(t *testing.T) {
 func TestGrantCoversEveryFieldOfItsAct(t *testing.T) {
 	const hash = " ee00000000000000000000000000000000000000000000000000000000000000"
 	key := tags{audit.TagKeyName: "k", audit.TagPurpose: audit.PurposeCode}
-	hsm := tags{audit.TagMember: "m", audit.TagSerialNumber: "1"}
+	hsm := tags{audit.TagHSM: "m", audit.TagSerialNumber: "1"}
 	backup := tags{audit.TagRecipient: "r", audit.TagSerialNumber: "1"}
 	issuer := tags{audit.TagIssuerName: "ca", audit.TagIssuer: otherHash, audit.TagArtefact: otherHash}
 	policy := tags{audit.TagPolicyKind: "signing", audit.TagPolicyName: "k", audit.TagState: "active", audit.TagSubject: otherHash}
@@ -143,19 +143,19 @@ func TestGrantCoversEveryFieldOfItsAct(t *testing.T) {
 		"import-key k code":                    {audit.OpKeyImport, key, false},
 		"repair-key k m":                       {audit.OpKeyReplicate, key.with(hsm), true},
 		"export-key k" + hash + " r":           {audit.OpKeyExport, export, false},
-		"add-member m 1 offline":               {audit.OpMemberAdd, hsm.with(tags{audit.TagRole: "offline"}), false},
-		"remove-member m 1":                    {audit.OpMemberState, hsm.with(tags{audit.TagState: "removed"}), true},
+		"add-member m 1 offline":               {audit.OpHSMAdd, hsm.with(tags{audit.TagRole: "offline"}), false},
+		"remove-member m 1":                    {audit.OpHSMState, hsm.with(tags{audit.TagState: "removed"}), true},
 		"backup r 1":                           {audit.OpBackup, backup.with(tags{audit.TagKey: otherHash}), true},
 		"remove-backup-recipient r 1":          {audit.OpBackup, backup.with(tags{audit.TagState: "removed"}), false},
 		"policy signing k active" + hash:       {audit.OpPolicy, policy, false},
 		"adopt-issuer ca" + hash + hash + " 7": {audit.OpIssuerAdopt, issuer.with(tags{audit.TagCRLNumber: 7}), false},
 		"renew-issuer ca" + hash + hash:        {audit.OpIssuerRenew, issuer, false},
-		"renew-machine":                        {audit.OpMachine, nil, false},
+		"renew-machine":                        {audit.OpServiceAccount, nil, false},
 		"revoke-issuer":                        {audit.OpRevoke, nil, false},
 		"recover-ledger":                       {audit.OpRevoke, tags{audit.TagState: stateLost}, true},
 	} {
 		entry := audit.Leaf{Op: c.op, Fields: c.fields.encode()}
-		grant := newMandate(listOf(act))
+		grant := newApproval(listOf(act))
 		expect.Equal(t, act, grant.allows(entry), true)
 		expect.Equal(t, act+", again", grant.allows(entry), c.repeatable)
 
@@ -163,7 +163,7 @@ func TestGrantCoversEveryFieldOfItsAct(t *testing.T) {
 			words := strings.Fields(act)
 			words[i] += "0"
 			other := strings.Join(words, " ")
-			expect.Equal(t, other, newMandate(listOf(other)).allows(entry), false)
+			expect.Equal(t, other, newApproval(listOf(other)).allows(entry), false)
 		}
 	}
 }

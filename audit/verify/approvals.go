@@ -22,11 +22,11 @@ import (
 type approvals struct {
 	proposals    map[[32]byte]*proposalSeen // by hash
 	votes        map[uint64]voteSeen        // by index; an officer's signed request counts as one
-	grants       map[[32]byte]*mandate      // of genesis and of the officers
+	grants       map[[32]byte]*approval     // of genesis and of the officers
 	genesisGrant [32]byte                   // the grant of genesis
-	roster       [32]byte                   // digest of the user list in entry 0
+	userList     [32]byte                   // digest of the user list in entry 0
 	inForce      [32]byte                   // digest of the user list in force
-	changes      []rosterSeen               // the audit.OpRoster entries
+	changes      []userListSeen             // the audit.OpUserList entries
 	outlasted    []outlasted                // the grants of requests that were made under an earlier user list
 	grantCount   uint64                     // number of grants by the officers
 	exported     []Export
@@ -38,8 +38,8 @@ type approvals struct {
 	// is retired.
 	mounted bool
 
-	recoveries    map[uint64]*audit.Warrant // by the index of their entry
-	replacements  []*audit.Warrant
+	recoveries    map[uint64]*audit.SignedApproval // by the index of their entry
+	replacements  []*audit.SignedApproval
 	root          [32]byte // of the entries before the current recovery or replacement
 	recoveredRoot [32]byte // of the entries before the last recovery
 
@@ -64,15 +64,15 @@ type outlasted struct {
 	asked, inForce [32]byte // digests of the user lists
 }
 
-// rosterSeen is an entry that put a user list into force.
-type rosterSeen struct {
+// userListSeen is an entry that put a user list into force.
+type userListSeen struct {
 	leaf, version uint64
 	digest        [32]byte
 	mergedGrant   [32]byte // its grant, if users were added between the request and the change; otherwise zero
 }
 
 // matches reports whether a stored user list is the user list that the entry put into force.
-func (c rosterSeen) matches(r audit.RosterRow) bool {
+func (c userListSeen) matches(r audit.UserListRow) bool {
 	sameEntry := r.Leaf == c.leaf && r.Version == c.version
 	sameGrant := c.mergedGrant == [32]byte{} || c.mergedGrant == r.Grant
 	return sameEntry && sameGrant && r.Digest() == c.digest
@@ -89,8 +89,8 @@ func newApprovals() approvals {
 	return approvals{
 		proposals:  map[[32]byte]*proposalSeen{},
 		votes:      map[uint64]voteSeen{},
-		grants:     map[[32]byte]*mandate{},
-		recoveries: map[uint64]*audit.Warrant{},
+		grants:     map[[32]byte]*approval{},
+		recoveries: map[uint64]*audit.SignedApproval{},
 		policies:   map[[2]string]PolicyRow{},
 		replaced:   map[[32]byte]time.Time{},
 	}
@@ -98,12 +98,12 @@ func newApprovals() approvals {
 
 // genesis notes the first user list, and the grant of entry 0. That grant allows the acts that entry 0 lists, without any votes.
 func (a *approvals) genesis(l audit.Leaf) {
-	a.roster, _ = l.Hash(audit.TagRoster)
-	a.inForce = a.roster
+	a.userList, _ = l.Hash(audit.TagUserList)
+	a.inForce = a.userList
 	a.restoring.genesis(l)
 	acts, _ := l.Get(audit.TagActs)
 	a.genesisGrant = audit.GenesisGrant(acts)
-	a.grants[a.genesisGrant] = newMandate(acts)
+	a.grants[a.genesisGrant] = newApproval(acts)
 	a.ledger = l.Ledger
 }
 
@@ -118,7 +118,7 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			return violate(index, "its proposal is unknown or a duplicate")
 		}
 
-	case audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyReplicate, audit.OpMemberAdd, audit.OpKeyDestroy,
+	case audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyReplicate, audit.OpHSMAdd, audit.OpKeyDestroy,
 		audit.OpPolicy, audit.OpIssuerAdopt, audit.OpIssuerRenew, audit.OpKeyExport:
 		if _, ok := l.Hash(audit.TagGrant); !ok {
 			return violate(index, "it was done without a grant")
@@ -132,15 +132,15 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		}
 		return a.checkNamedGrant(index, l)
 
-	case audit.OpMemberState, audit.OpMachine:
+	case audit.OpHSMState, audit.OpServiceAccount:
 		state, _ := l.Get(audit.TagState)
 		if _, ok := l.Hash(audit.TagGrant); !ok && slices.Contains(grantedStates[l.Op], string(state)) {
 			return violate(index, "it was done without a grant")
 		}
 		return a.checkNamedGrant(index, l)
 
-	case audit.OpRoster:
-		return a.changeRoster(index, l)
+	case audit.OpUserList:
+		return a.changeUserList(index, l)
 
 	case audit.OpRestore:
 		if _, ok := l.Hash(audit.TagGrant); !ok {
@@ -155,7 +155,7 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		return a.checkNamedGrant(index, l)
 
 	case audit.OpRecovery:
-		if _, ok := l.Get(audit.TagWarrant); ok {
+		if _, ok := l.Get(audit.TagSignedApproval); ok {
 			if err := a.recovery(index, l); err != nil {
 				return err
 			}
@@ -211,12 +211,12 @@ func (a *approvals) exceedsGenesis(l audit.Leaf) bool {
 
 // grantedStates are the changes of state that need a grant. The other changes of an HSM only protect, and the changes of a service account
 // are made by one person.
-var grantedStates = map[audit.Op][]string{audit.OpMemberState: {"removed", "retired"}, audit.OpMachine: {"renewed"}}
+var grantedStates = map[audit.Op][]string{audit.OpHSMState: {"removed", "retired"}, audit.OpServiceAccount: {"renewed"}}
 
-// changeRoster applies a change of the user list. The officers in force must have approved exactly this successor.
-func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
+// changeUserList applies a change of the user list. The officers in force must have approved exactly this successor.
+func (a *approvals) changeUserList(index uint64, l audit.Leaf) error {
 	g, hasGrant := l.Hash(audit.TagGrant)
-	digest, hasDigest := l.Hash(audit.TagRoster)
+	digest, hasDigest := l.Hash(audit.TagUserList)
 	version, hasVersion := l.Uint(audit.TagVersion)
 	namesSuccessor := hasDigest && hasVersion
 	if !hasGrant || !namesSuccessor {
@@ -224,14 +224,14 @@ func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
 	}
 
 	// The act names both user lists, so an approval cannot be applied on top of any other user list. If users were added since, it names
-	// neither the user list in force nor the result. checkRosters then finds this grant's signed approval beside the stored user list,
+	// neither the user list in force nor the result. checkUserLists then finds this grant's signed approval beside the stored user list,
 	// which is verified by it.
 	m := a.grants[g]
 	grantIsOpen := m != nil && !m.ended
 	act := fmt.Sprintf("change-roster %d %x %x", version, a.inForce, digest)
-	seen := rosterSeen{leaf: index, version: version, digest: digest}
-	if asked, merged := l.Hash(audit.TagEarlierRoster); merged && grantIsOpen {
-		act = m.rosterChangeFrom(asked)
+	seen := userListSeen{leaf: index, version: version, digest: digest}
+	if asked, merged := l.Hash(audit.TagEarlierUserList); merged && grantIsOpen {
+		act = m.userListChangeFrom(asked)
 		seen.mergedGrant = g
 	}
 	if !grantIsOpen || !m.spend(act) {
@@ -335,8 +335,8 @@ func (p *proposalSeen) inForce(at time.Time) bool {
 // grant checks the entry that turns a proposal into a grant, and makes its acts available to later entries.
 func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]byte) error {
 	// The proposal must name the user list that is in force now, so that former officers decide nothing. If the entry claims that users
-	// were only added since, checkRosters checks that.
-	asked, isEarlier := l.Hash(audit.TagEarlierRoster)
+	// were only added since, checkUserLists checks that.
+	asked, isEarlier := l.Hash(audit.TagEarlierUserList)
 	if isEarlier {
 		a.outlasted = append(a.outlasted, outlasted{leaf: index, asked: asked, inForce: a.inForce})
 	} else {
@@ -344,8 +344,8 @@ func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]
 	}
 
 	sameLedger := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalLedger), a.ledger[:])
-	sameRoster := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalRoster), asked[:])
-	decidedHere := sameLedger && sameRoster
+	sameUserList := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalUserList), asked[:])
+	decidedHere := sameLedger && sameUserList
 	if !decidedHere || !p.inForce(l.Time) {
 		return violate(index, "the proposal is for another audit log or other officers, or was granted outside its validity period")
 	}
@@ -375,7 +375,7 @@ func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]
 	p.grantLeaf = index
 	p.counted = counted
 
-	a.grants[p.grant] = newMandate(audit.ProposalField(p.raw, audit.ProposalActs))
+	a.grants[p.grant] = newApproval(audit.ProposalField(p.raw, audit.ProposalActs))
 	a.grantCount++
 	return nil
 }
@@ -407,7 +407,7 @@ func (a *approvals) endProposal(index uint64, l audit.Leaf, p *proposalSeen) err
 
 // finish verifies the stored user lists, then every signature and quorum against them, and last the rows of proposals and votes.
 func (a *approvals) finish(ctx context.Context, src Source) error {
-	e, err := audit.ReadElectorates(ctx, src.Approvals, a.roster)
+	e, err := audit.ReadElectorates(ctx, src.Approvals, a.userList)
 	if err != nil {
 		return err
 	}
@@ -418,7 +418,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 	if needsOfficers && len(e.Rows) == 0 {
 		return violate(0, "the officers or the quorum in the database are not those that it names")
 	}
-	if err := a.checkRosters(e); err != nil {
+	if err := a.checkUserLists(e); err != nil {
 		return err
 	}
 
@@ -459,7 +459,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 
 	// Recoveries and replacements have no vote entries. Their signatures are in their signed approvals.
 	for _, w := range slices.AppendSeq(slices.Clone(a.replacements), maps.Values(a.recoveries)) {
-		electorate, ok := e.WithDigest(audit.ProposalField(w.Proposal, audit.ProposalRoster))
+		electorate, ok := e.WithDigest(audit.ProposalField(w.Proposal, audit.ProposalUserList))
 		if !ok {
 			return violate(w.Leaf, "its signed approval is from officers that the database does not contain")
 		}
@@ -506,8 +506,8 @@ func (p *proposalSeen) checkQuorum(e audit.Electorates, names map[uint64]string,
 	return nil
 }
 
-// checkRosters checks the stored user lists against the entries that put them into force.
-func (a *approvals) checkRosters(e audit.Electorates) error {
+// checkUserLists checks the stored user lists against the entries that put them into force.
+func (a *approvals) checkUserLists(e audit.Electorates) error {
 	stored := e.Changes()
 	for _, r := range e.Inherited() {
 		if r.Leaf != 0 {
@@ -535,15 +535,15 @@ func (a *approvals) checkRosters(e audit.Electorates) error {
 	return nil
 }
 
-// checkRostersKept checks that the database still has every user list that an entry put into force. If the newest were deleted, former
+// checkUserListsKept checks that the database still has every user list that an entry put into force. If the newest were deleted, former
 // officers could vote again, so the sweeper calls this far more often than [approvals.finish]. The database may have newer user lists than
 // the pass has read.
-func (a *approvals) checkRostersKept(ctx context.Context, src Source) error {
+func (a *approvals) checkUserListsKept(ctx context.Context, src Source) error {
 	if len(a.changes) == 0 {
 		return nil
 	}
 
-	rows, err := src.Approvals.RosterRows(ctx)
+	rows, err := src.Approvals.UserListRows(ctx)
 	if err != nil && !errors.Is(err, audit.ErrTampered) {
 		return err
 	}

@@ -51,15 +51,15 @@ func voteSignature(key string, decision uint8, proposal []byte) string {
 	return fmt.Sprintf("%s %d %x", key, decision, sha256.Sum256(proposal))
 }
 
-func rosterDigest(version uint64) [32]byte { return [32]byte{byte(version)} }
+func userListDigest(version uint64) [32]byte { return [32]byte{byte(version)} }
 
-func rosterRow(version, leaf uint64) audit.RosterRow {
-	return audit.RosterRow{
-		Electorate: electorate{rosterDigest(version), []string{"alice", "bob", "carol"}, 2},
+func userListRow(version, leaf uint64) audit.UserListRow {
+	return audit.UserListRow{
+		Electorate: electorate{userListDigest(version), []string{"alice", "bob", "carol"}, 2},
 		Version:    version,
 		Leaf:       leaf,
 		Verify:     func() error { return nil },
-		InTenure:   func(digest [32]byte) bool { return digest == rosterDigest(version) },
+		InTenure:   func(digest [32]byte) bool { return digest == userListDigest(version) },
 	}
 }
 
@@ -71,7 +71,7 @@ func (l *testLog) proposal(ledger audit.LedgerID, act string) (raw []byte) {
 		audit.ProposalAction:     action,
 		audit.ProposalParameters: audit.Digest("parameters", nil),
 		audit.ProposalActs:       listOf(act),
-		audit.ProposalRoster:     rosterDigest(1),
+		audit.ProposalUserList:   userListDigest(1),
 		audit.ProposalRequester:  "officer:alice",
 		audit.ProposalNotBefore:  today,
 		audit.ProposalExpires:    today.Add(time.Hour),
@@ -150,7 +150,7 @@ func TestInvalidVotesAreReported(t *testing.T) {
 		"unsigned request":  field("request", audit.TagOfficer, nil, "request has no signature"),
 		"forged request":    field("request", audit.TagVote, "forged", "no officer signed this"),
 		"other requester":   field("proposal", audit.ProposalRequester, "officer:carol", "is not the requester"),
-		"unknown roster":    field("proposal", audit.ProposalRoster, otherHash, "names officers that the database does not"),
+		"unknown roster":    field("proposal", audit.ProposalUserList, otherHash, "names officers that the database does not"),
 		"early vote":        field("proposal", audit.ProposalNotBefore, today.Add(61*time.Second), "is not in force"),
 		"late vote":         field("proposal", audit.ProposalExpires, today.Add(-61*time.Second), "is not in force"),
 		"no expiry":         field("proposal", audit.ProposalExpires, nil, "is not in force"),
@@ -180,14 +180,14 @@ func completedRequest(l *testLog) {
 	l.begin()
 	l.request("renew-machine", nil)
 	grant := l.grant(l.approve("bob"), l.approve("carol"))
-	l.event("act", audit.OpMachine, tags{audit.TagGrant: grant, audit.TagState: "renewed"})
+	l.event("act", audit.OpServiceAccount, tags{audit.TagGrant: grant, audit.TagState: "renewed"})
 	l.result()
 }
 
 func TestInvalidGrantsAreReported(t *testing.T) {
 	checkTampering(t, byBoth, completedRequest, map[string]tampering{
 		"other log":       field("proposal", audit.ProposalLedger, otherHash, "for another audit log or other officers"),
-		"other roster":    field("proposal", audit.ProposalRoster, otherHash, "for another audit log or other officers"),
+		"other roster":    field("proposal", audit.ProposalUserList, otherHash, "for another audit log or other officers"),
 		"other act":       field("proposal", audit.ProposalActs, listOf("retire-cluster"), "is for something else"),
 		"other hash":      field("grant", audit.TagGrant, otherHash, "or with another hash"),
 		"unknown grant":   field("act", audit.TagGrant, otherHash, "was never made"),
@@ -202,7 +202,7 @@ func TestInvalidGrantsAreReported(t *testing.T) {
 			l.intent("", audit.OpCMS, tags{audit.TagGrant: otherHash})
 		}),
 		"request from before officers were removed": {
-			changes: map[string]tags{"proposal": {audit.ProposalRoster: otherHash}, "grant": {audit.TagEarlierRoster: otherHash}},
+			changes: map[string]tags{"proposal": {audit.ProposalUserList: otherHash}, "grant": {audit.TagEarlierUserList: otherHash}},
 			reason:  "did more than add users",
 		},
 	})
@@ -211,7 +211,7 @@ func TestInvalidGrantsAreReported(t *testing.T) {
 func TestChangedApprovalRowsAreReported(t *testing.T) {
 	const proposal, vote = "the row of its proposal is", "the row of its vote does not match"
 	checkTampering(t, byBoth, completedRequest, map[string]tampering{
-		"no rosters":      then("the officers or the quorum", func(l *testLog) { l.rosters = nil }),
+		"no rosters":      then("the officers or the quorum", func(l *testLog) { l.userLists = nil }),
 		"no proposals":    then("0 proposals are stored", func(l *testLog) { l.proposals = nil }),
 		"proposal text":   then("that it does not record", func(l *testLog) { l.proposals[0].Proposal = nil }),
 		"proposal entry":  then("that it does not record", func(l *testLog) { l.proposals[0].Leaf++ }),
@@ -235,15 +235,15 @@ func TestChangedApprovalRowsAreReported(t *testing.T) {
 func TestSensitiveEventsNeedAGrant(t *testing.T) {
 	const reason = "it was done without a grant"
 	cases := map[string]tampering{
-		"HSM removed":      extra(audit.OpMemberState, tags{audit.TagState: "removed"}, reason),
-		"cluster retired":  extra(audit.OpMemberState, tags{audit.TagState: "retired"}, reason),
-		"access renewed":   extra(audit.OpMachine, tags{audit.TagState: "renewed"}, reason),
+		"HSM removed":      extra(audit.OpHSMState, tags{audit.TagState: "removed"}, reason),
+		"cluster retired":  extra(audit.OpHSMState, tags{audit.TagState: "retired"}, reason),
+		"access renewed":   extra(audit.OpServiceAccount, tags{audit.TagState: "renewed"}, reason),
 		"key backed up":    extra(audit.OpBackup, tags{audit.TagKey: otherHash}, reason),
 		"backup HSM added": extra(audit.OpBackup, tags{audit.TagState: "designated"}, reason),
 	}
 	for _, op := range []audit.Op{
 		audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyReplicate, audit.OpKeyDestroy, audit.OpKeyExport,
-		audit.OpMemberAdd, audit.OpPolicy, audit.OpIssuerAdopt, audit.OpIssuerRenew, audit.OpRestore, audit.OpRecovery,
+		audit.OpHSMAdd, audit.OpPolicy, audit.OpIssuerAdopt, audit.OpIssuerRenew, audit.OpRestore, audit.OpRecovery,
 	} {
 		cases[op.String()] = extra(op, nil, reason)
 	}
@@ -255,7 +255,7 @@ func TestGrantAllowsNoOtherOperation(t *testing.T) {
 	cases := map[string]tampering{}
 	for _, op := range []audit.Op{
 		audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyReplicate, audit.OpKeyDestroy, audit.OpKeyExport,
-		audit.OpMemberAdd, audit.OpPolicy, audit.OpIssuerAdopt, audit.OpIssuerRenew, audit.OpRevoke, audit.OpRecovery,
+		audit.OpHSMAdd, audit.OpPolicy, audit.OpIssuerAdopt, audit.OpIssuerRenew, audit.OpRevoke, audit.OpRecovery,
 	} {
 		cases[op.String()] = then("is for something else", func(l *testLog) { l.granted("", op, nil) })
 	}
@@ -263,41 +263,41 @@ func TestGrantAllowsNoOtherOperation(t *testing.T) {
 	checkTampering(t, byBoth, func(l *testLog) { l.begin("renew-machine") }, cases)
 }
 
-func changedRoster(l *testLog) {
+func changedUserList(l *testLog) {
 	l.begin()
-	l.request(fmt.Sprintf("change-roster 2 %x %x", rosterDigest(1), rosterDigest(2)), nil)
+	l.request(fmt.Sprintf("change-roster 2 %x %x", userListDigest(1), userListDigest(2)), nil)
 	grant := l.grant(l.approve("bob"), l.approve("carol"))
-	index := l.event("change", audit.OpRoster, tags{audit.TagGrant: grant, audit.TagRoster: rosterDigest(2), audit.TagVersion: 2})
-	l.rosters = append(l.rosters, rosterRow(2, index))
+	index := l.event("change", audit.OpUserList, tags{audit.TagGrant: grant, audit.TagUserList: userListDigest(2), audit.TagVersion: 2})
+	l.userLists = append(l.userLists, userListRow(2, index))
 }
 
-func TestUnapprovedRostersAreReported(t *testing.T) {
+func TestUnapprovedUserListsAreReported(t *testing.T) {
 	const missing = "does not contain the list of users that it put into force"
-	checkTampering(t, byBoth, changedRoster, map[string]tampering{
+	checkTampering(t, byBoth, changedUserList, map[string]tampering{
 		"no grant":        field("change", audit.TagGrant, nil, "changes the list of users without a grant"),
-		"no roster":       field("change", audit.TagRoster, nil, "without naming the new list"),
+		"no roster":       field("change", audit.TagUserList, nil, "without naming the new list"),
 		"no version":      field("change", audit.TagVersion, nil, "without naming the new list"),
 		"unknown grant":   field("change", audit.TagGrant, otherHash, "no officers approved this list of users"),
-		"other roster":    field("change", audit.TagRoster, otherHash, "no officers approved this list of users"),
-		"other base":      field("change", audit.TagEarlierRoster, otherHash, "no officers approved this list of users"),
-		"row's grant":     field("change", audit.TagEarlierRoster, rosterDigest(1), missing),
-		"row deleted":     then(missing, func(l *testLog) { l.rosters = l.rosters[:1] }),
-		"row moved":       then(missing, func(l *testLog) { l.rosters[1].Leaf++ }),
-		"row replaced":    then(missing, func(l *testLog) { l.rosters[1].Electorate = electorate{digest: otherHash} }),
-		"row added":       then("no entry put into force", func(l *testLog) { l.rosters = append(l.rosters, rosterRow(3, 9)) }),
-		"first row moved": then("already in force before", func(l *testLog) { l.rosters[0].Leaf = 1 }),
+		"other roster":    field("change", audit.TagUserList, otherHash, "no officers approved this list of users"),
+		"other base":      field("change", audit.TagEarlierUserList, otherHash, "no officers approved this list of users"),
+		"row's grant":     field("change", audit.TagEarlierUserList, userListDigest(1), missing),
+		"row deleted":     then(missing, func(l *testLog) { l.userLists = l.userLists[:1] }),
+		"row moved":       then(missing, func(l *testLog) { l.userLists[1].Leaf++ }),
+		"row replaced":    then(missing, func(l *testLog) { l.userLists[1].Electorate = electorate{digest: otherHash} }),
+		"row added":       then("no entry put into force", func(l *testLog) { l.userLists = append(l.userLists, userListRow(3, 9)) }),
+		"first row moved": then("already in force before", func(l *testLog) { l.userLists[0].Leaf = 1 }),
 	})
 }
 
-func TestPeriodicCheckReportsARolledBackRoster(t *testing.T) {
+func TestPeriodicCheckReportsARolledBackUserList(t *testing.T) {
 	periodic := func(l *testLog) error {
 		s := l.sweeper()
 		s.checkCurrent(l.t.Context())
 		return s.ledger.Broken()
 	}
 
-	checkTampering(t, verifiers{"the periodic check": periodic}, changedRoster, map[string]tampering{
-		"row deleted": then("does not contain the list of users", func(l *testLog) { l.rosters = l.rosters[:1] }),
+	checkTampering(t, verifiers{"the periodic check": periodic}, changedUserList, map[string]tampering{
+		"row deleted": then("does not contain the list of users", func(l *testLog) { l.userLists = l.userLists[:1] }),
 	})
 }
 
@@ -312,17 +312,19 @@ func TestRulesRefuseAnIntentWithAnUnknownGrant(t *testing.T) {
 	}
 }
 
-func TestEndedGrantDoesNotChangeTheRoster(t *testing.T) {
+func TestEndedGrantDoesNotChangeTheUserList(t *testing.T) {
 	approved := func(l *testLog) {
 		l.begin()
-		l.request(fmt.Sprintf("change-roster 2 %x %x", rosterDigest(1), rosterDigest(2)), nil)
+		l.request(fmt.Sprintf("change-roster 2 %x %x", userListDigest(1), userListDigest(2)), nil)
 		l.grant(l.approve("bob"), l.approve("carol"))
 		l.result()
 	}
 
 	checkTampering(t, byBoth, approved, map[string]tampering{
 		"late change": then("no officers approved this list of users", func(l *testLog) {
-			l.event("", audit.OpRoster, tags{audit.TagGrant: l.proposals[0].Grant, audit.TagRoster: rosterDigest(2), audit.TagVersion: 2})
+			l.event("", audit.OpUserList, tags{
+				audit.TagGrant: l.proposals[0].Grant, audit.TagUserList: userListDigest(2), audit.TagVersion: 2,
+			})
 		}),
 	})
 }

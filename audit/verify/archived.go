@@ -20,9 +20,9 @@ var errOvertaken = errors.New("the entries that were being read have been archiv
 
 // archivedAt returns the segment that begins with the next entry, if that entry is archived. The record of a segment is only a row, which
 // anyone who can write to the database could invent, so it is checked against the entry that announces it.
-func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived bool, err error) {
+func (v *verifier) archivedAt(ctx context.Context) (s archive.Segment, archived bool, err error) {
 	next := v.edge.Size()
-	s, err = v.src.Archive.StretchAt(ctx, next)
+	s, err = v.src.Archive.SegmentAt(ctx, next)
 	switch {
 	case errors.Is(err, audit.ErrNotFound):
 		return s, false, v.checkArchiveEnds(ctx)
@@ -32,7 +32,7 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 		return s, false, err
 	case next > v.archived:
 		// The archive has no gaps. So either the entries just read have been archived meanwhile, or the record is forged.
-		if _, err := v.src.Archive.StretchAt(ctx, v.archived); !errors.Is(err, audit.ErrNotFound) {
+		if _, err := v.src.Archive.SegmentAt(ctx, v.archived); !errors.Is(err, audit.ErrNotFound) {
 			return s, false, cmp.Or(err, errOvertaken)
 		}
 		return s, false, violate(next, "the database has a record of archived %s, and none of the entries before them", s)
@@ -71,8 +71,8 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 }
 
 // checkNoOverlap checks that no other archive segment begins inside s. A pass would step over it, and yet readers would use it.
-func (v *verifier) checkNoOverlap(ctx context.Context, s archive.Stretch) error {
-	last, err := v.src.Archive.StretchAt(ctx, s.To-1)
+func (v *verifier) checkNoOverlap(ctx context.Context, s archive.Segment) error {
+	last, err := v.src.Archive.SegmentAt(ctx, s.To-1)
 	switch {
 	case errors.Is(err, audit.ErrNotFound), errors.Is(err, audit.ErrTampered): // the other archive segment ends earlier, or is malformed
 	case err != nil:
@@ -147,7 +147,7 @@ func (v *verifier) checkLeftovers(ctx context.Context, hashes map[uint64]tlog.Ha
 
 // readKept checks what the database still has of an archive segment against its summary. It returns the entries that stay in the database,
 // and all the segment's certificates that are still there.
-func (v *verifier) readKept(ctx context.Context, s archive.Stretch) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
+func (v *verifier) readKept(ctx context.Context, s archive.Segment) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
 	var hash archive.KeptHasher
 	leftovers := map[uint64]tlog.Hash{}
 	err = v.src.Ledger.StoredLeaves(ctx, s.From, s.To, func(l audit.StoredLeaf) error {
@@ -228,7 +228,7 @@ func unexpired(days []archive.Expiring, horizon time.Time) []archive.Expiring {
 // The sweeper trusts a segment's summary until this node has read the segment once. Missing files raise the alarm archive-unverified
 // and fail "audit verify", but signing continues. The sweeper also skips the rows of certificates that had expired by the date of the
 // newest archived entry, which "audit verify" does check.
-func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
+func (v *verifier) passBySummary(ctx context.Context, s archive.Segment) error {
 	kept, arts, err := v.readKept(ctx, s)
 	if err != nil {
 		return err
@@ -248,7 +248,7 @@ func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
 	v.src.Uses = archivedIndex{}
 
 	for _, l := range kept {
-		if warrantNamesRoot(l.Bytes) {
+		if signedApprovalNamesRoot(l.Bytes) {
 			if v.rows.approvals.root, err = audit.RootAt(ctx, v.src.Ledger, v.head.Size, l.Index); err != nil {
 				return err
 			}
@@ -277,12 +277,12 @@ func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
 	}
 
 	v.archived = s.To
-	v.stretches++
+	v.segments++
 	return withPromise("P9", v.signers.checkNotes())
 }
 
 // skipTiles adds the tiles of an archive segment to the tree. The checkpoints after it show whether they are right.
-func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
+func (v *verifier) skipTiles(ctx context.Context, s archive.Segment) error {
 	for n := s.From / audit.TileWidth; n < s.To/audit.TileWidth; n++ {
 		root, err := audit.TileRoot(ctx, v.src.Ledger, v.head.Size, n)
 		if errors.Is(err, audit.ErrNotFound) || errors.Is(err, audit.ErrTampered) {
@@ -303,7 +303,7 @@ func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
 }
 
 // readArchived checks an archived segment like any other entries, reading them from the archive.
-func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
+func (v *verifier) readArchived(ctx context.Context, s archive.Segment) error {
 	c, err := v.src.Archive.Contents(ctx, s.Record)
 	if err != nil {
 		return v.passUnread(ctx, s, err)
@@ -341,12 +341,12 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	}
 
 	v.archived = s.To
-	v.stretches++
+	v.segments++
 	return nil
 }
 
 // checkKeptRows checks what the database still has of an archive segment, as the sweeper does, and the expired certificates too.
-func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *archive.Contents) error {
+func (v *verifier) checkKeptRows(ctx context.Context, s archive.Segment, c *archive.Contents) error {
 	_, arts, err := v.readKept(ctx, s)
 	if err != nil {
 		return err

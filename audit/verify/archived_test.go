@@ -32,7 +32,7 @@ func (l *testLog) announce(c *archive.Contents) {
 	}
 
 	index := l.event("announcement", audit.OpArchive, tagsOf(entry.Fields))
-	l.segments = append(l.segments, archive.Stretch{Record: record, Raw: put.Raw, Entry: index, Cleared: true})
+	l.segments = append(l.segments, archive.Segment{Record: record, Raw: put.Raw, Entry: index, Cleared: true})
 	for i := c.From; i < c.To(); i++ {
 		l.deleted[i] = !record.Summary.Keeps(i)
 	}

@@ -12,7 +12,7 @@ import (
 type cluster struct {
 	keys         map[[32]byte]keyOrigin // by SHA-256 of the SPKI
 	states       map[[32]byte]string    // of keys, as the last entry about each says
-	members      map[string]bool        // every name and token serial that ever joined, separated by a line feed
+	hsms         map[string]bool        // every name and token serial that ever joined, separated by a line feed
 	joined       map[string]string      // by name: serial of the token that joined last
 	standings    map[string]string      // by name; absent if no entry has changed it since the HSM joined
 	roles        map[string]string      // by token serial
@@ -36,7 +36,7 @@ func newCluster() cluster {
 	return cluster{
 		keys:         map[[32]byte]keyOrigin{},
 		states:       map[[32]byte]string{},
-		members:      map[string]bool{},
+		hsms:         map[string]bool{},
 		joined:       map[string]string{},
 		standings:    map[string]string{},
 		roles:        map[string]string{},
@@ -90,20 +90,20 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 	case audit.OpKeyDestroy:
 		c.states[key] = "destroyed"
 
-	case audit.OpMemberAdd:
-		c.joined[text(audit.TagMember)] = text(audit.TagSerialNumber)
-		c.members[text(audit.TagMember)+"\n"+text(audit.TagSerialNumber)] = true
-		delete(c.standings, text(audit.TagMember))
+	case audit.OpHSMAdd:
+		c.joined[text(audit.TagHSM)] = text(audit.TagSerialNumber)
+		c.hsms[text(audit.TagHSM)+"\n"+text(audit.TagSerialNumber)] = true
+		delete(c.standings, text(audit.TagHSM))
 
-	case audit.OpMemberState:
+	case audit.OpHSMState:
 		// An entry without a state records that the HSM's SO PIN was split into shares.
 		if state := text(audit.TagState); state != "" {
-			was := c.standings[text(audit.TagMember)]
+			was := c.standings[text(audit.TagHSM)]
 			final := was == "removed" || was == "retired"
 			if final && state != was {
 				return violate(index, "an HSM that was %s is %s again", was, state)
 			}
-			c.standings[text(audit.TagMember)] = state
+			c.standings[text(audit.TagHSM)] = state
 			c.retired = c.retired || state == "retired"
 		}
 
@@ -146,7 +146,7 @@ func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 	serial := text(audit.TagSerialNumber)
 	role := text(audit.TagRole)
 	switch l.Op {
-	case audit.OpMemberAdd:
+	case audit.OpHSMAdd:
 		knownRole := role == "checkpoint" || role == "offline"
 		mayHaveRole := knownRole && !c.hasOtherKeys[serial]
 		if role != "" && !mayHaveRole {
@@ -226,9 +226,9 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 	}
 
 	there := map[string]bool{}
-	err = src.Cluster.MemberRows(ctx, func(m MemberRow) error {
+	err = src.Cluster.HSMRows(ctx, func(m HSMRow) error {
 		there[m.Name] = true
-		if !c.members[audit.Text(m.Name, 1024)+"\n"+audit.Text(m.Serial, 1024)] {
+		if !c.hsms[audit.Text(m.Name, 1024)+"\n"+audit.Text(m.Serial, 1024)] {
 			return violate(0, "no entry records that HSM %q joined with token %q", m.Name, m.Serial)
 		}
 		if m.Role != c.roles[m.Serial] {

@@ -13,8 +13,8 @@ func backedUpKey(l *testLog) {
 	l.begin("add-member a a", "add-member a a offline", "add-member a a checkpoint", "add-member b b", "add-member b b offline",
 		"generate-key k issuer", "backup-recipient safe 3", "remove-member b b", "retire-cluster")
 	for _, name := range []string{"a", "b"} {
-		l.granted(name, audit.OpMemberAdd, tags{audit.TagMember: name, audit.TagSerialNumber: name})
-		l.members = append(l.members, MemberRow{Name: name, Serial: name, Standing: "active"})
+		l.granted(name, audit.OpHSMAdd, tags{audit.TagHSM: name, audit.TagSerialNumber: name})
+		l.hsms = append(l.hsms, HSMRow{Name: name, Serial: name, Standing: "active"})
 	}
 
 	key := tags{audit.TagKey: hashOf("k"), audit.TagKeyName: "k"}
@@ -47,17 +47,17 @@ func TestMisusedKeysAndHSMsAreReported(t *testing.T) {
 		"on a checkpoint HSM": field("a", audit.TagRole, "checkpoint", "has the role checkpoint and gets another key"),
 		"from an offline HSM": field("a", audit.TagRole, "offline", "a key leaves the offline HSM a"),
 		"to an offline HSM":   field("b", audit.TagRole, "offline", "has the role offline and gets another key"),
-		"role after keys":     extra(audit.OpMemberAdd, tags{audit.TagSerialNumber: "a", audit.TagRole: "offline"}, "joins with role"),
+		"role after keys":     extra(audit.OpHSMAdd, tags{audit.TagSerialNumber: "a", audit.TagRole: "offline"}, "joins with role"),
 		"enabled again":       then("", keyBecomes("disabled", "usable")),
 		"never disabled":      then(`"" becomes "usable"`, keyBecomes("usable")),
 		"leaves quarantine":   then(`"quarantined" becomes "disabled"`, keyBecomes("quarantined", "disabled")),
 		"after destruction":   then(`"destroyed" becomes "disabled"`, keyBecomes("destroyed", "disabled")),
 		"removed HSM returns": then("was removed is active again", func(l *testLog) {
-			l.granted("", audit.OpMemberState, tags{audit.TagMember: "b", audit.TagSerialNumber: "b", audit.TagState: "removed"})
-			l.event("", audit.OpMemberState, tags{audit.TagMember: "b", audit.TagState: "active"})
+			l.granted("", audit.OpHSMState, tags{audit.TagHSM: "b", audit.TagSerialNumber: "b", audit.TagState: "removed"})
+			l.event("", audit.OpHSMState, tags{audit.TagHSM: "b", audit.TagState: "active"})
 		}),
 		"retired cluster signs": then("after the cluster was retired", func(l *testLog) {
-			l.granted("", audit.OpMemberState, tags{audit.TagMember: "b", audit.TagState: "retired"})
+			l.granted("", audit.OpHSMState, tags{audit.TagHSM: "b", audit.TagState: "retired"})
 			l.intent("", audit.OpCertificate, nil)
 		}),
 	})
@@ -70,10 +70,10 @@ func TestChangedClusterRowsAreReported(t *testing.T) {
 		"key purpose":   then("the origin of key", func(l *testLog) { l.keys[0].Purpose = audit.PurposeCheckpoint }),
 		"key state":     then(`key "k" is "usable" in the database`, keyBecomes("disabled")),
 		"no key":        then(`key "k" is not in the database`, func(l *testLog) { l.keys = nil }),
-		"HSM serial":    then(`joined with token "c"`, func(l *testLog) { l.members[1].Serial = "c" }),
-		"HSM role":      then(`has role "offline" in the database`, func(l *testLog) { l.members[1].Role = "offline" }),
-		"HSM state":     extra(audit.OpMemberState, tags{audit.TagMember: "b", audit.TagState: "fenced"}, `"b" is "active"`),
-		"no HSM":        then(`"b" is not in the database`, func(l *testLog) { l.members = l.members[:1] }),
+		"HSM serial":    then(`joined with token "c"`, func(l *testLog) { l.hsms[1].Serial = "c" }),
+		"HSM role":      then(`has role "offline" in the database`, func(l *testLog) { l.hsms[1].Role = "offline" }),
+		"HSM state":     extra(audit.OpHSMState, tags{audit.TagHSM: "b", audit.TagState: "fenced"}, `"b" is "active"`),
+		"no HSM":        then(`"b" is not in the database`, func(l *testLog) { l.hsms = l.hsms[:1] }),
 		"backup HSM":    then(`with token "4" is in the database`, func(l *testLog) { l.recipients[0].Serial = "4" }),
 		"no backup HSM": then("it designates backup recipient", func(l *testLog) { l.recipients = nil }),
 		"backup":        then("a key of backup recipient", func(l *testLog) { l.backups[0].Blob = otherHash }),

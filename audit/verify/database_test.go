@@ -34,18 +34,18 @@ type database struct {
 	crl          []byte
 
 	keys       []KeyRow
-	members    []MemberRow
+	hsms       []HSMRow
 	recipients []RecipientRow
 	backups    []BackupRow
 
-	rosters   []audit.RosterRow
+	userLists []audit.UserListRow
 	proposals []ProposalRow
 	votes     []VoteRow
 	policies  []PolicyRow
 
-	segments   []archive.Stretch
+	segments   []archive.Segment
 	contents   map[uint64]*archive.Contents // by first entry
-	segmentErr error                        // of StretchAt
+	segmentErr error                        // of SegmentAt
 	newestErr  error                        // of Newest
 }
 
@@ -81,7 +81,9 @@ func lastRow[R any](rows []R) (row R, err error) {
 func (d *database) Snapshot(_ context.Context, fn func(Source) error) error { return fn(d.source()) }
 func (d *database) Head(context.Context) (audit.Head, error)                { return d.head, nil }
 func (d *database) Recoveries(context.Context) ([]uint64, error)            { return d.recoveries, nil }
-func (d *database) RosterRows(context.Context) ([]audit.RosterRow, error)   { return d.rosters, nil }
+func (d *database) UserListRows(context.Context) ([]audit.UserListRow, error) {
+	return d.userLists, nil
+}
 
 func (d *database) Beyond(context.Context, uint64) (int, string, error) {
 	return d.beyondHead, "ledger_leaf", nil
@@ -170,16 +172,16 @@ func (d *database) CRLBytes(context.Context, [32]byte, uint64, bool) ([]byte, er
 	return d.crl, nil
 }
 
-func (d *database) StretchAt(_ context.Context, index uint64) (archive.Stretch, error) {
+func (d *database) SegmentAt(_ context.Context, index uint64) (archive.Segment, error) {
 	if d.segmentErr != nil {
-		return archive.Stretch{}, d.segmentErr
+		return archive.Segment{}, d.segmentErr
 	}
-	return lastRow(where(d.segments, func(s archive.Stretch) bool { return index >= s.From && index < s.To }))
+	return lastRow(where(d.segments, func(s archive.Segment) bool { return index >= s.From && index < s.To }))
 }
 
-func (d *database) Newest(context.Context) (archive.Stretch, error) {
+func (d *database) Newest(context.Context) (archive.Segment, error) {
 	if d.newestErr != nil {
-		return archive.Stretch{}, d.newestErr
+		return archive.Segment{}, d.newestErr
 	}
 	return lastRow(d.segments)
 }
@@ -220,8 +222,8 @@ func (d *database) KeyRows(_ context.Context, fn func(KeyRow) error) error {
 	return eachRow(d.keys, fn)
 }
 
-func (d *database) MemberRows(_ context.Context, fn func(MemberRow) error) error {
-	return eachRow(d.members, fn)
+func (d *database) HSMRows(_ context.Context, fn func(HSMRow) error) error {
+	return eachRow(d.hsms, fn)
 }
 
 func (d *database) RecipientRows(_ context.Context, fn func(RecipientRow) error) error {

@@ -114,7 +114,7 @@ func newLog(t *testing.T) *testLog {
 		tiles:       map[[2]uint64][]byte{},
 		openIntents: map[uint64]string{},
 		contents:    map[uint64]*archive.Contents{},
-		rosters:     []audit.RosterRow{rosterRow(1, 0)},
+		userLists:   []audit.UserListRow{userListRow(1, 0)},
 	}}
 }
 
@@ -123,7 +123,9 @@ func (l *testLog) begin(acts ...string) { l.beginAfter("", acts...) }
 
 // beginAfter is begin with the last checkpoint of a predecessor.
 func (l *testLog) beginAfter(previous string, acts ...string) {
-	g := audit.Genesis{Domain: "ca.example", CheckpointKeys: [][]byte{testSPKI}, Roster: rosterDigest(1), Acts: acts, Previous: previous}
+	g := audit.Genesis{
+		Domain: "ca.example", CheckpointKeys: [][]byte{testSPKI}, UserList: userListDigest(1), Acts: acts, Previous: previous,
+	}
 	leaf := must(g.Leaf(l.now))
 	l.id = leaf.Ledger
 	l.genesisGrant = audit.GenesisGrant(listOf(acts...))

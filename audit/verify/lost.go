@@ -33,7 +33,7 @@ func Servable(ctx context.Context, src Source) (Report, error) {
 }
 
 // passUnread passes an archive segment whose files could not be read, if this pass allows that. Otherwise it returns the cause.
-func (v *verifier) passUnread(ctx context.Context, s archive.Stretch, cause error) error {
+func (v *verifier) passUnread(ctx context.Context, s archive.Segment, cause error) error {
 	if !v.mayLackHistory || !errors.Is(cause, archive.ErrUnreadable) || ctx.Err() != nil {
 		return cause
 	}

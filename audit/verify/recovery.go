@@ -10,9 +10,9 @@ import (
 // was lost.
 const stateLost = "lost"
 
-// warrantNamesRoot reports whether an encoded leaf records a recovery or a replacement, whose signed approval names the root of the entries
-// before it. It reads the operation from the header, without decoding the leaf.
-func warrantNamesRoot(leaf []byte) bool {
+// signedApprovalNamesRoot reports whether an encoded leaf records a recovery or a replacement, whose signed approval names the root of the
+// entries before it. It reads the operation from the header, without decoding the leaf.
+func signedApprovalNamesRoot(leaf []byte) bool {
 	if len(leaf) <= 7 {
 		return false
 	}
@@ -27,13 +27,13 @@ func warrantNamesRoot(leaf []byte) bool {
 // in the lost range. Until the log has grown beyond that range, only the journals, the anchors or the --state file of an auditor's
 // earlier run reveal replaced entries. A checkpoint that reached no backup and no surviving journal cannot be excused.
 func (a *approvals) recovery(index uint64, l audit.Leaf) error {
-	w, err := audit.RecoveryWarrant(index, l, a.ledger, a.root, a.inForce)
+	w, err := audit.RecoverySignedApproval(index, l, a.ledger, a.root, a.inForce)
 	if err != nil {
 		return err
 	}
 	a.recoveries[index] = w
 	a.recoveredRoot = a.root
-	a.grantByWarrant(l)
+	a.grantBySignedApproval(l)
 	return nil
 }
 
@@ -47,20 +47,20 @@ func (a *approvals) replacement(index uint64, l audit.Leaf) error {
 		size, root = index-1, a.recoveredRoot
 	}
 
-	w, err := audit.ReplacementWarrant(size, l, a.ledger, root, a.inForce)
+	w, err := audit.ReplacementSignedApproval(size, l, a.ledger, root, a.inForce)
 	if err != nil {
 		return err
 	}
 	a.replacements = append(a.replacements, w)
-	a.grantByWarrant(l)
+	a.grantBySignedApproval(l)
 	return nil
 }
 
-// grantByWarrant makes the acts of an entry's signed approval available to later entries, as a grant entry would.
-func (a *approvals) grantByWarrant(l audit.Leaf) {
-	list, _ := l.Get(audit.TagWarrant)
+// grantBySignedApproval makes the acts of an entry's signed approval available to later entries, as a grant entry would.
+func (a *approvals) grantBySignedApproval(l audit.Leaf) {
+	list, _ := l.Get(audit.TagSignedApproval)
 	grant, _ := l.Hash(audit.TagGrant)
 	if items, _ := audit.ParseList(list); len(items) > 0 {
-		a.grants[grant] = newMandate(audit.ProposalField(items[0], audit.ProposalActs))
+		a.grants[grant] = newApproval(audit.ProposalField(items[0], audit.ProposalActs))
 	}
 }

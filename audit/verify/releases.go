@@ -24,7 +24,7 @@ type releaseAct struct {
 }
 
 // release returns the act of a release, if that is all that the grant allows. m may be nil.
-func (m *mandate) release() (releaseAct, bool) {
+func (m *approval) release() (releaseAct, bool) {
 	if m == nil || len(m.acts) != 1 {
 		return releaseAct{}, false
 	}
@@ -38,7 +38,7 @@ func (m *mandate) release() (releaseAct, bool) {
 
 // checkRelease checks an entry against the grant m that it names, or nil. The grant of a release allows signatures of files by
 // one key and nothing else, and only such a grant shows that approvers have checked a file.
-func checkRelease(index uint64, l audit.Leaf, m *mandate) error {
+func checkRelease(index uint64, l audit.Leaf, m *approval) error {
 	act, isRelease := m.release()
 	if l.Checked() == audit.CheckedByApprovers && act.checkedBy != string(audit.CheckedByApprovers) {
 		return violate(index, "it says that approvers checked the file, and no approver signed that")
@@ -71,7 +71,7 @@ func (a *approvals) panelOf(index uint64, l audit.Leaf, proposal []byte) (*panel
 		return nil, nil
 	}
 
-	act, isRelease := newMandate(audit.ProposalField(proposal, audit.ProposalActs)).release()
+	act, isRelease := newApproval(audit.ProposalField(proposal, audit.ProposalActs)).release()
 	if !isRelease {
 		return nil, violate(index, "it lets the approvers of a key decide something other than a release")
 	}
@@ -96,7 +96,7 @@ func (a *approvals) panelOf(index uint64, l audit.Leaf, proposal []byte) (*panel
 
 // electorate returns the officers who decide the proposal, if the database has its user list.
 func (p *proposalSeen) electorate(all audit.Electorates) (audit.Electorate, bool) {
-	e, known := all.WithDigest(audit.ProposalField(p.raw, audit.ProposalRoster))
+	e, known := all.WithDigest(audit.ProposalField(p.raw, audit.ProposalUserList))
 	if known && p.panel != nil {
 		return e.OfPanel(p.panel.People, p.panel.Need), true
 	}

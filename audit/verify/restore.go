@@ -12,13 +12,13 @@ import (
 // restoring follows the restore with which an audit log may begin. A restore builds a new CA from the backup manifest of an old CA, the
 // predecessor, whose officers sign an approval for that manifest.
 type restoring struct {
-	previous string   // last checkpoint of the predecessor, from entry 0; "" if the audit log has no predecessor
-	origin   string   // of the predecessor
-	roster   [32]byte // digest of the user list in entry 0
-	manifest [32]byte // the manifest that the officers approved
-	warrant  *audit.Warrant
-	carried  uint64 // number of revocations carried over
-	ended    bool
+	previous       string   // last checkpoint of the predecessor, from entry 0; "" if the audit log has no predecessor
+	origin         string   // of the predecessor
+	userList       [32]byte // digest of the user list in entry 0
+	manifest       [32]byte // the manifest that the officers approved
+	signedApproval *audit.SignedApproval
+	carried        uint64 // number of revocations carried over
+	ended          bool
 }
 
 // stateComplete is the audit.TagState of the audit.OpRestore leaf that ends a restore.
@@ -28,7 +28,7 @@ func (r *restoring) genesis(l audit.Leaf) {
 	previous, _ := l.Get(audit.TagPrevious)
 	r.previous = string(previous)
 	r.origin, _, _ = strings.Cut(r.previous, "\n")
-	r.roster, _ = l.Hash(audit.TagRoster)
+	r.userList, _ = l.Hash(audit.TagUserList)
 }
 
 // event checks an entry of the restore. The signed approval comes first, then keys and issuers, all from the one manifest, and then the
@@ -40,19 +40,19 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 
 	source, _ := l.Get(audit.TagSource)
 	manifest, _ := l.Hash(audit.TagManifest)
-	list, isWarrant := l.Get(audit.TagWarrant)
+	list, isSignedApproval := l.Get(audit.TagSignedApproval)
 	switch {
 	case string(source) != r.origin:
 		return violate(index, "it restores from %q, leaf 0 names %q", audit.Text(string(source), 100), r.origin)
 	case r.ended:
 		return violate(index, "it restores something after the restore had ended")
-	case isWarrant == (r.warrant != nil):
+	case isSignedApproval == (r.signedApproval != nil):
 		return violate(index, "a restore must begin with exactly one signed approval")
-	case !isWarrant && manifest != r.manifest:
+	case !isSignedApproval && manifest != r.manifest:
 		return violate(index, "it restores from a manifest other than the one the officers approved")
 	}
 
-	if isWarrant {
+	if isSignedApproval {
 		items, err := audit.ParseList(list)
 		hasProposal := err == nil && len(items) > 0
 		if !hasProposal {
@@ -61,7 +61,7 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 
 		predecessor, _ := l.Get(audit.TagPredecessor)
 		r.manifest = manifest
-		r.warrant = &audit.Warrant{
+		r.signedApproval = &audit.SignedApproval{
 			Leaf:        index,
 			At:          l.Time,
 			Predecessor: bytes.Clone(predecessor),
@@ -94,7 +94,7 @@ func (r *restoring) revocation(index uint64, l audit.Leaf) (ends uint64, err err
 	// During the restore, revocations are carried over from CRLs, which do not say when a certificate expires. Afterwards one can
 	// only be requested with the certificate itself, which does.
 	ends, hasExpiry := l.Uint(audit.TagNotAfter)
-	if r.warrant == nil || r.ended != hasExpiry {
+	if r.signedApproval == nil || r.ended != hasExpiry {
 		return 0, violate(index, "it revokes what a predecessor issued, but there is none, or its restore has ended or not yet ended")
 	}
 	if string(source) != r.origin {
@@ -118,7 +118,7 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 		return "", nil
 	}
 
-	w := r.warrant
+	w := r.signedApproval
 	if w == nil || !r.ended {
 		return "", violate(0, "it names a predecessor, but the restore was never finished")
 	}
@@ -139,18 +139,18 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 	hasAct := err == nil && slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == wantedAct })
 	forThisRestore := string(field(audit.ProposalAction)) == "restore" && hasAct
 	forPredecessor := origin == r.origin && bytes.Equal(field(audit.ProposalLedger), leaf0.Ledger[:])
-	roster, _ := leaf0.Hash(audit.TagRoster)
+	userList, _ := leaf0.Hash(audit.TagUserList)
 
 	switch {
 	case !forThisRestore || !forPredecessor:
 		return "", violate(w.Leaf, "its signed approval is for something else")
-	case !e.FollowsPredecessor(roster, leaf0.Ledger) || !bytes.Equal(field(audit.ProposalRoster), r.roster[:]):
+	case !e.FollowsPredecessor(userList, leaf0.Ledger) || !bytes.Equal(field(audit.ProposalUserList), r.userList[:]):
 		return "", violate(w.Leaf, "its signed approval is from other officers, not the predecessor's")
 	case !w.UsedInTime():
 		return "", violate(w.Leaf, "its signed approval was not in force")
 	}
 
-	electorate, ok := e.WithDigest(r.roster[:])
+	electorate, ok := e.WithDigest(r.userList[:])
 	if !ok {
 		return "", violate(w.Leaf, "the database does not contain the officers of its signed approval")
 	}

@@ -9,8 +9,8 @@ import (
 	"chancery/audit"
 )
 
-// warrant returns the fields of an entry that bob and carol approved offline.
-func (l *testLog) warrant(ledger audit.LedgerID, act string) tags {
+// signedApproval returns the fields of an entry that bob and carol approved offline.
+func (l *testLog) signedApproval(ledger audit.LedgerID, act string) tags {
 	proposal := l.proposal(ledger, act)
 	hash := audit.Digest("proposal", proposal)
 	items := []string{string(proposal)}
@@ -21,7 +21,7 @@ func (l *testLog) warrant(ledger audit.LedgerID, act string) tags {
 		items = append(items, string(key[:])+voteSignature(officer, audit.DecisionApprove, proposal))
 		preimage = binary.BigEndian.AppendUint64(preimage, uint64(i))
 	}
-	return tags{audit.TagWarrant: listOf(items...), audit.TagGrant: audit.Digest("grant", preimage)}
+	return tags{audit.TagSignedApproval: listOf(items...), audit.TagGrant: audit.Digest("grant", preimage)}
 }
 
 // restoredLog continues a predecessor, and carries one revocation over.
@@ -36,7 +36,7 @@ func (l *testLog) restoreFrom(old *testLog) {
 	l.beginAfter(old.signedBy(testKey, old.head).note, act)
 
 	from := tags{audit.TagSource: audit.Origin("ca.example", old.id), audit.TagManifest: hashOf("manifest")}
-	l.granted("start", audit.OpRestore, from.with(l.warrant(old.id, act)).with(tags{audit.TagPredecessor: old.leaves[0].Bytes}))
+	l.granted("start", audit.OpRestore, from.with(l.signedApproval(old.id, act)).with(tags{audit.TagPredecessor: old.leaves[0].Bytes}))
 	index := l.granted("revocation", audit.OpRevoke, from.with(tags{audit.TagSerial: []byte{1}}))
 	l.revocations = []RevocationRow{{Serial: []byte{1}, Leaf: index}}
 	l.granted("end", audit.OpRestore, from.with(tags{audit.TagState: stateComplete, audit.TagCount: 1}))
@@ -48,9 +48,9 @@ func TestUnapprovedRestoresAreReported(t *testing.T) {
 
 	checkTampering(t, byBoth, restoredLog, map[string]tampering{
 		"other source":        field("start", audit.TagSource, "other", `it restores from "other"`),
-		"no approval":         field("start", audit.TagWarrant, nil, "exactly one signed approval"),
-		"second approval":     field("end", audit.TagWarrant, "x", "exactly one signed approval"),
-		"malformed approval":  field("start", audit.TagWarrant, "x", "its signed approval cannot be read"),
+		"no approval":         field("start", audit.TagSignedApproval, nil, "exactly one signed approval"),
+		"second approval":     field("end", audit.TagSignedApproval, "x", "exactly one signed approval"),
+		"malformed approval":  field("start", audit.TagSignedApproval, "x", "its signed approval cannot be read"),
 		"no predecessor":      field("start", audit.TagPredecessor, nil, "leaf 0 of the predecessor"),
 		"other predecessor":   field("start", audit.TagPredecessor, unrelated.leaves[0].Bytes, "not signed by that audit log's keys"),
 		"unapproved manifest": field("start", audit.TagManifest, otherHash, "is for something else, or is used up"),
@@ -63,12 +63,12 @@ func TestUnapprovedRestoresAreReported(t *testing.T) {
 		"other action":        field("proposal", audit.ProposalAction, "backup", "its signed approval is for something else"),
 		"other act":           field("proposal", audit.ProposalActs, listOf("restore 00"), "its signed approval is for something else"),
 		"other log":           field("proposal", audit.ProposalLedger, otherHash, "its signed approval is for something else"),
-		"other roster":        field("proposal", audit.ProposalRoster, otherHash, "from other officers"),
+		"other roster":        field("proposal", audit.ProposalUserList, otherHash, "from other officers"),
 		"expired":             field("proposal", audit.ProposalExpires, yesterday, "was not in force"),
 		"requester approves":  field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its signed approval"),
 		"officers that the predecessor never had": then("from other officers", func(l *testLog) {
 			old := newLog(l.t)
-			genesis := must(audit.Genesis{Domain: "ca.example", CheckpointKeys: [][]byte{testSPKI}, Roster: otherHash}.Leaf(today))
+			genesis := must(audit.Genesis{Domain: "ca.example", CheckpointKeys: [][]byte{testSPKI}, UserList: otherHash}.Leaf(today))
 			old.id = genesis.Ledger
 			old.append(genesis)
 
@@ -91,7 +91,7 @@ func TestRestoreNeedsAPredecessor(t *testing.T) {
 func TestUnapprovedRecoveriesAreReported(t *testing.T) {
 	scenario := func(l *testLog) {
 		l.begin()
-		f := l.warrant(l.id, fmt.Sprintf("recover-ledger 1 %x 1 9", [32]byte(l.head.Root())))
+		f := l.signedApproval(l.id, fmt.Sprintf("recover-ledger 1 %x 1 9", [32]byte(l.head.Root())))
 		l.recoveries = []uint64{l.event("recovery", audit.OpRecovery, f.with(tags{audit.TagCommon: 1, audit.TagKnown: 9}))}
 	}
 
@@ -101,14 +101,14 @@ func TestUnapprovedRecoveriesAreReported(t *testing.T) {
 		"other entry listed": then("entry 0 is listed as a recovery", func(l *testLog) { l.recoveries[0] = 0 }),
 		"later entry of the recovery listed": then("the database lists it as a recovery", func(l *testLog) {
 			first := must(audit.DecodeLeaf(l.leaves[1].Bytes))
-			l.recoveries[0] = l.event("", audit.OpRecovery, tagsOf(first.Fields).with(tags{audit.TagWarrant: nil}))
+			l.recoveries[0] = l.event("", audit.OpRecovery, tagsOf(first.Fields).with(tags{audit.TagSignedApproval: nil}))
 		}),
 	})
 }
 
 func (l *testLog) replaceHSMs(spki []byte) {
 	act := fmt.Sprintf("replace-hsms %d %x %x", l.head.Size, [32]byte(l.head.Root()), sha256.Sum256(spki))
-	l.event("replacement", audit.OpReplace, l.warrant(l.id, act).with(tags{audit.TagSPKI: spki}))
+	l.event("replacement", audit.OpReplace, l.signedApproval(l.id, act).with(tags{audit.TagSPKI: spki}))
 }
 
 func TestUnapprovedReplacementsAreReported(t *testing.T) {
@@ -121,7 +121,7 @@ func TestUnapprovedReplacementsAreReported(t *testing.T) {
 		"other key":          field("replacement", audit.TagSPKI, testSPKI, "its signed approval is for something else"),
 		"no recovery":        field("replacement", audit.TagState, audit.StateWithRecovery, "does not follow one"),
 		"requester approves": field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its signed approval"),
-		"no rosters":         then("from officers that the database does not contain", func(l *testLog) { l.rosters = nil }),
+		"no rosters":         then("from officers that the database does not contain", func(l *testLog) { l.userLists = nil }),
 		"invalid key":        then("its checkpoint key is invalid", func(l *testLog) { l.replaceHSMs([]byte("x")) }),
 	})
 }

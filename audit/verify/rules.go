@@ -28,7 +28,7 @@ func (r *Rules) Admit(index uint64, l audit.Leaf) error {
 	case l.Kind != audit.KindEvent, l.Op == audit.OpRevoke, l.Op == audit.OpRecovery, l.Op == audit.OpRestore && !hasKey(l):
 		return nil
 	case l.Op == audit.OpReplace:
-		r.approvals.grantByWarrant(l)
+		r.approvals.grantBySignedApproval(l)
 		return nil
 	case l.Op == audit.OpRestore:
 		return r.cluster.event(index, l)

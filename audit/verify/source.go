@@ -20,11 +20,11 @@ type Source struct {
 	Archive      ArchiveReader
 }
 
-// ArchiveReader reads what has been archived. StretchAt and Newest return an error that wraps audit.ErrNotFound if there is none.
+// ArchiveReader reads what has been archived. SegmentAt and Newest return an error that wraps audit.ErrNotFound if there is none.
 type ArchiveReader interface {
-	// StretchAt returns the archive segment that contains the entry at index.
-	StretchAt(ctx context.Context, index uint64) (archive.Stretch, error)
-	Newest(ctx context.Context) (archive.Stretch, error)
+	// SegmentAt returns the archive segment that contains the entry at index.
+	SegmentAt(ctx context.Context, index uint64) (archive.Segment, error)
+	Newest(ctx context.Context) (archive.Segment, error)
 	// Contents is [archive.Archive.Read]. The sweeper never calls it.
 	Contents(ctx context.Context, r archive.Record) (*archive.Contents, error)
 }
@@ -86,15 +86,15 @@ type RevocationReader interface {
 // ClusterReader reads keys, HSMs and backups.
 type ClusterReader interface {
 	KeyRows(ctx context.Context, fn func(KeyRow) error) error
-	MemberRows(ctx context.Context, fn func(MemberRow) error) error
+	HSMRows(ctx context.Context, fn func(HSMRow) error) error
 	RecipientRows(ctx context.Context, fn func(RecipientRow) error) error
 	BackupRows(ctx context.Context, fn func(BackupRow) error) error
 }
 
 // ApprovalReader reads the officers and what they decided.
 type ApprovalReader interface {
-	// RosterRows returns every user list that was ever in force, oldest first.
-	RosterRows(ctx context.Context) ([]audit.RosterRow, error)
+	// UserListRows returns every user list that was ever in force, oldest first.
+	UserListRows(ctx context.Context) ([]audit.UserListRow, error)
 	ProposalRows(ctx context.Context, fn func(ProposalRow) error) error
 	VoteRows(ctx context.Context, fn func(VoteRow) error) error
 	// PolicyRows calls fn for each policy in force.
@@ -196,8 +196,8 @@ type KeyRow struct {
 	State   string // "born", "usable", "disabled", "quarantined" or "destroyed"
 }
 
-// MemberRow is an HSM as stored in its row.
-type MemberRow struct {
+// HSMRow is an HSM as stored in its row.
+type HSMRow struct {
 	Name     string
 	Serial   string // of its token
 	Role     string // the HSM's role; "": keys of all purposes

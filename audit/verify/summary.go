@@ -21,8 +21,8 @@ import (
 
 // The summary of an archive segment is part of the format: every later version must compute the same from the same contents.
 
-// stretch is the decoded contents of an archive segment.
-type stretch struct {
+// segment is the decoded contents of an archive segment.
+type segment struct {
 	*archive.Contents
 	leaves []audit.Leaf
 	closer map[uint64]uint64   // index of the closing entry, by index of the intent
@@ -30,12 +30,12 @@ type stretch struct {
 	kept   map[uint64]bool     // the entries that stay in the database
 }
 
-func (s *stretch) leaf(index uint64) audit.Leaf { return s.leaves[index-s.From] }
+func (s *segment) leaf(index uint64) audit.Leaf { return s.leaves[index-s.From] }
 
 // Summarize checks that the certificates and the evidence of an archive segment match what its entries record, and returns its summary. It
 // needs no other entries. A contradiction is a [*audit.Violation].
 func Summarize(c *archive.Contents) (archive.Summary, error) {
-	s, err := decodeStretch(c)
+	s, err := decodeSegment(c)
 	if err != nil {
 		return archive.Summary{}, err
 	}
@@ -69,9 +69,9 @@ func Summarize(c *archive.Contents) (archive.Summary, error) {
 	return sum, err
 }
 
-// decodeStretch decodes the entries of an archive segment, and pairs them with their intents and certificates.
-func decodeStretch(c *archive.Contents) (*stretch, error) {
-	s := &stretch{Contents: c, closer: map[uint64]uint64{}, certs: map[uint64]Artefact{}, kept: map[uint64]bool{}}
+// decodeSegment decodes the entries of an archive segment, and pairs them with their intents and certificates.
+func decodeSegment(c *archive.Contents) (*segment, error) {
+	s := &segment{Contents: c, closer: map[uint64]uint64{}, certs: map[uint64]Artefact{}, kept: map[uint64]bool{}}
 	for i, raw := range c.Leaves {
 		index := c.From + uint64(i)
 		l, err := audit.DecodeLeaf(raw)
@@ -99,14 +99,14 @@ func decodeStretch(c *archive.Contents) (*stretch, error) {
 }
 
 // mayClose reports whether the entry at index can be the closing entry of intent, as far as this archive segment shows.
-func (s *stretch) mayClose(index, intent uint64) bool {
+func (s *segment) mayClose(index, intent uint64) bool {
 	_, closedAlready := s.closer[intent]
 	if closedAlready || intent >= index {
 		return false
 	}
 
-	inEarlierStretch := intent < s.From
-	return inEarlierStretch || s.leaf(intent).Kind == audit.KindIntent
+	inEarlierSegment := intent < s.From
+	return inEarlierSegment || s.leaf(intent).Kind == audit.KindIntent
 }
 
 // archivedArtefact describes an archived certificate as the database's row would.
@@ -132,7 +132,7 @@ func archivedArtefact(c archive.Certificate) Artefact {
 }
 
 // checkRecorded checks certificates and evidence against the entries.
-func (s *stretch) checkRecorded() error {
+func (s *segment) checkRecorded() error {
 	evidence := map[uint64][]byte{}
 	for _, e := range s.Evidence {
 		evidence[e.Index] = e.Value
@@ -176,7 +176,7 @@ func (s *stretch) checkRecorded() error {
 
 // chooseKept finds the entries that stay in the database, because the state of the CA follows from them. An intent and its
 // closing entry stay or leave together.
-func (s *stretch) chooseKept() {
+func (s *segment) chooseKept() {
 	keep := func(intent uint64) {
 		s.kept[intent] = true
 		if closer, closed := s.closer[intent]; closed {
@@ -242,7 +242,7 @@ func (s *stretch) chooseKept() {
 }
 
 // attempts counts how often the entries that leave have asked the HSMs to sign, as [Tally.addClosed] does.
-func (s *stretch) attempts() (all []archive.Attempts, nodes []string) {
+func (s *segment) attempts() (all []archive.Attempts, nodes []string) {
 	counts := map[archive.Attempts]uint64{}
 	for intent, closer := range s.closer {
 		if s.kept[closer] {
@@ -251,10 +251,10 @@ func (s *stretch) attempts() (all []archive.Attempts, nodes []string) {
 
 		in := s.leaf(intent)
 		key, _ := in.Hash(audit.TagKey)
-		token, _ := in.Get(audit.TagMember)
+		token, _ := in.Get(audit.TagHSM)
 		list, _ := s.leaf(closer).Get(audit.TagAttempts)
 		for _, a := range audit.ParseAttempts(list) {
-			counts[archive.Attempts{Key: key, Member: a.Member, Token: string(token)}] += uint64(a.Count) * perAttempt(in)
+			counts[archive.Attempts{Key: key, Member: a.HSM, Token: string(token)}] += uint64(a.Count) * perAttempt(in)
 		}
 
 		if node, _ := in.Get(audit.TagNode); !slices.Contains(nodes, string(node)) {
@@ -281,7 +281,7 @@ func generatesCheckpointKey(l audit.Leaf) bool {
 
 // vouching returns the checkpoints that may be needed for a checkpoint key to count: the first after each generation of such a key, and the
 // first of the archive segment, in case an earlier segment ended with such a generation.
-func (s *stretch) vouching() (notes []string) {
+func (s *segment) vouching() (notes []string) {
 	next := s.From
 	wanted := true
 	for _, note := range s.Checkpoints {

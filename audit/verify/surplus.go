@@ -173,8 +173,8 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 
 	case audit.KindEvent:
 		switch l.Op {
-		case audit.OpMemberAdd:
-			t.token[text(audit.TagMember)] = text(audit.TagSerialNumber)
+		case audit.OpHSMAdd:
+			t.token[text(audit.TagHSM)] = text(audit.TagSerialNumber)
 		case audit.OpBackup:
 			if serial := text(audit.TagSerialNumber); serial != "" {
 				t.token[text(audit.TagRecipient)] = serial
@@ -189,7 +189,7 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 		}
 
 		// A ceremony recognizes an encryption key by computing its check value, which the HSM counts as a use.
-		if key, _ := l.Hash(audit.TagKey); t.purposes[key] == audit.PurposeSealing {
+		if key, _ := l.Hash(audit.TagKey); t.purposes[key] == audit.PurposeEncryption {
 			t.usesOf("", key).begun.add(l.Time, 1)
 			t.usesOf("", key).closed.add(l.Time, 1)
 		}
@@ -264,7 +264,7 @@ func (t *Tally) usesOf(token string, key [32]byte) *useTimelines {
 // perAttempt returns how many HSM operations an attempt stands for. An encryption key also computes its check value, which only the
 // attempts of a batch include.
 func perAttempt(in audit.Leaf) uint64 {
-	if purpose, _ := in.Uint(audit.TagPurpose); audit.Purpose(purpose) == audit.PurposeSealing && in.Op != audit.OpSeal {
+	if purpose, _ := in.Uint(audit.TagPurpose); audit.Purpose(purpose) == audit.PurposeEncryption && in.Op != audit.OpSeal {
 		return 2
 	}
 	return 1
@@ -283,14 +283,14 @@ func (t *Tally) addClosed(in, l audit.Leaf) {
 	// An orphan without attempts was closed after a crash, so the audit log does not know how often the HSM was asked.
 	if len(as) == 0 && l.Kind == audit.KindOrphan {
 		n := maxAttempts(in) * perAttempt(in)
-		pinned, _ := in.Get(audit.TagMember) // token serial number
+		pinned, _ := in.Get(audit.TagHSM) // token serial number
 		t.lost[l.Closes] = lostUse{key, string(pinned), in.Time, l.Time, n}
 		return
 	}
 
 	for _, a := range as {
-		token, known := t.token[a.Member]
-		if pinned, ok := in.Get(audit.TagMember); ok {
+		token, known := t.token[a.HSM]
+		if pinned, ok := in.Get(audit.TagHSM); ok {
 			token = string(pinned)
 			known = true
 		}
@@ -340,7 +340,7 @@ func (t *Tally) bounds(c SignatureCount, e beforeSpan, w Witness, skew time.Dura
 		if key != c.Key || in.Time.After(c.To.Add(skew)) {
 			continue
 		}
-		if token, pinned := in.Get(audit.TagMember); !pinned || string(token) == c.Token {
+		if token, pinned := in.Get(audit.TagHSM); !pinned || string(token) == c.Token {
 			most += maxAttempts(in) * perAttempt(in)
 		}
 	}
@@ -357,7 +357,7 @@ func (t *Tally) bounds(c SignatureCount, e beforeSpan, w Witness, skew time.Dura
 
 		most += x.max
 		if n, known := w.Under(c.Token, c.Key, i); known && t.coversAllNodes(journals) {
-			if t.purposes[c.Key] == audit.PurposeSealing { // journals do not count check values
+			if t.purposes[c.Key] == audit.PurposeEncryption { // journals do not count check values
 				n *= 2
 			}
 			most -= x.max - min(x.max, n)

@@ -30,7 +30,7 @@ func signOnce(t *Tally, key [32]byte, begun, closed time.Time) {
 	var in, done audit.Fields
 	in.Hash(audit.TagKey, key)
 	in.Uint8(audit.TagPurpose, uint8(audit.PurposeIssuer))
-	done.Bytes(audit.TagAttempts, audit.EncodeAttempts([]audit.Attempt{{Member: "alpha", Count: 1}}))
+	done.Bytes(audit.TagAttempts, audit.EncodeAttempts([]audit.Attempt{{HSM: "alpha", Count: 1}}))
 	t.add(1, audit.Leaf{Kind: audit.KindIntent, Time: begun, Closes: audit.NoIndex, Fields: in.Sorted()})
 	t.add(2, audit.Leaf{Kind: audit.KindDone, Time: closed, Closes: 1, Fields: done.Sorted()})
 }

@@ -92,7 +92,7 @@ type Sweeper struct {
 	reached      bool      // the front has been at the head
 	tally        *Tally    // of the front
 	archived     uint64    // number of entries that a pass has found in the archive
-	stretches    uint64    // number of archive segments that these entries are in
+	segments     uint64    // number of archive segments that these entries are in
 	seen         map[crlKey]crlSeen
 	turn         int                  // position of the next CRLs to be read again
 	overdue      map[uint64]time.Time // open intents that are too old, and when each was first noticed
@@ -287,7 +287,7 @@ func (s *Sweeper) follow(ctx context.Context) time.Duration {
 // slowly, so that an idle server stays idle.
 func (s *Sweeper) pace() time.Duration {
 	size := s.ledger.Head().Size
-	size = size - min(size, s.archived) + s.stretches*s.opt.Chunk // an archive segment takes one step
+	size = size - min(size, s.archived) + s.segments*s.opt.Chunk // an archive segment takes one step
 	round := s.opt.Round
 	if s.archived > 0 { // the live part may be only a day's entries, and the round must outrun the new entries
 		round /= 4
@@ -332,12 +332,12 @@ func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atH
 		return false, err
 	}
 
-	stretch, archived, err := v.archivedAt(ctx)
+	archiveSegment, archived, err := v.archivedAt(ctx)
 	if err != nil {
 		return false, err
 	}
 	if archived {
-		return false, v.passBySummary(ctx, stretch)
+		return false, v.passBySummary(ctx, archiveSegment)
 	}
 
 	// Load the checkpoints of this step. Checkpoints that are not signed yet are read again in later steps.
@@ -510,7 +510,7 @@ func (s *Sweeper) step(ctx context.Context, job sweepJob, limit uint64, atHead f
 		return false
 	}
 
-	s.archived, s.stretches = max(s.archived, v.archived), max(s.stretches, v.stretches)
+	s.archived, s.segments = max(s.archived, v.archived), max(s.segments, v.segments)
 	if reached && job == roundJob {
 		s.roundTime.spent = 0
 	}
@@ -651,7 +651,7 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 	s.checkOpenIntents()
 	renew := false
 	err := s.src.Snapshot(ctx, func(src Source) (err error) {
-		if err = s.front.rows.approvals.checkRostersKept(ctx, src); err != nil {
+		if err = s.front.rows.approvals.checkUserListsKept(ctx, src); err != nil {
 			return err
 		}
 		if err = s.checkWitnesses(ctx, src); err == nil {

@@ -113,7 +113,7 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 	}
 
 	delete(s.seen, k)
-	next, what, soon, err := s.front.rows.judgeCRL(ctx, src, row, der, recorded, now)
+	next, what, soon, err := s.front.rows.evaluateCRL(ctx, src, row, der, recorded, now)
 	if err != nil {
 		return "", err
 	}
@@ -148,9 +148,9 @@ func (s *Sweeper) issuerWaits(issuer [32]byte) bool {
 	return s.opt.CRLs != nil && s.opt.CRLs.Waits(issuer)
 }
 
-// judgeCRL says what is wrong with a served CRL. wrong is a fault that counts at once, and soon is a fault that counts only if it persists;
-// both are "" for a good CRL. next is when to check again even if nothing changes.
-func (r *rows) judgeCRL(
+// evaluateCRL says what is wrong with a served CRL. wrong is a fault that counts at once, and soon is a fault that counts only if it
+// persists; both are "" for a good CRL. next is when to check again even if nothing changes.
+func (r *rows) evaluateCRL(
 	ctx context.Context, src Source, row CRLRow, der []byte, recorded recordedCRL, now time.Time,
 ) (next time.Time, wrong, soon string, err error) {
 	k := row.key()

@@ -124,7 +124,7 @@ func TestSweeperUnrecordedCRL(t *testing.T) {
 
 	r := newRows()
 	for number, want := range map[uint64]string{7: "no entry records", 8: "", 9: "not number 9"} {
-		_, wrong, soon, err := r.judgeCRL(t.Context(), Source{Revocations: noRevocations{}}, CRLRow{Covers: 5}, der,
+		_, wrong, soon, err := r.evaluateCRL(t.Context(), Source{Revocations: noRevocations{}}, CRLRow{Covers: 5}, der,
 			recordedCRL{hash: sha256.Sum256(der), number: number, covers: 5}, now)
 		if err != nil {
 			t.Fatal(err)
@@ -289,12 +289,12 @@ func (l sizedLedger) Head() audit.Head { return audit.Head{Size: l.size} }
 
 // A round that takes as long as entries stay in the database would be overtaken by the archive, and never end.
 func TestARoundOutrunsTheArchive(t *testing.T) {
-	const live, stretches, stretch = 10_000_000, 5000, 16384
+	const live, segments, archiveSegment = 10_000_000, 5000, 16384
 	s := &Sweeper{
-		ledger: sizedLedger{size: stretches*stretch + live}, archived: stretches * stretch, stretches: stretches,
+		ledger: sizedLedger{size: segments*archiveSegment + live}, archived: segments * archiveSegment, segments: segments,
 		opt: SweepOptions{Every: 10 * time.Second, Chunk: 1024, Round: 24 * time.Hour},
 	}
-	if round := s.pace() * (live/1024 + stretches); round > 6*time.Hour || round < 5*time.Hour {
+	if round := s.pace() * (live/1024 + segments); round > 6*time.Hour || round < 5*time.Hour {
 		t.Errorf("a round takes %s", round)
 	}
 }

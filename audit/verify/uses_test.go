@@ -15,7 +15,7 @@ func (l *testLog) commit(tag audit.Tag, value string) [32]byte {
 }
 
 func attemptsOf(count uint32) []byte {
-	return audit.EncodeAttempts([]audit.Attempt{{Member: "a", Count: count}})
+	return audit.EncodeAttempts([]audit.Attempt{{HSM: "a", Count: count}})
 }
 
 // decrypt writes a batch of two uses. Unless it is empty, notes replaces their notes.

@@ -106,7 +106,7 @@ type verifier struct {
 	openings openings
 
 	archived  uint64    // entries below this one were in the archive
-	stretches uint64    // number of archived segments passed
+	segments  uint64    // number of archived segments passed
 	horizon   time.Time // [archive.Record.Horizon] of the last of them
 	announced uint64    // where the archive ends according to the entries so far
 
@@ -398,7 +398,7 @@ func (v *verifier) checkLeaf(ctx context.Context, s audit.StoredLeaf, arts map[u
 	}
 
 	// A signed approval names the root of the entries before its own, so that root is saved before the tree grows.
-	if warrantNamesRoot(s.Bytes) {
+	if signedApprovalNamesRoot(s.Bytes) {
 		v.rows.approvals.root = v.edge.Head().Root()
 	}
 

@@ -21,8 +21,8 @@ type PutCosigned struct {
 	Note      string
 }
 
-// Projection implements [audit.Projection].
-func (PutCosigned) Projection() {}
+// RowChange implements [audit.RowChange].
+func (PutCosigned) RowChange() {}
 
 // Cosigned is a checkpoint whose note has cosignatures. Only the cosignatures are verified, and not the audit log's own signatures.
 type Cosigned struct {

@@ -45,7 +45,7 @@ type Ledger interface {
 	// RecoveryOf returns the entry of a recovery that may have given up a checkpoint of this size; 0 if there is none.
 	RecoveryOf(ctx context.Context, size uint64) (entry uint64, err error)
 	// Write is [audit.Ledger.Write].
-	Write(ctx context.Context, rows ...audit.Projection) error
+	Write(ctx context.Context, rows ...audit.RowChange) error
 }
 
 // Contradiction says that a witness has seen a log which this one does not continue.
@@ -252,15 +252,15 @@ func (s *Submitter) request(ctx context.Context, p *peer, checkpoint audit.Check
 
 		p.size = conflict.size
 		if p.size > checkpoint.Size {
-			return "", s.judgeAhead(ctx, conflict)
+			return "", s.evaluateAhead(ctx, conflict)
 		}
 	}
 	return "", conflict
 }
 
-// judgeAhead distinguishes a witness that has a newer checkpoint from another node from a witness that knows entries which the audit log
+// evaluateAhead distinguishes a witness that has a newer checkpoint from another node from a witness that knows entries which the audit log
 // has lost.
-func (s *Submitter) judgeAhead(ctx context.Context, conflict conflictError) error {
+func (s *Submitter) evaluateAhead(ctx context.Context, conflict conflictError) error {
 	size, err := s.ledger.Size(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the size of the audit log: %w", err)

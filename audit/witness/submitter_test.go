@@ -110,7 +110,7 @@ func (l *memoryLog) RecoveryOf(context.Context, uint64) (uint64, error) {
 	return l.recovery, nil
 }
 
-func (l *memoryLog) Write(_ context.Context, rows ...audit.Projection) error {
+func (l *memoryLog) Write(_ context.Context, rows ...audit.RowChange) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

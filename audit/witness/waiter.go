@@ -47,15 +47,15 @@ func (w Waiter) Ready(q *cosign.Quorum) error { return w.checkReachable(q, nil) 
 
 // checkReachable is [Waiter.Ready] for an entry that some witnesses have seen already.
 func (w Waiter) checkReachable(q *cosign.Quorum, seen map[*Key]bool) error {
-	var away []string
+	var unavailable []string
 	for _, key := range q.Keys {
 		if err := w.Submitter.failureOf(key); err != nil && !seen[key] {
-			away = append(away, fmt.Sprintf("witness %s: %v", key.Name(), err))
+			unavailable = append(unavailable, fmt.Sprintf("witness %s: %v", key.Name(), err))
 		}
 	}
 
-	if len(q.Keys)-len(away) < q.Need {
-		return errors.New(strings.Join(away, "; "))
+	if len(q.Keys)-len(unavailable) < q.Need {
+		return errors.New(strings.Join(unavailable, "; "))
 	}
 	return nil
 }

@@ -263,7 +263,7 @@ func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row 
 	f.Shard(row.Shard)
 	revocation.AddTerms(&f, row.Since, row.ListedUntil)
 
-	rows := []audit.Projection{row}
+	rows := []audit.RowChange{row}
 
 	// A hold can be released later, which looks the certificate up by its serial. So it needs a row too.
 	if row.Reason == ca.CertificateHold {
@@ -271,7 +271,7 @@ func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row 
 		if err != nil {
 			return err
 		}
-		rows = []audit.Projection{put, row}
+		rows = []audit.RowChange{put, row}
 	}
 
 	if _, err := ledger.Append(ctx, audit.Event(audit.OpRevoke, f), rows...); err != nil {

@@ -31,7 +31,7 @@ var table = []struct {
 	// These two also wrap the error of a context when the other side has not answered in time.
 	{archive.ErrUnreadable, Unavailable,
 		"this is in the archive, which cannot be read at the moment; chancery status tells an operator why"},
-	{oidc.ErrAway, Unavailable, "the keys of the token's issuer cannot be fetched; try again later"},
+	{oidc.ErrUnavailable, Unavailable, "the keys of the token's issuer cannot be fetched; try again later"},
 
 	{context.DeadlineExceeded, TimedOut,
 		"the request timed out, but may still have been carried out; check the result before you repeat the request"},

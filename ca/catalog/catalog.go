@@ -81,7 +81,7 @@ type Catalog struct {
 	Storage  Storage
 	Describe func([]ca.StoredCertificate) []*ca.Certificate
 	// Write makes row changes durable, all or none.
-	Write func(ctx context.Context, p ...audit.Projection) error
+	Write func(ctx context.Context, p ...audit.RowChange) error
 }
 
 // Sorted finds a page of certificates; see [Storage].

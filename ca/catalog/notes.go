@@ -109,17 +109,17 @@ type Dismiss struct {
 }
 
 // PutBrowserKey notes that a private key exists only in the browser of By, or with Settled that this needs no more attention.
-// It is forgotten after [BrowserKeyLife].
+// It is forgotten after [BrowserKeyLifetime].
 type PutBrowserKey struct {
 	SPKI [32]byte // SHA-256
 	Author
 	Settled bool
 }
 
-// BrowserKeyLife is longer than any request waits for approval.
-const BrowserKeyLife = 90 * 24 * time.Hour
+// BrowserKeyLifetime is longer than any request waits for approval.
+const BrowserKeyLifetime = 90 * 24 * time.Hour
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutNote) Projection()       {}
-func (Dismiss) Projection()       {}
-func (PutBrowserKey) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutNote) RowChange()       {}
+func (Dismiss) RowChange()       {}
+func (PutBrowserKey) RowChange() {}

@@ -26,14 +26,14 @@ type TemplateBounds struct {
 }
 
 func (p *Profile) checkTemplateBounds() error {
-	if p.Ceiling == nil {
+	if p.SigningLimit == nil {
 		return nil
 	}
 	if p.Template == "" {
 		return errors.New("ceiling: it applies only to a template; the signing limit of any other profile follows from its fields")
 	}
 
-	usage, err := keyUsage(p.Ceiling.KeyUsage)
+	usage, err := keyUsage(p.SigningLimit.KeyUsage)
 	if err != nil {
 		return fmt.Errorf("ceiling.%w", err)
 	}
@@ -41,7 +41,7 @@ func (p *Profile) checkTemplateBounds() error {
 		return errors.New("ceiling.key_usage: keyCertSign and cRLSign are for issuers")
 	}
 
-	for _, name := range p.Ceiling.ExtKeyUsage {
+	for _, name := range p.SigningLimit.ExtKeyUsage {
 		if _, err := usageID(name); err != nil {
 			return fmt.Errorf("ceiling.ext_key_usage: %w", err)
 		}
@@ -184,8 +184,8 @@ func (p *Profile) commonNameBound() signlimit.CommonNameRule {
 func (p *Profile) addTemplateBounds(c *signlimit.Certificates) {
 	sample, _ := p.render("a.example", []san.Name{{Kind: san.DNS, Value: "a.example"}}) // the template may refuse that name
 	stated := TemplateBounds{}
-	if p.Ceiling != nil {
-		stated = *p.Ceiling
+	if p.SigningLimit != nil {
+		stated = *p.SigningLimit
 	}
 
 	ofSample, _ := keyUsage(sample.KeyUsage) // a usage that is not known fails each request

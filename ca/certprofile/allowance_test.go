@@ -29,8 +29,8 @@ func profileWith(t *testing.T, members string) *certprofile.Profile {
 	return p
 }
 
-// judgedBy checks a certificate against a ceiling with one allowance.
-func judgedBy(t *testing.T, bounds *signlimit.Certificates, c *x509.Certificate) (signlimit.Verdict, error) {
+// evaluatedBy checks a certificate against a ceiling with one allowance.
+func evaluatedBy(t *testing.T, bounds *signlimit.Certificates, c *x509.Certificate) (signlimit.Verdict, error) {
 	t.Helper()
 
 	issuer := signlimit.Allowance{Keys: []string{"ca"}, PerHour: signlimit.UsualRate, CA: &signlimit.CA{Name: "ca"}}
@@ -72,7 +72,7 @@ func certificateFor(n san.Name) *x509.Certificate {
 }
 
 // The signer cannot link this package, and has its own code for the rules.
-func TestCeilingsJudgeNamesAsProfilesDo(t *testing.T) {
+func TestSigningLimitsJudgeNamesAsProfilesDo(t *testing.T) {
 	rules := strings.Fields(`dns:lab.example dns:.lab.example dns:a.lab.example ip:10.0.0.0/8 ip:fd00::/8 email:lab.example
 		email:.lab.example email:jane@lab.example uri:lab.example uri:.lab.example uri:spiffe://lab.example/build uri:urn:line:4
 		upn:lab.example upn:Jane@lab.example sid:S-1-5-21-1-2-3 device:LAB-* device:LAB-1`)
@@ -96,25 +96,26 @@ func TestCeilingsJudgeNamesAsProfilesDo(t *testing.T) {
 				}
 
 				byProfile := p.CheckNamesOf([]san.Name{n})
-				if _, byCeiling := judgedBy(t, p.BoundsOfRequests(), certificateFor(n)); (byProfile == nil) != (byCeiling == nil) {
-					t.Errorf("%s %s, %s: the profile says %v, and its ceiling %v", list, rule, text, byProfile, byCeiling)
+				if _, bySigningLimit := evaluatedBy(t, p.BoundsOfRequests(),
+					certificateFor(n)); (byProfile == nil) != (bySigningLimit == nil) {
+					t.Errorf("%s %s, %s: the profile says %v, and its ceiling %v", list, rule, text, byProfile, bySigningLimit)
 				}
 			}
 		}
 	}
 }
 
-func TestCeilingOfAFreeCommonName(t *testing.T) {
+func TestSigningLimitOfAFreeCommonName(t *testing.T) {
 	p := profileWith(t, `"key_usage": ["digitalSignature"], "subject": {"common_name": "any"}, `+
 		`"names": {"kinds": ["dns"], "min": 0, "permit": ["dns:lab.example"]}`)
 	for cn, refusal := range map[string]string{"Printer 7": "", "a.lab.example": "", "bank.example": "attribute", "10.0.0.1": "attribute"} {
 		c := &x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, Subject: pkix.Name{CommonName: cn}}
-		_, err := judgedBy(t, p.BoundsOfRequests(), c)
+		_, err := evaluatedBy(t, p.BoundsOfRequests(), c)
 		expect.Outcome(t, "the CN "+cn, err, refusal)
 	}
 }
 
-func TestCeilingOfATemplateBoundsTheCommonName(t *testing.T) {
+func TestSigningLimitOfATemplateBoundsTheCommonName(t *testing.T) {
 	p := profileWith(t, `"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], "template": "{}", `+
 		`"names": {"kinds": ["dns"], "permit": ["dns:lab.example"]}`)
 	for cn, refusal := range map[string]string{"a.lab.example": "", "bank.example": "attribute"} {
@@ -122,12 +123,12 @@ func TestCeilingOfATemplateBoundsTheCommonName(t *testing.T) {
 			KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 			Subject: pkix.Name{CommonName: cn},
 		}
-		_, err := judgedBy(t, p.BoundsOfRequests(), c)
+		_, err := evaluatedBy(t, p.BoundsOfRequests(), c)
 		expect.Outcome(t, "the CN "+cn, err, refusal)
 	}
 }
 
-func TestCeilingOfATemplate(t *testing.T) {
+func TestSigningLimitOfATemplate(t *testing.T) {
 	const members = `"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], "names": {"kinds": ["dns"]}, ` +
 		`"template": "{\"extKeyUsage\": [\"clientAuth\"]}"`
 	expect.Equal(t, "the usages with a sample's", profileWith(t, members).BoundsOfRequests().ExtKeyUsage,
@@ -141,7 +142,7 @@ func TestCeilingOfATemplate(t *testing.T) {
 	expect.Error(t, "bounds without a template", err, "it applies only to a template")
 }
 
-func TestConstrainedCAFitsItsCeiling(t *testing.T) {
+func TestConstrainedCAFitsItsSigningLimit(t *testing.T) {
 	p := profileWith(t, `"certifies": ["issuers"], "key_usage": ["keyCertSign", "cRLSign"], "ext_key_usage": ["serverAuth"], `+
 		`"path_len": 0, "name_constraints": {"permit": ["uri:mesh.example", "ip:10.0.0.0/8"], "deny": ["dns:a.mesh.example"]}`)
 	c := certificateFor(san.Name{Kind: san.URI, Value: "spiffe://mesh.example"})
@@ -152,7 +153,7 @@ func TestConstrainedCAFitsItsCeiling(t *testing.T) {
 	c.MaxPathLenZero = true
 	p.Constraints.Constrain(c)
 
-	v, err := judgedBy(t, p.BoundsOfCAs(), c)
+	v, err := evaluatedBy(t, p.BoundsOfCAs(), c)
 	expect.Outcome(t, "the CA", err, "")
-	expect.Equal(t, "the warrants that it needs", len(v.Warrants), 0)
+	expect.Equal(t, "the warrants that it needs", len(v.SignedApprovals), 0)
 }

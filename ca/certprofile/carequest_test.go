@@ -13,7 +13,7 @@ import (
 )
 
 // The Helm chart of SPIRE gives its CA the trust domain as its common name.
-func TestACommonNameLikeAHostGetsTheHarmlessCure(t *testing.T) {
+func TestACommonNameLikeAHostGetsTheHarmlessRemedy(t *testing.T) {
 	profile, err := certprofile.Read("short-lived-ca", certprofile.ShippedProfiles()["short-lived-ca"])
 	expect.ErrorIs(t, "Read", err, nil)
 	profile.Keys = append(profile.Keys, "Ed25519")

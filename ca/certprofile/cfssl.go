@@ -153,12 +153,12 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 		expiry = cmp.Or(expiry, def.ExpiryString)
 	}
 
-	life, err := time.ParseDuration(cmp.Or(expiry, "8760h")) // cfssl's default
-	usable := err == nil && life >= time.Minute
+	lifetime, err := time.ParseDuration(cmp.Or(expiry, "8760h")) // cfssl's default
+	usable := err == nil && lifetime >= time.Minute
 	if !usable {
 		return s, nil, fmt.Errorf("expiry: %q is not a duration of at least a minute", refusal.Clip(expiry))
 	}
-	s.Validity = Duration(life.Truncate(time.Second))
+	s.Validity = Duration(lifetime.Truncate(time.Second))
 
 	if p.BackdateString != "" {
 		back, err := time.ParseDuration(p.BackdateString)

@@ -54,8 +54,8 @@ func (f *Findings) String() string {
 	return strings.Join(out, ", ")
 }
 
-// Cure says what to change.
-func (f *Findings) Cure() string {
+// Remedy says what to change.
+func (f *Findings) Remedy() string {
 	if strings.HasPrefix(f.String(), lintCommonName) {
 		return "repeat a host name in the CN, or have officers set subject.common_name to any, or name the lint in lints.skip"
 	}

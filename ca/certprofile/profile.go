@@ -124,8 +124,8 @@ type Spec struct {
 	// names, key, validity or issuer, or write a SID.
 	Template string `json:"template,omitzero"`
 
-	// Ceiling tells the signing limits what else the template may write. It is used only with a template.
-	Ceiling *TemplateBounds `json:"ceiling,omitzero"`
+	// SigningLimit tells the signing limits what else the template may write. It is used only with a template.
+	SigningLimit *TemplateBounds `json:"ceiling,omitzero"`
 
 	// Lints adds or skips zlint checks. A certificate that fails a check is not signed.
 	Lints LintSpec `json:"lints,omitzero"`

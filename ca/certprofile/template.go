@@ -158,7 +158,7 @@ func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 
 	s := p.Spec
 	s.Template = ""
-	s.Ceiling = nil
+	s.SigningLimit = nil
 	if r.KeyUsage != nil {
 		s.KeyUsage = r.KeyUsage
 	}

@@ -1,6 +1,6 @@
 // Package credential decides whether a certificate or a key still proves anything. Every protocol in which a caller authenticates
 // with a key pair asks here, after it has shown that the caller holds the private key. A way of getting a certificate, such as
-// ACME, EST or the API, is called a [Door].
+// ACME, EST or the API, is called a [Protocol].
 //
 // Anyone who may revoke one certificate of a key can stop that key everywhere, even with a limited role or as an ACME account that
 // controls the certificate's names. A revocation for keyCompromise blocks the key and revokes its SSH certificates, and any revocation
@@ -43,9 +43,9 @@ const (
 
 // rule says which certificates are good for a use.
 type rule struct {
-	usages []x509.ExtKeyUsage // the certificate must have one of these; if nil, any will do
-	doors  []Door             // its renewal chain must have begun at one of these protocols; if nil, any will do
-	misuse string             // what the holder is told if it has none of the usages
+	usages    []x509.ExtKeyUsage // the certificate must have one of these; if nil, any will do
+	protocols []Protocol         // its renewal chain must have begun at one of these protocols; if nil, any will do
+	misuse    string             // what the holder is told if it has none of the usages
 }
 
 // allowed is the list of what a certificate can prove.
@@ -59,12 +59,12 @@ var allowed = map[Use]rule{
 	// A key for signing or mail must not outlive the decision to certify it. Other protocols have rules of their own, such as ACME's
 	// challenges or a mount's roles, which a renewal here would evade.
 	RenewByAPI: {
-		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
-		doors:  []Door{Direct},
-		misuse: "only certificates for TLS servers or clients renew themselves; request a new one",
+		usages:    []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+		protocols: []Protocol{Direct},
+		misuse:    "only certificates for TLS servers or clients renew themselves; request a new one",
 	},
 
-	RenewDevice: {doors: []Door{Device}},
+	RenewDevice: {protocols: []Protocol{Device}},
 }
 
 // Inventory is the store that the checks read; *ca.Inventory implements it.
@@ -78,8 +78,8 @@ type Inventory interface {
 	BlockedKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) (*ca.BlockedKey, error)
 }
 
-// Withdrawal is a certificate for TLS clients that is on hold, or revoked for another reason than that it was superseded.
-type Withdrawal struct {
+// Revocation is a certificate for TLS clients that is on hold, or revoked for another reason than that it was superseded.
+type Revocation struct {
 	Serial []byte
 	Reason ca.Reason
 }
@@ -87,9 +87,9 @@ type Withdrawal struct {
 // Checker evaluates credentials. A node must have only one, because it counts renewals in memory.
 type Checker struct {
 	Inventory Inventory
-	// Withdrawals lists the client certificates of a key (SHA-256 of its SPKI) that were revoked since a time, including expired
+	// Revocations lists the client certificates of a key (SHA-256 of its SPKI) that were revoked since a time, including expired
 	// certificates.
-	Withdrawals func(ctx context.Context, spki [32]byte, since time.Time) ([]Withdrawal, error)
+	Revocations func(ctx context.Context, spki [32]byte, since time.Time) ([]Revocation, error)
 	Now         func() time.Time
 
 	renewals ratelimit.Hourly
@@ -107,10 +107,10 @@ type Proof struct {
 
 // Denial says why a credential proves nothing. Its holder has shown the key, and may learn the reason.
 type Denial struct {
-	Why     string // a clause about the credential, such as "it is not valid now"
-	Serial  string // of the certificate, if this CA issued it
-	Foreign bool   // this CA did not issue the certificate
-	Door    Door   // the protocol through which the certificate came, if that is the reason
+	Why      string   // a clause about the credential, such as "it is not valid now"
+	Serial   string   // of the certificate, if this CA issued it
+	Foreign  bool     // this CA did not issue the certificate
+	Protocol Protocol // the protocol through which the certificate came, if that is the reason
 }
 
 func (d *Denial) Error() string { return d.Why }
@@ -184,10 +184,10 @@ func (c *Checker) checkRule(ctx context.Context, rule rule, proof *Proof, issuer
 	}
 
 	// The protocol comes last, because only a renewal needs it, and finding it means reading evidence and audit log entries.
-	if rule.doors == nil {
+	if rule.protocols == nil {
 		return nil
 	}
-	return c.checkDoor(ctx, rule.doors, proof)
+	return c.checkProtocol(ctx, rule.protocols, proof)
 }
 
 // checkStatus refuses a certificate unless this CA knows that it is good. Not being listed as revoked is not enough.
@@ -222,8 +222,8 @@ func (c *Checker) checkIssuers(ctx context.Context, issuers [][]byte) error {
 	return nil
 }
 
-// checkDoor completes a proof with its evidence and origin, and refuses it unless it came through one of the given protocols.
-func (c *Checker) checkDoor(ctx context.Context, doors []Door, proof *Proof) (err error) {
+// checkProtocol completes a proof with its evidence and origin, and refuses it unless it came through one of the given protocols.
+func (c *Checker) checkProtocol(ctx context.Context, protocols []Protocol, proof *Proof) (err error) {
 	// A certificate that never had evidence counts as a direct request. So a certificate whose evidence was removed must be refused, or
 	// deleting a row would change its protocol.
 	proof.Evidence, err = c.evidenceOf(ctx, proof.Record)
@@ -239,9 +239,9 @@ func (c *Checker) checkDoor(ctx context.Context, doors []Door, proof *Proof) (er
 		return err
 	}
 
-	door := doorOf(proof.Record.Requester, proof.Evidence, proof.Origin)
-	if !slices.Contains(doors, door) {
-		return &Denial{Why: string(door), Door: door}
+	protocol := protocolOf(proof.Record.Requester, proof.Evidence, proof.Origin)
+	if !slices.Contains(protocols, protocol) {
+		return &Denial{Why: string(protocol), Protocol: protocol}
 	}
 	return nil
 }
@@ -276,16 +276,16 @@ func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created ti
 		return err
 	}
 
-	withdrawals, err := c.Withdrawals(ctx, spki, created)
+	revocations, err := c.Revocations(ctx, spki, created)
 	if err != nil {
 		return fmt.Errorf("looking for revoked certificates of a service account's key: %w", err)
 	}
 
-	if len(withdrawals) == 0 {
+	if len(revocations) == 0 {
 		return nil
 	}
 
-	w := withdrawals[0]
+	w := revocations[0]
 	if w.Reason == ca.CertificateHold {
 		return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is on hold", w.Serial)}
 	}
@@ -314,8 +314,8 @@ const RenewalsPerHour = 30
 // during an outage is not locked out afterwards. Errors: *refusal.Error.
 func (c *Checker) CountRenewal(proof *Proof) (undo func(), err error) {
 	// Clients renew after a half or two thirds of a lifetime, which for the shortest ones is more often than the limit.
-	life := max(proof.Record.NotAfter.Sub(proof.Record.NotBefore), time.Minute)
-	limit := max(RenewalsPerHour, int(4*time.Hour/life))
+	lifetime := max(proof.Record.NotAfter.Sub(proof.Record.NotBefore), time.Minute)
+	limit := max(RenewalsPerHour, int(4*time.Hour/lifetime))
 
 	undo, ok := c.renewals.Take(proof.Origin.Serial, limit, c.Now())
 	if !ok {

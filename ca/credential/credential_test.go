@@ -33,7 +33,7 @@ type records struct {
 
 func newChecker(t *testing.T) (*credential.Checker, *records) {
 	r := &records{t: t, evidence: map[string]audit.Evidence{}, blocked: map[[32]byte]bool{}}
-	return &credential.Checker{Inventory: r, Withdrawals: r.withdrawals, Now: func() time.Time { return now }}, r
+	return &credential.Checker{Inventory: r, Revocations: r.revocations, Now: func() time.Time { return now }}, r
 }
 
 // issue records a certificate for one key, with facts as pairs of name and value.
@@ -90,10 +90,10 @@ func (r *records) BlockedKey(_ context.Context, spki [32]byte, _ crypto.PublicKe
 	return &ca.BlockedKey{Reason: "stolen", At: now}, nil
 }
 
-func (r *records) withdrawals(context.Context, [32]byte, time.Time) (all []credential.Withdrawal, err error) {
+func (r *records) revocations(context.Context, [32]byte, time.Time) (all []credential.Revocation, err error) {
 	for i, c := range r.all {
 		if c.Revoked != nil {
-			all = append(all, credential.Withdrawal{Serial: []byte{byte(i + 1)}, Reason: c.Revoked.Reason})
+			all = append(all, credential.Revocation{Serial: []byte{byte(i + 1)}, Reason: c.Revoked.Reason})
 		}
 	}
 	return all, nil

@@ -7,18 +7,18 @@ import (
 	"chancery/audit"
 )
 
-// Door is the way by which a certificate was issued. Its text tells the holder where to ask for the next certificate.
-type Door string
+// Protocol is the way by which a certificate was issued. Its text tells the holder where to ask for the next certificate.
+type Protocol string
 
 // The protocols.
 const (
-	Direct        Door = "it was issued to a registration officer; renew it at POST /api/v1/renew"
-	ACME          Door = "it was issued through ACME; renew it with its ACME client"
-	Program       Door = "it was issued after a login or at a PKI mount; request the next certificate there"
-	Device        Door = "it was issued by EST or SCEP; renew it there"
-	DeviceAccount Door = "it was issued by EST or SCEP to a service account; send its API token there for the next one"
-	OwnServer     Door = "it is the CA server's own certificate, which the server renews itself"
-	Unknown       Door = "it was not issued in a way that lets it renew itself; request a new one"
+	Direct        Protocol = "it was issued to a registration officer; renew it at POST /api/v1/renew"
+	ACME          Protocol = "it was issued through ACME; renew it with its ACME client"
+	Program       Protocol = "it was issued after a login or at a PKI mount; request the next certificate there"
+	Device        Protocol = "it was issued by EST or SCEP; renew it there"
+	DeviceAccount Protocol = "it was issued by EST or SCEP to a service account; send its API token there for the next one"
+	OwnServer     Protocol = "it is the CA server's own certificate, which the server renews itself"
+	Unknown       Protocol = "it was not issued in a way that lets it renew itself; request a new one"
 )
 
 // ProvisionerFact names the fact, in a certificate's evidence, that says which provisioner of devices admitted it.
@@ -38,9 +38,9 @@ var directRequests = []string{"POST /api/v1/certificates by ", "cfssl sign by ",
 // among them, since it can log in again.
 var directRequesters = []string{"api", "admin-token", "officer", "oidc", "machine"}
 
-// doorOf returns the protocol of a certificate. For a renewal at the API, that is the protocol of the first certificate of its renewal
+// protocolOf returns the protocol of a certificate. For a renewal at the API, that is the protocol of the first certificate of its renewal
 // chain. Whatever is not recognized is [Unknown], which no rule allows.
-func doorOf(requester string, evidence audit.Evidence, origin Origin) Door {
+func protocolOf(requester string, evidence audit.Evidence, origin Origin) Protocol {
 	renewed := strings.HasPrefix(requester, RenewalPrefix)
 	if renewed {
 		requester = origin.Requester

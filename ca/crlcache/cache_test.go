@@ -63,10 +63,10 @@ func onNode(t *testing.T, room int, test func(*testing.T, *node)) {
 	})
 }
 
-func works(context.Context) error     { return nil }
-func away(context.Context) error      { return audit.ErrUnavailable }
-func failsLate(context.Context) error { time.Sleep(time.Second); return audit.ErrUnavailable }
-func hangs(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+func works(context.Context) error       { return nil }
+func unavailable(context.Context) error { return audit.ErrUnavailable }
+func failsLate(context.Context) error   { time.Sleep(time.Second); return audit.ErrUnavailable }
+func hangs(ctx context.Context) error   { <-ctx.Done(); return ctx.Err() }
 
 func until(c <-chan struct{}) func(context.Context) error {
 	return func(context.Context) error { <-c; return nil }
@@ -170,7 +170,7 @@ func (n *node) servesAll(want ...uint64) {
 }
 
 func TestOutage(t *testing.T) {
-	for name, fault := range map[string]func(context.Context) error{"away": away, "failing late": failsLate, "hanging": hangs} {
+	for name, fault := range map[string]func(context.Context) error{"away": unavailable, "failing late": failsLate, "hanging": hangs} {
 		t.Run(name, func(t *testing.T) {
 			onNode(t, 8, func(t *testing.T, n *node) {
 				n.store(shard(0), 1)
@@ -202,7 +202,7 @@ func TestOutage(t *testing.T) {
 				n.database(works, works)
 				time.Sleep(crlcache.LookupTimeout)
 				n.servesAll(3, 2)
-				n.database(away, away)
+				n.database(unavailable, unavailable)
 				time.Sleep(24 * time.Hour)
 				n.serves(shard(0), 0)
 				n.servesAll()
@@ -270,7 +270,7 @@ func TestIssuerWithoutCRL(t *testing.T) {
 
 		n.store(shard(0), 1)
 		serves(1)
-		n.database(away, away)
+		n.database(unavailable, unavailable)
 		serves(1)
 		n.issue(crlcache.Key{Issuer: young}, 1)
 		serves(2)
@@ -306,7 +306,7 @@ func TestSlowReadOfAnOlderCRL(t *testing.T) {
 		n.serves(shard(1), 3)
 		close(resume)
 		client.Wait()
-		n.database(away, away)
+		n.database(unavailable, unavailable)
 		n.serves(shard(0), 0)
 	})
 }
@@ -329,7 +329,7 @@ func TestSlowListing(t *testing.T) {
 		n.serves(shard(2), 3)
 		close(resume)
 		slow.Wait()
-		n.database(away, away)
+		n.database(unavailable, unavailable)
 		n.servesAll(1, 2, 3, 4)
 	})
 }
@@ -354,7 +354,7 @@ func TestFullMemory(t *testing.T) {
 			t.Errorf("%d reads, although nothing has changed", n.reads.Load()-reads)
 		}
 
-		n.database(away, away)
+		n.database(unavailable, unavailable)
 		for s, want := range []uint64{20, 0, 22, 23, 24} {
 			n.serves(shard(uint64(s)), want)
 		}
@@ -374,7 +374,7 @@ func TestUnrequestedCRLEvictsNothing(t *testing.T) {
 		}
 
 		n.issue(shard(1), 3)
-		n.database(away, away)
+		n.database(unavailable, unavailable)
 		if n.serves(shard(0), 1); n.reads.Load() != 3 {
 			t.Errorf("%d reads, want one to learn each size and one for the request", n.reads.Load())
 		}
@@ -389,14 +389,14 @@ func TestClosedShardAndDelta(t *testing.T) {
 		n.store(shard(1), 2)
 		n.store(delta, 2)
 		n.refresh()
-		n.database(away, away)
+		n.database(unavailable, unavailable)
 		n.serves(delta, 2)
 
 		n.database(works, works)
 		n.store(shard(0), 0)
 		n.store(delta, 0)
 		n.refresh()
-		n.database(away, away)
+		n.database(unavailable, unavailable)
 		n.serves(shard(0), 0)
 		n.serves(delta, 0)
 		n.servesAll(2)

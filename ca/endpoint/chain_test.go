@@ -22,12 +22,13 @@ func TestChains(t *testing.T) {
 	key := func(name string) ed25519.PrivateKey {
 		return ed25519.NewKeyFromSeed(bytes.Repeat([]byte(name), 32)[:32])
 	}
-	sign := func(name, by string, life time.Duration) []byte {
+	sign := func(name, by string, lifetime time.Duration) []byte {
 		c := &x509.Certificate{
-			SerialNumber: big.NewInt(0x1234), Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(life),
-			IsCA: name != "leaf", BasicConstraintsValid: true, DNSNames: []string{"a.lab"},
+			SerialNumber: big.NewInt(0x1234), Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Hour),
+			NotAfter: now.Add(lifetime),
+			IsCA:     name != "leaf", BasicConstraintsValid: true, DNSNames: []string{"a.lab"},
 		}
-		if life == forClients {
+		if lifetime == forClients {
 			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 		}
 

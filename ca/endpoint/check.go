@@ -34,8 +34,8 @@ type Put struct {
 	NewList bool
 }
 
-// Projection marks the type as audit.Projection; dbstore applies it.
-func (Put) Projection() {}
+// RowChange marks the type as audit.RowChange; dbstore applies it.
+func (Put) RowChange() {}
 
 // Dial opens a connection, as net.Dialer.DialContext does.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)

@@ -30,7 +30,7 @@ type Watcher struct {
 	// Certificate finds a certificate by its bytes, or refuses with refusal.NotFound.
 	Certificate func(ctx context.Context, der []byte) (*ca.Certificate, error)
 	Roots       func() [][]byte
-	Write       func(ctx context.Context, p ...audit.Projection) error
+	Write       func(ctx context.Context, p ...audit.RowChange) error
 	Dial        Dial // must refuse the addresses that the server may not reach
 
 	checking sync.Mutex

@@ -16,7 +16,7 @@ func TestWatcherChecksWhatIsStale(t *testing.T) {
 	w := &Watcher{
 		Results: func(context.Context) ([]Result, error) { return stored, nil },
 		Roots:   func() [][]byte { return nil },
-		Write: func(_ context.Context, p ...audit.Projection) error {
+		Write: func(_ context.Context, p ...audit.RowChange) error {
 			stored = p[0].(Put).Results
 			return nil
 		},

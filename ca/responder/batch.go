@@ -55,10 +55,10 @@ type Drop struct {
 	Serials [][]byte
 }
 
-// Projection marks the change as one that package audit commits.
-func (BeginBatch) Projection() {}
-func (Drop) Projection()       {}
-func (PutBatch) Projection()   {}
+// RowChange marks the change as one that package audit commits.
+func (BeginBatch) RowChange() {}
+func (Drop) RowChange()       {}
+func (PutBatch) RowChange()   {}
 
 // Stored is a pre-signed response in the database.
 type Stored struct {
@@ -149,7 +149,7 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 
 	// One intent covers all messages, and commits with the lease. If this returns before the commit below, Close ends the intent.
 	op, err := key.BeginBatch(ctx, hsmstore.SignRequest{Op: audit.OpOCSP, Issuer: is.SPKI, Requester: "ocsp", Class: hsmstore.ClassBulk,
-		Projections: []audit.Projection{BeginBatch{Issuer: is.SPKI, Now: now, Until: now.Add(ocspLease)}}}, messages)
+		RowChanges: []audit.RowChange{BeginBatch{Issuer: is.SPKI, Now: now, Until: now.Add(ocspLease)}}}, messages)
 	if err != nil {
 		return false, err
 	}

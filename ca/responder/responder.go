@@ -55,7 +55,7 @@ type Responder struct {
 	answers ocspCache
 	byName  sync.Map // of *issuerState
 
-	batches batching.Gatherer
+	batches batching.Batcher
 }
 
 // New returns a responder. It answers at once; pre-signed responses need [Responder.Run].

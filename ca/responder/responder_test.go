@@ -185,7 +185,7 @@ func (r *testResponder) orphan(t testing.TB) string {
 	p := must(r.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.GoodWithNewKey("orphan.example"), Requester: "test"}))
 	repair := catest.BreakOn[ca.PutCertificate](t, r.h, audit.ErrConflict)
 	defer repair()
-	if _, err := r.Issue(t.Context(), p, ca.Projections{}); !errors.Is(err, audit.ErrConflict) {
+	if _, err := r.Issue(t.Context(), p, ca.RowChanges{}); !errors.Is(err, audit.ErrConflict) {
 		t.Fatalf("Issue while its row cannot be written = %v, want ErrConflict", err)
 	}
 	return p.Serial()

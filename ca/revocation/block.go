@@ -29,14 +29,14 @@ func (rev *Revoker) BlockKey(ctx context.Context, c KeyChange) error {
 	if rev.registry.IsIssuerKey(c.Key) || rev.cfg.Keys.PurposeOf(c.Key) != 0 {
 		return refusal.New(refusal.BadPublicKey, "key", "it is a key of this CA; officers must approve changes to CA keys")
 	}
-	return rev.changeKey(ctx, audit.OpKeyBlock, c, func(at time.Time) audit.Projection {
+	return rev.changeKey(ctx, audit.OpKeyBlock, c, func(at time.Time) audit.RowChange {
 		return ca.BlockKey{SPKI: c.Key, Reason: c.reason(), At: at}
 	})
 }
 
 // UnblockKey takes a key off the list of blocked keys.
 func (rev *Revoker) UnblockKey(ctx context.Context, c KeyChange) error {
-	err := rev.changeKey(ctx, audit.OpKeyUnblock, c, func(at time.Time) audit.Projection {
+	err := rev.changeKey(ctx, audit.OpKeyUnblock, c, func(at time.Time) audit.RowChange {
 		return ca.UnblockKey{SPKI: c.Key, Reason: c.reason(), At: at}
 	})
 	if errors.Is(err, audit.ErrNotFound) {
@@ -45,7 +45,7 @@ func (rev *Revoker) UnblockKey(ctx context.Context, c KeyChange) error {
 	return err
 }
 
-func (rev *Revoker) changeKey(ctx context.Context, op audit.Op, c KeyChange, row func(time.Time) audit.Projection) error {
+func (rev *Revoker) changeKey(ctx context.Context, op audit.Op, c KeyChange, row func(time.Time) audit.RowChange) error {
 	at := wholeSecond(rev.cfg.Now())
 
 	var f audit.Fields

@@ -8,7 +8,7 @@ import (
 	"chancery/test/kit/expect"
 )
 
-func TestRecallThatPartlyFailedIsNoSuccess(t *testing.T) {
+func TestCompromiseThatPartlyFailedIsNoSuccess(t *testing.T) {
 	already := refusal.New(refusal.AlreadyRevoked, "serial", "already revoked")
 	for _, outcome := range []error{nil, already} {
 		complete := BulkResult{Revoked: 2}

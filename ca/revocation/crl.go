@@ -168,7 +168,7 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	var tasks parallel
 	for _, r := range due {
 		is := issuers[r.Issuer]
-		if is == nil || is.KeyAway() {
+		if is == nil || is.KeyUnavailable() {
 			continue
 		}
 
@@ -184,7 +184,7 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	tasks.wait(failed)
 
 	for _, is := range issuers {
-		if !is.KeyAway() {
+		if !is.KeyUnavailable() {
 			failed(is, pub.openNextShard(ctx, is))
 		}
 	}
@@ -540,13 +540,13 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *ca.Issuer, plan crlPlan)
 		pub.stateOf(is).numbers.await(plan.turn)
 	}
 	op, err := key.Begin(ctx, hsmstore.SignRequest{
-		Op:          audit.OpCRL,
-		Message:     tbs,
-		Issuer:      is.SPKI(),
-		Requester:   "crl",
-		CRL:         &scope,
-		Class:       hsmstore.ClassRevocation,
-		Projections: []audit.Projection{ca.BeginCRL{Issuer: is.SPKI(), Scope: scope}},
+		Op:         audit.OpCRL,
+		Message:    tbs,
+		Issuer:     is.SPKI(),
+		Requester:  "crl",
+		CRL:        &scope,
+		Class:      hsmstore.ClassRevocation,
+		RowChanges: []audit.RowChange{ca.BeginCRL{Issuer: is.SPKI(), Scope: scope}},
 	})
 	if scope.Base == nil {
 		pub.stateOf(is).numbers.endTurn(plan.turn)

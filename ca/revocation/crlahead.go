@@ -23,8 +23,8 @@ type replacedCRL struct {
 	what string
 }
 
-// aheadAlarmLife is how long an alarm lasts after a CRL from the future was replaced.
-const aheadAlarmLife = time.Hour
+// aheadAlarmLifetime is how long an alarm lasts after a CRL from the future was replaced.
+const aheadAlarmLifetime = time.Hour
 
 // futureCRLs returns the CRLs that must be replaced because of their time, besides the CRLs that are due.
 func (pub *Publisher) futureCRLs(ctx context.Context, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
@@ -100,7 +100,7 @@ func (pub *Publisher) FromFuture() (replaced []string, err error) {
 	defer f.mu.Unlock()
 
 	for k, r := range f.replaced {
-		if time.Since(r.at) > aheadAlarmLife {
+		if time.Since(r.at) > aheadAlarmLifetime {
 			delete(f.replaced, k)
 			continue
 		}

@@ -55,7 +55,7 @@ func (n *crlNumbers) floorAtStart(last uint64) uint64 {
 // that was rolled back would otherwise keep serving a CRL that is older than a CRL already published.
 func (pub *Publisher) crlsOfEarlierStarts(ctx context.Context, is *ca.Issuer, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
 	numbers := &pub.stateOf(is).numbers
-	if !numbers.hasOlderCRLs || is.KeyAway() {
+	if !numbers.hasOlderCRLs || is.KeyUnavailable() {
 		return nil, nil
 	}
 	if numbers.start == 0 {

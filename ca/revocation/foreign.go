@@ -26,7 +26,7 @@ type ForeignSource struct {
 }
 
 // Encode returns the entry of a certificate's revocation, and the rows that commit with it. It records nothing.
-func (by ForeignSource) Encode(c ca.ForeignCertificate) (audit.Entry, []audit.Projection) {
+func (by ForeignSource) Encode(c ca.ForeignCertificate) (audit.Entry, []audit.RowChange) {
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, by.Issuer)
 	f.Bytes(audit.TagSerial, c.Serial)
@@ -43,7 +43,7 @@ func (by ForeignSource) Encode(c ca.ForeignCertificate) (audit.Entry, []audit.Pr
 	}
 	AddTerms(&f, c.Revoked.Since, listedUntil)
 
-	rows := []audit.Projection{ca.CarryRevocation{
+	rows := []audit.RowChange{ca.CarryRevocation{
 		Issuer:   by.Issuer,
 		Serial:   c.Serial,
 		Shard:    by.shard,
@@ -77,7 +77,7 @@ func (rev *Revoker) storeRevoked(ctx context.Context, by ForeignSource, c ca.For
 		return err
 	}
 	e, rows := by.Encode(c)
-	_, err = rev.cfg.Ledger.Append(ctx, e, append([]audit.Projection{put}, rows...)...)
+	_, err = rev.cfg.Ledger.Append(ctx, e, append([]audit.RowChange{put}, rows...)...)
 	if err != nil && !errors.Is(err, ca.ErrAlreadyRevoked) {
 		return fmt.Errorf("recording the revocation of %x: %w", c.Serial, err)
 	}

@@ -219,7 +219,7 @@ func (pub *Publisher) raiseCRLs(ctx context.Context, is *ca.Issuer, number uint6
 	defer pub.mu.Unlock()
 
 	pub.stateOf(is).numbers.raiseFloor(number)
-	if is.KeyAway() {
+	if is.KeyUnavailable() {
 		return nil // its next CRL is made when officers activate its HSM
 	}
 

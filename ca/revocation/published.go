@@ -162,7 +162,7 @@ func (s storedCRLs) find(ctx context.Context, k ca.CRLKey, der bool) (*Published
 func (pub *Publisher) Waits(issuer [32]byte) bool {
 	for _, i := range pub.registry.All() {
 		if i.SPKI() == issuer {
-			return i.KeyAwayOnRecord()
+			return i.KeyUnavailableOnRecord()
 		}
 	}
 	return false

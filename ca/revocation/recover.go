@@ -96,7 +96,7 @@ func revokeLost(
 		since = l.Since
 	}
 
-	var row audit.Projection
+	var row audit.RowChange
 	var listedUntil time.Time
 	known, err := st.Certificates.Certificate(ctx, l.Issuer, l.Serial)
 	switch {

@@ -315,7 +315,7 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r pendingRevocation, c 
 
 	r.shard = c.Shard
 	r.listedUntil = crlentry.RetainedUntil(c.DER)
-	rows := []audit.Projection{
+	rows := []audit.RowChange{
 		ca.RevokeSerial{
 			Issuer: r.is.SPKI(), Serial: r.serial, Reason: r.reason, At: at, Since: r.since, ListedUntil: r.listedUntil,
 			Known: &ca.KnownCertificate{Row: c, Parsed: cert},
@@ -381,7 +381,7 @@ func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pendingRevocation, c
 	}
 
 	r.listedUntil = crlentry.RetainedUntil(cert.Raw)
-	rows := []audit.Projection{put, ca.CarryRevocation{
+	rows := []audit.RowChange{put, ca.CarryRevocation{
 		Issuer:      r.is.SPKI(),
 		Serial:      r.serial,
 		Shard:       r.shard,

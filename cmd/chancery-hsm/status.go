@@ -37,7 +37,7 @@ func status(settings *service.Settings) error {
 		return err
 	}
 
-	ceilings, _, err := statelog.CeilingsOf(settings.Folder).Current()
+	signingLimits, _, err := statelog.SigningLimitsOf(settings.Folder).Current()
 	if err != nil {
 		return err
 	}
@@ -53,8 +53,8 @@ func status(settings *service.Settings) error {
 	fmt.Printf("Service      %s\n", state)
 	fmt.Printf("Fingerprint  %s\n", fingerprint)
 	fmt.Printf("Ledger ID    %s\n", cmp.Or(a.Ledger, "none"))
-	fmt.Printf("Officers     %s\n", cmp.Or(a.Roster, "none"))
-	fmt.Printf("Ceilings     %s\n", cmp.Or(ceilings.Entries().Digest(), "none"))
+	fmt.Printf("Officers     %s\n", cmp.Or(a.UserList, "none"))
+	fmt.Printf("Ceilings     %s\n", cmp.Or(signingLimits.Entries().Digest(), "none"))
 	printRefusals(refused)
 
 	switch {
@@ -93,7 +93,7 @@ func printRefusals(r refusals.Record) {
 
 	fmt.Printf("Refusals     %d, the last at %s\n", r.Count, r.Last.Format(time.RFC3339))
 	for _, one := range r.Listed {
-		fmt.Printf("  %s  %s  %s\n", one.Time.Format(time.RFC3339), cmp.Or(one.Member, "-"), plaintext.Visible(one.Reason))
+		fmt.Printf("  %s  %s  %s\n", one.Time.Format(time.RFC3339), cmp.Or(one.HSM, "-"), plaintext.Visible(one.Reason))
 	}
 }
 

@@ -92,7 +92,7 @@ func (s *server) connect(ctx context.Context) error {
 	}
 
 	if !cijob.HasIDToken() {
-		return fmt.Errorf("%w; %s", s.NoCredential(), cijob.Cure())
+		return fmt.Errorf("%w; %s", s.NoCredential(), cijob.Remedy())
 	}
 	if s.job, err = cijob.Open(ctx, &s.Target); err != nil {
 		return err

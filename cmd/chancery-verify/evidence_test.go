@@ -299,7 +299,7 @@ func TestAnEntryCannotBorrowApprovers(t *testing.T) {
 func TestAServiceAccountIsFollowedThroughItsCredentials(t *testing.T) {
 	l := aDay(t)
 	entry := func(digest byte, state, reason string) {
-		l.event(audit.OpMachine, func(f *audit.Fields) {
+		l.event(audit.OpServiceAccount, func(f *audit.Fields) {
 			f.Hash(audit.TagSubject, [32]byte{digest})
 			f.Text(audit.TagState, state)
 			f.Text(audit.TagReason, reason)

@@ -39,9 +39,9 @@ type made struct {
 	dir      string
 	key      *ecdsa.PrivateKey // of checkpoints
 	officers []*ecdsa.PrivateKey
-	roster   quorum.Roster // in force
-	base     quorum.Roster // of leaf 0
-	changes  []quorum.RosterChange
+	userList quorum.UserList // in force
+	base     quorum.UserList // of leaf 0
+	changes  []quorum.UserListChange
 	id       audit.LedgerID
 	origin   string
 	now      time.Time
@@ -90,17 +90,17 @@ func newMade(t testing.TB, after *made) *made {
 		t: t, dir: t.TempDir(), key: newECDSA(t), now: time.Unix(1790000000, 0), hashes: map[uint64]tlog.Hash{},
 		leaves: map[uint64]audit.Leaf{},
 	}
-	l.roster.Quorum = 2
+	l.userList.Quorum = 2
 	for i := range 3 {
 		k := newECDSA(t)
 		l.officers = append(l.officers, k)
-		l.roster.Officers = append(l.roster.Officers, quorum.Officer{Name: fmt.Sprintf("officer-%d", i+1), SPKI: spkiOf(t, k)})
+		l.userList.Officers = append(l.userList.Officers, quorum.Officer{Name: fmt.Sprintf("officer-%d", i+1), SPKI: spkiOf(t, k)})
 	}
 
-	l.base = l.roster
+	l.base = l.userList
 	previous := ""
 	if after != nil {
-		l.officers, l.roster, l.base, l.changes, previous = after.officers, after.roster, after.base,
+		l.officers, l.userList, l.base, l.changes, previous = after.officers, after.userList, after.base,
 			slices.Clone(after.changes), after.note()
 		for i := range l.changes {
 			l.changes[i].Leaf = 0
@@ -109,8 +109,9 @@ func newMade(t testing.TB, after *made) *made {
 	}
 
 	g, err := audit.Genesis{
-		Random: [32]byte{1}, Domain: "ca.example", Roster: l.roster.Digest(), Acts: genesisActs, CheckpointKeys: [][]byte{spkiOf(t, l.key)},
-		Previous: previous,
+		Random: [32]byte{1}, Domain: "ca.example", UserList: l.userList.Digest(), Acts: genesisActs,
+		CheckpointKeys: [][]byte{spkiOf(t, l.key)},
+		Previous:       previous,
 	}.Leaf(l.now)
 	if err != nil {
 		t.Fatal(err)
@@ -472,8 +473,8 @@ func (l *made) proposal(edit func(p *quorum.Proposal)) []byte {
 		Ledger: l.id, Action: "generate-key", Parameters: audit.Digest("parameters", madeParameters), Acts: []string{
 			"generate-key docs document P-256", "generate-key docs code P-256", "retire-cluster",
 			"destroy-key docs " + hex.EncodeToString(destroyed[:]),
-		}, Policy: l.roster.PolicyDigest(),
-		Roster: l.roster.Digest(), Requester: quorum.AdminToken, NotBefore: l.now.Truncate(time.Second),
+		}, Policy: l.userList.PolicyDigest(),
+		UserList: l.userList.Digest(), Requester: quorum.AdminToken, NotBefore: l.now.Truncate(time.Second),
 		Expires: l.now.Truncate(time.Second).Add(time.Hour),
 	}
 
@@ -515,7 +516,7 @@ func (l *made) vote(raw []byte, officer int, key *ecdsa.PrivateKey, decision byt
 	l.t.Helper()
 	return l.event(audit.OpVote, func(f *audit.Fields) {
 		f.Hash(audit.TagProposalHash, audit.Digest("proposal", raw))
-		f.Hash(audit.TagOfficer, sha256.Sum256(l.roster.Officers[officer].SPKI))
+		f.Hash(audit.TagOfficer, sha256.Sum256(l.userList.Officers[officer].SPKI))
 		f.Uint8(audit.TagDecision, decision)
 		f.Bytes(audit.TagVote, l.sign(key, decision, raw))
 	})
@@ -622,7 +623,7 @@ func (l *made) finish() string {
 	write(l.t, l.dir, "chancery/orphans.bin", l.orphans)
 
 	for name, v := range map[string]any{
-		"roster": l.rosterFile(),
+		"roster": l.userListFile(),
 		"export": map[string]any{"version": 1, "origin": l.origin, "ledger": hex.EncodeToString(l.id[:]), "size": l.size, "complete": true},
 	} {
 		b, err := json.Marshal(v)
@@ -947,7 +948,7 @@ func TestVerifyCheats(t *testing.T) {
 			return l.propose(l.proposal(func(p *quorum.Proposal) { p.Ledger[3]++ }))
 		}},
 		"a proposal for other officers": {"other officers", func(l *made) uint64 {
-			return l.propose(l.proposal(func(p *quorum.Proposal) { p.Roster[3]++ }))
+			return l.propose(l.proposal(func(p *quorum.Proposal) { p.UserList[3]++ }))
 		}},
 		"a proposal that is none": {"not correctly encoded", func(l *made) uint64 {
 			return l.propose([]byte("\x00\x01\x00\x00\x00\x05abcde"))
@@ -978,7 +979,7 @@ func TestVerifyCheats(t *testing.T) {
 			l.event(audit.OpProposal, func(f *audit.Fields) {
 				f.Bytes(audit.TagProposal, raw)
 				f.Hash(audit.TagProposalHash, audit.Digest("proposal", raw))
-				f.Hash(audit.TagOfficer, sha256.Sum256(l.roster.Officers[0].SPKI))
+				f.Hash(audit.TagOfficer, sha256.Sum256(l.userList.Officers[0].SPKI))
 				f.Bytes(audit.TagVote, l.sign(l.officers[0], 0, raw))
 			})
 			return l.approve(raw, 0)
@@ -1069,7 +1070,7 @@ func TestVerifyCheats(t *testing.T) {
 			i, _ := l.record(l.certificate(100, l.now.AddDate(0, 1, 0)), func(f *audit.Fields) { f.Hash(audit.TagGrant, [32]byte{6}) }, nil)
 			return i
 		}},
-		"a member joins":                     {"without a grant", sensitive(audit.OpMemberAdd, "")},
+		"a member joins":                     {"without a grant", sensitive(audit.OpHSMAdd, "")},
 		"a key copied":                       {"without a grant", sensitive(audit.OpKeyReplicate, "")},
 		"a key adopted":                      {"without a grant", sensitive(audit.OpKeyAdopt, "")},
 		"a key exported":                     {"without a grant", sensitive(audit.OpKeyExport, "")},
@@ -1082,19 +1083,19 @@ func TestVerifyCheats(t *testing.T) {
 			return l.renewed(&g)
 		}},
 		"a machine renewed without officers": {"without a grant", func(l *made) uint64 {
-			return l.event(audit.OpMachine, func(f *audit.Fields) { f.Text(audit.TagState, "renewed") })
+			return l.event(audit.OpServiceAccount, func(f *audit.Fields) { f.Text(audit.TagState, "renewed") })
 		}},
 		"a machine renewed by the grant of another act": {"something else", func(l *made) uint64 {
 			g := l.granted()
-			return l.event(audit.OpMachine, func(f *audit.Fields) { f.Hash(audit.TagGrant, g) })
+			return l.event(audit.OpServiceAccount, func(f *audit.Fields) { f.Hash(audit.TagGrant, g) })
 		}},
 		"more machines renewed than the officers named": {"used up", func(l *made) uint64 {
-			raw := l.proposal(func(p *quorum.Proposal) { p.Acts = []string{quorum.RenewMachineAct("01", "app", l.now)} })
+			raw := l.proposal(func(p *quorum.Proposal) { p.Acts = []string{quorum.RenewServiceAccountAct("01", "app", l.now)} })
 			l.propose(raw)
 			_, g := l.grant(raw, l.approve(raw, 0), l.approve(raw, 1))
 			renew := func(f *audit.Fields) { f.Hash(audit.TagGrant, g) }
-			l.event(audit.OpMachine, renew)
-			return l.event(audit.OpMachine, renew)
+			l.event(audit.OpServiceAccount, renew)
+			return l.event(audit.OpServiceAccount, renew)
 		}},
 		"an issuer adopted by a grant for something else": {"something else", func(l *made) uint64 {
 			g := l.granted()
@@ -1110,25 +1111,25 @@ func TestVerifyCheats(t *testing.T) {
 				f.Hash(audit.TagForeign, [32]byte{7})
 			})
 		}},
-		"a member removed": {"without a grant", sensitive(audit.OpMemberState, "removed")},
-		"a retirement":     {"without a grant", sensitive(audit.OpMemberState, "retired")},
+		"a member removed": {"without a grant", sensitive(audit.OpHSMState, "removed")},
+		"a retirement":     {"without a grant", sensitive(audit.OpHSMState, "retired")},
 		"a recipient":      {"without a grant", sensitive(audit.OpBackup, "designated")},
 		"a restore":        {"names no predecessor", sensitive(audit.OpRestore, "")},
-		"a member fenced":  {"", func(l *made) uint64 { sensitive(audit.OpMemberState, "fenced")(l); return none }},
+		"a member fenced":  {"", func(l *made) uint64 { sensitive(audit.OpHSMState, "fenced")(l); return none }},
 
 		"a retired member signs on": {"again", func(l *made) uint64 {
 			g := l.granted()
-			l.event(audit.OpMemberState, func(f *audit.Fields) {
-				f.Text(audit.TagMember, "alpha")
+			l.event(audit.OpHSMState, func(f *audit.Fields) {
+				f.Text(audit.TagHSM, "alpha")
 				f.Text(audit.TagState, "retired")
 				f.Hash(audit.TagGrant, g)
 			})
-			return sensitive(audit.OpMemberState, "active")(l)
+			return sensitive(audit.OpHSMState, "active")(l)
 		}},
 		"signed after the retirement": {"retired", func(l *made) uint64 {
 			g := l.granted()
-			l.event(audit.OpMemberState, func(f *audit.Fields) {
-				f.Text(audit.TagMember, "alpha")
+			l.event(audit.OpHSMState, func(f *audit.Fields) {
+				f.Text(audit.TagHSM, "alpha")
 				f.Text(audit.TagState, "retired")
 				f.Hash(audit.TagGrant, g)
 			})
@@ -1235,7 +1236,7 @@ func erased(count, index uint64, tag audit.Tag) func(*audit.Fields) {
 func sensitive(op audit.Op, state string) func(l *made) uint64 {
 	return func(l *made) uint64 {
 		return l.event(op, func(f *audit.Fields) {
-			f.Text(audit.TagMember, "alpha")
+			f.Text(audit.TagHSM, "alpha")
 			f.Text(audit.TagState, state)
 		})
 	}
@@ -1279,19 +1280,19 @@ func (l *made) orphan(serial int64) (intent uint64) {
 // follow has two officers decide on a roster with a group, by a proposal that edit changes.
 func follow(edit func(p *quorum.Proposal)) func(old *made) {
 	return func(old *made) {
-		next := old.roster.Successor()
-		next.Groups = []quorum.Group{{Name: "first", Quorum: 1, Members: []string{old.roster.Officers[0].Name}}}
+		next := old.userList.Successor()
+		next.Groups = []quorum.Group{{Name: "first", Quorum: 1, Members: []string{old.userList.Officers[0].Name}}}
 
 		raw := old.proposal(func(p *quorum.Proposal) {
-			p.Action, p.Acts = quorum.ChangeRoster, []string{quorum.ChangeRosterAct(next.Version, old.roster.Digest(), next.Digest())}
+			p.Action, p.Acts = quorum.ChangeUserList, []string{quorum.ChangeUserListAct(next.Version, old.userList.Digest(), next.Digest())}
 			if edit != nil {
 				edit(p)
 			}
 		})
 
 		w, grant, _, _ := old.decide(raw, old.cliVoter(0), old.cliVoter(1))
-		old.changes = append(old.changes, quorum.RosterChange{Roster: next, Warrant: w, Leaf: old.follows(next, grant)})
-		old.roster = next
+		old.changes = append(old.changes, quorum.UserListChange{UserList: next, SignedApproval: w, Leaf: old.follows(next, grant)})
+		old.userList = next
 	}
 }
 
@@ -1325,13 +1326,13 @@ func TestVerifyRestored(t *testing.T) {
 	manifest := restored
 	act := "restore " + hex.EncodeToString(manifest[:])
 	type change struct {
-		proposal func(p *quorum.Proposal)
-		votes    []int // officers
-		key      *ecdsa.PrivateKey
-		count    uint64
-		unended  bool
-		manifest [32]byte // of the issuer
-		rosters  func(old *made)
+		proposal  func(p *quorum.Proposal)
+		votes     []int // officers
+		key       *ecdsa.PrivateKey
+		count     uint64
+		unended   bool
+		manifest  [32]byte // of the issuer
+		userLists func(old *made)
 	}
 
 	for name, x := range map[string]struct {
@@ -1352,21 +1353,21 @@ func TestVerifyRestored(t *testing.T) {
 		"another manifest used":   {change{manifest: [32]byte{9}}, 2, "a manifest other than"},
 		"a revocation is missing": {change{count: 5}, 4, "carried over"},
 		"never ended":             {change{unended: true}, 0, "never finished"},
-		"officers who followed":   {change{rosters: follow(nil)}, 0, ""},
-		"previous officers": {change{rosters: follow(nil), proposal: func(p *quorum.Proposal) { p.Roster[0]++ }}, 1,
+		"officers who followed":   {change{userLists: follow(nil)}, 0, ""},
+		"previous officers": {change{userLists: follow(nil), proposal: func(p *quorum.Proposal) { p.UserList[0]++ }}, 1,
 			"other officers"},
-		"officers who followed elsewhere": {change{rosters: follow(func(p *quorum.Proposal) { p.Ledger[0]++ })}, 1, "other officers"},
-		"officers who followed others":    {change{rosters: follow(func(p *quorum.Proposal) { p.Roster[0]++ })}, 1, "other officers"},
-		"officers whom nobody decided on": {change{rosters: func(old *made) {
+		"officers who followed elsewhere": {change{userLists: follow(func(p *quorum.Proposal) { p.Ledger[0]++ })}, 1, "other officers"},
+		"officers who followed others":    {change{userLists: follow(func(p *quorum.Proposal) { p.UserList[0]++ })}, 1, "other officers"},
+		"officers whom nobody decided on": {change{userLists: func(old *made) {
 			follow(nil)(old)
-			old.changes[0].Warrant.Votes = old.changes[0].Warrant.Votes[:1]
+			old.changes[0].SignedApproval.Votes = old.changes[0].SignedApproval.Votes[:1]
 		}}, 1, "other officers"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			old := newMade(t, nil)
 			old.root()
-			if x.rosters != nil {
-				x.rosters(old)
+			if x.userLists != nil {
+				x.userLists(old)
 			}
 
 			l := newMade(t, old)
@@ -1392,7 +1393,7 @@ func TestVerifyRestored(t *testing.T) {
 				if x.key != nil {
 					key = x.key
 				}
-				officer := sha256.Sum256(l.roster.Officers[v].SPKI)
+				officer := sha256.Sum256(l.userList.Officers[v].SPKI)
 				items = append(items, append(officer[:], l.sign(key, 1, raw)...))
 			}
 
@@ -1406,7 +1407,10 @@ func TestVerifyRestored(t *testing.T) {
 			}
 
 			l.event(audit.OpRestore,
-				of(manifest, func(f *audit.Fields) { f.List(audit.TagWarrant, items...); f.Bytes(audit.TagPredecessor, old.zero) }))
+				of(manifest, func(f *audit.Fields) {
+					f.List(audit.TagSignedApproval, items...)
+					f.Bytes(audit.TagPredecessor, old.zero)
+				}))
 			m := manifest
 			if x.manifest != m && x.manifest != ([32]byte{}) {
 				m = x.manifest

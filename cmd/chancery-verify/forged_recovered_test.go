@@ -107,7 +107,7 @@ func TestVerifyRecovered(t *testing.T) {
 				if x.key != nil {
 					key = x.key
 				}
-				officer := sha256.Sum256(l.roster.Officers[v].SPKI)
+				officer := sha256.Sum256(l.userList.Officers[v].SPKI)
 				items = append(items, append(officer[:], l.sign(key, 1, raw)...))
 				places = binary.BigEndian.AppendUint64(places, uint64(i))
 			}
@@ -118,7 +118,7 @@ func TestVerifyRecovered(t *testing.T) {
 			}
 
 			l.event(audit.OpRecovery, func(f *audit.Fields) {
-				f.List(audit.TagWarrant, items...)
+				f.List(audit.TagSignedApproval, items...)
 				f.Hash(audit.TagGrant, grant)
 				f.Uint64(audit.TagKnown, known+x.known)
 				f.Uint64(audit.TagCommon, at-x.common)

@@ -41,7 +41,7 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 		signed = spkiOf(l.t, newECDSA(l.t))
 	}
 
-	w := quorum.Warrant{Proposal: by.proposal(func(p *quorum.Proposal) {
+	w := quorum.SignedApproval{Proposal: by.proposal(func(p *quorum.Proposal) {
 		p.Ledger, p.Action, p.Acts = l.id, admin.ReplaceHSMs, []string{quorum.ReplaceAct(l.size, root, signed)}
 		if x.proposal != nil {
 			x.proposal(p)
@@ -53,12 +53,12 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 	}
 
 	for i, v := range x.votes {
-		vote := quorum.VoteRecord{SPKI: by.roster.Officers[v].SPKI, Signature: l.sign(by.officers[v], 1, w.Proposal), Leaf: uint64(i)}
+		vote := quorum.VoteRecord{SPKI: by.userList.Officers[v].SPKI, Signature: l.sign(by.officers[v], 1, w.Proposal), Leaf: uint64(i)}
 		w.Votes = append(w.Votes, vote)
 	}
 
 	at := l.event(audit.OpReplace, func(f *audit.Fields) {
-		f.List(audit.TagWarrant, w.Evidence()...)
+		f.List(audit.TagSignedApproval, w.Evidence()...)
 		f.Hash(audit.TagGrant, w.Grant())
 		f.Bytes(audit.TagSPKI, k.spki)
 	})

@@ -100,11 +100,11 @@ func (l *made) ballot(raw []byte, v voter, d quorum.Decision) uint64 {
 }
 
 // decide goes the whole way to a grant. last is the entry of the last vote.
-func (l *made) decide(raw []byte, voters ...voter) (w quorum.Warrant, grant [32]byte, last, at uint64) {
+func (l *made) decide(raw []byte, voters ...voter) (w quorum.SignedApproval, grant [32]byte, last, at uint64) {
 	l.t.Helper()
 
 	l.propose(raw)
-	w = quorum.Warrant{Proposal: raw, Roster: l.roster}
+	w = quorum.SignedApproval{Proposal: raw, UserList: l.userList}
 	var leaves []uint64
 	for _, v := range voters {
 		last = l.ballot(raw, v, quorum.Approve)
@@ -118,53 +118,53 @@ func (l *made) decide(raw []byte, voters ...voter) (w quorum.Warrant, grant [32]
 }
 
 // changeTo returns a proposal that another roster follows the one in force.
-func (l *made) changeTo(next quorum.Roster) []byte {
+func (l *made) changeTo(next quorum.UserList) []byte {
 	return l.proposal(func(p *quorum.Proposal) {
-		p.Action, p.Acts = quorum.ChangeRoster, []string{quorum.ChangeRosterAct(next.Version, l.roster.Digest(), next.Digest())}
+		p.Action, p.Acts = quorum.ChangeUserList, []string{quorum.ChangeUserListAct(next.Version, l.userList.Digest(), next.Digest())}
 	})
 }
 
 // follows writes the entry of a change.
-func (l *made) follows(next quorum.Roster, grant [32]byte) uint64 {
+func (l *made) follows(next quorum.UserList, grant [32]byte) uint64 {
 	l.t.Helper()
-	return l.event(audit.OpRoster, func(f *audit.Fields) {
+	return l.event(audit.OpUserList, func(f *audit.Fields) {
 		f.Hash(audit.TagGrant, grant)
-		f.Hash(audit.TagRoster, next.Digest())
+		f.Hash(audit.TagUserList, next.Digest())
 		f.Uint64(audit.TagVersion, next.Version)
 	})
 }
 
 // change has officers decide that another roster follows, and puts it into force.
-func (l *made) change(next quorum.Roster, voters ...voter) (at uint64, grant [32]byte) {
+func (l *made) change(next quorum.UserList, voters ...voter) (at uint64, grant [32]byte) {
 	l.t.Helper()
 	w, grant, _, _ := l.decide(l.changeTo(next), voters...)
 	at = l.follows(next, grant)
-	l.changes = append(l.changes, quorum.RosterChange{Roster: next, Warrant: w, Leaf: at})
-	l.roster = next
+	l.changes = append(l.changes, quorum.UserListChange{UserList: next, SignedApproval: w, Leaf: at})
+	l.userList = next
 	return at, grant
 }
 
-// rosterFile is chancery/roster.json.
-func (l *made) rosterFile() any {
+// userListFile is chancery/roster.json.
+func (l *made) userListFile() any {
 	if len(l.changes) == 0 {
 		return l.base
 	}
 	return struct {
-		quorum.Roster
-		Changes []quorum.RosterChange `json:"changes"`
+		quorum.UserList
+		Changes []quorum.UserListChange `json:"changes"`
 	}{l.base, l.changes}
 }
 
-// rosterSource is a made ledger as a database would hold it, with the rows that its entries
+// userListSource is a made ledger as a database would hold it, with the rows that its entries
 // make; of a ledger that has only officers' decisions.
-type rosterSource struct {
+type userListSource struct {
 	nothingRevoked
 	l      *made
 	leaves [][]byte
 }
 
-func (l *made) source() *rosterSource {
-	s := &rosterSource{l: l}
+func (l *made) source() *userListSource {
+	s := &userListSource{l: l}
 	for b := l.bundle; len(b) > 0; {
 		n := 2 + int(binary.BigEndian.Uint16(b))
 		s.leaves, b = append(s.leaves, b[2:n]), b[n:]
@@ -172,12 +172,12 @@ func (l *made) source() *rosterSource {
 	return s
 }
 
-func (s *rosterSource) Head(context.Context) (audit.Head, error) {
+func (s *userListSource) Head(context.Context) (audit.Head, error) {
 	h := audit.Head{Size: s.l.size, Range: slices.Clone(s.l.rng)}
 	return h, nil
 }
 
-func (s *rosterSource) Leaves(_ context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+func (s *userListSource) Leaves(_ context.Context, from, to uint64, fn func(uint64, []byte) error) error {
 	for i := from; i < to && i < uint64(len(s.leaves)); i++ {
 		if err := fn(i, s.leaves[i]); err != nil {
 			return err
@@ -186,7 +186,7 @@ func (s *rosterSource) Leaves(_ context.Context, from, to uint64, fn func(uint64
 	return nil
 }
 
-func (s *rosterSource) StoredLeaves(ctx context.Context, from, to uint64, fn func(audit.StoredLeaf) error) error {
+func (s *userListSource) StoredLeaves(ctx context.Context, from, to uint64, fn func(audit.StoredLeaf) error) error {
 	return s.Leaves(ctx, from, to, func(i uint64, b []byte) error {
 		l, err := audit.DecodeLeaf(b)
 		if err != nil {
@@ -197,7 +197,7 @@ func (s *rosterSource) StoredLeaves(ctx context.Context, from, to uint64, fn fun
 }
 
 // each calls fn for every entry.
-func (s *rosterSource) each(fn func(i uint64, l audit.Leaf)) {
+func (s *userListSource) each(fn func(i uint64, l audit.Leaf)) {
 	for i, b := range s.leaves {
 		if l, err := audit.DecodeLeaf(b); err == nil {
 			fn(uint64(i), l)
@@ -205,7 +205,7 @@ func (s *rosterSource) each(fn func(i uint64, l audit.Leaf)) {
 	}
 }
 
-func (s *rosterSource) ProposalRows(_ context.Context, fn func(verify.ProposalRow) error) error {
+func (s *userListSource) ProposalRows(_ context.Context, fn func(verify.ProposalRow) error) error {
 	rows := map[[32]byte]*verify.ProposalRow{}
 	var order [][32]byte
 	s.each(func(i uint64, l audit.Leaf) {
@@ -238,7 +238,7 @@ func (s *rosterSource) ProposalRows(_ context.Context, fn func(verify.ProposalRo
 	return nil
 }
 
-func (s *rosterSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error) error {
+func (s *userListSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error) error {
 	var err error
 	s.each(func(i uint64, l audit.Leaf) {
 		if err != nil || l.Op != audit.OpVote {
@@ -252,8 +252,8 @@ func (s *rosterSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error
 		r.Decision = uint8(d)
 		r.Signature, _ = l.Get(audit.TagVote)
 
-		for _, roster := range append([]quorum.Roster{s.l.base}, rostersOf(s.l.changes)...) {
-			for _, o := range roster.Officers {
+		for _, userList := range append([]quorum.UserList{s.l.base}, userListsOf(s.l.changes)...) {
+			for _, o := range userList.Officers {
 				for _, k := range append([]quorum.Passkey{{SPKI: o.SPKI}}, o.Passkeys...) {
 					if sha256.Sum256(k.SPKI) == by {
 						r.Officer, r.SPKI = o.Name, k.SPKI
@@ -268,39 +268,39 @@ func (s *rosterSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error
 	return err
 }
 
-func rostersOf(changes []quorum.RosterChange) (out []quorum.Roster) {
+func userListsOf(changes []quorum.UserListChange) (out []quorum.UserList) {
 	for _, c := range changes {
-		out = append(out, c.Roster)
+		out = append(out, c.UserList)
 	}
 	return out
 }
 
-func (s *rosterSource) RosterRows(context.Context) ([]audit.RosterRow, error) {
+func (s *userListSource) UserListRows(context.Context) ([]audit.UserListRow, error) {
 	return admin.History{Base: s.l.base, Changes: s.l.changes}.Rows()
 }
 
-func (*rosterSource) Tile(context.Context, int, uint64) ([]byte, error) {
+func (*userListSource) Tile(context.Context, int, uint64) ([]byte, error) {
 	return nil, audit.ErrNotFound
 }
-func (*rosterSource) Recoveries(context.Context) ([]uint64, error)               { return nil, nil }
-func (*rosterSource) Beyond(context.Context, uint64) (int, string, error)        { return 0, "", nil }
-func (*rosterSource) OpenRows(context.Context, func(uint64, string) error) error { return nil }
-func (*rosterSource) Checkpoints(context.Context, func(uint64, string, string) error) error {
+func (*userListSource) Recoveries(context.Context) ([]uint64, error)               { return nil, nil }
+func (*userListSource) Beyond(context.Context, uint64) (int, string, error)        { return 0, "", nil }
+func (*userListSource) OpenRows(context.Context, func(uint64, string) error) error { return nil }
+func (*userListSource) Checkpoints(context.Context, func(uint64, string, string) error) error {
 	return nil
 }
-func (*rosterSource) Artefacts(context.Context, uint64, uint64, func(verify.Artefact) error) error {
+func (*userListSource) Artefacts(context.Context, uint64, uint64, func(verify.Artefact) error) error {
 	return nil
 }
-func (*rosterSource) SerialRows(context.Context, func(verify.SerialRow) error) error { return nil }
-func (*rosterSource) IssuerRows(context.Context, func(verify.IssuerRow) error) error { return nil }
-func (*rosterSource) KeyRows(context.Context, func(verify.KeyRow) error) error       { return nil }
-func (*rosterSource) PolicyRows(context.Context, func(verify.PolicyRow) error) error { return nil }
-func (*rosterSource) MemberRows(context.Context, func(verify.MemberRow) error) error { return nil }
-func (*rosterSource) RecipientRows(context.Context, func(verify.RecipientRow) error) error {
+func (*userListSource) SerialRows(context.Context, func(verify.SerialRow) error) error { return nil }
+func (*userListSource) IssuerRows(context.Context, func(verify.IssuerRow) error) error { return nil }
+func (*userListSource) KeyRows(context.Context, func(verify.KeyRow) error) error       { return nil }
+func (*userListSource) PolicyRows(context.Context, func(verify.PolicyRow) error) error { return nil }
+func (*userListSource) HSMRows(context.Context, func(verify.HSMRow) error) error       { return nil }
+func (*userListSource) RecipientRows(context.Context, func(verify.RecipientRow) error) error {
 	return nil
 }
-func (*rosterSource) BackupRows(context.Context, func(verify.BackupRow) error) error { return nil }
-func (*rosterSource) Openings(context.Context, audit.OpeningQuery, func(audit.StoredOpenings) error) error {
+func (*userListSource) BackupRows(context.Context, func(verify.BackupRow) error) error { return nil }
+func (*userListSource) Openings(context.Context, audit.OpeningQuery, func(audit.StoredOpenings) error) error {
 	return nil
 }
 
@@ -339,29 +339,29 @@ func (nothingRevoked) CRLBytes(context.Context, [32]byte, uint64, bool) ([]byte,
 // nothingArchived is the archive of a ledger from which nothing has left.
 type nothingArchived struct{}
 
-func (nothingArchived) StretchAt(context.Context, uint64) (archive.Stretch, error) {
-	return archive.Stretch{}, audit.ErrNotFound
+func (nothingArchived) SegmentAt(context.Context, uint64) (archive.Segment, error) {
+	return archive.Segment{}, audit.ErrNotFound
 }
 
-func (nothingArchived) Newest(context.Context) (archive.Stretch, error) {
-	return archive.Stretch{}, audit.ErrNotFound
+func (nothingArchived) Newest(context.Context) (archive.Segment, error) {
+	return archive.Segment{}, audit.ErrNotFound
 }
 
 func (nothingArchived) Contents(context.Context, archive.Record) (*archive.Contents, error) {
 	return nil, audit.ErrNotFound
 }
 
-func (s *rosterSource) VerifySource() verify.Source {
+func (s *userListSource) VerifySource() verify.Source {
 	return verify.Source{Ledger: s, Certificates: s, Revocations: s, Cluster: s, Approvals: s, Archive: nothingArchived{}}
 }
 
 // madeParameters are the parameters of all proposals of [made.proposal].
 var madeParameters = []byte(`{"made":true}`)
 
-// TestHSM11Rosters has a CA write decisions that its officers did not make, in every way that
+// TestHSM11UserLists has a CA write decisions that its officers did not make, in every way that
 // changes of the roster, passkeys and groups open. audit verify and chancery-verify, which
 // share no code, both name the entry.
-func TestHSM11Rosters(t *testing.T) {
+func TestHSM11UserLists(t *testing.T) {
 	t.Parallel()
 
 	_, edKey, _ := ed25519.GenerateKey(rand.Reader)
@@ -384,8 +384,8 @@ func TestHSM11Rosters(t *testing.T) {
 	// Officers 1 to 3 of leaf 0 decide on these: dan, eve and fay with passkeys, dan with a
 	// CLI key too; gus looks on.
 	gus := passkey(t, "gus", newECDSA(t), nil)
-	second := func(l *made) quorum.Roster {
-		n := l.roster.Successor()
+	second := func(l *made) quorum.UserList {
+		n := l.userList.Successor()
 		n.RPID, n.Origins = "ca.example", []string{"https://ca.example"}
 		n.Officers = append(n.Officers, person(dan, spkiOf(t, danCLI), co), person(eve, nil, co), person(fay, nil, co),
 			person(gus, nil, []rbac.Assignment{{Role: rbac.Auditor}}))
@@ -393,8 +393,8 @@ func TestHSM11Rosters(t *testing.T) {
 	}
 
 	// Then officer-1 leaves, and groups come.
-	third := func(l *made) quorum.Roster {
-		n := l.roster.Successor()
+	third := func(l *made) quorum.UserList {
+		n := l.userList.Successor()
 		n.Officers = n.Officers[1:]
 		n.CLI = 1
 		n.Groups = []quorum.Group{
@@ -413,7 +413,7 @@ func TestHSM11Rosters(t *testing.T) {
 			l.decide(act(l), l.cliVoter(1), dan)
 			l.decide(act(l), l.cliVoter(2), eve)
 			l.decide(act(l), l.cliVoter(1), fay)
-			next := l.roster.Successor()
+			next := l.userList.Successor()
 			next.Quorum = 3
 			l.change(next, eve, l.cliVoter(1))
 			l.decide(act(l), dan, fay, l.cliVoter(2))
@@ -423,7 +423,7 @@ func TestHSM11Rosters(t *testing.T) {
 			raw := act(l)
 			l.propose(raw)
 			l.ballot(raw, dan, quorum.Approve)
-			l.change(l.roster.Successor(), eve, l.cliVoter(1))
+			l.change(l.userList.Successor(), eve, l.cliVoter(1))
 			l.ballot(raw, eve, quorum.Approve)
 			return none
 		}},
@@ -432,10 +432,10 @@ func TestHSM11Rosters(t *testing.T) {
 			return last
 		}},
 		"previous officers decide": {"not in force", "other officers", func(l *made) uint64 {
-			now := l.roster
-			l.roster = l.base
+			now := l.userList
+			l.userList = l.base
 			raw := act(l)
-			l.roster = now
+			l.userList = now
 			_, _, _, at := l.decide(raw, l.cliVoter(0), l.cliVoter(1))
 			return at
 		}},
@@ -443,60 +443,60 @@ func TestHSM11Rosters(t *testing.T) {
 			raw := act(l)
 			l.propose(raw)
 			a, b := l.ballot(raw, dan, quorum.Approve), l.ballot(raw, l.cliVoter(1), quorum.Approve)
-			l.change(l.roster.Successor(), eve, l.cliVoter(1))
+			l.change(l.userList.Successor(), eve, l.cliVoter(1))
 			at, _ := l.grant(raw, a, b)
 			return at
 		}},
 		"a change without a grant": {"without a grant", "without a grant", func(l *made) uint64 {
-			next := l.roster.Successor()
-			return l.event(audit.OpRoster, func(f *audit.Fields) {
-				f.Hash(audit.TagRoster, next.Digest())
+			next := l.userList.Successor()
+			return l.event(audit.OpUserList, func(f *audit.Fields) {
+				f.Hash(audit.TagUserList, next.Digest())
 				f.Uint64(audit.TagVersion, next.Version)
 			})
 		}},
 		"a change by the grant of genesis": {"no officers approved", "no officers approved", func(l *made) uint64 {
-			return l.follows(l.roster.Successor(), genesisGrant())
+			return l.follows(l.userList.Successor(), genesisGrant())
 		}},
 		"another roster than was decided": {"no officers approved", "no officers approved", func(l *made) uint64 {
-			next := l.roster.Successor()
+			next := l.userList.Successor()
 			_, grant, _, _ := l.decide(l.changeTo(next), dan, l.cliVoter(1))
 			next.Quorum, next.Groups = 3, nil
 			return l.follows(next, grant)
 		}},
 		"the same change a second time": {"no officers approved", "no officers approved", func(l *made) uint64 {
-			next := l.roster.Successor()
+			next := l.userList.Successor()
 			_, grant := l.change(next, dan, l.cliVoter(1))
 			return l.follows(next, grant)
 		}},
 		"the first change again": {"no officers approved", "no officers approved", func(l *made) uint64 {
-			return l.follows(l.changes[0].Roster, l.changes[0].Warrant.Grant())
+			return l.follows(l.changes[0].UserList, l.changes[0].SignedApproval.Grant())
 		}},
 		"a change from another roster than the one in force": {"no officers approved", "no officers approved", func(l *made) uint64 {
-			next := l.roster.Successor()
+			next := l.userList.Successor()
 			raw := l.proposal(func(p *quorum.Proposal) {
-				p.Action, p.Acts = quorum.ChangeRoster, []string{quorum.ChangeRosterAct(next.Version, l.base.Digest(), next.Digest())}
+				p.Action, p.Acts = quorum.ChangeUserList, []string{quorum.ChangeUserListAct(next.Version, l.base.Digest(), next.Digest())}
 			})
 			_, grant, _, _ := l.decide(raw, dan, l.cliVoter(1))
 			return l.follows(next, grant)
 		}},
 		"a version is left out": {"does not follow version 6", "after version 2", func(l *made) uint64 {
-			next := l.roster.Successor()
+			next := l.userList.Successor()
 			next.Version = 7
 			at, _ := l.change(next, dan, l.cliVoter(1))
 			return at
 		}},
 		"a roster that the database lost": {"not contain the list of users", "not contain the list of users", func(l *made) uint64 {
-			at, _ := l.change(l.roster.Successor(), dan, l.cliVoter(1))
+			at, _ := l.change(l.userList.Successor(), dan, l.cliVoter(1))
 			l.changes = l.changes[:2]
 			return at
 		}},
 		"another roster in the database": {"does not contain the list of users", "did not approve", func(l *made) uint64 {
-			at, _ := l.change(l.roster.Successor(), dan, l.cliVoter(1))
-			l.changes[2].Roster.Quorum = 1 + l.changes[2].Roster.Quorum
+			at, _ := l.change(l.userList.Successor(), dan, l.cliVoter(1))
+			l.changes[2].UserList.Quorum = 1 + l.changes[2].UserList.Quorum
 			return at
 		}},
 		"a roster of another entry": {"does not contain the list of users", "does not contain the list of users", func(l *made) uint64 {
-			at, _ := l.change(l.roster.Successor(), dan, l.cliVoter(1))
+			at, _ := l.change(l.userList.Successor(), dan, l.cliVoter(1))
 			l.changes[2].Leaf--
 			return at
 		}},
@@ -542,7 +542,7 @@ func TestHSM11Rosters(t *testing.T) {
 			return at
 		}},
 		"too few CLI keys": {"by CLI keys", "by a CLI key", func(l *made) uint64 {
-			n := l.roster.Successor()
+			n := l.userList.Successor()
 			n.Groups = nil
 			l.change(n, dan, l.cliVoter(1))
 			_, _, _, at := l.decide(act(l), eve, fay)
@@ -578,7 +578,7 @@ func TestHSM11Rosters(t *testing.T) {
 			return none
 		}},
 		"a roster that lets one decide": {"version 3 of the list of users lets 1 officers decide", "quorum of 1", func(l *made) uint64 {
-			n := l.roster.Successor()
+			n := l.userList.Successor()
 			n.Quorum, n.CLI, n.Groups = 1, 0, nil
 			at, _ := l.change(n, dan, l.cliVoter(1))
 			return at
@@ -615,15 +615,15 @@ func TestHSM11Rosters(t *testing.T) {
 	}
 }
 
-// TestAttack_HSM_11_UnboundRoster: digests of rosters do not bind everything that an export
+// TestAttack_HSM_11_UnboundUserList: digests of rosters do not bind everything that an export
 // could say: of the first roster only names, keys and the quorum, of numbers 16 bits. What a
 // CA adds there decides nothing.
-func TestAttack_HSM_11_UnboundRoster(t *testing.T) {
+func TestAttack_HSM_11_UnboundUserList(t *testing.T) {
 	tier.Slow(t)
 
 	mal, mel := passkey(t, "officer-1", newECDSA(t), nil), passkey(t, "officer-2", newECDSA(t), nil)
 	grouped := func(l *made, members ...string) {
-		n := l.roster.Successor()
+		n := l.userList.Successor()
 		n.CLI, n.Groups = 2, []quorum.Group{{Name: "old", Quorum: 2, Members: members}}
 		l.change(n, l.cliVoter(0), l.cliVoter(1))
 	}
@@ -641,12 +641,12 @@ func TestAttack_HSM_11_UnboundRoster(t *testing.T) {
 		}},
 		"a group's quorum beyond 16 bits": {"version 1 of the list of users has a group", func(l *made) {
 			grouped(l, "officer-1", "officer-2")
-			l.changes[0].Roster.Groups[0].Quorum -= 1 << 16
+			l.changes[0].UserList.Groups[0].Quorum -= 1 << 16
 			l.decide(l.proposal(nil), l.cliVoter(1), l.cliVoter(2))
 		}},
 		"CLI votes beyond 16 bits": {"version 1 of the list of users requires", func(l *made) {
 			grouped(l, "officer-1", "officer-2")
-			l.changes[0].Roster.CLI -= 1 << 16
+			l.changes[0].UserList.CLI -= 1 << 16
 			l.decide(l.proposal(nil), l.cliVoter(0), l.cliVoter(1))
 		}},
 		"a member of a group twice": {"version 1 of the list of users has a group", func(l *made) {

@@ -15,18 +15,18 @@ import (
 
 // earlierRequest is a proposal with the roster under which it was made.
 type earlierRequest struct {
-	raw    []byte
-	roster quorum.Roster
+	raw      []byte
+	userList quorum.UserList
 }
 
 func (l *made) ask(raw []byte) earlierRequest {
 	l.propose(raw)
-	return earlierRequest{raw, l.roster}
+	return earlierRequest{raw, l.userList}
 }
 
 // grantLater has the first two officers approve a request, and writes a grant that names its roster as an earlier one.
-func (l *made) grantLater(q earlierRequest) (w quorum.Warrant, at uint64) {
-	w = quorum.Warrant{Proposal: q.raw, Roster: q.roster}
+func (l *made) grantLater(q earlierRequest) (w quorum.SignedApproval, at uint64) {
+	w = quorum.SignedApproval{Proposal: q.raw, UserList: q.userList}
 	var indexes []byte
 	for _, v := range []voter{l.cliVoter(0), l.cliVoter(1)} {
 		vote := quorum.VoteRecord{Officer: v.name, SPKI: v.spki, Decision: quorum.Approve, Signature: v.sign(quorum.Approve, q.raw)}
@@ -39,26 +39,26 @@ func (l *made) grantLater(q earlierRequest) (w quorum.Warrant, at uint64) {
 		f.Hash(audit.TagProposalHash, quorum.ProposalHash(q.raw))
 		f.Bytes(audit.TagVotes, indexes)
 		f.Hash(audit.TagGrant, w.Grant())
-		f.Hash(audit.TagEarlierRoster, q.roster.Digest())
+		f.Hash(audit.TagEarlierUserList, q.userList.Digest())
 	})
 }
 
 // mergeLater puts a roster into force under the warrant of an earlier request.
-func (l *made) mergeLater(next quorum.Roster, w quorum.Warrant) uint64 {
-	at := l.event(audit.OpRoster, func(f *audit.Fields) {
+func (l *made) mergeLater(next quorum.UserList, w quorum.SignedApproval) uint64 {
+	at := l.event(audit.OpUserList, func(f *audit.Fields) {
 		f.Hash(audit.TagGrant, w.Grant())
-		f.Hash(audit.TagRoster, next.Digest())
+		f.Hash(audit.TagUserList, next.Digest())
 		f.Uint64(audit.TagVersion, next.Version)
-		f.Hash(audit.TagEarlierRoster, w.Roster.Digest())
+		f.Hash(audit.TagEarlierUserList, w.UserList.Digest())
 	})
-	l.changes = append(l.changes, quorum.RosterChange{Roster: next, Warrant: w, Leaf: at})
-	l.roster = next
+	l.changes = append(l.changes, quorum.UserListChange{UserList: next, SignedApproval: w, Leaf: at})
+	l.userList = next
 	return at
 }
 
 // with returns the successor of the roster in force, with further officers who have passkeys.
-func (l *made) with(people ...voter) quorum.Roster {
-	next := l.roster.Successor()
+func (l *made) with(people ...voter) quorum.UserList {
+	next := l.userList.Successor()
 	next.RPID = "ca.example"
 	next.Origins = []string{"https://ca.example"}
 	for _, v := range people {
@@ -71,8 +71,8 @@ func (l *made) with(people ...voter) quorum.Roster {
 	return next
 }
 
-func (l *made) without(name string) quorum.Roster {
-	next := l.roster.Successor()
+func (l *made) without(name string) quorum.UserList {
+	next := l.userList.Successor()
 	next.Officers = slices.DeleteFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == name })
 	return next
 }
@@ -84,7 +84,7 @@ func TestRequestsOutlastOnlyTheAdditionOfPeople(t *testing.T) {
 	dan := passkey(t, "dan", newECDSA(t), nil)
 	eve := passkey(t, "eve", newECDSA(t), nil)
 	fay := passkey(t, "fay", newECDSA(t), nil)
-	enact := func(l *made, next quorum.Roster) { l.change(next, l.cliVoter(0), l.cliVoter(1)) }
+	enact := func(l *made, next quorum.UserList) { l.change(next, l.cliVoter(0), l.cliVoter(1)) }
 
 	for name, story := range map[string]func(l *made) (violation uint64){
 		"a request after two additions": func(l *made) uint64 {

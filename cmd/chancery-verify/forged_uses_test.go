@@ -27,7 +27,7 @@ func TestVerifyUses(t *testing.T) {
 		f.Bytes(tag, value)
 	}
 
-	attempts := func(n uint32) []byte { return audit.EncodeAttempts([]audit.Attempt{{Member: "alpha", Count: n}}) }
+	attempts := func(n uint32) []byte { return audit.EncodeAttempts([]audit.Attempt{{HSM: "alpha", Count: n}}) }
 	for name, c := range map[string]struct {
 		closing bool // is what is changed
 		tag     audit.Tag
@@ -57,7 +57,7 @@ func TestVerifyUses(t *testing.T) {
 			listed, _ := uses.Encode()
 			root := uses.Root()
 			l := newMade(t, nil)
-			intent := l.intent(audit.OpSeal, audit.PurposeSealing, key, nil, func(f *audit.Fields) {
+			intent := l.intent(audit.OpSeal, audit.PurposeEncryption, key, nil, func(f *audit.Fields) {
 				*f = append(*f, listed...)
 				if set(f, audit.TagTBSHash, root[:]); !c.closing {
 					set(f, c.tag, c.value)

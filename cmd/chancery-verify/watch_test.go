@@ -455,7 +455,7 @@ func TestWitnessCosignsNothingWhileAnAlarmStands(t *testing.T) {
 	expect.Equal(t, "the status afterwards", r.submit(t, int(l.size), now, now.newest), http.StatusOK)
 }
 
-func TestWatchDoesNotBelieveThatACertificateFailed(t *testing.T) {
+func TestWatchDoesNotTrustThatACertificateFailed(t *testing.T) {
 	l := withRoot(t)
 	w := begun(t, l, "--name", "pay.example")
 

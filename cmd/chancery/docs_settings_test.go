@@ -55,7 +55,7 @@ func TestDocsSettingsExamplesAreValid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cfg.Members(); err != nil {
+	if _, err := cfg.HSMs(); err != nil {
 		t.Error(err)
 	}
 }
@@ -98,11 +98,11 @@ func programDefaults(t *testing.T) map[string]any {
 	defaults["ledger.retain_personal"] = fmt.Sprintf("%gy", retention.Hours()/24/365)
 	defaults["ledger.sweep"] = cfg.SweepInterval()
 	defaults["revoke_alone"] = cfg.RevokeAloneLimit()
-	defaults["sealing.timeout"] = fmt.Sprintf("%dms", cfg.Sealing.RequestTime().Milliseconds())
+	defaults["sealing.timeout"] = fmt.Sprintf("%dms", cfg.Encryption.RequestTime().Milliseconds())
 	defaults["signing.tsa_rate"] = cfg.Signing.StampsPerSecond()
 
 	defaults["signing.max_file"] = cfg.Signing.MaxFileBytes() >> 20
-	defaults["hsm.members.weak_unwrap"] = config.MemberConfig{}.WeakUnwrap
+	defaults["hsm.members.weak_unwrap"] = config.HSMConfig{}.WeakUnwrap
 	defaults["hsm.members.mldsa.external_mu"] = device.MLDSA{}.ExternalMu
 	defaults["hsm.members.replication"] = hsmstore.ReplicateWrap
 	defaults["hsm.members.sessions"] = inSource("hsmstore/worker/internal/signer/sessions.go", `defaultSessions += (\d+)`)

@@ -47,12 +47,12 @@ func TestDocsGeneratedProblems(t *testing.T) {
 	kinds := slices.SortedStableFunc(slices.Values(problem.Kinds), func(a, b problem.Kind) int { return a.Status - b.Status })
 	table := manual.Heading("Type", "Status", "Meaning", "What to do")
 	for _, kind := range kinds {
-		cure := manual.Inline(kind.Cure)
+		remedy := manual.Inline(kind.Remedy)
 		if kind.Retry > 0 {
-			cure += fmt.Sprintf(" (`Retry-After: %d`)", kind.Retry)
+			remedy += fmt.Sprintf(" (`Retry-After: %d`)", kind.Retry)
 		}
-		cure += " See " + manual.Inline(kind.Manual()) + "."
-		table += manual.Row("`"+string(kind.Slug)+"`", strconv.Itoa(kind.Status), manual.Inline(kind.Meaning), cure)
+		remedy += " See " + manual.Inline(kind.Manual()) + "."
+		table += manual.Row("`"+string(kind.Slug)+"`", strconv.Itoa(kind.Status), manual.Inline(kind.Meaning), remedy)
 	}
 	manual.GeneratePart(t, "docs/reference/api-errors.md", "web/problem/kinds.go", table)
 }

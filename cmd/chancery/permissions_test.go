@@ -105,24 +105,24 @@ var arguments = map[string]string{
 const aProfile = `{"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"]}`
 
 // answers let a command continue, by the path below /api/v1/; id is that of the proposal.
-func answers(t *testing.T, roster quorum.Roster) (id string, out map[string]string) {
+func answers(t *testing.T, userList quorum.UserList) (id string, out map[string]string) {
 	t.Helper()
 
-	next := roster.Successor()
+	next := userList.Successor()
 	next.Quorum++
-	parameters := must(admin.ChangeParameters(roster, next))
-	terms := admin.Terms{Ledger: [32]byte{1}, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	p := terms.Draft(quorum.ChangeRoster, must(derive(quorum.ChangeRoster, parameters)), parameters, quorum.AdminToken,
+	parameters := must(admin.ChangeParameters(userList, next))
+	terms := admin.Terms{Ledger: [32]byte{1}, UserList: userList, UserListDigest: userList.Digest(), PolicyDigest: userList.PolicyDigest()}
+	p := terms.Draft(quorum.ChangeUserList, must(derive(quorum.ChangeUserList, parameters)), parameters, quorum.AdminToken,
 		time.Now(), time.Hour)
 	raw := must(p.Encode())
 	id = quorum.ProposalID(quorum.ProposalHash(raw))
 
 	text := func(v any) string { return string(must(json.Marshal(v))) }
 	return id, map[string]string{
-		"officers": text(map[string]any{"roster": roster}),
+		"officers": text(map[string]any{"roster": userList}),
 		"machines": `{"machines": [{"id": "4f2a9c07d1e35b68", "name": "ci"}]}`,
 		"approvals": text(map[string]any{
-			"terms": map[string]any{"ledger": hex.EncodeToString(terms.Ledger[:]), "roster": roster},
+			"terms": map[string]any{"ledger": hex.EncodeToString(terms.Ledger[:]), "roster": userList},
 		}),
 		"approvals/" + id: text(map[string]any{
 			"id": id, "state": "pending", "action": p.Action, "acts": p.Acts, "requester": p.Requester,
@@ -159,14 +159,14 @@ func answers(t *testing.T, roster quorum.Roster) (id string, out map[string]stri
 // and a ceremony's transcript comes after its last step.
 var notAsked = map[string][]rbac.Permission{
 	"hsm share": {rbac.Vote}, "hsm activate": {rbac.ReadHSM}, "ca rotate": {rbac.ManageHSM, rbac.RevokeCertificates},
-	"ceremony run":  {rbac.ReadLedger, rbac.ReadOfficers, rbac.ManageHSM},
+	"ceremony run":  {rbac.ReadAuditLog, rbac.ReadOfficers, rbac.ManageHSM},
 	"connect":       {},                        // it needs a plan from the server; TestConnectCommand has one
 	"ca from-vault": {rbac.RevokeCertificates}, // it needs a Vault; TestFromVault has one
 	// It needs a plan from the server too; TestDeviceSetupTakesOneVote has one.
 	"enrol create": {rbac.ReadPolicies},
 	"ssh create":   {},
 	// These need a program at their socket, or another service; TestEncryptionPrograms has both.
-	"agent": {rbac.OpenData}, "kms-plugin": {rbac.SealData, rbac.OpenData}, "reencrypt": {rbac.OpenData},
+	"agent": {rbac.DecryptData}, "kms-plugin": {rbac.EncryptData, rbac.DecryptData}, "reencrypt": {rbac.DecryptData},
 }
 
 // recordingServer records the requests of commands and refuses them. If reads is set it answers those that change nothing,
@@ -233,18 +233,18 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	}
 
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	roster := quorum.Roster{Version: 1, Quorum: 2}
+	userList := quorum.UserList{Version: 1, Quorum: 2}
 	for i, name := range []string{"ada", "bob", "cyd"} {
 		one := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 		if i == 0 {
 			one = key
 		}
-		roster.Officers = append(roster.Officers, quorum.Officer{
+		userList.Officers = append(userList.Officers, quorum.Officer{
 			Name: name, SPKI: must(x509.MarshalPKIXPublicKey(one.Public())), Roles: []rbac.Assignment{{Role: rbac.CryptoOfficer}},
 		})
 	}
 
-	id, canned := answers(t, roster)
+	id, canned := answers(t, userList)
 	caTemplate := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Old CA"}, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
@@ -263,7 +263,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	canned["keys/k.v2/versions"] = canned["keys/k/versions"]
 	server.answers = canned
 
-	changed := roster
+	changed := userList
 	changed.Quorum = 3
 	policies := filepath.Join(dir, "policies")
 	if err := os.MkdirAll(filepath.Join(policies, "profiles"), 0o755); err != nil {

@@ -18,16 +18,17 @@ var digestOfZeros = `"` + strings.Repeat("A", 43) + `="`
 
 // wishes has parameters for each kind of request, and what the requester then wants.
 var wishes = map[string]struct{ parameters, wish string }{
-	quorum.ChangeRoster: {`{}`, "change the people or the rules of approval"},
+	quorum.ChangeUserList: {`{}`, "change the people or the rules of approval"},
 	admin.ChangePolicy: {
 		`{"changes":[{"document":{},"kind":"profile","name":"week"},{"kind":"signing","name":"old"}]}`,
 		"put the certificate profile week into force and retire the signing policy of old",
 	},
-	admin.SetCeilings:    {`{}`, "set the ceilings to what the policies need"},
-	admin.ConnectProgram: {`{"name":"r","use":"github","key":"k","repository":"acme/app"}`, "let the jobs of acme/app sign with the key k"},
-	admin.RenewMachines:  {`{"machines":[{"name":"a"},{"name":"b"}]}`, "renew the access of the service accounts a and b"},
-	admin.AdoptAccount:   {`{"name":"ci"}`, "hand the service account ci over to the organisation"},
-	admin.RotateAccount:  {`{"name":"ci"}`, "get a new API token of the service account ci"},
+	admin.SetSigningLimits: {`{}`, "set the ceilings to what the policies need"},
+	admin.ConnectProgram: {`{"name":"r","use":"github","key":"k","repository":"acme/app"}`,
+		"let the jobs of acme/app sign with the key k"},
+	admin.RenewServiceAccounts: {`{"machines":[{"name":"a"},{"name":"b"}]}`, "renew the access of the service accounts a and b"},
+	admin.AdoptAccount:         {`{"name":"ci"}`, "hand the service account ci over to the organisation"},
+	admin.RotateAccount:        {`{"name":"ci"}`, "get a new API token of the service account ci"},
 
 	admin.GenerateKey: {`{"name":"k","purpose":"sealing"}`, "create the encryption key k"},
 	admin.AdoptKey:    {`{"name":"k","purpose":"code","member":"a"}`, "adopt a key that is on the HSM a, as the code-signing key k"},
@@ -37,9 +38,9 @@ var wishes = map[string]struct{ parameters, wish string }{
 	admin.RepairKey:   {`{"name":"k","member":"a"}`, "repair the copy of the key k on the HSM a"},
 	admin.DestroyKey:  {`{"name":"k"}`, "destroy the key k"},
 
-	admin.AddMember:    {`{"name":"safe","role":"offline"}`, "add the offline HSM safe"},
-	admin.RemoveMember: {`{"name":"a"}`, "remove the HSM a"},
-	admin.SplitSOPIN:   {`{"member":"a","threshold":2}`, "split the SO PIN of the HSM a among the officers"},
+	admin.AddHSM:     {`{"name":"safe","role":"offline"}`, "add the offline HSM safe"},
+	admin.RemoveHSM:  {`{"name":"a"}`, "remove the HSM a"},
+	admin.SplitSOPIN: {`{"member":"a","threshold":2}`, "split the SO PIN of the HSM a among the officers"},
 
 	admin.MakeIssuer:       {`{"name":"web","parent":"root"}`, "create the CA web below root"},
 	admin.RotateIssuer:     {`{"name":"web","successor":"web-2","issuer":{"name":"web-2"}}`, "replace the CA web with web-2"},
@@ -68,7 +69,7 @@ var wishes = map[string]struct{ parameters, wish string }{
 }
 
 var finalActions = []string{
-	admin.DestroyKey, admin.ExportKey, admin.RemoveMember, admin.RevokeIssuer, admin.RevokeMany, admin.RetireCluster,
+	admin.DestroyKey, admin.ExportKey, admin.RemoveHSM, admin.RevokeIssuer, admin.RevokeMany, admin.RetireCluster,
 	admin.Restore, admin.RecoverLedger, admin.ReplaceHSMs,
 }
 
@@ -106,13 +107,13 @@ func TestEveryRequestHasASentenceAndAConsequence(t *testing.T) {
 
 func TestEveryOfferHasASentenceAndAConsequence(t *testing.T) {
 	declared := requests.Declared(features.All())
-	for _, offer := range features.All().Offers() {
-		parameters := fmt.Sprintf(`{"name":"shop","repository":"shop","key":"k","use":%q}`, offer.Use)
+	for _, template := range features.All().Templates() {
+		parameters := fmt.Sprintf(`{"name":"shop","repository":"shop","key":"k","use":%q}`, template.Use)
 		b := declared.Describe(admin.ConnectProgram, []byte(parameters))
 		if wish := b.Title.String(); !strings.Contains(wish, " shop") {
-			t.Errorf("the use %s is told as %q, want its name in it", offer.Use, wish)
+			t.Errorf("the use %s is told as %q, want its name in it", template.Use, wish)
 		}
-		checkConsequences(t, string(offer.Use), b)
+		checkConsequences(t, string(template.Use), b)
 	}
 }
 

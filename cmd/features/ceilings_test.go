@@ -43,9 +43,9 @@ func withPolicy(kind, name, document string) request.Effect {
 	return request.Effect{Policies: []policy.Change{{Kind: kind, Name: name, Document: []byte(document)}}}
 }
 
-func TestSignerTakesCeilingsOfEveryRequestThatChangesThem(t *testing.T) {
-	for _, action := range append(requests.Declared(features.All()).WithEffects(), admin.SetCeilings) {
-		expect.Equal(t, "whether "+action+" may change ceilings", terms.MayChangeCeilings(action), true)
+func TestSignerTakesSigningLimitsOfEveryRequestThatChangesThem(t *testing.T) {
+	for _, action := range append(requests.Declared(features.All()).WithEffects(), admin.SetSigningLimits) {
+		expect.Equal(t, "whether "+action+" may change ceilings", terms.MayChangeSigningLimits(action), true)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestEveryPurposeHasItsAllowances(t *testing.T) {
 	}
 }
 
-func TestRequestsChangeOnlyTheirOwnCeilings(t *testing.T) {
+func TestRequestsChangeOnlyTheirOwnSigningLimits(t *testing.T) {
 	stock := emptyStock().After(request.Effect{Keys: []request.Key{{Name: "release", Purpose: audit.PurposeCode, Algorithm: "P-256"}}})
 	rotation := withPolicy("rotation", "release", `{"purpose": "code", "algorithm": "P-256", "versions": 2}`)
 	rotation.Keys = []request.Key{{Name: "release.v2", Purpose: audit.PurposeCode, Algorithm: "P-256"}}

@@ -18,16 +18,16 @@ import (
 type Cache struct {
 	accounts    *cache.Rows[acme.Account]
 	buckets     *cache.Rows[int64]
-	withdrawals *cache.Rows[string] // by subject, except those about accounts
+	revocations *cache.Rows[string] // by subject, except those about accounts
 	thumbprints *cache.Filter       // of accounts
 }
 
-// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same database.
+// NewCache returns an empty cache, to be shared by one [TableSet] and the readers of the same database.
 func NewCache() Cache {
 	return Cache{
 		accounts:    cache.NewRows[acme.Account](cache.Size),
 		buckets:     cache.NewRows[int64](cache.Size),
-		withdrawals: cache.NewRows[string](cache.Size),
+		revocations: cache.NewRows[string](cache.Size),
 		thumbprints: cache.NewFilter(),
 	}
 }
@@ -35,11 +35,11 @@ func NewCache() Cache {
 // writer has the writers that need the cache: to tell it which buckets they change, or to read the era.
 type writer struct{ cache Cache }
 
-// Noun declares the row changes that this package stores, and what each does to the cache.
-func Noun(c Cache) dbstore.Noun {
+// TableSet declares the row changes that this package stores, and what each does to the cache.
+func TableSet(c Cache) dbstore.TableSet {
 	w := writer{cache: c}
-	return dbstore.Noun{
-		Caches: []dbstore.Cache{c.accounts, c.buckets, c.withdrawals, c.thumbprints},
+	return dbstore.TableSet{
+		Caches: []dbstore.Cache{c.accounts, c.buckets, c.revocations, c.thumbprints},
 		Protected: []dbstore.Table{
 			{Name: "acme_binding", Review: "external account keys", Redact: redactBinding},
 			{Name: "acme_withdrawal", Derived: true},

@@ -14,7 +14,7 @@ func adopt(t *dbstore.Tx) error {
 	if err := noteUntagged(t, time.Now()); err != nil {
 		return fmt.Errorf("looking for expired orders: %w", err)
 	}
-	if err := reconcileWithdrawals(t); err != nil {
+	if err := reconcileRevocations(t); err != nil {
 		return fmt.Errorf("adopting ACME revocations: %w", err)
 	}
 	return nil
@@ -25,7 +25,7 @@ func adopt(t *dbstore.Tx) error {
 func (w writer) tagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	t.AfterCommit(func() {
 		w.cache.accounts.Clear()
-		w.cache.withdrawals.Clear()
+		w.cache.revocations.Clear()
 	})
 
 	noted, err := adoptedBounds(t, previous)
@@ -34,28 +34,28 @@ func (w writer) tagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	}
 	until := noted.untaggedUntil()
 
-	believed := func(r taggedRow) bool {
+	trusted := func(r taggedRow) bool {
 		if authz, isAuthz := r.(*authzRow); isAuthz && previous != nil {
 			return isAuthenticAuthz(previous, authz, noted)
 		}
 		return isAuthentic(previous, r)
 	}
 
-	if err := tagRows[accountRow](t, believed, "TRUE"); err != nil {
+	if err := tagRows[accountRow](t, trusted, "TRUE"); err != nil {
 		return err
 	}
-	if err := tagRows[orderRow](t, believed, taggedOrders, until); err != nil {
+	if err := tagRows[orderRow](t, trusted, taggedOrders, until); err != nil {
 		return err
 	}
-	if err := tagRows[authzRow](t, believed, taggedAuthzs, until); err != nil {
+	if err := tagRows[authzRow](t, trusted, taggedAuthzs, until); err != nil {
 		return err
 	}
-	return tagRows[challengeRow](t, believed, taggedChallenges, until)
+	return tagRows[challengeRow](t, trusted, taggedChallenges, until)
 }
 
 // adoptedBounds returns the era, and the expiry up to which rows have no tag. If there is a previous secret, it vouches for both.
-func adoptedBounds(t *dbstore.Tx, previous *dbkey.Key) (withdrawals, error) {
-	noted := withdrawals{}
+func adoptedBounds(t *dbstore.Tx, previous *dbkey.Key) (revocations, error) {
+	noted := revocations{}
 	if previous == nil {
 		err := t.Each(noted.scan, "SELECT subject, value FROM acme_withdrawal WHERE subject IN (?, ?)", ofEra, ofUntagged)
 		return noted, err
@@ -78,12 +78,12 @@ func noteUntagged(t *dbstore.Tx, now time.Time) error {
 	if !latest.Valid {
 		return t.Put("DELETE FROM acme_withdrawal WHERE subject = ?", ofUntagged)
 	}
-	return t.Put(setWithdrawal, ofUntagged, strconv.FormatInt(latest.Int64, 10), 0)
+	return t.Put(setRevocation, ofUntagged, strconv.FormatInt(latest.Int64, 10), 0)
 }
 
-// reconcileWithdrawals makes the rows and the revocations agree. Whatever either shows as revoked stays revoked, and an account whose row
+// reconcileRevocations makes the rows and the revocations agree. Whatever either shows as revoked stays revoked, and an account whose row
 // has a replaced key is revoked, because its present key is lost.
-func reconcileWithdrawals(t *dbstore.Tx) error {
+func reconcileRevocations(t *dbstore.Tx) error {
 	const (
 		noted   = "SELECT w.value FROM acme_withdrawal w WHERE w.subject = "
 		ended   = "(" + noted + "'" + ofAccount + "' || acme_account.id)"
@@ -111,7 +111,7 @@ func reconcileWithdrawals(t *dbstore.Tx) error {
 const adoptPage = 1000
 
 // tagRows vouches for the rows that a condition selects.
-func tagRows[R any, P rowPointer[R]](t *dbstore.Tx, believed func(taggedRow) bool, where string, args ...any) error {
+func tagRows[R any, P rowPointer[R]](t *dbstore.Tx, trusted func(taggedRow) bool, where string, args ...any) error {
 	key := t.RowKey()
 	table := P(new(R)).TableName()
 	rest := " ? AND " + where + " ORDER BY r.id LIMIT " + strconv.Itoa(adoptPage)
@@ -131,7 +131,7 @@ func tagRows[R any, P rowPointer[R]](t *dbstore.Tx, believed func(taggedRow) boo
 		}
 
 		for _, r := range page {
-			if !believed(r) {
+			if !trusted(r) {
 				return dbstore.NotAdopted(table)
 			}
 

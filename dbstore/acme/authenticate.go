@@ -16,7 +16,7 @@ import (
 // checks in check.go see both at one moment, and report it.
 
 // currentAccount reports whether a row is authentic and has the account's present key, and corrects its status.
-func currentAccount(key *dbkey.Key, r *accountRow, w withdrawals) bool {
+func currentAccount(key *dbkey.Key, r *accountRow, w revocations) bool {
 	if key == nil {
 		return true
 	}
@@ -24,16 +24,16 @@ func currentAccount(key *dbkey.Key, r *accountRow, w withdrawals) bool {
 	return isAuthentic(key, r) && !w.replacedKeyOf(r)
 }
 
-func (s *Reader) withdrawalsOfAccounts(ctx context.Context, key *dbkey.Key, rows ...accountRow) (withdrawals, error) {
+func (s *Reader) revocationsOfAccounts(ctx context.Context, key *dbkey.Key, rows ...accountRow) (revocations, error) {
 	if key == nil || len(rows) == 0 {
-		return withdrawals{}, nil
+		return revocations{}, nil
 	}
 
 	var subjects []string
 	for _, r := range rows {
 		subjects = append(subjects, ofAccount+r.ID, ofKey+r.ID)
 	}
-	known, err := s.withdrawalsOf(ctx, subjects...)
+	known, err := s.revocationsOf(ctx, subjects...)
 	if err != nil {
 		return nil, err
 	}
@@ -46,17 +46,17 @@ func (s *Reader) withdrawalsOfAccounts(ctx context.Context, key *dbkey.Key, rows
 	if err := s.db.Protected().Refresh(ctx); err != nil {
 		return nil, err
 	}
-	return s.withdrawalsOf(ctx, subjects...)
+	return s.revocationsOf(ctx, subjects...)
 }
 
-// believeOrder reports whether an order may be used. An order that had expired before the adoption has no tag. It can be read, but is
+// trustOrder reports whether an order may be used. An order that had expired before the adoption has no tag. It can be read, but is
 // neither finalized nor resumed, whatever the clock says.
-func (s *Reader) believeOrder(ctx context.Context, key *dbkey.Key, r *orderRow) (bool, error) {
+func (s *Reader) trustOrder(ctx context.Context, key *dbkey.Key, r *orderRow) (bool, error) {
 	if isAuthentic(key, r) {
 		return true, nil
 	}
 
-	w, err := s.cachedWithdrawalsOf(ctx, ofUntagged)
+	w, err := s.cachedRevocationsOf(ctx, ofUntagged)
 	if err != nil {
 		return false, err
 	}
@@ -73,7 +73,7 @@ type storedAuthz struct {
 }
 
 // isAuthenticAuthz is isAuthentic, except that a recovery revokes authorizations without giving each a new proof.
-func isAuthenticAuthz(key *dbkey.Key, r *authzRow, w withdrawals) bool {
+func isAuthenticAuthz(key *dbkey.Key, r *authzRow, w revocations) bool {
 	if r.Era != w[ofEra] && r.hasEnded() {
 		return hasTag(key, r)
 	}
@@ -81,7 +81,7 @@ func isAuthenticAuthz(key *dbkey.Key, r *authzRow, w withdrawals) bool {
 }
 
 // forgedTable names the table that has a forged part of an authorization, or is "".
-func (a *storedAuthz) forgedTable(key *dbkey.Key, w withdrawals) string {
+func (a *storedAuthz) forgedTable(key *dbkey.Key, w revocations) string {
 	if !isAuthenticAuthz(key, &a.authzRow, w) {
 		return a.TableName()
 	}
@@ -95,10 +95,10 @@ func (a *storedAuthz) forgedTable(key *dbkey.Key, w withdrawals) string {
 
 // authenticateAuthzs leaves out the authorizations that are forged, and corrects the status of the authorizations that have been revoked.
 func (s *Reader) authenticateAuthzs(ctx context.Context, key *dbkey.Key, rows map[string]*storedAuthz) (readAuthzs, error) {
-	out := readAuthzs{believed: map[string]acme.Authz{}}
+	out := readAuthzs{trusted: map[string]acme.Authz{}}
 	if key == nil || len(rows) == 0 {
 		for id, a := range rows {
-			out.believed[id] = a.withChallenges()
+			out.trusted[id] = a.withChallenges()
 		}
 		return out, nil
 	}
@@ -107,7 +107,7 @@ func (s *Reader) authenticateAuthzs(ctx context.Context, key *dbkey.Key, rows ma
 	for id, a := range rows {
 		subjects = append(subjects, authzSubject(a.Account, id), ofAllAuthzs+a.Account)
 	}
-	w, err := s.cachedWithdrawalsOf(ctx, subjects...)
+	w, err := s.cachedRevocationsOf(ctx, subjects...)
 	if err != nil {
 		return readAuthzs{}, err
 	}
@@ -123,15 +123,15 @@ func (s *Reader) authenticateAuthzs(ctx context.Context, key *dbkey.Key, rows ma
 		case w.contradict(&a.authzRow), w.endedWithAll(&a.authzRow):
 			a.Status = string(acme.Deactivated)
 		}
-		out.believed[id] = a.withChallenges()
+		out.trusted[id] = a.withChallenges()
 	}
 	return out, nil
 }
 
 // readAuthzs is the result of a query for authorizations.
 type readAuthzs struct {
-	believed map[string]acme.Authz // by ID
-	forged   error                 // set if one was left out
+	trusted map[string]acme.Authz // by ID
+	forged  error                 // set if one was left out
 }
 
 // withChallenges returns the authorization with its challenges in the order of types.

@@ -25,14 +25,14 @@ type rowPointer[R any] interface {
 // checks find rows that no node wrote, and rows from before a revocation. They do not notice that a row is missing.
 func checks() []dbstore.TableCheck {
 	return []dbstore.TableCheck{
-		checkRows("", func(key *dbkey.Key, r *accountRow, w withdrawals) bool {
+		checkRows("", func(key *dbkey.Key, r *accountRow, w revocations) bool {
 			return isAuthentic(key, r) && r.Status == w.statusOf(r) && !w.replacedKeyOf(r)
 		}),
-		checkRows(taggedOrders, func(key *dbkey.Key, r *orderRow, _ withdrawals) bool { return isAuthentic(key, r) }),
-		checkRows(taggedAuthzs, func(key *dbkey.Key, r *authzRow, w withdrawals) bool {
+		checkRows(taggedOrders, func(key *dbkey.Key, r *orderRow, _ revocations) bool { return isAuthentic(key, r) }),
+		checkRows(taggedAuthzs, func(key *dbkey.Key, r *authzRow, w revocations) bool {
 			return isAuthenticAuthz(key, r, w) && !w.contradict(r)
 		}),
-		checkRows(taggedChallenges, func(key *dbkey.Key, r *challengeRow, _ withdrawals) bool { return isAuthentic(key, r) }),
+		checkRows(taggedChallenges, func(key *dbkey.Key, r *challengeRow, _ revocations) bool { return isAuthentic(key, r) }),
 	}
 }
 
@@ -40,10 +40,10 @@ func checks() []dbstore.TableCheck {
 var errDamaged = errors.New("a row is not as it was written")
 
 // checkRows returns the check of the rows that a condition selects, or of all if that is "".
-func checkRows[R any, P rowPointer[R]](tagged string, isIntact func(*dbkey.Key, P, withdrawals) bool) dbstore.TableCheck {
+func checkRows[R any, P rowPointer[R]](tagged string, isIntact func(*dbkey.Key, P, revocations) bool) dbstore.TableCheck {
 	intact := func(ctx context.Context, snap *dbstore.DB) (bool, error) {
 		key := snap.RowKey()
-		w := withdrawals{}
+		w := revocations{}
 		if err := snap.Protected().Each(ctx, w.scan, "SELECT subject, value FROM acme_withdrawal"); err != nil {
 			return false, err
 		}

@@ -148,7 +148,7 @@ func (s *Reader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit int)
 		if err := afterCursor(s.db.ORM(ctx), after, wanted).Find(&rows).Error; err != nil {
 			return nil, dbstore.MapError(err)
 		}
-		w, err := s.withdrawalsOfAccounts(ctx, key, rows...)
+		w, err := s.revocationsOfAccounts(ctx, key, rows...)
 		if err != nil {
 			return nil, err
 		}
@@ -173,7 +173,7 @@ func (s *Reader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit int)
 }
 
 // listedAccount reads a doubtful row again, because the account may just have changed its key.
-func (s *Reader) listedAccount(ctx context.Context, key *dbkey.Key, r accountRow, w withdrawals) (acme.Account, error) {
+func (s *Reader) listedAccount(ctx context.Context, key *dbkey.Key, r accountRow, w revocations) (acme.Account, error) {
 	if currentAccount(key, &r, w) {
 		return r.account()
 	}

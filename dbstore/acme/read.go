@@ -195,7 +195,7 @@ func (s *Reader) acmeAccount(ctx context.Context, isAsked func(*accountRow) bool
 			return acme.Account{}, err
 		}
 
-		w, err := s.withdrawalsOfAccounts(ctx, key, r)
+		w, err := s.revocationsOfAccounts(ctx, key, r)
 		if err != nil {
 			return acme.Account{}, err
 		}
@@ -224,11 +224,11 @@ func (s *Reader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
 		return acme.Order{}, err
 	}
 
-	believed, err := s.believeOrder(ctx, key, &r)
+	trusted, err := s.trustOrder(ctx, key, &r)
 	if err != nil {
 		return acme.Order{}, err
 	}
-	if !believed || r.ID != id {
+	if !trusted || r.ID != id {
 		return acme.Order{}, s.db.Forged(r.TableName())
 	}
 	return r.order(), nil
@@ -242,11 +242,11 @@ func (s *Reader) findOrders(ctx context.Context, q *gorm.DB) (out []acme.Order, 
 	}
 
 	for _, r := range rows {
-		believed, err := s.believeOrder(ctx, key, &r)
+		trusted, err := s.trustOrder(ctx, key, &r)
 		if err != nil {
 			return nil, nil, err
 		}
-		if !believed {
+		if !trusted {
 			_ = s.db.Forged(r.TableName()) // status reports it
 			continue
 		}
@@ -348,7 +348,7 @@ func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, e
 	}
 
 	for i, id := range ids {
-		a, found := read.believed[id]
+		a, found := read.trusted[id]
 		if !found {
 			return nil, fmt.Errorf("authorization: %w", audit.ErrNotFound)
 		}
@@ -402,7 +402,7 @@ func (s *Reader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (ac
 		return acme.Authz{}, read.forged
 	}
 
-	for _, a := range read.believed {
+	for _, a := range read.trusted {
 		if slices.ContainsFunc(a.Challenges, func(c acme.Challenge) bool { return c.ID == challenge }) {
 			return a, nil
 		}
@@ -437,7 +437,7 @@ func (s *Reader) ACMEValidAuthz(
 	}
 
 	// The query only finds a candidate. If the candidate is forged or revoked, the client proves the name again.
-	for _, a := range read.believed {
+	for _, a := range read.trusted {
 		coversName := a.Name == name || a.Subdomains && a.Name.Kind == san.DNS && slices.Contains(above, a.Name.Value)
 		proved := slices.ContainsFunc(a.Challenges, func(c acme.Challenge) bool {
 			return c.Status == acme.Valid && slices.Contains(by, validation.Method(c.Type))
@@ -459,8 +459,8 @@ func (s *Reader) ACMEProcessingChallenges(ctx context.Context, limit int) ([]acm
 	}
 
 	var out []acme.PendingValidation
-	for _, id := range slices.Sorted(maps.Keys(read.believed)) {
-		a := read.believed[id]
+	for _, id := range slices.Sorted(maps.Keys(read.trusted)) {
+		a := read.trusted[id]
 		answered := slices.IndexFunc(a.Challenges, func(c acme.Challenge) bool { return c.Status == acme.Processing })
 		if answered < 0 || a.Status != acme.Pending {
 			continue

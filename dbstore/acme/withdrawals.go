@@ -31,9 +31,9 @@ const (
 )
 
 const (
-	insertWithdrawal = "INSERT INTO acme_withdrawal (subject, value, expires) VALUES (?, ?, ?) ON CONFLICT (subject) "
-	setWithdrawal    = insertWithdrawal + "DO UPDATE SET value = excluded.value, expires = excluded.expires"
-	selectWithdrawal = "SELECT value FROM acme_withdrawal WHERE subject = ?"
+	insertRevocation = "INSERT INTO acme_withdrawal (subject, value, expires) VALUES (?, ?, ?) ON CONFLICT (subject) "
+	setRevocation    = insertRevocation + "DO UPDATE SET value = excluded.value, expires = excluded.expires"
+	selectRevocation = "SELECT value FROM acme_withdrawal WHERE subject = ?"
 )
 
 // withdraw notes the revocation of an account or authorization. The error is audit.ErrConflict if it was revoked before.
@@ -41,7 +41,7 @@ func withdraw(t *dbstore.Tx, subject string, status acme.Status, expires int64) 
 	if t.RowKey() == nil {
 		return nil
 	}
-	return t.CAS(insertWithdrawal+"DO NOTHING", subject, string(status), expires)
+	return t.CAS(insertRevocation+"DO NOTHING", subject, string(status), expires)
 }
 
 func authzSubject(account, id string) string { return ofAuthz + account + "/" + id }
@@ -61,7 +61,7 @@ func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
 	}
 
 	subject := authzSubject(p.Account, p.ID)
-	t.AfterCommit(func() { w.cache.withdrawals.Forget(subject) })
+	t.AfterCommit(func() { w.cache.revocations.Forget(subject) })
 	if err := withdraw(t, subject, acme.GivenUp.Authz.To, micros(p.Until)); err != nil {
 		return err
 	}
@@ -83,14 +83,14 @@ func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
 		return nil
 	}
 
-	t.AfterCommit(w.cache.withdrawals.Clear)
+	t.AfterCommit(w.cache.revocations.Clear)
 	if err := t.Put("DELETE"+withPrefix, own, own); err != nil {
 		return err
 	}
-	return t.Put(setWithdrawal, ofAllAuthzs+p.Account, strconv.FormatInt(micros(p.Now), 10), micros(p.Until))
+	return t.Put(setRevocation, ofAllAuthzs+p.Account, strconv.FormatInt(micros(p.Now), 10), micros(p.Until))
 }
 
-// checkNotWithdrawn refuses an order whose account, key or authorization another node has only just revoked; see [Reader.withdrawalsOf].
+// checkNotWithdrawn refuses an order whose account, key or authorization another node has only just revoked; see [Reader.revocationsOf].
 func checkNotWithdrawn(t *dbstore.Tx, p acme.OrderProcessing) error {
 	if t.RowKey() == nil || !t.Postgres() {
 		return nil
@@ -101,7 +101,7 @@ func checkNotWithdrawn(t *dbstore.Tx, p acme.OrderProcessing) error {
 		subjects = append(subjects, authzSubject(p.Account, id))
 	}
 
-	found := withdrawals{}
+	found := revocations{}
 	query := "SELECT subject, value FROM acme_withdrawal WHERE subject IN " + placeholders(len(subjects))
 	if err := t.Each(found.scan, query, subjects...); err != nil {
 		return err
@@ -130,21 +130,21 @@ func (w writer) currentEra(t *dbstore.Tx) (string, error) {
 	if t.Postgres() { // nothing keeps the cache current there
 		return readEra(t)
 	}
-	return w.cache.withdrawals.Get(ofEra, func() (string, error) { return readEra(t) })
+	return w.cache.revocations.Get(ofEra, func() (string, error) { return readEra(t) })
 }
 
 func readEra(t *dbstore.Tx) (era string, err error) {
-	err = t.Row([]any{&era}, selectWithdrawal, ofEra)
+	err = t.Row([]any{&era}, selectRevocation, ofEra)
 	if errors.Is(err, audit.ErrNotFound) {
 		return "", nil
 	}
 	return era, err
 }
 
-// withdrawals are values by their subject; "" means that there is none.
-type withdrawals map[string]string
+// revocations are values by their subject; "" means that there is none.
+type revocations map[string]string
 
-func (w withdrawals) scan(rows *sql.Rows) error {
+func (w revocations) scan(rows *sql.Rows) error {
 	var subject, value string
 	if err := rows.Scan(&subject, &value); err != nil {
 		return err
@@ -153,32 +153,32 @@ func (w withdrawals) scan(rows *sql.Rows) error {
 	return nil
 }
 
-// withdrawalsOf looks subjects up in the protected table, as this node knows it.
+// revocationsOf looks subjects up in the protected table, as this node knows it.
 //
 // Asking the database for updates would double the reads of an order, and gain little: an honest database shows a revocation in the row
 // itself, and a dishonest database can withhold updates. Issuance looks again, under the audit log's lock.
-func (s *Reader) withdrawalsOf(ctx context.Context, subjects ...string) (withdrawals, error) {
+func (s *Reader) revocationsOf(ctx context.Context, subjects ...string) (revocations, error) {
 	args := make([]any, len(subjects))
 	for i, subject := range subjects {
 		args[i] = subject
 	}
 
-	found := withdrawals{}
+	found := revocations{}
 	query := "SELECT subject, value FROM acme_withdrawal WHERE subject IN " + placeholders(len(args))
 	err := s.db.Protected().AsKnown().Each(ctx, found.scan, query, args...)
 	return found, err
 }
 
-// cachedWithdrawalsOf is withdrawalsOf for the subjects about authorizations, which each order that reuses an authorization asks for.
-func (s *Reader) cachedWithdrawalsOf(ctx context.Context, subjects ...string) (withdrawals, error) {
-	if s.cache.withdrawals == nil {
-		return s.withdrawalsOf(ctx, subjects...)
+// cachedRevocationsOf is revocationsOf for the subjects about authorizations, which each order that reuses an authorization asks for.
+func (s *Reader) cachedRevocationsOf(ctx context.Context, subjects ...string) (revocations, error) {
+	if s.cache.revocations == nil {
+		return s.revocationsOf(ctx, subjects...)
 	}
 
-	found := withdrawals{}
+	found := revocations{}
 	for _, subject := range subjects {
-		value, err := s.cache.withdrawals.Get(subject, func() (string, error) {
-			one, err := s.withdrawalsOf(ctx, subject)
+		value, err := s.cache.revocations.Get(subject, func() (string, error) {
+			one, err := s.revocationsOf(ctx, subject)
 			return one[subject], err
 		})
 		if err != nil {
@@ -190,7 +190,7 @@ func (s *Reader) cachedWithdrawalsOf(ctx context.Context, subjects ...string) (w
 }
 
 // statusOf returns the status of an account, whatever its row says.
-func (w withdrawals) statusOf(r *accountRow) string {
+func (w revocations) statusOf(r *accountRow) string {
 	if ended := w[ofAccount+r.ID]; ended != "" {
 		return ended
 	}
@@ -198,28 +198,28 @@ func (w withdrawals) statusOf(r *accountRow) string {
 }
 
 // replacedKeyOf reports whether a row has a key that its account has given up.
-func (w withdrawals) replacedKeyOf(r *accountRow) bool {
+func (w revocations) replacedKeyOf(r *accountRow) bool {
 	current := w[ofKey+r.ID]
 	return current != "" && current != r.Thumbprint
 }
 
 // contradict reports whether the row of an authorization is from before its end.
-func (w withdrawals) contradict(r *authzRow) bool {
+func (w revocations) contradict(r *authzRow) bool {
 	ended := w[authzSubject(r.Account, r.ID)] != "" || r.Era != w[ofEra]
 	return ended && !r.hasEnded()
 }
 
 // endedWithAll reports whether an authorization was revoked together with all authorizations of its account, which leaves their rows as
 // they are.
-func (w withdrawals) endedWithAll(r *authzRow) bool {
+func (w revocations) endedWithAll(r *authzRow) bool {
 	return !r.hasEnded() && r.Created <= w.timeOf(ofAllAuthzs+r.Account)
 }
 
 // untaggedUntil returns the expiry up to which rows may lack a tag.
-func (w withdrawals) untaggedUntil() int64 { return w.timeOf(ofUntagged) }
+func (w revocations) untaggedUntil() int64 { return w.timeOf(ofUntagged) }
 
 // timeOf returns a value in microseconds, or the earliest of all times if there is none.
-func (w withdrawals) timeOf(subject string) int64 {
+func (w revocations) timeOf(subject string) int64 {
 	at, err := strconv.ParseInt(w[subject], 10, 64)
 	if err != nil {
 		return math.MinInt64

@@ -50,7 +50,7 @@ func deactivateAccount(t *dbstore.Tx, p acme.DeactivateAccount) error {
 func changeAccountKey(t *dbstore.Tx, p acme.ChangeAccountKey) error {
 	key := t.RowKey()
 	if key != nil {
-		if err := t.CAS(setWithdrawal+" WHERE acme_withdrawal.value = ?", ofKey+p.ID, p.Thumbprint, 0, p.Old); err != nil {
+		if err := t.CAS(setRevocation+" WHERE acme_withdrawal.value = ?", ofKey+p.ID, p.Thumbprint, 0, p.Old); err != nil {
 			return err
 		}
 	}
@@ -442,7 +442,7 @@ func giveUpAll(t *dbstore.Tx, _ audit.PutRecovery, at *audit.StoredLeaf) error {
 	// The era is named by the entry and not by its index, which a second recovery from the same backup may have again.
 	if t.RowKey() != nil {
 		digest := sha256.Sum256(at.Bytes)
-		if err := t.Put(setWithdrawal, ofEra, hex.EncodeToString(digest[:8]), 0); err != nil {
+		if err := t.Put(setRevocation, ofEra, hex.EncodeToString(digest[:8]), 0); err != nil {
 			return err
 		}
 	}

@@ -64,7 +64,7 @@ var decoding = make(chan struct{}, 1)
 // Certificate returns a certificate that has left the database, and its archive segment. Errors: audit.ErrNotFound.
 func (r archived) Certificate(ctx context.Context, issuer [32]byte, serial []byte) (archive.Certificate, archive.Record, error) {
 	const withTrace = "WHERE s.begins IN (SELECT begins FROM archive_trace WHERE hash = ?)"
-	traced, err := r.db.Stretches().Matching(ctx, withTrace, TraceOf(issuer[:], serial))
+	traced, err := r.db.Segments().Matching(ctx, withTrace, TraceOf(issuer[:], serial))
 	if err != nil {
 		return archive.Certificate{}, archive.Record{}, err
 	}
@@ -112,7 +112,7 @@ func (r archived) expiredCertificate(ctx context.Context, issuer [32]byte, seria
 	}
 
 	// The certificate may have left the database while the clock ran ahead.
-	newest, err := r.db.Stretches().Newest(ctx)
+	newest, err := r.db.Segments().Newest(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func (s *Reader) ForArchive(ctx context.Context, from, to int64) (out []archive.
 // CertificatesAfter returns the first archived certificates whose done entry is above after, at most limit.
 func (r archived) CertificatesAfter(ctx context.Context, after uint64, limit int) (out []archive.Certificate, err error) {
 	for next := after + 1; len(out) < limit; {
-		s, err := r.db.Stretches().StretchAt(ctx, next)
+		s, err := r.db.Segments().SegmentAt(ctx, next)
 		if errors.Is(err, audit.ErrNotFound) {
 			break
 		}

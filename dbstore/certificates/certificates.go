@@ -20,14 +20,14 @@ type Cache struct {
 	blocked *cache.Filter // hashes of keys
 }
 
-// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same database.
+// NewCache returns an empty cache, to be shared by one [TableSet] and the readers of the same database.
 func NewCache() Cache {
 	return Cache{blocked: cache.NewFilter()}
 }
 
-// Noun declares the row changes that this package stores, and what each does to the cache.
-func Noun(c Cache) dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores, and what each does to the cache.
+func TableSet(c Cache) dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: protectedTables,
 		Checks:    tableChecks(),
 		Adopt:     adopt,

@@ -100,11 +100,11 @@ func (f *fixture) alsoAfterRestart(check func()) {
 	check()
 }
 
-func (f *fixture) try(p ...audit.Projection) error {
+func (f *fixture) try(p ...audit.RowChange) error {
 	return errorOf(f.ledger.Append(f.t.Context(), audit.Event(audit.OpConfig, nil), p...))
 }
 
-func (f *fixture) commit(p ...audit.Projection) {
+func (f *fixture) commit(p ...audit.RowChange) {
 	f.t.Helper()
 	if err := f.try(p...); err != nil {
 		f.t.Fatalf("committing %T: %v", p[0], err)

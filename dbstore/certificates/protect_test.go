@@ -27,7 +27,7 @@ func (f *fixture) wantRevoked(c ca.PutCertificate, reason ca.Reason) {
 	expect.Equal(t, "Certificate", must(rows.Certificate(ctx, issuer, c.Serial)).Revoked, want)
 	expect.Equal(t, "Between", must(rows.Between(ctx, 0, 0, 1))[0].Revoked, want)
 	expect.Equal(t, "Unrevoked", must(rows.Unrevoked(ctx, issuer, c.Serial)), false)
-	expect.Equal(t, "withdrawals", len(must(rows.Withdrawals(ctx, c.SPKI, f.now))), 1)
+	expect.Equal(t, "withdrawals", len(must(rows.AccessRevocations(ctx, c.SPKI, f.now))), 1)
 	expect.Equal(t, "due CRLs", len(must(rows.DueCRLs(ctx, f.now))), 1)
 	expect.Equal(t, "answers to presign", len(must(rows.OCSPDue(ctx, issuer, 0, f.now, 10)).Serials), 0)
 	expect.ErrorIs(t, "CertificateOfKey", errorOf(rows.CertificateOfKey(ctx, issuer, c.SPKI, c.Profile)), audit.ErrNotFound)
@@ -83,19 +83,19 @@ func TestInsertedRowsNeitherRevokeNorRelease(t *testing.T) {
 	f.wantRevoked(c, ca.PrivilegeWithdrawn)
 }
 
-func TestWithdrawalOutlastsTheCertificate(t *testing.T) {
+func TestRevocationOutlastsTheCertificate(t *testing.T) {
 	f := newProtected(t)
 	c := f.issue(1)
 	f.revoke(c, ca.PrivilegeWithdrawn)
 	f.sql("DELETE FROM certificate")
 
 	f.alsoAfterRestart(func() {
-		expect.Equal(t, "withdrawals", len(must(f.CA().Withdrawals(t.Context(), c.SPKI, f.now))), 1)
+		expect.Equal(t, "withdrawals", len(must(f.CA().AccessRevocations(t.Context(), c.SPKI, f.now))), 1)
 		expect.Equal(t, "KeyCertified", must(f.CA().KeyCertified(t.Context(), c.SPKI)), true)
 	})
 }
 
-func TestOnlyClientCertificatesAreWithdrawals(t *testing.T) {
+func TestOnlyClientCertificatesAreRevocations(t *testing.T) {
 	for _, protected := range []bool{false, true} {
 		f := newFixture(t, protected)
 		server := f.reserve(1, x509.ExtKeyUsageServerAuth)
@@ -104,7 +104,7 @@ func TestOnlyClientCertificatesAreWithdrawals(t *testing.T) {
 		f.revoke(f.issue(2), ca.Superseded)
 		f.revoke(f.issue(3), ca.CertificateHold)
 
-		if got := must(f.CA().Withdrawals(t.Context(), server.SPKI, f.now)); len(got) != 1 || got[0].Serial[0] != 3 {
+		if got := must(f.CA().AccessRevocations(t.Context(), server.SPKI, f.now)); len(got) != 1 || got[0].Serial[0] != 3 {
 			t.Errorf("Withdrawals (protected: %t) = %v, want serial 3 alone", protected, got)
 		}
 	}
@@ -226,7 +226,7 @@ func TestForgedRevocationDoesNotHideAKeyInUse(t *testing.T) {
 // The new revocations of a transaction share a statement. That must come before whatever else changes their rows.
 func TestRevocationsOfOneTransactionReachTheMirror(t *testing.T) {
 	f := newProtected(t)
-	var changes []audit.Projection
+	var changes []audit.RowChange
 	for serial := range byte(4) {
 		c := f.issue(serial + 1)
 		changes = append(changes, ca.RevokeSerial{Issuer: issuer, Serial: c.Serial, Reason: ca.CertificateHold, At: f.now})
@@ -256,7 +256,7 @@ func TestManyCompromisesOfOneTransactionReachTheMirror(t *testing.T) {
 	expect.Outcome(t, "BySerials", err, "")
 	expect.Equal(t, "the certificates that were found", len(found), many)
 
-	var changes []audit.Projection
+	var changes []audit.RowChange
 	for _, c := range found {
 		changes = append(changes,
 			ca.RevokeSerial{Issuer: issuer, Serial: c.Serial, Reason: ca.KeyCompromise, At: f.now, Known: &ca.KnownCertificate{Row: &c}},

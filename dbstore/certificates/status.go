@@ -103,14 +103,14 @@ func parseOrNil(der []byte) *x509.Certificate {
 	return c
 }
 
-// Withdrawals implements [credential.Checker.Withdrawals]. It runs for every request with a client certificate.
-func (s *Reader) Withdrawals(ctx context.Context, spki [32]byte, since time.Time) (found []credential.Withdrawal, err error) {
+// AccessRevocations implements [credential.Checker.AccessRevocations]. It runs for every request with a client certificate.
+func (s *Reader) AccessRevocations(ctx context.Context, spki [32]byte, since time.Time) (found []credential.Revocation, err error) {
 	if s.db.RowKey() == nil {
-		return s.withdrawalsByCertificate(ctx, spki, since)
+		return s.revocationsByCertificate(ctx, spki, since)
 	}
 
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
-		var w credential.Withdrawal
+		var w credential.Revocation
 		err := rows.Scan(&w.Serial, &w.Reason)
 		found = append(found, w)
 		return err
@@ -119,15 +119,15 @@ func (s *Reader) Withdrawals(ctx context.Context, spki [32]byte, since time.Time
 	return found, err
 }
 
-// withdrawalsByCertificate is for a database that is not protected, where the revocations of earlier releases lack their keys.
+// revocationsByCertificate is for a database that is not protected, where the revocations of earlier releases lack their keys.
 // CROSS JOIN makes SQLite begin with the key's few certificates, and not with all revocations.
-func (s *Reader) withdrawalsByCertificate(ctx context.Context, spki [32]byte, since time.Time) (found []credential.Withdrawal, err error) {
+func (s *Reader) revocationsByCertificate(ctx context.Context, spki [32]byte, since time.Time) (found []credential.Revocation, err error) {
 	const query = `SELECT c.der, r.serial, r.reason FROM certificate c CROSS JOIN revocation r
 		WHERE c.spki_hash = ? AND r.issuer = c.issuer AND r.serial = c.serial AND r.revoked_at >= ? AND r.reason <> ?`
 
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var der []byte
-		var w credential.Withdrawal
+		var w credential.Revocation
 		if err := rows.Scan(&der, &w.Serial, &w.Reason); err != nil {
 			return err
 		}

@@ -6,9 +6,9 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "hsm_key", Review: "keys"},
 			{Name: "hsm_member", Review: "HSMs"},
@@ -25,7 +25,7 @@ func Noun() dbstore.Noun {
 			dbstore.Write(describeKey).KeepsCache(),
 			dbstore.WriteTogether(seenNonce, storeNonces).KeepsCache(),
 
-			dbstore.WriteAt(putMember).KeepsCache(),
+			dbstore.WriteAt(putHSM).KeepsCache(),
 			dbstore.Write(setStanding).KeepsCache(),
 
 			dbstore.WriteAt(putRecipient).KeepsCache(),

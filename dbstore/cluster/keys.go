@@ -18,7 +18,7 @@ import (
 )
 
 func keyCopied(t *dbstore.Tx, p record.KeyCopied) error {
-	return keyMembers(t, p.ID, func(list []string) ([]string, error) {
+	return keyHSMs(t, p.ID, func(list []string) ([]string, error) {
 		if slices.Contains(list, p.Member) {
 			return nil, fmt.Errorf("key %x on HSM %s: %w", p.ID, p.Member, audit.ErrExists)
 		}
@@ -27,7 +27,7 @@ func keyCopied(t *dbstore.Tx, p record.KeyCopied) error {
 }
 
 func keyGone(t *dbstore.Tx, p record.KeyGone) error {
-	return keyMembers(t, p.ID, func(list []string) ([]string, error) {
+	return keyHSMs(t, p.ID, func(list []string) ([]string, error) {
 		return slices.DeleteFunc(list, func(m string) bool { return m == p.Member }), nil
 	})
 }
@@ -45,8 +45,8 @@ func describeKey(t *dbstore.Tx, p record.KeyDescribed) error {
 	return t.CAS("UPDATE hsm_key SET description = ? WHERE id = ?", p.Description, p.ID[:])
 }
 
-// putMember lets an HSM that left rejoin under its old name.
-func putMember(t *dbstore.Tx, p record.PutMember, at *audit.StoredLeaf) error {
+// putHSM lets an HSM that left rejoin under its old name.
+func putHSM(t *dbstore.Tx, p record.PutHSM, at *audit.StoredLeaf) error {
 	_, err := t.Exec("DELETE FROM hsm_member WHERE (name = ? OR serial = ?) AND standing = ?",
 		p.Name, p.Serial, string(hsmstore.StandingRemoved))
 	if err != nil {
@@ -59,7 +59,7 @@ func putMember(t *dbstore.Tx, p record.PutMember, at *audit.StoredLeaf) error {
 }
 
 func setStanding(t *dbstore.Tx, p record.SetStanding) error {
-	return t.CAS("UPDATE hsm_member SET standing = ? WHERE name = ?", string(p.To), p.Member)
+	return t.CAS("UPDATE hsm_member SET standing = ? WHERE name = ?", string(p.To), p.HSM)
 }
 
 func putKey(t *dbstore.Tx, p record.PutKey, at *audit.StoredLeaf) error {
@@ -121,13 +121,13 @@ func seenNonce(t *dbstore.Tx, p record.SeenNonce) error {
 	return nil
 }
 
-// keyMembers changes the list of HSMs that hold a key.
-func keyMembers(t *dbstore.Tx, id hsmstore.KeyID, change func([]string) ([]string, error)) error {
-	var members string
-	if err := t.Row([]any{&members}, "SELECT members FROM hsm_key WHERE id = ?", id[:]); err != nil {
+// keyHSMs changes the list of HSMs that hold a key.
+func keyHSMs(t *dbstore.Tx, id hsmstore.KeyID, change func([]string) ([]string, error)) error {
+	var hsms string
+	if err := t.Row([]any{&hsms}, "SELECT members FROM hsm_key WHERE id = ?", id[:]); err != nil {
 		return err
 	}
-	list, err := change(splitList(members))
+	list, err := change(splitList(hsms))
 	if err != nil {
 		return err
 	}
@@ -149,15 +149,15 @@ func (s *Reader) Keys(ctx context.Context) (out []hsmstore.KeyRecord, err error)
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var k hsmstore.KeyRecord
 		var id []byte
-		var members, adopted string
-		err := rows.Scan(&id, &k.Name, &k.Purpose, &k.Algorithm, &k.SPKI, &k.Subject, &k.Origin, &members, &k.CreationEntry, &k.State,
+		var hsms, adopted string
+		err := rows.Scan(&id, &k.Name, &k.Purpose, &k.Algorithm, &k.SPKI, &k.Subject, &k.Origin, &hsms, &k.CreationEntry, &k.State,
 			&adopted, &k.Description, &k.Confined)
 		if err != nil {
 			return err
 		}
 
 		copy(k.ID[:], id)
-		k.Members = splitList(members)
+		k.Members = splitList(hsms)
 		if adopted != "" {
 			k.Adopted = &hsmstore.Adopted{}
 			if err := json.Unmarshal([]byte(adopted), k.Adopted); err != nil {
@@ -171,10 +171,10 @@ func (s *Reader) Keys(ctx context.Context) (out []hsmstore.KeyRecord, err error)
 	return out, err
 }
 
-// Members returns the enrolled HSMs.
-func (s *Reader) Members(ctx context.Context) (out []hsmstore.MemberRecord, err error) {
+// HSMs returns the enrolled HSMs.
+func (s *Reader) HSMs(ctx context.Context) (out []hsmstore.HSMRecord, err error) {
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
-		var m hsmstore.MemberRecord
+		var m hsmstore.HSMRecord
 		err := rows.Scan(&m.Name, &m.Serial, &m.Label, &m.Replication, &m.Role, &m.Standing)
 		out = append(out, m)
 		return err

@@ -30,16 +30,16 @@ func putShares(t *dbstore.Tx, p record.PutShares) error {
 	if p.Current {
 		drop = "DELETE FROM " + table + " WHERE member = ?"
 	}
-	if _, err := t.Exec(drop, p.Set.Member); err != nil {
+	if _, err := t.Exec(drop, p.Set.HSM); err != nil {
 		return err
 	}
 
-	_, err = t.Exec("INSERT INTO "+table+" (member, current, data) VALUES (?, ?, ?)", p.Set.Member, column.Flag(p.Current), string(data))
+	_, err = t.Exec("INSERT INTO "+table+" (member, current, data) VALUES (?, ?, ?)", p.Set.HSM, column.Flag(p.Current), string(data))
 	return err
 }
 
 // Shares implements [hsmstore.ShareStore].
-func (s *Reader) Shares(ctx context.Context, member string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, err error) {
+func (s *Reader) Shares(ctx context.Context, hsm string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, err error) {
 	err = s.db.Protected().Each(ctx, func(r *sql.Rows) error {
 		var now int
 		var data string
@@ -49,7 +49,7 @@ func (s *Reader) Shares(ctx context.Context, member string, of hsmstore.PINOf) (
 
 		var set hsmstore.ShareSet
 		if err := json.Unmarshal([]byte(data), &set); err != nil {
-			return fmt.Errorf("row of the shares of HSM %s: %w", member, err)
+			return fmt.Errorf("row of the shares of HSM %s: %w", hsm, err)
 		}
 
 		if now == 1 {
@@ -59,7 +59,7 @@ func (s *Reader) Shares(ctx context.Context, member string, of hsmstore.PINOf) (
 		}
 
 		return nil
-	}, "SELECT current, data FROM "+shareTables[of]+" WHERE member = ?", member)
+	}, "SELECT current, data FROM "+shareTables[of]+" WHERE member = ?", hsm)
 
 	return current, next, err
 }

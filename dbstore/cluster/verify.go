@@ -20,11 +20,11 @@ func (s *Reader) KeyRows(ctx context.Context, fn func(verify.KeyRow) error) erro
 	return err
 }
 
-// MemberRows implements [verify.ClusterReader].
-func (s *Reader) MemberRows(ctx context.Context, fn func(verify.MemberRow) error) error {
-	members, err := s.Members(ctx)
-	for _, m := range members {
-		if err := fn(verify.MemberRow{Name: m.Name, Serial: m.Serial, Role: string(m.Role), Standing: string(m.Standing)}); err != nil {
+// HSMRows implements [verify.ClusterReader].
+func (s *Reader) HSMRows(ctx context.Context, fn func(verify.HSMRow) error) error {
+	hsms, err := s.HSMs(ctx)
+	for _, m := range hsms {
+		if err := fn(verify.HSMRow{Name: m.Name, Serial: m.Serial, Role: string(m.Role), Standing: string(m.Standing)}); err != nil {
 			return err
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"chancery/dbstore/uses"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "tenant_key", Review: "tenant keys"},
 			{Name: "tenant_name"},

@@ -66,7 +66,7 @@ func dropCertificates(t *dbstore.Tx, p archive.DropCertificates) error {
 		statements := []statement{
 			{"DELETE FROM certificate WHERE done = ?", []any{int64(done)}},
 			{"INSERT INTO archive_trace (hash, begins) VALUES (?, ?), (?, ?) ON CONFLICT DO NOTHING",
-				[]any{certificates.TraceOf(issuer, serial), int64(p.Stretch), certificates.TraceOf(c.SPKI[:]), certificates.KeyTrace}},
+				[]any{certificates.TraceOf(issuer, serial), int64(p.Segment), certificates.TraceOf(c.SPKI[:]), certificates.KeyTrace}},
 			{"DELETE FROM serial WHERE issuer = ? AND serial = ?", []any{issuer, serial}},
 			{"DELETE FROM lasting_certificate WHERE issuer = ? AND serial = ?", []any{issuer, serial}},
 			{"DELETE FROM ocsp_answer WHERE issuer = ? AND serial = ?", []any{issuer, serial}},

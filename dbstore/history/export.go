@@ -11,7 +11,7 @@ import (
 // EachCertificate calls fn for each certificate whose done entry is in from..size-1, in that order. from is where a segment begins or the
 // archive ends. fn must not query the database.
 func (r *Reader) EachCertificate(ctx context.Context, from, size uint64, fn func(done uint64, der []byte) error) error {
-	archived, err := r.EachStretchFrom(ctx, from, func(s archive.Stretch) error {
+	archived, err := r.EachSegmentFrom(ctx, from, func(s archive.Segment) error {
 		certs, err := r.db.Archive().Certificates(ctx, s.Record)
 		if err != nil {
 			return err
@@ -34,7 +34,7 @@ func (r *Reader) EachCertificate(ctx context.Context, from, size uint64, fn func
 
 // EachEvidence is [Reader.EachCertificate] for the evidence of intents.
 func (r *Reader) EachEvidence(ctx context.Context, from, size uint64, fn func(intent uint64, record []byte) error) error {
-	archived, err := r.EachStretchFrom(ctx, from, func(s archive.Stretch) error {
+	archived, err := r.EachSegmentFrom(ctx, from, func(s archive.Segment) error {
 		all, err := r.db.Archive().Evidence(ctx, s.Record)
 		if err != nil {
 			return err

@@ -11,9 +11,9 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Writers: []dbstore.Writer{
 			dbstore.Write(dropSerial).KeepsCache(),
 			dbstore.Write(dropCertificates).KeepsCache(),
@@ -35,5 +35,5 @@ type Reader struct {
 
 // NewReader returns the reader of a database or of a snapshot.
 func NewReader(db *dbstore.DB, orders Orders) *Reader {
-	return &Reader{ArchiveReader: db.Stretches(), db: db, orders: orders}
+	return &Reader{ArchiveReader: db.Segments(), db: db, orders: orders}
 }

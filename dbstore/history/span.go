@@ -67,11 +67,11 @@ func (r *Reader) addStored(ctx context.Context, span *archive.Span, from, to uin
 
 func (r *Reader) addArchived(ctx context.Context, span *archive.Span, from, to uint64) error {
 	for from < to {
-		s, err := r.StretchAt(ctx, from)
+		s, err := r.SegmentAt(ctx, from)
 		if err != nil {
 			return err
 		}
-		if err := r.addStretch(ctx, span, s.Record, from, to); err != nil {
+		if err := r.addSegment(ctx, span, s.Record, from, to); err != nil {
 			return err
 		}
 		from = s.To
@@ -79,7 +79,7 @@ func (r *Reader) addArchived(ctx context.Context, span *archive.Span, from, to u
 	return nil
 }
 
-func (r *Reader) addStretch(ctx context.Context, span *archive.Span, s archive.Record, from, to uint64) error {
+func (r *Reader) addSegment(ctx context.Context, span *archive.Span, s archive.Record, from, to uint64) error {
 	wanted := func(index uint64) bool { return from <= index && index < to }
 
 	certificates, err := r.db.Archive().Certificates(ctx, s)

@@ -40,10 +40,10 @@ func NewIndex() *Index {
 // writer has the writer that adds to the index of trigrams on PostgreSQL.
 type writer struct{ index *Index }
 
-// Noun declares the row changes that this package stores.
-func Noun(index *Index) dbstore.Noun {
+// TableSet declares the row changes that this package stores.
+func TableSet(index *Index) dbstore.TableSet {
 	w := writer{index: index}
-	return dbstore.Noun{
+	return dbstore.TableSet{
 		Writers: []dbstore.Writer{
 			dbstore.Write(putInventory).KeepsCache(),
 			dbstore.Write(w.putForeign).KeepsCache(),

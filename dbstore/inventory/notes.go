@@ -39,7 +39,7 @@ func dismiss(t *dbstore.Tx, p catalog.Dismiss) error {
 
 func putBrowserKey(t *dbstore.Tx, p catalog.PutBrowserKey) error {
 	_, err := t.Exec("DELETE FROM browser_key WHERE requester = ? AND spki_hash = ? OR at < ?",
-		p.By, p.SPKI[:], p.At.Add(-catalog.BrowserKeyLife).Unix())
+		p.By, p.SPKI[:], p.At.Add(-catalog.BrowserKeyLifetime).Unix())
 	if err != nil {
 		return err
 	}

@@ -16,9 +16,9 @@ import (
 // table has tags because a notification's payload is sent as it is, with the CA's signature or from its mail account.
 var table = tagged.Table{Name: "jobs", Columns: "kind, job_key, payload"}
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Tag:    table.TagAll,
 		Checks: []dbstore.TableCheck{table.Check()},
 		Writers: []dbstore.Writer{

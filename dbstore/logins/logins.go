@@ -8,9 +8,9 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "cli_login", Review: "command-line logins", Redact: redactCode},
 			{Name: "token_state"},

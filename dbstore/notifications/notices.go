@@ -15,9 +15,9 @@ import (
 	"chancery/ops/notifications"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Writers: []dbstore.Writer{
 			dbstore.Write(putTrouble).KeepsCache(),
 			dbstore.Write(endTrouble).KeepsCache(),
@@ -60,7 +60,7 @@ func putReminderScan(t *dbstore.Tx, p notifications.PutReminderScan) error {
 }
 
 // onlyIf applies row changes if the statement changed a row: if several nodes try, only one succeeds.
-func onlyIf(t *dbstore.Tx, then []audit.Projection, query string, args ...any) error {
+func onlyIf(t *dbstore.Tx, then []audit.RowChange, query string, args ...any) error {
 	n, err := t.Exec(query, args...)
 	if err != nil || n == 0 {
 		return err

@@ -12,9 +12,9 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "policy", Review: "versions of policies"},
 		},

@@ -20,31 +20,31 @@ import (
 
 // Cache is what is kept in memory. The zero value keeps nothing.
 type Cache struct {
-	machines *cache.Rows[admin.Machine] // by the ID of a credential
+	serviceAccounts *cache.Rows[admin.ServiceAccount] // by the ID of a credential
 }
 
-// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
-func NewCache() Cache { return Cache{machines: cache.NewRows[admin.Machine](cache.Size)} }
+// NewCache returns an empty cache, to be shared by one [TableSet] and the readers of the same store.
+func NewCache() Cache { return Cache{serviceAccounts: cache.NewRows[admin.ServiceAccount](cache.Size)} }
 
-// Noun declares the row changes that this package stores, and what each does to the cache.
-func Noun(c Cache) dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores, and what each does to the cache.
+func TableSet(c Cache) dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "machine", Review: "credentials of service accounts", Redact: redactToken},
 		},
-		Caches: []dbstore.Cache{c.machines},
+		Caches: []dbstore.Cache{c.serviceAccounts},
 		Writers: []dbstore.Writer{
-			dbstore.Write(createMachine).KeepsCache(),
-			dbstore.Write(learnSecret).Forgets(func(p admin.LearnSecret) { c.machines.Forget(p.ID) }),
-			dbstore.Write(touchMachine).Forgets(func(p admin.TouchMachine) { c.machines.Forget(p.ID) }),
+			dbstore.Write(createServiceAccount).KeepsCache(),
+			dbstore.Write(learnSecret).Forgets(func(p admin.LearnSecret) { c.serviceAccounts.Forget(p.ID) }),
+			dbstore.Write(touchServiceAccount).Forgets(func(p admin.TouchServiceAccount) { c.serviceAccounts.Forget(p.ID) }),
 
 			// These change all credentials of an account, and the cache does not know which those are.
-			dbstore.Write(revokeMachine).Forgets(func(admin.RevokeMachine) { c.machines.Clear() }),
-			dbstore.Write(renewMachine).Forgets(func(admin.RenewMachine) { c.machines.Clear() }),
-			dbstore.Write(rotateMachine).Forgets(func(admin.RotateMachine) { c.machines.Clear() }),
-			dbstore.Write(replayRotation).Forgets(func(admin.ReplayRotation) { c.machines.Clear() }),
-			dbstore.Write(retireCredentials).Forgets(func(admin.RetireCredentials) { c.machines.Clear() }),
-			dbstore.Write(adoptMachine).Forgets(func(admin.AdoptMachine) { c.machines.Clear() }),
+			dbstore.Write(revokeServiceAccount).Forgets(func(admin.RevokeServiceAccount) { c.serviceAccounts.Clear() }),
+			dbstore.Write(renewServiceAccount).Forgets(func(admin.RenewServiceAccount) { c.serviceAccounts.Clear() }),
+			dbstore.Write(rotateServiceAccount).Forgets(func(admin.RotateServiceAccount) { c.serviceAccounts.Clear() }),
+			dbstore.Write(replayRotation).Forgets(func(admin.ReplayRotation) { c.serviceAccounts.Clear() }),
+			dbstore.Write(retireCredentials).Forgets(func(admin.RetireCredentials) { c.serviceAccounts.Clear() }),
+			dbstore.Write(adoptServiceAccount).Forgets(func(admin.AdoptServiceAccount) { c.serviceAccounts.Clear() }),
 		},
 	}
 }
@@ -52,14 +52,14 @@ func Noun(c Cache) dbstore.Noun {
 // redactToken replaces the hash of a token, from which its keys for cfssl and AWS follow, by its verifier. If the database secret is
 // ever lost, the token therefore still works, and its first use brings the hash back.
 func redactToken(row dbstore.Row) (keep bool) {
-	if row["kind"] != string(admin.MachineToken) {
+	if row["kind"] != string(admin.ServiceAccountToken) {
 		return true
 	}
 
 	id, _ := row["id"].(string)
 	secret, _ := row["secret"].([]byte)
 	verifier, _ := row["verifier"].([]byte)
-	subject := admin.Machine{ID: id, Secret: column.Hash32(secret), Verifier: column.Hash32(verifier)}.Subject()
+	subject := admin.ServiceAccount{ID: id, Secret: column.Hash32(secret), Verifier: column.Hash32(verifier)}.Subject()
 
 	row["secret"] = []byte{}
 	row["verifier"] = subject[:]
@@ -75,10 +75,10 @@ type Reader struct {
 // NewReader returns the reader of a database or of a snapshot.
 func NewReader(db *dbstore.DB, c Cache) *Reader { return &Reader{db: db, cache: c} }
 
-var _ admin.MachineStorage = (*Reader)(nil)
+var _ admin.ServiceAccountStorage = (*Reader)(nil)
 
-// putMachine adds a credential, unless another account has its name at that time.
-func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
+// putServiceAccount adds a credential, unless another account has its name at that time.
+func putServiceAccount(t *dbstore.Tx, p admin.ServiceAccount, at time.Time) error {
 	roles, err := json.Marshal(p.Roles)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
 		return fmt.Errorf("%w: the name of a service account", audit.ErrExists)
 	}
 
-	if p.Kind == admin.MachineCertificate {
+	if p.Kind == admin.ServiceAccountCertificate {
 		if err := t.Row([]any{&n}, "SELECT count(*) FROM machine WHERE kind = ? AND issuer = ? AND secret = ? AND revoked = 0",
 			string(p.Kind), p.Issuer[:], p.Secret[:]); err != nil {
 			return err
@@ -109,7 +109,7 @@ func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
 		renewedItself = 1
 	}
 
-	_, err = t.Exec("INSERT INTO machine ("+machineFields+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0, ?, ?, ?, ?, ?, ?)",
+	_, err = t.Exec("INSERT INTO machine ("+serviceAccountFields+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0, ?, ?, ?, ?, ?, ?)",
 		p.ID, p.Name, string(p.Kind), p.Secret[:], p.Issuer[:], p.Verifier[:], string(roles), p.Owner, p.Created.Unix(), p.Expires.Unix(),
 		p.Account, secondsOrZero(p.AccountEnds), int64(p.TokenLife/time.Second), renewedItself, secondsOrZero(p.Replaced),
 		secondsOrZero(p.Adopted))
@@ -125,14 +125,14 @@ func changeAccount(t *dbstore.Tx, query string, args ...any) error {
 	return err
 }
 
-func revokeMachine(t *dbstore.Tx, p admin.RevokeMachine) error {
+func revokeServiceAccount(t *dbstore.Tx, p admin.RevokeServiceAccount) error {
 	if p.Account {
 		return changeAccount(t, "UPDATE machine SET revoked = ? WHERE ? IN (id, account) AND revoked = 0", p.At.Unix(), p.ID)
 	}
 	return t.CAS("UPDATE machine SET revoked = ? WHERE id = ? AND revoked = 0", p.At.Unix(), p.ID)
 }
 
-func renewMachine(t *dbstore.Tx, p admin.RenewMachine) error {
+func renewServiceAccount(t *dbstore.Tx, p admin.RenewServiceAccount) error {
 	until, now := p.Expires.Unix(), p.At.Unix()
 	err := changeAccount(t, `UPDATE machine SET account_ends = ? WHERE ? IN (id, account) AND revoked = 0 AND expires < ?
 		AND account_ends < ? AND NOT EXISTS
@@ -147,7 +147,7 @@ func renewMachine(t *dbstore.Tx, p admin.RenewMachine) error {
 	return err
 }
 
-func rotateMachine(t *dbstore.Tx, p admin.RotateMachine) error {
+func rotateServiceAccount(t *dbstore.Tx, p admin.RotateServiceAccount) error {
 	unchanged := `UPDATE machine SET revoked = 0
 		WHERE id = ? AND revoked = 0 AND expires = ? AND account_ends = ? AND replaced = ? AND adopted = ?`
 	if p.Retire.Keep != p.From.ID {
@@ -164,8 +164,8 @@ func rotateMachine(t *dbstore.Tx, p admin.RotateMachine) error {
 }
 
 func replayRotation(t *dbstore.Tx, p admin.ReplayRotation) error {
-	var expires, ends, life, adopted int64
-	err := t.Row([]any{&expires, &ends, &life, &adopted},
+	var expires, ends, lifetime, adopted int64
+	err := t.Row([]any{&expires, &ends, &lifetime, &adopted},
 		"SELECT expires, account_ends, token_life, adopted FROM machine WHERE ? IN (id, account) AND revoked = 0 "+newestFirst+" LIMIT 1",
 		p.Retire.Account)
 	if errors.Is(err, audit.ErrNotFound) {
@@ -177,21 +177,21 @@ func replayRotation(t *dbstore.Tx, p admin.ReplayRotation) error {
 
 	p.To.Adopted = timeOrNever(adopted)
 	if p.To.TokenLife == 0 {
-		p.To.TokenLife = time.Duration(life) * time.Second
+		p.To.TokenLife = time.Duration(lifetime) * time.Second
 	}
 
 	p.To.EndAccountAt(time.Unix(max(expires, ends), 0), p.Retire.At)
 	return replaceCredentials(t, p.Retire, p.To)
 }
 
-func replaceCredentials(t *dbstore.Tx, old admin.RetireCredentials, next admin.Machine) error {
+func replaceCredentials(t *dbstore.Tx, old admin.RetireCredentials, next admin.ServiceAccount) error {
 	if _, err := t.Exec("DELETE FROM machine WHERE ? IN (id, account) AND id <> ?", old.Account, old.Keep); err != nil {
 		return err
 	}
 	if err := retireCredentials(t, old); err != nil {
 		return err
 	}
-	return putMachine(t, next, old.At)
+	return putServiceAccount(t, next, old.At)
 }
 
 func retireCredentials(t *dbstore.Tx, p admin.RetireCredentials) error {
@@ -225,25 +225,25 @@ func timeOrNever(seconds int64) time.Time {
 }
 
 const (
-	machineFields = "id, name, kind, secret, issuer, verifier, roles, owner, created, expires, last_used, revoked, " +
+	serviceAccountFields = "id, name, kind, secret, issuer, verifier, roles, owner, created, expires, last_used, revoked, " +
 		"account, account_ends, token_life, renewed_itself, replaced, adopted"
-	machineColumns = "SELECT " + machineFields + " FROM machine "
-	newestFirst    = "ORDER BY CASE WHEN replaced = 0 THEN 0 ELSE 1 END, replaced DESC, expires DESC"
+	serviceAccountColumns = "SELECT " + serviceAccountFields + " FROM machine "
+	newestFirst           = "ORDER BY CASE WHEN replaced = 0 THEN 0 ELSE 1 END, replaced DESC, expires DESC"
 )
 
-func (s *Reader) machines(ctx context.Context, query string, args ...any) (out []admin.Machine, err error) {
+func (s *Reader) serviceAccounts(ctx context.Context, query string, args ...any) (out []admin.ServiceAccount, err error) {
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
-		var m admin.Machine
+		var m admin.ServiceAccount
 		var kind, roles string
 		var secret, issuer, verifier []byte
-		var created, expires, used, revoked, ends, life, renewedItself, replaced, adopted int64
+		var created, expires, used, revoked, ends, lifetime, renewedItself, replaced, adopted int64
 		err := rows.Scan(&m.ID, &m.Name, &kind, &secret, &issuer, &verifier, &roles, &m.Owner, &created, &expires, &used, &revoked,
-			&m.Account, &ends, &life, &renewedItself, &replaced, &adopted)
+			&m.Account, &ends, &lifetime, &renewedItself, &replaced, &adopted)
 		if err != nil {
 			return err
 		}
 
-		m.Kind, m.Secret, m.Issuer = admin.MachineKind(kind), column.Hash32(secret), column.Hash32(issuer)
+		m.Kind, m.Secret, m.Issuer = admin.ServiceAccountKind(kind), column.Hash32(secret), column.Hash32(issuer)
 		if len(secret) == 0 { // see redactToken
 			rand.Read(m.Secret[:])
 		}
@@ -251,7 +251,7 @@ func (s *Reader) machines(ctx context.Context, query string, args ...any) (out [
 		m.Created, m.Expires = time.Unix(created, 0).UTC(), time.Unix(expires, 0).UTC()
 		m.LastUsed, m.Revoked = timeOrNever(used), timeOrNever(revoked)
 		m.AccountEnds, m.Replaced, m.Adopted = timeOrNever(ends), timeOrNever(replaced), timeOrNever(adopted)
-		m.TokenLife = time.Duration(life) * time.Second
+		m.TokenLife = time.Duration(lifetime) * time.Second
 		m.RenewedItself = renewedItself != 0
 		if err := json.Unmarshal([]byte(roles), &m.Roles); err != nil {
 			return fmt.Errorf("%w: the roles of service account %s cannot be read", audit.ErrTampered, m.ID)
@@ -264,49 +264,54 @@ func (s *Reader) machines(ctx context.Context, query string, args ...any) (out [
 	return out, err
 }
 
-func (s *Reader) machine(ctx context.Context, query string, args ...any) (admin.Machine, error) {
-	found, err := s.machines(ctx, query, args...)
+func (s *Reader) serviceAccount(ctx context.Context, query string, args ...any) (admin.ServiceAccount, error) {
+	found, err := s.serviceAccounts(ctx, query, args...)
 	if err == nil && len(found) == 0 {
 		err = audit.ErrNotFound
 	}
 	if err != nil {
-		return admin.Machine{}, err
+		return admin.ServiceAccount{}, err
 	}
 	return found[0], nil
 }
 
-// Machine implements [admin.MachineStorage].
-func (s *Reader) Machine(ctx context.Context, id string) (admin.Machine, error) {
-	return s.cache.machines.Get(id, func() (admin.Machine, error) { return s.machine(ctx, machineColumns+"WHERE id = ?", id) })
+// ServiceAccount implements [admin.ServiceAccountStorage].
+func (s *Reader) ServiceAccount(ctx context.Context, id string) (admin.ServiceAccount, error) {
+	return s.cache.serviceAccounts.Get(id, func() (admin.ServiceAccount, error) {
+		return s.serviceAccount(ctx, serviceAccountColumns+"WHERE id = ?", id)
+	})
 }
 
-// Credentials implements [admin.MachineStorage].
+// Credentials implements [admin.ServiceAccountStorage].
 func (s *Reader) Credentials(ctx context.Context, id string) (admin.Credentials, error) {
-	return s.machines(ctx, machineColumns+`WHERE COALESCE((SELECT NULLIF(o.account, '') FROM machine o WHERE o.id = ?), ?) IN (id, account)
+	return s.serviceAccounts(ctx,
+		serviceAccountColumns+`WHERE COALESCE((SELECT NULLIF(o.account, '') FROM machine o WHERE o.id = ?), ?) IN (id, account)
 		AND ? <> '' `+newestFirst, id, id, id)
 }
 
-// MachineByCertificate implements [admin.MachineStorage].
-func (s *Reader) MachineByCertificate(ctx context.Context, issuer, spki [32]byte) (admin.Machine, error) {
-	return s.machine(ctx, machineColumns+"WHERE kind = ? AND issuer = ? AND secret = ? AND revoked = 0", string(admin.MachineCertificate),
+// ServiceAccountByCertificate implements [admin.ServiceAccountStorage].
+func (s *Reader) ServiceAccountByCertificate(ctx context.Context, issuer, spki [32]byte) (admin.ServiceAccount, error) {
+	return s.serviceAccount(ctx, serviceAccountColumns+"WHERE kind = ? AND issuer = ? AND secret = ? AND revoked = 0",
+		string(admin.ServiceAccountCertificate),
 		issuer[:], spki[:])
 }
 
-// Machines implements [admin.MachineStorage].
-func (s *Reader) Machines(ctx context.Context, limit int) ([]admin.Machine, error) {
-	return s.machines(ctx, machineColumns+"ORDER BY CASE WHEN revoked = 0 THEN expires ELSE 0 END DESC, created DESC, id LIMIT ?", limit)
+// ServiceAccounts implements [admin.ServiceAccountStorage].
+func (s *Reader) ServiceAccounts(ctx context.Context, limit int) ([]admin.ServiceAccount, error) {
+	return s.serviceAccounts(ctx,
+		serviceAccountColumns+"ORDER BY CASE WHEN revoked = 0 THEN expires ELSE 0 END DESC, created DESC, id LIMIT ?", limit)
 }
 
-// LiveMachines implements [admin.MachineStorage].
-func (s *Reader) LiveMachines(ctx context.Context, at time.Time) ([]admin.Machine, error) {
-	return s.machines(ctx, machineColumns+"WHERE revoked = 0 AND expires > ? ORDER BY created DESC, id", at.Unix())
+// LiveServiceAccounts implements [admin.ServiceAccountStorage].
+func (s *Reader) LiveServiceAccounts(ctx context.Context, at time.Time) ([]admin.ServiceAccount, error) {
+	return s.serviceAccounts(ctx, serviceAccountColumns+"WHERE revoked = 0 AND expires > ? ORDER BY created DESC, id", at.Unix())
 }
 
-func createMachine(t *dbstore.Tx, p admin.PutMachine) error {
-	return putMachine(t, p.Machine, p.Created)
+func createServiceAccount(t *dbstore.Tx, p admin.PutServiceAccount) error {
+	return putServiceAccount(t, p.ServiceAccount, p.Created)
 }
 
-func adoptMachine(t *dbstore.Tx, p admin.AdoptMachine) error {
+func adoptServiceAccount(t *dbstore.Tx, p admin.AdoptServiceAccount) error {
 	return changeAccount(t, "UPDATE machine SET adopted = ? WHERE ? IN (id, account) AND revoked = 0 AND adopted = 0",
 		p.At.Unix(), p.Account)
 }
@@ -316,7 +321,7 @@ func learnSecret(t *dbstore.Tx, p admin.LearnSecret) error {
 	return err
 }
 
-func touchMachine(t *dbstore.Tx, p admin.TouchMachine) error {
+func touchServiceAccount(t *dbstore.Tx, p admin.TouchServiceAccount) error {
 	_, err := t.Exec("UPDATE machine SET last_used = ? WHERE id = ?", p.At.Unix(), p.ID)
 	return err
 }

@@ -13,9 +13,9 @@ import (
 	"chancery/dbstore/internal/column"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "console_session", Redact: redactForm},
 			{Name: "console_challenge"},
@@ -119,7 +119,7 @@ func putSession(t *dbstore.Tx, p sessions.Put) error {
 
 // Ledger is the queue through which all rows are written.
 type Ledger interface {
-	Write(ctx context.Context, p ...audit.Projection) error
+	Write(ctx context.Context, p ...audit.RowChange) error
 }
 
 // Store keeps the console's sessions, for all nodes: it reads from the database, and writes through the audit log's queue, like everything
@@ -171,6 +171,6 @@ func (s *Store) Views(ctx context.Context, kind, subject string) (out []sessions
 }
 
 // Write makes changes durable, all or none.
-func (s *Store) Write(ctx context.Context, p ...audit.Projection) error {
+func (s *Store) Write(ctx context.Context, p ...audit.RowChange) error {
 	return s.ledger.Write(ctx, p...)
 }

@@ -21,9 +21,9 @@ import (
 	"chancery/signing"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "signing_check"},
 		},

@@ -15,9 +15,9 @@ import (
 	"chancery/sshca"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Writers: []dbstore.Writer{
 			dbstore.Write(put).KeepsCache(),
 			dbstore.WriteAt(putRevocation).KeepsCache(),

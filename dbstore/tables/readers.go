@@ -33,8 +33,8 @@ type readers struct {
 	index *inventory.Index
 }
 
-// People returns the reader of user lists, enrolments, requests and votes.
-func (r readers) People() *users.Reader { return users.NewReader(r.db, r.cache.people) }
+// Users returns the reader of user lists, enrolments, requests and votes.
+func (r readers) Users() *users.Reader { return users.NewReader(r.db, r.cache.people) }
 
 // ServiceAccounts returns the reader of service accounts.
 func (r readers) ServiceAccounts() *serviceaccounts.Reader {
@@ -70,8 +70,8 @@ func (r readers) History() *history.Reader { return history.NewReader(r.db, r.AC
 // Jobs returns the reader of background work.
 func (r readers) Jobs() *jobs.Reader { return jobs.NewReader(r.db) }
 
-// Notices returns the reader of troubles and reminders.
-func (r readers) Notices() *notifications.Reader { return notifications.NewReader(r.db) }
+// Notifications returns the reader of troubles and reminders.
+func (r readers) Notifications() *notifications.Reader { return notifications.NewReader(r.db) }
 
 // Witnesses returns the reader of cosigned checkpoints.
 func (r readers) Witnesses() *witnesses.Reader { return witnesses.NewReader(r.db) }
@@ -103,11 +103,11 @@ func (r readers) VerifySource() verify.Source {
 	return verify.Source{
 		Ledger:       ledger,
 		Ranges:       ledger,
-		Archive:      r.db.Stretches(),
+		Archive:      r.db.Segments(),
 		Certificates: r.CA(),
 		Revocations:  certificates.Unchecked{Reader: r.CA()},
 		Cluster:      r.Cluster(),
-		Approvals:    approvals{r.People(), r.Policies()},
+		Approvals:    approvals{r.Users(), r.Policies()},
 		Uses:         r.Uses(),
 	}
 }

@@ -31,28 +31,28 @@ import (
 	"chancery/dbstore/witnesses"
 )
 
-// nouns is the list of all stores. Where several store the same row change, they do so in this order.
-func nouns(c caches, index *inventory.Index) []dbstore.Noun {
-	return []dbstore.Noun{
-		users.Noun(c.people),
-		serviceaccounts.Noun(c.serviceAccounts),
-		policies.Noun(),
-		logins.Noun(),
-		sessions.Noun(),
-		cluster.Noun(),
-		uses.Noun(),
-		certificates.Noun(c.certificates),
-		inventory.Noun(index),
-		history.Noun(),
-		jobs.Noun(),
-		notifications.Noun(),
-		witnesses.Noun(),
+// tableSets is the list of all stores. Where several store the same row change, they do so in this order.
+func tableSets(c caches, index *inventory.Index) []dbstore.TableSet {
+	return []dbstore.TableSet{
+		users.TableSet(c.people),
+		serviceaccounts.TableSet(c.serviceAccounts),
+		policies.TableSet(),
+		logins.TableSet(),
+		sessions.TableSet(),
+		cluster.TableSet(),
+		uses.TableSet(),
+		certificates.TableSet(c.certificates),
+		inventory.TableSet(index),
+		history.TableSet(),
+		jobs.TableSet(),
+		notifications.TableSet(),
+		witnesses.TableSet(),
 
-		invitations.Noun(),
-		acme.Noun(c.acme),
-		signing.Noun(),
-		encryption.Noun(),
-		sshcerts.Noun(),
+		invitations.TableSet(),
+		acme.TableSet(c.acme),
+		signing.TableSet(),
+		encryption.TableSet(),
+		sshcerts.TableSet(),
 	}
 }
 
@@ -88,7 +88,7 @@ var (
 func Open(ctx context.Context, database string, without ...string) (*Store, error) {
 	kept := newCaches()
 	index := inventory.NewIndex()
-	core, err := dbstore.Open(ctx, database, nouns(kept, index), without...)
+	core, err := dbstore.Open(ctx, database, tableSets(kept, index), without...)
 	if err != nil {
 		return nil, err
 	}
@@ -103,16 +103,16 @@ func Open(ctx context.Context, database string, without ...string) (*Store, erro
 
 // OpenSnapshot is [dbstore.OpenSnapshot] with the readers of all stores.
 func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
-	core, err := dbstore.OpenSnapshot(ctx, database, nouns(caches{}, inventory.NewIndex()))
+	core, err := dbstore.OpenSnapshot(ctx, database, tableSets(caches{}, inventory.NewIndex()))
 	if err != nil {
 		return nil, err
 	}
 	return &Store{Store: core, readers: readers{db: core.DB(), index: inventory.NewIndex()}}, nil
 }
 
-// RosterRows implements [audit.Storage]: the audit log checks a recovery against the officers of its time.
-func (s *Store) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
-	return s.People().RosterRows(ctx)
+// UserListRows implements [audit.Storage]: the audit log checks a recovery against the officers of its time.
+func (s *Store) UserListRows(ctx context.Context) ([]audit.UserListRow, error) {
+	return s.Users().UserListRows(ctx)
 }
 
 // Snapshot implements [verify.Snapshotter].

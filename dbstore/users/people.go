@@ -10,15 +10,15 @@ import (
 
 // Cache is what is kept in memory. The zero value keeps nothing.
 type Cache struct {
-	roster *cache.Rows[uint64] // its version, under ""
+	userList *cache.Rows[uint64] // its version, under ""
 }
 
-// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same database.
-func NewCache() Cache { return Cache{roster: cache.NewRows[uint64](1)} }
+// NewCache returns an empty cache, to be shared by one [TableSet] and the readers of the same database.
+func NewCache() Cache { return Cache{userList: cache.NewRows[uint64](1)} }
 
-// Noun declares the row changes that this package stores, and what each does to the cache.
-func Noun(c Cache) dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores, and what each does to the cache.
+func TableSet(c Cache) dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "roster"},
 			{Name: "officer"},
@@ -28,10 +28,10 @@ func Noun(c Cache) dbstore.Noun {
 			{Name: "proposal"},
 			{Name: "vote"},
 		},
-		Caches: []dbstore.Cache{c.roster},
+		Caches: []dbstore.Cache{c.userList},
 		Writers: []dbstore.Writer{
-			dbstore.Write(putRoster).Forgets(func(admin.PutRoster) { c.roster.Forget("") }),
-			dbstore.WriteAt(changeRoster).Forgets(func(admin.PutRosterChange) { c.roster.Forget("") }),
+			dbstore.Write(putUserList).Forgets(func(admin.PutUserList) { c.userList.Forget("") }),
+			dbstore.WriteAt(changeUserList).Forgets(func(admin.PutUserListChange) { c.userList.Forget("") }),
 
 			dbstore.Write(putEnrolment).KeepsCache(),
 			dbstore.Write(addPasskey).KeepsCache(),

@@ -13,19 +13,19 @@ import (
 	"chancery/dbstore"
 )
 
-func changeRoster(t *dbstore.Tx, p admin.PutRosterChange, at *audit.StoredLeaf) error {
+func changeUserList(t *dbstore.Tx, p admin.PutUserListChange, at *audit.StoredLeaf) error {
 	p.Leaf = at.Index
-	return putRosterChange(t, p.RosterChange)
+	return putUserListChange(t, p.UserListChange)
 }
 
-func putRoster(t *dbstore.Tx, p admin.PutRoster) error {
-	if err := putFirstRoster(t, p.Base); err != nil {
+func putUserList(t *dbstore.Tx, p admin.PutUserList) error {
+	if err := putFirstUserList(t, p.Base); err != nil {
 		return err
 	}
 
 	for _, c := range p.Changes {
 		c.Leaf = 0
-		if err := putRosterChange(t, c); err != nil {
+		if err := putUserListChange(t, c); err != nil {
 			return err
 		}
 	}
@@ -33,11 +33,11 @@ func putRoster(t *dbstore.Tx, p admin.PutRoster) error {
 	return nil
 }
 
-// putFirstRoster stores the user list that no officers have approved. The tables of version 0 have no place for roles, so a later version
+// putFirstUserList stores the user list that no officers have approved. The tables of version 0 have no place for roles, so a later version
 // is stored like a change, without a signed approval.
-func putFirstRoster(t *dbstore.Tx, r quorum.Roster) error {
+func putFirstUserList(t *dbstore.Tx, r quorum.UserList) error {
 	if r.Version > 0 {
-		return putRosterChange(t, quorum.RosterChange{Roster: r})
+		return putUserListChange(t, quorum.UserListChange{UserList: r})
 	}
 
 	if _, err := t.Exec("INSERT INTO roster (id, quorum) VALUES (1, ?)", r.Quorum); err != nil {
@@ -51,46 +51,46 @@ func putFirstRoster(t *dbstore.Tx, r quorum.Roster) error {
 	return nil
 }
 
-func putRosterChange(t *dbstore.Tx, c quorum.RosterChange) error {
-	roster, err := json.Marshal(c.Roster)
+func putUserListChange(t *dbstore.Tx, c quorum.UserListChange) error {
+	userList, err := json.Marshal(c.UserList)
 	if err != nil {
 		return err
 	}
 
-	warrant, err := json.Marshal(c.Warrant)
+	signedApproval, err := json.Marshal(c.SignedApproval)
 	if err != nil {
 		return err
 	}
 
 	_, err = t.Exec("INSERT INTO roster_change (version, leaf, roster, warrant) VALUES (?, ?, ?, ?)",
-		int64(c.Roster.Version), int64(c.Leaf), roster, warrant)
+		int64(c.UserList.Version), int64(c.Leaf), userList, signedApproval)
 	return err
 }
 
-// Rosters implements [admin.Storage]; without officers, none were stored.
-func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
-	if h.Base, err = s.firstRoster(ctx); err != nil {
+// UserLists implements [admin.Storage]; without officers, none were stored.
+func (s *Reader) UserLists(ctx context.Context) (h admin.History, err error) {
+	if h.Base, err = s.firstUserList(ctx); err != nil {
 		return h, err
 	}
 
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
-		var c quorum.RosterChange
+		var c quorum.UserListChange
 		var version, leaf int64
-		var roster, warrant []byte
-		if err := rows.Scan(&version, &leaf, &roster, &warrant); err != nil {
+		var userList, signedApproval []byte
+		if err := rows.Scan(&version, &leaf, &userList, &signedApproval); err != nil {
 			return err
 		}
 
 		c.Leaf = uint64(leaf)
-		decoded := errors.Join(json.Unmarshal(roster, &c.Roster), json.Unmarshal(warrant, &c.Warrant)) == nil
-		if !decoded || c.Roster.Version != uint64(version) {
+		decoded := errors.Join(json.Unmarshal(userList, &c.UserList), json.Unmarshal(signedApproval, &c.SignedApproval)) == nil
+		if !decoded || c.UserList.Version != uint64(version) {
 			return fmt.Errorf("%w: the row of version %d of the list of users cannot be read", audit.ErrTampered, version)
 		}
 
 		// Like every first user list, this user list counts only if its digest is the digest in entry 0, or leads to it.
-		isFirst := len(h.Base.Officers) == 0 && len(h.Changes) == 0 && len(c.Warrant.Proposal) == 0
+		isFirst := len(h.Base.Officers) == 0 && len(h.Changes) == 0 && len(c.SignedApproval.Proposal) == 0
 		if isFirst {
-			h.Base = c.Roster
+			h.Base = c.UserList
 			return nil
 		}
 
@@ -101,7 +101,7 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 	return h, err
 }
 
-func (s *Reader) firstRoster(ctx context.Context) (r quorum.Roster, err error) {
+func (s *Reader) firstUserList(ctx context.Context) (r quorum.UserList, err error) {
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var o quorum.Officer
 		err := rows.Scan(&o.Name, &o.SPKI, &r.Quorum)
@@ -111,9 +111,9 @@ func (s *Reader) firstRoster(ctx context.Context) (r quorum.Roster, err error) {
 	return r, err
 }
 
-// RosterRows implements [verify.ApprovalReader].
-func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
-	h, err := s.Rosters(ctx)
+// UserListRows implements [verify.ApprovalReader].
+func (s *Reader) UserListRows(ctx context.Context) ([]audit.UserListRow, error) {
+	h, err := s.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -124,9 +124,9 @@ func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 	return h.Rows()
 }
 
-// RosterVersion implements [admin.Storage].
-func (s *Reader) RosterVersion(ctx context.Context) (uint64, error) {
-	return s.cache.roster.Get("", func() (version uint64, err error) {
+// UserListVersion implements [admin.Storage].
+func (s *Reader) UserListVersion(ctx context.Context) (uint64, error) {
+	return s.cache.userList.Get("", func() (version uint64, err error) {
 		err = s.db.Protected().One(ctx, []any{&version}, "SELECT coalesce(max(version), 0) FROM roster_change")
 		return version, err
 	})

@@ -14,9 +14,9 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the row changes that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{
+// TableSet declares the row changes that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{
 		Protected: []dbstore.Table{
 			{Name: "signing_count"},
 			{Name: "key_action"},
@@ -107,14 +107,14 @@ func (r *Reader) IntentsOf(ctx context.Context, subject int64, below uint64, lim
 		return nil, err
 	}
 
-	archived, err := r.db.Stretches().Size(ctx)
+	archived, err := r.db.Segments().Size(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	out = slices.DeleteFunc(out, func(intent uint64) bool { return intent < archived })
 	for next := min(below, archived); next > 0 && len(out) < limit; {
-		s, err := r.db.Stretches().StretchAt(ctx, next-1)
+		s, err := r.db.Segments().SegmentAt(ctx, next-1)
 		if err != nil {
 			return nil, err
 		}
@@ -161,7 +161,7 @@ func (r *Reader) Closing(ctx context.Context, intent uint64) (index uint64, err 
 	err = r.db.QueryRow(ctx, "SELECT idx FROM ledger_leaf WHERE idx > ? AND closes = ? ORDER BY idx LIMIT 1",
 		int64(intent), int64(intent)).Scan(&index)
 	if errors.Is(err, sql.ErrNoRows) {
-		return r.db.Stretches().Closing(ctx, intent)
+		return r.db.Segments().Closing(ctx, intent)
 	}
 	return index, dbstore.MapError(err)
 }

@@ -10,9 +10,9 @@ import (
 	"chancery/dbstore"
 )
 
-// Noun declares the row change that this package stores.
-func Noun() dbstore.Noun {
-	return dbstore.Noun{Writers: []dbstore.Writer{dbstore.Write(putCosigned).KeepsCache()}}
+// TableSet declares the row change that this package stores.
+func TableSet() dbstore.TableSet {
+	return dbstore.TableSet{Writers: []dbstore.Writer{dbstore.Write(putCosigned).KeepsCache()}}
 }
 
 func putCosigned(t *dbstore.Tx, p witness.PutCosigned) error {

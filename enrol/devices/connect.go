@@ -21,8 +21,8 @@ import (
 // Use identifies the request for a provisioner of devices with its SCEP key.
 const Use connect.Use = "devices"
 
-func offer() connect.Offer {
-	return connect.Offer{
+func template() connect.Template {
+	return connect.Template{
 		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices", Command: "enrol setup",
 		Describe: describeOffer, Outline: outline, Lines: invitationLines,
 		Traces: func(p connect.Parameters) connect.Traces {
@@ -34,7 +34,7 @@ func offer() connect.Offer {
 	}
 }
 
-func outline(w connect.Wish) ([]byte, error) {
+func outline(w connect.Options) ([]byte, error) {
 	if len(w.Users) > 0 || len(w.Domains) == 0 {
 		return nil, connect.Refuse("domains", "for devices, name the domains or networks that they get, and no users")
 	}
@@ -42,9 +42,9 @@ func outline(w connect.Wish) ([]byte, error) {
 }
 
 // invitationLines has what a device needs: the command for its password and URLs, and the fingerprint by which it knows the root.
-func invitationLines(s connect.Site, w connect.Wish, _ connect.Credential) []connect.Recipe {
+func invitationLines(s connect.Site, w connect.Options, _ connect.Credential) []connect.Snippet {
 	invite := s.AsAdministrator("enrol invite DEVICE-NAME --provisioner " + plaintext.ShellQuote(w.Name))
-	return []connect.Recipe{connect.NewRecipe("invitation", "chancery", "# SHA-256 of the root: "+s.RootSHA256, invite)}
+	return []connect.Snippet{connect.NewSnippet("invitation", "chancery", "# SHA-256 of the root: "+s.RootSHA256, invite)}
 }
 
 // describeOffer tells the officers what devices get from a provisioner.

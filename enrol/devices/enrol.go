@@ -46,7 +46,7 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 	if id.Names, id.Subject, err = prepared.Identity(); err != nil {
 		return nil, err
 	}
-	if err := e.judge(r.Provisioner, id); err != nil {
+	if err := e.evaluate(r.Provisioner, id); err != nil {
 		return nil, err
 	}
 
@@ -64,7 +64,7 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 		return cert, nil
 	}
 
-	return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})
+	return s.cfg.CA.Issue(ctx, prepared, ca.RowChanges{})
 }
 
 // renew issues a renewal within the limit of its line.
@@ -82,7 +82,7 @@ func (s *Service) renew(
 	}()
 
 	if r.Signed == nil {
-		return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})
+		return s.cfg.CA.Issue(ctx, prepared, ca.RowChanges{})
 	}
 
 	// Anyone who has seen a signed request can send it again, so a repetition must not use up the device's renewals.
@@ -138,7 +138,7 @@ func (s *Service) requestFor(ctx context.Context, r Request, e *Entitlement) (ca
 	if e.exactly == nil {
 		return request, nil
 	}
-	if err := e.judgeExactly(asked); err != nil {
+	if err := e.evaluateExactly(asked); err != nil {
 		return ca.Request{}, err
 	}
 
@@ -171,16 +171,16 @@ func (e *Entitlement) hostIn(commonName string, p *Provisioner, profile *certpro
 		return nil
 	}
 	id := Identity{Names: []san.Name{host}}
-	if e.judge(p, id) != nil {
+	if e.evaluate(p, id) != nil {
 		return nil
 	}
 	return id.Names
 }
 
-// judge refuses an identity beyond the entitlement, or beyond the provisioner's rules.
-func (e *Entitlement) judge(p *Provisioner, id Identity) error {
+// evaluate refuses an identity beyond the entitlement, or beyond the provisioner's rules.
+func (e *Entitlement) evaluate(p *Provisioner, id Identity) error {
 	if e.exactly != nil {
-		if err := e.judgeExactly(id); err != nil {
+		if err := e.evaluateExactly(id); err != nil {
 			return err
 		}
 	}
@@ -194,10 +194,10 @@ func (e *Entitlement) judge(p *Provisioner, id Identity) error {
 		}
 	}
 
-	return p.judge(id)
+	return p.evaluate(id)
 }
 
-func (e *Entitlement) judgeExactly(id Identity) error {
+func (e *Entitlement) evaluateExactly(id Identity) error {
 	if e.takesMarker {
 		id = id.withoutMarker(*e.exactly)
 	}
@@ -210,7 +210,7 @@ func (e *Entitlement) judgeExactly(id Identity) error {
 		audit.Text(name, 300), audit.Text(e.proof, 200), audit.Text(strings.Join(e.exactly.Texts(), ", "), 400))
 }
 
-func (p *Provisioner) judge(id Identity) error {
+func (p *Provisioner) evaluate(id Identity) error {
 	if name := p.rules.Refused(id.Names, id.beyondNames(), nil); name != "" {
 		return refusal.New(refusal.BadName, "names", "provisioner %s does not allow %s; it allows %s",
 			p.Name, audit.Text(name, 300), p.rules.For(nil))
@@ -227,7 +227,7 @@ func (s *Service) issueAndSpend(ctx context.Context, prepared *ca.Prepared, invi
 	defer done()
 
 	spend := EndInvitation{ID: invitation, At: s.cfg.Now(), Serial: prepared.Serial()}
-	cert, err := s.cfg.CA.Issue(ctx, prepared, ca.Projections{Done: []audit.Projection{spend}})
+	cert, err := s.cfg.CA.Issue(ctx, prepared, ca.RowChanges{Done: []audit.RowChange{spend}})
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, JustUsed(invitation)
 	}

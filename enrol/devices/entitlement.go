@@ -52,7 +52,7 @@ func (s *Service) ByAccount(ctx context.Context, p *Provisioner, token string) (
 // account returns the holder of an API token, if its role allows it and a part of the provisioner lists the holder.
 func (s *Service) account(ctx context.Context, p *Provisioner, token, part string, requesters []string) (admin.Principal, error) {
 	who, err := s.cfg.Accounts.ByToken(ctx, strings.TrimSpace(token))
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return who, refusal.New(refusal.Denied, "", "the password is neither that of an invitation nor a valid API token")
 	}
 	if err != nil {
@@ -116,9 +116,9 @@ func (p *Provisioner) explain(denied *credential.Denial) error {
 	switch {
 	case denied.Foreign:
 		return ErrForeign
-	case denied.Door == credential.DeviceAccount:
+	case denied.Protocol == credential.DeviceAccount:
 		return ErrOfAccount
-	case denied.Door != "":
+	case denied.Protocol != "":
 		return notRenewed(denied.Serial, "provisioner "+p.Name+" did not issue it")
 	}
 	return notRenewed(denied.Serial, denied.Why)

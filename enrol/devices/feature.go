@@ -14,7 +14,7 @@ func Feature() feature.Declaration {
 		Profiles:    []string{DefaultProfile, RAProfile},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Purposes:    []feature.Purpose{envelopePurpose()},
-		Offers:      []connect.Offer{offer()},
+		Templates:   []connect.Template{template()},
 		Records:     records(),
 		Endings:     endings(),
 		Allowances:  allowances,

@@ -76,7 +76,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, ca: catest.Shared(t), now: time.Now().Add(time.Hour), key: newKey(), asks: device.Named(hostName, hostName)}
 	f.policy = policy.Document{Kind: devices.PolicyKind, Name: "net", JSON: []byte(provisionerPolicy)}
-	f.caller = admin.Principal{Kind: admin.ByMachine, Name: "sw1", Assignments: []rbac.Assignment{{Role: rbac.RegistrationOfficer}}}
+	f.caller = admin.Principal{Kind: admin.ByServiceAccount, Name: "sw1", Assignments: []rbac.Assignment{{Role: rbac.RegistrationOfficer}}}
 
 	now := func() time.Time { return f.now }
 	f.config = devices.Config{
@@ -95,13 +95,13 @@ func (f *fixture) inForce(context.Context) (*policy.Set, error) { return policy.
 
 // accounts has one service account, which is the fixture's caller.
 type accounts struct {
-	workload.Machines
+	workload.ServiceAccounts
 	f *fixture
 }
 
 func (a accounts) ByToken(_ context.Context, token string) (admin.Principal, error) {
 	if token != apiToken {
-		return admin.Principal{}, admin.ErrUnknownMachine
+		return admin.Principal{}, admin.ErrUnknownServiceAccount
 	}
 	return a.f.caller, nil
 }
@@ -122,7 +122,7 @@ func (f *fixture) request() devices.Request {
 }
 
 func (f *fixture) invite() (err error) {
-	f.invited, err = f.Invite(f.t.Context(), f.caller, devices.Wish{Names: []string{hostName}})
+	f.invited, err = f.Invite(f.t.Context(), f.caller, devices.Options{Names: []string{hostName}})
 	return err
 }
 

@@ -45,11 +45,11 @@ type health struct {
 
 func (s *Service) healthCheck(node Node) healthcheck.Check {
 	return healthcheck.Check{
-		Gather: health{node: node, intune: s.cfg.Intune, dev: s.cfg.Dev, now: s.cfg.Now}.gather,
+		Gather: health{node: node, intune: s.cfg.Intune, dev: s.cfg.Dev, now: s.cfg.Now}.collect,
 	}
 }
 
-func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
+func (h health) collect(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	var routes []healthcheck.Route
 	var stranded withoutListener
 	for _, p := range ProvisionersOf(setup.Policies, false) {
@@ -61,7 +61,7 @@ func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthche
 	routes = append(routes, h.builtInSCEP(ctx, setup)...)
 
 	for i := range routes {
-		routes[i].Cure = cureOf(routes[i].Err)
+		routes[i].Remedy = remedyOf(routes[i].Err)
 	}
 
 	lapsed, err := h.lapsedDevices(ctx, setup)
@@ -69,12 +69,12 @@ func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthche
 		return healthcheck.Facts{}, err
 	}
 
-	judge := func(now *healthcheck.Present) healthcheck.Verdict {
-		v := stranded.judge(now)
+	evaluate := func(now *healthcheck.Present) healthcheck.Verdict {
+		v := stranded.evaluate(now)
 		v.Findings = append(v.Findings, lapsed...)
 		return v
 	}
-	return healthcheck.Facts{Routes: routes, Judge: judge}, nil
+	return healthcheck.Facts{Routes: routes, Evaluator: evaluate}, nil
 }
 
 // lapsedDevices returns a finding for each provisioner in force whose devices have let their certificates expire. Such a device
@@ -97,7 +97,7 @@ func (h health) lapsedDevices(ctx context.Context, setup *healthcheck.Setup) (al
 			Kind: Lapsed, Severity: healthcheck.Broken, Subject: routeName(p),
 			Text: healthcheck.Say("Devices of %s whose certificates have expired: %d, among them %s",
 				routeName(p), count, audit.Text(strings.Join(first, ", "), 500)),
-			Cure: healthcheck.Say(
+			Remedy: healthcheck.Say(
 				"Enrol them again, and revoke the certificates of those that are gone, or dismiss them in the console: %s",
 				"chancery cert list state:lapsed"),
 		})
@@ -195,8 +195,8 @@ func (h health) checkSCEP(ctx context.Context, setup *healthcheck.Setup, p *Prov
 	return nil
 }
 
-// cureOf says what to do about the error of a route, or returns "" if correcting the policy is all that it takes.
-func cureOf(err error) string {
+// remedyOf says what to do about the error of a route, or returns "" if correcting the policy is all that it takes.
+func remedyOf(err error) string {
 	switch {
 	case errors.Is(err, errRAKey):
 		return healthcheck.Say("Generate another key, and name it as scep.key in the provisioner: %s",
@@ -219,12 +219,12 @@ func cureOf(err error) string {
 // withoutListener names the provisioners whose devices have certificates to show, while this node asks for none.
 type withoutListener []string
 
-func (names withoutListener) judge(*healthcheck.Present) (v healthcheck.Verdict) {
+func (names withoutListener) evaluate(*healthcheck.Present) (v healthcheck.Verdict) {
 	for _, name := range names {
 		v.Add(healthcheck.Finding{
 			Kind: NoESTListener, Severity: healthcheck.Warning, Subject: name,
-			Text: healthcheck.Say("The devices of %s cannot show a certificate by EST, so they cannot renew", name),
-			Cure: healthcheck.Say("Add the setting listen.est and restart the server"),
+			Text:   healthcheck.Say("The devices of %s cannot show a certificate by EST, so they cannot renew", name),
+			Remedy: healthcheck.Say("Add the setting listen.est and restart the server"),
 		})
 	}
 	return v

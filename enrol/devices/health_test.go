@@ -14,7 +14,7 @@ import (
 	"chancery/test/kit/await"
 )
 
-func TestEachFailureOfIntuneHasItsCure(t *testing.T) {
+func TestEachFailureOfIntuneHasItsRemedy(t *testing.T) {
 	entra := fakeintune.New(t).URL
 	answering := func(status int) string {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
@@ -26,7 +26,7 @@ func TestEachFailureOfIntuneHasItsCure(t *testing.T) {
 		secret       string
 		unread       error
 		login, graph string
-		text, cure   string
+		text, remedy string
 	}{
 		{"", fs.ErrNotExist, entra, entra, "reading the client secret", "Give this node"},
 		{"wrong", nil, entra, entra, "Invalid client secret. Trace ID", "Compare the secret"},
@@ -36,14 +36,14 @@ func TestEachFailureOfIntuneHasItsCure(t *testing.T) {
 		client := intune.Client{HTTP: await.Client, Secret: func(string) (string, error) { return c.secret, c.unread }}
 		app := intune.Settings{Tenant: fakeintune.Tenant, ClientID: fakeintune.ClientID, LoginURL: c.login, GraphURL: c.graph}
 		err := fmt.Errorf("%w: %w", intune.ErrUnavailable, client.Check(t.Context(), app))
-		if cure := cureOf(err); !strings.Contains(err.Error(), c.text) || !strings.Contains(cure, c.cure) {
-			t.Errorf("%v: %s; want %q with the cure %q", err, cure, c.text, c.cure)
+		if remedy := remedyOf(err); !strings.Contains(err.Error(), c.text) || !strings.Contains(remedy, c.remedy) {
+			t.Errorf("%v: %s; want %q with the cure %q", err, remedy, c.text, c.remedy)
 		}
 	}
 }
 
 func TestDevicesThatCannotRenewAreFound(t *testing.T) {
-	found := withoutListener{"enrolment net"}.judge(nil).Findings
+	found := withoutListener{"enrolment net"}.evaluate(nil).Findings
 	if len(found) != 1 || found[0].Kind != NoESTListener || found[0].Severity != healthcheck.Warning ||
 		found[0].Subject != "enrolment net" {
 		t.Errorf("found %+v, want one warning about the listener of enrolment net", found)

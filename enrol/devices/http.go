@@ -129,7 +129,7 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 // failures.
 func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload.Refusal) {
 	for _, r := range all {
-		if !reader.MaySome(rbac.ReadMachines) {
+		if !reader.MaySome(rbac.ReadServiceAccounts) {
 			r.Cause = ""
 		}
 		if strings.HasPrefix(r.Path, "/") { // see [workload.Refusal]

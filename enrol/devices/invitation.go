@@ -111,9 +111,9 @@ type EndInvitation struct {
 	Serial string
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutInvitation) Projection() {}
-func (EndInvitation) Projection() {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutInvitation) RowChange() {}
+func (EndInvitation) RowChange() {}
 
 // Storage reads invitations. An invitation that does not exist is audit.ErrNotFound.
 type Storage interface {
@@ -150,8 +150,8 @@ func passwordDigest(password string) [32]byte {
 	return audit.Digest("password", []byte(cleaned(password)))
 }
 
-// Wish holds the options for an invitation.
-type Wish struct {
+// Options holds the options for an invitation.
+type Options struct {
 	Provisioner string // "": the default provisioner, or the only provisioner
 	Names       []string
 	Lifetime    time.Duration // 0: [DefaultLifetime]
@@ -165,7 +165,7 @@ type Invited struct {
 }
 
 // Invite creates an invitation, for names that its creator could have certified directly.
-func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invited, error) {
+func (s *Service) Invite(ctx context.Context, by admin.Principal, w Options) (Invited, error) {
 	p, err := s.toInviteAt(ctx, w.Provisioner)
 	if err != nil {
 		return Invited{}, err
@@ -313,7 +313,7 @@ func (s *Service) tryNames(ctx context.Context, p *Provisioner, id Identity) err
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(p.judge(id), id.checkSubject(profile), profile.CheckNamesOf(id.Names)); err != nil {
+	if err := cmp.Or(p.evaluate(id), id.checkSubject(profile), profile.CheckNamesOf(id.Names)); err != nil {
 		return err
 	}
 

@@ -34,13 +34,15 @@ func TestInvitationState(t *testing.T) {
 }
 
 func TestInviteRefuses(t *testing.T) {
-	wish := func(names ...string) devices.Wish { return devices.Wish{Names: append([]string{hostName}, names...)} }
+	options := func(names ...string) devices.Options {
+		return devices.Options{Names: append([]string{hostName}, names...)}
+	}
 	f := newFixture(t)
 	f.accepts(f.invite)
-	for reason, w := range map[string]devices.Wish{
-		"does not allow dns:other.example": wish("other.example"),
-		"may not choose":                   wish("upn:jane@net.example"),
-		"takes no OU":                      wish("subject:OU=lab"),
+	for reason, w := range map[string]devices.Options{
+		"does not allow dns:other.example": options("other.example"),
+		"may not choose":                   options("upn:jane@net.example"),
+		"takes no OU":                      options("subject:OU=lab"),
 		"lasts at most":                    {Names: []string{hostName}, Lifetime: devices.MaxLifetime + time.Second},
 		"name a provisioner":               {Names: []string{hostName}, Provisioner: "other"},
 	} {

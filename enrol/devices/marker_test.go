@@ -30,6 +30,6 @@ func TestEntitlementRefusesMoreThanOneRenewalMarker(t *testing.T) {
 		{"marker after another CN", refused, true, dn.Name{{Type: dn.CN, Value: "pc " + marker}}},
 	} {
 		e := Entitlement{exactly: &invited, takesMarker: c.takesMarker}
-		expect.Outcome(t, c.name, e.judge(p, Identity{Subject: c.subject}), c.reason)
+		expect.Outcome(t, c.name, e.evaluate(p, Identity{Subject: c.subject}), c.reason)
 	}
 }

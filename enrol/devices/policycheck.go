@@ -24,10 +24,10 @@ func policyKind() feature.PolicyKind {
 		Form: []feature.Field{
 			{Path: "protocols", Control: feature.Ticks, Values: "est scep"},
 			{Path: "names", Control: feature.Lines, Values: "dns:**.net.example"},
-			{Path: "profile", Control: feature.OneLine, Values: DefaultProfile, Offers: feature.ProfileNames},
-			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Offers: feature.IssuerNames, Folded: true},
+			{Path: "profile", Control: feature.OneLine, Values: DefaultProfile, Templates: feature.ProfileNames},
+			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Templates: feature.IssuerNames, Folded: true},
 			{
-				Path: "service_accounts.requesters", Control: feature.Lines, Values: "machine:mdm/*", Offers: feature.RequesterNames,
+				Path: "service_accounts.requesters", Control: feature.Lines, Values: "machine:mdm/*", Templates: feature.RequesterNames,
 				Folded: true,
 			},
 		},

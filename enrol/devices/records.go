@@ -16,7 +16,7 @@ func records() []recoverypolicy.Kind {
 	return []recoverypolicy.Kind{{
 		What: "invitations of devices", Place: recoverypolicy.AfterSessions, Recovery: recoverypolicy.Gone, Restore: recoverypolicy.Gone,
 		Ops:  []audit.Op{audit.OpInvitation},
-		Rows: []audit.Projection{PutInvitation{}, EndInvitation{}},
+		Rows: []audit.RowChange{PutInvitation{}, EndInvitation{}},
 	}}
 }
 

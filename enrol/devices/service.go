@@ -43,7 +43,7 @@ type Config struct {
 	Policies    Policies
 	// SSHResource returns what a role must cover for the invitations of SSH hosts that have a provisioner.
 	SSHResource func(ctx context.Context, provisioner string) rbac.Resource
-	Accounts    workload.Machines
+	Accounts    workload.ServiceAccounts
 	Creators    admin.Creators
 	Workloads   *workload.Service // keeps refusals for administrators
 	Nodes       admin.Nodes

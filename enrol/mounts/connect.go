@@ -33,21 +33,21 @@ const (
 // dnsLabel is the form of a namespace's name (RFC 1123 §2.1). A cluster's name takes it too, as it goes into a manifest unquoted.
 var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-func offer() connect.Offer {
-	return connect.Offer{
+func template() connect.Template {
+	return connect.Template{
 		Use: "kubernetes", Place: 6, Gives: connect.PodLogin, PolicyKind: PolicyKind, Example: "k8s",
 		Describe: describeOffer, Lines: issuerLines,
 		Traces: func(p connect.Parameters) connect.Traces {
-			return connect.Traces{Requesters: []string{podsOf(p.Wish)}, Paths: []string{"/auth/" + p.Name + "/login/"}}
+			return connect.Traces{Requesters: []string{podsOf(p.Options)}, Paths: []string{"/auth/" + p.Name + "/login/"}}
 		},
 	}
 }
 
 // podsOf returns the beginning of the requesters of a namespace.
-func podsOf(w connect.Wish) string { return "login:" + w.Name + "/" + w.Namespace + "/" }
+func podsOf(w connect.Options) string { return "login:" + w.Name + "/" + w.Namespace + "/" }
 
 // namesOf returns the rules for the names that a namespace gets.
-func namesOf(w connect.Wish) []string {
+func namesOf(w connect.Options) []string {
 	own := []string{"dns:*." + w.Namespace + ".svc", "dns:*." + w.Namespace + ".svc.cluster.local"}
 	return append(own, namerules.Typed(w.Domains...)...)
 }
@@ -195,7 +195,7 @@ func planMount(p *connect.Plan) error {
 
 	_, hasRole := mount.Roles[p.Namespace]
 	mount.Roles[p.Namespace] = &Role{
-		Profile: p.Profile, Requesters: []string{podsOf(p.Wish) + "*"}, Names: namesOf(p.Wish), MaxTTL: namespaceTTL,
+		Profile: p.Profile, Requesters: []string{podsOf(p.Options) + "*"}, Names: namesOf(p.Options), MaxTTL: namespaceTTL,
 	}
 	if err := p.SetPolicy(mount); err != nil {
 		return connect.Refuse("domains", "%v", err)
@@ -256,8 +256,8 @@ spec:
   privateKey: {algorithm: ECDSA, size: 256}
   issuerRef: {name: chancery}`
 
-func issuerLines(s connect.Site, w connect.Wish, _ connect.Credential) []connect.Recipe {
+func issuerLines(s connect.Site, w connect.Options, _ connect.Credential) []connect.Snippet {
 	root := base64.StdEncoding.EncodeToString([]byte(s.RootPEM))
 	manifest := fmt.Sprintf(issuerManifest, w.Namespace, issuerAccount, strings.TrimSuffix(s.URL, "/"), w.Name, root)
-	return []connect.Recipe{connect.NewRecipe("cert-manager", "cert-manager", "kubectl apply -f - <<'END'", manifest, "END")}
+	return []connect.Snippet{connect.NewSnippet("cert-manager", "cert-manager", "kubectl apply -f - <<'END'", manifest, "END")}
 }

@@ -13,7 +13,7 @@ func Feature() feature.Declaration {
 		Profiles:    []string{DefaultProfile, ca.BriefCAProfile},
 		PolicyKinds: policyKinds(),
 		Allowances:  allowances,
-		Offers:      []connect.Offer{offer()},
+		Templates:   []connect.Template{template()},
 	}
 }
 

@@ -34,7 +34,7 @@ type health struct {
 
 func (s *Service) healthCheck(api API) healthcheck.Check {
 	h := health{api: api, ca: s.cfg.CA}
-	return healthcheck.Check{Gather: h.gather, Guard: h.gatherLogins, Used: h.mayBeUsed}
+	return healthcheck.Check{Gather: h.collect, Guard: h.collectLogins, Used: h.mayBeUsed}
 }
 
 // mayBeUsed reports whether there is a key that programs can use through the API. That takes neither a login nor a mount, and nothing
@@ -44,8 +44,8 @@ func (h health) mayBeUsed(_ context.Context, setup *healthcheck.Setup) (bool, er
 	return slices.ContainsFunc(setup.Keys, isServed), nil
 }
 
-func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
-	facts, err := h.gatherLogins(ctx, setup)
+func (h health) collect(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
+	facts, err := h.collectLogins(ctx, setup)
 	if err != nil {
 		return healthcheck.Facts{}, err
 	}
@@ -56,7 +56,7 @@ func (h health) gather(ctx context.Context, setup *healthcheck.Setup) (healthche
 	return facts, nil
 }
 
-func (h health) gatherLogins(ctx context.Context, _ *healthcheck.Setup) (healthcheck.Facts, error) {
+func (h health) collectLogins(ctx context.Context, _ *healthcheck.Setup) (healthcheck.Facts, error) {
 	if !h.api.LoginsOn {
 		return healthcheck.Facts{}, nil
 	}
@@ -65,7 +65,7 @@ func (h health) gatherLogins(ctx context.Context, _ *healthcheck.Setup) (healthc
 	if err != nil {
 		return healthcheck.Facts{}, err
 	}
-	return healthcheck.Facts{Judge: failingLogins(failures).judge}, nil
+	return healthcheck.Facts{Evaluator: failingLogins(failures).evaluate}, nil
 }
 
 // routesOf returns a route for each role of a mount, and one for the CAs that it may sign.
@@ -99,12 +99,12 @@ func (h health) routesOf(ctx context.Context, setup *healthcheck.Setup, m *Mount
 // failingLogins says why logins refuse every program, by their names.
 type failingLogins map[string]error
 
-func (logins failingLogins) judge(*healthcheck.Present) (v healthcheck.Verdict) {
+func (logins failingLogins) evaluate(*healthcheck.Present) (v healthcheck.Verdict) {
 	for _, name := range slices.Sorted(maps.Keys(logins)) {
 		v.Add(healthcheck.Finding{
 			Kind: LoginFails, Severity: healthcheck.Broken, Subject: name,
 			Text:   healthcheck.Say("The login %s cannot get the keys of its issuer: %s", name, logins[name]),
-			Cure:   healthcheck.Say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
+			Remedy: healthcheck.Say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
 			Public: "a login of programs cannot get the keys of its issuer",
 		})
 	}

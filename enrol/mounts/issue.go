@@ -57,14 +57,14 @@ func (s *Service) Issue(ctx context.Context, c Caller, m *Mount, o Order) (*Issu
 		return nil, err
 	}
 
-	judge := func(names []san.Name, subject dn.Name) error {
+	evaluate := func(names []san.Name, subject dn.Name) error {
 		if name := r.rules.Refused(names, subject, c.values()); name != "" {
 			return refusal.New(refusal.BadName, "", "%s not allowed by this role; %s allows %s",
 				audit.Text(name, 300), what, r.rules.For(c.values()))
 		}
 		return nil
 	}
-	if err := judge(o.Names, nil); err != nil { // before a key is generated in vain
+	if err := evaluate(o.Names, nil); err != nil { // before a key is generated in vain
 		return nil, err
 	}
 
@@ -82,7 +82,7 @@ func (s *Service) Issue(ctx context.Context, c Caller, m *Mount, o Order) (*Issu
 
 	out, err := s.issue(ctx, o, cmp.Or(r.TTL, defaultTTL), r.MaxTTL, func(endsBy time.Time) (*ca.Prepared, error) {
 		request.EndsBy = endsBy
-		return s.prepare(ctx, request, judge)
+		return s.prepare(ctx, request, evaluate)
 	})
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func (s *Service) keyFor(ctx context.Context, request *ca.Request, r *Role, o Or
 }
 
 // prepare evaluates what the certificate would say, whatever part of the request it came from.
-func (s *Service) prepare(ctx context.Context, request ca.Request, judge func([]san.Name, dn.Name) error) (*ca.Prepared, error) {
+func (s *Service) prepare(ctx context.Context, request ca.Request, evaluate func([]san.Name, dn.Name) error) (*ca.Prepared, error) {
 	p, err := s.cfg.CA.Prepare(ctx, request)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func (s *Service) prepare(ctx context.Context, request ca.Request, judge func([]
 	if err != nil {
 		return nil, err
 	}
-	if err := judge(names, subject); err != nil {
+	if err := evaluate(names, subject); err != nil {
 		return nil, err
 	}
 
@@ -228,7 +228,7 @@ func (s *Service) issuePatiently(ctx context.Context, prepare func() (*ca.Prepar
 		var cert *ca.Certificate
 		p, err := prepare()
 		if err == nil {
-			cert, err = s.cfg.CA.Issue(ctx, p, ca.Projections{})
+			cert, err = s.cfg.CA.Issue(ctx, p, ca.RowChanges{})
 		}
 
 		busy := errors.Is(err, ca.ErrBusy) || errors.Is(err, hsmstore.ErrBusy) || errors.Is(err, audit.ErrBusy)

@@ -117,9 +117,9 @@ func (i *Intermediate) Approval() ca.StandingApproval {
 const DefaultProfile = "workload"
 
 const (
-	defaultTTL    = period.Duration(32 * 24 * time.Hour) // as in Vault
-	defaultCALife = period.Duration(7 * 24 * time.Hour)
-	maxCALife     = period.Duration(30 * 24 * time.Hour)
+	defaultTTL        = period.Duration(32 * 24 * time.Hour) // as in Vault
+	defaultCALifetime = period.Duration(7 * 24 * time.Hour)
+	maxCALifetime     = period.Duration(30 * 24 * time.Hour)
 )
 
 // ReadMount reads the JSON of a mount, strictly, and fills in its defaults.
@@ -239,7 +239,7 @@ func (r *Role) CheckProfile(p *certprofile.Profile) error {
 }
 
 func (i *Intermediate) check() error {
-	i.MaxTTL = cmp.Or(i.MaxTTL, defaultCALife)
+	i.MaxTTL = cmp.Or(i.MaxTTL, defaultCALifetime)
 	switch {
 	case len(i.Requesters) == 0:
 		return errNoRequesters
@@ -247,8 +247,8 @@ func (i *Intermediate) check() error {
 		return errors.New("name the issuer, which must allow a CA below it")
 	case slices.ContainsFunc(i.Requesters, func(r string) bool { return strings.HasSuffix(r, "*") && !strings.Contains(r, "/") }):
 		return errors.New("requesters must name a service account or a login, like machine:spire/* or login:k8s/spire/*")
-	case i.MaxTTL > maxCALife:
-		return fmt.Errorf("max_ttl must be at most %s; officers vote on a CA that lasts longer (chancery ca sign)", maxCALife)
+	case i.MaxTTL > maxCALifetime:
+		return fmt.Errorf("max_ttl must be at most %s; officers vote on a CA that lasts longer (chancery ca sign)", maxCALifetime)
 	case len(i.Permit) == 0:
 		return errors.New("permit is empty; list the names that these CAs may certify, like uri:example.org")
 	}

@@ -39,7 +39,7 @@ func policyKinds() []feature.PolicyKind {
 			{Path: "roles.*.namespaces", Control: feature.Lines, Values: "shop"},
 			{Path: "roles.*.service_accounts", Control: feature.Lines, Values: "api"},
 			{Path: "roles.*.claims", Control: feature.Pairs, Values: "repository=acme/app"},
-			{Path: "roles.*.grants", Control: feature.Lines, Values: "enroller,profile=workload", Offers: feature.GrantedRoles},
+			{Path: "roles.*.grants", Control: feature.Lines, Values: "enroller,profile=workload", Templates: feature.GrantedRoles},
 			{Path: "roles.*.ttl", Control: feature.OneLine, Values: "1h"},
 			{Path: "audiences", Control: feature.Lines, Values: "chancery", Folded: true},
 			{Path: "keys_url", Control: feature.OneLine, Values: "https://cluster.example/openid/v1/jwks", Folded: true},
@@ -57,12 +57,12 @@ func policyKinds() []feature.PolicyKind {
 		Example: `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
 			`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`,
 		Form: []feature.Field{
-			{Path: "roles.*.requesters", Control: feature.Lines, Values: "login:k8s/web/*", Offers: feature.RequesterNames},
+			{Path: "roles.*.requesters", Control: feature.Lines, Values: "login:k8s/web/*", Templates: feature.RequesterNames},
 			{Path: "roles.*.names", Control: feature.Lines, Values: "dns:*.{namespace}.svc"},
-			{Path: "roles.*.profile", Control: feature.OneLine, Values: DefaultProfile, Offers: feature.ProfileNames},
+			{Path: "roles.*.profile", Control: feature.OneLine, Values: DefaultProfile, Templates: feature.ProfileNames},
 			{Path: "roles.*.max_ttl", Control: feature.OneLine, Values: "30d"},
 			{Path: "roles.*.generate_key", Control: feature.Menu, Values: strings.Join(GeneratedKeys(), " ")},
-			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Offers: feature.IssuerNames, Folded: true},
+			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Templates: feature.IssuerNames, Folded: true},
 			{Path: "path", Control: feature.OneLine, Values: "pki/prod", Folded: true},
 		},
 	}

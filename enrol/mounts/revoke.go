@@ -111,13 +111,13 @@ func (s *Service) checkEndsNoOtherAccount(ctx context.Context, c Caller, found *
 		return nil
 	}
 
-	accounts, err := s.cfg.Accounts.LiveMachines(ctx, s.cfg.Now())
+	accounts, err := s.cfg.Accounts.LiveServiceAccounts(ctx, s.cfg.Now())
 	if err != nil {
 		return fmt.Errorf("listing service accounts: %w", err)
 	}
 	key := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	for _, account := range accounts {
-		if account.Kind == admin.MachineCertificate && account.Secret == key && account.Requester() != c.requester() {
+		if account.Kind == admin.ServiceAccountCertificate && account.Secret == key && account.Requester() != c.requester() {
 			return refusal.New(refusal.Denied, "", "permission denied: another service account logs in with the key of this certificate, "+
 				"so revoking it needs the role %s", rbac.RegistrationOfficer)
 		}

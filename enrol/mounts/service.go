@@ -26,7 +26,7 @@ type Config struct {
 	Revoker   *revocation.Revoker
 	Publisher *revocation.Publisher
 	Policies  policy.Source
-	Accounts  admin.LiveMachines
+	Accounts  admin.LiveServiceAccounts
 	// KeyAt returns the name of the key that Vault's API serves at a path, or "".
 	KeyAt func(ctx context.Context, path string) string
 	Dev   bool
@@ -100,7 +100,7 @@ func (c Caller) among(requesters []string) bool {
 
 // values returns the values that name rules can use. A service account has only its name.
 func (c Caller) values() map[string]string {
-	if c.Kind == admin.ByMachine {
+	if c.Kind == admin.ByServiceAccount {
 		return map[string]string{"account": c.Name}
 	}
 	return c.Claims

@@ -54,18 +54,18 @@ type fixture struct {
 	mount    *mounts.Mount
 	caller   mounts.Caller
 	order    mounts.Order
-	accounts []admin.Machine
+	accounts []admin.ServiceAccount
 	cert     *ca.Certificate // the last one issued
 }
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, ca: catest.Shared(t), mount: must(mounts.ReadMount("pki", []byte(mountPolicy)))}
-	f.caller.Principal = admin.Principal{Kind: admin.ByMachine, Name: "shop", Assignments: []rbac.Assignment{{Role: rbac.Enroller}}}
+	f.caller.Principal = admin.Principal{Kind: admin.ByServiceAccount, Name: "shop", Assignments: []rbac.Assignment{{Role: rbac.Enroller}}}
 	f.order = mounts.Order{Role: "web", CSR: csrFor("www.shop.example"), Names: []san.Name{must(san.Typed("www.shop.example"))}}
 
 	f.Service = mounts.New(mounts.Config{
 		CA: f.ca.Authority.Authority, Revoker: f.ca.Authority.Revoker, Now: f.ca.Now,
-		Accounts: stub.LiveMachines(func(context.Context, time.Time) ([]admin.Machine, error) { return f.accounts, nil }),
+		Accounts: stub.LiveServiceAccounts(func(context.Context, time.Time) ([]admin.ServiceAccount, error) { return f.accounts, nil }),
 	})
 	return f
 }
@@ -158,7 +158,7 @@ func TestRevokeRefuses(t *testing.T) {
 		}},
 		{"key of another account", "another service account", func(f *fixture) {
 			key := sha256.Sum256(must(x509.ParseCertificate(f.cert.DER)).RawSubjectPublicKeyInfo)
-			f.accounts = []admin.Machine{{Name: "wiki"}, {Name: "blog", Kind: admin.MachineCertificate, Secret: key}}
+			f.accounts = []admin.ServiceAccount{{Name: "wiki"}, {Name: "blog", Kind: admin.ServiceAccountCertificate, Secret: key}}
 		}},
 	}, (*fixture).issue, (*fixture).revoke)
 }

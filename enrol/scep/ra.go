@@ -93,7 +93,7 @@ func (s *Server) CheckRA(ctx context.Context, p *devices.Provisioner, issuer str
 // clusterKey has the purpose envelope.
 type clusterKey struct {
 	*hsmstore.Key
-	uses *batching.Gatherer
+	uses *batching.Batcher
 }
 
 func (k clusterKey) open(ctx context.Context, p *devices.Provisioner, e keyuse.Envelope) ([]byte, error) {

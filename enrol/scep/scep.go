@@ -44,7 +44,7 @@ type Server struct {
 	Setting func(ctx context.Context, name string, create func() ([]byte, error)) ([]byte, error)
 	Node    string
 
-	uses     batching.Gatherer
+	uses     batching.Batcher
 	budgets  sync.Map // *ratelimit.Budget by provisioner and operation
 	software softwareKeys
 }

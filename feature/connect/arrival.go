@@ -23,7 +23,7 @@ type Arrival struct {
 
 	// These are of the newest refusal.
 	Reason string `json:"reason,omitzero"`
-	Cure   string `json:"cure,omitzero"`
+	Remedy string `json:"cure,omitzero"`
 }
 
 // Since is the moment at which something was connected.

@@ -10,8 +10,8 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Offer is the template of a use, as its feature declares it.
-type Offer struct {
+// Template is the template of a use, as its feature declares it.
+type Template struct {
 	Use   Use
 	Place int // in lists, from 1; the first is the default
 	Gives Gift
@@ -21,7 +21,7 @@ type Offer struct {
 	// Example is a name that the console's form suggests.
 	Example string
 	// DefaultName returns the name to use when the options have no name. If it is nil, a name is needed.
-	DefaultName func(Wish) string
+	DefaultName func(Options) string
 	// VariantOf is the use on whose form this use is a choice; "": it has a form of its own.
 	VariantOf Use
 
@@ -36,7 +36,7 @@ type Offer struct {
 	ExistingKey bool        // a new key would be of no use, as it has encrypted nothing
 
 	// Lines returns the snippet to paste, unless it has a [Secret].
-	Lines func(Site, Wish, Credential) []Recipe
+	Lines func(Site, Options, Credential) []Snippet
 	// Traces is for a use that is not for one key. It may be nil if its [Handler] finds the arrival.
 	Traces func(Parameters) Traces
 
@@ -49,7 +49,7 @@ type Offer struct {
 	// These are for a use that gives [NoCredential]. A command of its own has all options for what Title names.
 	Title, Command string
 	// Outline returns the provisioner for options that have only domains or users.
-	Outline func(Wish) ([]byte, error)
+	Outline func(Options) ([]byte, error)
 	// NewKey returns a key of Generate. If it is nil, the key has the purpose and the algorithm of the options.
 	NewKey func(p Parameters, name string) (admin.KeyParameters, error)
 }
@@ -67,19 +67,19 @@ const (
 )
 
 // GivesToken is for templates.
-func (o Offer) GivesToken() bool { return o.Gives == Token }
+func (o Template) GivesToken() bool { return o.Gives == Token }
 
 // GivesLogin is for templates.
-func (o Offer) GivesLogin() bool { return o.Gives == Login }
+func (o Template) GivesLogin() bool { return o.Gives == Login }
 
 // GivesPodLogin is for templates.
-func (o Offer) GivesPodLogin() bool { return o.Gives == PodLogin }
+func (o Template) GivesPodLogin() bool { return o.Gives == PodLogin }
 
 // GivesSecret is for templates.
-func (o Offer) GivesSecret() bool { return o.Gives == Secret }
+func (o Template) GivesSecret() bool { return o.Gives == Secret }
 
 // TracesOf returns by what the requests of a connection are recognized.
-func (o Offer) TracesOf(p Parameters) Traces {
+func (o Template) TracesOf(p Parameters) Traces {
 	switch {
 	case o.Gives == Token:
 		return Traces{Requesters: []string{"machine:" + p.Name + "/"}}
@@ -92,23 +92,25 @@ func (o Offer) TracesOf(p Parameters) Traces {
 }
 
 // IsForKey reports whether the credential is for using one key, which the options name.
-func (o Offer) IsForKey() bool { return o.Gives == Token || o.Gives == Login }
+func (o Template) IsForKey() bool { return o.Gives == Token || o.Gives == Login }
 
 // Assignments returns the roles that a program needs for a key.
-func (o Offer) Assignments(key string) (list []rbac.Assignment) {
+func (o Template) Assignments(key string) (list []rbac.Assignment) {
 	for _, role := range o.Roles {
 		list = append(list, rbac.Assignment{Role: role, Key: key})
 	}
 	return list
 }
 
-// Machine returns the service account of a use that gives a [Token].
-func (o Offer) Machine(p Parameters) admin.PlannedMachine {
-	return admin.PlannedMachine{Name: p.Name, Owner: p.Owner, Token: p.TokenDigest, Roles: o.Assignments(p.Key), Lifetime: p.Lifetime()}
+// ServiceAccount returns the service account of a use that gives a [Token].
+func (o Template) ServiceAccount(p Parameters) admin.PlannedServiceAccount {
+	return admin.PlannedServiceAccount{
+		Name: p.Name, Owner: p.Owner, Token: p.TokenDigest, Roles: o.Assignments(p.Key), Lifetime: p.Lifetime(),
+	}
 }
 
 // Changes returns the policies to put into force. The policy of a key comes before the login, so that no job is let in without it.
-func (o Offer) Changes(p Parameters) []policy.Change {
+func (o Template) Changes(p Parameters) []policy.Change {
 	changes := o.ownChange(p)
 	if o.Gives == Login || o.Gives == PodLogin {
 		changes = append(changes, policy.Change{Kind: workload.PolicyKind, Name: p.Name, Document: p.Login})
@@ -120,7 +122,7 @@ func (o Offer) Changes(p Parameters) []policy.Change {
 }
 
 // ownChange returns the change of the kind PolicyKind, if there is one.
-func (o Offer) ownChange(p Parameters) []policy.Change {
+func (o Template) ownChange(p Parameters) []policy.Change {
 	switch {
 	case o.Gives == NoCredential && !p.Unchanged:
 		return []policy.Change{{Kind: o.PolicyKind, Name: p.Name, Document: p.Provisioner}}
@@ -130,7 +132,7 @@ func (o Offer) ownChange(p Parameters) []policy.Change {
 	return []policy.Change{{Kind: o.PolicyKind, Name: o.policyName(p), Document: p.Policy}}
 }
 
-func (o Offer) policyName(p Parameters) string {
+func (o Template) policyName(p Parameters) string {
 	if o.IsForKey() {
 		return p.Key
 	}
@@ -138,7 +140,7 @@ func (o Offer) policyName(p Parameters) string {
 }
 
 // NewKeys returns the keys to generate.
-func (o Offer) NewKeys(p Parameters) (list []admin.KeyParameters, err error) {
+func (o Template) NewKeys(p Parameters) (list []admin.KeyParameters, err error) {
 	newKey := o.NewKey
 	if newKey == nil {
 		newKey = wishedKey
@@ -162,11 +164,11 @@ func wishedKey(p Parameters, name string) (admin.KeyParameters, error) {
 	return admin.KeyParameters{Name: name, Purpose: p.Purpose, Algorithm: p.Algorithm}, nil
 }
 
-// Offers is a list of templates, ordered by their places.
-type Offers []Offer
+// Templates is a list of templates, ordered by their places.
+type Templates []Template
 
 // Find returns the template of a use; "" stands for the first. Errors: *refusal.Error.
-func (all Offers) Find(use Use) (Offer, error) {
+func (all Templates) Find(use Use) (Template, error) {
 	var uses []Use
 	for _, o := range all {
 		if o.Use == use || use == "" {
@@ -174,14 +176,14 @@ func (all Offers) Find(use Use) (Offer, error) {
 		}
 		uses = append(uses, o.Use)
 	}
-	return Offer{}, Refuse("use", "the use must be one of %v", uses)
+	return Template{}, Refuse("use", "the use must be one of %v", uses)
 }
 
 // Lines returns, for each kind of program, the lines that connect it and try its key. w has the name, and may have use, key and purpose.
-func (all Offers) Lines(s Site, w Wish, c Credential) []Recipe {
+func (all Templates) Lines(s Site, w Options, c Credential) []Snippet {
 	if o, _ := all.Find(w.Use); o.Lines != nil && (w.Key != "" || !o.IsForKey()) {
 		return o.Lines(s, w, c)
 	}
 	whoami := s.Program("chancery") + " whoami --context " + quote(w.Name)
-	return []Recipe{NewRecipe("chancery", "Chancery", s.Login("chancery", w.Name, c), whoami)}
+	return []Snippet{NewSnippet("chancery", "Chancery", s.Login("chancery", w.Name, c), whoami)}
 }

@@ -21,7 +21,7 @@ type Handler struct {
 	// Give makes the credential of a use that gives a [Secret], and spends its act.
 	Give func(ctx context.Context, g *admin.Grant, p Parameters) (Result, error)
 	// Collect returns the lines with that credential for its requester, or nil once it is of no more use.
-	Collect func(ctx context.Context, s Site, p Parameters, r Result) ([]Recipe, error)
+	Collect func(ctx context.Context, s Site, p Parameters, r Result) ([]Snippet, error)
 
 	// Arrival finds what has come of a connection, where its [Traces] do not show that. It may be nil, and may return nil.
 	Arrival func(ctx context.Context, p Parameters, since Since) (*Arrival, error)
@@ -30,9 +30,9 @@ type Handler struct {
 // Plan is a request while it is worked out.
 type Plan struct {
 	Parameters
-	Offer   Offer
-	InForce *policy.Set
-	Server  Server
+	Template Template
+	InForce  *policy.Set
+	Server   Server
 }
 
 // Server holds the services of the CA that a plan may use.
@@ -53,7 +53,7 @@ func Refuse(field, format string, args ...any) error {
 
 // Account returns how policies name the program.
 func (p *Plan) Account() string {
-	return admin.Principal{Kind: admin.ByMachine, Name: p.Name, Owner: p.Owner}.Requester()
+	return admin.Principal{Kind: admin.ByServiceAccount, Name: p.Name, Owner: p.Owner}.Requester()
 }
 
 // HasNewKey reports whether the request generates the program's key.
@@ -65,13 +65,13 @@ func (p *Plan) SetPolicy(rules any) error {
 	if err != nil {
 		return err
 	}
-	p.Policy, err = p.Server.Canonical(p.Offer.PolicyKind, p.Offer.policyName(p.Parameters), text)
+	p.Policy, err = p.Server.Canonical(p.Template.PolicyKind, p.Template.policyName(p.Parameters), text)
 	return err
 }
 
 // TakeProvisioner checks the policy of the options, and compares it with the policy in force.
 func (p *Plan) TakeProvisioner() error {
-	document, err := p.Server.Canonical(p.Offer.PolicyKind, p.Name, p.Provisioner)
+	document, err := p.Server.Canonical(p.Template.PolicyKind, p.Name, p.Provisioner)
 	switch refused := refusal.As(err); {
 	case refused != nil && refused.Field == "name":
 		return Refuse("name", "%v", err)
@@ -82,7 +82,7 @@ func (p *Plan) TakeProvisioner() error {
 	}
 
 	p.Provisioner = document
-	if now, exists := p.InForce.Find(p.Offer.PolicyKind, p.Name); exists {
+	if now, exists := p.InForce.Find(p.Template.PolicyKind, p.Name); exists {
 		p.Replaces = now.Leaf
 		p.Unchanged = bytes.Equal(now.JSON, document)
 	}
@@ -91,7 +91,7 @@ func (p *Plan) TakeProvisioner() error {
 
 // CheckNewKeys refuses what requests for the keys alone would be refused for.
 func (p *Plan) CheckNewKeys(ctx context.Context) error {
-	keys, err := p.Offer.NewKeys(p.Parameters)
+	keys, err := p.Template.NewKeys(p.Parameters)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (p *Plan) CheckNewKeys(ctx context.Context) error {
 
 // CheckPolicy refuses what a request for the policy alone would be refused for, and blames a member of the options.
 func (p *Plan) CheckPolicy(ctx context.Context, field string) error {
-	changes := p.Offer.Changes(p.Parameters)
+	changes := p.Template.Changes(p.Parameters)
 	if changes == nil {
 		return nil
 	}

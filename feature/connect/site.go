@@ -7,15 +7,17 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Recipe is a snippet to paste into a shell, which connects one kind of program.
-type Recipe struct {
+// Snippet is a snippet to paste into a shell, which connects one kind of program.
+type Snippet struct {
 	Client string `json:"client"`
 	Title  string `json:"title"`
 	Lines  string `json:"lines"`
 }
 
 // IsForACME reports whether the lines are for an [ACMEClient].
-func (r Recipe) IsForACME() bool { return r.Client == "certbot" || strings.HasPrefix(r.Client, "lego") }
+func (r Snippet) IsForACME() bool {
+	return r.Client == "certbot" || strings.HasPrefix(r.Client, "lego")
+}
 
 // Site is how programs reach the server.
 type Site struct {
@@ -34,9 +36,9 @@ type Credential struct{ Token, File string }
 
 var quote = plaintext.ShellQuote
 
-// NewRecipe joins lines.
-func NewRecipe(client, title string, lines ...string) Recipe {
-	return Recipe{Client: client, Title: title, Lines: strings.Join(lines, "\n")}
+// NewSnippet joins lines.
+func NewSnippet(client, title string, lines ...string) Snippet {
+	return Snippet{Client: client, Title: title, Lines: strings.Join(lines, "\n")}
 }
 
 // Program returns the quoted path of one of Chancery's programs.

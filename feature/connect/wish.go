@@ -1,7 +1,7 @@
 // Package connect is the vocabulary of the request connect-program, which sets something up in one vote: a program with its key, policy
 // and credential, or a provisioner with its keys.
 //
-// The request is one action with one set of [Parameters]. What they mean depends on their [Use], which a feature declares as an [Offer]
+// The request is one action with one set of [Parameters]. What they mean depends on their [Use], which a feature declares as an [Template]
 // without a server, and for which it binds a [Handler] to a server. Package ops/setup drives both, and names no use.
 package connect
 
@@ -17,8 +17,8 @@ import (
 // Use is what a program is connected for.
 type Use string
 
-// Wish holds the options for connecting a program. A [Plan] fills in what is left out.
-type Wish struct {
+// Options holds the options for connecting a program. A [Plan] fills in what is left out.
+type Options struct {
 	Name string `json:"name"` // of the service account, the login, the cluster or the provisioner
 	Use  Use    `json:"use,omitzero"`
 	Days int    `json:"days,omitzero"` // the number of days that the credential is valid
@@ -50,7 +50,7 @@ type Wish struct {
 // Parameters are the parameters of [admin.ConnectProgram]: the options, and what they require on this server.
 type Parameters struct {
 	admin.Why
-	Wish
+	Options
 	Owner    string         `json:"owner"`              // of the credential: the requester
 	Generate []string       `json:"generate,omitempty"` // Key, and the key for AWS access keys or for timestamps
 	Policy   jsontext.Value `json:"policy,omitzero"`    // of the key or provisioner; none: it stays as it is
@@ -80,7 +80,7 @@ type Result struct {
 	Manifests   string `json:"manifests,omitzero"` // folder on the server
 }
 
-// DescribeCluster is the command that prints the Cluster of a [Wish].
+// DescribeCluster is the command that prints the Cluster of a [Options].
 const DescribeCluster = "kubectl get --raw /.well-known/openid-configuration; kubectl get --raw /openid/v1/jwks"
 
 // AWSKey is the name of the key from which all AWS access keys are derived.

@@ -56,9 +56,9 @@ type Facts struct {
 	// Certified are the keys, by the SHA-256 of their SPKI, about which Judge will ask [Present.CertificateEnds].
 	Certified [][32]byte
 
-	// Judge finds what only this feature knows to be wrong; it may be nil. It is called many times, also concurrently, so it changes
+	// Evaluator finds what only this feature knows to be wrong; it may be nil. It is called many times, also concurrently, so it changes
 	// nothing.
-	Judge func(*Present) Verdict
+	Evaluator func(*Present) Verdict
 }
 
 // Quota is the limit in the policy of a key.
@@ -74,7 +74,7 @@ type Present struct {
 	Unsynchronized bool              // no time service sets the clock
 	Resting        map[string]bool   // the versions of keys that are not current, each with whether it is retired
 	LeftOut        map[string]string // the keys that no backup can hold, and why
-	BackupCure     string            // the next step towards a new backup
+	BackupRemedy   string            // the next step towards a new backup
 
 	// Key returns nil if there is no key of that name.
 	Key func(name string) *hsmstore.KeyInfo

@@ -46,9 +46,9 @@ type Kind struct {
 	Name  string
 	Job   Job
 	Event event.Type // "": the kind sends no notification
-	// NoticeSubject is the subject of its notifications, with {subject} and {node}; "": the subject of the finding. What differs between
-	// nodes must name the node.
-	NoticeSubject string
+	// NotificationSubject is the subject of its notifications, with {subject} and {node}; "": the subject of the finding. What differs
+	// between nodes must name the node.
+	NotificationSubject string
 }
 
 // Finding is one current or upcoming problem.
@@ -57,7 +57,7 @@ type Finding struct {
 	Severity Severity
 	Subject  string    // name of an issuer, key, HSM and so on; it stays the same while the finding lasts
 	Text     string    // what the finding means for users, and why
-	Cure     string    // the command, where there is one
+	Remedy   string    // the command, where there is one
 	Affects  []string  // profiles and provisioners
 	Ends     time.Time // the deadline, if there is one
 	// Public is the text that anonymous callers read instead of Text; "": nothing. It may say what certificates, CRLs and failing requests
@@ -82,8 +82,8 @@ type End struct {
 
 // Obstacle is why something cannot sign, with the remedy.
 type Obstacle struct {
-	Why, Cure string
-	Offline   bool // its key waits for officers, as it is meant to
+	Why, Remedy string
+	Offline     bool // its key waits for officers, as it is meant to
 
 	// Until is when the obstacle clears by itself. It is zero if somebody must act.
 	Until time.Time

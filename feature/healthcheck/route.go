@@ -24,8 +24,8 @@ type Route struct {
 	Shipped  bool      // the profile or policy is as it came with the program
 	InUse    bool      // the route is shipped and fails, and certificates that it issued are still valid
 
-	Err  error  // why policy, profile and issuer do not fit together
-	Cure string // for Err; "": the policy must be corrected
+	Err    error  // why policy, profile and issuer do not fit together
+	Remedy string // for Err; "": the policy must be corrected
 }
 
 // Route follows a profile, which must fit a policy, to the issuer that signs in the place of the named one. The caller names the policy.

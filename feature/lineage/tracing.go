@@ -122,8 +122,8 @@ type Search struct {
 
 	// ObtainedBy says whether what a requester obtained at a time descends from the credential. It does not apply Since.
 	ObtainedBy func(requester string, at time.Time) Finding
-	// Judge says whether the renewal chain of a certificate began with the credential or one of its descendants.
-	Judge func(ctx context.Context, d Descendant, origin credential.Origin) (Finding, error)
+	// Evaluate says whether the renewal chain of a certificate began with the credential or one of its descendants.
+	Evaluate func(ctx context.Context, d Descendant, origin credential.Origin) (Finding, error)
 	// Add lists a candidate for revocation, apart, or not at all.
 	Add func(Finding, Descendant)
 	// AddRequester makes all X.509 certificates of a requester descendants. It is for the stages before them.

@@ -23,7 +23,7 @@ var ErrMismatch = errors.New("it is not what the officers approved, or the journ
 
 // Change holds what is needed to repeat a lost entry, besides the entry itself.
 type Change struct {
-	Rows     []audit.Projection
+	Rows     []audit.RowChange
 	Says     string             // to the officers
 	Optional bool               // a conflict means that there is nothing to do: it is gone, or already so
 	Then     func(index uint64) // is called once the entry is back
@@ -42,7 +42,7 @@ type Report struct {
 // Entry is a lost entry as the journal claims it.
 type Entry struct {
 	audit.Leaf
-	Rows []audit.Projection
+	Rows []audit.RowChange
 }
 
 // Text returns a field, or "".
@@ -74,7 +74,7 @@ func (e *Entry) Set(t audit.Tag, value []byte) {
 func (e *Entry) RowTime() time.Time { return time.Unix(max(e.Time.Unix(), 1), 0) }
 
 // First returns the first of the rows that has a type.
-func First[P audit.Projection](rows []audit.Projection) (row P, ok bool) {
+func First[P audit.RowChange](rows []audit.RowChange) (row P, ok bool) {
 	for _, p := range rows {
 		if row, ok = p.(P); ok {
 			break

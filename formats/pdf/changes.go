@@ -97,7 +97,7 @@ func changes(old, now *file, uses map[int][]use) ([]change, error) {
 	}
 
 	for _, num := range slices.Sorted(maps.Keys(touched(old, now))) {
-		if err := h.judge(num); err != nil {
+		if err := h.evaluate(num); err != nil {
 			return nil, err
 		}
 	}
@@ -107,7 +107,7 @@ func changes(old, now *file, uses map[int][]use) ([]change, error) {
 
 func (f *file) current(num int) (object, error) { return f.get(ref{num, f.generation(num)}) }
 
-func (h *history) judge(num int) error {
+func (h *history) evaluate(num int) error {
 	a, err := h.old.current(num)
 	if err != nil {
 		return err

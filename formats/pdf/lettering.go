@@ -46,8 +46,8 @@ type lettering struct {
 	letters map[rune]letter
 	steps   int // in the outlines of all letters
 
-	ascent, descent int // how far any letter reaches above and below the baseline
-	overhang        int // how far any letter reaches beyond its own width, on either side
+	ascent, descendants int // how far any letter reaches above and below the baseline
+	overhang            int // how far any letter reaches beyond its own width, on either side
 }
 
 // newLettering takes each character from the signer's font, if there is such a font and it has the character, and otherwise from the
@@ -58,7 +58,7 @@ func newLettering(lines []string, ownFont []byte) (*lettering, error) {
 		return nil, err
 	}
 
-	t := &lettering{letters: map[rune]letter{}, ascent: typeface.Em * 9 / 10, descent: typeface.Em * 3 / 10}
+	t := &lettering{letters: map[rune]letter{}, ascent: typeface.Em * 9 / 10, descendants: typeface.Em * 3 / 10}
 	text := strings.TrimRight(strings.Join(lines, "\n"), " \t\r\n")
 	switch {
 	case !utf8.ValidString(text):
@@ -145,7 +145,7 @@ func (t *lettering) learn(r rune, faces []*typeface.Face) error {
 
 		t.letters[r] = letter{glyph, face}
 		t.ascent = max(t.ascent, glyph.Max.Y)
-		t.descent = max(t.descent, -glyph.Min.Y)
+		t.descendants = max(t.descendants, -glyph.Min.Y)
 		if glyph.Advance > 0 { // an accent lies over the letter before it
 			t.overhang = max(t.overhang, -glyph.Min.X, glyph.Max.X-glyph.Advance)
 		}
@@ -165,7 +165,7 @@ func (t *lettering) fit(in area) (rows [][]rune, size length, fits bool) {
 	for size = largestFont; size >= smallestFont; size -= fontStep {
 		rows, fits = t.wrap(int(in.width*typeface.Em/size) - 2*t.overhang)
 		wrapped := len(rows) > len(t.lines)
-		tooHigh := scaled(len(rows)*(t.ascent+t.descent), size) > in.height
+		tooHigh := scaled(len(rows)*(t.ascent+t.descendants), size) > in.height
 		if fits && !tooHigh && (!wrapped || size <= unwrappedFont) {
 			return rows, size, true
 		}
@@ -209,7 +209,7 @@ func (t *lettering) rowEnd(line []rune, width int) (end int) {
 
 // draw writes the rows from the upper left corner of an area, in black (ISO 32000-1 §9.4).
 func (t *lettering) draw(content *bytes.Buffer, rows [][]rune, size length, in area, fonts subsets) {
-	leading := scaled(t.ascent+t.descent, size)
+	leading := scaled(t.ascent+t.descendants, size)
 	firstBaseline := in.bottom + in.height - scaled(t.ascent, size)
 	fmt.Fprintf(content, "q /C cs 0 sc BT %v TL %v %v Td\n", leading, in.left+scaled(t.overhang, size), firstBaseline)
 

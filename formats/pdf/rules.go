@@ -314,13 +314,13 @@ func (h *history) isValidationData(num int) bool {
 	if h.proofs == nil {
 		h.proofs = map[int]bool{}
 		if root, err := h.now.dictOf(h.now.root); err == nil {
-			h.gather(root["DSS"], 0)
+			h.collect(root["DSS"], 0)
 		}
 	}
 	return h.proofs[num] && !slices.ContainsFunc(h.uses[num], func(u use) bool { return !h.proofs[u.from] && u.key != "DSS" })
 }
 
-func (h *history) gather(o object, depth int) {
+func (h *history) collect(o object, depth int) {
 	visit(o, "", "", func(_, _ name, o object) {
 		r, ok := o.(ref)
 		if !ok || h.proofs[r.num] || depth > maxNesting || len(h.proofs) == maxProofs {
@@ -328,7 +328,7 @@ func (h *history) gather(o object, depth int) {
 		}
 		h.proofs[r.num] = true
 		if o, err := h.now.get(r); err == nil {
-			h.gather(o, depth+1)
+			h.collect(o, depth+1)
 		}
 	})
 }

@@ -40,7 +40,7 @@ func (a Anchors) excuseForeign(found []formats.Signature, verdicts []Verdict) bo
 			continue
 		}
 
-		excused, ok := a.judgeForeign(found[i])
+		excused, ok := a.evaluateForeign(found[i])
 		if !ok {
 			valid = false
 			continue
@@ -51,9 +51,9 @@ func (a Anchors) excuseForeign(found []formats.Signature, verdicts []Verdict) bo
 	return valid
 }
 
-// judgeForeign returns the verdict on an Authenticode signature that fits the file and leads to none of the roots. So a signature that is
-// broken, or whose certificate is ours and has expired or is revoked, is never excused.
-func (a Anchors) judgeForeign(s formats.Signature) (v Verdict, isForeign bool) {
+// evaluateForeign returns the verdict on an Authenticode signature that fits the file and leads to none of the roots. So a signature that
+// is broken, or whose certificate is ours and has expired or is revoked, is never excused.
+func (a Anchors) evaluateForeign(s formats.Signature) (v Verdict, isForeign bool) {
 	fits, checked := fitsTheFile(s)
 	if !fits {
 		return Verdict{}, false

@@ -75,9 +75,9 @@ func (r *Revocation) check(c *x509.Certificate, at time.Time, stamped bool) erro
 	return fmt.Errorf("the certificate of %s was revoked on %s, and %s", c.Subject, date, why)
 }
 
-// judgeRevocation checks every certificate below the root. What is said of one certificate, or cannot be learnt, does not excuse the CAs
+// evaluateRevocation checks every certificate below the root. What is said of one certificate, or cannot be learnt, does not excuse the CAs
 // above it.
-func (a Anchors) judgeRevocation(v *Verdict, chain []*x509.Certificate, at time.Time) error {
+func (a Anchors) evaluateRevocation(v *Verdict, chain []*x509.Certificate, at time.Time) error {
 	v.Revocation = "unknown"
 	if a.Revoked == nil && len(a.lists) == 0 {
 		return nil

@@ -28,8 +28,8 @@ func newHierarchy(t *testing.T) hierarchy {
 	return h
 }
 
-// judge checks a signature that has a time-stamp of a time, or none if that is zero.
-func (h hierarchy) judge(a Anchors, stamped time.Time) (Verdict, error) {
+// evaluate checks a signature that has a time-stamp of a time, or none if that is zero.
+func (h hierarchy) evaluate(a Anchors, stamped time.Time) (Verdict, error) {
 	v := Verdict{Time: stamped}
 	if !stamped.IsZero() {
 		v.StampedBy = "tsa"
@@ -37,7 +37,7 @@ func (h hierarchy) judge(a Anchors, stamped time.Time) (Verdict, error) {
 
 	a.Roots = h.roots
 	a.Now = time.Now()
-	err := a.judgeChain(&v, true, []*x509.Certificate{h.signer.cert, h.issuing.cert})
+	err := a.evaluateChain(&v, true, []*x509.Certificate{h.signer.cert, h.issuing.cert})
 	return v, err
 }
 
@@ -92,7 +92,7 @@ func TestWhatARevocationTakesBack(t *testing.T) {
 		if c.unstamped {
 			stamped = time.Time{}
 		}
-		v, err := h.judge(Anchors{Revoked: revoked}, stamped)
+		v, err := h.evaluate(Anchors{Revoked: revoked}, stamped)
 		expect.Outcome(t, name, err, c.refusal)
 		if err == nil {
 			expect.Equal(t, name+": Revocation", v.Revocation, "revoked")
@@ -125,11 +125,11 @@ func TestEmbeddedCRLsDoNotHideACompromise(t *testing.T) {
 		}
 		return &Revocation{At: now, Reason: keyCompromise}, nil
 	}
-	_, err := h.judge(Anchors{Revoked: compromised, lists: list(30 * time.Minute)}, signed)
+	_, err := h.evaluate(Anchors{Revoked: compromised, lists: list(30 * time.Minute)}, signed)
 	expect.Error(t, "a clean CRL in the file, and a compromise at the CA", err, "its key is compromised")
 
 	entry := x509.RevocationListEntry{SerialNumber: h.signer.cert.SerialNumber, RevocationTime: now, ReasonCode: keyCompromise}
 	dropped := func(_, _ *x509.Certificate) (*Revocation, error) { return nil, nil }
-	_, err = h.judge(Anchors{Revoked: dropped, lists: list(time.Minute, entry)}, signed)
+	_, err = h.evaluate(Anchors{Revoked: dropped, lists: list(time.Minute, entry)}, signed)
 	expect.Error(t, "a compromise in the file, which the CA no longer lists", err, "its key is compromised")
 }

@@ -118,7 +118,7 @@ func File(f *os.File, format string, detached []byte, a Anchors) (*Report, error
 
 	r := &Report{Format: of.Name(), Valid: len(found) > 0}
 	for _, s := range found {
-		v := a.judge(of.Name(), s)
+		v := a.evaluate(of.Name(), s)
 		r.Valid = r.Valid && v.Valid
 		r.Signatures = append(r.Signatures, v)
 	}
@@ -133,23 +133,23 @@ func hasSigner(s formats.Signature) bool {
 	return !ok || frame == nil || !frame.ContentType.Equal(timestamp.ContentType)
 }
 
-func (a Anchors) judge(format string, s formats.Signature) (v Verdict) {
+func (a Anchors) evaluate(format string, s formats.Signature) (v Verdict) {
 	v.Notes, v.Artefact = s.Notes, s.Value
 	err := s.Err
 	if err == nil {
 		switch frame := s.Frame.(type) {
 		case *formats.CMS:
-			err = a.judgeCMS(&v, usages[format], frame, s.Value)
+			err = a.evaluateCMS(&v, usages[format], frame, s.Value)
 			if bare, err := cms.Detach(v.Artefact); err == nil && format == "cms-attached" {
 				v.Artefact = bare // the file was put in afterwards
 			}
 		case *formats.OpenPGP:
-			err = a.judgePGP(&v, frame, s.Value)
+			err = a.evaluatePGP(&v, frame, s.Value)
 		case *formats.Text:
-			err = a.judgePlain(&v, s, frame.Kind != formats.XML,
+			err = a.evaluatePlain(&v, s, frame.Kind != formats.XML,
 				func(key crypto.PublicKey) error { return text.Verify(frame, s.Value, key) })
 		case *formats.Bare:
-			err = a.judgePlain(&v, s, true, func(key crypto.PublicKey) error { return cms.VerifyPlain(key, frame.Digest, s.Value) })
+			err = a.evaluatePlain(&v, s, true, func(key crypto.PublicKey) error { return cms.VerifyPlain(key, frame.Digest, s.Value) })
 		default:
 			err = fmt.Errorf("%w: cannot determine what such a signature covers", formats.ErrUnsupported)
 		}
@@ -205,7 +205,7 @@ func allowsPurpose(chain []*x509.Certificate, code bool) bool {
 	return false
 }
 
-func (a Anchors) judgeCMS(v *Verdict, code bool, frame *formats.CMS, value []byte) error {
+func (a Anchors) evaluateCMS(v *Verdict, code bool, frame *formats.CMS, value []byte) error {
 	signed, err := cms.Parse(value)
 	if err != nil {
 		return err
@@ -218,7 +218,7 @@ func (a Anchors) judgeCMS(v *Verdict, code bool, frame *formats.CMS, value []byt
 
 	v.Notes = append(v.Notes, signed.UnknownAttributes()...)
 	if frame.ContentType.Equal(timestamp.ContentType) { // a time-stamp over a document, as in PDF
-		stamp, err := a.judgeStamp(v, value)
+		stamp, err := a.evaluateStamp(v, value)
 		if err == nil {
 			v.Signer, v.Serial = stamp.Chain[0].Subject.String(), stamp.Chain[0].SerialNumber.Text(16)
 			v.Time, v.StampedBy = stamp.Time, v.Signer
@@ -228,7 +228,7 @@ func (a Anchors) judgeCMS(v *Verdict, code bool, frame *formats.CMS, value []byt
 
 	v.Time = signer.Time
 	for _, token := range signer.Stamps {
-		stamp, err := a.judgeStamp(v, token)
+		stamp, err := a.evaluateStamp(v, token)
 		if err != nil {
 			return err
 		}
@@ -241,12 +241,12 @@ func (a Anchors) judgeCMS(v *Verdict, code bool, frame *formats.CMS, value []byt
 		}
 	}
 
-	return a.judgeChain(v, code, signed.Chain)
+	return a.evaluateChain(v, code, signed.Chain)
 }
 
-// judgeStamp reads a token that can be trusted. Anyone who has the key of an authority can write any time into a token, so the tokens of a
-// revoked authority prove nothing (RFC 3161 §4), even if its compromise has a date.
-func (a Anchors) judgeStamp(v *Verdict, token []byte) (*timestamp.Token, error) {
+// evaluateStamp reads a token that can be trusted. Anyone who has the key of an authority can write any time into a token, so the tokens of
+// a revoked authority prove nothing (RFC 3161 §4), even if its compromise has a date.
+func (a Anchors) evaluateStamp(v *Verdict, token []byte) (*timestamp.Token, error) {
 	stamp, err := timestamp.Read(token)
 	if err != nil {
 		return nil, err
@@ -276,8 +276,8 @@ func (a Anchors) judgeStamp(v *Verdict, token []byte) (*timestamp.Token, error) 
 	return stamp, nil
 }
 
-// judgePlain checks a plain signature. Its signer must have a certificate: a bare key identifies nobody.
-func (a Anchors) judgePlain(v *Verdict, s formats.Signature, code bool, verify func(crypto.PublicKey) error) error {
+// evaluatePlain checks a plain signature. Its signer must have a certificate: a bare key identifies nobody.
+func (a Anchors) evaluatePlain(v *Verdict, s formats.Signature, code bool, verify func(crypto.PublicKey) error) error {
 	if len(s.Chain) == 0 {
 		s.Chain = a.Signer
 	}
@@ -295,11 +295,11 @@ func (a Anchors) judgePlain(v *Verdict, s formats.Signature, code bool, verify f
 		return err
 	}
 
-	return a.judgeChain(v, code, s.Chain)
+	return a.evaluateChain(v, code, s.Chain)
 }
 
-// judgeChain checks the signer's certificate against the roots, at the time of the signature.
-func (a Anchors) judgeChain(v *Verdict, code bool, chain []*x509.Certificate) error {
+// evaluateChain checks the signer's certificate against the roots, at the time of the signature.
+func (a Anchors) evaluateChain(v *Verdict, code bool, chain []*x509.Certificate) error {
 	own := chain[0]
 	v.Signer, v.Serial = own.Subject.String(), own.SerialNumber.Text(16)
 	at := v.Time
@@ -337,10 +337,10 @@ func (a Anchors) judgeChain(v *Verdict, code bool, chain []*x509.Certificate) er
 	}
 	chain = chains[fit]
 	v.Root = chain[len(chain)-1].Subject.String()
-	return a.judgeRevocation(v, chain, at)
+	return a.evaluateRevocation(v, chain, at)
 }
 
-func (a Anchors) judgePGP(v *Verdict, frame *formats.OpenPGP, value []byte) error {
+func (a Anchors) evaluatePGP(v *Verdict, frame *formats.OpenPGP, value []byte) error {
 	if len(a.Keyring) == 0 {
 		return errors.New("the signer's OpenPGP key is not known; give it")
 	}

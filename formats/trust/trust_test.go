@@ -177,7 +177,7 @@ func TestAttack_Trust(t *testing.T) {
 			t.Errorf("%s: File = %+v, %v; want it valid: %t", c.name, r, err, c.valid)
 		}
 	}
-	if v := (Anchors{}).judge("cms", formats.Signature{Value: []byte("x")}); v.Valid {
+	if v := (Anchors{}).evaluate("cms", formats.Signature{Value: []byte("x")}); v.Valid {
 		t.Error("ATTACK WORKED: a signature over nothing is valid")
 	}
 
@@ -215,13 +215,13 @@ func TestAttack_OldListFirst(t *testing.T) {
 	for name, lists := range map[string][]*x509.RevocationList{"old first": {before, after}, "new first": {after, before}} {
 		t.Run(name, func(t *testing.T) {
 			v := Verdict{}
-			err := Anchors{Roots: pool, Now: now, lists: lists}.judgeChain(&v, true, []*x509.Certificate{signer.cert})
+			err := Anchors{Roots: pool, Now: now, lists: lists}.evaluateChain(&v, true, []*x509.Certificate{signer.cert})
 			expect.Error(t, "judgeChain of a revoked signer", err, "was revoked on")
 		})
 	}
 
 	v := Verdict{}
-	if err := (Anchors{Roots: pool, Now: now, lists: []*x509.RevocationList{before}}).judgeChain(&v, true,
+	if err := (Anchors{Roots: pool, Now: now, lists: []*x509.RevocationList{before}}).evaluateChain(&v, true,
 		[]*x509.Certificate{signer.cert}); err != nil || v.Revocation != "good" {
 		t.Errorf("judgeChain with a list from before the revocation = %v, %+v; want it good", err, v)
 	}
@@ -243,7 +243,7 @@ func TestAttack_AnotherSigner(t *testing.T) {
 		}
 		one := formats.Signature{Frame: &formats.Bare{Digest: digest[:]}, Value: value, Chain: []*x509.Certificate{by.cert}}
 		a := Anchors{Roots: pool, Now: time.Now(), Signer: []*x509.Certificate{kernel.cert}}
-		if v := a.judge("kmod", one); v.Valid != valid {
+		if v := a.evaluate("kmod", one); v.Valid != valid {
 			t.Errorf("ATTACK WORKED, or the right signer is refused: %s: %+v", by.cert.Subject, v)
 		}
 	}

@@ -55,7 +55,7 @@ func TestVerdictRefuses(t *testing.T) {
 		{"wrong value", "signed with another key", formats.Signature{Frame: bare, Value: value[1:], Chain: s.Chain}, 0},
 		{"OpenPGP without a keyring", "key is not known", formats.Signature{Frame: &formats.OpenPGP{}}, 0},
 	} {
-		v := Anchors{Roots: roots, Now: time.Now().Add(c.later)}.judge("cms", c.signature)
+		v := Anchors{Roots: roots, Now: time.Now().Add(c.later)}.evaluate("cms", c.signature)
 		expect.Equal(t, c.name+": Valid", v.Valid, c.problem == "")
 		expect.Contains(t, c.name, v.Problem, c.problem)
 	}

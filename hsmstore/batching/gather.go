@@ -8,7 +8,7 @@
 // were in progress when the previous batch ended. A fixed number of callers is soon complete again, so they lose little time. A steady
 // stream of independent callers makes each batch larger than the last, which saves disk when it matters.
 //
-// Begin with [Gatherer.Do]. queue.go forms the batches, and run.go takes a batch through the signing path.
+// Begin with [Batcher.Do]. queue.go forms the batches, and run.go takes a batch through the signing path.
 package batching
 
 import (
@@ -50,8 +50,8 @@ type Spend struct {
 	At   time.Time
 }
 
-// Projection implements [audit.Projection].
-func (Spend) Projection() {}
+// RowChange implements [audit.RowChange].
+func (Spend) RowChange() {}
 
 // Use is one caller's request.
 type Use struct {
@@ -74,8 +74,8 @@ type Result struct {
 	Position int    // in the batch
 }
 
-// Gatherer forms batches. The zero value is ready, and has no goroutines while it is idle.
-type Gatherer struct {
+// Batcher forms batches. The zero value is ready, and has no goroutines while it is idle.
+type Batcher struct {
 	mu     sync.Mutex
 	queues map[Lane]*queue
 }
@@ -91,7 +91,7 @@ type call struct {
 
 // Do returns when the use is done and recorded, or ctx is done. A use whose batch has begun by then is still carried out and recorded.
 // Errors: ErrQuota, and the errors of Finish, of ctx and of the signing path.
-func (g *Gatherer) Do(ctx context.Context, lane Lane, use Use) (Result, error) {
+func (g *Batcher) Do(ctx context.Context, lane Lane, use Use) (Result, error) {
 	// The signing path would refuse a whole batch for one bad message, so each message is checked before it joins a batch.
 	if err := lane.Key.Check(lane.Op, use.Message); err != nil {
 		return Result{}, err

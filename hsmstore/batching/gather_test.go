@@ -43,7 +43,7 @@ func openLane(t *testing.T, change ...func(*hsmstore.Config)) (batching.Lane, *s
 
 	c := storetest.Copy(t)
 	c.Start(t, change...)
-	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256}
+	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeEncryption, Algorithm: keyalg.HMAC256}
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func limit(db *storetest.Memory, left uint64, afterwards error) {
 	db.Mu.Lock()
 	defer db.Mu.Unlock()
 
-	db.Refuse = func(p audit.Projection) error {
+	db.Refuse = func(p audit.RowChange) error {
 		spend, ok := p.(batching.Spend)
 		switch {
 		case !ok:
@@ -91,7 +91,7 @@ func TestEachCallerGetsItsOwnRecordedResult(t *testing.T) {
 	tier.Real(t)
 
 	lane, db := newLane(t)
-	var g batching.Gatherer
+	var g batching.Batcher
 	var wg sync.WaitGroup
 	for i, use := range numbered(100) {
 		wg.Go(func() {
@@ -111,7 +111,7 @@ func TestEachCallerGetsItsOwnRecordedResult(t *testing.T) {
 func TestUsesTogetherShareOneEntry(t *testing.T) {
 	lane, db := newLane(t)
 	before := db.Size()
-	got, err := new(batching.Gatherer).DoTogether(t.Context(), lane, numbered(4))
+	got, err := new(batching.Batcher).DoTogether(t.Context(), lane, numbered(4))
 	if err != nil || len(got) != 4 {
 		t.Fatalf("%d results, %v", len(got), err)
 	}
@@ -126,7 +126,7 @@ func TestUsesTogetherShareOneEntry(t *testing.T) {
 func TestQuotaIsUsedUpExactly(t *testing.T) {
 	lane, db := newLane(t)
 	limit(db, 5, audit.ErrConflict)
-	var g batching.Gatherer
+	var g batching.Batcher
 	if got, err := g.DoTogether(t.Context(), lane, numbered(8)); !errors.Is(err, batching.ErrQuota) || len(got) != 5 {
 		t.Errorf("%d results and the error %v, want 5 and ErrQuota", len(got), err)
 	}
@@ -141,17 +141,17 @@ func TestRateIsUsedUpExactly(t *testing.T) {
 
 	tenAnHour := signlimit.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: signlimit.Encryption}
 	entries := signlimit.Entries{"key orders": {Version: 1, Allowances: []signlimit.Allowance{tenAnHour}}}
-	withCeiling := func(c *hsmstore.Config) {
-		c.Ceilings = func(context.Context) (signlimit.Entries, error) { return entries, nil }
+	withSigningLimit := func(c *hsmstore.Config) {
+		c.SigningLimits = func(context.Context) (signlimit.Entries, error) { return entries, nil }
 	}
 
 	// A new hour begins the count again, and so this attempt too.
 	var first, second []batching.Result
 	var firstErr, secondErr error
 	for {
-		lane, _ := openLane(t, withCeiling)
+		lane, _ := openLane(t, withSigningLimit)
 		hour := rates.Hour(time.Now())
-		var g batching.Gatherer
+		var g batching.Batcher
 		first, firstErr = g.DoTogether(t.Context(), lane, numbered(16))
 		second, secondErr = g.DoTogether(t.Context(), lane, numbered(2))
 		if rates.Hour(time.Now()) == hour {
@@ -171,7 +171,7 @@ func TestRateIsUsedUpExactly(t *testing.T) {
 func TestLedgerFailureInALaterHalfIsReturned(t *testing.T) {
 	lane, db := newLane(t)
 	limit(db, 4, audit.ErrUnavailable)
-	got, err := new(batching.Gatherer).DoTogether(t.Context(), lane, numbered(8))
+	got, err := new(batching.Batcher).DoTogether(t.Context(), lane, numbered(8))
 	if !errors.Is(err, audit.ErrUnavailable) || got != nil {
 		t.Errorf("%d results and the error %v, want only the ledger's error", len(got), err)
 	}
@@ -181,7 +181,7 @@ func TestFailureToFinishALaterUseIsReturned(t *testing.T) {
 	lane, _ := newLane(t)
 	uses := numbered(3)
 	uses[2].Finish = func([]byte) ([]byte, error) { panic("broken") }
-	got, err := new(batching.Gatherer).DoTogether(t.Context(), lane, uses)
+	got, err := new(batching.Batcher).DoTogether(t.Context(), lane, uses)
 	if err == nil || !strings.Contains(err.Error(), "panicked: broken") || got != nil {
 		t.Errorf("%d results and the error %v, want only the panic", len(got), err)
 	}
@@ -192,7 +192,7 @@ func TestBadMessageGetsNoIntent(t *testing.T) {
 	before := db.Size()
 	uses := numbered(3)
 	uses[1].Message = []byte("not for this key")
-	if _, err := new(batching.Gatherer).DoTogether(t.Context(), lane, uses); !errors.Is(err, hsmstore.ErrRefused) {
+	if _, err := new(batching.Batcher).DoTogether(t.Context(), lane, uses); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("got %v, want ErrRefused", err)
 	}
 	if n := db.Size() - before; n != 0 {
@@ -206,7 +206,7 @@ func TestBadMessageIsNotQueued(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	_, err := new(batching.Gatherer).Do(ctx, lane, batching.Use{Message: []byte("not for this key")})
+	_, err := new(batching.Batcher).Do(ctx, lane, batching.Use{Message: []byte("not for this key")})
 	if !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("got %v, want ErrRefused", err)
 	}

@@ -88,7 +88,7 @@ func (q *queue) takeBatch() []*call {
 }
 
 // enqueue adds a call to its lane, and opens the lane if it is the first.
-func (g *Gatherer) enqueue(lane Lane, c *call) error {
+func (g *Batcher) enqueue(lane Lane, c *call) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
@@ -112,7 +112,7 @@ func (g *Gatherer) enqueue(lane Lane, c *call) error {
 }
 
 // dispatch is the goroutine of a lane. It starts batches until nobody waits, at most maxRunning at a time.
-func (g *Gatherer) dispatch(lane Lane, q *queue) {
+func (g *Batcher) dispatch(lane Lane, q *queue) {
 	running := make(chan struct{}, maxRunning)
 	timer := time.NewTimer(q.overtakeAfter)
 	defer timer.Stop()
@@ -150,7 +150,7 @@ func (g *Gatherer) dispatch(lane Lane, q *queue) {
 }
 
 // linger waits a short time for the expected number of uses.
-func (g *Gatherer) linger(q *queue, expected int, timer *time.Timer) {
+func (g *Batcher) linger(q *queue, expected int, timer *time.Timer) {
 	g.mu.Lock()
 	if len(q.waiting) >= expected {
 		g.mu.Unlock()
@@ -168,7 +168,7 @@ func (g *Gatherer) linger(q *queue, expected int, timer *time.Timer) {
 }
 
 // nextBatch takes the uses whose callers still wait. If there are none it closes the lane.
-func (g *Gatherer) nextBatch(lane Lane, q *queue) []*call {
+func (g *Batcher) nextBatch(lane Lane, q *queue) []*call {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	q.stopExpecting()

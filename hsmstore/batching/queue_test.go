@@ -71,7 +71,7 @@ func TestExpectedUsesSignalOnce(t *testing.T) {
 
 func TestIdleLaneIsClosed(t *testing.T) {
 	q := queueOf(1, Use{})
-	g := &Gatherer{queues: map[Lane]*queue{{}: q}}
+	g := &Batcher{queues: map[Lane]*queue{{}: q}}
 	for _, want := range []int{1, 0} {
 		if batch := g.nextBatch(Lane{}, q); len(batch) != want || len(g.queues) != want {
 			t.Errorf("a batch of %d and %d lanes, want %d of each", len(batch), len(g.queues), want)

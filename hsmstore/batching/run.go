@@ -99,7 +99,7 @@ func run(lane Lane, batch []*call) error {
 func begin(ctx context.Context, lane Lane, batch []*call) (*hsmstore.Operation, error) {
 	req := hsmstore.SignRequest{Op: lane.Op, Issuer: lane.Issuer, Class: lane.Class}
 	if lane.Quota.Counter != ([32]byte{}) {
-		req.Projections = []audit.Projection{Spend{Quota: lane.Quota, Uses: uint64(len(batch)), At: time.Now()}}
+		req.RowChanges = []audit.RowChange{Spend{Quota: lane.Quota, Uses: uint64(len(batch)), At: time.Now()}}
 	}
 
 	messages := make([][]byte, len(batch))

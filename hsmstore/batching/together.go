@@ -11,7 +11,7 @@ const MaxTogether = 32
 // DoTogether is Do for a caller who has collected uses itself. They form a batch of their own, which waits for nobody. If the quota or the
 // rate runs out among them, it returns the results of the first uses together with the error of that limit. Any other failure, of whichever
 // use, is returned without results.
-func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Result, error) {
+func (g *Batcher) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Result, error) {
 	if len(uses) == 0 || len(uses) > MaxTogether {
 		return nil, fmt.Errorf("%d uses at once; must be 1 to %d", len(uses), MaxTogether)
 	}

@@ -43,8 +43,8 @@ func TestProfileLimits(t *testing.T) {
 		t.Errorf("a name of 4 characters with an algorithm that the device has is refused: %v", err)
 	}
 
-	noSealing := device.Profile{Lacks: []string{"HMAC-256"}}
-	err = noSealing.CheckKey("orders", "HMAC-256")
+	noEncryption := device.Profile{Lacks: []string{"HMAC-256"}}
+	err = noEncryption.CheckKey("orders", "HMAC-256")
 	expect.Error(t, "an encryption key, for which there is no other algorithm", err, "cannot hold encryption keys; choose another HSM")
 	expect.Error(t, "a name of 7 characters with name_length 4", p.CheckKey("issuing", "P-256"), "key names of 4 characters")
 	if got := p.SigningSessions(); got != 4 {

@@ -22,9 +22,9 @@ import (
 
 // Diagnosis is what was found out about an HSM.
 type Diagnosis struct {
-	Member string          `json:"member"`
-	OK     bool            `json:"ok"`
-	Steps  []protocol.Step `json:"steps"`
+	HSM   string          `json:"member"`
+	OK    bool            `json:"ok"`
+	Steps []protocol.Step `json:"steps"`
 }
 
 // Trouble returns the first failure; ok is false if there is none.
@@ -64,19 +64,19 @@ const (
 
 // Diagnose inspects one HSM. It changes nothing, and may run alongside a running server. The PIN is tried once at most. Problems are
 // reported in the result, never as an error.
-func Diagnose(ctx context.Context, m hsmconfig.Member, o Options) Diagnosis {
+func Diagnose(ctx context.Context, m hsmconfig.HSM, o Options) Diagnosis {
 	d, _ := examine(ctx, m, o, false)
 	if err := journal.Check(m.JournalPath); errors.Is(err, journal.ErrDamaged) {
 		d.OK = false
 		d.Steps = append(d.Steps, protocol.Step{Name: "worker journal", Code: "DAMAGED", Detail: err.Error(),
-			Cause: "the disk lost or changed a part of the file, or someone edited it", Next: journal.Cure})
+			Cause: "the disk lost or changed a part of the file, or someone edited it", Next: journal.Remedy})
 	}
 	return d
 }
 
 // examine runs the checks in a child process, and relies only on what it reports.
-func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (d Diagnosis, facts protocol.Facts) {
-	d.Member = m.Name
+func examine(ctx context.Context, m hsmconfig.HSM, o Options, qualify bool) (d Diagnosis, facts protocol.Facts) {
+	d.HSM = m.Name
 	if m.Signer.IsRemote() {
 		d.Steps = []protocol.Step{{
 			Name:   "signer",
@@ -136,7 +136,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 
 	inShares := m.PIN == nil
 	m.PIN = func() (string, error) { return secret, nil }
-	p, err := process.Start(protocol.DoctorCommand, process.Launcher{Member: m}, protocol.PINs{User: true})
+	p, err := process.Start(protocol.DoctorCommand, process.Launcher{HSM: m}, protocol.PINs{User: true})
 	if err != nil {
 		d.Steps = []protocol.Step{
 			{Name: "child process", Detail: err.Error(), Cause: "this computer has no process or memory left", Next: "free -m; ulimit -u"},
@@ -294,7 +294,7 @@ func (e *examination) crashStep(err error) *protocol.Step {
 }
 
 // hints fills in the placeholders of suggested commands.
-func hints(m hsmconfig.Member) *strings.Replacer {
+func hints(m hsmconfig.HSM) *strings.Replacer {
 	token := m.TokenLabel
 	if token == "" {
 		token = m.TokenSerial

@@ -17,8 +17,8 @@ import (
 var importKinds = []string{keyalg.Probe, "RSA-2048", keyalg.MLDSA65, keyalg.AES256, keyalg.HMAC256}
 
 // testImports imports a throwaway key of each kind that the device was seen to have, and adds a weakness for each that fails.
-func (q *Qualification) testImports(ctx context.Context, m hsmconfig.Member) error {
-	proc, err := process.StartCeremony(ctx, process.Launcher{Member: m}, q.Facts.Token.Serial, protocol.Mandate{}, false)
+func (q *Qualification) testImports(ctx context.Context, m hsmconfig.HSM) error {
+	proc, err := process.StartCeremony(ctx, process.Launcher{HSM: m}, q.Facts.Token.Serial, protocol.Approval{}, false)
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func (j Journey) failedOrWeak() bool { return j.Way == "" || j.Weak }
 // Qualify tests everything that we would need of an HSM against a device that is not in the cluster yet. It creates session objects only,
 // and destroys them. Copying by wrapping is tested end to end if m.SOPIN or m.DeviceSO is set. Like [Diagnose] it reports trouble in its
 // result.
-func Qualify(ctx context.Context, m hsmconfig.Member, o Options) Qualification {
+func Qualify(ctx context.Context, m hsmconfig.HSM, o Options) Qualification {
 	q := Qualification{At: time.Now().UTC().Truncate(time.Second), Module: m.Module}
 
 	// The device itself is to be tested, so a profile from an earlier qualification must not steer the calls.
@@ -129,7 +129,7 @@ func Qualify(ctx context.Context, m hsmconfig.Member, o Options) Qualification {
 
 // testWrapping copies throwaway keys as real ones are copied, with two processes that play source and target on the same
 // token.
-func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wrapping) {
+func testWrapping(ctx context.Context, m hsmconfig.HSM, serial string) (w Wrapping) {
 	w.Tried = true
 	fail := func(err error) Wrapping {
 		w.refused = !errors.Is(err, protocol.ErrPIN) && ctx.Err() == nil
@@ -137,7 +137,7 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 		return w
 	}
 
-	src, err := process.StartCeremony(ctx, process.Launcher{Member: m}, serial, protocol.Mandate{}, true)
+	src, err := process.StartCeremony(ctx, process.Launcher{HSM: m}, serial, protocol.Approval{}, true)
 	if err != nil {
 		return fail(err)
 	}
@@ -148,7 +148,7 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 		return fail(err)
 	}
 
-	dst, err := process.StartCeremony(ctx, process.Launcher{Member: m}, serial, protocol.Mandate{}, true)
+	dst, err := process.StartCeremony(ctx, process.Launcher{HSM: m}, serial, protocol.Approval{}, true)
 	if err != nil {
 		return fail(err)
 	}

@@ -18,11 +18,11 @@ import (
 const markerLooks = 10
 
 // survey makes the profile, from what the qualification has found and from further questions.
-func (q *Qualification) survey(ctx context.Context, m hsmconfig.Member) error {
+func (q *Qualification) survey(ctx context.Context, m hsmconfig.HSM) error {
 	// The device is treated as a vendor's cluster, so that a key which becomes visible late is a result and not an error.
 	m.Replication = hsmconfig.ReplicateNative
 	start := func() (*process.Ceremony, error) {
-		return process.StartCeremony(ctx, process.Launcher{Member: m}, q.Facts.Token.Serial, protocol.Mandate{}, false)
+		return process.StartCeremony(ctx, process.Launcher{HSM: m}, q.Facts.Token.Serial, protocol.Approval{}, false)
 	}
 	writer, err := start()
 	if err != nil {

@@ -22,20 +22,20 @@ type Report struct {
 type Finding struct {
 	Kind   Kind   `json:"kind"`
 	Key    string `json:"key,omitempty"` // name
-	Member string `json:"member,omitempty"`
+	HSM    string `json:"member,omitempty"`
 	Detail string `json:"detail"`
-	Cure   string `json:"cure"`
+	Remedy string `json:"cure"`
 }
 
 func (f Finding) String() string {
 	s := string(f.Kind)
 	if f.Key != "" {
 		s += " key " + f.Key
-	} else if f.Member != "" && f.Kind != PIN {
+	} else if f.HSM != "" && f.Kind != PIN {
 		s += " object on"
 	}
-	if f.Member != "" {
-		s += " member " + f.Member
+	if f.HSM != "" {
+		s += " member " + f.HSM
 	}
 	return s + ": " + f.Detail
 }
@@ -57,8 +57,8 @@ const (
 	PIN       Kind = "pin"       // the worker is logged in, but the next worker could not
 )
 
-// Cures gives the remedy for each kind of finding. None advises destroying a key unless officers have destroyed it: it may hold data.
-var Cures = map[Kind]string{
+// Remedies gives the remedy for each kind of finding. None advises destroying a key unless officers have destroyed it: it may hold data.
+var Remedies = map[Kind]string{
 	Absent:   "repair the key on this HSM",
 	Changed:  "find out who changed it, then repair the key on this HSM",
 	Unproved: "repair the key on this HSM; if that does not help, remove the HSM",

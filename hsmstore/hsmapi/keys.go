@@ -38,24 +38,24 @@ var (
 
 // Key is a key in responses.
 type Key struct {
-	Name        string                      `json:"name"`
-	ID          string                      `json:"id"` // CKA_ID, hex
-	Purpose     string                      `json:"purpose"`
-	Algorithm   string                      `json:"algorithm"`
-	State       hsmstore.KeyState           `json:"state"`
-	SPKI        string                      `json:"spki_sha256"` // hex
-	Origin      string                      `json:"origin"`      // HSM
-	Members     []string                    `json:"members"`
-	Ready       []string                    `json:"ready"`
-	Birth       uint64                      `json:"birth"` // audit log entry
-	Adopted     bool                        `json:"adopted"`
-	Description string                      `json:"description"`
-	Uses        uint64                      `json:"uses"`                 // by this node since its start
-	LastUse     time.Time                   `json:"last_use,omitzero"`    // of these
-	Of          KeyVersion                  `json:"version_of,omitzero"`  // in lists
-	PublicKey   []byte                      `json:"public_key,omitempty"` // SPKI DER; of one key
-	Attributes  []hsmstore.MemberAttributes `json:"attributes,omitempty"` // of one key, as the tokens show it now
-	Witnesses   KeyWitnesses                `json:"witnesses,omitzero"`
+	Name        string                   `json:"name"`
+	ID          string                   `json:"id"` // CKA_ID, hex
+	Purpose     string                   `json:"purpose"`
+	Algorithm   string                   `json:"algorithm"`
+	State       hsmstore.KeyState        `json:"state"`
+	SPKI        string                   `json:"spki_sha256"` // hex
+	Origin      string                   `json:"origin"`      // HSM
+	HSMs        []string                 `json:"members"`
+	Ready       []string                 `json:"ready"`
+	Birth       uint64                   `json:"birth"` // audit log entry
+	Adopted     bool                     `json:"adopted"`
+	Description string                   `json:"description"`
+	Uses        uint64                   `json:"uses"`                 // by this node since its start
+	LastUse     time.Time                `json:"last_use,omitzero"`    // of these
+	Of          KeyVersion               `json:"version_of,omitzero"`  // in lists
+	PublicKey   []byte                   `json:"public_key,omitempty"` // SPKI DER; of one key
+	Attributes  []hsmstore.HSMAttributes `json:"attributes,omitempty"` // of one key, as the tokens show it now
+	Witnesses   KeyWitnesses             `json:"witnesses,omitzero"`
 }
 
 // KeyWitnesses are the witnesses that must have seen the intent before a key signs.
@@ -78,7 +78,7 @@ type RotateRequest struct {
 	Now       bool     `json:"now"`
 	EveryDays *int     `json:"every_days"` // 0 ends the schedule
 	Ahead     *int     `json:"ahead"`
-	Members   []string `json:"members"`
+	HSMs      []string `json:"members"`
 	AllHSMs   bool     `json:"all_hsms"`
 	Reason    string   `json:"reason"`
 	Lifetime  int64    `json:"lifetime"` // as in [adminapi.AskedBy]
@@ -94,20 +94,20 @@ type KeyRequest struct {
 	Name      string   `json:"name"`
 	Purpose   string   `json:"purpose"`   // as in the audit log: code, document, …
 	Algorithm string   `json:"algorithm"` // e.g. P-256
-	Members   []string `json:"members"`   // the HSMs that should hold the key; absent: all
+	HSMs      []string `json:"members"`   // the HSMs that should hold the key; absent: all
 	adminapi.AskedBy
 }
 
 // InspectRequest is the body of POST /api/v1/keys/inspect.
 type InspectRequest struct {
-	Member string `json:"member"`
-	CKAID  string `json:"cka_id"` // hex; or
-	Label  string `json:"label"`  // CKA_LABEL
+	HSM   string `json:"member"`
+	CKAID string `json:"cka_id"` // hex; or
+	Label string `json:"label"`  // CKA_LABEL
 }
 
 // ImportRequest is the body of POST /api/v1/keys/import-sessions.
 type ImportRequest struct {
-	Member string `json:"member"` // whose token unwraps the key
+	HSM string `json:"member"` // whose token unwraps the key
 }
 
 // CSRRequest is the body of POST /api/v1/keys/{name}/certificate-request.

@@ -16,9 +16,9 @@ import (
 // The operations on HSMs.
 var (
 	// ListHSMs lists the HSMs and their states.
-	ListHSMs = api.Get[MemberList]("/api/v1/hsm/members", rbac.ReadHSM)
+	ListHSMs = api.Get[HSMList]("/api/v1/hsm/members", rbac.ReadHSM)
 	// ShowHSM shows one HSM.
-	ShowHSM = api.Get[Member]("/api/v1/hsm/members/{name}", rbac.ReadHSM)
+	ShowHSM = api.Get[HSM]("/api/v1/hsm/members/{name}", rbac.ReadHSM)
 	// ActivateHSM begins to activate an offline HSM, which starts when enough officers have given their shares.
 	ActivateHSM = api.Post[ActivateRequest, hsmstore.Collection](
 		"/api/v1/hsm/members/{name}/activate", rbac.ManageHSM, api.Accepted, api.Cancellable)
@@ -35,7 +35,7 @@ var (
 	// ListCandidates lists the HSMs that are configured but not in the cluster.
 	ListCandidates = api.Get[CandidateList]("/api/v1/hsm/candidates", rbac.ManageHSM)
 	// ShowCandidate describes a configured HSM that is not in the cluster, as the parameters of an add-member request.
-	ShowCandidate = api.Get[admin.MemberParameters]("/api/v1/hsm/candidates/{name}", rbac.ManageHSM)
+	ShowCandidate = api.Get[admin.HSMParameters]("/api/v1/hsm/candidates/{name}", rbac.ManageHSM)
 	// VerifyKeys checks every key on every HSM now.
 	VerifyKeys = api.Post[api.Empty, hsmstore.Drift]("/api/v1/hsm/verify", rbac.ManageHSM, api.Cancellable)
 	// ListCeremonies lists the ceremonies that are waiting for PIN shares, or for the vendor's quorum at the device.
@@ -44,8 +44,8 @@ var (
 	GiveShare = api.Post[ShareRequest, api.Empty]("/api/v1/hsm/ceremonies/{id}/shares", rbac.Vote, api.Cancellable)
 )
 
-// Member describes an HSM in responses.
-type Member struct {
+// HSM describes an HSM in responses.
+type HSM struct {
 	Name        string               `json:"name"`
 	State       hsmstore.State       `json:"state"`
 	Since       time.Time            `json:"since"`
@@ -70,14 +70,14 @@ type Member struct {
 	P50         float64              `json:"p50_ms"`          // of signatures since the start
 	P99         float64              `json:"p99_ms"`
 
-	Cure        string         `json:"cure,omitempty"`               // the remedy for an HSM that is down
+	Remedy      string         `json:"cure,omitempty"`               // the remedy for an HSM that is down
 	Replacement string         `json:"replacement_serial,omitempty"` // of the device that stands in for the enrolled one
 	Profile     device.Profile `json:"profile,omitzero"`
 }
 
-// MemberList is the response to GET /api/v1/hsm/members.
-type MemberList struct {
-	Members []Member `json:"members"`
+// HSMList is the response to GET /api/v1/hsm/members.
+type HSMList struct {
+	HSMs []HSM `json:"members"`
 }
 
 // DrainRequest is the body of POST /api/v1/hsm/members/{name}/drain.
@@ -106,8 +106,8 @@ type ShareRequest struct {
 
 // Without names the HSMs that lack an ML-DSA algorithm and would otherwise hold a new key of that algorithm. named lists the HSMs in the
 // key's request.
-func (l MemberList) Without(algorithm string, named []string) (out []string) {
-	for _, m := range l.Members {
+func (l HSMList) Without(algorithm string, named []string) (out []string) {
+	for _, m := range l.HSMs {
 		wanted := slices.Contains(named, m.Name) || len(named) == 0 && m.Role == hsmstore.RoleAll
 		if wanted && keyalg.IsMLDSA(algorithm) && !m.Profile.Has(algorithm) {
 			out = append(out, m.Name)

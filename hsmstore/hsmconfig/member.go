@@ -9,8 +9,8 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Member says where one HSM of the cluster is.
-type Member struct {
+// HSM says where one HSM of the cluster is.
+type HSM struct {
 	Name        string
 	Module      string   // path of the vendor's PKCS#11 library; owned by root or by us
 	TokenLabel  string   // the token is found by its label, its serial number, or both
@@ -53,7 +53,7 @@ const (
 )
 
 // Validate reports the first setting that is missing or contradicts another.
-func (c Member) Validate() error {
+func (c HSM) Validate() error {
 	if err := CheckName("member", c.Name); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (c Member) Validate() error {
 }
 
 // ValidateMLDSA checks the vendor's numbers for ML-DSA, if there are any.
-func (c Member) ValidateMLDSA() error {
+func (c HSM) ValidateMLDSA() error {
 	if c.MLDSA == nil {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (c Member) ValidateMLDSA() error {
 }
 
 // CheckNew reports why an HSM that is not enrolled yet could not be enrolled, as far as its profile tells.
-func (c Member) CheckNew() error {
+func (c HSM) CheckNew() error {
 	p := c.Profile
 	if p == nil || p.NoCopies == "" {
 		return nil

@@ -78,7 +78,7 @@ type Settings struct {
 }
 
 // applyProfile reads the HSM's profile, which supplies the replication method unless the configuration file specifies it.
-func (s Settings) applyProfile(to *Member) error {
+func (s Settings) applyProfile(to *HSM) error {
 	if s.Profile == "" {
 		return nil
 	}
@@ -105,9 +105,9 @@ const SharesPIN = "shares:"
 // opens the SO role.
 const DevicePIN = "device"
 
-// Member returns the typed form of Settings, without the path of the journal.
-func (s Settings) Member(pins PINSources) (Member, error) {
-	m := Member{
+// HSM returns the typed form of Settings, without the path of the journal.
+func (s Settings) HSM(pins PINSources) (HSM, error) {
+	m := HSM{
 		Name:        s.Name,
 		Module:      s.Module,
 		TokenLabel:  s.Token,
@@ -145,7 +145,7 @@ func (s Settings) Member(pins PINSources) (Member, error) {
 
 // applyURI takes the module and the token from the URI, if a URI is given. An attribute may be in its path, where semicolons separate them,
 // or in its query (RFC 7512 §2.3).
-func (s Settings) applyURI(to *Member) error {
+func (s Settings) applyURI(to *HSM) error {
 	if s.URI == "" {
 		return nil
 	}
@@ -182,7 +182,7 @@ func (s Settings) applyURI(to *Member) error {
 	return nil
 }
 
-func (s Settings) applyPINs(to *Member, pins PINSources) (err error) {
+func (s Settings) applyPINs(to *HSM, pins PINSources) (err error) {
 	offline := to.Role == protocol.RoleOffline
 	if offline != (s.PIN == SharesPIN) {
 		return errors.New("role offline and pin: \"shares:\" must be used together: the PIN of an offline HSM is not stored anywhere; " +

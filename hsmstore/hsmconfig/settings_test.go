@@ -15,7 +15,7 @@ func TestSlotInAURIIsRefused(t *testing.T) {
 		";slot-description=a": "uri has slot-description",
 	} {
 		settings := hsmconfig.Settings{Name: "a", PIN: "env:PIN", URI: "pkcs11:module-path=/a.so;token=a" + attribute}
-		_, err := settings.Member(hsmconfig.ServerCredentials)
+		_, err := settings.HSM(hsmconfig.ServerCredentials)
 		expect.Outcome(t, settings.URI, err, refusal)
 	}
 }

@@ -53,7 +53,7 @@ func JournalName(token string, backup bool) string {
 }
 
 // NotesPath returns the path after which the server names its own files about a token.
-func (c Member) NotesPath() string {
+func (c HSM) NotesPath() string {
 	if c.Signer == nil {
 		return c.JournalPath
 	}
@@ -61,9 +61,9 @@ func (c Member) NotesPath() string {
 }
 
 // Setup returns what a child process for the HSM is told, apart from its PINs.
-func (c Member) Setup() protocol.Setup {
+func (c HSM) Setup() protocol.Setup {
 	setup := protocol.Setup{
-		Member:         c.Name,
+		HSM:            c.Name,
 		Module:         c.Module,
 		Reserved:       c.Reserved,
 		Label:          c.TokenLabel,
@@ -84,7 +84,7 @@ func (c Member) Setup() protocol.Setup {
 }
 
 // ReadPIN reads one of the token's PINs, and says where it is from. It returns "" for a PIN that the configuration file does not specify.
-func (c Member) ReadPIN(of protocol.PINOf) (pin string, source protocol.PINSource, err error) {
+func (c HSM) ReadPIN(of protocol.PINOf) (pin string, source protocol.PINSource, err error) {
 	read, describe := c.PIN, c.PINSource
 	if of == protocol.PINOfSO {
 		read, describe = c.SOPIN, c.SOPINSource

@@ -158,8 +158,8 @@ func Unwritten(path string) int64 {
 	return size - n*RecordSize
 }
 
-// Cure says what to do about a damaged journal.
-const Cure = "stop the server, move the file away with all .part- files of that journal and keep them as evidence, " +
+// Remedy says what to do about a damaged journal.
+const Remedy = "stop the server, move the file away with all .part- files of that journal and keep them as evidence, " +
 	"but leave the .mandates file; the next start begins a new journal"
 
 // Check verifies the chain of a journal and of its closed parts. A missing journal is empty. Errors wrap [ErrDamaged] or come from the file

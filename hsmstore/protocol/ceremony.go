@@ -32,7 +32,7 @@ const (
 type OpenCeremony struct {
 	Serial string `json:"serial"` // as enrolled; "" for a token that is not
 	SO     bool   `json:"so"`     // log in as SO now
-	Mandate
+	Approval
 }
 
 // TokenInfo is what the token reports about itself.
@@ -116,9 +116,9 @@ type DestroyKey struct {
 
 // ClearKey names the copy that is to be recreated.
 type ClearKey struct {
-	Name   string `json:"name"`
-	Member string `json:"member"`
-	ID     KeyID  `json:"id"`
+	Name string `json:"name"`
+	HSM  string `json:"member"`
+	ID   KeyID  `json:"id"`
 }
 
 // CmdRecover takes a [Recovery] and returns nothing. After a recovery of the audit log, it lets the worker sign checkpoints again from an

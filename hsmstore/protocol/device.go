@@ -46,8 +46,8 @@ func LeftOut(without []string) []string {
 	return []string{leftOutPrefix + strings.Join(without, ", ")}
 }
 
-// Cure says what to do about the error that keeps an HSM down.
-func Cure(member string, err error) string {
+// Remedy says what to do about the error that keeps an HSM down.
+func Remedy(hsm string, err error) string {
 	what := "check the HSM, its network and its client service"
 	switch {
 	case errors.Is(err, ErrSigner):
@@ -59,7 +59,7 @@ func Cure(member string, err error) string {
 	case errors.Is(err, ErrModule):
 		what = "repair the PKCS#11 module"
 	}
-	return what + "; the HSM then returns automatically. For details: chancery doctor --hsm " + member
+	return what + "; the HSM then returns automatically. For details: chancery doctor --hsm " + hsm
 }
 
 // GivenUp returns the protections that a key's list of attributes records as left out.

@@ -22,7 +22,7 @@
 //
 //	keyuse          what a key of each purpose may sign; a signing request carries the whole message
 //	keyalg          the one hash and padding with which each algorithm signs
-//	account         whether the current officers signed the acts of a [Mandate], and whether it is a replay
+//	account         whether the current officers signed the acts of a [Approval], and whether it is a replay
 //	pintries        whether a PIN may be tried again without the risk of locking the token
 //	module.go       whether another user could have replaced the vendor's library
 //	key.go          whether a key's attributes on the token protect it

@@ -19,7 +19,7 @@ import (
 // OfferedKey is a public key to which users are asked to encrypt, with its use.
 type OfferedKey struct {
 	Use     string // UseForImport, or [UseForShares]
-	Member  string
+	HSM     string
 	Minutes int    // of an activation: how long the shares let the HSM sign
 	SPKI    []byte // DER
 }
@@ -32,7 +32,7 @@ func UseForShares(of PINOf) string { return of.Label() + "-shares" }
 
 // digest returns H("offered-key", list of use, member, minutes in decimal and SPKI).
 func (k OfferedKey) digest() []byte {
-	sum := base.Digest("offered-key", base.EncodeList([]byte(k.Use), []byte(k.Member), []byte(strconv.Itoa(k.Minutes)), k.SPKI))
+	sum := base.Digest("offered-key", base.EncodeList([]byte(k.Use), []byte(k.HSM), []byte(strconv.Itoa(k.Minutes)), k.SPKI))
 	return sum[:]
 }
 

@@ -70,8 +70,8 @@ var ErrRetired = fmt.Errorf(
 var ErrAbsent = errors.New("the token has no such object")
 
 // DeviceSOError refuses to change or split the SO PIN of an HSM whose SO logs in at the device, and so has no PIN.
-func DeviceSOError(member string) error {
+func DeviceSOError(hsm string) error {
 	return fmt.Errorf(
 		"%w: HSM %s: its SO logs in through the vendor's quorum at the device (so_pin: device), so there is no SO PIN to change or "+
-			"split; change who belongs to the quorum with the vendor's tools", ErrStanding, member)
+			"split; change who belongs to the quorum with the vendor's tools", ErrStanding, hsm)
 }

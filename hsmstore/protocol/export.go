@@ -34,7 +34,7 @@ type Exported struct {
 // userPurposes are the purposes of keys that belong to the CA's users, which officers may export. The checkpoint keys are neither among
 // these purposes nor among the purposes of [IsCAPurpose], and so never leave: they make changes to the audit log detectable (promise P9).
 var userPurposes = []base.Purpose{
-	base.PurposeDocument, base.PurposeCode, base.PurposeOpenPGP, base.PurposeDigest, base.PurposeSecret, base.PurposeSealing,
+	base.PurposeDocument, base.PurposeCode, base.PurposeOpenPGP, base.PurposeDigest, base.PurposeSecret, base.PurposeEncryption,
 	base.PurposeDecrypt,
 }
 
@@ -58,7 +58,7 @@ func (e Export) Hashes() []OAEPHash {
 // are asked, and the ceremony process again.
 func (e Export) Check() (modulus []byte, err error) {
 	ofCA := IsCAPurpose(e.Key.Purpose)
-	symmetric := e.Key.Purpose == base.PurposeSecret || e.Key.Purpose == base.PurposeSealing
+	symmetric := e.Key.Purpose == base.PurposeSecret || e.Key.Purpose == base.PurposeEncryption
 	switch {
 	case ofCA && !e.CAKeys:
 		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs, unless the server has hsm.export_ca_keys: true",

@@ -27,12 +27,12 @@ const (
 
 // Operations of the signing worker.
 const (
-	OpSign    byte = 1  // payload: see SignFrame
-	OpLoad    byte = 2  // payload: JSON LoadRequest; reply: JSON LoadReply
-	OpStatus  byte = 3  // reply: JSON WorkerStatus
-	OpSeal    byte = 9  // genesis is over; reply: JSON
-	OpRosters byte = 11 // payload: JSON RosterChain; reply: JSON, or StatusRefused
-	OpRetire  byte = 10 // the officers retired the cluster; reply: JSON, then the worker exits
+	OpSign      byte = 1  // payload: see SignFrame
+	OpLoad      byte = 2  // payload: JSON LoadRequest; reply: JSON LoadReply
+	OpStatus    byte = 3  // reply: JSON WorkerStatus
+	OpSeal      byte = 9  // genesis is over; reply: JSON
+	OpUserLists byte = 11 // payload: JSON UserListChain; reply: JSON, or StatusRefused
+	OpRetire    byte = 10 // the officers retired the cluster; reply: JSON, then the worker exits
 )
 
 // Statuses of a reply.
@@ -156,18 +156,18 @@ func SignSeveralFrame(id uint64, key KeyID, intent uint64, messages [][]byte) []
 	return b
 }
 
-// OpSignWarranted is OpSign for a message that needs approval. Its payload has two items: the JSON of a terms.Warrant, and the payload of
-// an OpSign.
-const OpSignWarranted byte = 92
+// OpSignApproved is OpSign for a message that needs approval. Its payload has two items: the JSON of a terms.SignedApproval, and the
+// payload of an OpSign.
+const OpSignApproved byte = 92
 
-// SignWarrantedFrame adds a signed approval to a [SignFrame].
-func SignWarrantedFrame(id uint64, warrant, signFrame []byte) []byte {
-	payload := JoinItems([][]byte{warrant, signFrame[frameHeader:]})
-	return FinishFrame(append(NewFrame(id, OpSignWarranted, len(payload)), payload...))
+// SignApprovedFrame adds a signed approval to a [SignFrame].
+func SignApprovedFrame(id uint64, signedApproval, signFrame []byte) []byte {
+	payload := JoinItems([][]byte{signedApproval, signFrame[frameHeader:]})
+	return FinishFrame(append(NewFrame(id, OpSignApproved, len(payload)), payload...))
 }
 
-// ParseSignWarranted splits the payload of a [SignWarrantedFrame]. Both results are nil for anything else.
-func ParseSignWarranted(payload []byte) (warrant, request []byte) {
+// ParseSignApproved splits the payload of a [SignApprovedFrame]. Both results are nil for anything else.
+func ParseSignApproved(payload []byte) (signedApproval, request []byte) {
 	items := SplitItems(payload)
 	if len(items) != 2 {
 		return nil, nil
@@ -175,7 +175,7 @@ func ParseSignWarranted(payload []byte) (warrant, request []byte) {
 	return items[0], items[1]
 }
 
-// OpSignWitnessed is an OpSign, OpSignSeveral or OpSignWarranted for a key that has witnesses. Its payload has three items: the JSON of a
+// OpSignWitnessed is an OpSign, OpSignSeveral or OpSignApproved for a key that has witnesses. Its payload has three items: the JSON of a
 // witnessed.Evidence, that operation, and its payload.
 const OpSignWitnessed byte = 93
 
@@ -190,7 +190,7 @@ func SignWitnessedFrame(id uint64, evidence, frame []byte) []byte {
 func ParseSignWitnessed(f Frame) (evidence []byte, request Frame) {
 	items := SplitItems(f.Payload)
 	isWhole := len(items) == 3 && len(items[1]) == 1
-	if !isWhole || !slices.Contains([]byte{OpSign, OpSignSeveral, OpSignWarranted}, items[1][0]) {
+	if !isWhole || !slices.Contains([]byte{OpSign, OpSignSeveral, OpSignApproved}, items[1][0]) {
 		return nil, Frame{ID: f.ID, Op: OpSign}
 	}
 	return items[0], Frame{ID: f.ID, Op: items[1][0], Payload: items[2]}

@@ -37,7 +37,7 @@ func FuzzParseSignWitnessed(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		_, request := protocol.ParseSignWitnessed(protocol.Frame{ID: 7, Op: protocol.OpSignWitnessed, Payload: payload})
-		signs := request.Op == protocol.OpSign || request.Op == protocol.OpSignSeveral || request.Op == protocol.OpSignWarranted
+		signs := request.Op == protocol.OpSign || request.Op == protocol.OpSignSeveral || request.Op == protocol.OpSignApproved
 		if !signs || request.ID != 7 {
 			t.Errorf("the request has operation %d and ID %d, want one that signs and 7", request.Op, request.ID)
 		}

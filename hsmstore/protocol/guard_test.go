@@ -27,7 +27,7 @@ func TestEndorsementCoversEveryField(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	offered := protocol.OfferedKey{Use: "user-shares", Member: "m1", Minutes: 5, SPKI: []byte("key")}
+	offered := protocol.OfferedKey{Use: "user-shares", HSM: "m1", Minutes: 5, SPKI: []byte("key")}
 	endorsement, err := (&protocol.Guard{Identity: identity}).Endorse(offered)
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestEndorsementCoversEveryField(t *testing.T) {
 
 	for name, change := range map[string]func(*protocol.OfferedKey){
 		"other use": func(k *protocol.OfferedKey) { k.Use = protocol.UseForImport },
-		"other HSM": func(k *protocol.OfferedKey) { k.Member = "m2" },
+		"other HSM": func(k *protocol.OfferedKey) { k.HSM = "m2" },
 		"more time": func(k *protocol.OfferedKey) { k.Minutes++ },
 		"other key": func(k *protocol.OfferedKey) { k.SPKI = []byte("other") },
 	} {

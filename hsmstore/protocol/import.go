@@ -40,7 +40,7 @@ type ImportTrial struct {
 
 // ImportKey is the blob and the key to create from it.
 type ImportKey struct {
-	Mandate   Mandate   `json:"mandate"` // the process was opened before the officers voted, without one
+	Approval  Approval  `json:"mandate"` // the process was opened before the officers voted, without one
 	Act       string    `json:"act"`
 	Key       KeyObject `json:"key"`
 	Mechanism string    `json:"mechanism"`

@@ -8,19 +8,19 @@ import (
 	"chancery/audit/base"
 )
 
-// Mandate is the authority under which a ceremony process works: the acts that it is asked to perform, the officers' signed approval of
+// Approval is the authority under which a ceremony process works: the acts that it is asked to perform, the officers' signed approval of
 // them (a Warrant), and the chain of user lists that shows who the officers are. statelog.Accept checks it.
-type Mandate struct {
-	Acts    []string        `json:"acts"`
-	Warrant *quorum.Warrant `json:"warrant,omitempty"` // none at genesis
-	Session string          `json:"session,omitempty"` // random; shared by all processes of one use of the signed approval
-	RosterChain
+type Approval struct {
+	Acts           []string               `json:"acts"`
+	SignedApproval *quorum.SignedApproval `json:"warrant,omitempty"` // none at genesis
+	Session        string                 `json:"session,omitempty"` // random; shared by all processes of one use of the signed approval
+	UserListChain
 
 	Err error `json:"-"` // why the server could not read the user lists; no ceremony starts with such a Mandate
 }
 
 // For returns a copy of the Mandate that asks for these acts and no others.
-func (m Mandate) For(acts ...string) Mandate {
+func (m Approval) For(acts ...string) Approval {
 	m.Acts = acts
 	return m
 }
@@ -28,33 +28,33 @@ func (m Mandate) For(acts ...string) Mandate {
 // AccountSuffix turns the path of a worker's journal into the path of its state log.
 const AccountSuffix = ".mandates"
 
-// RosterChain is the history of the officers as the server presents it: the first user list, and each approved change since.
-type RosterChain struct {
-	Ledger  string                `json:"ledger,omitempty"`  // hex; the changes must belong to this audit log
-	Roster  string                `json:"roster,omitempty"`  // hex; digest of the user list in entry 0, or in the genesis to come
-	Changes []quorum.RosterChange `json:"changes,omitempty"` // the later changes, up to the user list in force
+// UserListChain is the history of the officers as the server presents it: the first user list, and each approved change since.
+type UserListChain struct {
+	Ledger   string                  `json:"ledger,omitempty"`  // hex; the changes must belong to this audit log
+	UserList string                  `json:"roster,omitempty"`  // hex; digest of the user list in entry 0, or in the genesis to come
+	Changes  []quorum.UserListChange `json:"changes,omitempty"` // the later changes, up to the user list in force
 }
 
 // Delivery is what the officers have decided, as the server presents it to a signer. statelog.Account.Receive checks it.
 type Delivery struct {
-	RosterChain
+	UserListChain
 	Resolutions []quorum.Resolution `json:"resolutions,omitempty"` // in the order of their grants
 
 	// No officer has signed these two, so they count only from an operator, and are never sent.
-	Genesis       []string          `json:"-"` // the acts of entry 0
-	FirstCeilings signlimit.Entries `json:"-"` // the signing limits that one of these acts names
+	Genesis            []string          `json:"-"` // the acts of entry 0
+	FirstSigningLimits signlimit.Entries `json:"-"` // the signing limits that one of these acts names
 }
 
-// NewRosterChain starts at the user list of entry 0, whose digest is first.
-func NewRosterChain(ledger base.LedgerID, first [32]byte, changes []quorum.RosterChange) RosterChain {
-	return RosterChain{Ledger: hex.EncodeToString(ledger[:]), Roster: hex.EncodeToString(first[:]), Changes: changes}
+// NewUserListChain starts at the user list of entry 0, whose digest is first.
+func NewUserListChain(ledger base.LedgerID, first [32]byte, changes []quorum.UserListChange) UserListChain {
+	return UserListChain{Ledger: hex.EncodeToString(ledger[:]), UserList: hex.EncodeToString(first[:]), Changes: changes}
 }
 
 // Current returns the digest of the user list in force, hex; "" if the server shows none.
-func (c RosterChain) Current() string {
+func (c UserListChain) Current() string {
 	if n := len(c.Changes); n > 0 {
-		d := c.Changes[n-1].Roster.Digest()
+		d := c.Changes[n-1].UserList.Digest()
 		return hex.EncodeToString(d[:])
 	}
-	return c.Roster
+	return c.UserList
 }

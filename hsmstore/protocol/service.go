@@ -50,7 +50,7 @@ func Ping(socket string) error {
 // ServiceRequest is all that the server can say to the service. It names a token, and never describes one.
 type ServiceRequest struct {
 	Build  string `json:"build"`
-	Member string `json:"member,omitempty"`
+	HSM    string `json:"member,omitempty"`
 	Backup bool   `json:"backup,omitempty"` // the token is a backup HSM, and not in the cluster
 
 	Command  string    `json:"command,omitempty"`  // of OpLaunch: WorkerCommand or CeremonyCommand

@@ -14,7 +14,7 @@ import (
 // Setup is what a child process is told by the process that starts it, before the first frame: which token it serves, and where its files
 // are. Behind a signer, the signer takes all of it from its own configuration file, and no message of the server can change it.
 type Setup struct {
-	Member   string `json:"member"`
+	HSM      string `json:"member"`
 	Module   string `json:"module"`
 	Reserved string `json:"reserved,omitempty"`
 	Label    string `json:"label,omitempty"`

@@ -44,7 +44,7 @@ func (p PINOf) Label() string {
 type ShareSet struct {
 	Of          PINOf             `json:"of,omitempty"`
 	ID          string            `json:"id"` // names this PIN
-	Member      string            `json:"member"`
+	HSM         string            `json:"member"`
 	Serial      string            `json:"serial"` // of the token
 	Threshold   int               `json:"threshold"`
 	Commitments [][]byte          `json:"commitments"` // to the coefficients, compressed points of P-256
@@ -62,12 +62,12 @@ func (s ShareSet) Hash() (string, error) {
 
 // OfficerInfo returns the context under which a share is encrypted to an officer. It ties the share to this HSM and this set.
 func (s ShareSet) OfficerInfo() string {
-	return "chancery/" + s.Of.Label() + "-share/v1 officer " + s.Member + " " + s.ID
+	return "chancery/" + s.Of.Label() + "-share/v1 officer " + s.HSM + " " + s.ID
 }
 
 // CeremonyInfo returns the context under which a share is encrypted to a ceremony process.
 func (s ShareSet) CeremonyInfo() string {
-	return "chancery/" + s.Of.Label() + "-share/v1 ceremony " + s.Member + " " + s.ID
+	return "chancery/" + s.Of.Label() + "-share/v1 ceremony " + s.HSM + " " + s.ID
 }
 
 // Unsealer is an officer's CLI key, which decrypts what [quorum.SealTo] has encrypted to it.
@@ -80,7 +80,7 @@ type Unsealer interface {
 func (s ShareSet) OpenFor(officer string, key Unsealer, ceremony []byte) ([]byte, error) {
 	box, ok := s.Boxes[officer]
 	if !ok {
-		return nil, fmt.Errorf("officer %s has no share of the %s of HSM %s", officer, s.Of, s.Member)
+		return nil, fmt.Errorf("officer %s has no share of the %s of HSM %s", officer, s.Of, s.HSM)
 	}
 	plain, err := key.Unseal(s.OfficerInfo(), box)
 	if err != nil {
@@ -91,7 +91,7 @@ func (s ShareSet) OpenFor(officer string, key Unsealer, ceremony []byte) ([]byte
 }
 
 // MinShares returns how many officers it takes to activate an offline HSM: the quorum, or all officers who can hold a share.
-func MinShares(r quorum.Roster) int { return min(r.Quorum, len(r.ShareHolders())) }
+func MinShares(r quorum.UserList) int { return min(r.Quorum, len(r.ShareHolders())) }
 
 // Commands that combine and split PINs.
 const (
@@ -130,10 +130,10 @@ type ShareVerdict struct {
 // NewShares asks for a new PIN, split among these officers.
 type NewShares struct {
 	Of        PINOf            `json:"of,omitempty"`
-	Member    string           `json:"member"`
+	HSM       string           `json:"member"`
 	Officers  []quorum.Officer `json:"officers"`
 	Threshold int              `json:"threshold"`
-	Roster    quorum.Roster    `json:"roster"` // the current user list; used only if there is no signed approval
+	UserList  quorum.UserList  `json:"roster"` // the current user list; used only if there is no signed approval
 }
 
 // Joined names the set of shares that the current PIN belongs to.

@@ -77,7 +77,7 @@ func WayName(way int) string {
 // Voucher shows a guarded ceremony process that a message which the server relays comes from another process of the same signer,
 // and from which token. Without it, an intruder in the server could have keys wrapped to a key of their own.
 type Voucher struct {
-	Member string `json:"member"`
+	HSM    string `json:"member"`
 	Serial string `json:"serial"`
 	MAC    []byte `json:"mac"`
 }

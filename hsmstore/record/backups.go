@@ -34,7 +34,7 @@ type RecipientRemoved struct{ Name string }
 // recipient has the key.
 type PutBackup struct{ BackupRecord }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutRecipient) Projection()     {}
-func (RecipientRemoved) Projection() {}
-func (PutBackup) Projection()        {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutRecipient) RowChange()     {}
+func (RecipientRemoved) RowChange() {}
+func (PutBackup) RowChange()        {}

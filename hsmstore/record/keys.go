@@ -57,8 +57,8 @@ func (k KeyRecord) ShownState() KeyState {
 	return k.State
 }
 
-// MemberRecord is what the server's database knows about an HSM of the cluster.
-type MemberRecord struct {
+// HSMRecord is what the server's database knows about an HSM of the cluster.
+type HSMRecord struct {
 	Name        string
 	Serial      string // token serial number (PKCS#11 CK_TOKEN_INFO)
 	Label       string // token label
@@ -103,8 +103,8 @@ type SetKeyState struct {
 	To   KeyState
 }
 
-// PutMember stores an HSM of the cluster with its OpMemberAdd entry.
-type PutMember struct{ MemberRecord }
+// PutHSM stores an HSM of the cluster with its OpHSMAdd entry.
+type PutHSM struct{ HSMRecord }
 
 // KeyDescribed changes KeyRecord.Description; it has no entry.
 type KeyDescribed struct {
@@ -114,8 +114,8 @@ type KeyDescribed struct {
 
 // SetStanding records what was decided about an HSM, with its entry.
 type SetStanding struct {
-	Member string
-	To     Standing
+	HSM string
+	To  Standing
 }
 
 // SeenNonce notes the r of an ECDSA signature with the message that it signed. If the key has used that r for another message,
@@ -136,19 +136,19 @@ type Orphaned struct {
 	At     time.Time
 }
 
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutKey) Projection()       {}
-func (KeyCopied) Projection()    {}
-func (KeyGone) Projection()      {}
-func (SetKeyState) Projection()  {}
-func (SetStanding) Projection()  {}
-func (KeyDescribed) Projection() {}
-func (SeenNonce) Projection()    {}
-func (PutMember) Projection()    {}
-func (Orphaned) Projection()     {}
+// RowChange marks the types as audit.RowChange; dbstore applies them.
+func (PutKey) RowChange()       {}
+func (KeyCopied) RowChange()    {}
+func (KeyGone) RowChange()      {}
+func (SetKeyState) RowChange()  {}
+func (SetStanding) RowChange()  {}
+func (KeyDescribed) RowChange() {}
+func (SeenNonce) RowChange()    {}
+func (PutHSM) RowChange()       {}
+func (Orphaned) RowChange()     {}
 
-// ErrNoMember means that there is no HSM of that name.
-var ErrNoMember = errors.New("no such HSM")
+// ErrNoHSM means that there is no HSM of that name.
+var ErrNoHSM = errors.New("no such HSM")
 
 // Object returns the key as tokens hold it, for a copy or a backup.
 func (k KeyRecord) Object() protocol.KeyObject {

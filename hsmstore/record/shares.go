@@ -8,5 +8,5 @@ type PutShares struct {
 	Current bool
 }
 
-// Projection marks the type as audit.Projection.
-func (PutShares) Projection() {}
+// RowChange marks the type as audit.RowChange.
+func (PutShares) RowChange() {}

@@ -33,15 +33,15 @@ import (
 type Rows interface {
 	keybackup.Store
 	Keys(ctx context.Context) ([]record.KeyRecord, error)
-	Members(ctx context.Context) ([]record.MemberRecord, error)
+	HSMs(ctx context.Context) ([]record.HSMRecord, error)
 }
 
 // Plan is what a replacement would do.
 type Plan struct {
-	member    hsmconfig.Member
+	hsm       hsmconfig.HSM
 	token     protocol.TokenInfo
 	recipient record.RecipientRecord
-	lost      []record.MemberRecord
+	lost      []record.HSMRecord
 	keys      []record.KeyRecord // all, by age
 	backed    []keybackup.Key    // the keys whose backups have passed a proof on the token
 	failed    int                // how many backups have failed it
@@ -50,15 +50,15 @@ type Plan struct {
 
 // NewPlan inspects the configured HSM of that name, which must be a backup HSM, and proves the keys that it holds. Every enrolled HSM
 // except the offline HSMs counts as lost. It changes nothing.
-func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured []hsmconfig.Member, name string) (*Plan, error) {
-	at := slices.IndexFunc(configured, func(m hsmconfig.Member) bool { return m.Name == name })
+func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured []hsmconfig.HSM, name string) (*Plan, error) {
+	at := slices.IndexFunc(configured, func(m hsmconfig.HSM) bool { return m.Name == name })
 	if at < 0 {
 		return nil, exit.Errorf(exit.Config, "hsm.members has no %q; move the backup HSM there from hsm.backups", audit.Text(name, 64))
 	}
 
-	p := &Plan{member: configured[at]}
-	wrapsKeys := p.member.Replication != hsmconfig.ReplicateNative && !p.member.WeakUnwrap
-	if p.member.Role != protocol.RoleAll || !wrapsKeys {
+	p := &Plan{hsm: configured[at]}
+	wrapsKeys := p.hsm.Replication != hsmconfig.ReplicateNative && !p.hsm.WeakUnwrap
+	if p.hsm.Role != protocol.RoleAll || !wrapsKeys {
 		return nil, exit.Errorf(exit.Config, "omit role, replication and weak_unwrap of HSM %s", name)
 	}
 	if err := p.findLost(ctx, rows, configured); err != nil {
@@ -84,21 +84,21 @@ func (p *Plan) Proved() (passed, failed int) { return len(p.backed), p.failed }
 func (p *Plan) Label() string { return p.token.Label }
 
 // findLost lists the HSMs that count as lost. It refuses while one of them is still configured, and so may work.
-func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.Member) error {
-	members, err := rows.Members(ctx)
+func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.HSM) error {
+	hsms, err := rows.HSMs(ctx)
 	if err != nil {
 		return err
 	}
 
-	for _, m := range members {
+	for _, m := range hsms {
 		switch {
 		case m.Standing == record.StandingRetired:
 			return protocol.ErrRetired
-		case m.Name == p.member.Name:
+		case m.Name == p.hsm.Name:
 			return exit.Errorf(exit.Config, "%s is or was in the cluster. If it has replaced the lost HSMs, start the server; "+
 				"otherwise give the backup HSM a new name in hsm.members", m.Name)
 		case m.Standing == record.StandingRemoved, m.Role == protocol.RoleOffline:
-		case slices.ContainsFunc(configured, func(c hsmconfig.Member) bool { return c.Name == m.Name }):
+		case slices.ContainsFunc(configured, func(c hsmconfig.HSM) bool { return c.Name == m.Name }):
 			return exit.Errorf(exit.Config,
 				"hsm.members still lists %s. If it is lost, delete it there; if it works, use chancery hsm add", m.Name)
 		default:
@@ -111,11 +111,11 @@ func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.M
 
 // findRecipient finds out, by its serial number, which backup recipient the token is.
 func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
-	if err := p.member.Validate(); err != nil {
+	if err := p.hsm.Validate(); err != nil {
 		return err
 	}
 
-	c, err := process.StartCeremony(ctx, process.Launcher{Member: p.member}, p.member.TokenSerial, protocol.Mandate{}, false)
+	c, err := process.StartCeremony(ctx, process.Launcher{HSM: p.hsm}, p.hsm.TokenSerial, protocol.Approval{}, false)
 	if err != nil {
 		return err
 	}
@@ -129,14 +129,14 @@ func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
 
 	at := slices.IndexFunc(all, func(r record.RecipientRecord) bool { return r.Serial == p.token.Serial })
 	if at < 0 {
-		return fmt.Errorf("%w: token %s of HSM %s is not a backup HSM of this CA", protocol.ErrToken, p.token.Serial, p.member.Name)
+		return fmt.Errorf("%w: token %s of HSM %s is not a backup HSM of this CA", protocol.ErrToken, p.token.Serial, p.hsm.Name)
 	}
-	if slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Serial == p.token.Serial }) {
+	if slices.ContainsFunc(p.lost, func(m record.HSMRecord) bool { return m.Serial == p.token.Serial }) {
 		return exit.Errorf(exit.Config, "token %s is already in the cluster; list it under that name and start the server", p.token.Serial)
 	}
 
 	p.recipient = all[at]
-	p.member.TokenSerial = p.token.Serial
+	p.hsm.TokenSerial = p.token.Serial
 	return nil
 }
 
@@ -158,7 +158,7 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 	var wrapped []keybackup.Key
 	for _, k := range p.keys {
 		switch at := slices.IndexFunc(blobs, func(b record.BackupRecord) bool { return b.Key == k.ID }); {
-		case k.State == record.KeyDestroyed, k.State == record.KeyUnproved, ownedByMember(k), !p.losesAllCopies(k):
+		case k.State == record.KeyDestroyed, k.State == record.KeyUnproved, ownedByHSM(k), !p.losesAllCopies(k):
 		case at < 0:
 			p.notBack = append(p.notBack, fmt.Sprintf("key %s (%s): the backup token does not have it", k.Name, k.Purpose))
 		default:
@@ -167,7 +167,7 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 	}
 
 	// A key counts as coming back only if its blob has signed a proof on the token, so the officers decide on a tested list.
-	checks, err := keybackup.Rehearse(ctx, p.member, p.recipient, ledger, wrapped)
+	checks, err := keybackup.Rehearse(ctx, p.hsm, p.recipient, ledger, wrapped)
 	if err != nil {
 		return err
 	}
@@ -188,14 +188,14 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 	return nil
 }
 
-func ownedByMember(k record.KeyRecord) bool {
+func ownedByHSM(k record.KeyRecord) bool {
 	return k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint
 }
 
 // losesAllCopies reports whether every HSM that holds a key is lost.
 func (p *Plan) losesAllCopies(k record.KeyRecord) bool {
 	return !slices.ContainsFunc(k.Members, func(name string) bool {
-		return !slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Name == name })
+		return !slices.ContainsFunc(p.lost, func(m record.HSMRecord) bool { return m.Name == name })
 	})
 }
 

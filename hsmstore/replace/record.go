@@ -20,7 +20,7 @@ import (
 type event struct {
 	op     audit.Op
 	fields audit.Fields
-	rows   []audit.Projection
+	rows   []audit.RowChange
 }
 
 // Record writes the replacement into the audit log, whose sequencer must not be running. The error wraps quorum.ErrNotGranted if the audit
@@ -48,8 +48,8 @@ func (u *Unwrapped) Append(tx *audit.Replay, ledger audit.LedgerID, signed audit
 	if err != nil {
 		return err
 	}
-	for _, e := range slices.Concat([]event{u.warrantEvent()}, generated, u.joinEvents(), u.lostKeyEvents(), u.removalEvents()) {
-		e.fields.Hash(audit.TagGrant, u.decided.Warrant.Grant())
+	for _, e := range slices.Concat([]event{u.signedApprovalEvent()}, generated, u.joinEvents(), u.lostKeyEvents(), u.removalEvents()) {
+		e.fields.Hash(audit.TagGrant, u.decided.SignedApproval.Grant())
 		leaf := audit.Leaf{
 			Kind: audit.KindEvent, Op: e.op, Ledger: ledger, ID: audit.NewOpID(), Time: time.Now(), Closes: audit.NoIndex, Fields: e.fields,
 		}
@@ -60,12 +60,12 @@ func (u *Unwrapped) Append(tx *audit.Replay, ledger audit.LedgerID, signed audit
 	return nil
 }
 
-func (u *Unwrapped) warrantEvent() event {
+func (u *Unwrapped) signedApprovalEvent() event {
 	var f audit.Fields
 	if u.decided.Parameters.WithRecovery {
 		f.Text(audit.TagState, audit.StateWithRecovery)
 	}
-	f.List(audit.TagWarrant, u.decided.Warrant.Evidence()...)
+	f.List(audit.TagSignedApproval, u.decided.SignedApproval.Evidence()...)
 	f.Bytes(audit.TagSPKI, u.decided.Parameters.Checkpoint.SPKI)
 	f.Bytes(audit.TagCheckpoint, []byte(u.decided.Checkpoint))
 	return event{op: audit.OpReplace, fields: f}
@@ -83,7 +83,7 @@ func (u *Unwrapped) generationEvents() (out []event, err error) {
 		f.Bytes(audit.TagSPKI, k.SPKI)
 		f.Uint8(audit.TagPurpose, uint8(k.Purpose))
 		f.Bytes(audit.TagAlgorithm, alg.Identifier)
-		out = append(out, event{audit.OpKeyGenerate, f, []audit.Projection{record.PutKey{KeyRecord: k.KeyRecord}}})
+		out = append(out, event{audit.OpKeyGenerate, f, []audit.RowChange{record.PutKey{KeyRecord: k.KeyRecord}}})
 	}
 
 	return out, nil
@@ -97,19 +97,19 @@ func (u *Unwrapped) joinEvents() (out []event) {
 		f.Text(audit.TagRecipient, p.recipient.Name)
 		f.Text(audit.TagSerialNumber, p.token.Serial)
 		f.Text(audit.TagState, "removed")
-		out = append(out, event{audit.OpBackup, f, []audit.Projection{record.RecipientRemoved{Name: p.recipient.Name}}})
+		out = append(out, event{audit.OpBackup, f, []audit.RowChange{record.RecipientRemoved{Name: p.recipient.Name}}})
 	}
 
-	member := record.MemberRecord{
-		Name: p.member.Name, Serial: p.token.Serial, Label: p.token.Label, Replication: hsmconfig.ReplicateWrap,
+	hsm := record.HSMRecord{
+		Name: p.hsm.Name, Serial: p.token.Serial, Label: p.token.Label, Replication: hsmconfig.ReplicateWrap,
 		Standing: record.StandingActive,
 	}
-	out = append(out, event{audit.OpMemberAdd, memberFields(member), []audit.Projection{record.PutMember{MemberRecord: member}}})
+	out = append(out, event{audit.OpHSMAdd, hsmFields(hsm), []audit.RowChange{record.PutHSM{HSMRecord: hsm}}})
 	for i, k := range p.backed {
 		f := u.keyOnToken(k.KeyRecord, u.copies[i].Attributes)
 		f.Text(audit.TagRecipient, p.recipient.Name)
 		f.Text(audit.TagMechanism, protocol.WayName(k.Way))
-		out = append(out, event{audit.OpKeyReplicate, f, []audit.Projection{record.KeyCopied{ID: k.ID, Member: member.Name}}})
+		out = append(out, event{audit.OpKeyReplicate, f, []audit.RowChange{record.KeyCopied{ID: k.ID, Member: hsm.Name}}})
 	}
 
 	return out
@@ -123,9 +123,9 @@ func (u *Unwrapped) lostKeyEvents() (out []event) {
 		switch {
 		case backed, !u.plan.losesAllCopies(k), k.State == record.KeyDestroyed:
 			continue
-		case ownedByMember(k):
+		case ownedByHSM(k):
 			to = record.KeyDestroyed
-		case k.State != record.KeyUsable, k.Purpose == audit.PurposeSealing:
+		case k.State != record.KeyUsable, k.Purpose == audit.PurposeEncryption:
 			// A lost version of an encryption key is not disabled, because that would stop its other versions.
 			continue
 		}
@@ -134,7 +134,7 @@ func (u *Unwrapped) lostKeyEvents() (out []event) {
 		f.Text(audit.TagState, string(to))
 		f.Text(audit.TagReason, "it was lost with its HSMs")
 		row := record.SetKeyState{ID: k.ID, From: []record.KeyState{k.State}, To: to}
-		out = append(out, event{audit.OpKeyState, f, []audit.Projection{row}})
+		out = append(out, event{audit.OpKeyState, f, []audit.RowChange{row}})
 	}
 
 	return out
@@ -143,15 +143,15 @@ func (u *Unwrapped) lostKeyEvents() (out []event) {
 // removalEvents removes the lost HSMs, and takes them off the keys that they held.
 func (u *Unwrapped) removalEvents() (out []event) {
 	for _, m := range u.plan.lost {
-		rows := []audit.Projection{record.SetStanding{Member: m.Name, To: record.StandingRemoved}}
+		rows := []audit.RowChange{record.SetStanding{HSM: m.Name, To: record.StandingRemoved}}
 		for _, k := range u.plan.keys {
 			if slices.Contains(k.Members, m.Name) {
 				rows = append(rows, record.KeyGone{ID: k.ID, Member: m.Name})
 			}
 		}
-		f := memberFields(m)
+		f := hsmFields(m)
 		f.Text(audit.TagState, string(record.StandingRemoved))
-		out = append(out, event{audit.OpMemberState, f, rows})
+		out = append(out, event{audit.OpHSMState, f, rows})
 	}
 
 	return out
@@ -159,7 +159,7 @@ func (u *Unwrapped) removalEvents() (out []event) {
 
 func (u *Unwrapped) keyOnToken(k record.KeyRecord, attributes []string) audit.Fields {
 	f := keyFields(k)
-	f.Text(audit.TagMember, u.plan.member.Name)
+	f.Text(audit.TagHSM, u.plan.hsm.Name)
 	f.Text(audit.TagSerialNumber, u.plan.token.Serial)
 	var lines [][]byte
 	for _, a := range attributes {
@@ -175,8 +175,8 @@ func keyFields(k record.KeyRecord) (f audit.Fields) {
 	return f
 }
 
-func memberFields(m record.MemberRecord) (f audit.Fields) {
-	f.Text(audit.TagMember, m.Name)
+func hsmFields(m record.HSMRecord) (f audit.Fields) {
+	f.Text(audit.TagHSM, m.Name)
 	f.Text(audit.TagSerialNumber, m.Serial)
 	return f
 }

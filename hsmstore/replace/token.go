@@ -19,15 +19,15 @@ import (
 )
 
 // Generate generates the HSM's checkpoint key and probe key. As at genesis this needs no signed approval: the HSM is new.
-func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (checkpoint, probe admin.OwnKey, err error) {
+func (p *Plan) Generate(ctx context.Context, officers protocol.UserListChain) (checkpoint, probe admin.OwnKey, err error) {
 	algorithm := "P-256"
 	if keyalg.HasEdwards(p.token.Mechanisms, false) && p.token.Profile.Has(keyalg.Ed25519) {
 		algorithm = keyalg.Ed25519
 	}
 
 	objects := []protocol.KeyObject{p.newObject(audit.PurposeCheckpoint, algorithm), p.newObject(audit.PurposeProbe, keyalg.Probe)}
-	auth := protocol.Mandate{Acts: []string{objects[0].Act, objects[1].Act}, RosterChain: officers}
-	c, err := process.StartCeremony(ctx, process.Launcher{Member: p.member}, p.token.Serial, auth, false)
+	auth := protocol.Approval{Acts: []string{objects[0].Act, objects[1].Act}, UserListChain: officers}
+	c, err := process.StartCeremony(ctx, process.Launcher{HSM: p.hsm}, p.token.Serial, auth, false)
 	if err != nil {
 		return checkpoint, probe, err
 	}
@@ -52,12 +52,12 @@ func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (che
 
 // newObject describes a key of the HSM, under a name that no key had.
 func (p *Plan) newObject(purpose audit.Purpose, algorithm string) protocol.KeyObject {
-	base := purpose.String() + "-" + p.member.Name
+	base := purpose.String() + "-" + p.hsm.Name
 	o := protocol.KeyObject{ID: protocol.NewCandidateID(), Name: base, Purpose: purpose, Algorithm: algorithm}
 	for n := 2; slices.ContainsFunc(p.keys, func(k record.KeyRecord) bool { return k.Name == o.Name }); n++ {
 		o.Name = fmt.Sprintf("%s-%d", base, n)
 	}
-	o.Act = quorum.GenerateKeyAct(o.Name, purpose.String(), algorithm, nil, p.member.Name)
+	o.Act = quorum.GenerateKeyAct(o.Name, purpose.String(), algorithm, nil, p.hsm.Name)
 	return o
 }
 
@@ -66,7 +66,7 @@ func (p *Plan) Parameters(size uint64, root string, checkpoint, probe admin.OwnK
 	digest, err := p.digest()
 	out := admin.ReplaceParameters{
 		Size: size, Root: root,
-		Member: p.member.Name, Recipient: p.recipient.Name, Designated: !p.recipient.Removed, Serial: p.token.Serial,
+		HSM: p.hsm.Name, Recipient: p.recipient.Name, Designated: !p.recipient.Removed, Serial: p.token.Serial,
 		Checkpoint: checkpoint, Probe: probe,
 		Keys: len(p.backed), Wrapped: hex.EncodeToString(digest[:]), NotBack: p.NotBack(),
 	}
@@ -79,9 +79,9 @@ func (p *Plan) Parameters(size uint64, root string, checkpoint, probe admin.OwnK
 
 // Decision is the officers' approval of the [Plan.Parameters].
 type Decision struct {
-	Parameters admin.ReplaceParameters
-	Warrant    *quorum.Warrant
-	Officers   protocol.RosterChain
+	Parameters     admin.ReplaceParameters
+	SignedApproval *quorum.SignedApproval
+	Officers       protocol.UserListChain
 	// Journal is the token's journal path as a backup HSM. The state log beside it, if it is left, knows the officers.
 	Journal string
 	// Checkpoint is the newest checkpoint that a key of entry 0 signed.
@@ -119,11 +119,12 @@ func (p *Plan) Unwrap(ctx context.Context, d Decision) (*Unwrapped, error) {
 	}
 
 	// The session is derived from the signed approval, so that the token treats a repetition as the same use of the approval.
-	grant := d.Warrant.Grant()
-	auth := protocol.Mandate{
-		Acts: []string{quorum.RestoreAct(digest)}, Warrant: d.Warrant, Session: hex.EncodeToString(grant[:]), RosterChain: d.Officers,
+	grant := d.SignedApproval.Grant()
+	auth := protocol.Approval{
+		Acts: []string{quorum.RestoreAct(digest)}, SignedApproval: d.SignedApproval, Session: hex.EncodeToString(grant[:]),
+		UserListChain: d.Officers,
 	}
-	token := process.Launcher{Member: p.member}
+	token := process.Launcher{HSM: p.hsm}
 	token.JournalPath = d.Journal
 
 	copies, err := keybackup.Unwrap(ctx, token, p.recipient, auth, digest, p.backed)
@@ -144,15 +145,15 @@ func (p *Plan) findOwn(ctx context.Context, k admin.OwnKey, purpose audit.Purpos
 
 	rec := record.KeyRecord{
 		ID: protocol.KeyID(id), Name: k.Name, Purpose: purpose, Algorithm: k.Algorithm, SPKI: k.SPKI,
-		Origin: p.member.Name, Members: []string{p.member.Name}, Confined: true, State: record.KeyUsable,
+		Origin: p.hsm.Name, Members: []string{p.hsm.Name}, Confined: true, State: record.KeyUsable,
 	}
-	found, err := rollback.FindKeys(ctx, []hsmconfig.Member{p.member}, []record.KeyRecord{rec})
+	found, err := rollback.FindKeys(ctx, []hsmconfig.HSM{p.hsm}, []record.KeyRecord{rec})
 	if err != nil {
 		return ownKey{}, fmt.Errorf("nothing was changed, so run the same command again: %w", err)
 	}
 	if found[k.Name] != rollback.Present {
 		return ownKey{}, fmt.Errorf("%w: HSM %s does not have key %s of the request; make a new request",
-			protocol.ErrToken, p.member.Name, audit.Text(k.Name, 64))
+			protocol.ErrToken, p.hsm.Name, audit.Text(k.Name, 64))
 	}
 
 	return ownKey{rec, k.Attributes}, nil

@@ -10,9 +10,9 @@ import (
 
 // SerialOf returns the serial number of a configured token, or why the token does not answer. It does not log in, so a PIN that is
 // missing or wrong never makes an HSM look lost.
-func SerialOf(ctx context.Context, token hsmconfig.Member) (string, error) {
+func SerialOf(ctx context.Context, token hsmconfig.HSM) (string, error) {
 	token.PIN = nil
-	c, err := process.StartCeremony(ctx, process.Launcher{Member: token}, token.TokenSerial, protocol.Mandate{}, false)
+	c, err := process.StartCeremony(ctx, process.Launcher{HSM: token}, token.TokenSerial, protocol.Approval{}, false)
 	if err != nil {
 		return "", err
 	}

@@ -24,12 +24,12 @@ const (
 // FindKeys looks for keys on their HSMs, and returns the answers by name. It changes nothing.
 //
 // It stops at a wrong PIN. That HSM is not unavailable, and every further attempt would bring its token closer to being locked.
-func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.KeyRecord) (map[string]Presence, error) {
+func FindKeys(ctx context.Context, hsms []hsmconfig.HSM, keys []record.KeyRecord) (map[string]Presence, error) {
 	found := map[string]Presence{}
 
 	// An HSM that lacks a key's algorithm says nothing about the other HSMs. The key is absent only if all its HSMs lack it.
 	unable := map[string]int{}
-	for _, m := range members {
+	for _, m := range hsms {
 		o := doctor.Options{Labels: true, Keys: slices.DeleteFunc(slices.Clone(keys), func(k record.KeyRecord) bool {
 			return found[k.Name] == Present || !slices.Contains(k.Members, m.Name)
 		})}
@@ -37,7 +37,7 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 			continue
 		}
 
-		for _, other := range members {
+		for _, other := range hsms {
 			if other.Name != m.Name {
 				o.Others = append(o.Others, other.TokenSerial)
 			}

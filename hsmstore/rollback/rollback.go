@@ -21,12 +21,12 @@ import (
 
 // Decision says, in the name of the officers, that an audit log continues from an older database.
 type Decision struct {
-	Ledger  audit.LedgerID
-	First   [32]byte // digest of the user list in entry 0
-	Rosters admin.History
-	Size    uint64 // entries that are left
-	Act     string // quorum.RecoverAct
-	Warrant *quorum.Warrant
+	Ledger         audit.LedgerID
+	First          [32]byte // digest of the user list in entry 0
+	UserLists      admin.History
+	Size           uint64 // entries that are left
+	Act            string // quorum.RecoverAct
+	SignedApproval *quorum.SignedApproval
 }
 
 // Record writes a recovery into the state log of each HSM. A worker refuses checkpoints of a size that it has signed before, unless its own
@@ -34,27 +34,27 @@ type Decision struct {
 //
 // No worker may run. Record may be called again within two hours. An HSM that cannot be reached is named in the error. Its worker learns of
 // the recovery from the server, if its last checkpoint is among the checkpoints that the officers gave up.
-func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
-	p, err := quorum.DecodeProposal(r.Warrant.Proposal)
+func Record(ctx context.Context, hsms []hsmconfig.HSM, r Decision) error {
+	p, err := quorum.DecodeProposal(r.SignedApproval.Proposal)
 	if err != nil {
 		return err
 	}
 
-	changes, err := r.Rosters.CheckChain(r.First)
+	changes, err := r.UserLists.CheckChain(r.First)
 	if err != nil {
 		return err
 	}
 
 	// The session is derived from the signed approval, so that the tokens treat a repeated call as the same use of the approval.
-	auth := protocol.Mandate{
-		Warrant:     r.Warrant,
-		Session:     "recover-" + hex.EncodeToString(p.Nonce[:]),
-		RosterChain: protocol.NewRosterChain(r.Ledger, r.First, changes),
+	auth := protocol.Approval{
+		SignedApproval: r.SignedApproval,
+		Session:        "recover-" + hex.EncodeToString(p.Nonce[:]),
+		UserListChain:  protocol.NewUserListChain(r.Ledger, r.First, changes),
 	}
 
 	var errs []error
-	for _, m := range members {
-		c, err := process.StartCeremony(ctx, process.Launcher{Member: m}, m.TokenSerial, auth.For(r.Act), false)
+	for _, m := range hsms {
+		c, err := process.StartCeremony(ctx, process.Launcher{HSM: m}, m.TokenSerial, auth.For(r.Act), false)
 		if err == nil {
 			err = c.Do(ctx, protocol.CmdRecover, protocol.Recovery{Act: r.Act, Size: r.Size}, &json.RawMessage{})
 			c.End()
@@ -67,18 +67,18 @@ func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 	return errors.Join(errs...)
 }
 
-// CheckRosters checks the user lists of a database that no server uses against what the HSMs of this node know of them. An error that wraps
-// quorum.ErrNotGranted means that an HSM knows later officers, who alone have authority over its token.
-func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]byte, h admin.History) error {
+// CheckUserLists checks the user lists of a database that no server uses against what the HSMs of this node know of them. An error that
+// wraps quorum.ErrNotGranted means that an HSM knows later officers, who alone have authority over its token.
+func CheckUserLists(hsms []hsmconfig.HSM, ledger audit.LedgerID, first [32]byte, h admin.History) error {
 	changes, err := h.CheckChain(first)
 	if err != nil {
 		return err
 	}
 
-	for _, m := range members {
+	for _, m := range hsms {
 		a, err := statelog.Read(m.Setup().Authority())
 		if err == nil {
-			_, err = a.NewRosters(protocol.NewRosterChain(ledger, first, changes))
+			_, err = a.NewUserLists(protocol.NewUserListChain(ledger, first, changes))
 		}
 		if err != nil {
 			return fmt.Errorf("HSM %s: %w", m.Name, err)

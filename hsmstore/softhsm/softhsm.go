@@ -25,19 +25,19 @@ var modulePaths = []string{
 // WriteConfig lays out DIR/hsm/<member> for a software HSM in dev mode or a test: softhsm2.conf, tokens/, and random PINs in
 // pin and so-pin (files 0600, directories 0700). Existing files are kept, so it can be called at every start. The token
 // itself is created by [InitToken] with the label of the result.
-func WriteConfig(dir, member string) (hsmconfig.Member, error) {
-	if err := hsmconfig.CheckName("member", member); err != nil {
-		return hsmconfig.Member{}, err
+func WriteConfig(dir, hsm string) (hsmconfig.HSM, error) {
+	if err := hsmconfig.CheckName("member", hsm); err != nil {
+		return hsmconfig.HSM{}, err
 	}
 
-	home, err := filepath.Abs(filepath.Join(dir, "hsm", member))
+	home, err := filepath.Abs(filepath.Join(dir, "hsm", hsm))
 	if err != nil {
-		return hsmconfig.Member{}, err
+		return hsmconfig.HSM{}, err
 	}
 
-	c := hsmconfig.Member{
-		Name:        member,
-		TokenLabel:  "chancery-dev-" + member,
+	c := hsmconfig.HSM{
+		Name:        hsm,
+		TokenLabel:  "chancery-dev-" + hsm,
 		PIN:         hsmconfig.FileSecret(filepath.Join(home, "pin")),
 		SOPIN:       hsmconfig.FileSecret(filepath.Join(home, "so-pin")),
 		Env:         []string{"SOFTHSM2_CONF=" + filepath.Join(home, "softhsm2.conf")},
@@ -52,13 +52,13 @@ func WriteConfig(dir, member string) (hsmconfig.Member, error) {
 	}
 
 	if c.Module == "" {
-		return hsmconfig.Member{}, fmt.Errorf("%w: SoftHSM is not installed (looked for %v); apt install softhsm2",
+		return hsmconfig.HSM{}, fmt.Errorf("%w: SoftHSM is not installed (looked for %v); apt install softhsm2",
 			protocol.ErrModule, modulePaths)
 	}
 
 	tokens := filepath.Join(home, "tokens")
 	if err := os.MkdirAll(tokens, 0o700); err != nil {
-		return hsmconfig.Member{}, fmt.Errorf("creating the token directory: %w", err)
+		return hsmconfig.HSM{}, fmt.Errorf("creating the token directory: %w", err)
 	}
 
 	files := map[string]string{
@@ -69,7 +69,7 @@ func WriteConfig(dir, member string) (hsmconfig.Member, error) {
 
 	for name, text := range files {
 		if err := writeNew(filepath.Join(home, name), text); err != nil {
-			return hsmconfig.Member{}, fmt.Errorf("setting up HSM %s: %w", member, err)
+			return hsmconfig.HSM{}, fmt.Errorf("setting up HSM %s: %w", hsm, err)
 		}
 	}
 
@@ -86,14 +86,14 @@ func writeNew(path, text string) error {
 
 // InitToken creates a token with that label in the first empty slot of the HSM's module, with the SO PIN and user PIN of cfg. It is for dev
 // and tests; a token of that label is left alone. The directories of cfg.Env must exist.
-func InitToken(ctx context.Context, cfg hsmconfig.Member, label string) error {
+func InitToken(ctx context.Context, cfg hsmconfig.HSM, label string) error {
 	if cfg.PIN == nil || cfg.SOPIN == nil {
 		return fmt.Errorf("%w: HSM %s: creating a token needs both PINs", protocol.ErrPIN, cfg.Name)
 	}
 
 	// The token does not exist yet, so the process must not look for it.
 	cfg.TokenLabel = ""
-	c, err := process.OpenCeremony(ctx, process.Launcher{Member: cfg}, protocol.PINs{User: true, SO: true}, protocol.OpenCeremony{})
+	c, err := process.OpenCeremony(ctx, process.Launcher{HSM: cfg}, protocol.PINs{User: true, SO: true}, protocol.OpenCeremony{})
 	if err != nil {
 		return err
 	}

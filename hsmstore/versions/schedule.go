@@ -121,7 +121,7 @@ func (s Schedule) Waits(version int, now time.Time) bool {
 // Owner returns the key of which a key of the cluster is a version. Most keys are version 1 of themselves.
 func Owner(set *policy.Set, name string, purpose audit.Purpose, algorithm string) (key string, version int) {
 	key, version = Split(name)
-	if version == 1 || purpose == audit.PurposeSealing {
+	if version == 1 || purpose == audit.PurposeEncryption {
 		return key, version
 	}
 	s, err := InForce(set, key)

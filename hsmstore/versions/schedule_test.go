@@ -40,7 +40,7 @@ func TestOnlyListedKeysAreVersions(t *testing.T) {
 	}{
 		{"release.v3", audit.PurposeCode, "release"}, {"release.v4", audit.PurposeCode, "release.v4"},
 		{"release.v2", audit.PurposeDocument, "release.v2"}, {"other.v2", audit.PurposeCode, "other.v2"},
-		{"orders.v2", audit.PurposeSealing, "orders"},
+		{"orders.v2", audit.PurposeEncryption, "orders"},
 	} {
 		if got, _ := versions.Owner(set, c.name, c.purpose, "P-256"); got != c.want {
 			t.Errorf("%s for %s belongs to %s", c.name, c.purpose, got)

@@ -20,12 +20,12 @@ func Parse(der []byte) (*x509.Certificate, error) {
 		return c, nil
 	}
 
-	mended, names := withLooseStrings(der)
+	fixed, names := withLooseStrings(der)
 	if !names {
 		return nil, err
 	}
 
-	c, again := x509.ParseCertificate(mended)
+	c, again := x509.ParseCertificate(fixed)
 	if again != nil {
 		return nil, err
 	}

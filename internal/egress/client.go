@@ -65,6 +65,6 @@ func (g *Guard) transport(handshakeTime time.Duration) http.RoundTripper {
 
 	through := direct.Clone()
 	through.DialContext = g.dialProxy
-	const cure = "check the settings under proxy, or list the host in proxy.direct"
-	return router{g, direct, withProxy(through, g.Proxy, cure)}
+	const remedy = "check the settings under proxy, or list the host in proxy.direct"
+	return router{g, direct, withProxy(through, g.Proxy, remedy)}
 }

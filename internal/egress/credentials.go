@@ -16,7 +16,7 @@ var awsCredentials = addrs("169.254.169.254", "fd00:ec2::254", "169.254.170.2", 
 func (g *Guard) ForAWSCredentials() *Guard {
 	open := *g
 	open.Policy = Policy{Allow: everywhere, Listen: g.Listen, allowAWSCredentials: true}
-	open.Cure = ""
+	open.Remedy = ""
 	if g.Proxy == nil {
 		return &open
 	}

@@ -18,9 +18,9 @@ var ErrForbidden = errors.New("address not allowed")
 // Guard connects to hosts that the configuration names. They are resolved by the system resolver, its hosts file included.
 type Guard struct {
 	Policy
-	Cure  string         // human-readable advice for a forbidden address
-	Roots *x509.CertPool // trusted TLS roots; nil: the roots of its [Network], or without a Network the system's roots
-	Proxy ProxyFunc      // for [Guard.Client]; nil: none
+	Remedy string         // human-readable advice for a forbidden address
+	Roots  *x509.CertPool // trusted TLS roots; nil: the roots of its [Network], or without a Network the system's roots
+	Proxy  ProxyFunc      // for [Guard.Client]; nil: none
 
 	// Lookup and Dial resolve and connect; nil means the system's. A test replaces them, so that no bug in the guard reaches
 	// an address.
@@ -89,7 +89,7 @@ func (g *Guard) check(host string, list []netip.Addr, port uint16) error {
 	policy := g.policy()
 	for _, a := range list {
 		if why := policy.Forbidden(netip.AddrPortFrom(a.Unmap(), port)); why != "" {
-			return fmt.Errorf("%w: %s is %s, one of the %s%s", ErrForbidden, host, a.Unmap(), why, g.Cure)
+			return fmt.Errorf("%w: %s is %s, one of the %s%s", ErrForbidden, host, a.Unmap(), why, g.Remedy)
 		}
 	}
 	return nil

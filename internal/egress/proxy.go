@@ -26,11 +26,11 @@ func (e *ProxyError) Error() string { return e.text }
 // proxied is a transport that reports the failures of its proxy as [ProxyError].
 type proxied struct {
 	*http.Transport
-	cure string
+	remedy string
 }
 
-func withProxy(t *http.Transport, choose ProxyFunc, cure string) proxied {
-	out := proxied{t, cure}
+func withProxy(t *http.Transport, choose ProxyFunc, remedy string) proxied {
+	out := proxied{t, remedy}
 	t.Proxy = func(r *http.Request) (*url.URL, error) { return choose(r.URL) }
 	t.OnProxyConnectResponse = func(_ context.Context, proxy *url.URL, connect *http.Request, answer *http.Response) error {
 		if answer.StatusCode == http.StatusOK {
@@ -55,7 +55,7 @@ func (t proxied) RoundTrip(r *http.Request) (*http.Response, error) {
 	case proxy == nil:
 		return answer, err
 	case unreachable:
-		return nil, &ProxyError{fmt.Sprintf("no connection through the proxy %s: %v; %s", proxy.Host, dial.Err, t.cure)}
+		return nil, &ProxyError{fmt.Sprintf("no connection through the proxy %s: %v; %s", proxy.Host, dial.Err, t.remedy)}
 	}
 
 	_ = answer.Body.Close()
@@ -67,7 +67,7 @@ func (t proxied) refusedBy(proxy *url.URL, host string, status int) error {
 	if status == http.StatusProxyAuthRequired {
 		why = "it needs a user name and password that it knows (407; only Basic authentication is supported)"
 	}
-	return &ProxyError{fmt.Sprintf("the proxy %s does not connect to %s: %s; %s", proxy.Host, host, why, t.cure)}
+	return &ProxyError{fmt.Sprintf("the proxy %s does not connect to %s: %s; %s", proxy.Host, host, why, t.remedy)}
 }
 
 // router sends each request of a guard directly or through its proxy. The two have their own transports, as a proxy may be

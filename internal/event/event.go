@@ -37,8 +37,8 @@ const (
 	// BackupOld is sent when backups are failing or out of date.
 	BackupOld Type = "backup.old"
 
-	// MachineExpiring is sent when the credential of a service account is about to expire.
-	MachineExpiring Type = "machine.expiring"
+	// ServiceAccountExpiring is sent when the credential of a service account is about to expire.
+	ServiceAccountExpiring Type = "machine.expiring"
 
 	// IssuanceStopped is sent when clients cannot get certificates.
 	IssuanceStopped Type = "issuance.stopped"
@@ -64,8 +64,8 @@ const (
 	// ServerProblem is sent when a node needs an administrator's attention.
 	ServerProblem Type = "server.problem"
 
-	// MachineStopped is sent when a service account has lost its access.
-	MachineStopped Type = "machine.stopped"
+	// ServiceAccountStopped is sent when a service account has lost its access.
+	ServiceAccountStopped Type = "machine.stopped"
 
 	// EndpointBroken is sent when a monitored TLS endpoint has a problem.
 	EndpointBroken Type = "endpoint.broken"
@@ -84,9 +84,9 @@ const (
 
 // Subscribable are the events that a target can ask for.
 var Subscribable = []Type{
-	Issued, Expiring, Overdue, Expired, CRLOld, OCSPOld, BackupOld, HSMMember, LedgerAlarm, JobFailed, Decided, MachineExpiring,
+	Issued, Expiring, Overdue, Expired, CRLOld, OCSPOld, BackupOld, HSMMember, LedgerAlarm, JobFailed, Decided, ServiceAccountExpiring,
 	IssuanceStopped, IssuerShortening, IssuerExpiring, KeyStopped, KeyExpiring, BackupIncomplete, ServerProblem, SuccessorDue,
-	MachineStopped, EndpointBroken,
+	ServiceAccountStopped, EndpointBroken,
 }
 
 // OnDemand are the events that a target gets only if it asks for them.

@@ -21,7 +21,7 @@ type document struct {
 	} `json:"groups"`
 }
 
-func TestMistakesNameTheCure(t *testing.T) {
+func TestMistakesNameTheRemedy(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"approval": "yes"}`:               `approval: write true or false`,
 		`{"formats": "pe"}`:                 `formats: a list is expected, like [a, b]`,

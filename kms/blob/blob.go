@@ -116,7 +116,7 @@ func (h Header) Message() []byte {
 
 // ID returns the name of the blob in the audit log, in hex. It is the same when the blob is encrypted and whenever it is decrypted.
 func (h Header) ID() string {
-	return hex.EncodeToString(keyuse.Subject(audit.PurposeSealing, h.Message()))
+	return hex.EncodeToString(keyuse.Subject(audit.PurposeEncryption, h.Message()))
 }
 
 // Binding holds the values that must be presented again to decrypt a blob.
@@ -147,8 +147,8 @@ func GCM(key []byte) (cipher.AEAD, error) {
 
 var zeroIV [12]byte
 
-// Seal encrypts with the key that was derived from the header's message. The header must be used only once.
-func Seal(derived []byte, h Header, b Binding, plaintext []byte) ([]byte, error) {
+// Encrypt encrypts with the key that was derived from the header's message. The header must be used only once.
+func Encrypt(derived []byte, h Header, b Binding, plaintext []byte) ([]byte, error) {
 	gcm, err := GCM(derived)
 	if err != nil {
 		return nil, err

@@ -41,12 +41,12 @@ func TestVectors(t *testing.T) {
 
 		h := blob.Header{Key: blob.IDOf(v.Name), Version: v.Version, Nonce: [20]byte(v.Nonce)}
 		key := derive(h.Message())
-		sealed, err := blob.Seal(key, h, v.Binding, v.Plaintext)
+		encrypted, err := blob.Encrypt(key, h, v.Binding, v.Plaintext)
 		if err != nil {
 			t.Fatalf("Seal for %v: %v", v.Name, err)
 		}
-		if !bytes.Equal(sealed, v.Blob) {
-			t.Errorf("Seal for %v: the blob is %x, want %x", v.Name, sealed, v.Blob)
+		if !bytes.Equal(encrypted, v.Blob) {
+			t.Errorf("Seal for %v: the blob is %x, want %x", v.Name, encrypted, v.Blob)
 		}
 		expect.Equal(t, fmt.Sprintf("Seal for %v: the ID of the key", v.Name), h.ID(), v.ID)
 		if !bytes.Equal(derive(blob.NamedMessage(h.Key, "1")), v.KeyNamed1) {
@@ -58,17 +58,17 @@ func TestVectors(t *testing.T) {
 			t.Errorf("Open for %s = %q, %v; want %q", v.Name, got, err, v.Plaintext)
 		}
 
-		for i := range sealed {
-			changed := bytes.Clone(sealed)
+		for i := range encrypted {
+			changed := bytes.Clone(encrypted)
 			changed[i] ^= 1
 			if _, err := blob.Open(key, changed, v.Binding); err == nil {
 				t.Errorf("byte %d is not authenticated", i)
 			}
 		}
 
-		nested := `{"meta": "` + base64.StdEncoding.EncodeToString([]byte(blob.VaultText(sealed))) + `"}`
+		nested := `{"meta": "` + base64.StdEncoding.EncodeToString([]byte(blob.VaultText(encrypted))) + `"}`
 		nested = base64.StdEncoding.EncodeToString([]byte(nested))
-		for _, container := range []string{"head" + string(sealed), blob.VaultText(sealed), nested, strings.ToUpper(v.ID) + "\n"} {
+		for _, container := range []string{"head" + string(encrypted), blob.VaultText(encrypted), nested, strings.ToUpper(v.ID) + "\n"} {
 			if got := blob.Find([]byte(container)); !slices.Equal(got, []string{v.ID}) {
 				t.Errorf("found %v in %q, want %s", got, container, v.ID)
 			}
@@ -103,7 +103,7 @@ func FuzzParse(f *testing.F) {
 		if h, ok := blob.Parse(b); ok && (!bytes.HasPrefix(b, h.Bytes()) || found[0] != h.ID()) {
 			t.Errorf("%x is read as %+v", b, h)
 		}
-		if sealed, ok := blob.FromText(string(b)); ok && len(sealed) < blob.HeaderSize {
+		if encrypted, ok := blob.FromText(string(b)); ok && len(encrypted) < blob.HeaderSize {
 			t.Errorf("%q is read as a blob", b)
 		}
 	})

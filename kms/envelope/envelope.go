@@ -76,8 +76,8 @@ func readLine(in *bufio.Reader, noLine error) ([]byte, error) {
 // Begins reports whether data is the start of an encrypted file.
 func Begins(data []byte) bool { return bytes.HasPrefix(data, []byte(firstLine)) }
 
-// Seal writes the header and the encrypted content.
-func Seal(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
+// Encrypt writes the header and the encrypted content.
+func Encrypt(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
 	if err := h.write(to); err != nil {
 		return err
 	}
@@ -86,14 +86,14 @@ func Seal(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
 	})
 }
 
-// Reseal copies an encrypted file with a new ciphertext of its data key. The content is neither decrypted nor checked.
-func Reseal(to io.Writer, from io.Reader, reseal func(Header) (key []byte, err error)) error {
+// Reencrypt copies an encrypted file with a new ciphertext of its data key. The content is neither decrypted nor checked.
+func Reencrypt(to io.Writer, from io.Reader, reencrypt func(Header) (key []byte, err error)) error {
 	in := bufio.NewReaderSize(from, chunkSize)
 	h, err := readHeader(in)
 	if err != nil {
 		return err
 	}
-	if h.Key, err = reseal(h); err != nil {
+	if h.Key, err = reencrypt(h); err != nil {
 		return err
 	}
 	if err := h.write(to); err != nil {

@@ -10,27 +10,27 @@ import (
 // The operations on encryption keys.
 var (
 	// Encrypt encrypts `plaintext` with `key`.
-	Encrypt = api.Post[SealRequest, Sealed]("/api/v1/sealing/seal", rbac.SealData, api.Cancellable)
+	Encrypt = api.Post[Request, Result]("/api/v1/sealing/seal", rbac.EncryptData, api.Cancellable)
 	// GenerateDataKey generates a data key, and encrypts it with `key`.
-	GenerateDataKey = api.Post[SealRequest, Sealed]("/api/v1/sealing/data-key", rbac.SealData, api.Cancellable)
+	GenerateDataKey = api.Post[Request, Result]("/api/v1/sealing/data-key", rbac.EncryptData, api.Cancellable)
 	// Reencrypt encrypts `ciphertext` again with `key`; a different key also needs data.open.
-	Reencrypt = api.Post[SealRequest, Sealed]("/api/v1/sealing/reseal", rbac.SealData, api.Cancellable)
+	Reencrypt = api.Post[Request, Result]("/api/v1/sealing/reseal", rbac.EncryptData, api.Cancellable)
 	// Decrypt decrypts `ciphertext`; `key` is optional.
-	Decrypt = api.Post[SealRequest, Sealed]("/api/v1/sealing/open", rbac.OpenData, api.Cancellable)
+	Decrypt = api.Post[Request, Result]("/api/v1/sealing/open", rbac.DecryptData, api.Cancellable)
 	// DecryptRSA decrypts with an RSA key.
-	DecryptRSA = api.Post[DecryptRequest, Sealed]("/api/v1/sealing/decrypt", rbac.OpenData, api.Cancellable)
+	DecryptRSA = api.Post[DecryptRequest, Result]("/api/v1/sealing/decrypt", rbac.DecryptData, api.Cancellable)
 	// ShowAccessKey returns the AWS access key that stands for the API token of this request.
 	ShowAccessKey = api.Get[kms.AccessKey]("/api/v1/sealing/access-key", api.Authenticated)
 	// ListKeys lists the encryption and decryption keys that the caller may use or read.
-	ListKeys = api.Get[SealingKeys]("/api/v1/sealing/keys", api.Authenticated)
+	ListKeys = api.Get[EncryptionKeys]("/api/v1/sealing/keys", api.Authenticated)
 	// ShowKey shows a key with its versions and their users.
 	ShowKey = api.Get[kms.Description]("/api/v1/sealing/keys/{name}", rbac.ReadKeys)
 	// ListPending lists the ciphertexts of a version that have not been re-encrypted.
-	ListPending = api.Get[kms.Page]("/api/v1/sealing/keys/{name}/pending", rbac.ReadLedger)
+	ListPending = api.Get[kms.Page]("/api/v1/sealing/keys/{name}/pending", rbac.ReadAuditLog)
 	// ShowHistory shows who encrypted and decrypted a ciphertext.
-	ShowHistory = api.Get[kms.Page]("/api/v1/sealing/ciphertexts/{id}", rbac.ReadLedger)
+	ShowHistory = api.Get[kms.Page]("/api/v1/sealing/ciphertexts/{id}", rbac.ReadAuditLog)
 	// ContentKeys returns content keys and DRM signalling for a packager or a licence server.
-	ContentKeys = api.Post[api.Raw, api.Raw]("/api/v1/cpix/{name}", rbac.OpenData)
+	ContentKeys = api.Post[api.Raw, api.Raw]("/api/v1/cpix/{name}", rbac.DecryptData)
 )
 
 // The operations of the PKCS #11 agent.
@@ -38,12 +38,12 @@ var (
 	// ListObjects lists the PKCS #11 objects of a family.
 	ListObjects = api.Get[p11object.List]("/api/v1/sealing/objects", api.Authenticated, api.Slow)
 	// CreateObject generates a key, or creates or replaces a data object; the caller must be a creator.
-	CreateObject = api.Post[p11object.New, p11object.Object]("/api/v1/sealing/objects/create", rbac.SealData, api.Cancellable)
+	CreateObject = api.Post[p11object.New, p11object.Object]("/api/v1/sealing/objects/create", rbac.EncryptData, api.Cancellable)
 	// ReadObject reads the value of a data object.
-	ReadObject = api.Post[p11object.Read, p11object.Result]("/api/v1/sealing/objects/read", rbac.OpenData, api.Cancellable)
+	ReadObject = api.Post[p11object.Read, p11object.Result]("/api/v1/sealing/objects/read", rbac.DecryptData, api.Cancellable)
 	// UseObject computes AES or an HMAC; AES also needs `data.open`.
 	UseObject = api.Post[p11object.Use, p11object.Result](
-		"/api/v1/sealing/objects/use", rbac.SealData, api.Cancellable).UpTo(2 * p11object.MaxMessage)
+		"/api/v1/sealing/objects/use", rbac.EncryptData, api.Cancellable).UpTo(2 * p11object.MaxMessage)
 )
 
 // The operations on tenant keys. Their paths have no name, because names can have slashes.

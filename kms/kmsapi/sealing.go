@@ -2,8 +2,8 @@ package kmsapi
 
 import "chancery/kms"
 
-// SealRequest is the body of the routes that encrypt, decrypt and re-encrypt, and of the route for data keys.
-type SealRequest struct {
+// Request is the body of the routes that encrypt, decrypt and re-encrypt, and of the route for data keys.
+type Request struct {
 	Key        string            `json:"key,omitempty"`
 	Plaintext  []byte            `json:"plaintext,omitzero"`
 	Ciphertext []byte            `json:"ciphertext,omitempty"`
@@ -13,7 +13,7 @@ type SealRequest struct {
 }
 
 // KeyName returns the key that the request names, or "".
-func (q SealRequest) KeyName() string { return q.Key }
+func (q Request) KeyName() string { return q.Key }
 
 // DecryptRequest asks for an RSA decryption.
 type DecryptRequest struct {
@@ -28,8 +28,8 @@ type DecryptRequest struct {
 // KeyName returns the key that the request names, or "".
 func (q DecryptRequest) KeyName() string { return q.Key }
 
-// Sealed is a recorded use of a key that encrypts.
-type Sealed struct {
+// Result is a recorded use of a key that encrypts.
+type Result struct {
 	Plaintext    []byte `json:"plaintext,omitzero"`
 	Ciphertext   []byte `json:"ciphertext,omitzero"`
 	Key          string `json:"key"`
@@ -39,8 +39,8 @@ type Sealed struct {
 	Use          int    `json:"use"`
 }
 
-// SealingKeys lists keys that encrypt.
-type SealingKeys struct {
+// EncryptionKeys lists keys that encrypt.
+type EncryptionKeys struct {
 	Keys []kms.Description `json:"keys"`
 }
 

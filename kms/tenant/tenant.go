@@ -51,7 +51,7 @@ type Key struct {
 // Object is a PKCS #11 program's view of a tenant key.
 type Object struct {
 	p11object.Attributes
-	Sealed []byte `json:"sealed,omitempty"` // the value of a data object, as a blob of this key
+	Encrypted []byte `json:"sealed,omitempty"` // the value of a data object, as a blob of this key
 }
 
 // Version is a version of a tenant key.
@@ -67,9 +67,9 @@ type Settings struct {
 	Tags        map[string]string `json:"tags,omitempty"`
 	RotateAfter int64             `json:"rotate_after,omitzero"` // seconds; 0: only on request
 	// These three are Vault's.
-	NeedsContext    bool `json:"derived,omitzero"`
-	DeletionAllowed bool `json:"deletion_allowed,omitzero"`
-	OldestSealing   int  `json:"min_encryption_version,omitzero"`
+	NeedsContext     bool `json:"derived,omitzero"`
+	DeletionAllowed  bool `json:"deletion_allowed,omitzero"`
+	OldestEncryption int  `json:"min_encryption_version,omitzero"`
 }
 
 // State says whether a key works.
@@ -115,7 +115,7 @@ func (k Key) Latest() int { return len(k.Versions) }
 
 // FamilyVersion returns the version of the family's key on which an object depends.
 func (k Key) FamilyVersion() int {
-	if h, isData := blob.Parse(k.Object.Sealed); isData {
+	if h, isData := blob.Parse(k.Object.Encrypted); isData {
 		return h.HSMVersion()
 	}
 	return k.Versions[0].Family
@@ -137,8 +137,8 @@ type Put struct {
 	Limit int `json:"-"` // on the keys of the family that are not destroyed; 0: none
 }
 
-// Projection implements [audit.Projection].
-func (Put) Projection() {}
+// RowChange implements [audit.RowChange].
+func (Put) RowChange() {}
 
 // Event is the kind of change that an entry records.
 type Event string
@@ -174,7 +174,7 @@ func Digest(puts []Put) [32]byte {
 }
 
 // Entry returns the entry for one or more records, with their row changes. It names the last of them.
-func Entry(event Event, requester, reason string, puts ...Put) (audit.Entry, []audit.Projection) {
+func Entry(event Event, requester, reason string, puts ...Put) (audit.Entry, []audit.RowChange) {
 	k := puts[len(puts)-1].Key
 	var f audit.Fields
 	f.Text(audit.TagKeyName, k.Family)
@@ -188,7 +188,7 @@ func Entry(event Event, requester, reason string, puts ...Put) (audit.Entry, []a
 		f.Uint64(audit.TagExpires, uint64(k.DestroyAt.Unix()))
 	}
 
-	var rows []audit.Projection
+	var rows []audit.RowChange
 	for _, p := range puts {
 		rows = append(rows, p)
 	}

@@ -61,8 +61,8 @@ func certify(key, by crypto.Signer, isCA bool, years int) []byte {
 	return must(x509.CreateCertificate(nil, c, c, key.Public(), by))
 }
 
-func hsmKey(name, purpose, algorithm string, state hsmstore.KeyState, members ...string) keys.Key {
-	info := hsmstore.KeyInfo{KeyRecord: hsmstore.KeyRecord{Name: name, Algorithm: algorithm, State: state, Members: members}}
+func hsmKey(name, purpose, algorithm string, state hsmstore.KeyState, hsms ...string) keys.Key {
+	info := hsmstore.KeyInfo{KeyRecord: hsmstore.KeyRecord{Name: name, Algorithm: algorithm, State: state, Members: hsms}}
 	return keys.Key{Name: name, Purpose: purpose, Versions: []keys.Version{{ClusterKey: name, Info: info}}}
 }
 

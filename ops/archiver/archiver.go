@@ -35,11 +35,11 @@ import (
 
 // Storage reads the database.
 type Storage interface {
-	// StretchAt and Newest return an error that wraps audit.ErrNotFound if there is none.
-	StretchAt(ctx context.Context, index uint64) (archive.Stretch, error)
-	Newest(ctx context.Context) (archive.Stretch, error)
+	// SegmentAt and Newest return an error that wraps audit.ErrNotFound if there is none.
+	SegmentAt(ctx context.Context, index uint64) (archive.Segment, error)
+	Newest(ctx context.Context) (archive.Segment, error)
 	// Unfinished returns the first archive segments that still have data in the database.
-	Unfinished(ctx context.Context) ([]archive.Stretch, error)
+	Unfinished(ctx context.Context) ([]archive.Segment, error)
 	// Collect adds to the entries of an archive segment what belongs to them, and the orders that had ended by a time.
 	Collect(ctx context.Context, c *archive.Contents, ended time.Time) error
 	// Expired returns the next certificates of the archived entries that expired before a time and may leave.
@@ -55,10 +55,10 @@ type Config struct {
 	Tree        audit.Reader
 	Ledger      *audit.Ledger
 	Checkpoints *audit.Checkpointer
-	Swept       func() uint64                           // entries below it were checked by the sweeper
-	Checked     string                                  // the file in which this node notes how far it has checked the archive
-	Place       string                                  // names the folder or the bucket
-	Members     func() ([]hsmstore.MemberConfig, error) // of this node now, for their workers' journals; it may be nil
+	Swept       func() uint64                        // entries below it were checked by the sweeper
+	Checked     string                               // the file in which this node notes how far it has checked the archive
+	Place       string                               // names the folder or the bucket
+	Members     func() ([]hsmstore.HSMConfig, error) // of this node now, for their workers' journals; it may be nil
 	Log         *slog.Logger
 }
 
@@ -207,7 +207,7 @@ func (a *Archiver) advance(ctx context.Context) (more bool, err error) {
 		return false, fmt.Errorf("removing expired certificates from the database: %w", err)
 	}
 
-	return a.addStretch(ctx, newest)
+	return a.addSegment(ctx, newest)
 }
 
 func (a *Archiver) report(ctx context.Context, stopped error) {
@@ -238,7 +238,7 @@ func (a *Archiver) claim(ctx context.Context) error {
 }
 
 // write makes one change, and then leaves the database to others for as long as it took.
-func (a *Archiver) write(ctx context.Context, p ...audit.Projection) error {
+func (a *Archiver) write(ctx context.Context, p ...audit.RowChange) error {
 	if err := a.claim(ctx); err != nil {
 		return err
 	}

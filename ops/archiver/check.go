@@ -25,7 +25,7 @@ const rereadEvery = time.Hour
 // database could have invented a segment.
 func (a *Archiver) check(ctx context.Context) error {
 	for next := a.checked; ; {
-		s, err := a.Storage.StretchAt(ctx, next)
+		s, err := a.Storage.SegmentAt(ctx, next)
 		if errors.Is(err, audit.ErrNotFound) {
 			return nil
 		}
@@ -34,7 +34,7 @@ func (a *Archiver) check(ctx context.Context) error {
 		}
 
 		if s.To > a.tried {
-			if err := a.checkStretch(ctx, s); err != nil {
+			if err := a.checkSegment(ctx, s); err != nil {
 				return err
 			}
 			a.tried = s.To
@@ -139,9 +139,9 @@ func (a *Archiver) checkStore(ctx context.Context) error {
 	return a.Files.Present(ctx, newest.Record)
 }
 
-// checkStretch reads an archive segment. A missing or altered file is noted. A copy that is as it was announced, and yet is not what the
+// checkSegment reads an archive segment. A missing or altered file is noted. A copy that is as it was announced, and yet is not what the
 // audit log or its summary say, closes the audit log.
-func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
+func (a *Archiver) checkSegment(ctx context.Context, s archive.Segment) error {
 	err := a.verifyCopy(ctx, s.Record)
 	if s.To > a.checked {
 		a.noteUnverified(s, err)
@@ -170,16 +170,16 @@ type failure struct {
 	since time.Time
 }
 
-// awayFor is how long a store may be out of reach before an archive segment that was never checked raises an alarm. It cannot be excused
-// for ever: some buckets refuse a request for a missing file, rather than say that it is missing.
-const awayFor = 15 * time.Minute
+// unavailableFor is how long a store may be out of reach before an archive segment that was never checked raises an alarm. It cannot be
+// excused for ever: some buckets refuse a request for a missing file, rather than say that it is missing.
+const unavailableFor = 15 * time.Minute
 
 func (f failure) isAlarming(now time.Time) bool {
-	return archive.IsDamage(f.err) || errors.Is(f.err, archive.ErrNoStore) || now.Sub(f.since).Abs() >= awayFor
+	return archive.IsDamage(f.err) || errors.Is(f.err, archive.ErrNoStore) || now.Sub(f.since).Abs() >= unavailableFor
 }
 
 // noteUnverified records why the first check of an archive segment has failed, or with nil that it has passed.
-func (a *Archiver) noteUnverified(s archive.Stretch, err error) {
+func (a *Archiver) noteUnverified(s archive.Segment, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err == nil {
@@ -189,7 +189,7 @@ func (a *Archiver) noteUnverified(s archive.Stretch, err error) {
 	a.unverified[s.From] = failure{err, cmp.Or(a.unverified[s.From].since, a.now())}
 }
 
-func (a *Archiver) isUnverified(s archive.Stretch) bool {
+func (a *Archiver) isUnverified(s archive.Segment) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.unverified[s.From].err != nil
@@ -209,7 +209,7 @@ func (a *Archiver) noteDamage(from uint64, damage error) {
 	a.damaged[from] = damage
 }
 
-func (a *Archiver) isDamaged(s archive.Stretch) bool {
+func (a *Archiver) isDamaged(s archive.Segment) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.damaged[s.From] != nil
@@ -222,11 +222,11 @@ func (a *Archiver) retryDamaged(ctx context.Context) error {
 	a.mu.Unlock()
 
 	for _, from := range damaged {
-		s, err := a.Storage.StretchAt(ctx, from)
+		s, err := a.Storage.SegmentAt(ctx, from)
 		if err != nil {
 			return err
 		}
-		if err := a.checkStretch(ctx, s); err != nil {
+		if err := a.checkSegment(ctx, s); err != nil {
 			return err
 		}
 		if a.isDamaged(s) {
@@ -245,11 +245,11 @@ func (a *Archiver) rereadOne(ctx context.Context) error {
 		return nil
 	}
 
-	s, err := a.Storage.StretchAt(ctx, rand.Uint64N(a.checked))
+	s, err := a.Storage.SegmentAt(ctx, rand.Uint64N(a.checked))
 	if err != nil {
 		return err
 	}
-	if err := a.checkStretch(ctx, s); err != nil {
+	if err := a.checkSegment(ctx, s); err != nil {
 		return err
 	}
 
@@ -260,7 +260,7 @@ func (a *Archiver) rereadOne(ctx context.Context) error {
 // checkedLine is the first line of [Config.Checked]: the end of an archive segment, and the digest of its record.
 const checkedLine = "%d %x\n"
 
-func (a *Archiver) noteChecked(s archive.Stretch) error {
+func (a *Archiver) noteChecked(s archive.Segment) error {
 	text := fmt.Appendf(nil, checkedLine, s.To, audit.Digest("archive", s.Raw))
 	if err := safefile.Write(a.Checked, append(text, a.labelledLine()...), 0o600); err != nil {
 		return fmt.Errorf("noting how far the archive is checked: %w", err)
@@ -292,7 +292,7 @@ func (a *Archiver) loadChecked(ctx context.Context) error {
 		return nil
 	}
 
-	s, err := a.Storage.StretchAt(ctx, to-1)
+	s, err := a.Storage.SegmentAt(ctx, to-1)
 	if errors.Is(err, audit.ErrNotFound) { // the database was restored, perhaps to before the first archive segment
 		a.labelled = labelled
 		return nil

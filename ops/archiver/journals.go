@@ -50,7 +50,7 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 }
 
 // moveParts archives the closed parts of a worker's journal that are about archived entries alone.
-func (a *Archiver) moveParts(m hsmstore.MemberConfig, keep audit.PieceKeeper) error {
+func (a *Archiver) moveParts(m hsmstore.HSMConfig, keep audit.PieceKeeper) error {
 	parts, err := journal.Parts(m.JournalPath)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (a *Archiver) moveParts(m hsmstore.MemberConfig, keep audit.PieceKeeper) er
 }
 
 // dropPart deletes a part that is in the archive. A signer keeps its own copy for longer, and is not asked before that time is over.
-func (a *Archiver) dropPart(m hsmstore.MemberConfig, part string) error {
+func (a *Archiver) dropPart(m hsmstore.HSMConfig, part string) error {
 	info, err := os.Stat(part)
 	if err != nil {
 		return err

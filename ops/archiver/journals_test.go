@@ -14,7 +14,7 @@ import (
 )
 
 func TestPartThatTheSignerKeepsIsStoredOnce(t *testing.T) {
-	m := hsmstore.MemberConfig{JournalPath: filepath.Join(t.TempDir(), "hsm-m1.journal"), Signer: &hsmconfig.Signer{}}
+	m := hsmstore.HSMConfig{JournalPath: filepath.Join(t.TempDir(), "hsm-m1.journal"), Signer: &hsmconfig.Signer{}}
 	part := journal.PartName(m.JournalPath, 0)
 	head := journal.Head("s1").Encode([32]byte{})
 	for _, file := range []string{m.JournalPath, part} {

@@ -22,7 +22,7 @@ const (
 )
 
 // finish removes what is left of an archive segment in the database.
-func (a *Archiver) finish(ctx context.Context, s archive.Stretch) error {
+func (a *Archiver) finish(ctx context.Context, s archive.Segment) error {
 	if err := a.claimStore(ctx); err != nil {
 		return err
 	}
@@ -41,9 +41,9 @@ func (a *Archiver) finish(ctx context.Context, s archive.Stretch) error {
 }
 
 // clear deletes the entries of an archive segment whose copy was just verified, and what belongs to them.
-func (a *Archiver) clear(ctx context.Context, s archive.Stretch, c *archive.Contents) error {
-	var steps [][]audit.Projection
-	add := func(p audit.Projection) { steps = append(steps, []audit.Projection{p}) }
+func (a *Archiver) clear(ctx context.Context, s archive.Segment, c *archive.Contents) error {
+	var steps [][]audit.RowChange
+	add := func(p audit.RowChange) { steps = append(steps, []audit.RowChange{p}) }
 	index, err := c.Index()
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (a *Archiver) clear(ctx context.Context, s archive.Stretch, c *archive.Cont
 }
 
 // failedSerials returns the deletions of the serials for which nothing was signed.
-func failedSerials(s archive.Stretch, c *archive.Contents) (out []audit.Projection) {
+func failedSerials(s archive.Segment, c *archive.Contents) (out []audit.RowChange) {
 	for _, raw := range c.Leaves {
 		l, err := audit.DecodeLeaf(raw)
 		if err != nil {
@@ -104,7 +104,7 @@ func failedSerials(s archive.Stretch, c *archive.Contents) (out []audit.Projecti
 }
 
 // movePersonal archives the openings of an archive segment: at first, and again after each erasure in it.
-func (a *Archiver) movePersonal(ctx context.Context, s archive.Stretch) (err error) {
+func (a *Archiver) movePersonal(ctx context.Context, s archive.Segment) (err error) {
 	switch s.Personal.Place {
 	case archive.InArchive:
 		return nil
@@ -133,13 +133,13 @@ func (a *Archiver) movePersonal(ctx context.Context, s archive.Stretch) (err err
 		}
 
 		audit.Failpoint("archive-personal")
-		if err := a.write(ctx, archive.PutPersonal{Stretch: s.From, Personal: s.Personal}); err != nil {
+		if err := a.write(ctx, archive.PutPersonal{Segment: s.From, Personal: s.Personal}); err != nil {
 			return err
 		}
 	}
 
 	for from := s.From; from < s.To; from += entriesAtOnce {
-		drop := archive.DropPersonal{Stretch: s.From, Key: s.Personal.Key, From: from, To: min(from+entriesAtOnce, s.To)}
+		drop := archive.DropPersonal{Segment: s.From, Key: s.Personal.Key, From: from, To: min(from+entriesAtOnce, s.To)}
 		if err := a.write(ctx, drop); err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ type prunedTo struct {
 
 // prune deletes the certificates that expired before the horizon, after comparing each with its copy. The horizon is a date from the audit
 // log, so a clock that jumps ahead takes no valid certificate away.
-func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
+func (a *Archiver) prune(ctx context.Context, newest archive.Segment) error {
 	const page = 4096
 	before := archive.DayBegins(a.notAfterRetention(newest.Horizon))
 	done := a.pruned.day == archive.Day(before) && a.pruned.archived == newest.To
@@ -179,20 +179,20 @@ func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
 		slices.SortFunc(expired, func(x, y archive.Expired) int { return cmp.Compare(x.Done, y.Done) })
 
 		for len(expired) > 0 {
-			if expired, err = a.pruneStretch(ctx, expired, before); err != nil {
+			if expired, err = a.pruneSegment(ctx, expired, before); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// pruneStretch deletes the certificates that are in the archive segment of the first certificate, and returns the others.
-func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired, before time.Time) (rest []archive.Expired, err error) {
+// pruneSegment deletes the certificates that are in the archive segment of the first certificate, and returns the others.
+func (a *Archiver) pruneSegment(ctx context.Context, expired []archive.Expired, before time.Time) (rest []archive.Expired, err error) {
 	if err := a.claimStore(ctx); err != nil {
 		return nil, err
 	}
 
-	s, err := a.Storage.StretchAt(ctx, expired[0].Done)
+	s, err := a.Storage.SegmentAt(ctx, expired[0].Done)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired, 
 	}
 
 	for some := range slices.Chunk(expired[:end], certificatesAtOnce) {
-		drop := archive.DropCertificates{Stretch: s.From, Before: before}
+		drop := archive.DropCertificates{Segment: s.From, Before: before}
 		for _, e := range some {
 			if copies[e.Done] != e.Hash {
 				return nil, fmt.Errorf("%w: the certificate of entry %d is not the one in the archive", audit.ErrTampered, e.Done)
@@ -225,7 +225,7 @@ func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired, 
 }
 
 // certificateCopies reads the certificates of an archive segment and their evidence from the store, and returns their hashes by done entry.
-func (a *Archiver) certificateCopies(ctx context.Context, s archive.Stretch) (map[uint64]archive.Hash, error) {
+func (a *Archiver) certificateCopies(ctx context.Context, s archive.Segment) (map[uint64]archive.Hash, error) {
 	files := a.Files.Fresh()
 	certs, err := files.Certificates(ctx, s.Record)
 	if err != nil {

@@ -18,8 +18,8 @@ const (
 	maxBytes   = 16 << 20 // of entries
 )
 
-// addStretch archives the entries after the newest archive segment, if enough of them are old, and reports whether it did.
-func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (added bool, err error) {
+// addSegment archives the entries after the newest archive segment, if enough of them are old, and reports whether it did.
+func (a *Archiver) addSegment(ctx context.Context, newest archive.Segment) (added bool, err error) {
 	c, err := a.oldEntries(ctx, newest.To)
 	if err != nil {
 		return false, err
@@ -79,7 +79,7 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 
 	audit.Failpoint("archive-announced")
 	a.Log.Info("history is archived", "from", r.From, "to", r.To-1, "until", summary.Last, "folder", r.Folder)
-	s := archive.Stretch{Record: r, Raw: row.Raw, Entry: announced.Index}
+	s := archive.Segment{Record: r, Raw: row.Raw, Entry: announced.Index}
 	if a.checked == r.From {
 		if err := a.noteChecked(s); err != nil {
 			return false, err

@@ -111,11 +111,11 @@ func (s *Service) Replacement(ctx context.Context) ([]byte, error) {
 	if r.Entry, err = leaf.Encode(); err != nil {
 		return nil, err
 	}
-	if r.Officers, err = s.Users.Rosters(ctx); err != nil {
+	if r.Officers, err = s.Users.UserLists(ctx); err != nil {
 		return nil, err
 	}
 
-	r.Officers.Changes = slices.DeleteFunc(slices.Clone(r.Officers.Changes), func(c quorum.RosterChange) bool { return c.Leaf > at })
+	r.Officers.Changes = slices.DeleteFunc(slices.Clone(r.Officers.Changes), func(c quorum.UserListChange) bool { return c.Leaf > at })
 	return json.Marshal(r)
 }
 

@@ -22,8 +22,8 @@ type Record struct {
 
 // Authorities are the CAs and the users whose signatures the audit log records.
 type Authorities struct {
-	Issuers [][]byte      `json:"issuers,omitempty"` // their certificates
-	Rosters admin.History `json:"rosters"`
+	Issuers   [][]byte      `json:"issuers,omitempty"` // their certificates
+	UserLists admin.History `json:"rosters"`
 }
 
 // Records returns the records of the entries from..to-1.
@@ -49,7 +49,7 @@ func asRecords(all []archive.Indexed) (records []Record) {
 
 // Authorities returns the CAs and the users of all time.
 func (s *Service) Authorities(ctx context.Context) (Authorities, error) {
-	rosters, err := s.Users.Rosters(ctx)
+	userLists, err := s.Users.UserLists(ctx)
 	if err != nil {
 		return Authorities{}, err
 	}
@@ -58,7 +58,7 @@ func (s *Service) Authorities(ctx context.Context) (Authorities, error) {
 		return Authorities{}, err
 	}
 
-	all := Authorities{Rosters: rosters}
+	all := Authorities{UserLists: userLists}
 	for _, i := range issuers {
 		all.Issuers = append(all.Issuers, i.DER)
 	}

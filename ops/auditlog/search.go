@@ -30,7 +30,7 @@ func (s *Service) FindQuickly(ctx context.Context, below uint64, f audit.Filter,
 
 func (s *Service) findFor(ctx context.Context, timeout time.Duration, below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
 	if f.Actor != "" {
-		h, err := s.Users.Rosters(ctx)
+		h, err := s.Users.UserLists(ctx)
 		if err != nil {
 			return audit.FoundPage{}, err
 		}

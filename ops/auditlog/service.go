@@ -18,7 +18,7 @@ type Service struct {
 	Cosigned    witness.Notes
 	Search      audit.FindStorage
 	Inventory   *ca.Inventory
-	Users       admin.RosterSource
+	Users       admin.UserListSource
 	Issuers     interface {
 		Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
 	}

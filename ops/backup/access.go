@@ -25,9 +25,9 @@ import (
 
 // Access reads who may do what, so that programs go on after a restore.
 type Access struct {
-	Policies policy.Source
-	Machines admin.LiveMachines
-	Pepper   Pepper
+	Policies        policy.Source
+	ServiceAccounts admin.LiveServiceAccounts
+	Pepper          Pepper
 }
 
 // Pepper returns the secret that the HSMs derive for AWS access keys, or a *refusal.Error if they have no usable key for it.
@@ -47,24 +47,24 @@ func (p manifestPolicy) document() policy.Document {
 	return policy.Document{Kind: p.Kind, Name: p.Name, Version: p.Version, JSON: []byte(p.JSON), Author: p.Author, Made: p.Made}
 }
 
-// manifestMachine is a service account. The hash of a token authenticates some requests by itself, so it is only here encrypted.
-type manifestMachine struct {
-	ID      string            `json:"id"`
-	Name    string            `json:"name"`
-	Kind    admin.MachineKind `json:"kind"`
-	Roles   []rbac.Assignment `json:"roles"`
-	Owner   string            `json:"owner"`
-	Created time.Time         `json:"created"`
-	Expires time.Time         `json:"expires"`
+// manifestServiceAccount is a service account. The hash of a token authenticates some requests by itself, so it is only here encrypted.
+type manifestServiceAccount struct {
+	ID      string                   `json:"id"`
+	Name    string                   `json:"name"`
+	Kind    admin.ServiceAccountKind `json:"kind"`
+	Roles   []rbac.Assignment        `json:"roles"`
+	Owner   string                   `json:"owner"`
+	Created time.Time                `json:"created"`
+	Expires time.Time                `json:"expires"`
 
-	Account     string    `json:"account,omitempty"`
-	AccountEnds time.Time `json:"account_ends,omitzero"`
-	TokenLife   int64     `json:"token_lifetime_seconds,omitzero"`
-	Replaced    time.Time `json:"replaced,omitzero"`
-	Adopted     time.Time `json:"adopted,omitzero"`
+	Account       string    `json:"account,omitempty"`
+	AccountEnds   time.Time `json:"account_ends,omitzero"`
+	TokenLifetime int64     `json:"token_lifetime_seconds,omitzero"`
+	Replaced      time.Time `json:"replaced,omitzero"`
+	Adopted       time.Time `json:"adopted,omitzero"`
 
-	Digest []byte `json:"digest,omitempty"` // of a token: admin.Machine.Subject
-	Sealed []byte `json:"sealed,omitempty"` // of a token: admin.Machine.Secret, if there is a pepper
+	Digest []byte `json:"digest,omitempty"` // of a token: admin.ServiceAccount.Subject
+	Sealed []byte `json:"sealed,omitempty"` // of a token: admin.ServiceAccount.Secret, if there is a pepper
 	SPKI   []byte `json:"spki_sha256,omitempty"`
 	Issuer []byte `json:"issuer_sha256,omitempty"`
 }
@@ -78,15 +78,15 @@ func (a Access) write(ctx context.Context, into *Document) error {
 	for _, d := range set.All() {
 		into.Policies = append(into.Policies, manifestPolicy{d.Kind, d.Name, d.Version, string(d.JSON), d.Author, d.Made})
 	}
-	if into.Machines, err = a.machines(ctx, into.Made); err != nil {
+	if into.ServiceAccounts, err = a.serviceAccounts(ctx, into.Made); err != nil {
 		return fmt.Errorf("service accounts for the manifest: %w", err)
 	}
 
 	return nil
 }
 
-func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachine, err error) {
-	live, err := a.Machines.LiveMachines(ctx, at)
+func (a Access) serviceAccounts(ctx context.Context, at time.Time) (out []manifestServiceAccount, err error) {
+	live, err := a.ServiceAccounts.LiveServiceAccounts(ctx, at)
 	if err != nil {
 		return nil, err
 	}
@@ -96,15 +96,15 @@ func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachi
 
 	seal, _ := a.Pepper.cipher(ctx) // a manifest without these hashes is better than none, and says what it lacks
 	for _, one := range live {
-		m := manifestMachine{
+		m := manifestServiceAccount{
 			ID: one.ID, Name: one.Name, Kind: one.Kind, Roles: one.Roles, Owner: one.Owner, Created: one.Created, Expires: one.Expires,
-			Account: one.Account, TokenLife: int64(one.TokenLife / time.Second), Replaced: one.Replaced, Adopted: one.Adopted,
+			Account: one.Account, TokenLifetime: int64(one.TokenLife / time.Second), Replaced: one.Replaced, Adopted: one.Adopted,
 		}
 		if one.End().After(one.Expires) {
 			m.AccountEnds = one.End()
 		}
 
-		if one.Kind == admin.MachineCertificate {
+		if one.Kind == admin.ServiceAccountCertificate {
 			m.SPKI, m.Issuer = one.Secret[:], one.Issuer[:]
 		} else {
 			digest := one.Subject()
@@ -145,10 +145,10 @@ func (p Pepper) cipher(ctx context.Context) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-func (m *Manifest) checkMachines() error {
-	for _, one := range m.Machines {
-		token := one.Kind == admin.MachineToken && len(one.Digest) == sha256.Size
-		certificate := one.Kind == admin.MachineCertificate && len(one.SPKI) == sha256.Size && len(one.Issuer) == sha256.Size
+func (m *Manifest) checkServiceAccounts() error {
+	for _, one := range m.ServiceAccounts {
+		token := one.Kind == admin.ServiceAccountToken && len(one.Digest) == sha256.Size
+		certificate := one.Kind == admin.ServiceAccountCertificate && len(one.SPKI) == sha256.Size && len(one.Issuer) == sha256.Size
 		if !token && !certificate {
 			return fmt.Errorf("service account %s has neither a token nor a certificate", audit.Text(one.Name, 64))
 		}
@@ -179,15 +179,15 @@ func (m *Manifest) RestorePolicies(ctx context.Context, ledger *audit.Ledger, fr
 // RestoreAccounts gives the predecessor's service accounts their access again.
 func (m *Manifest) RestoreAccounts(ctx context.Context, ledger *audit.Ledger, pepper Pepper) (err error) {
 	var seal cipher.AEAD
-	if slices.ContainsFunc(m.Machines, func(one manifestMachine) bool { return one.Sealed != nil }) {
+	if slices.ContainsFunc(m.ServiceAccounts, func(one manifestServiceAccount) bool { return one.Sealed != nil }) {
 		if seal, err = pepper.cipher(ctx); err != nil {
 			return fmt.Errorf("restoring service accounts: %w", err)
 		}
 	}
 
-	for _, one := range m.Machines {
+	for _, one := range m.ServiceAccounts {
 		row := one.restored(seal)
-		if _, err := ledger.Append(ctx, row.RestoredFrom(m.Origin), admin.PutMachine{Machine: row}); err != nil {
+		if _, err := ledger.Append(ctx, row.RestoredFrom(m.Origin), admin.PutServiceAccount{ServiceAccount: row}); err != nil {
 			return fmt.Errorf("restoring service account %s: %w", one.Name, err)
 		}
 	}
@@ -195,13 +195,13 @@ func (m *Manifest) RestoreAccounts(ctx context.Context, ledger *audit.Ledger, pe
 	return nil
 }
 
-func (m manifestMachine) restored(seal cipher.AEAD) admin.Machine {
-	one := admin.Machine{
+func (m manifestServiceAccount) restored(seal cipher.AEAD) admin.ServiceAccount {
+	one := admin.ServiceAccount{
 		ID: m.ID, Name: m.Name, Kind: m.Kind, Roles: m.Roles, Owner: m.Owner, Created: m.Created, Expires: m.Expires,
-		Account: m.Account, AccountEnds: m.AccountEnds, TokenLife: time.Duration(m.TokenLife) * time.Second, Replaced: m.Replaced,
+		Account: m.Account, AccountEnds: m.AccountEnds, TokenLife: time.Duration(m.TokenLifetime) * time.Second, Replaced: m.Replaced,
 		Adopted: m.Adopted,
 	}
-	if m.Kind == admin.MachineCertificate {
+	if m.Kind == admin.ServiceAccountCertificate {
 		one.Secret, one.Issuer = [32]byte(m.SPKI), [32]byte(m.Issuer)
 		return one
 	}
@@ -240,11 +240,11 @@ func (m *Manifest) Lacks() []string {
 
 	var certificates []string
 	unsealed := false
-	for _, one := range m.Machines {
-		if one.Kind == admin.MachineCertificate {
+	for _, one := range m.ServiceAccounts {
+		if one.Kind == admin.ServiceAccountCertificate {
 			certificates = append(certificates, one.Name)
 		}
-		unsealed = unsealed || one.Kind == admin.MachineToken && one.Sealed == nil
+		unsealed = unsealed || one.Kind == admin.ServiceAccountToken && one.Sealed == nil
 	}
 
 	if n := len(certificates); n > 0 {

@@ -16,20 +16,22 @@ import (
 )
 
 func TestHashOfTokenIsNeverReadable(t *testing.T) {
-	app := admin.Machine{ID: "1", Name: "app", Kind: admin.MachineToken, Secret: [32]byte{1, 2, 3}}
+	app := admin.ServiceAccount{ID: "1", Name: "app", Kind: admin.ServiceAccountToken, Secret: [32]byte{1, 2, 3}}
 	pepper := func(text string) Pepper { return func(context.Context) ([]byte, error) { return []byte(text), nil } }
-	away := func(context.Context) ([]byte, error) { return nil, hsmstore.ErrUnavailable }
+	unavailable := func(context.Context) ([]byte, error) { return nil, hsmstore.ErrUnavailable }
 	for name, c := range map[string]struct {
 		then, now Pepper
 		returns   bool
 	}{
 		"same pepper":  {pepper("a"), pepper("a"), true},
 		"other pepper": {pepper("a"), pepper("b"), false},
-		"no pepper":    {away, pepper("a"), false},
+		"no pepper":    {unavailable, pepper("a"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			live := func(context.Context, time.Time) ([]admin.Machine, error) { return []admin.Machine{app}, nil }
-			written, err := Access{Machines: stub.LiveMachines(live), Pepper: c.then}.machines(t.Context(), time.Now())
+			live := func(context.Context, time.Time) ([]admin.ServiceAccount, error) {
+				return []admin.ServiceAccount{app}, nil
+			}
+			written, err := Access{ServiceAccounts: stub.LiveServiceAccounts(live), Pepper: c.then}.serviceAccounts(t.Context(), time.Now())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -128,7 +128,7 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 	}
 
 	checks, err := j.keys.VerifyBackup(ctx, name)
-	if errors.Is(err, hsmstore.ErrTokenAway) {
+	if errors.Is(err, hsmstore.ErrTokenUnavailable) {
 		j.log.Info("the backup HSM is not connected, so its keys are not verified today", "recipient", name)
 		return nil
 	}

@@ -112,8 +112,8 @@ func (m *Manifest) Count(of feature.Name) int {
 	return 0
 }
 
-// RestoreWithdrawals records the features' lists that revoke access. It comes before [Manifest.RestorePolicies].
-func (m *Manifest) RestoreWithdrawals(ctx context.Context, ledger *audit.Ledger, now time.Time) error {
+// RestoreRevocations records the features' lists that revoke access. It comes before [Manifest.RestorePolicies].
+func (m *Manifest) RestoreRevocations(ctx context.Context, ledger *audit.Ledger, now time.Time) error {
 	return m.restoreParts(ctx, ledger, now, func(p featurePart) bool { return p.member.Withdraws })
 }
 

@@ -41,8 +41,8 @@ type Document struct {
 	Origin     string            `json:"origin"`
 	Genesis    []byte            `json:"genesis"`    // leaf 0
 	Checkpoint string            `json:"checkpoint"` // the newest signed one
-	Rosters    admin.History     `json:"rosters"`
-	Roster     *quorum.Roster    `json:"roster,omitempty"` // of a manifest from before user lists could change
+	UserLists  admin.History     `json:"rosters"`
+	UserList   *quorum.UserList  `json:"roster,omitempty"` // of a manifest from before user lists could change
 	Recipient  ManifestRecipient `json:"recipient"`
 	Keys       []manifestKey     `json:"keys"`
 	LeftOut    map[string]string `json:"left_out"` // keys that no backup holds, and why
@@ -53,8 +53,8 @@ type Document struct {
 	Keyless []keyless.Record  `json:"keyless_issuers,omitempty"` // the CAs that an earlier restore could not recover
 	Blocked []manifestBlocked `json:"blocked_keys,omitempty"`
 
-	Policies []manifestPolicy  `json:"policies,omitempty"`         // in force
-	Machines []manifestMachine `json:"service_accounts,omitempty"` // with access
+	Policies        []manifestPolicy         `json:"policies,omitempty"`         // in force
+	ServiceAccounts []manifestServiceAccount `json:"service_accounts,omitempty"` // with access
 
 	// Features has the members that follow: one for each [feature.ManifestMember] whose list is not empty.
 	Features jsontext.Value `json:",embed"`
@@ -210,18 +210,18 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 		return nil, fmt.Errorf("it names audit log %s, but entry 0 belongs to %s", audit.Text(m.Origin, 100), origin)
 	}
 
-	if m.Roster != nil && len(m.Rosters.Base.Officers) == 0 {
-		m.Rosters.Base = *m.Roster
+	if m.UserList != nil && len(m.UserLists.Base.Officers) == 0 {
+		m.UserLists.Base = *m.UserList
 	}
 
-	first, _ := leaf0.Hash(audit.TagRoster)
-	if _, err := m.Rosters.CheckChain(first); err != nil {
+	first, _ := leaf0.Hash(audit.TagUserList)
+	if _, err := m.UserLists.CheckChain(first); err != nil {
 		return nil, err
 	}
 
 	var lastOfFirstKeys string
 	if m.Replacement != nil {
-		named, err := (&admin.Replacement{Entry: m.Replacement, Officers: m.Rosters}).Open(leaf0)
+		named, err := (&admin.Replacement{Entry: m.Replacement, Officers: m.UserLists}).Open(leaf0)
 		if err != nil {
 			return nil, err
 		}
@@ -369,7 +369,7 @@ func (m *Manifest) decodeContents() error {
 		return err
 	}
 
-	return m.checkMachines()
+	return m.checkServiceAccounts()
 }
 
 // CheckLedger checks a manifest against a separately kept audit log id: anyone who has the files could have made another audit log with

@@ -90,7 +90,7 @@ func (r *rehearsal) text() []byte {
 }
 
 // Rehearse has the recipient's token prove every key of a manifest, without a server. file names the manifest in the report.
-func Rehearse(ctx context.Context, token hsmstore.MemberConfig, m *Manifest, file string) (*rehearsal, error) {
+func Rehearse(ctx context.Context, token hsmstore.HSMConfig, m *Manifest, file string) (*rehearsal, error) {
 
 	begun := time.Now()
 	checks, err := hsmstore.Rehearse(ctx, token, m.RecipientRecord(), m.LedgerID, m.WrappedKeys)
@@ -110,13 +110,13 @@ func Rehearse(ctx context.Context, token hsmstore.MemberConfig, m *Manifest, fil
 		Keys:      checks,
 		Lacking:   m.MissingIssuerKeys(),
 		LeftOut:   m.LeftOut,
-		Quorum:    m.Rosters.Current().Quorum,
+		Quorum:    m.UserLists.Current().Quorum,
 	}
 
 	for _, i := range m.RestoredIssuers {
 		r.Issuers = append(r.Issuers, i.Name)
 	}
-	for _, o := range m.Rosters.Current().Officers {
+	for _, o := range m.UserLists.Current().Officers {
 		r.Officers = append(r.Officers, o.Name)
 	}
 

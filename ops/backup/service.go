@@ -44,7 +44,7 @@ type Service struct {
 type Rows struct {
 	Storage Storage
 	Entries audit.Reader
-	Users   admin.RosterSource
+	Users   admin.UserListSource
 	Access  Access
 }
 
@@ -242,7 +242,7 @@ func (s Rows) write(ctx context.Context, m *Document) (err error) {
 	if err := s.Entries.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error { m.Genesis = bytes.Clone(b); return nil }); err != nil {
 		return err
 	}
-	if m.Rosters, err = s.Users.Rosters(ctx); err != nil {
+	if m.UserLists, err = s.Users.UserLists(ctx); err != nil {
 		return err
 	}
 	if m.Issuers, err = s.manifestIssuers(ctx); err != nil {

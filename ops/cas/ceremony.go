@@ -61,7 +61,7 @@ type (
 		Subject   dn.Name  `yaml:"subject"`
 		Algorithm string   `yaml:"algorithm"`
 		Profile   string   `yaml:"profile"`
-		Members   []string `yaml:"members"`
+		HSMs      []string `yaml:"members"`
 		Issuer    string   `yaml:"issuer"` // of an intermediate: who signs
 		Permit    []string `yaml:"permit"`
 		Deny      []string `yaml:"deny"`
@@ -77,7 +77,7 @@ type (
 	keyStep struct { // ocsp_key
 		Name      string   `yaml:"name"`
 		Algorithm string   `yaml:"algorithm"`
-		Members   []string `yaml:"members"`
+		HSMs      []string `yaml:"members"`
 	}
 	responderStep struct { // for an issuer without other settings: the settings are one document
 		Issuer  string `yaml:"issuer"`
@@ -246,7 +246,7 @@ func parseStep(one map[string]any) (s Step, err error) {
 			r.Algorithm = "P-256"
 		}
 		s.What, s.Action = "key of an OCSP responder "+r.Name, admin.GenerateKey
-		s.Parameters = admin.KeyParameters{Name: r.Name, Purpose: audit.PurposeOCSP.String(), Algorithm: r.Algorithm, Members: r.Members}
+		s.Parameters = admin.KeyParameters{Name: r.Name, Purpose: audit.PurposeOCSP.String(), Algorithm: r.Algorithm, HSMs: r.HSMs}
 		s.Done = func(h *Snapshot) (string, bool, error) { return "", h.hasUsableKey(r.Name, audit.PurposeOCSP), nil }
 
 	case "ocsp_responder":
@@ -307,7 +307,7 @@ func (s *Step) setIssuer(r caStep, parent, profile, algorithm string) {
 		Profile:   profile,
 		Subject:   r.Subject,
 		Algorithm: algorithm,
-		Members:   r.Members,
+		HSMs:      r.HSMs,
 		Permit:    r.Permit,
 		Deny:      r.Deny,
 	}
@@ -359,7 +359,7 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 			state = "done"
 		} else {
 			list = append(list, h.withoutMLDSA(s.ParametersFor(h))...)
-			for _, m := range h.OfflineMembers(&s) {
+			for _, m := range h.OfflineHSMs(&s) {
 				list = append(list, "with the offline member "+m.Name+", which officers activate")
 			}
 		}
@@ -390,20 +390,20 @@ func (s *Step) ParametersFor(h *Snapshot) any {
 }
 
 // newKeyOf returns algorithm and named HSMs of the key that a step generates, if it does.
-func newKeyOf(parameters any) (algorithm string, members []string) {
+func newKeyOf(parameters any) (algorithm string, hsms []string) {
 	switch p := parameters.(type) {
 	case admin.IssuerParameters:
-		return p.Algorithm, p.Members
+		return p.Algorithm, p.HSMs
 	case admin.KeyParameters:
-		return p.Algorithm, p.Members
+		return p.Algorithm, p.HSMs
 	}
 	return "", nil
 }
 
 // withoutMLDSA names the HSMs that cannot hold the key of a step.
 func (h *Snapshot) withoutMLDSA(parameters any) []string {
-	algorithm, members := newKeyOf(parameters)
-	lacking := hsmapi.MemberList{Members: h.Members}.Without(algorithm, members)
+	algorithm, hsms := newKeyOf(parameters)
+	lacking := hsmapi.HSMList{HSMs: h.HSMs}.Without(algorithm, hsms)
 	if lacking == nil {
 		return nil
 	}

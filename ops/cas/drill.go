@@ -247,7 +247,7 @@ func (d *Drills) rate(key string) (perSecond float64) {
 		return 0
 	}
 
-	for _, m := range d.planner.HSM.Stats().Members {
+	for _, m := range d.planner.HSM.Stats().HSMs {
 		if n := m.Count(); m.State == hsmstore.Up && slices.Contains(keys[at].Members, m.Name) && n > 0 && m.Sum > 0 {
 			perSecond += float64(n) / m.Sum.Seconds()
 		}

@@ -157,11 +157,11 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 
 	for _, k := range c.HSM.Keys() {
 		h.Keys = append(h.Keys,
-			hsmapi.Key{Name: k.Name, Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: k.State, Members: k.Members})
+			hsmapi.Key{Name: k.Name, Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: k.State, HSMs: k.Members})
 	}
 
-	for _, m := range c.HSM.Members() {
-		h.Members = append(h.Members, hsmapi.Member{Name: m.Name, State: m.State, Role: m.Role})
+	for _, m := range c.HSM.HSMs() {
+		h.HSMs = append(h.HSMs, hsmapi.HSM{Name: m.Name, State: m.State, Role: m.Role})
 	}
 
 	return h, nil

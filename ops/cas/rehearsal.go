@@ -34,11 +34,11 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 			if p.Parent != p.Name {
 				expect(p.Parent)
 			}
-			p.Members, p.Algorithm = nil, standIn(p.Algorithm)
+			p.HSMs, p.Algorithm = nil, standIn(p.Algorithm)
 			made[p.Name] = true
 			s.Parameters, s.Done = p, func(h *Snapshot) (string, bool, error) { return h.hasIssuer(p) }
 		case admin.KeyParameters:
-			p.Members, p.Algorithm = nil, standIn(p.Algorithm)
+			p.HSMs, p.Algorithm = nil, standIn(p.Algorithm)
 			s.Parameters = p
 		case admin.CrossParameters:
 			expect(p.By)

@@ -131,7 +131,7 @@ func (r *Rotation) addCreation(h *Snapshot, policies []adminapi.Policy, old api.
 	next, made := h.Issuer(r.New)
 	if like, ok := create.Parameters.(admin.IssuerParameters); ok && old.ExternalParent != "" {
 		key := admin.KeyParameters{
-			Name: r.New, Purpose: audit.PurposeIssuer.String(), Algorithm: like.Algorithm, Members: like.Members, Subject: like.Subject,
+			Name: r.New, Purpose: audit.PurposeIssuer.String(), Algorithm: like.Algorithm, HSMs: like.HSMs, Subject: like.Subject,
 		}
 		hasKey := made || h.hasUsableKey(r.New, audit.PurposeIssuer)
 		r.add(fmt.Sprintf(StepKey, r.New), hasKey, Step{Action: admin.GenerateKey, Parameters: key}, nil)
@@ -244,9 +244,9 @@ func successorStep(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, 
 			continue
 		}
 		p.Algorithm = k.Algorithm
-		for _, m := range h.Members {
-			if m.Role == hsmstore.RoleOffline && slices.Contains(k.Members, m.Name) {
-				p.Members = []string{m.Name}
+		for _, m := range h.HSMs {
+			if m.Role == hsmstore.RoleOffline && slices.Contains(k.HSMs, m.Name) {
+				p.HSMs = []string{m.Name}
 			}
 		}
 	}

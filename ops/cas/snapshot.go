@@ -26,20 +26,20 @@ import (
 type Snapshot struct {
 	Issuers []api.Issuer
 	Keys    []hsmapi.Key
-	Members []hsmapi.Member
+	HSMs    []hsmapi.HSM
 
 	Policies adminapi.PolicyList `json:"-"` // only if [Ceremony.NeedsPolicies]
 }
 
-// OfflineMembers returns the offline HSMs that a step needs: where its key is to be generated, or where the signing key is.
-func (h *Snapshot) OfflineMembers(s *Step) (out []hsmapi.Member) {
+// OfflineHSMs returns the offline HSMs that a step needs: where its key is to be generated, or where the signing key is.
+func (h *Snapshot) OfflineHSMs(s *Step) (out []hsmapi.HSM) {
 	var names []string
 	signer := ""
 	switch p := s.Parameters.(type) {
 	case admin.IssuerParameters:
-		names, signer = p.Members, p.Parent
+		names, signer = p.HSMs, p.Parent
 	case requests.RotationParameters:
-		names, signer = p.Issuer.Members, p.Issuer.Parent
+		names, signer = p.Issuer.HSMs, p.Issuer.Parent
 	case admin.CrossParameters:
 		signer = p.By
 	case admin.SubordinateParameters:
@@ -49,12 +49,12 @@ func (h *Snapshot) OfflineMembers(s *Step) (out []hsmapi.Member) {
 	if i, ok := h.Issuer(signer); ok {
 		for _, k := range h.Keys {
 			if k.Name == i.Key {
-				names = slices.Concat(names, k.Members)
+				names = slices.Concat(names, k.HSMs)
 			}
 		}
 	}
 
-	for _, m := range h.Members {
+	for _, m := range h.HSMs {
 		if m.Role == hsmstore.RoleOffline && slices.Contains(names, m.Name) {
 			out = append(out, m)
 		}

@@ -22,12 +22,12 @@ import (
 // Transcript is the record of a ceremony for users who were not there. It is self-verifying: the officers' signatures appear in it, and
 // each entry comes with its proof against a checkpoint that the HSMs signed.
 type Transcript struct {
-	Title    string        `json:"ceremony"`
-	File     string        `json:"file"`
-	SHA256   string        `json:"file_sha256"`
-	Genesis  string        `json:"genesis"`                  // proof of entry 0, which names the audit log's keys (C2SP tlog-proof)
-	Officers quorum.Roster `json:"officers"`                 // in force when the ceremony ended
-	Since    string        `json:"officers_since,omitempty"` // proof of the entry that put them into force; absent: entry 0 did
+	Title    string          `json:"ceremony"`
+	File     string          `json:"file"`
+	SHA256   string          `json:"file_sha256"`
+	Genesis  string          `json:"genesis"`                  // proof of entry 0, which names the audit log's keys (C2SP tlog-proof)
+	Officers quorum.UserList `json:"officers"`                 // in force when the ceremony ended
+	Since    string          `json:"officers_since,omitempty"` // proof of the entry that put them into force; absent: entry 0 did
 
 	Replacement *admin.Replacement `json:"replacement,omitempty"` // of lost HSMs, which names a later key
 
@@ -36,13 +36,13 @@ type Transcript struct {
 
 // TranscriptStep is one step of a ceremony with its approvals and proofs.
 type TranscriptStep struct {
-	What        string          `json:"what"`
-	ID          string          `json:"proposal"`
-	Parameters  json.RawMessage `json:"parameters"`
-	Warrant     *quorum.Warrant `json:"warrant"`               // the proposal with the officers' signatures
-	Asked       string          `json:"asked"`                 // proof of its entry
-	Certificate string          `json:"certificate,omitempty"` // PEM
-	Issued      string          `json:"issued,omitempty"`      // proof of the certificate's entry
+	What           string                 `json:"what"`
+	ID             string                 `json:"proposal"`
+	Parameters     json.RawMessage        `json:"parameters"`
+	SignedApproval *quorum.SignedApproval `json:"warrant"`               // the proposal with the officers' signatures
+	Asked          string                 `json:"asked"`                 // proof of its entry
+	Certificate    string                 `json:"certificate,omitempty"` // PEM
+	Issued         string                 `json:"issued,omitempty"`      // proof of the certificate's entry
 }
 
 // Verify checks everything from the bytes alone and writes the transcript in human-readable form.
@@ -74,13 +74,13 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 		return err
 	}
 
-	first, _ := genesis.Hash(audit.TagRoster)
+	first, _ := genesis.Hash(audit.TagUserList)
 	if digest := t.Officers.Digest(); digest != first {
 		p, err := open(t.Since)
 		if err != nil {
 			return fmt.Errorf("the officers: %w", err)
 		}
-		if named, _ := p.Leaf.Hash(audit.TagRoster); p.Leaf.Op != audit.OpRoster || named != digest {
+		if named, _ := p.Leaf.Hash(audit.TagUserList); p.Leaf.Op != audit.OpUserList || named != digest {
 			return errors.New("the officers do not match the entry that recorded their list of users")
 		}
 	}
@@ -105,12 +105,12 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 }
 
 func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcript, open func(string) (audit.Proven, error)) error {
-	if s.Warrant != nil {
-		p, err := quorum.DecodeProposal(s.Warrant.Proposal)
+	if s.SignedApproval != nil {
+		p, err := quorum.DecodeProposal(s.SignedApproval.Proposal)
 		if err != nil {
 			return err
 		}
-		acts, _, err := s.Warrant.Check(ledger, t.Officers.Digest(), p.NotBefore)
+		acts, _, err := s.SignedApproval.Check(ledger, t.Officers.Digest(), p.NotBefore)
 		if err != nil {
 			return err
 		}
@@ -129,7 +129,7 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 		if err != nil {
 			return err
 		}
-		if raw, _ := asked.Leaf.Get(audit.TagProposal); !bytes.Equal(raw, s.Warrant.Proposal) {
+		if raw, _ := asked.Leaf.Get(audit.TagProposal); !bytes.Equal(raw, s.SignedApproval.Proposal) {
 			return errors.New("the audit log entry records a different request")
 		}
 
@@ -137,7 +137,7 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 		for _, act := range acts {
 			fmt.Fprintf(w, "act           %s\n", plaintext.Visible(act))
 		}
-		for _, v := range s.Warrant.Votes {
+		for _, v := range s.SignedApproval.Votes {
 			fmt.Fprintf(w, "signed by     %s\n", plaintext.Visible(v.Officer))
 		}
 	}

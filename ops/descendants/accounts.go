@@ -13,7 +13,7 @@ import (
 // findServiceAccounts adds the service accounts of a person, and notes the keys that may have leaked. Accounts that have expired or are
 // revoked are followed too, as their certificates may still be valid.
 func (f *search) findServiceAccounts(ctx context.Context) error {
-	all, err := f.Accounts.Machines(ctx, math.MaxInt32)
+	all, err := f.Accounts.ServiceAccounts(ctx, math.MaxInt32)
 	if err != nil {
 		return err
 	}
@@ -23,7 +23,7 @@ func (f *search) findServiceAccounts(ctx context.Context) error {
 
 	obtained := f.addOwnedAccounts(all)
 	for _, m := range all {
-		if m.Kind != admin.MachineCertificate {
+		if m.Kind != admin.ServiceAccountCertificate {
 			continue
 		}
 
@@ -47,7 +47,7 @@ func (f *search) findServiceAccounts(ctx context.Context) error {
 
 // followKey notes the lines of the certificates of an account's key, which is also the credential with which they renew into any other
 // key. They are at most as certain as limit.
-func (f *search) followKey(ctx context.Context, m admin.Machine, limit lineage.Certainty) error {
+func (f *search) followKey(ctx context.Context, m admin.ServiceAccount, limit lineage.Certainty) error {
 	certificates, err := f.certificatesOfKey(ctx, m.Secret)
 	if err != nil {
 		return err
@@ -78,11 +78,11 @@ func (f *search) followKey(ctx context.Context, m admin.Machine, limit lineage.C
 }
 
 // mayHaveLeaked evaluates the key of an account if nobody has reported it as compromised; 0 if it is not the key that leaked.
-func (f *search) mayHaveLeaked(m admin.Machine) lineage.Certainty {
+func (f *search) mayHaveLeaked(m admin.ServiceAccount) lineage.Certainty {
 	// The leaked credential is revoked before it is traced, so a later credential that works is the remedy.
 	isTraced := covers(f.Requester, m.Requester())
 	isLater := m.ID != m.AccountID() || f.isOfSuccessor(m.Created)
-	isCure := isTraced && isLater && m.IsCurrent(f.now)
+	isRemedy := isTraced && isLater && m.IsCurrent(f.now)
 
 	endedBefore := !m.Replaced.IsZero() && m.Expires.Before(f.since)
 
@@ -90,7 +90,7 @@ func (f *search) mayHaveLeaked(m admin.Machine) lineage.Certainty {
 	hasLoggedIn := !m.LastUsed.IsZero()
 
 	switch {
-	case isCure, endedBefore:
+	case isRemedy, endedBefore:
 		return 0
 	case hasLoggedIn:
 		return lineage.Certain
@@ -102,7 +102,7 @@ func (f *search) mayHaveLeaked(m admin.Machine) lineage.Certainty {
 
 // addOwnedAccounts adds the accounts that the credential has obtained, and returns their IDs. An account that officers have adopted belongs
 // to the organisation, and no longer to its creator.
-func (f *search) addOwnedAccounts(all []admin.Machine) (obtained map[string]bool) {
+func (f *search) addOwnedAccounts(all []admin.ServiceAccount) (obtained map[string]bool) {
 	replaced := map[string]bool{} // by ID: an owner can also get at an older account, by replacing its credential
 	for _, m := range all {
 		if !m.Replaced.IsZero() && !m.Replaced.Before(f.since) {

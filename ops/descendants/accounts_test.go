@@ -28,7 +28,7 @@ func hour(n int) time.Time { return time.Unix(1790000000, 0).Add(time.Duration(n
 type records struct {
 	Inventory
 	t            *testing.T
-	accounts     []admin.Machine
+	accounts     []admin.ServiceAccount
 	certificates []*ca.Certificate
 	keys         map[string][32]byte // by serial
 	requests     []*admin.Approval
@@ -60,22 +60,24 @@ func (r *records) issue(serial, requester string, key byte, at uint64) *ca.Certi
 }
 
 // account returns one of Eve's, bound to the key of a certificate unless its serial is "".
-func (r *records) account(id, name, serial string, created int) admin.Machine {
-	m := admin.Machine{ID: id, Name: name, Kind: admin.MachineToken, Owner: "officer:eve", Created: hour(created), Expires: hour(1000)}
+func (r *records) account(id, name, serial string, created int) admin.ServiceAccount {
+	m := admin.ServiceAccount{
+		ID: id, Name: name, Kind: admin.ServiceAccountToken, Owner: "officer:eve", Created: hour(created), Expires: hour(1000),
+	}
 	if serial != "" {
-		m.Kind, m.Secret = admin.MachineCertificate, r.keys[serial]
+		m.Kind, m.Secret = admin.ServiceAccountCertificate, r.keys[serial]
 	}
 	return m
 }
 
 // rotated returns the credentials of an account that has logged in with one key, and got another at hour 90.
-func (r *records) rotated(name, from, to string, overlap int) []admin.Machine {
+func (r *records) rotated(name, from, to string, overlap int) []admin.ServiceAccount {
 	old := r.account(name, name, from, 1)
 	old.LastUsed, old.Replaced, old.Expires = hour(50), hour(90), hour(90+overlap)
 
 	next := r.account(name+"2", name, to, 1)
 	next.Account, next.LastUsed = name, hour(95)
-	return []admin.Machine{old, next}
+	return []admin.ServiceAccount{old, next}
 }
 
 func (r *records) Certificates(_ context.Context, q ca.Query) (page ca.Page, err error) {
@@ -91,9 +93,11 @@ func (r *records) Certificates(_ context.Context, q ca.Query) (page ca.Page, err
 	return page, nil
 }
 
-func (r *records) Machines(context.Context, int) ([]admin.Machine, error) { return r.accounts, nil }
+func (r *records) ServiceAccounts(context.Context, int) ([]admin.ServiceAccount, error) {
+	return r.accounts, nil
+}
 
-func (r *records) Rosters(context.Context) (admin.History, error) { return r.history, nil }
+func (r *records) UserLists(context.Context) (admin.History, error) { return r.history, nil }
 
 func (r *records) List(context.Context, admin.State) ([]*admin.Approval, error) {
 	return r.requests, nil
@@ -112,7 +116,7 @@ func (r *records) OriginOf(_ context.Context, renewal *ca.Certificate) (credenti
 // finds checks the accounts, requests and certificates that are listed for revocation, and apart. Both are sorted IDs.
 func (r *records) finds(requester string, since time.Time, wantRevoked, wantApart string) {
 	r.t.Helper()
-	s := &Service{Accounts: r, Board: r, Certificates: r, Credentials: r, Ledger: r, Now: func() time.Time { return hour(100) }}
+	s := &Service{Accounts: r, Approvals: r, Certificates: r, Credentials: r, Ledger: r, Now: func() time.Time { return hour(100) }}
 	f := s.newSearch(lineage.Start{Requester: requester}, since)
 	r.check(f.findServiceAccounts(r.t.Context()))
 	r.check(f.findRequests(r.t.Context()))
@@ -171,7 +175,7 @@ func TestBindingACertificateDoesNotMakeItADescendant(t *testing.T) {
 	bound := r.issue("stranger", "officer:bob", 1, 1)
 	r.issue("renewed", "renewal:stranger", 2, 20)
 
-	r.accounts = []admin.Machine{r.account("desk", "desk", "stranger", 10)}
+	r.accounts = []admin.ServiceAccount{r.account("desk", "desk", "stranger", 10)}
 	r.finds("machine:desk", always, "", "renewed stranger")
 	r.finds("officer:eve", always, "desk", "renewed")
 
@@ -187,7 +191,7 @@ func TestAnAdoptedNamesakeHidesNothing(t *testing.T) {
 	r := newRecords(t)
 	adopted := r.account("first", "desk", "", 1)
 	adopted.Adopted, adopted.Revoked = hour(2), hour(10)
-	r.accounts = []admin.Machine{adopted, r.account("second", "desk", "", 10)}
+	r.accounts = []admin.ServiceAccount{adopted, r.account("second", "desk", "", 10)}
 
 	r.issue("honest", adopted.Requester(), 1, 5)
 	either := r.issue("either", adopted.Requester(), 2, 10)
@@ -202,14 +206,14 @@ func TestAnAdoptedNamesakeHidesNothing(t *testing.T) {
 
 func TestALaterPersonOfTheSameNameIsListedApart(t *testing.T) {
 	r := newRecords(t)
-	request, err := admin.Terms{}.Draft(quorum.ChangeRoster, []string{"x"}, nil, quorum.AdminToken, hour(50), 0).Encode()
+	request, err := admin.Terms{}.Draft(quorum.ChangeUserList, []string{"x"}, nil, quorum.AdminToken, hour(50), 0).Encode()
 	r.check(err)
-	withEve := quorum.Roster{Officers: []quorum.Officer{{Name: "eve"}}}
-	returned := quorum.RosterChange{Roster: withEve}
-	returned.Warrant.Proposal = request
-	r.history = admin.History{Base: withEve, Changes: []quorum.RosterChange{{}, returned}}
+	withEve := quorum.UserList{Officers: []quorum.Officer{{Name: "eve"}}}
+	returned := quorum.UserListChange{UserList: withEve}
+	returned.SignedApproval.Proposal = request
+	r.history = admin.History{Base: withEve, Changes: []quorum.UserListChange{{}, returned}}
 
-	r.accounts = []admin.Machine{r.account("a1", "early", "", 1), r.account("a2", "late", "", 60)}
+	r.accounts = []admin.ServiceAccount{r.account("a1", "early", "", 1), r.account("a2", "late", "", 60)}
 	r.issue("c1", "officer:eve", 1, 2)
 	r.issue("c2", "officer:eve", 2, 61)
 	r.issue("c3", "machine:late/officer:eve", 3, 62)
@@ -225,7 +229,7 @@ func TestALaterAccountOfTheSameNameIsListedApart(t *testing.T) {
 	leaked.Revoked = hour(40)
 	successor := r.account("second", "desk", "login", 50)
 	successor.LastUsed = hour(60)
-	r.accounts = []admin.Machine{leaked, successor}
+	r.accounts = []admin.ServiceAccount{leaked, successor}
 
 	r.issue("stolen", leaked.Requester(), 2, 30)
 	r.issue("honest", leaked.Requester(), 3, 60)

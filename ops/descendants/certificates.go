@@ -126,12 +126,12 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, ofF
 	}
 	found := lineage.Finding{Sure: lineage.Certain}
 	if origin.Serial != f.Line && !ofFeature[origin.Requester] {
-		if found, err = f.judge(ctx, d, origin); err != nil {
+		if found, err = f.evaluate(ctx, d, origin); err != nil {
 			return err
 		}
 	}
 
-	ofKey, err := f.judgeByKey(ctx, c, origin)
+	ofKey, err := f.evaluateByKey(ctx, c, origin)
 	if err != nil {
 		return err
 	}
@@ -149,9 +149,9 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, ofF
 	return nil
 }
 
-// judgeByKey says whether a certificate has the key of a service account that may have leaked, or renews a certificate that has such a key;
-// 0 if neither.
-func (f *search) judgeByKey(ctx context.Context, c *ca.Certificate, origin credential.Origin) (lineage.Certainty, error) {
+// evaluateByKey says whether a certificate has the key of a service account that may have leaked, or renews a certificate that has such a
+// key; 0 if neither.
+func (f *search) evaluateByKey(ctx context.Context, c *ca.Certificate, origin credential.Origin) (lineage.Certainty, error) {
 	own := f.ownKeyIs[c.Done]
 	ofLine := f.keyLines[origin.Serial]
 	if ofLine <= own || c.Serial == origin.Serial {
@@ -208,8 +208,8 @@ func namesOf(c *ca.Certificate) (names []string) {
 	return []string{cert.Subject.String()}
 }
 
-// judge says whether the renewal chain of a certificate began with the credential or one of its descendants.
-func (f *search) judge(ctx context.Context, d lineage.Descendant, origin credential.Origin) (lineage.Finding, error) {
+// evaluate says whether the renewal chain of a certificate began with the credential or one of its descendants.
+func (f *search) evaluate(ctx context.Context, d lineage.Descendant, origin credential.Origin) (lineage.Finding, error) {
 	if f.Invitation != "" && origin.Invitation == f.Invitation {
 		return lineage.Finding{Sure: lineage.Certain}, nil
 	}

@@ -107,19 +107,19 @@ func (s *Service) checkLoginExists(ctx context.Context, name string) error {
 }
 
 func (s *Service) hasAccount(ctx context.Context, requester string) (bool, error) {
-	all, err := s.Accounts.Machines(ctx, math.MaxInt32)
-	return slices.ContainsFunc(all, func(m admin.Machine) bool { return covers(requester, m.Requester()) }), err
+	all, err := s.Accounts.ServiceAccounts(ctx, math.MaxInt32)
+	return slices.ContainsFunc(all, func(m admin.ServiceAccount) bool { return covers(requester, m.Requester()) }), err
 }
 
 func (s *Service) hasPerson(ctx context.Context, name string) (bool, error) {
-	history, err := s.Board.Rosters(ctx)
+	history, err := s.Approvals.UserLists(ctx)
 	if err != nil {
 		return false, err
 	}
 
 	_, listed := history.Base.Officer(name)
 	for _, change := range history.Changes {
-		_, listedThen := change.Roster.Officer(name)
+		_, listedThen := change.UserList.Officer(name)
 		listed = listed || listedThen
 	}
 	return listed, nil

@@ -32,10 +32,10 @@ type Inventory interface {
 // The parts of other services that a search uses.
 type (
 	Accounts interface {
-		Machines(ctx context.Context, limit int) ([]admin.Machine, error)
+		ServiceAccounts(ctx context.Context, limit int) ([]admin.ServiceAccount, error)
 	}
-	Board interface {
-		admin.RosterSource
+	Approvals interface {
+		admin.UserListSource
 		List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 	}
 	Credentials interface {
@@ -50,7 +50,7 @@ type (
 type Service struct {
 	Accounts     Accounts
 	Workloads    *workload.Service
-	Board        Board
+	Approvals    Approvals
 	Certificates Inventory
 	Credentials  Credentials
 	Ledger       Ledger
@@ -140,7 +140,7 @@ func (s *Service) newSearch(from lineage.Start, since time.Time) *search {
 func (f *search) stage(stage lineage.Stage) func(context.Context) error {
 	view := lineage.Search{
 		Start: f.Start, Since: f.since, Now: f.now,
-		ObtainedBy: f.obtainedBy, Judge: f.judge, Add: f.addIf,
+		ObtainedBy: f.obtainedBy, Evaluate: f.evaluate, Add: f.addIf,
 		AddRequester: func(requester string) { f.ofFeatures = append(f.ofFeatures, requester) },
 	}
 
@@ -184,7 +184,7 @@ func (f *search) descends(requester string) bool {
 // findRequests adds the requests that wait for the officers, who cannot know that a thief made them. A request does not record which
 // credential of an account made it, so requests by a replacement credential are among them.
 func (f *search) findRequests(ctx context.Context) error {
-	pending, err := f.Board.List(ctx, admin.Pending)
+	pending, err := f.Approvals.List(ctx, admin.Pending)
 	if err != nil {
 		return err
 	}

@@ -16,8 +16,8 @@ import (
 
 // namesakes are the other holders of the names that a search follows.
 type namesakes struct {
-	givenAgain time.Time                  // when the traced name went to a successor; zero: not in the time that is searched
-	accounts   map[string][]admin.Machine // by requester, if one of them is adopted and is not itself traced
+	givenAgain time.Time                         // when the traced name went to a successor; zero: not in the time that is searched
+	accounts   map[string][]admin.ServiceAccount // by requester, if one of them is adopted and is not itself traced
 }
 
 // The findings for what a namesake may have obtained.
@@ -26,23 +26,23 @@ var (
 	ofAdopted   = lineage.Finding{Sure: lineage.Possible, Doubt: "or its adopted namesake"}
 )
 
-func (f *search) noteNamesakes(ctx context.Context, all []admin.Machine) error {
-	accounts := map[string][]admin.Machine{}
+func (f *search) noteNamesakes(ctx context.Context, all []admin.ServiceAccount) error {
+	accounts := map[string][]admin.ServiceAccount{}
 	for _, m := range all {
 		if m.Replaced.IsZero() && covers(f.Requester, m.Owner) {
 			accounts[m.Requester()] = append(accounts[m.Requester()], m)
 		}
 	}
-	f.namesakes.accounts = map[string][]admin.Machine{}
+	f.namesakes.accounts = map[string][]admin.ServiceAccount{}
 	for requester, holders := range accounts {
-		if slices.ContainsFunc(holders, admin.Machine.OfOrganisation) {
+		if slices.ContainsFunc(holders, admin.ServiceAccount.OfOrganisation) {
 			f.namesakes.accounts[requester] = holders
 		}
 	}
 
 	givenAgain := f.accountCreatedAgain(all)
 	if person, isPerson := strings.CutPrefix(f.Requester, quorum.OfficerRequester("")); isPerson {
-		history, err := f.Board.Rosters(ctx)
+		history, err := f.Approvals.UserLists(ctx)
 		if err != nil {
 			return err
 		}
@@ -57,11 +57,11 @@ func (f *search) noteNamesakes(ctx context.Context, all []admin.Machine) error {
 }
 
 // accountCreatedAgain returns when an account that works took the traced name from an account that was revoked; zero if none did.
-func (f *search) accountCreatedAgain(all []admin.Machine) time.Time {
-	wasRevoked := func(m admin.Machine) bool {
+func (f *search) accountCreatedAgain(all []admin.ServiceAccount) time.Time {
+	wasRevoked := func(m admin.ServiceAccount) bool {
 		return covers(f.Requester, m.Requester()) && !m.Revoked.IsZero() && !m.Revoked.Before(f.since)
 	}
-	works := func(m admin.Machine) bool { return covers(f.Requester, m.Requester()) && m.IsCurrent(f.now) }
+	works := func(m admin.ServiceAccount) bool { return covers(f.Requester, m.Requester()) && m.IsCurrent(f.now) }
 
 	successor := slices.IndexFunc(all, works)
 	if successor < 0 || !slices.ContainsFunc(all, wasRevoked) {
@@ -106,7 +106,7 @@ func (f *search) obtainedBy(requester string, at time.Time) lineage.Finding {
 }
 
 // heldItsName reports whether a time lies in the lifetime of an account. Its start and end are stored to the second, so both count.
-func heldItsName(m admin.Machine, at time.Time) bool {
+func heldItsName(m admin.ServiceAccount, at time.Time) bool {
 	end := m.End()
 	if !m.Revoked.IsZero() && m.Revoked.Before(end) {
 		end = m.Revoked

@@ -12,135 +12,137 @@ import (
 )
 
 // accessChecks evaluate the credentials and policies with which clients reach the server.
-type accessChecks struct{ *judge }
+type accessChecks struct{ *evaluation }
 
 // What keeps programs out.
 var (
 	// HTTPSEnds reports that the server's own TLS certificate is not being renewed. See docs/operating/troubleshooting.md.
 	HTTPSEnds = &healthcheck.Kind{
-		Name: "https-certificate", Job: healthcheck.Access, Event: event.ServerProblem, NoticeSubject: "certificate of {node}",
+		Name: "https-certificate", Job: healthcheck.Access, Event: event.ServerProblem, NotificationSubject: "certificate of {node}",
 	}
 
 	// CredentialEnds reports that a service account expires within 30 days and is in the last third of its lifetime. The state is
 	// broken if an account that was in use has expired, or if its credential was lost in a recovery. See
 	// docs/operating/service-accounts.md.
-	CredentialEnds = &healthcheck.Kind{Name: "credential-ends", Job: healthcheck.Access, Event: event.MachineExpiring}
+	CredentialEnds = &healthcheck.Kind{Name: "credential-ends", Job: healthcheck.Access, Event: event.ServiceAccountExpiring}
 
 	// Ownerless reports that a service account has lost a role, because its owner has left or may no longer grant that role. The state
 	// is broken if the account was in use. See docs/operating/service-accounts.md.
-	Ownerless = &healthcheck.Kind{Name: "credential-ownerless", Job: healthcheck.Access, Event: event.MachineStopped}
+	Ownerless = &healthcheck.Kind{Name: "credential-ownerless", Job: healthcheck.Access, Event: event.ServiceAccountStopped}
 
 	// AccountKey reports that the key of a service account is blocked, or one of its client certificates is revoked or on hold. The
 	// state is broken if the account was in use. See docs/operating/service-accounts.md.
 	AccountKey = &healthcheck.Kind{
-		Name: "credential-key", Job: healthcheck.Access, Event: event.MachineStopped, NoticeSubject: "key of {subject}",
+		Name: "credential-key", Job: healthcheck.Access, Event: event.ServiceAccountStopped, NotificationSubject: "key of {subject}",
 	}
 
 	// Superseded reports that a program has not switched to its new credential. The state is broken once the old credential has
 	// expired. The check also reports a program that renews its own token and has not connected since a restore. See
 	// docs/operating/service-accounts.md.
 	Superseded = &healthcheck.Kind{
-		Name: "credential-replaced", Job: healthcheck.Access, Event: event.MachineExpiring, NoticeSubject: "old credential of {subject}",
+		Name: "credential-replaced", Job: healthcheck.Access, Event: event.ServiceAccountExpiring,
+		NotificationSubject: "old credential of {subject}",
 	}
 
 	// ClientCertificate reports that a service account has not renewed its client certificate, and at most a quarter of the lifetime is
 	// left. The state is broken if the account has no valid certificate, for example after a restore. See
 	// docs/operating/service-accounts.md.
 	ClientCertificate = &healthcheck.Kind{
-		Name: "client-certificate", Job: healthcheck.Access, Event: event.MachineExpiring, NoticeSubject: "certificate of {subject}",
+		Name: "client-certificate", Job: healthcheck.Access, Event: event.ServiceAccountExpiring,
+		NotificationSubject: "certificate of {subject}",
 	}
 )
 
 // https evaluates the server's own certificate, which is renewed when a third of its lifetime is left.
-func (j accessChecks) https() {
-	c := j.HTTPS
+func (e accessChecks) https() {
+	c := e.HTTPS
 	if c == nil {
 		return
 	}
 
-	late := j.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
-	renewal := j.routeObstacle("tls-server", "").ToRenewal(c.NotAfter)
-	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
+	late := e.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
+	renewal := e.routeObstacle("tls-server", "").ToRenewal(c.NotAfter)
+	if at := slices.IndexFunc(e.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
 		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: healthcheck.Say(
-			"it expires together with its issuer"), Cure: j.successorCure(&j.Issuers[at])})
+			"it expires together with its issuer"), Remedy: e.successorRemedy(&e.Issuers[at])})
 	}
-	if j.NotRenewed != "" {
-		cure := healthcheck.Say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
-		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: j.NotRenewed, Cure: cure})
+	if e.NotRenewed != "" {
+		remedy := healthcheck.Say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
+		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: e.NotRenewed, Remedy: remedy})
 	}
 
-	j.addEnd(healthcheck.End{Kind: EndOfHTTPS, Name: j.Node, At: c.NotAfter, Renews: !late && renewal == nil})
+	e.addEnd(healthcheck.End{Kind: EndOfHTTPS, Name: e.Node, At: c.NotAfter, Renews: !late && renewal == nil})
 	if renewal == nil {
-		if !late && !j.Now.Before(c.NotBefore) {
+		if !late && !e.Now.Before(c.NotBefore) {
 			return
 		}
 		renewal = &healthcheck.Obstacle{
-			Why: healthcheck.Say("its renewal is overdue, and the server's log has the cause"), Cure: "chancery doctor",
+			Why: healthcheck.Say("its renewal is overdue, and the server's log has the cause"), Remedy: "chancery doctor",
 		}
 	}
 
-	f := healthcheck.Finding{Kind: HTTPSEnds, Severity: healthcheck.Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.Cure}
+	f := healthcheck.Finding{Kind: HTTPSEnds, Severity: healthcheck.Warning, Subject: e.Node, Ends: c.NotAfter, Remedy: renewal.Remedy}
 	f.Public = "the certificate of this server is valid from " + healthcheck.Date(c.NotBefore) + " to " + healthcheck.Date(c.NotAfter)
 
 	switch {
-	case j.Stopgap || j.Now.After(c.NotAfter) || j.Now.Before(c.NotBefore):
+	case e.Stopgap || e.Now.After(c.NotAfter) || e.Now.Before(c.NotBefore):
 		f.Severity = healthcheck.Broken
 		f.Public = "this server has no valid certificate"
 		f.Text = healthcheck.Say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.Why)
-	case j.within(healthcheck.Horizon, c.NotAfter):
+	case e.within(healthcheck.Horizon, c.NotAfter):
 		f.Text = healthcheck.Say("Clients cannot connect from %s, when the server's own certificate expires: %s",
 			healthcheck.Date(c.NotAfter), renewal.Why)
 	default:
 		return
 	}
 
-	j.add(f)
+	e.add(f)
 }
 
 // credentials warns of programs that will lose access. A program that lost it while using it stays a finding until it has access again or
 // is revoked: a database or an API server that has its key in memory notices nothing until its next start fails.
-func (j accessChecks) credentials() {
-	accounts := accountsOf(j.Machines)
+func (e accessChecks) credentials() {
+	accounts := accountsOf(e.ServiceAccounts)
 
 	valid := 0
-	for _, m := range j.Machines {
+	for _, m := range e.ServiceAccounts {
 		account := accounts[m.AccountID()]
-		hasAccess := j.Now.Before(m.Expires)
+		hasAccess := e.Now.Before(m.Expires)
 		switch {
 		case !m.Replaced.IsZero() && account.current == nil:
-			j.withoutCredential(m, account)
+			e.withoutCredential(m, account)
 		case !m.Replaced.IsZero():
-			j.superseded(m, *account.current)
-		case j.Ownerless[m.ID] && hasAccess:
-			j.add(ownerlessFinding(m, j.severityOfLoss(m, account)))
+			e.superseded(m, *account.current)
+		case e.Ownerless[m.ID] && hasAccess:
+			e.add(ownerlessFinding(m, e.severityOfLoss(m, account)))
 		case m.KeyProblem != "":
-			j.add(keyFinding(m, j.severityOfLoss(m, account)))
+			e.add(keyFinding(m, e.severityOfLoss(m, account)))
 		case hasAccess:
 			valid++
-			j.addEnd(healthcheck.End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
-			j.clientCertificate(m)
-			j.restoredToken(m, account)
-			j.endingCredential(m, account)
+			e.addEnd(healthcheck.End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
+			e.clientCertificate(m)
+			e.restoredToken(m, account)
+			e.endingCredential(m, account)
 		default:
-			j.expiredCredential(m, account)
+			e.expiredCredential(m, account)
 		}
 	}
 
-	j.summarize(healthcheck.Access, "valid credentials of service accounts: %d", valid)
+	e.summarize(healthcheck.Access, "valid credentials of service accounts: %d", valid)
 }
 
 // account summarizes what the credentials of a service account show together.
 type account struct {
-	current  *admin.Machine // nil if a recovery has lost it
-	last     admin.Machine  // the credential that expires last
+	current  *admin.ServiceAccount // nil if a recovery has lost it
+	last     admin.ServiceAccount  // the credential that expires last
 	used     bool
 	outlived bool // another account of its name expires later
 }
 
-func accountsOf(machines []admin.Machine) map[string]*account {
+func accountsOf(serviceAccounts []admin.ServiceAccount) map[string]*account {
 	accounts := map[string]*account{}
 	lastEnd := map[string]time.Time{} // of the current credentials, by name
-	for i, m := range machines {
+	for i, m := range serviceAccounts {
 		a := accounts[m.AccountID()]
 		if a == nil {
 			a = &account{last: m}
@@ -152,7 +154,7 @@ func accountsOf(machines []admin.Machine) map[string]*account {
 			a.last = m
 		}
 		if m.Replaced.IsZero() {
-			a.current = &machines[i]
+			a.current = &serviceAccounts[i]
 		}
 		if m.Replaced.IsZero() && m.Expires.After(lastEnd[m.Name]) {
 			lastEnd[m.Name] = m.Expires
@@ -167,99 +169,99 @@ func accountsOf(machines []admin.Machine) map[string]*account {
 }
 
 // isMeantToEnd reports whether an account has a successor, or was made for one task.
-func (a *account) isMeantToEnd(m admin.Machine) bool {
+func (a *account) isMeantToEnd(m admin.ServiceAccount) bool {
 	return a.outlived || m.End().Sub(m.Created) <= day
 }
 
 // isRestored reports whether an account came from a backup, which does not say when it was used.
-func (j accessChecks) isRestored(m admin.Machine) bool {
-	return m.Created.Before(j.Begun.Add(-time.Minute))
+func (e accessChecks) isRestored(m admin.ServiceAccount) bool {
+	return m.Created.Before(e.Begun.Add(-time.Minute))
 }
 
 // severityOfLoss is Broken unless no program has ever used the account.
-func (j accessChecks) severityOfLoss(m admin.Machine, a *account) healthcheck.Severity {
-	if a.used || j.isRestored(m) {
+func (e accessChecks) severityOfLoss(m admin.ServiceAccount, a *account) healthcheck.Severity {
+	if a.used || e.isRestored(m) {
 		return healthcheck.Broken
 	}
 	return healthcheck.Warning
 }
 
-func (j accessChecks) endingCredential(m admin.Machine, a *account) {
+func (e accessChecks) endingCredential(m admin.ServiceAccount, a *account) {
 	// No new token helps when the account itself expires.
-	if j.within(min(healthcheck.Horizon, m.End().Sub(m.Created)/3), m.End()) {
+	if e.within(min(healthcheck.Horizon, m.End().Sub(m.Created)/3), m.End()) {
 		m.Expires = m.End()
 		m.TokenLife = 0
 	}
 
-	life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
-	if a.isMeantToEnd(m) || !j.within(min(healthcheck.Horizon, life/3), m.Expires) {
+	lifetime := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
+	if a.isMeantToEnd(m) || !e.within(min(healthcheck.Horizon, lifetime/3), m.Expires) {
 		return
 	}
 
-	j.add(healthcheck.Finding{
+	e.add(healthcheck.Finding{
 		Kind: CredentialEnds, Severity: healthcheck.Warning, Subject: m.Name, Ends: m.Expires,
 		Text:   healthcheck.Say("The service account %s loses access at %s", m.Name, healthcheck.Date(m.Expires)),
-		Cure:   j.credentialCure(m),
+		Remedy: e.credentialRemedy(m),
 		Public: "the credential of a service account expires within 30 days",
 	})
 }
 
-func (j accessChecks) expiredCredential(m admin.Machine, a *account) {
-	if a.isMeantToEnd(m) || j.severityOfLoss(m, a) != healthcheck.Broken {
+func (e accessChecks) expiredCredential(m admin.ServiceAccount, a *account) {
+	if a.isMeantToEnd(m) || e.severityOfLoss(m, a) != healthcheck.Broken {
 		return
 	}
 
-	j.add(healthcheck.Finding{
+	e.add(healthcheck.Finding{
 		Kind: CredentialEnds, Severity: healthcheck.Broken, Subject: m.Name, Ends: m.Expires,
-		Text: healthcheck.Say("The service account %s lost access at %s", m.Name, healthcheck.Date(m.Expires)),
-		Cure: healthcheck.Say("Restore its access with %s or, if it is no longer used: %s", j.credentialCure(m), revokeCommand(m)),
+		Text:   healthcheck.Say("The service account %s lost access at %s", m.Name, healthcheck.Date(m.Expires)),
+		Remedy: healthcheck.Say("Restore its access with %s or, if it is no longer used: %s", e.credentialRemedy(m), revokeCommand(m)),
 	})
 }
 
-func revokeCommand(m admin.Machine) string {
+func revokeCommand(m admin.ServiceAccount) string {
 	return "chancery service-account revoke " + m.ID + " --reason TEXT"
 }
 
 // withoutCredential reports, once for the account, that a recovery has repeated the revocation of its old credential. The new credential
 // was not recovered, because only the journal vouched for it.
-func (j accessChecks) withoutCredential(m admin.Machine, a *account) {
+func (e accessChecks) withoutCredential(m admin.ServiceAccount, a *account) {
 	if m.ID != a.last.ID || a.isMeantToEnd(m) {
 		return
 	}
 
-	j.add(healthcheck.Finding{
+	e.add(healthcheck.Finding{
 		Kind: CredentialEnds, Severity: healthcheck.Broken, Subject: m.Name,
 		Text: healthcheck.Say("The service account %s is locked out, because its newest credential was lost in a recovery", m.Name),
-		Cure: healthcheck.Say("Restore its access with %s or, if it is no longer used: %s",
+		Remedy: healthcheck.Say("Restore its access with %s or, if it is no longer used: %s",
 			"chancery service-account rotate "+m.Name, revokeCommand(m)),
 	})
 }
 
 // restoredToken warns of a program that renews its own token, and has not been seen with the token from the backup.
-func (j accessChecks) restoredToken(m admin.Machine, a *account) {
-	isFromBackup := j.isRestored(m) && m.Expires.Add(-m.TokenLife).Before(j.Begun)
+func (e accessChecks) restoredToken(m admin.ServiceAccount, a *account) {
+	isFromBackup := e.isRestored(m) && m.Expires.Add(-m.TokenLife).Before(e.Begun)
 	if m.TokenLife == 0 || !isFromBackup || !m.LastUsed.IsZero() || a.outlived {
 		return
 	}
 
-	j.add(healthcheck.Finding{
+	e.add(healthcheck.Finding{
 		Kind: Superseded, Severity: healthcheck.Warning, Subject: m.Name,
 		Text: healthcheck.Say(
 			"The service account %s has not been seen since the restore. If it renewed its token after the backup, it is locked out",
 			m.Name),
-		Cure: "chancery service-account rotate " + m.Name,
+		Remedy: "chancery service-account rotate " + m.Name,
 	})
 }
 
 // clientCertificate reports a program that has not renewed its certificate, which no vote can do for it.
-func (j accessChecks) clientCertificate(m admin.Machine) {
-	if m.Kind != admin.MachineCertificate {
+func (e accessChecks) clientCertificate(m admin.ServiceAccount) {
+	if m.Kind != admin.ServiceAccountCertificate {
 		return
 	}
 
 	var ends time.Time
 	var profile string
-	for c, until := range j.KeyCertificates {
+	for c, until := range e.KeyCertificates {
 		if c.Key == m.Secret && until.After(ends) {
 			ends, profile = until, c.Profile
 		}
@@ -267,89 +269,89 @@ func (j accessChecks) clientCertificate(m admin.Machine) {
 
 	f := healthcheck.Finding{Kind: ClientCertificate, Severity: healthcheck.Broken, Subject: m.Name, Ends: ends}
 	f.Text = healthcheck.Say("The service account %s has no valid client certificate after %s", m.Name, healthcheck.Date(ends))
-	f.Cure = healthcheck.Say("Issue a new certificate for its key with %s or, if it is no longer used: %s",
+	f.Remedy = healthcheck.Say("Issue a new certificate for its key with %s or, if it is no longer used: %s",
 		"chancery cert issue NAME --profile "+cmp.Or(profile, "tls-client")+" --key FILE --out FILE", revokeCommand(m))
 
-	at := slices.IndexFunc(j.Routes, func(r healthcheck.Route) bool { return r.Profile == profile })
+	at := slices.IndexFunc(e.Routes, func(r healthcheck.Route) bool { return r.Profile == profile })
 	switch {
 	case ends.IsZero():
 		// A restore has lost them, or they are revoked or archived. A certificate without a record gives no access.
 		f.Text = healthcheck.Say("The service account %s is locked out, because this CA has no record of a valid certificate for its key",
 			m.Name)
-	case j.Now.After(ends):
-	case at >= 0 && ends.Before(m.Expires) && j.within(min(healthcheck.Horizon, j.Routes[at].Validity/4), ends):
+	case e.Now.After(ends):
+	case at >= 0 && ends.Before(m.Expires) && e.within(min(healthcheck.Horizon, e.Routes[at].Validity/4), ends):
 		f.Severity = healthcheck.Warning
 	default:
 		return
 	}
 
-	j.add(f)
+	e.add(f)
 }
 
 // superseded reports a program that has not taken up its new credential. If nobody gave it a new credential, somebody else has renewed its
 // token.
-func (j accessChecks) superseded(old, current admin.Machine) {
+func (e accessChecks) superseded(old, current admin.ServiceAccount) {
 	// Once the new credential has expired too, that is the finding.
-	if !j.Now.Before(current.Expires) {
+	if !e.Now.Before(current.Expires) {
 		return
 	}
 
 	untouched := current.LastUsed.IsZero()
 	halfway := old.Replaced.Add(max(old.Expires.Sub(old.Replaced)/2, time.Minute))
-	forgotten := untouched && !old.LastUsed.IsZero() && j.Now.After(halfway)
+	forgotten := untouched && !old.LastUsed.IsZero() && e.Now.After(halfway)
 	if !forgotten && !old.LastUsed.After(halfway) {
 		return
 	}
 
 	// A program that has renewed its own token may simply not have needed the new token yet.
-	hasEnded := !j.Now.Before(old.Expires)
+	hasEnded := !e.Now.Before(old.Expires)
 	if hasEnded && untouched && !current.RenewedItself {
-		j.add(healthcheck.Finding{
+		e.add(healthcheck.Finding{
 			Kind: Superseded, Severity: healthcheck.Broken, Subject: old.Name, Ends: old.Expires,
 			Text: healthcheck.Say("The service account %s has not switched to its new credential, and the old credential expired at %s",
 				old.Name, healthcheck.Date(old.Expires)),
-			Cure: healthcheck.Say("Switch it to the new credential or, if it is no longer used: %s", revokeCommand(current)),
+			Remedy: healthcheck.Say("Switch it to the new credential or, if it is no longer used: %s", revokeCommand(current)),
 		})
 	}
 	if hasEnded {
 		return
 	}
 
-	j.add(healthcheck.Finding{
+	e.add(healthcheck.Finding{
 		Kind: Superseded, Severity: healthcheck.Warning, Subject: old.Name, Ends: old.Expires,
 		Text: healthcheck.Say("The service account %s has not switched to its new credential, and the old credential works only until %s",
 			old.Name, healthcheck.Date(old.Expires)),
-		Cure: healthcheck.Say(
+		Remedy: healthcheck.Say(
 			"Switch it to the new credential, or revoke the account if you did not request that credential. After switching: %s",
 			"chancery service-account revoke "+old.Name+" --replaced --reason TEXT"),
 	})
 }
 
-func (j accessChecks) credentialCure(m admin.Machine) string {
+func (e accessChecks) credentialRemedy(m admin.ServiceAccount) string {
 	if m.Expires.Before(m.End()) { // the program has not renewed its own token
 		return "chancery service-account rotate " + m.Name
 	}
-	vote := j.waitingRequest(func(n successors.Need) bool { return slices.Contains(n.Machines, m.Name) })
+	vote := e.waitingRequest(func(n successors.Need) bool { return slices.Contains(n.ServiceAccounts, m.Name) })
 	return cmp.Or(vote, "chancery service-account renew "+m.Name)
 }
 
 // ownerlessFinding reports a credential that lost its roles when its owner did.
-func ownerlessFinding(m admin.Machine, severity healthcheck.Severity) healthcheck.Finding {
+func ownerlessFinding(m admin.ServiceAccount, severity healthcheck.Severity) healthcheck.Finding {
 	return healthcheck.Finding{
 		Kind: Ownerless, Severity: severity, Subject: m.Name,
 		Text: healthcheck.Say("The service account %s has lost access, because its owner %s may no longer grant its roles", m.Name,
 			m.Owner),
-		Cure: healthcheck.Say("Transfer it to the organisation with %s, or give it a new credential, then: %s",
+		Remedy: healthcheck.Say("Transfer it to the organisation with %s, or give it a new credential, then: %s",
 			"chancery service-account adopt "+m.Name, revokeCommand(m)),
 	}
 }
 
 // keyFinding reports an account whose key is blocked, or whose client certificate was revoked, until it gets another key or is revoked.
-func keyFinding(m admin.Machine, severity healthcheck.Severity) healthcheck.Finding {
+func keyFinding(m admin.ServiceAccount, severity healthcheck.Severity) healthcheck.Finding {
 	return healthcheck.Finding{
 		Kind: AccountKey, Severity: severity, Subject: m.Name,
 		Text: healthcheck.Say("The service account %s has lost access: %s", m.Name, m.KeyProblem),
-		Cure: healthcheck.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or revoke it: %s",
+		Remedy: healthcheck.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or revoke it: %s",
 			"chancery service-account rotate "+m.Name+" --cert FILE", "chancery service-account revoke "+m.Name+" --reason TEXT"),
 	}
 }

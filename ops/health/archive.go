@@ -19,50 +19,50 @@ var (
 	// ArchiveUnverified reports that entries have been moved to the archive, and this node has never been able to verify the archived
 	// copy. See docs/operating/archive.md.
 	ArchiveUnverified = &healthcheck.Kind{
-		Name: "archive-unverified", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "archive at {node}",
+		Name: "archive-unverified", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "archive at {node}",
 	}
 
 	// ArchiveAhead reports that the archive contains dates in the future, so certificates that are still valid may have been moved out
 	// of the database. See docs/operating/archive.md.
 	ArchiveAhead = &healthcheck.Kind{
-		Name: "archive-ahead", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "dates in the archive",
+		Name: "archive-ahead", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "dates in the archive",
 	}
 )
 
-func (j backupChecks) archive() {
-	if err := j.Archive.Unverified; err != nil {
-		j.add(healthcheck.Finding{
+func (e backupChecks) archive() {
+	if err := e.Archive.Unverified; err != nil {
+		e.add(healthcheck.Finding{
 			Kind: ArchiveUnverified, Severity: healthcheck.Broken, Subject: "archive",
 			Text: healthcheck.Say(
 				"Entries may have been removed from the audit log, because this node has never seen their archived copy: %s",
 				err),
-			Cure: healthcheck.Say(
+			Remedy: healthcheck.Say(
 				"Give this node access to the complete archive. If no archive has these entries, someone has tampered with the database"),
 		})
 	}
 
-	if horizon := j.Archive.Horizon; horizon.After(j.Now) {
-		j.add(healthcheck.Finding{
+	if horizon := e.Archive.Horizon; horizon.After(e.Now) {
+		e.add(healthcheck.Finding{
 			Kind: ArchiveAhead, Severity: healthcheck.Warning, Subject: "archive",
 			Text: healthcheck.Say("Valid certificates that expire before %s may be in the archive, where they cannot be revoked",
 				healthcheck.Date(horizon)),
-			Cure: healthcheck.Say("Unless a clock was set that far ahead, someone has tampered with the database and the archive"),
+			Remedy: healthcheck.Say("Unless a clock was set that far ahead, someone has tampered with the database and the archive"),
 		})
 	}
 
-	if err := j.Archive.Stopped; err != nil {
-		j.add(healthcheck.Finding{
+	if err := e.Archive.Stopped; err != nil {
+		e.add(healthcheck.Finding{
 			Kind: ArchiveStopped, Severity: healthcheck.Warning, Subject: "archive",
-			Text: healthcheck.Say("The archive cannot be used, so the database grows and old proofs may fail: %s", err.Error()),
-			Cure: bucketCure(err, healthcheck.Say("Check the settings under archive; the server tries again every minute")),
+			Text:   healthcheck.Say("The archive cannot be used, so the database grows and old proofs may fail: %s", err.Error()),
+			Remedy: bucketRemedy(err, healthcheck.Say("Check the settings under archive; the server tries again every minute")),
 		})
 	}
 
-	if damaged := j.Archive.Damaged; len(damaged) > 0 {
-		j.add(healthcheck.Finding{
+	if damaged := e.Archive.Damaged; len(damaged) > 0 {
+		e.add(healthcheck.Finding{
 			Kind: ArchiveDamaged, Severity: healthcheck.Warning, Subject: "archive",
-			Text: healthcheck.Say("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0].Error()),
-			Cure: healthcheck.Say("Restore the file from a copy or an earlier version; the server detects it within a minute"),
+			Text:   healthcheck.Say("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0].Error()),
+			Remedy: healthcheck.Say("Restore the file from a copy or an earlier version; the server detects it within a minute"),
 		})
 	}
 }

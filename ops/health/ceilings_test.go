@@ -7,20 +7,20 @@ import (
 	"chancery/test/kit/expect"
 )
 
-func TestCeilingsToApproveAreNoted(t *testing.T) {
-	for check, ceilings := range map[string]health.Ceilings{
+func TestSigningLimitsToApproveAreNoted(t *testing.T) {
+	for check, signingLimits := range map[string]health.SigningLimits{
 		"no-ceilings":     {Lacking: true, Differing: 20},
 		"ceilings-differ": {Differing: 2},
 	} {
 		f := sound(year)
-		f.Ceilings = ceilings
+		f.SigningLimits = signingLimits
 
 		status := f.report().Status()
 		if len(status.Notes) != 1 {
 			t.Fatalf("the notes are %+v, want %s alone", status.Notes, check)
 		}
 		expect.Equal(t, "the check", status.Notes[0].Check, check)
-		expect.Contains(t, "the cure", status.Notes[0].Cure, "hsm ceilings propose")
+		expect.Contains(t, "the cure", status.Notes[0].Remedy, "hsm ceilings propose")
 		expect.Equal(t, "the state", status.State, "ok")
 	}
 }

@@ -14,17 +14,17 @@ import (
 var (
 	// CRLNotPublished reports that three consecutive uploads of a CRL to another host have failed. See docs/certificates/revocation.md.
 	CRLNotPublished = &healthcheck.Kind{
-		Name: "crl-upload", Job: healthcheck.Revocation, Event: event.CRLOld, NoticeSubject: "uploads to {subject}",
+		Name: "crl-upload", Job: healthcheck.Revocation, Event: event.CRLOld, NotificationSubject: "uploads to {subject}",
 	}
 
-	// NoticesFail reports that sending a notification has failed three times. See docs/operating/monitoring.md.
-	NoticesFail = &healthcheck.Kind{Name: "notices", Job: healthcheck.Server}
+	// NotificationsFail reports that sending a notification has failed three times. See docs/operating/monitoring.md.
+	NotificationsFail = &healthcheck.Kind{Name: "notices", Job: healthcheck.Server}
 )
 
 // deliveries names each target once. The key of a job begins with its target.
-func (j revocationChecks) deliveries() {
+func (e revocationChecks) deliveries() {
 	seen := map[[2]string]bool{}
-	for _, job := range j.Retried {
+	for _, job := range e.Retried {
 		target, _, _ := strings.Cut(job.Key, "/")
 		if seen[[2]string{job.Kind, target}] {
 			continue
@@ -32,35 +32,35 @@ func (j revocationChecks) deliveries() {
 		seen[[2]string{job.Kind, target}] = true
 
 		f := healthcheck.Finding{
-			Kind: NoticesFail, Severity: healthcheck.Warning, Subject: target,
-			Text: healthcheck.Say("Notifications do not reach %s", target),
-			Cure: "chancery notices test " + target,
+			Kind: NotificationsFail, Severity: healthcheck.Warning, Subject: target,
+			Text:   healthcheck.Say("Notifications do not reach %s", target),
+			Remedy: "chancery notices test " + target,
 		}
 		if job.Kind == publish.JobKind {
 			f.Kind = CRLNotPublished
 			f.Text = healthcheck.Say("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
-			f.Cure = healthcheck.Say("The server's log has the cause; check that entry of publish.targets")
+			f.Remedy = healthcheck.Say("The server's log has the cause; check that entry of publish.targets")
 
 			// Only a node that has tried knows what kind of failure it is. The others have its text.
-			cause := j.Uploads[job.Key]
+			cause := e.Uploads[job.Key]
 			if cause == nil && job.Error != "" {
 				cause = errors.New(job.Error)
 			}
 			if cause != nil {
 				f.Text = healthcheck.Say("Clients that fetch CRLs at %s miss revocations, because the upload fails: %s", target,
 					cause.Error())
-				f.Cure = bucketCure(cause, healthcheck.Say("Check that entry of publish.targets"))
+				f.Remedy = bucketRemedy(cause, healthcheck.Say("Check that entry of publish.targets"))
 			}
 		}
 
-		j.add(f)
+		e.add(f)
 	}
 }
 
 const bucketPage = "docs/operating/backup.md#back-up-to-a-bucket"
 
-// bucketCure returns the remedy for a failure that is due to the credentials of a bucket, and otherwise the general remedy.
-func bucketCure(cause error, general string) string {
+// bucketRemedy returns the remedy for a failure that is due to the credentials of a bucket, and otherwise the general remedy.
+func bucketRemedy(cause error, general string) string {
 	switch {
 	case errors.Is(cause, awsauth.ErrIncomplete):
 		return healthcheck.Say("Set the missing variable too, and restart the server; see %s", bucketPage)

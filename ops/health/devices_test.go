@@ -57,9 +57,9 @@ func TestExpiredRootOfDevicesIsCalledExpired(t *testing.T) {
 	expect.Contains(t, "the finding", findingAbout(t, healthcheck.Route{RootsEnd: start}).Text, "expired on")
 }
 
-func TestARouteMayBringItsCure(t *testing.T) {
-	for cure, want := range map[string]string{"": "Correct the policy: chancery apply -f DIR", "Ask Microsoft": "Ask Microsoft"} {
-		if got := findingAbout(t, healthcheck.Route{Err: errors.New("no"), Cure: cure}).Cure; got != want {
+func TestARouteMayBringItsRemedy(t *testing.T) {
+	for remedy, want := range map[string]string{"": "Correct the policy: chancery apply -f DIR", "Ask Microsoft": "Ask Microsoft"} {
+		if got := findingAbout(t, healthcheck.Route{Err: errors.New("no"), Remedy: remedy}).Remedy; got != want {
 			t.Errorf("the cure is %q, want %q", got, want)
 		}
 	}

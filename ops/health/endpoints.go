@@ -10,15 +10,15 @@ import (
 // itself works. See docs/certificates/issuing.md.
 var EndpointBroken = &healthcheck.Kind{Name: "endpoint", Job: healthcheck.Access, Event: event.EndpointBroken}
 
-func (j accessChecks) endpoints() {
-	for _, broken := range j.BrokenEndpoints {
+func (e accessChecks) endpoints() {
+	for _, broken := range e.BrokenEndpoints {
 		f := healthcheck.Finding{Kind: EndpointBroken, Severity: healthcheck.Warning, Subject: broken.String()}
-		f.Cure = healthcheck.Say("Install a new certificate there, with its chain")
+		f.Remedy = healthcheck.Say("Install a new certificate there, with its chain")
 
 		switch broken.Status {
 		case endpoint.Unreachable:
 			f.Text = healthcheck.Say("The endpoint %s cannot be reached: %s", f.Subject, broken.Problem)
-			f.Cure = healthcheck.Say("Check the service, or remove it from the list of endpoints")
+			f.Remedy = healthcheck.Say("Check the service, or remove it from the list of endpoints")
 		case endpoint.Revoked:
 			f.Text = healthcheck.Say("The endpoint %s serves a revoked certificate", f.Subject)
 		case endpoint.Expired:
@@ -27,6 +27,6 @@ func (j accessChecks) endpoints() {
 			f.Text = healthcheck.Say("Clients refuse the certificate of the endpoint %s: %s", f.Subject, string(broken.Status))
 		}
 
-		j.add(f)
+		e.add(f)
 	}
 }

@@ -42,7 +42,7 @@ type Live struct {
 	HSMsReady       bool
 	HSMsBusy        bool     // requests are being refused because the HSMs are at their limit
 	SpentRates      []string // see [hsmstore.Store.SpentRates]
-	Members         []hsmstore.MemberStatus
+	HSMs            []hsmstore.HSMStatus
 	Keys            []hsmstore.KeyInfo
 	Drift           []drift.Finding
 	Copies          []backup.CopyState
@@ -91,21 +91,21 @@ type Stored struct {
 	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster expires
 	Rotated         []Rotated
 	Quotas          []Quota
-	QuotasFree      time.Time         // the end of the hour for which they were read
-	Recipients      []Recipient       // recipients that are not removed
-	LeftOut         map[string]string // keys that no backup can hold, and why
-	FirstBackup     bool              // a development server is making its first backup
-	Machines        []admin.Machine   // all credentials that are not revoked
-	Begun           time.Time         // the date of entry 0; an account that is older came from a backup
-	Settings        error             // why the configuration file would not load at the next start
-	Ownerless       map[string]bool   // IDs of the service accounts whose owner may no longer give their roles
+	QuotasFree      time.Time              // the end of the hour for which they were read
+	Recipients      []Recipient            // recipients that are not removed
+	LeftOut         map[string]string      // keys that no backup can hold, and why
+	FirstBackup     bool                   // a development server is making its first backup
+	ServiceAccounts []admin.ServiceAccount // all credentials that are not revoked
+	Begun           time.Time              // the date of entry 0; an account that is older came from a backup
+	Settings        error                  // why the configuration file would not load at the next start
+	Ownerless       map[string]bool        // IDs of the service accounts whose owner may no longer give their roles
 	PolicyMistakes  []PolicyMistake
 	PatternMistakes []PatternMistake
 	Retried         []jobs.Job // CRL uploads and notifications that keep failing
-	Ceilings        Ceilings
+	SigningLimits   SigningLimits
 
-	Judges []func(*healthcheck.Present) healthcheck.Verdict // the evaluators of the features, each with the facts that it has collected
-	Use    Use                                              // empty in development
+	Evaluators []func(*healthcheck.Present) healthcheck.Verdict // the evaluators of the features, each with the facts that it has collected
+	Use        Use                                              // empty in development
 }
 
 // Issuer is an issuer with its CRLs.

@@ -13,7 +13,7 @@ import (
 )
 
 // featureChecks evaluate what the features declare.
-type featureChecks struct{ *judge }
+type featureChecks struct{ *evaluation }
 
 // Features are the checks that the features of a server declare.
 type Features struct {
@@ -134,29 +134,29 @@ func (o Off) guards(k *hsmstore.KeyInfo) bool {
 }
 
 // askFeatures lets each feature evaluate its facts. What they find waits in j.declared for its place in the report.
-func (j featureChecks) askFeatures() {
+func (e featureChecks) askFeatures() {
 	present := &healthcheck.Present{
-		Now: j.Now, Keys: j.Keys, Unsynchronized: j.Unsynchronized != nil,
-		Resting: j.resting(), LeftOut: j.LeftOut, BackupCure: j.backupCure(),
-		Key:             func(name string) *hsmstore.KeyInfo { return j.keyByName[name] },
-		KeyObstacle:     j.keyObstacle,
-		ProfileObstacle: func(profile string) *healthcheck.Obstacle { return j.routeObstacle(profile, "") },
-		CertificateEnds: j.certificateEnds(),
+		Now: e.Now, Keys: e.Keys, Unsynchronized: e.Unsynchronized != nil,
+		Resting: e.resting(), LeftOut: e.LeftOut, BackupRemedy: e.backupRemedy(),
+		Key:             func(name string) *hsmstore.KeyInfo { return e.keyByName[name] },
+		KeyObstacle:     e.keyObstacle,
+		ProfileObstacle: func(profile string) *healthcheck.Obstacle { return e.routeObstacle(profile, "") },
+		CertificateEnds: e.certificateEnds(),
 	}
 
-	for _, judge := range j.Judges {
-		v := judge(present)
-		j.declared.Findings = append(j.declared.Findings, v.Findings...)
-		j.declared.Ends = append(j.declared.Ends, v.Ends...)
+	for _, evaluate := range e.Evaluators {
+		v := evaluate(present)
+		e.declared.Findings = append(e.declared.Findings, v.Findings...)
+		e.declared.Ends = append(e.declared.Ends, v.Ends...)
 	}
 }
 
 // certificateEnds returns [healthcheck.Present.CertificateEnds]. A certificate below a revoked CA counts as none.
-func (j featureChecks) certificateEnds() func(key [32]byte, profile string) time.Time {
+func (e featureChecks) certificateEnds() func(key [32]byte, profile string) time.Time {
 	cut := map[[32]byte]bool{}
-	for n := range j.Issuers {
-		i := &j.Issuers[n]
-		cut[i.SPKI] = slices.ContainsFunc(j.chainOf(i), func(up *Issuer) bool { return up.Revoked })
+	for n := range e.Issuers {
+		i := &e.Issuers[n]
+		cut[i.SPKI] = slices.ContainsFunc(e.chainOf(i), func(up *Issuer) bool { return up.Revoked })
 	}
 
 	type keyProfile struct {
@@ -164,7 +164,7 @@ func (j featureChecks) certificateEnds() func(key [32]byte, profile string) time
 		profile string
 	}
 	last := map[keyProfile]time.Time{}
-	for c, ends := range j.KeyCertificates {
+	for c, ends := range e.KeyCertificates {
 		if at := (keyProfile{c.Key, c.Profile}); !cut[c.Issuer] && ends.After(last[at]) {
 			last[at] = ends
 		}
@@ -173,34 +173,34 @@ func (j featureChecks) certificateEnds() func(key [32]byte, profile string) time
 }
 
 // addDeclared moves the features' findings of one job and severity into the report.
-func (j *judge) addDeclared(job healthcheck.Job, severity healthcheck.Severity) {
+func (e *evaluation) addDeclared(job healthcheck.Job, severity healthcheck.Severity) {
 	var others []healthcheck.Finding
-	for _, f := range j.declared.Findings {
+	for _, f := range e.declared.Findings {
 		if f.Kind.Job == job && f.Severity == severity {
-			j.add(f)
+			e.add(f)
 		} else {
 			others = append(others, f)
 		}
 	}
-	j.declared.Findings = others
+	e.declared.Findings = others
 }
 
 // addAllDeclared moves all that is left of the features' verdicts into the report.
-func (j featureChecks) addAllDeclared() {
-	j.report.Findings = append(j.report.Findings, j.declared.Findings...)
-	j.report.Ends = append(j.report.Ends, j.declared.Ends...)
-	j.declared = healthcheck.Verdict{}
+func (e featureChecks) addAllDeclared() {
+	e.report.Findings = append(e.report.Findings, e.declared.Findings...)
+	e.report.Ends = append(e.report.Ends, e.declared.Ends...)
+	e.declared = healthcheck.Verdict{}
 }
 
 // unusedFeatures notes the features that could be turned off. Each answers strangers, and is code that a CA need not expose.
-func (j featureChecks) unusedFeatures() {
-	if len(j.Use.Unused) == 0 {
+func (e featureChecks) unusedFeatures() {
+	if len(e.Use.Unused) == 0 {
 		return
 	}
 
-	j.report.Notes = append(j.report.Notes, api.Note{
-		Check: noteFeaturesUnused,
-		Text:  healthcheck.Say("These features are enabled, but appear to be unused: %s", feature.Only(j.Use.Unused...)),
-		Cure:  healthcheck.Say("To disable them, restart the server with the setting features: %s", feature.Only(j.Use.Used...)),
+	e.report.Notes = append(e.report.Notes, api.Note{
+		Check:  noteFeaturesUnused,
+		Text:   healthcheck.Say("These features are enabled, but appear to be unused: %s", feature.Only(e.Use.Unused...)),
+		Remedy: healthcheck.Say("To disable them, restart the server with the setting features: %s", feature.Only(e.Use.Used...)),
 	})
 }

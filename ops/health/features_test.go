@@ -68,10 +68,10 @@ func TestFeaturesThatAreOffReportOnlyDangersToTheirData(t *testing.T) {
 			f := sound(year)
 			f.Keys = append(f.Keys, key("document", audit.PurposeDocument))
 			f.Off = health.Off{
-				Purposes: []audit.Purpose{audit.PurposeDocument, audit.PurposeCode, audit.PurposeSealing}, GenesisKey: "document",
+				Purposes: []audit.Purpose{audit.PurposeDocument, audit.PurposeCode, audit.PurposeEncryption}, GenesisKey: "document",
 			}
 			c.change(f)
-			f.Judges = []func(*healthcheck.Present) healthcheck.Verdict{f.Encryption.JudgeData}
+			f.Evaluators = []func(*healthcheck.Present) healthcheck.Verdict{f.Encryption.EvaluateData}
 
 			r := f.report()
 			if got := found(r); got != c.want {
@@ -90,7 +90,7 @@ func TestUse(t *testing.T) {
 		On:         feature.Only(feature.ACME, feature.Signing, feature.Encryption, feature.Devices, feature.Vault),
 		GenesisKey: "document",
 		Purposes: feature.Purposes{
-			{ID: audit.PurposeDocument, Feature: feature.Signing}, {ID: audit.PurposeSealing, Feature: feature.Encryption},
+			{ID: audit.PurposeDocument, Feature: feature.Signing}, {ID: audit.PurposeEncryption, Feature: feature.Encryption},
 		},
 		PolicyKinds: feature.PolicyKinds{{Name: "enrolment", Feature: feature.Devices}, {Name: "mount", Feature: feature.Vault}},
 		All: []feature.Running{
@@ -104,7 +104,7 @@ func TestUse(t *testing.T) {
 	}
 	setup := &healthcheck.Setup{
 		Policies: policy.NewSet(policy.Document{Kind: "mount", Name: "pki"}),
-		Keys:     []hsmstore.KeyInfo{key("document", audit.PurposeDocument), key("orders", audit.PurposeSealing)},
+		Keys:     []hsmstore.KeyInfo{key("document", audit.PurposeDocument), key("orders", audit.PurposeEncryption)},
 	}
 
 	use, err := features.Use(t.Context(), setup)
@@ -133,7 +133,7 @@ func TestUnusedFeaturesAreOnlyANote(t *testing.T) {
 		t.Fatalf("the notes are %+v, want one", status.Notes)
 	}
 	note := status.Notes[0]
-	if !strings.HasSuffix(note.Text, "[devices, vault]") || !strings.HasSuffix(note.Cure, "features: [acme, signing]") {
+	if !strings.HasSuffix(note.Text, "[devices, vault]") || !strings.HasSuffix(note.Remedy, "features: [acme, signing]") {
 		t.Errorf("the note is %+v, want the unused features and the setting", note)
 	}
 	if status.State != "ok" || len(status.Findings) > 0 || len(r.Troubles("https://ca.example")) > 0 || len(r.Public()) > 0 {

@@ -15,7 +15,7 @@ import (
 )
 
 // issuerChecks evaluate whether the CAs can issue certificates, and when they expire.
-type issuerChecks struct{ *judge }
+type issuerChecks struct{ *evaluation }
 
 // What stops certificates, now or later.
 var (
@@ -56,33 +56,33 @@ func setUp(r healthcheck.Route) bool {
 }
 
 // chainOf returns an issuer and the local ones above it.
-func (j *judge) chainOf(i *Issuer) (chain []*Issuer) {
-	for ; i != nil && !slices.Contains(chain, i); i = j.issuerByName[i.Parent] {
+func (e *evaluation) chainOf(i *Issuer) (chain []*Issuer) {
+	for ; i != nil && !slices.Contains(chain, i); i = e.issuerByName[i.Parent] {
 		chain = append(chain, i)
 	}
 	return chain
 }
 
 // issuerObstacle returns why an issuer signs no certificates now, or nil.
-func (j *judge) issuerObstacle(name string) *healthcheck.Obstacle {
-	i := j.issuerByName[name]
+func (e *evaluation) issuerObstacle(name string) *healthcheck.Obstacle {
+	i := e.issuerByName[name]
 	if i == nil {
-		return &healthcheck.Obstacle{Why: healthcheck.Say("there is no issuer %s", name), Cure: "chancery ca list"}
+		return &healthcheck.Obstacle{Why: healthcheck.Say("there is no issuer %s", name), Remedy: "chancery ca list"}
 	}
 
-	for _, up := range j.chainOf(i) {
+	for _, up := range e.chainOf(i) {
 		switch {
 		case up.Revoked:
-			return &healthcheck.Obstacle{Why: healthcheck.Say("the certificate of %s is revoked", up.Name), Cure: j.successorCure(up)}
-		case j.Now.After(up.NotAfter):
+			return &healthcheck.Obstacle{Why: healthcheck.Say("the certificate of %s is revoked", up.Name), Remedy: e.successorRemedy(up)}
+		case e.Now.After(up.NotAfter):
 			return &healthcheck.Obstacle{
-				Why:  healthcheck.Say("the certificate of %s expired at %s", up.Name, healthcheck.Date(up.NotAfter)),
-				Cure: j.successorCure(up),
+				Why:    healthcheck.Say("the certificate of %s expired at %s", up.Name, healthcheck.Date(up.NotAfter)),
+				Remedy: e.successorRemedy(up),
 			}
-		case j.Now.Before(up.NotBefore):
+		case e.Now.Before(up.NotBefore):
 			return &healthcheck.Obstacle{
-				Why:  healthcheck.Say("the certificate of %s is not valid before %s", up.Name, healthcheck.Date(up.NotBefore)),
-				Cure: healthcheck.Say("Check the clock, and if it is right: %s", j.successorCure(up)),
+				Why:    healthcheck.Say("the certificate of %s is not valid before %s", up.Name, healthcheck.Date(up.NotBefore)),
+				Remedy: healthcheck.Say("Check the clock, and if it is right: %s", e.successorRemedy(up)),
 			}
 		}
 	}
@@ -90,32 +90,32 @@ func (j *judge) issuerObstacle(name string) *healthcheck.Obstacle {
 	switch {
 	case i.Closed:
 		return &healthcheck.Obstacle{
-			Why:  healthcheck.Say("it is closed"),
-			Cure: healthcheck.Say("Name another issuer in these policies: %s", "chancery apply -f DIR"),
+			Why:    healthcheck.Say("it is closed"),
+			Remedy: healthcheck.Say("Name another issuer in these policies: %s", "chancery apply -f DIR"),
 		}
 	case i.Halted:
 		return &healthcheck.Obstacle{
-			Why: healthcheck.Say("its CRL is incorrect and has not been reissued yet"), Cure: "chancery audit verify",
+			Why: healthcheck.Say("its CRL is incorrect and has not been reissued yet"), Remedy: "chancery audit verify",
 		}
 	}
 
-	return j.certifyingObstacle(i.Key)
+	return e.certifyingObstacle(i.Key)
 }
 
 // certifyingObstacle returns why a key signs no certificates now, or nil. It may still sign CRLs, which are counted apart.
-func (j *judge) certifyingObstacle(key string) *healthcheck.Obstacle {
-	o := j.keyObstacle(key)
-	if o == nil && slices.Contains(j.SpentRates, key) {
-		return j.rateObstacle(key)
+func (e *evaluation) certifyingObstacle(key string) *healthcheck.Obstacle {
+	o := e.keyObstacle(key)
+	if o == nil && slices.Contains(e.SpentRates, key) {
+		return e.rateObstacle(key)
 	}
 	return o
 }
 
 // issuance finds the profiles and provisioners that cannot issue. All that one issuer stops are one finding.
-func (j issuerChecks) issuance() {
+func (e issuerChecks) issuance() {
 	works := map[string]bool{}
 	stopped := map[string][]string{} // by issuer
-	for _, r := range j.Routes {
+	for _, r := range e.Routes {
 		if !setUp(r) || isExcludedProfile(r) {
 			continue
 		}
@@ -127,18 +127,18 @@ func (j issuerChecks) issuance() {
 
 		if r.Err != nil {
 			works[name] = false
-			j.add(healthcheck.Finding{
+			e.add(healthcheck.Finding{
 				Kind: RouteBroken, Severity: healthcheck.Broken, Subject: name,
 				Text:   healthcheck.Say("Every request to %s is refused: %s", name, r.Err),
-				Cure:   cmp.Or(r.Cure, healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")),
+				Remedy: cmp.Or(r.Remedy, healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")),
 				Public: "a profile or provisioner cannot issue certificates",
 			})
 			continue
 		}
 
-		if o := j.certifyingObstacle(r.Key); r.Key != "" && o != nil {
+		if o := e.certifyingObstacle(r.Key); r.Key != "" && o != nil {
 			works[name] = false
-			j.add(j.stoppedByKey(r, o))
+			e.add(e.stoppedByKey(r, o))
 			continue
 		}
 
@@ -146,7 +146,7 @@ func (j issuerChecks) issuance() {
 			continue
 		}
 
-		o := j.issuerObstacle(r.Issuer)
+		o := e.issuerObstacle(r.Issuer)
 		if o == nil || o.Offline && r.Policy == "" { // users can wait for officers, programs cannot
 			continue
 		}
@@ -156,23 +156,23 @@ func (j issuerChecks) issuance() {
 			stopped[r.Issuer] = append(stopped[r.Issuer], name)
 		}
 	}
-	for _, r := range j.Routes {
+	for _, r := range e.Routes {
 		if affects := stopped[r.Issuer]; affects != nil {
 			delete(stopped, r.Issuer)
-			o := j.issuerObstacle(r.Issuer)
-			j.add(healthcheck.Finding{
+			o := e.issuerObstacle(r.Issuer)
+			e.add(healthcheck.Finding{
 				Kind: IssuerStopped, Severity: healthcheck.Broken, Subject: r.Issuer, Affects: affects,
 				Text:   healthcheck.Say("The issuer %s signs no certificates: %s", r.Issuer, o.Why),
-				Cure:   o.Cure,
+				Remedy: o.Remedy,
 				Public: "the issuer " + r.Issuer + " signs no certificates",
 			})
 		}
 	}
 
 	// What has stopped comes before the roots that end, and other warnings after them.
-	j.addDeclared(healthcheck.Certificates, healthcheck.Broken)
-	j.deviceRootEnds()
-	j.addDeclared(healthcheck.Certificates, healthcheck.Warning)
+	e.addDeclared(healthcheck.Certificates, healthcheck.Broken)
+	e.deviceRootEnds()
+	e.addDeclared(healthcheck.Certificates, healthcheck.Warning)
 
 	working := 0
 	for _, ok := range works {
@@ -180,24 +180,24 @@ func (j issuerChecks) issuance() {
 			working++
 		}
 	}
-	j.summarize(healthcheck.Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
-	if at := slices.IndexFunc(j.Routes, func(r healthcheck.Route) bool { return r.Policy != "" && !setUp(r) }); at >= 0 {
-		off := j.Routes[at]
-		j.summarize(healthcheck.Certificates, "%s; %s is off: %s", j.report.Summary[healthcheck.Certificates], nameOf(off), off.Err)
+	e.summarize(healthcheck.Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
+	if at := slices.IndexFunc(e.Routes, func(r healthcheck.Route) bool { return r.Policy != "" && !setUp(r) }); at >= 0 {
+		off := e.Routes[at]
+		e.summarize(healthcheck.Certificates, "%s; %s is off: %s", e.report.Summary[healthcheck.Certificates], nameOf(off), off.Err)
 	}
-	if excluded := j.excludedProfiles(); len(excluded) > 0 {
-		j.summarize(healthcheck.Certificates, "%s; server/names allows no name for the profiles %s",
-			j.report.Summary[healthcheck.Certificates], strings.Join(excluded, ", "))
+	if excluded := e.excludedProfiles(); len(excluded) > 0 {
+		e.summarize(healthcheck.Certificates, "%s; server/names allows no name for the profiles %s",
+			e.report.Summary[healthcheck.Certificates], strings.Join(excluded, ", "))
 	}
 }
 
 // stoppedByKey reports a route whose own key signs nothing. If that key was disabled, the route was stopped on purpose.
-func (j issuerChecks) stoppedByKey(r healthcheck.Route, o *healthcheck.Obstacle) healthcheck.Finding {
+func (e issuerChecks) stoppedByKey(r healthcheck.Route, o *healthcheck.Obstacle) healthcheck.Finding {
 	f := healthcheck.Finding{
-		Kind: RouteBroken, Severity: healthcheck.Warning, Subject: nameOf(r), Cure: o.Cure,
+		Kind: RouteBroken, Severity: healthcheck.Warning, Subject: nameOf(r), Remedy: o.Remedy,
 		Text: healthcheck.Say("Every request to %s is refused: %s", nameOf(r), o.Why),
 	}
-	if k := j.keyByName[r.Key]; k == nil || k.State != hsmstore.KeyDisabled {
+	if k := e.keyByName[r.Key]; k == nil || k.State != hsmstore.KeyDisabled {
 		f.Severity = healthcheck.Broken
 		f.Public = "a profile or provisioner cannot issue certificates"
 	}
@@ -209,8 +209,8 @@ func isExcludedProfile(r healthcheck.Route) bool {
 	return r.Policy == "" && errors.Is(r.Err, ca.ErrNoNameLeft)
 }
 
-func (j issuerChecks) excludedProfiles() (names []string) {
-	for _, r := range j.Routes {
+func (e issuerChecks) excludedProfiles() (names []string) {
+	for _, r := range e.Routes {
 		if isExcludedProfile(r) {
 			names = append(names, r.Profile)
 		}
@@ -219,11 +219,11 @@ func (j issuerChecks) excludedProfiles() (names []string) {
 }
 
 // deviceRootEnds announces the end of the roots that vouch for the devices of a route.
-func (j issuerChecks) deviceRootEnds() {
+func (e issuerChecks) deviceRootEnds() {
 	told := map[string]bool{} // a provisioner has a route for each profile
-	for _, r := range j.Routes {
+	for _, r := range e.Routes {
 		name := nameOf(r)
-		if r.RootsEnd.IsZero() || !j.within(3*healthcheck.Horizon, r.RootsEnd) || told[name] {
+		if r.RootsEnd.IsZero() || !e.within(3*healthcheck.Horizon, r.RootsEnd) || told[name] {
 			continue
 		}
 		told[name] = true
@@ -231,38 +231,38 @@ func (j issuerChecks) deviceRootEnds() {
 		ends := healthcheck.Date(r.RootsEnd)
 		f := healthcheck.Finding{
 			Kind: DeviceRootEnds, Severity: healthcheck.Warning, Subject: name, Ends: r.RootsEnd,
-			Text: healthcheck.Say("A root CA trusted for the devices of %s expires on %s", name, ends),
-			Cure: healthcheck.Say("Add the new root to the policy: %s", "chancery apply -f DIR"),
+			Text:   healthcheck.Say("A root CA trusted for the devices of %s expires on %s", name, ends),
+			Remedy: healthcheck.Say("Add the new root to the policy: %s", "chancery apply -f DIR"),
 		}
-		if j.within(0, r.RootsEnd) {
+		if e.within(0, r.RootsEnd) {
 			f.Severity = healthcheck.Broken
 			f.Text = healthcheck.Say("A root CA trusted for the devices of %s expired on %s, so these devices are refused", name, ends)
 			f.Public = "a root CA trusted for devices has expired"
 		}
-		j.add(f)
+		e.add(f)
 	}
 }
 
 // open reports whether an issuer is meant to sign certificates.
-func (j *judge) open(i *Issuer) bool {
-	return !i.Closed && !slices.ContainsFunc(j.chainOf(i), func(up *Issuer) bool { return up.Revoked })
+func (e *evaluation) open(i *Issuer) bool {
+	return !i.Closed && !slices.ContainsFunc(e.chainOf(i), func(up *Issuer) bool { return up.Revoked })
 }
 
 // reliance returns what needs an issuer, and which of them get shorter certificates because the issuer expires.
-func (j issuerChecks) reliance(i *Issuer) (all, shortened []string) {
+func (e issuerChecks) reliance(i *Issuer) (all, shortened []string) {
 	note := func(name string, validity time.Duration) {
 		if !slices.Contains(all, name) {
 			all = append(all, name)
 		}
-		if j.within(validity, i.NotAfter) && !slices.Contains(shortened, name) {
+		if e.within(validity, i.NotAfter) && !slices.Contains(shortened, name) {
 			shortened = append(shortened, name)
 		}
 	}
 
-	for _, r := range j.Routes {
+	for _, r := range e.Routes {
 		validity := r.Validity
 		if r.Shipped && r.Purpose == audit.PurposeTimestamp { // the check would warn for most of the issuer's lifetime
-			if !j.stamps {
+			if !e.stamps {
 				continue
 			}
 			validity = min(validity, i.NotAfter.Sub(i.NotBefore)/3)
@@ -273,9 +273,9 @@ func (j issuerChecks) reliance(i *Issuer) (all, shortened []string) {
 		}
 	}
 
-	for _, below := range j.Issuers {
+	for _, below := range e.Issuers {
 		relies := below.Parent == i.Name && below.Name != i.Name && i.Successor == "" // else its own successor goes to that one
-		if relies && j.open(&below) && !j.within(-healthcheck.Horizon, below.NotAfter) {
+		if relies && e.open(&below) && !e.within(-healthcheck.Horizon, below.NotAfter) {
 			// An adopted issuer may last as long as its root, which is no reason to warn from the first day.
 			note("issuer "+below.Name, min(below.NotAfter.Sub(below.NotBefore), i.NotAfter.Sub(i.NotBefore)/3))
 		}
@@ -285,16 +285,16 @@ func (j issuerChecks) reliance(i *Issuer) (all, shortened []string) {
 }
 
 // isParent reports whether an issuer has signed others. If none of them is in use, it was replaced, as in the rollover of a root.
-func (j issuerChecks) isParent(i *Issuer) bool {
-	return slices.ContainsFunc(j.Issuers, func(below Issuer) bool { return below.Parent == i.Name && below.Name != i.Name })
+func (e issuerChecks) isParent(i *Issuer) bool {
+	return slices.ContainsFunc(e.Issuers, func(below Issuer) bool { return below.Parent == i.Name && below.Name != i.Name })
 }
 
 // issuerEnds announces the end of each issuer twice: when it begins to shorten certificates, and at the horizon.
-func (j issuerChecks) issuerEnds() {
-	for n := range j.Issuers {
-		i := &j.Issuers[n]
-		all, shortened := j.reliance(i)
-		if !j.open(i) || len(all) == 0 && (j.isParent(i) || j.within(-healthcheck.Horizon, i.NotAfter)) {
+func (e issuerChecks) issuerEnds() {
+	for n := range e.Issuers {
+		i := &e.Issuers[n]
+		all, shortened := e.reliance(i)
+		if !e.open(i) || len(all) == 0 && (e.isParent(i) || e.within(-healthcheck.Horizon, i.NotAfter)) {
 			continue
 		}
 
@@ -302,11 +302,11 @@ func (j issuerChecks) issuerEnds() {
 		if i.Parent == i.Name && !i.External {
 			kind = EndOfRoot
 		}
-		j.addEnd(healthcheck.End{Kind: kind, Name: i.Name, At: i.NotAfter})
+		e.addEnd(healthcheck.End{Kind: kind, Name: i.Name, At: i.NotAfter})
 
-		f := healthcheck.Finding{Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
+		f := healthcheck.Finding{Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter, Remedy: e.successorRemedy(i)}
 		f.Public = "the certificate of the issuer " + i.Name + " ends at " + healthcheck.Date(i.NotAfter)
-		if j.Now.After(i.NotAfter) && len(all) > 0 { // what relies on it is reported as stopped
+		if e.Now.After(i.NotAfter) && len(all) > 0 { // what relies on it is reported as stopped
 			continue
 		}
 
@@ -314,59 +314,59 @@ func (j issuerChecks) issuerEnds() {
 			f.Kind, f.Affects = IssuerShortens, shortened
 			f.Text = healthcheck.Say("Certificates from %s are shortened, because its chain expires at %s", i.Name,
 				healthcheck.Date(i.NotAfter))
-			j.add(f)
+			e.add(f)
 		}
 
-		if j.within(healthcheck.Horizon, i.NotAfter) {
+		if e.within(healthcheck.Horizon, i.NotAfter) {
 			f.Kind, f.Affects = IssuerEnds, all
 			f.Text = healthcheck.Say("Clients reject all certificates of %s from %s, when its chain expires", i.Name,
 				healthcheck.Date(i.NotAfter))
-			j.add(f)
+			e.add(f)
 		}
 	}
 }
 
 // subordinateEnds announces the expiry of each CA whose key is elsewhere, until it is renewed or revoked. Only its owner can renew it, so a
 // CA that lasts long is announced 90 days ahead.
-func (j issuerChecks) subordinateEnds() {
-	for n := range j.Issuers {
-		cut := slices.ContainsFunc(j.chainOf(&j.Issuers[n]), func(up *Issuer) bool { return up.Revoked })
-		for _, s := range j.Issuers[n].Subordinates {
+func (e issuerChecks) subordinateEnds() {
+	for n := range e.Issuers {
+		cut := slices.ContainsFunc(e.chainOf(&e.Issuers[n]), func(up *Issuer) bool { return up.Revoked })
+		for _, s := range e.Issuers[n].Subordinates {
 			ends := s.Cert.NotAfter
-			if cut || s.Revoked != nil || s.Renewed || j.within(-healthcheck.Horizon, ends) {
+			if cut || s.Revoked != nil || s.Renewed || e.within(-healthcheck.Horizon, ends) {
 				continue
 			}
-			j.addEnd(healthcheck.End{Kind: EndOfSubordinate, Name: s.Name, At: ends})
-			if !j.within(min(3*healthcheck.Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
+			e.addEnd(healthcheck.End{Kind: EndOfSubordinate, Name: s.Name, At: ends})
+			if !e.within(min(3*healthcheck.Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
 				continue
 			}
 
 			renew := "chancery ca sign " + s.Name + " --csr FILE"
-			j.add(healthcheck.Finding{
+			e.add(healthcheck.Finding{
 				Kind: SubordinateEnds, Severity: healthcheck.Warning, Subject: s.Name, Ends: ends,
 				Text: healthcheck.Say("Clients reject all certificates of %s from %s, when its chain expires", s.Name,
 					healthcheck.Date(ends)),
-				Cure: healthcheck.Say("Have its owner create a new CSR, or revoke it if it is no longer used: %s", renew),
+				Remedy: healthcheck.Say("Have its owner create a new CSR, or revoke it if it is no longer used: %s", renew),
 			})
 		}
 	}
 }
 
 // routeObstacle returns why the keys of the cluster get no certificates of a profile, or nil. issuer may be "".
-func (j *judge) routeObstacle(profile, issuer string) *healthcheck.Obstacle {
-	at := slices.IndexFunc(j.Routes, func(r healthcheck.Route) bool { return r.Profile == profile && r.Policy == "" })
+func (e *evaluation) routeObstacle(profile, issuer string) *healthcheck.Obstacle {
+	at := slices.IndexFunc(e.Routes, func(r healthcheck.Route) bool { return r.Profile == profile && r.Policy == "" })
 	if at < 0 {
 		return nil // the database has not been read yet
 	}
 
-	r := j.Routes[at]
+	r := e.Routes[at]
 	if r.Err != nil && issuer == "" {
-		return &healthcheck.Obstacle{Why: r.Err.Error(), Cure: healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")}
+		return &healthcheck.Obstacle{Why: r.Err.Error(), Remedy: healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")}
 	}
 	issuer = cmp.Or(issuer, r.Issuer)
-	if i := j.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && j.Now.Before(i.NotAfter) {
-		return j.certifyingObstacle(i.Key) // the issuer is closed only to requests
+	if i := e.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && e.Now.Before(i.NotAfter) {
+		return e.certifyingObstacle(i.Key) // the issuer is closed only to requests
 	}
 
-	return j.issuerObstacle(issuer)
+	return e.issuerObstacle(issuer)
 }

@@ -11,9 +11,9 @@ import (
 	"chancery/hsmstore"
 )
 
-// Judge makes the report for a set of facts.
-func Judge(f *Facts) *Report {
-	j := newJudge(f)
+// Evaluate makes the report for a set of facts.
+func Evaluate(f *Facts) *Report {
+	j := newEvaluation(f)
 	server := serverChecks{j}
 	issuers := issuerChecks{j}
 	revocation := revocationChecks{j}
@@ -26,13 +26,13 @@ func Judge(f *Facts) *Report {
 	for _, check := range []func(){
 		features.askFeatures,
 		server.readiness, server.signer, server.alarms, server.damagedTables, server.witnesses,
-		server.clock, server.disks, server.members, server.settings,
+		server.clock, server.disks, server.hsms, server.settings,
 		issuers.issuance, issuers.unusableIssuers, issuers.issuerEnds, issuers.subordinateEnds, issuers.successors,
 		revocation.crls, revocation.responders, revocation.deliveries,
 		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
 		backups.restore, backups.archive,
 		access.https, access.credentials, access.policyMistakes, access.endpoints,
-		j.qualifySummaries, features.unusedFeatures, server.oneUser, server.ceilings, server.protection,
+		j.qualifySummaries, features.unusedFeatures, server.oneUser, server.signingLimits, server.protection,
 	} {
 		check()
 	}
@@ -41,8 +41,8 @@ func Judge(f *Facts) *Report {
 	return j.report
 }
 
-// judge holds what all checks share: the facts with their indexes, the report so far, and the questions that several checks ask.
-type judge struct {
+// evaluation holds what all checks share: the facts with their indexes, the report so far, and the questions that several checks ask.
+type evaluation struct {
 	*Facts
 	report       *Report
 	keyByName    map[string]*hsmstore.KeyInfo
@@ -51,8 +51,8 @@ type judge struct {
 	stamps       bool                // there is a key for timestamps
 }
 
-func newJudge(f *Facts) *judge {
-	j := &judge{
+func newEvaluation(f *Facts) *evaluation {
+	j := &evaluation{
 		Facts:        f,
 		report:       &Report{At: f.Now, Node: f.Node, Summary: map[healthcheck.Job]string{}, Facts: f},
 		keyByName:    make(map[string]*hsmstore.KeyInfo, len(f.Keys)),
@@ -71,49 +71,49 @@ func newJudge(f *Facts) *judge {
 	return j
 }
 
-func (j *judge) add(f healthcheck.Finding) { j.report.Findings = append(j.report.Findings, f) }
+func (e *evaluation) add(f healthcheck.Finding) { e.report.Findings = append(e.report.Findings, f) }
 
-func (j *judge) addEnd(end healthcheck.End) { j.report.Ends = append(j.report.Ends, end) }
+func (e *evaluation) addEnd(end healthcheck.End) { e.report.Ends = append(e.report.Ends, end) }
 
-func (j *judge) summarize(job healthcheck.Job, format string, args ...any) {
-	j.report.Summary[job] = fmt.Sprintf(format, args...)
+func (e *evaluation) summarize(job healthcheck.Job, format string, args ...any) {
+	e.report.Summary[job] = fmt.Sprintf(format, args...)
 }
 
 // qualifySummaries keeps a job that is broken from reading as if all were well, where the fault is the node's.
-func (j *judge) qualifySummaries() {
-	if !slices.ContainsFunc(j.report.Findings,
+func (e *evaluation) qualifySummaries() {
+	if !slices.ContainsFunc(e.report.Findings,
 		func(f healthcheck.Finding) bool { return f.Part != "" && f.Kind.Job == healthcheck.Server }) {
 		return
 	}
 	for _, job := range []healthcheck.Job{healthcheck.Certificates, healthcheck.Revocation, healthcheck.Keys} {
-		j.summarize(job, "this node cannot sign; %s", j.report.Summary[job])
+		e.summarize(job, "this node cannot sign; %s", e.report.Summary[job])
 	}
 }
 
 // within reports whether a time is past, or nearer than d.
-func (j *judge) within(d time.Duration, at time.Time) bool { return at.Sub(j.Now) <= d }
+func (e *evaluation) within(d time.Duration, at time.Time) bool { return at.Sub(e.Now) <= d }
 
 // keyObstacle returns why a key cannot be used now, or nil.
-func (j *judge) keyObstacle(name string) *healthcheck.Obstacle {
-	k := j.keyByName[name]
+func (e *evaluation) keyObstacle(name string) *healthcheck.Obstacle {
+	k := e.keyByName[name]
 	switch {
 	case k == nil || k.State == hsmstore.KeyDestroyed:
-		return &healthcheck.Obstacle{Why: healthcheck.Say("the key %s does not exist any more", name), Cure: "chancery key list"}
-	case k.State == hsmstore.KeyDisabled && (len(k.Members) > 0 || k.Purpose == audit.PurposeSealing):
+		return &healthcheck.Obstacle{Why: healthcheck.Say("the key %s does not exist any more", name), Remedy: "chancery key list"}
+	case k.State == hsmstore.KeyDisabled && (len(k.Members) > 0 || k.Purpose == audit.PurposeEncryption):
 		return &healthcheck.Obstacle{
-			Why: healthcheck.Say("the key %s is disabled", name), Cure: "chancery key enable " + name + " --reason TEXT",
+			Why: healthcheck.Say("the key %s is disabled", name), Remedy: "chancery key enable " + name + " --reason TEXT",
 		}
 	case k.Lost():
-		return &healthcheck.Obstacle{Why: healthcheck.Say("the key %s was lost with its HSMs", name), Cure: j.lostKeyCure(k)}
+		return &healthcheck.Obstacle{Why: healthcheck.Say("the key %s was lost with its HSMs", name), Remedy: e.lostKeyRemedy(k)}
 	case k.State == hsmstore.KeyQuarantined:
 		return &healthcheck.Obstacle{
-			Why:  healthcheck.Say("the key %s reused an ECDSA nonce and is quarantined", name),
-			Cure: healthcheck.Say("Revoke everything that it signed, and replace it"),
+			Why:    healthcheck.Say("the key %s reused an ECDSA nonce and is quarantined", name),
+			Remedy: healthcheck.Say("Revoke everything that it signed, and replace it"),
 		}
 	case k.State == hsmstore.KeyUnproved:
 		return &healthcheck.Obstacle{
-			Why:  healthcheck.Say("the key %s has not been verified on every HSM", name),
-			Cure: healthcheck.Say("Repeat the request that creates this key, or remove the key: %s", "chancery key destroy "+name),
+			Why:    healthcheck.Say("the key %s has not been verified on every HSM", name),
+			Remedy: healthcheck.Say("Repeat the request that creates this key, or remove the key: %s", "chancery key destroy "+name),
 		}
 	case len(k.Ready) > 0 && k.Unwitnessed != nil:
 		return unwitnessed(k)
@@ -121,17 +121,17 @@ func (j *judge) keyObstacle(name string) *healthcheck.Obstacle {
 		return nil
 	}
 
-	for _, m := range j.Members {
+	for _, m := range e.HSMs {
 		if m.Role == hsmstore.RoleOffline && slices.Contains(k.Members, m.Name) {
 			return &healthcheck.Obstacle{
 				Why:     healthcheck.Say("the key %s is on the offline HSM %s", name, m.Name),
-				Cure:    "chancery hsm activate " + m.Name + " --reason TEXT",
+				Remedy:  "chancery hsm activate " + m.Name + " --reason TEXT",
 				Offline: true,
 			}
 		}
 	}
 
-	return &healthcheck.Obstacle{Why: healthcheck.Say("no HSM that holds the key %s can use it", name), Cure: "chancery doctor"}
+	return &healthcheck.Obstacle{Why: healthcheck.Say("no HSM that holds the key %s can use it", name), Remedy: "chancery doctor"}
 }
 
 // someOf lists the first few names.

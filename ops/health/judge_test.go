@@ -50,10 +50,10 @@ func key(name string, purpose audit.Purpose) hsmstore.KeyInfo {
 	return hsmstore.KeyInfo{KeyRecord: record, Ready: []string{"alpha"}}
 }
 
-func issuer(name string, life time.Duration, now time.Time) health.Issuer {
+func issuer(name string, lifetime time.Duration, now time.Time) health.Issuer {
 	return health.Issuer{
 		IssuerInfo: ca.IssuerInfo{Name: name, Parent: "root", Key: name},
-		SPKI:       sha256.Sum256([]byte(name)), NotBefore: start, NotAfter: start.Add(life),
+		SPKI:       sha256.Sum256([]byte(name)), NotBefore: start, NotAfter: start.Add(lifetime),
 		CRLs: []ca.CRLRecord{{Number: 1, ThisUpdate: now, Renew: now.Add(day / 2), NextUpdate: now.Add(day)}},
 	}
 }
@@ -71,22 +71,22 @@ type facts struct {
 	Encryption kms.HealthFacts
 }
 
-func (f *facts) report() *health.Report { return health.Judge(&f.Facts) }
+func (f *facts) report() *health.Report { return health.Evaluate(&f.Facts) }
 
 // sound is a CA of some age in which nothing but time has passed.
 func sound(age time.Duration) *facts {
 	now := start.Add(age)
 	f := &facts{Facts: health.Facts{Now: now, Node: "n1"}}
-	f.Judges = []func(*healthcheck.Present) healthcheck.Verdict{
-		func(p *healthcheck.Present) healthcheck.Verdict { return f.Encryption.Judge(p) },
-		func(p *healthcheck.Present) healthcheck.Verdict { return f.Judge(p) },
+	f.Evaluators = []func(*healthcheck.Present) healthcheck.Verdict{
+		func(p *healthcheck.Present) healthcheck.Verdict { return f.Encryption.Evaluate(p) },
+		func(p *healthcheck.Present) healthcheck.Verdict { return f.Evaluate(p) },
 	}
 
 	f.HSMsReady = true
-	f.Members = []hsmstore.MemberStatus{{Name: "alpha", State: hsmstore.Up}, {Name: "beta", State: hsmstore.Up}}
+	f.HSMs = []hsmstore.HSMStatus{{Name: "alpha", State: hsmstore.Up}, {Name: "beta", State: hsmstore.Up}}
 	f.Keys = []hsmstore.KeyInfo{
 		key("root", audit.PurposeIssuer), key("issuing", audit.PurposeIssuer), key("responder", audit.PurposeOCSP),
-		key("release", audit.PurposeCode), key("orders", audit.PurposeSealing), key("orders.v2", audit.PurposeSealing),
+		key("release", audit.PurposeCode), key("orders", audit.PurposeEncryption), key("orders.v2", audit.PurposeEncryption),
 	}
 	f.HTTPS = &x509.Certificate{NotBefore: now.Add(-day), NotAfter: now.Add(89 * day)}
 	f.Disks = []health.Disk{{Use: "journal", Dir: "/var/lib/chancery", Free: 50 << 30, Size: 100 << 30}}
@@ -113,10 +113,12 @@ func certificate(key, profile string) ca.KeyCertificate {
 	return ca.KeyCertificate{Key: sha256.Sum256([]byte(key)), Issuer: sha256.Sum256([]byte("issuing")), Profile: profile}
 }
 
-func machine(f *facts, name string, age, left time.Duration) *admin.Machine {
-	id := strconv.Itoa(len(f.Machines))
-	f.Machines = append(f.Machines, admin.Machine{ID: id, Name: name, Created: f.Now.Add(-age), Expires: f.Now.Add(left)})
-	return &f.Machines[len(f.Machines)-1]
+func serviceAccount(f *facts, name string, age, left time.Duration) *admin.ServiceAccount {
+	id := strconv.Itoa(len(f.ServiceAccounts))
+	f.ServiceAccounts = append(f.ServiceAccounts, admin.ServiceAccount{
+		ID: id, Name: name, Created: f.Now.Add(-age), Expires: f.Now.Add(left),
+	})
+	return &f.ServiceAccounts[len(f.ServiceAccounts)-1]
 }
 
 func quota(f *facts, inHour, inAll uint64, left time.Duration) {
@@ -127,7 +129,7 @@ func quota(f *facts, inHour, inAll uint64, left time.Duration) {
 }
 
 func offlineRoot(f *facts) {
-	f.Members = append(f.Members, hsmstore.MemberStatus{Name: "safe", State: hsmstore.Inactive, Role: hsmstore.RoleOffline})
+	f.HSMs = append(f.HSMs, hsmstore.HSMStatus{Name: "safe", State: hsmstore.Inactive, Role: hsmstore.RoleOffline})
 	f.Keys[root].Members, f.Keys[root].Ready = []string{"safe"}, nil
 }
 
@@ -274,47 +276,47 @@ func TestJudge(t *testing.T) {
 			f.Recipients[0].Daily, f.Uptime, f.UnwrittenBackup = true, time.Second, errors.New("not a directory")
 		}, "backup-old far"},
 		{"credentials", func(f *facts) {
-			machine(f, "due", 300*day, 20*day)
-			machine(f, "later", 300*day, 40*day)
-			machine(f, "short-lived", day, 6*day)
-			machine(f, "never-used", 300*day, -day)
-			machine(f, "lapsed", 300*day, -day).LastUsed = start
-			machine(f, "replaced", 300*day, -day).LastUsed = start
-			machine(f, "replaced", day, 300*day)
-			machine(f, "long-ago", 3*year, -2*year).LastUsed = start
-			machine(f, "one-task", 3*day, -2*day).LastUsed = start
+			serviceAccount(f, "due", 300*day, 20*day)
+			serviceAccount(f, "later", 300*day, 40*day)
+			serviceAccount(f, "short-lived", day, 6*day)
+			serviceAccount(f, "never-used", 300*day, -day)
+			serviceAccount(f, "lapsed", 300*day, -day).LastUsed = start
+			serviceAccount(f, "replaced", 300*day, -day).LastUsed = start
+			serviceAccount(f, "replaced", day, 300*day)
+			serviceAccount(f, "long-ago", 3*year, -2*year).LastUsed = start
+			serviceAccount(f, "one-task", 3*day, -2*day).LastUsed = start
 		}, "credential-ends lapsed!, credential-ends long-ago!, credential-ends due"},
 		{"a token that ran out unused after it renewed itself", func(f *facts) {
-			m := machine(f, "shop", 300*day, -day)
+			m := serviceAccount(f, "shop", 300*day, -day)
 			m.TokenLife, m.AccountEnds, m.RenewedItself = 7*day, f.Now.Add(60*day), true
 		}, "credential-ends shop!"},
 		{"a recovery has lost the newest token", func(f *facts) {
 			for i, left := range []time.Duration{-2 * day, -day} {
-				m := machine(f, "shop", 300*day, left)
+				m := serviceAccount(f, "shop", 300*day, left)
 				m.ID, m.Account, m.Replaced, m.LastUsed = strconv.Itoa(i), "shop", f.Now.Add(-3*day), start
 			}
 		}, "credential-ends shop!"},
 		{"tokens from a backup", func(f *facts) {
 			f.Begun = f.Now.Add(-time.Hour)
 			for _, name := range []string{"seen", "unseen"} {
-				m := machine(f, name, 100*day, 6*day)
+				m := serviceAccount(f, name, 100*day, 6*day)
 				m.TokenLife, m.AccountEnds = 7*day, f.Now.Add(200*day)
 			}
-			f.Machines[0].LastUsed = f.Now
-			machine(f, "plain", 100*day, year)
+			f.ServiceAccounts[0].LastUsed = f.Now
+			serviceAccount(f, "plain", 100*day, year)
 		}, "credential-replaced unseen"},
 		{"an old credential has ended, and the new one was never used", func(f *facts) {
-			old := machine(f, "shop", 100*day, -day)
+			old := serviceAccount(f, "shop", 100*day, -day)
 			old.ID, old.Replaced, old.LastUsed = "shop", f.Now.Add(-2*day), f.Now.Add(-3*day)
-			machine(f, "shop", 100*day, year).Account = "shop"
+			serviceAccount(f, "shop", 100*day, year).Account = "shop"
 		}, "credential-replaced shop!"},
 		{"settings no longer load", func(f *facts) { f.Settings = errors.New("unknown key") }, "settings n1"},
 		{"PIN changed", func(f *facts) {
-			f.Drift = []drift.Finding{{Kind: drift.PIN, Member: "beta", Detail: "rejected", Cure: drift.Cures[drift.PIN]}}
+			f.Drift = []drift.Finding{{Kind: drift.PIN, HSM: "beta", Detail: "rejected", Remedy: drift.Remedies[drift.PIN]}}
 		}, "hsm-pin beta"},
 		{"accounts that renew their tokens", func(f *facts) {
 			renewing := func(name string, tokenLeft, accountLeft time.Duration) {
-				m := machine(f, name, 300*day, tokenLeft)
+				m := serviceAccount(f, name, 300*day, tokenLeft)
 				m.TokenLife, m.AccountEnds = 7*day, f.Now.Add(accountLeft)
 			}
 			renewing("fresh", 6*day, 60*day)
@@ -323,9 +325,9 @@ func TestJudge(t *testing.T) {
 		}, "credential-ends overdue, credential-ends ending"},
 		{"replaced credentials", func(f *facts) {
 			rotated := func(name string, since, oldUsed, newUsed time.Duration) {
-				old := machine(f, name, 100*day, 4*day-since)
+				old := serviceAccount(f, name, 100*day, 4*day-since)
 				old.ID, old.Replaced, old.LastUsed = name, f.Now.Add(-since), f.Now.Add(-oldUsed)
-				next := machine(f, name, 100*day, year)
+				next := serviceAccount(f, name, 100*day, year)
 				next.Account = name
 				if newUsed > 0 {
 					next.LastUsed = f.Now.Add(-newUsed)
@@ -339,25 +341,25 @@ func TestJudge(t *testing.T) {
 		}, "credential-replaced forgotten, credential-replaced shared"},
 		{"accounts beside routes without a profile", func(f *facts) {
 			f.Routes = append(f.Routes, healthcheck.Route{Policy: "ssh default users", KeyAlone: true, Key: "release"})
-			machine(f, "token", day, year)
+			serviceAccount(f, "token", day, year)
 		}, ""},
 		{"no client certificate, as after a restore", func(f *facts) {
-			machine(f, "shop", day, year).Kind = admin.MachineCertificate
+			serviceAccount(f, "shop", day, year).Kind = admin.ServiceAccountCertificate
 		}, "client-certificate shop!"},
 		{"client certificate expired", func(f *facts) {
-			m := machine(f, "shop", 100*day, year)
-			m.Kind = admin.MachineCertificate
+			m := serviceAccount(f, "shop", 100*day, year)
+			m.Kind = admin.ServiceAccountCertificate
 			m.Secret = certificate("shop", "tls-server").Key
 			f.KeyCertificates[certificate("shop", "tls-server")] = f.Now.Add(-day)
 		}, "client-certificate shop!"},
 		{"owner of a program in use left", func(f *facts) {
-			m := machine(f, "shop", day, year)
+			m := serviceAccount(f, "shop", day, year)
 			m.LastUsed = start
 			f.Ownerless = map[string]bool{m.ID: true}
 		}, "credential-ownerless shop!"},
 		{"client certificate not renewed", func(f *facts) {
-			m := machine(f, "shop", day, year)
-			m.Kind = admin.MachineCertificate
+			m := serviceAccount(f, "shop", day, year)
+			m.Kind = admin.ServiceAccountCertificate
 			m.Secret = certificate("shop", "tls-server").Key
 			f.KeyCertificates[certificate("shop", "tls-server")] = f.Now.Add(day)
 		}, "client-certificate shop"},
@@ -370,13 +372,13 @@ func TestJudge(t *testing.T) {
 			f.PatternMistakes = []health.PatternMistake{{Policy: "login ci", Mistake: mistake}}
 		}, "matches-nobody login ci"},
 		{"owner left", func(f *facts) {
-			machine(f, "shop", day, year).ID = "1"
+			serviceAccount(f, "shop", day, year).ID = "1"
 			f.Ownerless = map[string]bool{"1": true}
 		}, "credential-ownerless shop"},
 		{"own certificate overdue", func(f *facts) { f.HTTPS.NotBefore = f.Now.Add(-year); f.HTTPS.NotAfter = f.Now.Add(day) },
 			"https-certificate n1"},
 		{"own certificate expired", func(f *facts) { f.HTTPS.NotAfter = f.Now.Add(-time.Hour) }, "https-certificate n1!"},
-		{"HSM down", func(f *facts) { f.Members[1].State = hsmstore.Down }, "hsm-down beta"},
+		{"HSM down", func(f *facts) { f.HSMs[1].State = hsmstore.Down }, "hsm-down beta"},
 		{"no HSM", func(f *facts) { f.HSMsReady, f.Keys[release].Ready = false, nil }, "no-hsm HSMs!"},
 		{"HSMs at their limit", func(f *facts) { f.HSMsBusy = true }, "hsm-busy HSMs"},
 		{"disk low", func(f *facts) { f.Disks[0].Free = 4 << 30 }, "disk-low journal"},
@@ -405,8 +407,8 @@ func TestJudge(t *testing.T) {
 		}
 
 		for _, one := range r.Findings {
-			if one.Text == "" || one.Cure == "" || strings.Contains(one.Text+one.Cure, "%!") {
-				t.Errorf("%s: text %q, cure %q", c.name, one.Text, one.Cure)
+			if one.Text == "" || one.Remedy == "" || strings.Contains(one.Text+one.Remedy, "%!") {
+				t.Errorf("%s: text %q, cure %q", c.name, one.Text, one.Remedy)
 			}
 			manual.Read(t, doclink.Check(one.Kind.Name)) // fails unless the link of the finding works
 			if one.Kind.Event != "" && !slices.Contains(event.Subscribable, one.Kind.Event) {
@@ -421,12 +423,12 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestCuresOfKeys(t *testing.T) {
+func TestRemediesOfKeys(t *testing.T) {
 	succeed := func(f *facts) { f.Issuers[root].Successor = "root-2" }
 	for _, c := range []struct {
-		lost       []int
-		change     func(f *facts)
-		want, cure string
+		lost         []int
+		change       func(f *facts)
+		want, remedy string
 	}{
 		{[]int{orders}, func(*facts) {}, "key-stopped orders", "chancery key destroy orders"},
 		{[]int{ordersTwo}, func(*facts) {}, "key-stopped orders.v2", "chancery key rotate orders"},
@@ -445,13 +447,13 @@ func TestCuresOfKeys(t *testing.T) {
 		lose(f, c.lost...)
 		c.change(f)
 		r := f.report()
-		if first, _, _ := strings.Cut(found(r), ", "); first != c.want || !strings.Contains(r.Findings[0].Cure, c.cure) {
-			t.Errorf("lost %v: want %s with the cure %q, found %+v", c.lost, c.want, c.cure, r.Findings)
+		if first, _, _ := strings.Cut(found(r), ", "); first != c.want || !strings.Contains(r.Findings[0].Remedy, c.remedy) {
+			t.Errorf("lost %v: want %s with the cure %q, found %+v", c.lost, c.want, c.remedy, r.Findings)
 		}
 	}
 }
 
-func TestCredentialsOfBucketsHaveACauseAndACure(t *testing.T) {
+func TestCredentialsOfBucketsHaveACauseAndARemedy(t *testing.T) {
 	for place, fail := range map[string]func(*facts, error){
 		"the archive": func(f *facts, err error) { f.Archive.Stopped = err },
 		"a copy": func(f *facts, err error) {
@@ -462,7 +464,7 @@ func TestCredentialsOfBucketsHaveACauseAndACure(t *testing.T) {
 			f.Uploads = map[string]error{"cdn/ab/0": err}
 		},
 	} {
-		for cause, cure := range map[error]string{
+		for cause, remedy := range map[error]string{
 			awsauth.ErrMissing:             "Give the server an AWS role",
 			awsauth.ErrIncomplete:          "Set the missing variable",
 			awsauth.ErrRoleRefused:         "trust policy",
@@ -474,7 +476,7 @@ func TestCredentialsOfBucketsHaveACauseAndACure(t *testing.T) {
 			fail(f, fmt.Errorf("sending: %w", cause))
 			finding := f.report().Findings[0]
 			expect.Contains(t, "the finding about "+place, finding.Text, cause.Error())
-			expect.Contains(t, "its cure", finding.Cure, cure)
+			expect.Contains(t, "its cure", finding.Remedy, remedy)
 		}
 	}
 }
@@ -538,7 +540,7 @@ func TestEndOfRoot(t *testing.T) {
 // Receivers of released events recognize a trouble by its subject, and see no flood.
 func TestTroubles(t *testing.T) {
 	f := sound(year)
-	f.Members[1].State = hsmstore.Down
+	f.HSMs[1].State = hsmstore.Down
 	f.CRLsReplaced = []string{"the clock had run ahead"}
 	for i := range 5000 {
 		k := key(fmt.Sprint("k", i), audit.PurposeDecrypt)
@@ -558,7 +560,7 @@ func TestTroubles(t *testing.T) {
 	}
 }
 
-func BenchmarkJudge(b *testing.B) {
+func BenchmarkEvaluate(b *testing.B) {
 	f := sound(year)
 	for i := range 5000 {
 		f.Keys = append(f.Keys, key(fmt.Sprint("k", i), audit.PurposeCode))

@@ -8,32 +8,32 @@ import (
 	"chancery/hsmstore"
 )
 
-// lostKeyCure returns the next step after the loss of a key.
-func (j *judge) lostKeyCure(k *hsmstore.KeyInfo) string {
-	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Key == k.Name }); at >= 0 {
-		return j.lostIssuerCure(&j.Issuers[at])
+// lostKeyRemedy returns the next step after the loss of a key.
+func (e *evaluation) lostKeyRemedy(k *hsmstore.KeyInfo) string {
+	if at := slices.IndexFunc(e.Issuers, func(i Issuer) bool { return i.Key == k.Name }); at >= 0 {
+		return e.lostIssuerRemedy(&e.Issuers[at])
 	}
-	if k.Purpose == audit.PurposeSealing {
+	if k.Purpose == audit.PurposeEncryption {
 		return healthcheck.Say("Data encrypted with this key cannot be decrypted. Record that the key is gone: %s",
 			"chancery key destroy "+k.Name)
 	}
 	return healthcheck.Say("Replace it with a new key, then record that this key is gone: %s", "chancery key destroy "+k.Name)
 }
 
-// lostIssuerCure returns the next step for an issuer whose key is lost. CAs are replaced from the top down.
-func (j *judge) lostIssuerCure(i *Issuer) string {
-	for _, up := range j.chainOf(i) {
+// lostIssuerRemedy returns the next step for an issuer whose key is lost. CAs are replaced from the top down.
+func (e *evaluation) lostIssuerRemedy(i *Issuer) string {
+	for _, up := range e.chainOf(i) {
 		if up.Lost && up.Successor == "" {
 			i = up
 		}
 	}
 
-	if below := j.openBelow(i); below != nil && i.Successor != "" {
+	if below := e.openBelow(i); below != nil && i.Successor != "" {
 		i = below
 	}
 
 	rotate := "chancery ca rotate " + i.Name
-	parent := j.issuerByName[i.Parent]
+	parent := e.issuerByName[i.Parent]
 	switch {
 	case i.External:
 		return healthcheck.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
@@ -50,11 +50,11 @@ func (j *judge) lostIssuerCure(i *Issuer) string {
 }
 
 // openBelow returns the highest open issuer below one, or nil.
-func (j *judge) openBelow(i *Issuer) (highest *Issuer) {
-	for n := range j.Issuers {
-		below := &j.Issuers[n]
-		chain := j.chainOf(below)
-		if j.open(below) && slices.Contains(chain[1:], i) && (highest == nil || len(chain) < len(j.chainOf(highest))) {
+func (e *evaluation) openBelow(i *Issuer) (highest *Issuer) {
+	for n := range e.Issuers {
+		below := &e.Issuers[n]
+		chain := e.chainOf(below)
+		if e.open(below) && slices.Contains(chain[1:], i) && (highest == nil || len(chain) < len(e.chainOf(highest))) {
 			highest = below
 		}
 	}
@@ -63,10 +63,10 @@ func (j *judge) openBelow(i *Issuer) (highest *Issuer) {
 
 // abandoned reports whether all has been done for an issuer whose key is lost: it and those below it are replaced, and no CA here
 // can revoke it.
-func (j *judge) abandoned(i *Issuer) bool {
-	parent := j.issuerByName[i.Parent]
+func (e *evaluation) abandoned(i *Issuer) bool {
+	parent := e.issuerByName[i.Parent]
 	if !i.Lost || parent == nil || !parent.Lost {
 		return false
 	}
-	return (i.Closed || parent == i && i.Successor != "") && j.openBelow(i) == nil
+	return (i.Closed || parent == i && i.Successor != "") && e.openBelow(i) == nil
 }

@@ -54,7 +54,7 @@ func New(node string, sources Sources) *Monitor { return &Monitor{node: node, so
 
 // Unready returns why this node can sign nothing now, or nil. It writes to the database, but reads nothing from it.
 func (m *Monitor) Unready(ctx context.Context) *healthcheck.Finding {
-	j := newJudge(&Facts{Probed: m.sources.Probe(ctx), Live: m.sources.Live(false)})
+	j := newEvaluation(&Facts{Probed: m.sources.Probe(ctx), Live: m.sources.Live(false)})
 	serverChecks{j}.readiness()
 	if len(j.report.Findings) == 0 {
 		return nil
@@ -108,7 +108,7 @@ func (m *Monitor) report(ctx context.Context, recentEnough func(begun time.Time)
 		f.Unwritten, f.Unread = errHangs, errHangs
 	}
 	f.Live = m.sources.Live(true)
-	r := Judge(f)
+	r := Evaluate(f)
 
 	m.mu.Lock()
 	m.recent, m.took = r, time.Since(f.Now)

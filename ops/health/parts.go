@@ -34,28 +34,28 @@ import (
 
 // Parts are the parts of a running server. They implement [Sources].
 type Parts struct {
-	Node      string
-	Started   time.Time
-	Ledger    *audit.Ledger
-	Sweeper   *verify.Sweeper
-	HSM       *hsmstore.Store
-	Authority *ca.Authority
-	Publisher *revocation.Publisher
-	Policies  *policy.Book
-	Copies    *backup.Copies
-	Sets      *sets.Keeper
-	Uploads   *publish.Publisher
-	Keyless   keyless.Issuers
-	Endpoints *endpoint.Watcher
-	Ceilings  CeilingSource
-	Features  Features
-	Dev       bool // features are on to be tried, so none is noted as unused
+	Node          string
+	Started       time.Time
+	Ledger        *audit.Ledger
+	Sweeper       *verify.Sweeper
+	HSM           *hsmstore.Store
+	Authority     *ca.Authority
+	Publisher     *revocation.Publisher
+	Policies      *policy.Book
+	Copies        *backup.Copies
+	Sets          *sets.Keeper
+	Uploads       *publish.Publisher
+	Keyless       keyless.Issuers
+	Endpoints     *endpoint.Watcher
+	SigningLimits SigningLimitSource
+	Features      Features
+	Dev           bool // features are on to be tried, so none is noted as unused
 
-	Rows     Rows
-	Quotas   Quotas
-	Entries  audit.FindStorage
-	Jobs     jobs.Storage
-	Machines *admin.Machines
+	Rows            Rows
+	Quotas          Quotas
+	Entries         audit.FindStorage
+	Jobs            jobs.Storage
+	ServiceAccounts *admin.ServiceAccounts
 
 	Disks        []Disk
 	SignerFolder protocol.SignerFolder // "" in an installation without a separate signer
@@ -103,7 +103,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Uptime = time.Since(p.Started)
 	l.HSMsBusy = time.Since(p.HSM.LastOverload()) < busyFor
 	l.SpentRates = p.HSM.SpentRates()
-	l.Members = p.HSM.Members()
+	l.HSMs = p.HSM.HSMs()
 	l.Keys = p.HSM.Keys()
 	l.Off = p.Features.off()
 	l.Copies = p.Copies.States()
@@ -146,7 +146,7 @@ func (p *Parts) Probe(ctx context.Context) (out Probed) {
 
 // Stored implements [Sources].
 func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
-	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Unix(0, 0)); err != nil {
+	if s.ServiceAccounts, err = p.ServiceAccounts.Storage.LiveServiceAccounts(ctx, time.Unix(0, 0)); err != nil {
 		return s, fmt.Errorf("reading service accounts: %w", err)
 	}
 
@@ -158,17 +158,17 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	s.Settings = p.LoadSettings()
 
 	for _, read := range []func(context.Context, *Stored) error{
-		p.readIssuers, p.readRecipients, p.readSetup, p.readRetried, p.readSchedules, p.readPolicyMistakes, p.readCeilings,
+		p.readIssuers, p.readRecipients, p.readSetup, p.readRetried, p.readSchedules, p.readPolicyMistakes, p.readSigningLimits,
 	} {
 		if err := read(ctx, &s); err != nil {
 			return s, err
 		}
 	}
 
-	if s.Machines, err = p.Machines.WithKeyProblems(ctx, s.Machines); err != nil {
+	if s.ServiceAccounts, err = p.ServiceAccounts.WithKeyProblems(ctx, s.ServiceAccounts); err != nil {
 		return s, fmt.Errorf("checking the keys of service accounts: %w", err)
 	}
-	if s.Ownerless, err = p.Machines.Ownerless(ctx, s.Machines); err != nil {
+	if s.Ownerless, err = p.ServiceAccounts.Ownerless(ctx, s.ServiceAccounts); err != nil {
 		return s, fmt.Errorf("reading the owners of service accounts: %w", err)
 	}
 
@@ -290,8 +290,8 @@ func (p *Parts) readFeatures(ctx context.Context, s *Stored, setup *healthcheck.
 		s.Routes = append(s.Routes, facts.Routes...)
 		quotas = append(quotas, facts.Quotas...)
 		certified = append(certified, facts.Certified...)
-		if facts.Judge != nil {
-			s.Judges = append(s.Judges, facts.Judge)
+		if facts.Evaluator != nil {
+			s.Evaluators = append(s.Evaluators, facts.Evaluator)
 		}
 	}
 
@@ -309,8 +309,8 @@ func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored, keys [][32]b
 		}
 	}
 
-	for _, m := range s.Machines {
-		if m.Kind == admin.MachineCertificate {
+	for _, m := range s.ServiceAccounts {
+		if m.Kind == admin.ServiceAccountCertificate {
 			keys = append(keys, m.Secret)
 		}
 	}

@@ -47,21 +47,21 @@ func (p *Parts) readPolicyMistakes(ctx context.Context, s *Stored) error {
 	return nil
 }
 
-func (j accessChecks) policyMistakes() {
-	for _, m := range j.PolicyMistakes {
-		j.add(healthcheck.Finding{
+func (e accessChecks) policyMistakes() {
+	for _, m := range e.PolicyMistakes {
+		e.add(healthcheck.Finding{
 			Kind: MatchesNobody, Severity: healthcheck.Warning, Subject: m.Policy,
 			Text: healthcheck.Say("In the policy %s, %q in %s matches nobody, so it has no effect",
 				m.Policy, m.Pattern, m.Member),
-			Cure: healthcheck.Say("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
+			Remedy: healthcheck.Say("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
 		})
 	}
 
-	for _, m := range j.PatternMistakes {
-		j.add(healthcheck.Finding{
+	for _, m := range e.PatternMistakes {
+		e.add(healthcheck.Finding{
 			Kind: MatchesNobody, Severity: healthcheck.Warning, Subject: m.Policy,
-			Text: healthcheck.Say("In the policy %s, %q in %s matches nothing: %s", m.Policy, m.Pattern, m.Member, m.Why),
-			Cure: healthcheck.Say("Correct the pattern, then: %s", "chancery apply -f DIR"),
+			Text:   healthcheck.Say("In the policy %s, %q in %s matches nothing: %s", m.Policy, m.Pattern, m.Member, m.Why),
+			Remedy: healthcheck.Say("Correct the pattern, then: %s", "chancery apply -f DIR"),
 		})
 	}
 }

@@ -15,7 +15,7 @@ const ProtectionPage = "docs/operating/database-secret.md"
 // DatabaseRows reports that somebody other than the server has written to the database. The finding names the tables. See
 // docs/operating/database-secret.md.
 var DatabaseRows = &healthcheck.Kind{
-	Name: "database-rows", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "tables at {node}",
+	Name: "database-rows", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "tables at {node}",
 }
 
 // Protection is how the database is protected against those who can write to it.
@@ -32,9 +32,9 @@ type Protection struct {
 // reviewTime is how long the administrators are reminded to look through the rows.
 const reviewTime = 14 * 24 * time.Hour
 
-func (j serverChecks) damagedTables() {
+func (e serverChecks) damagedTables() {
 	finding := healthcheck.Finding{Kind: DatabaseRows, Severity: healthcheck.Broken, Subject: "database"}
-	switch p := j.Protection; {
+	switch p := e.Protection; {
 	case len(p.Damaged) > 0:
 		finding.Text = healthcheck.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
 	case p.Unchecked != nil:
@@ -43,29 +43,29 @@ func (j serverChecks) damagedTables() {
 		return
 	}
 
-	finding.Cure = healthcheck.Say("Find out who can write to the database, then follow %s", ProtectionPage)
-	j.add(finding)
+	finding.Remedy = healthcheck.Say("Find out who can write to the database, then follow %s", ProtectionPage)
+	e.add(finding)
 }
 
-func (j serverChecks) protection() {
+func (e serverChecks) protection() {
 	note := api.Note{
 		Check: noteDatabaseUnprotected,
 		Text:  healthcheck.Say("Anyone who can write to the database can get certificates, signatures and plaintext"),
 	}
 
-	switch p := j.Protection; {
+	switch p := e.Protection; {
 	case p.LacksSecret:
-		note.Cure = healthcheck.Say("To give all nodes a database secret, follow %s", ProtectionPage)
+		note.Remedy = healthcheck.Say("To give all nodes a database secret, follow %s", ProtectionPage)
 	case p.Waits:
-		note.Cure = healthcheck.Say("The protection begins once all running nodes are upgraded and have the same database secret")
-	case j.Now.Sub(p.Adopted) < reviewTime:
+		note.Remedy = healthcheck.Say("The protection begins once all running nodes are upgraded and have the same database secret")
+	case e.Now.Sub(p.Adopted) < reviewTime:
 		note.Check = noteDatabaseAdopted
 		note.Text = healthcheck.Say("On %s these database rows were accepted without verification: %s",
 			healthcheck.Date(p.Adopted), strings.Join(p.ToReview, ", "))
-		note.Cure = healthcheck.Say("Review them for entries that nobody requested; see %s", ProtectionPage)
+		note.Remedy = healthcheck.Say("Review them for entries that nobody requested; see %s", ProtectionPage)
 	default:
 		return
 	}
 
-	j.report.Notes = append(j.report.Notes, note)
+	e.report.Notes = append(e.report.Notes, note)
 }

@@ -45,87 +45,87 @@ func (p *Parts) readQuotas(ctx context.Context, s *Stored, quotas []healthcheck.
 }
 
 // quotas finds the keys that have used up theirs. A total never frees, and reaching it is how some keys are meant to end.
-func (j keyChecks) quotas() {
-	for _, q := range j.Quotas {
+func (e keyChecks) quotas() {
+	for _, q := range e.Quotas {
 		switch {
 		case q.Total > 0 && q.InAll >= q.Total:
-			j.add(healthcheck.Finding{
+			e.add(healthcheck.Finding{
 				Kind: QuotaSpent, Severity: healthcheck.Warning, Subject: q.Key,
 				Text: healthcheck.Say("Requests that need %s are refused: %s", q.Key,
 					healthcheck.Say("it has made all the signatures that its policy allows (%d)", q.Total)),
-				Cure: healthcheck.Say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
+				Remedy: healthcheck.Say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
 			})
-		case q.PerHour > 0 && q.InHour >= q.PerHour && j.Now.Before(j.QuotasFree):
-			j.add(healthcheck.Finding{
+		case q.PerHour > 0 && q.InHour >= q.PerHour && e.Now.Before(e.QuotasFree):
+			e.add(healthcheck.Finding{
 				Kind: QuotaSpent, Severity: healthcheck.Broken, Subject: q.Key, Public: healthcheck.SomeKey,
 				Text: healthcheck.Say("Requests that need %s are refused until %s: its policy has an hourly limit of %d",
-					q.Key, healthcheck.Date(j.QuotasFree), q.PerHour),
-				Cure: healthcheck.Say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
+					q.Key, healthcheck.Date(e.QuotasFree), q.PerHour),
+				Remedy: healthcheck.Say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
 			})
 		}
 	}
 
-	j.spentRates()
+	e.spentRates()
 }
 
 // spentRates finds the keys that have reached the rate of their signing limits, unless that is reported already.
-func (j keyChecks) spentRates() {
-	for _, counter := range j.SpentRates {
-		if j.isReportedAsStopped(counter) || j.isOutOfUse(counter) {
+func (e keyChecks) spentRates() {
+	for _, counter := range e.SpentRates {
+		if e.isReportedAsStopped(counter) || e.isOutOfUse(counter) {
 			continue
 		}
 
-		o := j.rateObstacle(counter)
-		j.add(healthcheck.Finding{
-			Kind: QuotaSpent, Severity: healthcheck.Broken, Subject: counter, Cure: o.Cure, Public: healthcheck.SomeKey,
+		o := e.rateObstacle(counter)
+		e.add(healthcheck.Finding{
+			Kind: QuotaSpent, Severity: healthcheck.Broken, Subject: counter, Remedy: o.Remedy, Public: healthcheck.SomeKey,
 			Text: healthcheck.Say("Requests that need %s are refused: %s", counter, o.Why),
 		})
 	}
 }
 
 // isReportedAsStopped reports whether the policy of a key, its issuer or its SSH CA has a finding that says that it signs nothing.
-func (j keyChecks) isReportedAsStopped(key string) bool {
-	ofPolicy := j.hasFinding(QuotaSpent, key)
-	ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == key && j.hasFinding(IssuerStopped, i.Name) })
-	ofRoute := slices.ContainsFunc(j.Routes, func(r healthcheck.Route) bool { return r.Key == key && j.hasFinding(RouteBroken, nameOf(r)) })
+func (e keyChecks) isReportedAsStopped(key string) bool {
+	ofPolicy := e.hasFinding(QuotaSpent, key)
+	ofIssuer := slices.ContainsFunc(e.Issuers, func(i Issuer) bool { return i.Key == key && e.hasFinding(IssuerStopped, i.Name) })
+	ofRoute := slices.ContainsFunc(e.Routes, func(r healthcheck.Route) bool { return r.Key == key && e.hasFinding(RouteBroken, nameOf(r)) })
 	return ofPolicy || ofIssuer || ofRoute
 }
 
 // isOutOfUse reports whether the key of a counter was stopped or replaced, so that its rate holds nobody up.
-func (j keyChecks) isOutOfUse(counter string) bool {
-	k := j.keyByName[counter]
+func (e keyChecks) isOutOfUse(counter string) bool {
+	k := e.keyByName[counter]
 	if k == nil {
 		return false // the rate counts CRLs, which go on after a rotation
 	}
 
-	retired, superseded := j.resting()[k.Name]
-	isForEncryption := k.Purpose == audit.PurposeSealing || k.Purpose == audit.PurposeDecrypt
+	retired, superseded := e.resting()[k.Name]
+	isForEncryption := k.Purpose == audit.PurposeEncryption || k.Purpose == audit.PurposeDecrypt
 	decrypts := isForEncryption && !retired
 	if k.State != hsmstore.KeyUsable || superseded && !decrypts {
 		return true
 	}
 
 	// An issuer that has a successor serves the requests that name it until it is closed.
-	return slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == k.Name && i.Closed })
+	return slices.ContainsFunc(e.Issuers, func(i Issuer) bool { return i.Key == k.Name && i.Closed })
 }
 
-func (j keyChecks) hasFinding(kind *healthcheck.Kind, subject string) bool {
-	return slices.ContainsFunc(j.report.Findings, func(f healthcheck.Finding) bool { return f.Kind == kind && f.Subject == subject })
+func (e keyChecks) hasFinding(kind *healthcheck.Kind, subject string) bool {
+	return slices.ContainsFunc(e.report.Findings, func(f healthcheck.Finding) bool { return f.Kind == kind && f.Subject == subject })
 }
 
-func (j *judge) rateObstacle(counter string) *healthcheck.Obstacle {
-	cure := healthcheck.Say("Stop the client that sends too many requests, or raise %s in the key's policy, or %s in the CA's policy: %s",
+func (e *evaluation) rateObstacle(counter string) *healthcheck.Obstacle {
+	remedy := healthcheck.Say("Stop the client that sends too many requests, or raise %s in the key's policy, or %s in the CA's policy: %s",
 		"per_hour", "ceiling.per_hour", "chancery apply -f DIR")
 
 	// Neither setting raises the rate of CRLs or of OCSP responses.
-	k := j.keyByName[counter]
+	k := e.keyByName[counter]
 	if k == nil || k.Purpose == audit.PurposeOCSP {
-		cure = healthcheck.Say("Stop the client that sends too many requests")
+		remedy = healthcheck.Say("Stop the client that sends too many requests")
 	}
 
 	return &healthcheck.Obstacle{
-		Why:   healthcheck.Say("the key %s has reached its hourly signing limit, until the next full hour", counter),
-		Cure:  cure,
-		Until: j.Now.Truncate(time.Hour).Add(time.Hour),
+		Why:    healthcheck.Say("the key %s has reached its hourly signing limit, until the next full hour", counter),
+		Remedy: remedy,
+		Until:  e.Now.Truncate(time.Hour).Add(time.Hour),
 	}
 }

@@ -50,13 +50,13 @@ func TestSpentRateIsReportedOnlyForAKeyInUse(t *testing.T) {
 	}
 }
 
-func TestCureOfASpentRateNamesOnlyASettingThatRaisesIt(t *testing.T) {
+func TestRemedyOfASpentRateNamesOnlyASettingThatRaisesIt(t *testing.T) {
 	for counter, raises := range map[string]bool{"release": true, "root": true, "root (CRLs)": false, "responder": false} {
 		f := sound(year)
 		f.SpentRates = []string{counter}
 
 		namesSetting := slices.ContainsFunc(f.report().Findings, func(found healthcheck.Finding) bool {
-			return strings.Contains(found.Cure, "per_hour")
+			return strings.Contains(found.Remedy, "per_hour")
 		})
 		expect.Equal(t, "whether the cure for "+counter+" names per_hour", namesSetting, raises)
 	}

@@ -70,8 +70,8 @@ func (r *Report) Shown() (out []healthcheck.Finding) {
 		case n == healthcheck.MaxShown+1:
 			out = append(out, healthcheck.Finding{
 				Kind: f.Kind, Severity: f.Severity, Subject: "more",
-				Text: healthcheck.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-healthcheck.MaxShown),
-				Cure: healthcheck.Say("Fix the listed findings, then check again"),
+				Text:   healthcheck.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-healthcheck.MaxShown),
+				Remedy: healthcheck.Say("Fix the listed findings, then check again"),
 			})
 		}
 	}
@@ -90,7 +90,7 @@ func (r *Report) Status() api.Status {
 
 	for _, f := range r.Shown() {
 		out.Findings = append(out.Findings, api.Finding{
-			Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Subject: f.Subject, Text: f.Text, Cure: f.Cure,
+			Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Subject: f.Subject, Text: f.Text, Remedy: f.Remedy,
 			Affects: f.Affects, Ends: f.Ends.UTC(),
 		})
 	}
@@ -127,13 +127,13 @@ func (r *Report) Troubles(publicURL string) (out []notifications.Trouble) {
 		if f.Kind.Event == "" {
 			continue
 		}
-		subject := strings.NewReplacer("{subject}", f.Subject, "{node}", r.Node).Replace(cmp.Or(f.Kind.NoticeSubject, "{subject}"))
+		subject := strings.NewReplacer("{subject}", f.Subject, "{node}", r.Node).Replace(cmp.Or(f.Kind.NotificationSubject, "{subject}"))
 		text := f.Text + "."
 		if len(f.Affects) > 0 {
 			text += " Affected: " + strings.Join(f.Affects, ", ") + "."
 		}
 		out = append(out, notifications.Trouble{
-			Event: f.Kind.Event, Subject: subject, Text: text, Cure: f.Cure, Fatal: f.Kind == LedgerClosed,
+			Event: f.Kind.Event, Subject: subject, Text: text, Remedy: f.Remedy, Fatal: f.Kind == LedgerClosed,
 			Help: HelpURL(publicURL, f.Kind.Name),
 		})
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // backupChecks evaluate whether keys, the database and the audit log could be restored.
-type backupChecks struct{ *judge }
+type backupChecks struct{ *evaluation }
 
 // What would go wrong in a restore. All are warnings, because nothing has stopped yet.
 var (
@@ -21,19 +21,19 @@ var (
 
 	// KeysMissing reports that some keys have not been wrapped for the backup HSM. See docs/operating/backup.md.
 	KeysMissing = &healthcheck.Kind{
-		Name: "backup-keys-missing", Job: healthcheck.Restore, Event: event.BackupIncomplete, NoticeSubject: "keys of {subject}",
+		Name: "backup-keys-missing", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "keys of {subject}",
 	}
 
 	// NoManifest reports that no backup manifest contains all the keys that were wrapped for a backup HSM. See
 	// docs/operating/backup.md.
 	NoManifest = &healthcheck.Kind{
-		Name: "backup-manifest", Job: healthcheck.Restore, Event: event.BackupIncomplete, NoticeSubject: "manifest of {subject}",
+		Name: "backup-manifest", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "manifest of {subject}",
 	}
 
 	// BackupFails reports that the last test of the backed-up keys on this server failed. A backup HSM that is not connected does not
 	// count as a failure. See docs/operating/backup.md.
 	BackupFails = &healthcheck.Kind{
-		Name: "backup-unverified", Job: healthcheck.Restore, Event: event.BackupIncomplete, NoticeSubject: "{subject} at {node}",
+		Name: "backup-unverified", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "{subject} at {node}",
 	}
 
 	// BackupOld reports that the latest backup manifest is 30 days old, or is a day old and lacks revocations. The check also reports a
@@ -83,59 +83,59 @@ func (r Recipient) Restorable() bool {
 	return r.Keys > 0 && len(r.Missing) == 0 && r.Manifest.Index > r.Wrapped.Index && r.Failure == ""
 }
 
-func (j *judge) backupCure() string {
-	if len(j.Recipients) == 0 {
+func (e *evaluation) backupRemedy() string {
+	if len(e.Recipients) == 0 {
 		return healthcheck.Say("Add a token to hsm.backups in the configuration file, then: %s", "chancery hsm backup NAME --designate")
 	}
-	return "chancery hsm backup " + j.Recipients[0].Name + " --out DIR"
+	return "chancery hsm backup " + e.Recipients[0].Name + " --out DIR"
 }
 
-func (j backupChecks) restore() {
-	if j.LeftOut == nil { // the database has not been read yet
+func (e backupChecks) restore() {
+	if e.LeftOut == nil { // the database has not been read yet
 		return
 	}
-	if j.FirstBackup { // every remedy would name what the server is doing
-		j.summarize(healthcheck.Restore, "the first backup is being made")
+	if e.FirstBackup { // every remedy would name what the server is doing
+		e.summarize(healthcheck.Restore, "the first backup is being made")
 		return
 	}
 
-	if unsaved := j.Unsaved(); len(j.Recipients) == 0 && len(unsaved) > 0 {
-		j.add(healthcheck.Finding{
-			Kind: NoBackup, Severity: healthcheck.Warning, Subject: "backup", Cure: j.backupCure(),
+	if unsaved := e.Unsaved(); len(e.Recipients) == 0 && len(unsaved) > 0 {
+		e.add(healthcheck.Finding{
+			Kind: NoBackup, Severity: healthcheck.Warning, Subject: "backup", Remedy: e.backupRemedy(),
 			Text: healthcheck.Say("There is no backup, so these keys would be lost with the HSMs: %s", someOf(unsaved)),
 		})
 	}
 
-	for _, r := range j.Recipients {
-		j.recipient(r)
+	for _, r := range e.Recipients {
+		e.recipient(r)
 	}
 
-	for _, c := range j.Copies {
+	for _, c := range e.Copies {
 		if time.Duration(c.Failures)*backup.CheckInterval > time.Hour {
-			j.add(healthcheck.Finding{
+			e.add(healthcheck.Finding{
 				Kind: BackupNotSent, Severity: healthcheck.Warning, Subject: c.Recipient + " at " + c.Site,
-				Text: healthcheck.Say("The newest manifest for %s cannot be copied to %s: %s", c.Recipient, c.Site, c.Err),
-				Cure: bucketCure(c.Err, healthcheck.Say("Check that entry of hsm.backup_copies")),
+				Text:   healthcheck.Say("The newest manifest for %s cannot be copied to %s: %s", c.Recipient, c.Site, c.Err),
+				Remedy: bucketRemedy(c.Err, healthcheck.Say("Check that entry of hsm.backup_copies")),
 			})
 		}
 	}
 
-	j.summarize(healthcheck.Restore, "the keys could not all be restored today")
-	if at := slices.IndexFunc(j.Recipients, Recipient.Restorable); at >= 0 {
-		r := j.Recipients[at]
-		j.summarize(healthcheck.Restore, "keys that could be restored from %s: %d, as of %s", r.Name, r.Keys,
+	e.summarize(healthcheck.Restore, "the keys could not all be restored today")
+	if at := slices.IndexFunc(e.Recipients, Recipient.Restorable); at >= 0 {
+		r := e.Recipients[at]
+		e.summarize(healthcheck.Restore, "keys that could be restored from %s: %d, as of %s", r.Name, r.Keys,
 			healthcheck.Date(r.Manifest.At))
 	}
-	if left := j.Unsavable(); len(left) > 0 {
-		j.summarize(healthcheck.Restore, "%s; these need their vendor's backup: %s", j.report.Summary[healthcheck.Restore], someOf(left))
+	if left := e.Unsavable(); len(left) > 0 {
+		e.summarize(healthcheck.Restore, "%s; these need their vendor's backup: %s", e.report.Summary[healthcheck.Restore], someOf(left))
 	}
 
-	j.databaseBackups()
+	e.databaseBackups()
 }
 
-func (j backupChecks) recipient(r Recipient) {
-	warn := func(kind *healthcheck.Kind, text, cure string) {
-		j.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: r.Name, Text: text, Cure: cure})
+func (e backupChecks) recipient(r Recipient) {
+	warn := func(kind *healthcheck.Kind, text, remedy string) {
+		e.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: r.Name, Text: text, Remedy: remedy})
 	}
 	command := "chancery hsm backup " + r.Name
 	if len(r.Missing) > 0 {
@@ -144,7 +144,7 @@ func (j backupChecks) recipient(r Recipient) {
 	}
 
 	// A revocation may wait a day for its manifest, as it does for a daily one.
-	lacksRevocations := r.Revoked.Index > r.Manifest.Index && j.Now.Sub(r.Manifest.At) > backup.Interval
+	lacksRevocations := r.Revoked.Index > r.Manifest.Index && e.Now.Sub(r.Manifest.At) > backup.Interval
 	switch {
 	case r.Searching:
 	case r.Manifest.Index == 0:
@@ -156,7 +156,7 @@ func (j backupChecks) recipient(r Recipient) {
 		warn(NoManifest,
 			healthcheck.Say("The newest PKCS #11 data objects cannot be restored from %s, because its last manifest is from %s",
 				r.Name, healthcheck.Date(r.Manifest.At)), command+" --out DIR")
-	case !r.Daily && (lacksRevocations || j.Now.Sub(r.Manifest.At) > healthcheck.Horizon):
+	case !r.Daily && (lacksRevocations || e.Now.Sub(r.Manifest.At) > healthcheck.Horizon):
 		warn(BackupOld, healthcheck.Say("A restore from %s would lose all revocations and decisions since %s",
 			r.Name, healthcheck.Date(r.Manifest.At)),
 			healthcheck.Say("Set hsm.backup_dir for daily manifests, or: %s", command+" --out DIR"))
@@ -167,15 +167,15 @@ func (j backupChecks) recipient(r Recipient) {
 			r.Name, r.Failure), command+" --verify --out DIR")
 	}
 
-	cure := healthcheck.Say("The server's log has the cause; to test the backup HSM: %s", command+" --verify --out DIR")
+	remedy := healthcheck.Say("The server's log has the cause; to test the backup HSM: %s", command+" --verify --out DIR")
 	switch {
 	case !r.Daily:
-	case j.UnwrittenBackup != nil && j.Now.Sub(r.NewestFile) >= backup.Interval:
-		warn(BackupOld, healthcheck.Say("The daily manifest for %s cannot be written: %s", r.Name, j.UnwrittenBackup.Error()),
+	case e.UnwrittenBackup != nil && e.Now.Sub(r.NewestFile) >= backup.Interval:
+		warn(BackupOld, healthcheck.Say("The daily manifest for %s cannot be written: %s", r.Name, e.UnwrittenBackup.Error()),
 			healthcheck.Say("Fix the cause; the server tries again within ten minutes"))
-	case r.NewestFile.IsZero() && j.Uptime >= 2*backup.CheckInterval:
-		warn(BackupOld, healthcheck.Say("hsm.backup_dir has no manifest for %s", r.Name), cure)
-	case !r.NewestFile.IsZero() && j.Now.Sub(r.NewestFile) >= 2*backup.Interval:
-		warn(BackupOld, healthcheck.Say("The last daily manifest for %s is from %s", r.Name, healthcheck.Date(r.NewestFile)), cure)
+	case r.NewestFile.IsZero() && e.Uptime >= 2*backup.CheckInterval:
+		warn(BackupOld, healthcheck.Say("hsm.backup_dir has no manifest for %s", r.Name), remedy)
+	case !r.NewestFile.IsZero() && e.Now.Sub(r.NewestFile) >= 2*backup.Interval:
+		warn(BackupOld, healthcheck.Say("The last daily manifest for %s is from %s", r.Name, healthcheck.Date(r.NewestFile)), remedy)
 	}
 }

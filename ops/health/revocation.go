@@ -12,7 +12,7 @@ import (
 )
 
 // revocationChecks evaluate CRLs and OCSP responders.
-type revocationChecks struct{ *judge }
+type revocationChecks struct{ *evaluation }
 
 // What keeps clients from learning whether a certificate is revoked.
 var (
@@ -25,20 +25,20 @@ var (
 )
 
 // relied reports whether clients may still check certificates of an issuer.
-func (j *judge) relied(i *Issuer) bool {
-	revoked := slices.ContainsFunc(j.chainOf(i), func(up *Issuer) bool { return up.Revoked })
-	return !revoked && j.Now.Before(i.NotAfter) && (!i.Closed || j.Now.Before(i.LastEnds)) && !j.abandoned(i)
+func (e *evaluation) relied(i *Issuer) bool {
+	revoked := slices.ContainsFunc(e.chainOf(i), func(up *Issuer) bool { return up.Revoked })
+	return !revoked && e.Now.Before(i.NotAfter) && (!i.Closed || e.Now.Before(i.LastEnds)) && !e.abandoned(i)
 }
 
-func (j revocationChecks) crls() {
+func (e revocationChecks) crls() {
 	fresh, total := 0, 0
-	for n := range j.Issuers {
-		i := &j.Issuers[n]
-		if !j.relied(i) {
+	for n := range e.Issuers {
+		i := &e.Issuers[n]
+		if !e.relied(i) {
 			continue
 		}
 
-		end := healthcheck.End{Kind: EndOfCRL, Name: i.Name, Renews: j.keyObstacle(i.Key) == nil}
+		end := healthcheck.End{Kind: EndOfCRL, Name: i.Name, Renews: e.keyObstacle(i.Key) == nil}
 		for _, c := range i.CRLs {
 			if c.Number == 0 {
 				continue
@@ -48,39 +48,39 @@ func (j revocationChecks) crls() {
 			if end.At.IsZero() || c.NextUpdate.Before(end.At) {
 				end.At = c.NextUpdate
 			}
-			if j.Now.Before(c.NextUpdate) {
+			if e.Now.Before(c.NextUpdate) {
 				fresh++
 			}
-			j.crl(i, c)
+			e.crl(i, c)
 		}
 
 		if !end.At.IsZero() {
-			j.addEnd(end)
+			e.addEnd(end)
 		}
 	}
 
-	for _, ends := range j.keylessCRLs() {
+	for _, ends := range e.keylessCRLs() {
 		total++
-		if j.Now.Before(ends) {
+		if e.Now.Before(ends) {
 			fresh++
 		}
 	}
 
 	if total == 0 {
-		j.summarize(healthcheck.Revocation, "no issuer in service has a CRL")
+		e.summarize(healthcheck.Revocation, "no issuer in service has a CRL")
 		return
 	}
-	j.summarize(healthcheck.Revocation, "%d of %d CRLs are valid", fresh, total)
+	e.summarize(healthcheck.Revocation, "%d of %d CRLs are valid", fresh, total)
 }
 
 // keylessCRLs reports the CRLs that nothing can renew since a restore, while an issuer below relies on them. It returns their expiry times.
-func (j revocationChecks) keylessCRLs() (ends []time.Time) {
+func (e revocationChecks) keylessCRLs() (ends []time.Time) {
 	var above keyless.Issuers
 	below := map[*keyless.Issuer][]string{}
-	for n := range j.Issuers {
-		i := &j.Issuers[n]
+	for n := range e.Issuers {
+		i := &e.Issuers[n]
 		for _, k := range i.Keyless {
-			if !j.relied(i) || j.issuerByName[k.Name] != nil { // the latter: it was adopted again
+			if !e.relied(i) || e.issuerByName[k.Name] != nil { // the latter: it was adopted again
 				continue
 			}
 			if below[k] == nil {
@@ -94,49 +94,49 @@ func (j revocationChecks) keylessCRLs() (ends []time.Time) {
 		first := len(ends)
 		for _, shard := range k.Shards() {
 			at := k.Published[shard].NextUpdate
-			j.keylessCRL(ca.CRLPath(k.Name, shard, false), at, someOf(below[k]))
+			e.keylessCRL(ca.CRLPath(k.Name, shard, false), at, someOf(below[k]))
 			ends = append(ends, at)
 		}
 		if own := ends[first:]; len(own) > 0 {
-			j.addEnd(healthcheck.End{Kind: EndOfCRL, Name: k.Name, At: slices.MinFunc(own, time.Time.Compare)})
+			e.addEnd(healthcheck.End{Kind: EndOfCRL, Name: k.Name, At: slices.MinFunc(own, time.Time.Compare)})
 		}
 	}
 
 	return ends
 }
 
-func (j revocationChecks) keylessCRL(name string, ends time.Time, below string) {
+func (e revocationChecks) keylessCRL(name string, ends time.Time, below string) {
 	f := healthcheck.Finding{Kind: CRLOld, Severity: healthcheck.Warning, Subject: name, Ends: ends}
-	f.Cure = healthcheck.Say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
+	f.Remedy = healthcheck.Say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
 	f.Text = healthcheck.Say(
 		"The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
 		name, healthcheck.Date(ends), below)
 
 	switch {
-	case !j.Now.Before(ends):
+	case !e.Now.Before(ends):
 		f.Severity = healthcheck.Broken
 		f.Public = "the CRL " + name + " expired at " + healthcheck.Date(ends)
-	case j.within(healthcheck.Horizon, ends):
+	case e.within(healthcheck.Horizon, ends):
 		f.Public = "the CRL " + name + " is not being renewed, and ends at " + healthcheck.Date(ends)
 	}
 
-	j.add(f)
+	e.add(f)
 }
 
-func (j revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
+func (e revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	name, ends := ca.CRLPath(i.Name, c.Shard, false), healthcheck.Date(c.NextUpdate)
 	f := healthcheck.Finding{Kind: CRLOld, Severity: healthcheck.Warning, Subject: name, Ends: c.NextUpdate}
 	f.Public = "the CRL " + name + " is not being renewed, and ends at " + ends
-	o := j.keyObstacle(i.Key)
-	if o == nil && (j.Unwritten != nil || j.Unread != nil) {
-		o = &healthcheck.Obstacle{Why: healthcheck.Say("nothing can be recorded"), Cure: "chancery doctor"}
+	o := e.keyObstacle(i.Key)
+	if o == nil && (e.Unwritten != nil || e.Unread != nil) {
+		o = &healthcheck.Obstacle{Why: healthcheck.Say("nothing can be recorded"), Remedy: "chancery doctor"}
 	}
 
 	// CRLs are renewed when half of their validity has passed.
-	late := j.within(c.NextUpdate.Sub(c.ThisUpdate)/4, c.NextUpdate)
+	late := e.within(c.NextUpdate.Sub(c.ThisUpdate)/4, c.NextUpdate)
 	if o == nil && late {
 		o = &healthcheck.Obstacle{
-			Why: healthcheck.Say("its renewal is overdue, and the server's log has the cause"), Cure: "chancery doctor",
+			Why: healthcheck.Say("its renewal is overdue, and the server's log has the cause"), Remedy: "chancery doctor",
 		}
 	}
 
@@ -144,11 +144,11 @@ func (j revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	switch {
 	case o == nil, o.Offline && !due && !late:
 		return
-	case !j.Now.Before(c.NextUpdate):
+	case !e.Now.Before(c.NextUpdate):
 		f.Severity = healthcheck.Broken
 		f.Text = healthcheck.Say("Clients reject the certificates of %s, because the CRL %s expired at %s: %s", i.Name, name, ends, o.Why)
 		f.Public = "the CRL " + name + " expired at " + ends
-	case o.Offline && j.Now.Before(c.Renew):
+	case o.Offline && e.Now.Before(c.Renew):
 		f.Text = healthcheck.Say("A certificate of %s was revoked, and its CRL does not list it yet: %s", i.Name, o.Why)
 		f.Public = ""
 	default:
@@ -159,44 +159,44 @@ func (j revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	if o.Offline && f.Severity == healthcheck.Warning {
 		f.Public = "" // routine for an offline key
 	}
-	f.Cure = o.Cure
-	j.add(f)
+	f.Remedy = o.Remedy
+	e.add(f)
 }
 
 // responders evaluates OCSP. A responder gets its certificate when it first needs a certificate, so a missing certificate is not a fault as
 // long as it can be issued.
-func (j revocationChecks) responders() {
-	for n := range j.Issuers {
-		i := &j.Issuers[n]
-		if i.OCSP == "" || !j.relied(i) {
+func (e revocationChecks) responders() {
+	for n := range e.Issuers {
+		i := &e.Issuers[n]
+		if i.OCSP == "" || !e.relied(i) {
 			continue
 		}
 
 		var ends time.Time
-		if k := j.keyByName[i.OCSP]; k != nil {
-			ends = j.KeyCertificates[ca.KeyCertificate{Key: sha256.Sum256(k.SPKI), Issuer: i.SPKI, Profile: ca.OCSPProfile}]
+		if k := e.keyByName[i.OCSP]; k != nil {
+			ends = e.KeyCertificates[ca.KeyCertificate{Key: sha256.Sum256(k.SPKI), Issuer: i.SPKI, Profile: ca.OCSPProfile}]
 		}
 
-		renewal := j.routeObstacle(ca.OCSPProfile, i.Name).ToRenewal(ends)
-		if j.Now.Before(ends) {
-			j.addEnd(healthcheck.End{Kind: EndOfResponder, Name: i.Name, At: ends, Renews: renewal == nil})
+		renewal := e.routeObstacle(ca.OCSPProfile, i.Name).ToRenewal(ends)
+		if e.Now.Before(ends) {
+			e.addEnd(healthcheck.End{Kind: EndOfResponder, Name: i.Name, At: ends, Renews: renewal == nil})
 		}
 
-		stop := j.keyObstacle(i.OCSP)
-		if stop == nil && !j.Now.Before(ends) {
+		stop := e.keyObstacle(i.OCSP)
+		if stop == nil && !e.Now.Before(ends) {
 			stop = renewal
 		}
 
 		switch {
 		case stop != nil:
-			j.add(healthcheck.Finding{
-				Kind: Responder, Severity: healthcheck.Broken, Subject: i.Name, Cure: stop.Cure,
+			e.add(healthcheck.Finding{
+				Kind: Responder, Severity: healthcheck.Broken, Subject: i.Name, Remedy: stop.Remedy,
 				Text:   healthcheck.Say("No OCSP responses are signed for %s: %s", i.Name, stop.Why),
 				Public: "no OCSP responses are signed for the issuer " + i.Name,
 			})
-		case renewal != nil && j.within(horizonOf(renewal), ends):
-			j.add(healthcheck.Finding{
-				Kind: Responder, Severity: healthcheck.Warning, Subject: i.Name, Cure: renewal.Cure, Ends: ends,
+		case renewal != nil && e.within(horizonOf(renewal), ends):
+			e.add(healthcheck.Finding{
+				Kind: Responder, Severity: healthcheck.Warning, Subject: i.Name, Remedy: renewal.Remedy, Ends: ends,
 				Text: healthcheck.Say("OCSP for %s stops at %s, because the certificate of its responder cannot be renewed: %s",
 					i.Name, healthcheck.Date(ends), renewal.Why),
 				Public: "the certificate of the OCSP responder of " + i.Name + " ends at " + healthcheck.Date(ends),

@@ -12,7 +12,7 @@ import (
 // RotationDue reports that a scheduled key rotation is due within 30 days, and no new version of the key has been prepared. See
 // docs/operating/keys.md.
 var RotationDue = &healthcheck.Kind{
-	Name: "rotation-due", Job: healthcheck.Keys, Event: event.KeyExpiring, NoticeSubject: "versions of {subject}",
+	Name: "rotation-due", Job: healthcheck.Keys, Event: event.KeyExpiring, NotificationSubject: "versions of {subject}",
 }
 
 // Rotated is a key with a schedule.
@@ -39,13 +39,13 @@ func (p *Parts) readSchedules(ctx context.Context, s *Stored) error {
 }
 
 // versionsOf returns the number of a key's current version, and of its last version.
-func (j *judge) versionsOf(r Rotated) (current, last int) {
+func (e *evaluation) versionsOf(r Rotated) (current, last int) {
 	for number := 1; number <= r.Versions; number++ {
-		if k := j.keyByName[versions.Name(r.Name, number)]; k == nil || k.State == hsmstore.KeyUnproved {
+		if k := e.keyByName[versions.Name(r.Name, number)]; k == nil || k.State == hsmstore.KeyUnproved {
 			continue
 		}
 		last = number
-		if !r.Waits(number, j.Now) {
+		if !r.Waits(number, e.Now) {
 			current = number
 		}
 	}
@@ -53,10 +53,10 @@ func (j *judge) versionsOf(r Rotated) (current, last int) {
 }
 
 // resting returns the versions that are not current, each with whether it is retired.
-func (j *judge) resting() map[string]bool {
+func (e *evaluation) resting() map[string]bool {
 	out := map[string]bool{}
-	for _, r := range j.Rotated {
-		current, _ := j.versionsOf(r)
+	for _, r := range e.Rotated {
+		current, _ := e.versionsOf(r)
 		for number := 1; number <= r.Versions; number++ {
 			if number != current {
 				out[versions.Name(r.Name, number)] = number < r.Oldest
@@ -67,21 +67,21 @@ func (j *judge) resting() map[string]bool {
 }
 
 // rotations reports the schedules that cannot be kept without a vote. The key goes on working meanwhile.
-func (j keyChecks) rotations() {
-	for _, r := range j.Rotated {
-		current, last := j.versionsOf(r)
-		k, due := j.keyByName[versions.Name(r.Name, current)], r.Start(max(last+1, r.Next))
-		if r.EveryDays == 0 || k == nil || k.State != hsmstore.KeyUsable || current < last || !j.within(healthcheck.Horizon, due) {
+func (e keyChecks) rotations() {
+	for _, r := range e.Rotated {
+		current, last := e.versionsOf(r)
+		k, due := e.keyByName[versions.Name(r.Name, current)], r.Start(max(last+1, r.Next))
+		if r.EveryDays == 0 || k == nil || k.State != hsmstore.KeyUsable || current < last || !e.within(healthcheck.Horizon, due) {
 			continue
 		}
-		if j.Off.owns(k) {
+		if e.Off.owns(k) {
 			continue
 		}
 
-		j.add(healthcheck.Finding{
+		e.add(healthcheck.Finding{
 			Kind: RotationDue, Severity: healthcheck.Warning, Subject: r.Name, Ends: due,
-			Cure: "chancery key rotate " + r.Name + " --ahead 4",
-			Text: healthcheck.Say("The key %s has no prepared version for its rotation at %s", r.Name, healthcheck.Date(due)),
+			Remedy: "chancery key rotate " + r.Name + " --ahead 4",
+			Text:   healthcheck.Say("The key %s has no prepared version for its rotation at %s", r.Name, healthcheck.Date(due)),
 		})
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // serverChecks evaluate the node itself: its parts, clock, disks, HSMs, signer and database.
-type serverChecks struct{ *judge }
+type serverChecks struct{ *evaluation }
 
 // What can be wrong with a node itself.
 var (
@@ -53,49 +53,55 @@ var (
 	CRLWrong = &healthcheck.Kind{Name: "crl-wrong", Job: healthcheck.Revocation, Event: event.LedgerAlarm}
 
 	// CRLAhead reports that a CRL is dated later than the server's clock. See docs/certificates/revocation.md.
-	CRLAhead = &healthcheck.Kind{Name: "crl-ahead", Job: healthcheck.Revocation, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+	CRLAhead = &healthcheck.Kind{
+		Name: "crl-ahead", Job: healthcheck.Revocation, Event: event.CRLOld, NotificationSubject: "clock of {node}",
+	}
 
 	// ClockRanAhead reports that the server had to replace a CRL that was dated in the future, within the last hour. See
 	// docs/certificates/revocation.md.
 	ClockRanAhead = &healthcheck.Kind{
-		Name: "clock-ran-ahead", Job: healthcheck.Server, Event: event.CRLOld, NoticeSubject: "clock of {node}",
+		Name: "clock-ran-ahead", Job: healthcheck.Server, Event: event.CRLOld, NotificationSubject: "clock of {node}",
 	}
 
 	// ClockJumped reports that the server's clock has jumped within the last hour.
 	ClockJumped = &healthcheck.Kind{
-		Name: "clock-jumped", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "clock jump at {node}",
+		Name: "clock-jumped", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "clock jump at {node}",
 	}
 
 	// ClockDiffers reports that the server's clock differs from the clock of PostgreSQL.
 	ClockDiffers = &healthcheck.Kind{
-		Name: "clock-differs", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "time at {node}",
+		Name: "clock-differs", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "time at {node}",
 	}
 
 	// Unsynchronized reports that no time service, such as chrony or systemd-timesyncd, sets the server's clock. Development mode skips
 	// this check.
 	Unsynchronized = &healthcheck.Kind{
-		Name: "clock-unsynchronized", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "clock of {node}",
+		Name: "clock-unsynchronized", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "clock of {node}",
 	}
 
 	// Database reports that the database is unavailable, so nothing can be recorded or signed. See docs/operating/high-availability.md.
-	Database = &healthcheck.Kind{Name: "database", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "database at {node}"}
+	Database = &healthcheck.Kind{
+		Name: "database", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "database at {node}",
+	}
 
 	// DiskFull reports that a disk is full, so nothing can be recorded or signed. See docs/operating/troubleshooting.md.
 	DiskFull = &healthcheck.Kind{
-		Name: "disk-full", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "writing {subject} at {node}",
+		Name: "disk-full", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "writing {subject} at {node}",
 	}
 
 	// DiskLow reports that less than 1 GiB or 5% of a disk is free. See docs/operating/archive.md.
 	DiskLow = &healthcheck.Kind{
-		Name: "disk-low", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "room for {subject} at {node}",
+		Name: "disk-low", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "room for {subject} at {node}",
 	}
 
 	// NoHSM reports that no HSM can sign on this node. If all HSMs failed together, check that the signer is running, with `sudo
 	// systemctl status chancery-hsm`. See docs/operating/troubleshooting.md#hsms-and-keys.
-	NoHSM = &healthcheck.Kind{Name: "no-hsm", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
+	NoHSM = &healthcheck.Kind{Name: "no-hsm", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "HSMs at {node}"}
 
 	// HSMDown reports that an HSM is down, fenced or still starting. See docs/operating/hsms.md.
-	HSMDown = &healthcheck.Kind{Name: "hsm-down", Job: healthcheck.Server, Event: event.HSMMember, NoticeSubject: "{subject} at {node}"}
+	HSMDown = &healthcheck.Kind{
+		Name: "hsm-down", Job: healthcheck.Server, Event: event.HSMMember, NotificationSubject: "{subject} at {node}",
+	}
 
 	// HSMBusy reports that this node has refused to sign a certificate or file within the last ten seconds, because the HSMs are
 	// overloaded. See docs/reference/performance.md.
@@ -107,9 +113,9 @@ var (
 
 // readiness finds what should make a load balancer pass this node by, the first cause first. It needs no stored facts, and of
 // the live ones only alarms, CRLAhead and HSMsReady.
-func (j serverChecks) readiness() {
+func (e serverChecks) readiness() {
 	explained := false // why nothing can be written
-	for _, a := range j.Alarms {
+	for _, a := range e.Alarms {
 		f := alarmFinding(a)
 		switch {
 		case a.Closed:
@@ -126,47 +132,47 @@ func (j serverChecks) readiness() {
 		}
 
 		f.Severity = healthcheck.Broken
-		j.add(f)
+		e.add(f)
 	}
 
-	if j.CRLAhead != nil {
-		j.add(healthcheck.Finding{
+	if e.CRLAhead != nil {
+		e.add(healthcheck.Finding{
 			Kind: CRLAhead, Severity: healthcheck.Broken, Subject: "clock", Part: "ca",
-			Text: healthcheck.Say("Clients reject all certificates of an issuer: %s", j.CRLAhead),
-			Cure: "chancery doctor",
+			Text:   healthcheck.Say("Clients reject all certificates of an issuer: %s", e.CRLAhead),
+			Remedy: "chancery doctor",
 			Public: "clients will reject all certificates of an issuer: its CRL is dated ahead of the clock and could not be replaced; " +
 				"the log has the cause",
 		})
 	}
 
-	for _, d := range j.Disks {
+	for _, d := range e.Disks {
 		if d.Err != nil {
 			explained = true
-			j.add(healthcheck.Finding{
+			e.add(healthcheck.Finding{
 				Kind: DiskFull, Severity: healthcheck.Broken, Subject: d.Use, Part: "ledger",
-				Text: healthcheck.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
-				Cure: healthcheck.Say("Free up space on that disk, or repair it; never delete or shorten a journal"),
-				Err:  fmt.Errorf("%w: nothing can be recorded in %s: %w", audit.ErrUnavailable, d.Dir, d.Err),
+				Text:   healthcheck.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
+				Remedy: healthcheck.Say("Free up space on that disk, or repair it; never delete or shorten a journal"),
+				Err:    fmt.Errorf("%w: nothing can be recorded in %s: %w", audit.ErrUnavailable, d.Dir, d.Err),
 			})
 		}
 	}
 
-	if err := cmp.Or(j.Unwritten, j.Unread); err != nil && !explained {
-		j.add(databaseFinding(err, j.Unwritten != nil))
+	if err := cmp.Or(e.Unwritten, e.Unread); err != nil && !explained {
+		e.add(databaseFinding(err, e.Unwritten != nil))
 	}
 
-	if !j.HSMsReady && !slices.ContainsFunc(j.Disks, func(d Disk) bool { return d.Err != nil }) { // workers stop on a full disk
-		j.add(healthcheck.Finding{
+	if !e.HSMsReady && !slices.ContainsFunc(e.Disks, func(d Disk) bool { return d.Err != nil }) { // workers stop on a full disk
+		e.add(healthcheck.Finding{
 			Kind: NoHSM, Severity: healthcheck.Broken, Subject: "HSMs", Part: "hsm",
-			Text: healthcheck.Say("No HSM can sign for an issuer or for the audit log"),
-			Cure: j.noHSMCure(),
-			Err:  fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
+			Text:   healthcheck.Say("No HSM can sign for an issuer or for the audit log"),
+			Remedy: e.noHSMRemedy(),
+			Err:    fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
 		})
 	}
 }
 
-func (j serverChecks) noHSMCure() string {
-	if slices.ContainsFunc(j.Members, func(m hsmstore.MemberStatus) bool { return errors.Is(m.Err, protocol.ErrSigner) }) {
+func (e serverChecks) noHSMRemedy() string {
+	if slices.ContainsFunc(e.HSMs, func(m hsmstore.HSMStatus) bool { return errors.Is(m.Err, protocol.ErrSigner) }) {
 		return healthcheck.Say("The signer is not available. Start or restart the service chancery-hsm, and read its log")
 	}
 	return healthcheck.Say("%s shows the cause. If every HSM is permanently lost: %s", "chancery doctor", "chancery hsm replace --help")
@@ -176,7 +182,7 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: Database, Severity: healthcheck.Broken, Subject: "database",
 		Text:   healthcheck.Say("Health could not be read from the database, so this report may be out of date: %s", err),
-		Cure:   healthcheck.Say("Check the database and its network connection, then: %s", "chancery doctor"),
+		Remedy: healthcheck.Say("Check the database and its network connection, then: %s", "chancery doctor"),
 		Public: "the database cannot be read",
 	}
 	if unwritten {
@@ -186,9 +192,9 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 
 	switch {
 	case errors.Is(err, audit.ErrSchema):
-		f.Cure = healthcheck.Say("Upgrade this node")
+		f.Remedy = healthcheck.Say("Upgrade this node")
 	case errors.Is(err, audit.ErrDiskFull):
-		f.Cure = healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal")
+		f.Remedy = healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal")
 	}
 
 	return f
@@ -198,7 +204,7 @@ func alarmFinding(a verify.Alarm) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: LedgerAlarm, Severity: healthcheck.Warning, Subject: a.Promise,
 		Text:   healthcheck.Say("The audit log has an alarm: %s", a),
-		Cure:   "chancery audit verify",
+		Remedy: "chancery audit verify",
 		Public: a.String(),
 	}
 	if a.Index != audit.NoIndex {
@@ -208,41 +214,41 @@ func alarmFinding(a verify.Alarm) healthcheck.Finding {
 }
 
 // alarms are the sweeper's findings that do not stop signing.
-func (j serverChecks) alarms() {
-	for _, a := range j.Alarms {
+func (e serverChecks) alarms() {
+	for _, a := range e.Alarms {
 		if !a.Closed && a.Promise != "P4" {
-			j.add(alarmFinding(a))
+			e.add(alarmFinding(a))
 		}
 	}
 }
 
-func (j serverChecks) clock() {
-	for _, what := range j.CRLsReplaced[:min(1, len(j.CRLsReplaced))] { // one cause, however many CRLs
-		j.add(healthcheck.Finding{
+func (e serverChecks) clock() {
+	for _, what := range e.CRLsReplaced[:min(1, len(e.CRLsReplaced))] { // one cause, however many CRLs
+		e.add(healthcheck.Finding{
 			Kind: ClockRanAhead, Severity: healthcheck.Warning, Subject: "clock",
 			Text:   healthcheck.Say("Clients may reject new certificates: %s", what),
-			Cure:   healthcheck.Say("Find out what changed the clock, and renew certificates whose notBefore is in the future"),
+			Remedy: healthcheck.Say("Find out what changed the clock, and renew certificates whose notBefore is in the future"),
 			Public: what,
 		})
 	}
 
 	for _, doubt := range []healthcheck.Finding{
-		{Kind: ClockJumped, Severity: healthcheck.Warning, Public: j.ClockJump}, // the jump may have been a correction
-		{Kind: ClockDiffers, Severity: healthcheck.Broken, Public: j.ClockMismatch},
+		{Kind: ClockJumped, Severity: healthcheck.Warning, Public: e.ClockJump}, // the jump may have been a correction
+		{Kind: ClockDiffers, Severity: healthcheck.Broken, Public: e.ClockMismatch},
 	} {
 		if doubt.Public != "" {
 			doubt.Subject = "clock"
 			doubt.Text = healthcheck.Say("Clients may reject new certificates: %s", doubt.Public)
-			doubt.Cure = healthcheck.Say("Check the clock")
-			j.add(doubt)
+			doubt.Remedy = healthcheck.Say("Check the clock")
+			e.add(doubt)
 		}
 	}
 
-	if j.Unsynchronized != nil {
-		j.add(healthcheck.Finding{
+	if e.Unsynchronized != nil {
+		e.add(healthcheck.Finding{
 			Kind: Unsynchronized, Severity: healthcheck.Warning, Subject: "clock",
-			Text: healthcheck.Say("The clock is not synchronized by a time service, so certificates and CRLs may get wrong dates"),
-			Cure: "timedatectl set-ntp true",
+			Text:   healthcheck.Say("The clock is not synchronized by a time service, so certificates and CRLs may get wrong dates"),
+			Remedy: "timedatectl set-ntp true",
 		})
 	}
 }
@@ -250,30 +256,30 @@ func (j serverChecks) clock() {
 // minFree is the free space below which a disk of any size is low. A twentieth of a larger disk is, too.
 const minFree = 1 << 30
 
-func (j serverChecks) disks() {
-	for _, d := range j.Disks {
+func (e serverChecks) disks() {
+	for _, d := range e.Disks {
 		if d.Err == nil && d.Size > 0 && d.Free < max(min(minFree, d.Size/2), d.Size/20) {
-			j.add(healthcheck.Finding{
+			e.add(healthcheck.Finding{
 				Kind: DiskLow, Severity: healthcheck.Warning, Subject: d.Use,
-				Text: healthcheck.Say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
-				Cure: healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal"),
+				Text:   healthcheck.Say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
+				Remedy: healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal"),
 			})
 		}
 	}
 }
 
-func (j serverChecks) members() {
-	if j.HSMsBusy {
-		j.add(healthcheck.Finding{
+func (e serverChecks) hsms() {
+	if e.HSMsBusy {
+		e.add(healthcheck.Finding{
 			Kind: HSMBusy, Severity: healthcheck.Warning, Subject: "HSMs",
-			Text: healthcheck.Say("The HSMs are at their limit, so some clients are told to try later"),
-			Cure: healthcheck.Say("Slow down the client that sends the most requests, or add an HSM"),
+			Text:   healthcheck.Say("The HSMs are at their limit, so some clients are told to try later"),
+			Remedy: healthcheck.Say("Slow down the client that sends the most requests, or add an HSM"),
 		})
 	}
 
 	up := 0
-	for _, m := range j.Members {
-		f := healthcheck.Finding{Kind: HSMDown, Severity: healthcheck.Warning, Subject: m.Name, Cure: "chancery doctor --hsm " + m.Name}
+	for _, m := range e.HSMs {
+		f := healthcheck.Finding{Kind: HSMDown, Severity: healthcheck.Warning, Subject: m.Name, Remedy: "chancery doctor --hsm " + m.Name}
 		switch m.State {
 		case hsmstore.Up:
 			up++
@@ -283,12 +289,12 @@ func (j serverChecks) members() {
 		case hsmstore.Out:
 			f.Kind = HSMIdle
 			f.Text = healthcheck.Say("HSM %s is drained and gets no requests", m.Name)
-			f.Cure = "chancery hsm admit " + m.Name + " --reason TEXT"
+			f.Remedy = "chancery hsm admit " + m.Name + " --reason TEXT"
 		case hsmstore.Starting:
 			f.Text = healthcheck.Say("HSM %s is starting", m.Name)
 		case hsmstore.Fenced:
 			f.Text = healthcheck.Say("HSM %s is fenced and needs an operator", m.Name)
-			f.Cure += "; chancery hsm admit " + m.Name + " --reason TEXT"
+			f.Remedy += "; chancery hsm admit " + m.Name + " --reason TEXT"
 		default:
 			f.Text = healthcheck.Say("HSM %s is down", m.Name)
 		}
@@ -296,10 +302,10 @@ func (j serverChecks) members() {
 		if m.Err != nil {
 			f.Text += ": " + m.Err.Error()
 		}
-		j.add(f)
+		e.add(f)
 	}
 
-	j.summarize(healthcheck.Server, "%d of %d HSMs are up", up, len(j.Members))
+	e.summarize(healthcheck.Server, "%d of %d HSMs are up", up, len(e.HSMs))
 }
 
 // What a running server can live with, but not the next start.
@@ -307,25 +313,26 @@ var (
 	// SettingsInvalid reports that the configuration file no longer loads, so the next start would fail. See
 	// docs/reference/settings.md.
 	SettingsInvalid = &healthcheck.Kind{
-		Name: "settings", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "settings of {node}",
+		Name: "settings", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "settings of {node}",
 	}
 
 	// HSMPIN reports that an HSM no longer accepts the configured user PIN, so the next start would fail. The server tests the PIN
 	// every hour, and `chancery hsm verify` tests it too. See docs/operating/hsms.md.
 	HSMPIN = &healthcheck.Kind{
-		Name: "hsm-pin", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "PIN of {subject} on {node}",
+		Name: "hsm-pin", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "PIN of {subject} on {node}",
 	}
 )
 
 // settings warns of a mistake that would otherwise show only when the server next starts, perhaps unattended.
-func (j serverChecks) settings() {
-	if j.Settings == nil {
+func (e serverChecks) settings() {
+	if e.Settings == nil {
 		return
 	}
 
-	j.add(healthcheck.Finding{
-		Kind: SettingsInvalid, Severity: healthcheck.Warning, Subject: j.Node,
-		Text: healthcheck.Say("This server would not start again, because its configuration file no longer loads: %s", j.Settings.Error()),
-		Cure: "chancery config check",
+	e.add(healthcheck.Finding{
+		Kind: SettingsInvalid, Severity: healthcheck.Warning, Subject: e.Node,
+		Text: healthcheck.Say("This server would not start again, because its configuration file no longer loads: %s",
+			e.Settings.Error()),
+		Remedy: "chancery config check",
 	})
 }

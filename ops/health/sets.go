@@ -19,68 +19,68 @@ var (
 	// SetOld reports that the last backup to a destination failed, or no backup has reached that destination for two days. See
 	// docs/operating/backup.md.
 	SetOld = &healthcheck.Kind{
-		Name: "backup-failed", Job: healthcheck.Restore, Event: event.BackupOld, NoticeSubject: "backup from {node} to {subject}",
+		Name: "backup-failed", Job: healthcheck.Restore, Event: event.BackupOld, NotificationSubject: "backup from {node} to {subject}",
 	}
 
 	// SetBehind reports that approved requests and revocations have not reached a backup destination for a minute. See
 	// docs/operating/backup.md.
 	SetBehind = &healthcheck.Kind{
-		Name: "backup-behind", Job: healthcheck.Restore, Event: event.BackupOld, NoticeSubject: "updates from {node} to {subject}",
+		Name: "backup-behind", Job: healthcheck.Restore, Event: event.BackupOld, NotificationSubject: "updates from {node} to {subject}",
 	}
 )
 
-// withdrawalsFollow is how soon a backup must have a revocation of access.
-const withdrawalsFollow = time.Minute
+// revocationsFollow is how soon a backup must have a revocation of access.
+const revocationsFollow = time.Minute
 
 // databaseBackups evaluates the backups of the database, and adds the age of the newest to the summary.
-func (j backupChecks) databaseBackups() {
-	if j.WantsSets && len(j.Sets) == 0 {
-		j.add(healthcheck.Finding{
+func (e backupChecks) databaseBackups() {
+	if e.WantsSets && len(e.Sets) == 0 {
+		e.add(healthcheck.Finding{
 			Kind: NoSets, Severity: healthcheck.Warning, Subject: "database",
 			Text: healthcheck.Say("The database and the journals are not backed up"),
-			Cure: healthcheck.Say("Set backup.to and backup.encrypt_to, or backup.external if other tools make the backups: %s",
+			Remedy: healthcheck.Say("Set backup.to and backup.encrypt_to, or backup.external if other tools make the backups: %s",
 				"chancery backup --help"),
 		})
 	}
 
 	var newest sets.State
-	for _, st := range j.Sets {
-		j.destination(st)
+	for _, st := range e.Sets {
+		e.destination(st)
 		if st.Made.After(newest.Made) {
 			newest = st
 		}
 	}
 
 	if newest.Set != "" {
-		age := max(j.Now.Sub(newest.Made), 0).Truncate(time.Minute)
-		j.summarize(healthcheck.Restore, "%s; the last backup is %d h %d min old, in %s",
-			j.report.Summary[healthcheck.Restore], int(age.Hours()), int(age.Minutes())%60, newest.Name)
+		age := max(e.Now.Sub(newest.Made), 0).Truncate(time.Minute)
+		e.summarize(healthcheck.Restore, "%s; the last backup is %d h %d min old, in %s",
+			e.report.Summary[healthcheck.Restore], int(age.Hours()), int(age.Minutes())%60, newest.Name)
 	}
 }
 
-func (j backupChecks) destination(st sets.State) {
-	warn := func(kind *healthcheck.Kind, text, cure string) {
-		j.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: st.Name, Text: text, Cure: cure})
+func (e backupChecks) destination(st sets.State) {
+	warn := func(kind *healthcheck.Kind, text, remedy string) {
+		e.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: st.Name, Text: text, Remedy: remedy})
 	}
 	remedy := healthcheck.Say("Fix the cause, then: %s", "chancery backup")
 
 	// A set that is due is begun at the start, and a large one takes its time.
-	overdue := j.Now.Sub(st.Made) > 2*sets.Interval && j.Uptime > time.Hour
+	overdue := e.Now.Sub(st.Made) > 2*sets.Interval && e.Uptime > time.Hour
 	putBack := cmp.Or(st.Err, st.UpdateErr)
 	switch {
 	case errors.Is(putBack, sets.ErrPutBack):
 		warn(SetOld, healthcheck.Say("Revoked access may work again, because in %s %s", st.Name, putBack),
 			healthcheck.Say("Stop the server, and then: %s", "chancery recover --help"))
 	case st.Err != nil && st.Set == "":
-		warn(SetOld, healthcheck.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketCure(st.Err, remedy))
+		warn(SetOld, healthcheck.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketRemedy(st.Err, remedy))
 	case st.Err != nil:
 		warn(SetOld,
 			healthcheck.Say("The last backup in %s is from %s, and the next one fails: %s", st.Name, healthcheck.Date(st.Made), st.Err),
-			bucketCure(st.Err, remedy))
+			bucketRemedy(st.Err, remedy))
 	case overdue:
 		warn(SetOld, healthcheck.Say("No backup has reached %s for two days", st.Name), "chancery backup")
-	case st.UpdateErr != nil && j.Now.Sub(st.Behind) > withdrawalsFollow:
+	case st.UpdateErr != nil && e.Now.Sub(st.Behind) > revocationsFollow:
 		warn(SetBehind, healthcheck.Say("The backup in %s lacks the decisions and revocations since %s: %s",
-			st.Name, healthcheck.Date(st.Behind), st.UpdateErr), bucketCure(st.UpdateErr, remedy))
+			st.Name, healthcheck.Date(st.Behind), st.UpdateErr), bucketRemedy(st.UpdateErr, remedy))
 	}
 }

@@ -14,12 +14,12 @@ var (
 	// until you run `sudo chancery-hsm acknowledge`. An intruder in the server can hide this finding, so also monitor `chancery-hsm
 	// status`. See docs/operating/signer.md.
 	SignerRefused = &healthcheck.Kind{
-		Name: "signer-refused", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "signer of {node}",
+		Name: "signer-refused", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "signer of {node}",
 	}
 
 	// SignerUnread reports that the server cannot read the signer's record of refused requests. See docs/operating/signer.md.
 	SignerUnread = &healthcheck.Kind{
-		Name: "signer-unread", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "signer of {node}",
+		Name: "signer-unread", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "signer of {node}",
 	}
 )
 
@@ -42,38 +42,38 @@ func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
 
 // signer raises the alarm for a refusal, which an honest server never causes. The node stays ready: the refused caller may not be this
 // process, and taking the node out of service would give them a way to stop the CA.
-func (j serverChecks) signer() {
-	if j.Signer.Unread != nil {
-		j.add(healthcheck.Finding{
+func (e serverChecks) signer() {
+	if e.Signer.Unread != nil {
+		e.add(healthcheck.Finding{
 			Kind: SignerUnread, Severity: healthcheck.Warning, Subject: "signer",
-			Text: healthcheck.Say("The server cannot see whether the signer has refused a request: %s", j.Signer.Unread),
-			Cure: "sudo chancery-hsm status",
+			Text:   healthcheck.Say("The server cannot see whether the signer has refused a request: %s", e.Signer.Unread),
+			Remedy: "sudo chancery-hsm status",
 		})
 	}
 
-	refused := j.Signer.Refused
+	refused := e.Signer.Refused
 	if refused.Count == 0 {
 		return
 	}
 
-	j.add(healthcheck.Finding{
+	e.add(healthcheck.Finding{
 		Kind: SignerRefused, Severity: healthcheck.Broken, Subject: "signer",
 		Text: healthcheck.Say("The signer has refused requests that a healthy server never makes, so this node may be compromised: %d",
 			refused.Count),
-		Cure: healthcheck.Say("Find the cause with %s, then: %s", "sudo chancery-hsm status", "sudo chancery-hsm acknowledge"),
+		Remedy: healthcheck.Say("Find the cause with %s, then: %s", "sudo chancery-hsm status", "sudo chancery-hsm acknowledge"),
 	})
 }
 
 // oneUser notes what a production CA lacks without a signer. It is advice and not a finding, because such a CA works as it always has.
-func (j serverChecks) oneUser() {
-	if !j.Signer.Lacking {
+func (e serverChecks) oneUser() {
+	if !e.Signer.Lacking {
 		return
 	}
 
-	j.report.Notes = append(j.report.Notes, api.Note{
+	e.report.Notes = append(e.report.Notes, api.Note{
 		Check: noteNoSigner,
 		Text: healthcheck.Say(
 			"The server's user can read the PINs, so an attacker who controls the server could sign anything without the officers"),
-		Cure: healthcheck.Say("To move the PINs to a separate signer, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
+		Remedy: healthcheck.Say("To move the PINs to a separate signer, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
 	})
 }

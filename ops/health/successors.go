@@ -17,12 +17,12 @@ var (
 
 	// RootRetires reports that a root CA that has been replaced expires within 180 days. See docs/certificates/authorities.md.
 	RootRetires = &healthcheck.Kind{
-		Name: "root-retires", Job: healthcheck.Certificates, Event: event.IssuerExpiring, NoticeSubject: "trust in {subject}",
+		Name: "root-retires", Job: healthcheck.Certificates, Event: event.IssuerExpiring, NotificationSubject: "trust in {subject}",
 	}
 
 	// IssuerUnusable reports that a CA could not be loaded, or its constraints cannot be applied. See docs/certificates/authorities.md.
 	IssuerUnusable = &healthcheck.Kind{
-		Name: "issuer-unusable", Job: healthcheck.Certificates, Event: event.IssuanceStopped, NoticeSubject: "loading {subject}",
+		Name: "issuer-unusable", Job: healthcheck.Certificates, Event: event.IssuanceStopped, NotificationSubject: "loading {subject}",
 	}
 )
 
@@ -30,17 +30,17 @@ var (
 // have the new root, and distributing it to them takes longer than a vote.
 const distributeHorizon = 180 * day
 
-// successorCure returns the step that replaces an issuer.
-func (j *judge) successorCure(i *Issuer) string {
+// successorRemedy returns the step that replaces an issuer.
+func (e *evaluation) successorRemedy(i *Issuer) string {
 	if i.External && !i.Closed {
 		return healthcheck.Say("Have its parent CA sign this CSR, then import the certificate: %s", "chancery ca csr "+i.Key)
 	}
 
-	for _, up := range j.chainOf(i) { // the issuer may have to wait for the successor of a CA above it
-		if cure := j.waitingRequest(func(n successors.Need) bool { return n.Issuer == up.Name }); cure != "" {
-			return cure
+	for _, up := range e.chainOf(i) { // the issuer may have to wait for the successor of a CA above it
+		if remedy := e.waitingRequest(func(n successors.Need) bool { return n.Issuer == up.Name }); remedy != "" {
+			return remedy
 		}
-		if up.Parent != up.Name && j.issuerByName[up.Parent] != nil && j.issuerByName[up.Parent].NotAfter.After(j.Now) {
+		if up.Parent != up.Name && e.issuerByName[up.Parent] != nil && e.issuerByName[up.Parent].NotAfter.After(e.Now) {
 			break
 		}
 	}
@@ -53,13 +53,13 @@ func (j *judge) successorCure(i *Issuer) string {
 }
 
 // waitingRequest returns the vote on the request that the server has made for a need; "": there is none.
-func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
-	at := slices.IndexFunc(j.Needs, matches)
-	if at < 0 || j.Needs[at].Request == "" {
+func (e *evaluation) waitingRequest(matches func(successors.Need) bool) string {
+	at := slices.IndexFunc(e.Needs, matches)
+	if at < 0 || e.Needs[at].Request == "" {
 		return ""
 	}
 
-	n := j.Needs[at]
+	n := e.Needs[at]
 	vote := "chancery approve sign " + n.Request + " --officer NAME --officer-key FILE"
 	switch {
 	case n.Obstacle == "":
@@ -72,15 +72,15 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 }
 
 // successors reports the issuers that are in the last third of their lives, and the roots that clients must stop relying on.
-func (j issuerChecks) successors() {
-	for _, n := range j.Needs {
-		i := j.issuerByName[n.Issuer]
+func (e issuerChecks) successors() {
+	for _, n := range e.Needs {
+		i := e.issuerByName[n.Issuer]
 		if i == nil || i.Successor != "" {
 			continue
 		}
 
 		f := healthcheck.Finding{
-			Kind: SuccessorDue, Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i),
+			Kind: SuccessorDue, Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter, Remedy: e.successorRemedy(i),
 		}
 		switch {
 		case n.Request != "":
@@ -97,16 +97,16 @@ func (j issuerChecks) successors() {
 			failure := healthcheck.Say("the previous request failed: %s", n.Failure)
 			f.Text += "; " + failure
 		}
-		j.add(f)
+		e.add(f)
 	}
 
-	for _, i := range j.Issuers {
-		if i.Parent == i.Name && !i.External && i.Successor != "" && j.within(distributeHorizon, i.NotAfter) && j.Now.Before(i.NotAfter) {
-			j.add(healthcheck.Finding{
+	for _, i := range e.Issuers {
+		if i.Parent == i.Name && !i.External && i.Successor != "" && e.within(distributeHorizon, i.NotAfter) && e.Now.Before(i.NotAfter) {
+			e.add(healthcheck.Finding{
 				Kind: RootRetires, Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter,
 				Text: healthcheck.Say("Clients that trust only %s, and not %s, reject all certificates from %s",
 					i.Name, i.Successor, healthcheck.Date(i.NotAfter)),
-				Cure:   "chancery ca rotate " + i.Name,
+				Remedy: "chancery ca rotate " + i.Name,
 				Public: "the root " + i.Name + " ends at " + healthcheck.Date(i.NotAfter) + "; its successor is " + i.Successor,
 			})
 		}
@@ -114,19 +114,19 @@ func (j issuerChecks) successors() {
 }
 
 // unusableIssuers reports the issuers that did not load, or have constraints that cannot be applied.
-func (j issuerChecks) unusableIssuers() {
-	for _, name := range slices.Sorted(maps.Keys(j.Unusable)) {
-		f := healthcheck.Finding{Kind: IssuerUnusable, Severity: healthcheck.Broken, Subject: name, Cure: "chancery audit verify"}
-		f.Text = healthcheck.Say("The issuer %s signs no certificates: %s", name, j.Unusable[name])
+func (e issuerChecks) unusableIssuers() {
+	for _, name := range slices.Sorted(maps.Keys(e.Unusable)) {
+		f := healthcheck.Finding{Kind: IssuerUnusable, Severity: healthcheck.Broken, Subject: name, Remedy: "chancery audit verify"}
+		f.Text = healthcheck.Say("The issuer %s signs no certificates: %s", name, e.Unusable[name])
 		f.Public = "the issuer " + name + " signs no certificates"
 
-		if i := j.issuerByName[name]; i != nil {
-			if !j.open(i) {
+		if i := e.issuerByName[name]; i != nil {
+			if !e.open(i) {
 				continue
 			}
-			f.Cure = j.successorCure(i)
+			f.Remedy = e.successorRemedy(i)
 		}
 
-		j.add(f)
+		e.add(f)
 	}
 }

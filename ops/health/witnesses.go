@@ -17,28 +17,28 @@ const (
 
 // What is wrong with a witness. The CA works without it, apart from the keys that demand it.
 var (
-	// WitnessAway reports that a witness is not cosigning new checkpoints. See docs/security/witnesses.md.
-	WitnessAway = &healthcheck.Kind{
-		Name: "witness", Job: healthcheck.Server, Event: event.ServerProblem, NoticeSubject: "witness {subject} at {node}",
+	// WitnessUnavailable reports that a witness is not cosigning new checkpoints. See docs/security/witnesses.md.
+	WitnessUnavailable = &healthcheck.Kind{
+		Name: "witness", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "witness {subject} at {node}",
 	}
 
 	// WitnessContradicts reports that a witness has seen a later state of the audit log, or a different audit log. See
 	// docs/security/witnesses.md.
 	WitnessContradicts = &healthcheck.Kind{
-		Name: "witness-contradicts", Job: healthcheck.Server, Event: event.LedgerAlarm, NoticeSubject: "witness {subject}",
+		Name: "witness-contradicts", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "witness {subject}",
 	}
 )
 
 // KeyUnwitnessed reports that a key requires witnesses, and too few of them are cosigning. The key signs nothing until enough witnesses
 // are back. See docs/security/witnesses.md.
 var KeyUnwitnessed = &healthcheck.Kind{
-	Name: "key-unwitnessed", Job: healthcheck.Keys, Event: event.ServerProblem, NoticeSubject: "key {subject} at {node}",
+	Name: "key-unwitnessed", Job: healthcheck.Keys, Event: event.ServerProblem, NotificationSubject: "key {subject} at {node}",
 }
 
 func lacksWitnesses(k *hsmstore.KeyInfo) healthcheck.Finding {
 	o := unwitnessed(k)
 	return healthcheck.Finding{
-		Kind: KeyUnwitnessed, Severity: healthcheck.Broken, Subject: k.Name, Cure: o.Cure, Public: healthcheck.SomeKey,
+		Kind: KeyUnwitnessed, Severity: healthcheck.Broken, Subject: k.Name, Remedy: o.Remedy, Public: healthcheck.SomeKey,
 		Text: healthcheck.Say("Requests that need %s are refused: %s", k.Name, o.Why),
 	}
 }
@@ -46,22 +46,22 @@ func lacksWitnesses(k *hsmstore.KeyInfo) healthcheck.Finding {
 func unwitnessed(k *hsmstore.KeyInfo) *healthcheck.Obstacle {
 	return &healthcheck.Obstacle{
 		Why: healthcheck.Say("the key %s signs only what its witnesses have seen, and too few of them answer (%s)", k.Name, k.Unwitnessed),
-		Cure: healthcheck.Say(
+		Remedy: healthcheck.Say(
 			"Make its witnesses available again, or have the officers change the policy server/witnessed. Until then, no "+
 				"revocation reaches a CRL of this key; see %s", witnessedKeysPage),
 	}
 }
 
-func (j serverChecks) witnesses() {
-	for _, w := range j.Witnesses {
+func (e serverChecks) witnesses() {
+	for _, w := range e.Witnesses {
 		switch {
 		case w.Contradiction != nil:
-			j.add(contradicts(w.Name, w.Contradiction))
+			e.add(contradicts(w.Name, w.Contradiction))
 		case w.Failure != nil:
-			j.add(healthcheck.Finding{
-				Kind: WitnessAway, Severity: healthcheck.Warning, Subject: w.Name,
-				Text: healthcheck.Say("The witness %s does not cosign new checkpoints: %s", w.Name, w.Failure),
-				Cure: witnessCure(w.Failure),
+			e.add(healthcheck.Finding{
+				Kind: WitnessUnavailable, Severity: healthcheck.Warning, Subject: w.Name,
+				Text:   healthcheck.Say("The witness %s does not cosign new checkpoints: %s", w.Name, w.Failure),
+				Remedy: witnessRemedy(w.Failure),
 			})
 		}
 	}
@@ -70,14 +70,15 @@ func (j serverChecks) witnesses() {
 func contradicts(name string, c *witness.Contradiction) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: WitnessContradicts, Severity: healthcheck.Broken, Subject: name,
-		Cure: healthcheck.Say("The audit log may have been rolled back or rewritten. Keep all copies of it, and follow %s", witnessesPage),
+		Remedy: healthcheck.Say("The audit log may have been rolled back or rewritten. Keep all copies of it, and follow %s",
+			witnessesPage),
 	}
 
 	switch {
 	case c.Recovery > 0:
 		f.Text = healthcheck.Say("The witness %s has seen different entries, perhaps those lost in the recovery at entry %d", name,
 			c.Recovery)
-		f.Cure = healthcheck.Say("Have its operator confirm this before resetting the witness; see %s", witnessesPage)
+		f.Remedy = healthcheck.Say("Have its operator confirm this before resetting the witness; see %s", witnessesPage)
 	case c.Later:
 		f.Text = healthcheck.Say("The witness %s has seen %d entries of the audit log, which now has fewer", name, c.Size)
 	default:
@@ -86,7 +87,7 @@ func contradicts(name string, c *witness.Contradiction) healthcheck.Finding {
 	return f
 }
 
-func witnessCure(failure error) string {
+func witnessRemedy(failure error) string {
 	switch {
 	case errors.Is(failure, audit.ErrTampered):
 		return healthcheck.Say("The cause is in the audit log, and not at the witness: %s", "chancery audit verify")

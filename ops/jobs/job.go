@@ -96,14 +96,14 @@ type (
 	Sweep struct{ Done, Failed time.Time }
 )
 
-func (Put) Projection()    {}
-func (Claim) Projection()  {}
-func (Renew) Projection()  {}
-func (Finish) Projection() {}
-func (Retry) Projection()  {}
-func (GiveUp) Projection() {}
-func (Resume) Projection() {}
-func (Sweep) Projection()  {}
+func (Put) RowChange()    {}
+func (Claim) RowChange()  {}
+func (Renew) RowChange()  {}
+func (Finish) RowChange() {}
+func (Retry) RowChange()  {}
+func (GiveUp) RowChange() {}
+func (Resume) RowChange() {}
+func (Sweep) RowChange()  {}
 
 // Count is how many jobs of a kind there are.
 type Count struct {

@@ -80,7 +80,7 @@ func run(t *testing.T, r *jobs.Runner) (stop func()) {
 	return stop
 }
 
-func put(t *testing.T, n node, p ...audit.Projection) {
+func put(t *testing.T, n node, p ...audit.RowChange) {
 	t.Helper()
 	if err := n.ledger.Write(t.Context(), p...); err != nil {
 		t.Fatal(err)
@@ -217,9 +217,9 @@ func TestGiveUp(t *testing.T) {
 	var why string
 	var r *jobs.Runner
 	r = n.runner("one", func(c *jobs.Config) {
-		c.GaveUp = func(j jobs.Job, w string) []audit.Projection {
+		c.GaveUp = func(j jobs.Job, w string) []audit.RowChange {
 			why = w
-			return []audit.Projection{r.Put("told", j.Key, nil)}
+			return []audit.RowChange{r.Put("told", j.Key, nil)}
 		}
 	})
 

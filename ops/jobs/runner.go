@@ -35,12 +35,12 @@ type Config struct {
 	Now     func() time.Time // nil: time.Now
 	Poll    time.Duration    // how often to poll for other nodes' jobs; 0: 2 s
 	// GaveUp returns the row changes to commit when a job fails permanently; nil: nothing.
-	GaveUp func(j Job, why string) []audit.Projection
+	GaveUp func(j Job, why string) []audit.RowChange
 }
 
 // Writer makes row changes durable; [audit.Ledger] implements it.
 type Writer interface {
-	Write(ctx context.Context, p ...audit.Projection) error
+	Write(ctx context.Context, p ...audit.RowChange) error
 }
 
 // How long finished jobs are kept. During that time a second job with the same key is ignored.
@@ -215,15 +215,15 @@ func (r *Runner) runJob(ctx context.Context, h Handler, j Job) {
 	}
 
 	now := r.cfg.Now()
-	var result []audit.Projection
+	var result []audit.RowChange
 	switch {
 	case err == nil:
-		result = []audit.Projection{Finish{Job: j, At: now}}
+		result = []audit.RowChange{Finish{Job: j, At: now}}
 	case ctx.Err() != nil:
-		result = []audit.Projection{Retry{Job: j, At: now, RunAt: now, Error: text(err), Free: true}}
+		result = []audit.RowChange{Retry{Job: j, At: now, RunAt: now, Error: text(err), Free: true}}
 	case j.Attempts >= h.MaxAttempts:
 		r.cfg.Log.Error("ALARM: a job failed permanently", "kind", j.Kind, "job", j.Key, "attempts", j.Attempts, "err", err)
-		result = []audit.Projection{GiveUp{Job: j, At: now, Error: text(err)}}
+		result = []audit.RowChange{GiveUp{Job: j, At: now, Error: text(err)}}
 		if r.cfg.GaveUp != nil {
 			result = append(result, r.cfg.GaveUp(j, text(err))...)
 		}
@@ -231,7 +231,7 @@ func (r *Runner) runJob(ctx context.Context, h Handler, j Job) {
 		wait := h.Wait(j.Attempts)
 		r.cfg.Log.Warn("a job failed and will be retried",
 			"kind", j.Kind, "job", j.Key, "attempt", j.Attempts, "again_in", wait.Round(time.Second), "err", err)
-		result = []audit.Projection{Retry{Job: j, At: now, RunAt: now.Add(wait), Error: text(err)}}
+		result = []audit.RowChange{Retry{Job: j, At: now, RunAt: now.Add(wait), Error: text(err)}}
 	}
 
 	write, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.Lease/2)

@@ -13,12 +13,12 @@ import (
 	"chancery/test/kit/expect"
 )
 
-var service = fakeencryption.Life(func() []hsmstore.KeyInfo {
+var service = fakeencryption.KeyService(func() []hsmstore.KeyInfo {
 	return []hsmstore.KeyInfo{{Name: "release", Purpose: audit.PurposeCode, Algorithm: "P-256", State: hsmstore.KeyUsable}}
 })
 
 func withRole(role rbac.Role, key string) admin.Principal {
-	return admin.Principal{Kind: admin.ByMachine, Assignments: []rbac.Assignment{{Role: role, Key: key}}}
+	return admin.Principal{Kind: admin.ByServiceAccount, Assignments: []rbac.Assignment{{Role: role, Key: key}}}
 }
 
 func TestKeyOutsideTheRoleSeemsNotToExist(t *testing.T) {

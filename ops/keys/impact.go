@@ -76,7 +76,7 @@ func effects(purposes feature.Purposes, k Key, v Version, stop Stop) []string {
 	case stop == Retire && k.Encrypts():
 		return []string{say("What version %d of %s or an earlier one encrypted can no longer be decrypted", v.Number, k.Name)}
 	case stop == Retire:
-		out := Rotation{Name: k.Name, Wish: Wish{Retire: v.Number}}.Describe(purposes)
+		out := Rotation{Name: k.Name, Options: Options{Retire: v.Number}}.Describe(purposes)
 		return append(out, purpose.IfRetired...)
 	case k.Encrypts():
 		out := []string{say("What version %d of %s encrypted can never be decrypted again, except after a restore", v.Number, k.Name)}

@@ -72,7 +72,7 @@ func (k Key) Is(purposes ...audit.Purpose) bool {
 func (k Key) Internal() bool { return k.Is(audit.PurposeProbe, audit.PurposeCheckpoint) }
 
 // Encrypts reports whether data depends on the key. Its versions are then retired by its encryption policy.
-func (k Key) Encrypts() bool { return k.Is(audit.PurposeSealing, audit.PurposeDecrypt) }
+func (k Key) Encrypts() bool { return k.Is(audit.PurposeEncryption, audit.PurposeDecrypt) }
 
 // Version finds a version by its number.
 func (k Key) Version(number int) (Version, bool) {
@@ -169,7 +169,7 @@ func (s Service) describe(ctx context.Context, wanted func(Key) bool) ([]Key, er
 		if k.Schedule.Purpose != k.Purpose {
 			k.Schedule = versions.Schedule{}
 		}
-		k.judge(standings)
+		k.evaluate(standings)
 	}
 
 	return keys, nil
@@ -203,8 +203,8 @@ func group(set *policy.Set, all []hsmstore.KeyInfo) (keys []Key) {
 	return keys
 }
 
-// judge finds the current version, and the states of the key and its versions.
-func (k *Key) judge(standings map[string]feature.Standing) {
+// evaluate finds the current version, and the states of the key and its versions.
+func (k *Key) evaluate(standings map[string]feature.Standing) {
 	k.Current = k.Versions[0].Number
 	stopped, unsaved := false, false
 	for i := range k.Versions {
@@ -261,7 +261,7 @@ func (k Key) MayDestroy(v Version) error {
 	case v.Number > k.Current && k.Schedule.Waits(v.Number, k.At) && k.State != Destroyed:
 		return refusal.New(refusal.WrongState, "name", "version %d of key %s is prepared; it can be destroyed after the current one",
 			v.Number, k.Name)
-	case working && !k.Is(audit.PurposeSealing):
+	case working && !k.Is(audit.PurposeEncryption):
 		return refusal.New(refusal.WrongState, "name",
 			"version %d of key %s is in service beside others; retire it with chancery key retire, or disable the key first",
 			v.Number, k.Name)

@@ -21,9 +21,9 @@ func (c *changes) Disable(context.Context, string, string) error  { c.n++; retur
 func (c *changes) Enable(context.Context, string, string) error   { c.n++; return nil }
 func (c *changes) Describe(context.Context, string, string) error { c.n++; return nil }
 
-var twoVersions = fakeencryption.Life(func() (all []hsmstore.KeyInfo) {
+var twoVersions = fakeencryption.KeyService(func() (all []hsmstore.KeyInfo) {
 	for _, name := range []string{"orders", "orders.v2"} {
-		all = append(all, hsmstore.KeyInfo{Name: name, Purpose: audit.PurposeSealing, Algorithm: "AES-256", State: hsmstore.KeyUsable})
+		all = append(all, hsmstore.KeyInfo{Name: name, Purpose: audit.PurposeEncryption, Algorithm: "AES-256", State: hsmstore.KeyUsable})
 	}
 	return all
 })

@@ -25,13 +25,13 @@ const (
 	MaxAhead     = 24
 )
 
-// Wish holds a requester's options for a rotation.
-type Wish struct {
+// Options holds a requester's options for a rotation.
+type Options struct {
 	Now       bool     `json:"now,omitzero"`        // the next version takes over at once
 	EveryDays *int     `json:"every_days,omitzero"` // the period from now on; 0 ends the schedule
 	Ahead     *int     `json:"ahead,omitzero"`      // how many prepared versions there are afterwards, at least
 	Retire    int      `json:"retire,omitzero"`     // this version and all earlier versions
-	Members   []string `json:"members,omitempty"`   // HSMs that are to hold new versions
+	HSMs      []string `json:"members,omitempty"`   // HSMs that are to hold new versions
 	AllHSMs   bool     `json:"all_hsms,omitzero"`   // new versions do not keep the HSMs that were named for the current one
 }
 
@@ -39,11 +39,11 @@ type Wish struct {
 type Rotation struct {
 	admin.Why
 	Name      string            `json:"name"`
-	Wish      Wish              `json:"wish"`
+	Options   Options           `json:"wish"`
 	At        time.Time         `json:"planned_at"`
 	Purpose   string            `json:"purpose"`
 	Algorithm string            `json:"algorithm"`
-	Members   []string          `json:"members,omitempty"`
+	HSMs      []string          `json:"members,omitempty"`
 	Generate  []int             `json:"generate,omitempty"` // numbers of new versions
 	Current   int               `json:"current_version"`    // afterwards
 	Schedule  versions.Schedule `json:"schedule,omitzero"`  // afterwards; none: it stays as it is
@@ -89,15 +89,15 @@ func (k Key) NextRotation() (due time.Time, prepared int) {
 	return k.Schedule.Start(max(started+1, k.Schedule.Next)), prepared
 }
 
-func (w Wish) check() error {
+func (w Options) check() error {
 	switch {
 	case w.EveryDays != nil && (*w.EveryDays < 0 || *w.EveryDays > versions.MaxDays):
 		return refuse("every_days", "the period must be 1 to %d days", versions.MaxDays)
 	case w.Ahead != nil && (*w.Ahead < 0 || *w.Ahead > MaxAhead):
 		return refuse("ahead", "one vote prepares 0 to %d versions", MaxAhead)
-	case w.AllHSMs && len(w.Members) > 0:
+	case w.AllHSMs && len(w.HSMs) > 0:
 		return refuse("members", "name some HSMs or ask for all, not both")
-	case w.Retire != 0 && (w.Now || w.EveryDays != nil || w.Ahead != nil || len(w.Members) > 0 || w.AllHSMs): // officers are told of one
+	case w.Retire != 0 && (w.Now || w.EveryDays != nil || w.Ahead != nil || len(w.HSMs) > 0 || w.AllHSMs): // officers are told of one
 		return refuse("retire", "retiring versions and rotating a key are two requests")
 	}
 
@@ -105,7 +105,7 @@ func (w Wish) check() error {
 }
 
 // Plan returns the request that fulfils the options, as of k.At. Errors: *refusal.Error.
-func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
+func (k Key) Plan(purposes feature.Purposes, w Options) (Rotation, error) {
 	if err := k.MayRotate(purposes); err != nil {
 		return Rotation{}, err
 	}
@@ -114,9 +114,9 @@ func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
 	}
 
 	before := k.started(k.At)
-	p := Rotation{Name: k.Name, Wish: w, At: k.At, Purpose: k.Purpose, Algorithm: k.Algorithm, Members: w.Members, Current: before}
-	if v, _ := k.Version(before); len(p.Members) == 0 && !w.AllHSMs && !k.Is(audit.PurposeSealing) {
-		p.Members = v.Confined
+	p := Rotation{Name: k.Name, Options: w, At: k.At, Purpose: k.Purpose, Algorithm: k.Algorithm, HSMs: w.HSMs, Current: before}
+	if v, _ := k.Version(before); len(p.HSMs) == 0 && !w.AllHSMs && !k.Is(audit.PurposeEncryption) {
+		p.HSMs = v.Confined
 	}
 
 	s := k.Schedule
@@ -169,7 +169,7 @@ func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
 	}
 
 	// Names alone make the versions of an encryption key, so most need no schedule.
-	needless := k.Schedule.Versions == 0 && s.EveryDays == 0 && last == p.Current && (k.Is(audit.PurposeSealing) || last == 1)
+	needless := k.Schedule.Versions == 0 && s.EveryDays == 0 && last == p.Current && (k.Is(audit.PurposeEncryption) || last == 1)
 	if !needless && s != k.Schedule {
 		p.Schedule = s
 	}
@@ -235,7 +235,7 @@ func (k Key) mayRetire(number, current int) error {
 func (k Key) Retire(purposes feature.Purposes, number int, encryption []byte) (action string, parameters any, err error) {
 	byPolicy := purposes.Named(k.Purpose).Retire
 	if byPolicy == nil {
-		p, err := k.Plan(purposes, Wish{Retire: number})
+		p, err := k.Plan(purposes, Options{Retire: number})
 		return admin.RotateKey, p, err
 	}
 	if err := k.mayRetire(number, k.Current); err != nil {
@@ -282,7 +282,7 @@ func (p Rotation) Specs() (specs []hsmstore.KeySpec, err error) {
 	}
 	for _, number := range p.Generate {
 		specs = append(specs,
-			hsmstore.KeySpec{Name: versions.Name(p.Name, number), Purpose: purpose, Algorithm: p.Algorithm, Members: p.Members})
+			hsmstore.KeySpec{Name: versions.Name(p.Name, number), Purpose: purpose, Algorithm: p.Algorithm, HSMs: p.HSMs})
 	}
 	return specs, nil
 }
@@ -296,13 +296,13 @@ func (k Key) Check(purposes feature.Purposes, p Rotation) error {
 	}
 
 	k.At = p.At
-	want, err := k.Plan(purposes, p.Wish)
+	want, err := k.Plan(purposes, p.Options)
 	if err != nil {
 		return err
 	}
 
 	same := want.Name == p.Name && want.Purpose == p.Purpose && want.Algorithm == p.Algorithm && want.Current == p.Current &&
-		slices.Equal(want.Members, p.Members) && slices.Equal(want.Generate, p.Generate) && want.Schedule == p.Schedule
+		slices.Equal(want.HSMs, p.HSMs) && slices.Equal(want.Generate, p.Generate) && want.Schedule == p.Schedule
 	if !same {
 		return stale
 	}
@@ -313,12 +313,12 @@ func (k Key) Check(purposes feature.Purposes, p Rotation) error {
 // Describe says what a rotation does, one sentence an item.
 func (p Rotation) Describe(purposes feature.Purposes) (out []string) {
 	s := p.Schedule
-	if p.Wish.Retire > 0 {
+	if p.Options.Retire > 0 {
 		return []string{say("Version %d of %s and all earlier ones are retired: the server no longer publishes them or verifies with them",
-			p.Wish.Retire, p.Name)}
+			p.Options.Retire, p.Name)}
 	}
 
-	if p.Wish.Now || slices.Contains(p.Generate, p.Current) {
+	if p.Options.Now || slices.Contains(p.Generate, p.Current) {
 		out = append(out, say("Version %d of %s takes over. Earlier versions still verify or decrypt", p.Current, p.Name))
 	}
 	if n := len(p.Generate); n > 0 && p.Generate[n-1] > p.Current {
@@ -327,23 +327,23 @@ func (p Rotation) Describe(purposes feature.Purposes) (out []string) {
 
 	if s.EveryDays > 0 {
 		out = append(out, DescribeSchedule(s.EveryDays, s.NextAt))
-	} else if p.Wish.EveryDays != nil {
+	} else if p.Options.EveryDays != nil {
 		out = append(out, say("The key does not rotate automatically"))
 	}
 
-	if len(p.Members) > 0 && len(p.Generate) > 0 {
-		out = append(out, say("New versions exist only on these HSMs: %s", strings.Join(p.Members, ", ")))
-		if p.Purpose != audit.PurposeSealing.String() {
+	if len(p.HSMs) > 0 && len(p.Generate) > 0 {
+		out = append(out, say("New versions exist only on these HSMs: %s", strings.Join(p.HSMs, ", ")))
+		if p.Purpose != audit.PurposeEncryption.String() {
 			out = append(out, say("They have no backup. Later rotations keep these HSMs, unless they are requested with --all-hsms"))
 		}
 	}
 
-	if p.Wish.AllHSMs {
+	if p.Options.AllHSMs {
 		out = append(out, say("New versions are copied to all HSMs and wrapped for the backup tokens"))
 	}
 
-	if p.Purpose == audit.PurposeSealing.String() {
-		if len(p.Members) > 0 {
+	if p.Purpose == audit.PurposeEncryption.String() {
+		if len(p.HSMs) > 0 {
 			return append(out, say("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true"))
 		}
 		if len(p.Generate) > 0 {

@@ -18,19 +18,19 @@ func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 	k := keys.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 2, Versions: []keys.Version{
 		{Number: 1, State: keys.Previous}, {Number: 2, State: keys.Current},
 	}}
-	if _, err := k.Plan(purposes, keys.Wish{Retire: 1}); err != nil {
+	if _, err := k.Plan(purposes, keys.Options{Retire: 1}); err != nil {
 		t.Fatal(err)
 	}
 
 	one := 1
-	for _, w := range []keys.Wish{{Now: true}, {EveryDays: &one}, {Ahead: &one}, {Members: []string{"alpha"}}} {
+	for _, w := range []keys.Options{{Now: true}, {EveryDays: &one}, {Ahead: &one}, {HSMs: []string{"alpha"}}} {
 		w.Retire = 1
 		if p, err := k.Plan(purposes, w); !refusal.Is(err, refusal.BadProposal) {
 			t.Errorf("%+v is described as %q: %v", w, p.Describe(purposes), err)
 		}
 	}
 
-	p, err := k.Plan(purposes, keys.Wish{Now: true, Members: []string{"alpha"}})
+	p, err := k.Plan(purposes, keys.Options{Now: true, HSMs: []string{"alpha"}})
 	if told := strings.Join(p.Describe(purposes), "\n"); err != nil || !strings.Contains(told, "only on these HSMs: alpha") {
 		t.Errorf("the plan is described as %q, %v; want it to say that the key is only on alpha", told, err)
 	}
@@ -39,7 +39,7 @@ func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 func TestBackdatedPlanIsRefused(t *testing.T) {
 	k := keys.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 1, At: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
 	k.Versions = []keys.Version{{Number: 1, State: keys.Current}}
-	p, err := k.Plan(purposes, keys.Wish{EveryDays: new(90)})
+	p, err := k.Plan(purposes, keys.Options{EveryDays: new(90)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,17 +56,17 @@ func TestNamedHSMsCarryOverUntilAllAreAskedFor(t *testing.T) {
 	k.Versions = []keys.Version{{Number: 1, State: keys.Current, Confined: []string{"alpha"}}}
 
 	for all, want := range map[bool]string{false: "They have no backup", true: "copied to all HSMs"} {
-		p, err := k.Plan(purposes, keys.Wish{Now: true, AllHSMs: all})
+		p, err := k.Plan(purposes, keys.Options{Now: true, AllHSMs: all})
 		if err != nil {
 			t.Fatalf("Plan with AllHSMs %t: %v", all, err)
 		}
 		expect.Contains(t, "the description of the plan", strings.Join(p.Describe(purposes), "\n"), want)
-		if (len(p.Members) == 0) != all {
-			t.Errorf("with AllHSMs %t the plan names the HSMs %q, want them named only without it", all, p.Members)
+		if (len(p.HSMs) == 0) != all {
+			t.Errorf("with AllHSMs %t the plan names the HSMs %q, want them named only without it", all, p.HSMs)
 		}
 	}
 
-	if _, err := k.Plan(purposes, keys.Wish{EveryDays: new(0)}); !keys.IsUnchanged(err) || !refusal.Is(err, refusal.BadProposal) {
+	if _, err := k.Plan(purposes, keys.Options{EveryDays: new(0)}); !keys.IsUnchanged(err) || !refusal.Is(err, refusal.BadProposal) {
 		t.Errorf("ending a schedule that it does not have: %v", err)
 	}
 }

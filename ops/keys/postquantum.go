@@ -17,9 +17,9 @@ func MakesMLDSA(action string, parameters []byte) bool {
 }
 
 // PassedOver names the HSMs that get no copy of a request's new key because they lack its algorithm.
-func PassedOver(action string, parameters []byte, cluster hsmapi.MemberList) (out []string) {
+func PassedOver(action string, parameters []byte, cluster hsmapi.HSMList) (out []string) {
 	key := newKeyIn(action, parameters)
-	for _, name := range cluster.Without(key.Algorithm, key.Members) {
+	for _, name := range cluster.Without(key.Algorithm, key.HSMs) {
 		out = append(out, say("HSM %s has no %s: it gets no copy of the key, and cannot take over when the others fail",
 			name, key.Algorithm))
 	}
@@ -29,7 +29,7 @@ func PassedOver(action string, parameters []byte, cluster hsmapi.MemberList) (ou
 // newKey holds what the parameters of several actions have in common.
 type newKey struct {
 	Algorithm string   `json:"algorithm"`
-	Members   []string `json:"members"`
+	HSMs      []string `json:"members"`
 }
 
 // newKeyIn returns the zero value for a request that makes no key.
@@ -59,12 +59,12 @@ func newKeyIn(action string, parameters []byte) (key newKey) {
 }
 
 // PostQuantum lists the ML-DSA algorithms that serve a purpose, and that some HSM has which would get a new key for it.
-func PostQuantum(members []hsmstore.MemberStatus, purpose audit.Purpose) (out []string) {
+func PostQuantum(hsms []hsmstore.HSMStatus, purpose audit.Purpose) (out []string) {
 	for _, name := range keyalg.MLDSA {
-		has := func(m hsmstore.MemberStatus) bool {
+		has := func(m hsmstore.HSMStatus) bool {
 			return m.Role != hsmstore.RoleOffline && m.Role.MayHold(purpose) && m.Profile.Has(name)
 		}
-		if keyalg.CheckPurpose(name, purpose.String()) == nil && slices.ContainsFunc(members, has) {
+		if keyalg.CheckPurpose(name, purpose.String()) == nil && slices.ContainsFunc(hsms, has) {
 			out = append(out, name)
 		}
 	}

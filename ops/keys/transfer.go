@@ -47,7 +47,7 @@ var likeVersion = regexp.MustCompile(`\.v[0-9]+$`)
 
 // CheckArrival refuses a name under which an encryption key from elsewhere would never find its ciphertexts.
 func CheckArrival(name string, purpose audit.Purpose) error {
-	if _, number := versions.Split(name); purpose == audit.PurposeSealing && number == 1 && likeVersion.MatchString(name) {
+	if _, number := versions.Split(name); purpose == audit.PurposeEncryption && number == 1 && likeVersion.MatchString(name) {
 		return refuse("name", "version 1 is named %s, and later ones end in .v2 to .v%d",
 			likeVersion.ReplaceAllString(name, ""), versions.MaxVersion)
 	}
@@ -69,7 +69,7 @@ func (a Arrival) Describe(action string) (out []string) {
 
 	switch owner, number := versions.Split(a.Name); {
 	case number == 1:
-	case a.Purpose == audit.PurposeSealing.String():
+	case a.Purpose == audit.PurposeEncryption.String():
 		out = append(out, say("It becomes version %d of %s. Unless there is a later version, programs then encrypt with it", number, owner))
 	default:
 		out = append(out, say("It is a key of its own, not a version of %s, and that key cannot be rotated to this name", owner))

@@ -13,13 +13,13 @@ type Format string
 
 // The formats.
 const (
-	Standard Format = "standard" // a [Notice], signed per Standard Webhooks
+	Standard Format = "standard" // a [Notification], signed per Standard Webhooks
 	Slack    Format = "slack"    // incoming webhooks of Slack and of chats that copy them, like Mattermost
 	Teams    Format = "teams"    // the Workflows webhook of Microsoft Teams, which drops all but adaptive cards
 )
 
 // body returns the notification in the receiver's format.
-func (f Format) body(n Notice) ([]byte, error) {
+func (f Format) body(n Notification) ([]byte, error) {
 	switch f {
 	case Standard:
 		return n.standard()
@@ -33,9 +33,9 @@ func (f Format) body(n Notice) ([]byte, error) {
 
 // standard returns a notification for a program. The sentences that it may pass on to users show their direction controls. In the other
 // members these are only escaped, so that names keep their values.
-func (n Notice) standard() ([]byte, error) {
+func (n Notification) standard() ([]byte, error) {
 	n.Data.Text = plaintext.ShowDirections(n.Data.Text)
-	n.Data.Cure = plaintext.ShowDirections(n.Data.Cure)
+	n.Data.Remedy = plaintext.ShowDirections(n.Data.Remedy)
 
 	text, err := json.Marshal(n)
 	if err != nil {
@@ -67,15 +67,15 @@ func teamsCard(text string) any {
 }
 
 // short returns a notification as a chat shows it.
-func (n Notice) short() string {
+func (n Notification) short() string {
 	title := string(n.Type) + ": " + n.Data.Subject
 	if n.Data.Over {
 		title = "Over: " + title
 	}
 
 	lines := []string{title, n.Data.Text}
-	if n.Data.Cure != "" {
-		lines = append(lines, "What to do: "+n.Data.Cure)
+	if n.Data.Remedy != "" {
+		lines = append(lines, "What to do: "+n.Data.Remedy)
 	}
 	if n.Data.Help != "" {
 		lines = append(lines, "Learn more: "+n.Data.Help)

@@ -35,8 +35,8 @@ func TestChats(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := chat.Send(t.Context(), "1", notifications.Notice{
-			Type: event.Expiring, Data: notifications.Data{Subject: evil, Text: "It ends.", Cure: "Renew it."},
+		if err := chat.Send(t.Context(), "1", notifications.Notification{
+			Type: event.Expiring, Data: notifications.Data{Subject: evil, Text: "It ends.", Remedy: "Renew it."},
 		}); err != nil {
 			t.Fatal(err)
 		}

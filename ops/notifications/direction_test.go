@@ -8,9 +8,9 @@ import (
 	"chancery/internal/event"
 )
 
-func TestNoNoticeReordersText(t *testing.T) {
+func TestNoNotificationReordersText(t *testing.T) {
 	const name, shown = "a\u202egpj.exe", `a\u202egpj.exe`
-	n := Notice{Type: event.Issued, Data: Data{Subject: name, Text: name, Cure: name, Certificate: &Certificate{Requester: name}}}
+	n := Notification{Type: event.Issued, Data: Data{Subject: name, Text: name, Remedy: name, Certificate: &Certificate{Requester: name}}}
 
 	for _, f := range []Format{Standard, Slack, Teams} {
 		body, err := f.body(n)
@@ -20,7 +20,7 @@ func TestNoNoticeReordersText(t *testing.T) {
 	}
 
 	body, _ := Standard.body(n)
-	var received Notice
+	var received Notification
 	if err := json.Unmarshal(body, &received); err != nil || received.Data.Certificate.Requester != name {
 		t.Errorf("a webhook decodes %+v, %v; want the requester unchanged", received.Data.Certificate, err)
 	}

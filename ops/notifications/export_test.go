@@ -27,10 +27,10 @@ func OwnersOf(list []Owner, names []san.Name) ([]string, error) {
 }
 
 // Leads returns, for each reminder, how long before expiry a certificate with that lifetime gets it.
-func Leads(life time.Duration) map[string]time.Duration {
+func Leads(lifetime time.Duration) map[string]time.Duration {
 	out := map[string]time.Duration{}
 	for _, r := range ladder {
-		out[r.Name] = r.Lead(life)
+		out[r.Name] = r.Lead(lifetime)
 	}
 	return out
 }
@@ -39,7 +39,7 @@ func Leads(life time.Duration) map[string]time.Duration {
 func (s *Service) Wait() { s.wait.Wait() }
 
 // Message is the mail of a notice.
-func Message(cfg MailConfig, n Notice) ([]byte, error) {
+func Message(cfg MailConfig, n Notification) ([]byte, error) {
 	m, err := NewMail(cfg, &egress.Guard{})
 	if err != nil {
 		return nil, err

@@ -45,8 +45,8 @@ var ladder = func() []*Reminder {
 }()
 
 // Lead returns how long before expiry a certificate with that lifetime gets the reminder.
-func (r *Reminder) Lead(life time.Duration) time.Duration {
-	return min(r.MaxLead, life/time.Second*time.Duration(r.Share.Num)/time.Duration(r.Share.Den)*time.Second)
+func (r *Reminder) Lead(lifetime time.Duration) time.Duration {
+	return min(r.MaxLead, lifetime/time.Second*time.Duration(r.Share.Num)/time.Duration(r.Share.Den)*time.Second)
 }
 
 // every returns how often certificates are examined for the reminder: it is on time to within a few thousandths.
@@ -96,9 +96,9 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 	}
 
 	const batch = 100
-	var write []audit.Projection
+	var write []audit.RowChange
 	for _, c := range found {
-		write = append(write, s.expiryNotice(c, r, now)...)
+		write = append(write, s.expiryNotification(c, r, now)...)
 		if len(write) >= batch {
 			if err := s.cfg.Ledger.Write(ctx, write...); err != nil {
 				return err
@@ -110,24 +110,24 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 	return s.cfg.Ledger.Write(ctx, append(write, PutReminderScan{Reminder: r.Name, At: now})...)
 }
 
-// expiryNotice returns a certificate's reminder, for all who should have it.
-func (s *Service) expiryNotice(c ca.StoredCertificate, r *Reminder, now time.Time) []audit.Projection {
+// expiryNotification returns a certificate's reminder, for all who should have it.
+func (s *Service) expiryNotification(c ca.StoredCertificate, r *Reminder, now time.Time) []audit.RowChange {
 	serial := fmt.Sprintf("%x", c.Serial)
 	name := nameOf(c.PutCertificate)
-	n := Notice{Type: r.Event, Time: now, Data: Data{Subject: name,
+	n := Notification{Type: r.Event, Time: now, Data: Data{Subject: name,
 		Text: fmt.Sprintf("The certificate %s for %s expires at %s, in %s, and there is no newer certificate for the same names.",
 			serial, name, c.NotAfter.UTC().Format(time.RFC3339), roughDuration(c.NotAfter.Sub(now))),
-		Cure: "Renew it, or revoke it if it is no longer needed."}}
+		Remedy: "Renew it, or revoke it if it is no longer needed."}}
 	if r.Event == event.Expired {
 		n.Data.Text = fmt.Sprintf("The certificate %s for %s expired at %s, and there is no newer certificate for the same names.",
 			serial, name, c.NotAfter.UTC().Format(time.RFC3339))
-		n.Data.Cure = "Clients now reject it. Renew it, or dismiss it in the console if it is no longer needed."
+		n.Data.Remedy = "Clients now reject it. Renew it, or dismiss it in the console if it is no longer needed."
 	}
 
 	if r.Event == event.Overdue {
 		n.Data.Text = fmt.Sprintf("The ACME client of %s should have renewed the certificate %s by now: it expires at %s, in %s.",
 			name, serial, c.NotAfter.UTC().Format(time.RFC3339), roughDuration(c.NotAfter.Sub(now)))
-		n.Data.Cure = "Check the client's log on that host (certbot: certbot renew --dry-run); its timer may be off, " +
+		n.Data.Remedy = "Check the client's log on that host (certbot: certbot renew --dry-run); its timer may be off, " +
 			"or validation may be failing."
 	}
 

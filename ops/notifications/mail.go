@@ -100,7 +100,7 @@ func address(text string) (*mail.Address, error) {
 
 // Send implements [Sender]. The whole conversation is limited to sendTime. Errors: [*LeftOut] if only some receivers will never get the
 // mail; any other may be fixed by a retry, which goes only to the receivers who do not have the mail yet.
-func (m *Mail) Send(ctx context.Context, id string, n Notice) error {
+func (m *Mail) Send(ctx context.Context, id string, n Notification) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTime)
 	defer cancel()
 
@@ -215,7 +215,7 @@ func domainOf(address string) string {
 
 // message returns the mail (RFC 5322). Whatever comes from a certificate appears in encoded words or in the body, so that it
 // cannot start a header line.
-func (m *Mail) message(id string, n Notice) []byte {
+func (m *Mail) message(id string, n Notification) []byte {
 	var b bytes.Buffer
 	header := func(name, value string) { b.WriteString(name + ": " + value + "\r\n") }
 	var to []string
@@ -245,11 +245,11 @@ func (m *Mail) message(id string, n Notice) []byte {
 }
 
 // plain formats a notification as plain text.
-func (n Notice) plain() string {
+func (n Notification) plain() string {
 	var b strings.Builder
 	b.WriteString(n.Data.Text + "\r\n")
-	if n.Data.Cure != "" {
-		b.WriteString("\r\nWhat to do: " + n.Data.Cure + "\r\n")
+	if n.Data.Remedy != "" {
+		b.WriteString("\r\nWhat to do: " + n.Data.Remedy + "\r\n")
 	}
 	if n.Data.Help != "" {
 		b.WriteString("\r\nLearn more: " + n.Data.Help + "\r\n")

@@ -19,7 +19,7 @@ func TestMailHeader(t *testing.T) {
 	cfg := notifications.MailConfig{
 		Address: "mail.test:25", From: "Zertifikate für alle <ca@example.com>", To: []string{"a@example.com", "Bob <b@example.com>"},
 	}
-	raw, err := notifications.Message(cfg, notifications.Notice{
+	raw, err := notifications.Message(cfg, notifications.Notification{
 		Type: event.Issued, Data: notifications.Data{
 			Subject: evil, Text: evil, Certificate: &notifications.Certificate{Names: []string{evil}},
 		},

@@ -7,8 +7,8 @@ import (
 	"chancery/internal/event"
 )
 
-// Notice is a notification to a target. Its JSON is the body of a webhook (Standard Webhooks, "Payload structure").
-type Notice struct {
+// Notification is a notification to a target. Its JSON is the body of a webhook (Standard Webhooks, "Payload structure").
+type Notification struct {
 	Type event.Type `json:"type"`
 	Time time.Time  `json:"timestamp"`
 	Data Data       `json:"data"`
@@ -18,7 +18,7 @@ type Notice struct {
 type Data struct {
 	Subject     string       `json:"subject"` // what the notification is about: a name, an issuer, an HSM
 	Text        string       `json:"text"`
-	Cure        string       `json:"cure,omitempty"`
+	Remedy      string       `json:"cure,omitempty"`
 	Help        string       `json:"help,omitempty"` // the URL of the manual's section about it
 	Over        bool         `json:"over"`           // the trouble has ended
 	Since       *time.Time   `json:"since,omitempty"`
@@ -65,7 +65,7 @@ type Trouble struct {
 	Event   event.Type
 	Subject string
 	Text    string
-	Cure    string
+	Remedy  string
 	Help    string // a URL
 	// Fatal trouble is reported immediately, other trouble once it has lasted a while.
 	Fatal bool
@@ -78,14 +78,14 @@ type PutTrouble struct {
 	Text    string
 	Node    string
 	At      time.Time
-	Then    []audit.Projection
+	Then    []audit.RowChange
 }
 
 // EndTrouble forgets a trouble that is over; Then commits with it if it was recorded.
 type EndTrouble struct {
 	Event   event.Type
 	Subject string
-	Then    []audit.Projection
+	Then    []audit.RowChange
 }
 
 // TouchTrouble says that a trouble persists.
@@ -106,10 +106,10 @@ type PutReminderScan struct {
 	At       time.Time
 }
 
-func (PutTrouble) Projection()      {}
-func (EndTrouble) Projection()      {}
-func (TouchTrouble) Projection()    {}
-func (PutReminderScan) Projection() {}
+func (PutTrouble) RowChange()      {}
+func (EndTrouble) RowChange()      {}
+func (TouchTrouble) RowChange()    {}
+func (PutReminderScan) RowChange() {}
 
 // StoredTrouble is a stored trouble.
 type StoredTrouble struct {

@@ -92,13 +92,13 @@ func TestOwners(t *testing.T) {
 
 func TestLeads(t *testing.T) {
 	const day = 24 * time.Hour
-	for life, want := range map[time.Duration]map[string]time.Duration{
+	for lifetime, want := range map[time.Duration]map[string]time.Duration{
 		398 * day: {"30": 30 * day, "14": 14 * day, "7": 7 * day, "1": day, "overdue": 30 * day, "expired": 0},
 		365 * day: {"30": 30 * day, "14": 14 * day, "7": 7 * day, "1": day, "overdue": 30 * day, "expired": 0},
 		73 * day:  {"30": 6 * day, "14": 14 * day / 5, "7": 7 * day / 5, "1": day / 5, "overdue": 73 * day / 4, "expired": 0},
 	} {
-		if got := notifications.Leads(life); fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%s: %v, want %v", life, got, want)
+		if got := notifications.Leads(lifetime); fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("%s: %v, want %v", lifetime, got, want)
 		}
 	}
 }
@@ -110,7 +110,7 @@ type inbox struct {
 	ids map[string]int
 }
 
-func (i *inbox) Send(_ context.Context, id string, n notifications.Notice) error {
+func (i *inbox) Send(_ context.Context, id string, n notifications.Notification) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.got = append(i.got, fmt.Sprintf("%s %s %v", n.Type, n.Data.Subject, n.Data.Over))
@@ -143,11 +143,11 @@ type fixture struct {
 // writer is a ledger that can be unavailable.
 type writer struct {
 	*audit.Ledger
-	away *bool
+	unavailable *bool
 }
 
-func (w writer) Write(ctx context.Context, p ...audit.Projection) error {
-	if *w.away {
+func (w writer) Write(ctx context.Context, p ...audit.RowChange) error {
+	if *w.unavailable {
 		return audit.ErrUnavailable
 	}
 	return w.Ledger.Write(ctx, p...)
@@ -185,7 +185,7 @@ func newRoom(t *testing.T) *fixture {
 		})
 		r.nodes[i], err = notifications.New(notifications.Config{
 			Targets: []notifications.Target{{Name: "ops", Events: event.Subscribable[1:], Sender: r.inbox}}, Ledger: r.ledger, Jobs: runner,
-			Storage: store.Notices(), Log: quiet, Node: fmt.Sprint("node-", i),
+			Storage: store.Notifications(), Log: quiet, Node: fmt.Sprint("node-", i),
 			Now: func() time.Time {
 				return r.now
 			}, Troubles: func(context.Context) ([]notifications.Trouble, error) { return r.wrong, nil },
@@ -207,7 +207,7 @@ func (r *fixture) look(after time.Duration, want ...string) {
 
 	r.now = r.now.Add(after)
 	for _, n := range r.nodes {
-		if err := n.PutReminderScan(r.t.Context()); err != nil && !*r.ledger.away {
+		if err := n.PutReminderScan(r.t.Context()); err != nil && !*r.ledger.unavailable {
 			r.t.Fatalf("PutReminderScan while the ledger is available: %v", err)
 		}
 	}
@@ -233,7 +233,7 @@ func (r *fixture) look(after time.Duration, want ...string) {
 }
 
 // certificate records one that expires after some time.
-func (r *fixture) certificate(name, requester string, life, left time.Duration) []byte {
+func (r *fixture) certificate(name, requester string, lifetime, left time.Duration) []byte {
 	r.t.Helper()
 
 	r.serial++
@@ -242,7 +242,7 @@ func (r *fixture) certificate(name, requester string, life, left time.Duration) 
 	if err == nil {
 		_, err = r.ledger.Done(r.t.Context(), o, audit.Done{}, ca.PutCertificate{
 			Serial: serial, Intent: o.Index, Profile: "tls-server", Requester: requester, Names: []san.Name{{Kind: san.DNS, Value: name}},
-			NotBefore: end.Add(-life), NotAfter: end, SPKI: sha256.Sum256(serial), DER: serial,
+			NotBefore: end.Add(-lifetime), NotAfter: end, SPKI: sha256.Sum256(serial), DER: serial,
 		})
 	}
 	if err != nil {
@@ -342,7 +342,7 @@ func TestTroubles(t *testing.T) {
 	r.wrong = nil
 	r.look(time.Minute)
 
-	*r.ledger.away = true
+	*r.ledger.unavailable = true
 	r.wrong = []notifications.Trouble{{Event: event.LedgerAlarm, Subject: "P9", Text: "closed", Fatal: true}}
 	_, err := r.nodes[0].Try(t.Context(), "nobody")
 	expect.Error(t, "Try of an unknown target", err, `notices.targets names no "nobody"`)
@@ -355,7 +355,7 @@ func TestTroubles(t *testing.T) {
 	if got := r.inbox.take(); !slices.Equal(got, []string{"ledger.alarm P9 false"}) {
 		t.Errorf("past the ledger: %q", got)
 	}
-	*r.ledger.away, r.wrong = false, nil
+	*r.ledger.unavailable, r.wrong = false, nil
 	r.look(time.Minute, "ledger.alarm P9 true")
 	r.look(time.Minute)
 }

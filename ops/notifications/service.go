@@ -25,7 +25,7 @@ const JobKind = "notice"
 
 // Sender delivers a notification to its receiver. A repeated notification has the same id.
 type Sender interface {
-	Send(ctx context.Context, id string, n Notice) error
+	Send(ctx context.Context, id string, n Notification) error
 }
 
 // Target is a receiver.
@@ -113,12 +113,12 @@ func (s *Service) target(name string) (Target, error) {
 // delivery is the payload of a job.
 type delivery struct {
 	Target string
-	Notice Notice
+	Notice Notification
 	Serial string `json:",omitempty"` // of the certificate that is put in when it is sent
 }
 
 // jobsFor makes the jobs that deliver a notification to each of the targets.
-func (s *Service) jobsFor(targets []string, n Notice, serial, key string) (out []audit.Projection) {
+func (s *Service) jobsFor(targets []string, n Notification, serial, key string) (out []audit.RowChange) {
 	for _, t := range targets {
 		b, err := json.Marshal(delivery{Target: t, Notice: n, Serial: serial})
 		if err != nil {
@@ -142,21 +142,21 @@ func (s *Service) subscribed(e event.Type) (out []string) {
 
 // Issued returns the row changes that commit with a certificate: notifications for the owners of its names. A certificate that nobody owns
 // costs nothing.
-func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
+func (s *Service) Issued(c ca.PutCertificate) []audit.RowChange {
 	targets := s.targetsOf(event.Issued, c)
 	if len(targets) == 0 {
 		return nil
 	}
-	n := Notice{Type: event.Issued, Time: s.cfg.Now(), Data: Data{Subject: nameOf(c),
-		Cure: "If nobody on your team requested this certificate, revoke it and find out who requested it."}}
+	n := Notification{Type: event.Issued, Time: s.cfg.Now(), Data: Data{Subject: nameOf(c),
+		Remedy: "If nobody on your team requested this certificate, revoke it and find out who requested it."}}
 	n.Data.Text = fmt.Sprintf("The certificate %x for %s was issued to %s (profile %s), valid until %s.",
 		c.Serial, n.Data.Subject, c.Requester, c.Profile, c.NotAfter.UTC().Format(time.RFC3339))
 	return s.toCertificate(targets, n, c, "issued")
 }
 
 // SigningDecided returns the row changes that commit with the end of a request for a signature. sentence says who wanted what.
-func (s *Service) SigningDecided(r Request, sentence, reason string) []audit.Projection {
-	n := Notice{Type: event.Decided, Time: s.cfg.Now(), Data: Data{Subject: r.ID, Request: &r}}
+func (s *Service) SigningDecided(r Request, sentence, reason string) []audit.RowChange {
+	n := Notification{Type: event.Decided, Time: s.cfg.Now(), Data: Data{Subject: r.ID, Request: &r}}
 	n.Data.Text = fmt.Sprintf("Request %s is %s: %s", r.ID, r.State, sentence)
 	if reason != "" {
 		n.Data.Text += " " + reason
@@ -171,7 +171,7 @@ func (s *Service) targetsOf(e event.Type, c ca.PutCertificate) []string {
 	return slices.Compact(targets)
 }
 
-func (s *Service) toCertificate(targets []string, n Notice, c ca.PutCertificate, occasion string) []audit.Projection {
+func (s *Service) toCertificate(targets []string, n Notification, c ca.PutCertificate, occasion string) []audit.RowChange {
 	return s.jobsFor(targets, n, fmt.Sprintf("%x", c.Serial), fmt.Sprintf("%s/%x/%x", occasion, c.Issuer[:8], c.Serial))
 }
 
@@ -188,17 +188,17 @@ func nameOf(c ca.PutCertificate) string {
 
 // GaveUp returns the row changes that commit when a job of any kind fails permanently. A failure to report a failure is not itself
 // reported.
-func (s *Service) GaveUp(j jobs.Job, why string) []audit.Projection {
+func (s *Service) GaveUp(j jobs.Job, why string) []audit.RowChange {
 	var p delivery
 	if j.Kind == JobKind && json.Unmarshal(j.Payload, &p) == nil && p.Notice.Type == event.JobFailed {
 		return nil
 	}
 
-	n := Notice{Type: event.JobFailed, Time: s.cfg.Now(), Data: Data{Subject: j.Kind + " " + j.Key,
-		Text: fmt.Sprintf("A job of kind %s failed %d times and will not be retried: %s", j.Kind, j.Attempts, why),
-		Cure: "Correct the cause; for a notification, try chancery notices test " + p.Target + "."}}
+	n := Notification{Type: event.JobFailed, Time: s.cfg.Now(), Data: Data{Subject: j.Kind + " " + j.Key,
+		Text:   fmt.Sprintf("A job of kind %s failed %d times and will not be retried: %s", j.Kind, j.Attempts, why),
+		Remedy: "Correct the cause; for a notification, try chancery notices test " + p.Target + "."}}
 	if p.Target == "" {
-		n.Data.Cure = "Correct the cause; the next CRL, or a restart of the server, triggers another attempt."
+		n.Data.Remedy = "Correct the cause; the next CRL, or a restart of the server, triggers another attempt."
 	}
 
 	others := slices.DeleteFunc(s.subscribed(event.JobFailed), func(t string) bool { return t == p.Target })
@@ -264,7 +264,7 @@ func (s *Service) Try(ctx context.Context, target string) (known bool, err error
 	if err != nil {
 		return false, err
 	}
-	n := Notice{
+	n := Notification{
 		Type: event.Test,
 		Time: s.cfg.Now(),
 		Data: Data{Subject: "test", Text: "This is a test notification from this certificate authority. Nothing is wrong."},

@@ -184,7 +184,7 @@ func (r *relay) receivers() (out []string) {
 	return out
 }
 
-var word = notifications.Notice{Type: event.Test, Data: notifications.Data{Subject: "x", Text: "x"}}
+var word = notifications.Notification{Type: event.Test, Data: notifications.Data{Subject: "x", Text: "x"}}
 
 // Exchange accepts only LOGIN, others PLAIN; a server that accepts no password says so.
 func TestSigningInToMailServers(t *testing.T) {

@@ -66,7 +66,7 @@ func (s *Service) troubles(ctx context.Context) error {
 		if !stands[key] {
 			delete(s.direct, key)
 			err = errors.Join(err, s.cfg.Ledger.Write(ctx,
-				s.jobsFor(s.subscribed(t.Event), resolvedNotice(t.Event, t.Subject, t.Text, t.At, now),
+				s.jobsFor(s.subscribed(t.Event), resolvedNotification(t.Event, t.Subject, t.Text, t.At, now),
 					"", fmt.Sprintf("%s/over/%d", t.Subject, now.Unix()))...))
 		}
 	}
@@ -75,7 +75,7 @@ func (s *Service) troubles(ctx context.Context) error {
 		if stands[key] || st.Node != s.cfg.Node && now.Sub(st.Seen) < forgotten {
 			continue
 		}
-		n := resolvedNotice(st.Event, st.Subject, st.Text, st.Since, now)
+		n := resolvedNotification(st.Event, st.Subject, st.Text, st.Since, now)
 		err = errors.Join(err, s.cfg.Ledger.Write(ctx, EndTrouble{
 			Event:   st.Event,
 			Subject: st.Subject,
@@ -86,16 +86,16 @@ func (s *Service) troubles(ctx context.Context) error {
 	return err
 }
 
-func resolvedNotice(e event.Type, subject, text string, since, now time.Time) Notice {
-	n := Notice{Type: e, Time: now, Data: Data{Subject: subject, Text: "Resolved: " + text, Over: true}}
+func resolvedNotification(e event.Type, subject, text string, since, now time.Time) Notification {
+	n := Notification{Type: e, Time: now, Data: Data{Subject: subject, Text: "Resolved: " + text, Over: true}}
 	if !since.IsZero() {
 		n.Data.Since = &since
 	}
 	return n
 }
 
-func (t Trouble) notice(now time.Time) Notice {
-	return Notice{Type: t.Event, Time: now, Data: Data{Subject: t.Subject, Text: t.Text, Cure: t.Cure, Help: t.Help, Since: &now}}
+func (t Trouble) notification(now time.Time) Notification {
+	return Notification{Type: t.Event, Time: now, Data: Data{Subject: t.Subject, Text: t.Text, Remedy: t.Remedy, Help: t.Help, Since: &now}}
 }
 
 // reportTrouble records a trouble with its notifications. While the audit log accepts no writes, because it is closed or its database is
@@ -105,7 +105,7 @@ func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) e
 		return nil
 	}
 
-	n := t.notice(now)
+	n := t.notification(now)
 	err := s.cfg.Ledger.Write(ctx, PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, Node: s.cfg.Node, At: now,
 		Then: s.jobsFor(s.subscribed(t.Event), n, "", fmt.Sprintf("%s/%d", t.Subject, now.UnixMicro()))})
 	if t.Event != event.LedgerAlarm && t.Event != event.ServerProblem || !errors.Is(err, audit.ErrUnavailable) {
@@ -118,7 +118,7 @@ func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) e
 }
 
 // sendDirect sends a notification directly, bypassing the database, with a few attempts.
-func (s *Service) sendDirect(ctx context.Context, n Notice, key string) {
+func (s *Service) sendDirect(ctx context.Context, n Notification, key string) {
 	for _, name := range s.subscribed(n.Type) {
 		t, err := s.target(name)
 		if err != nil {
@@ -150,7 +150,7 @@ func (s *Service) reportAtExit(ctx context.Context) {
 	wrong, _ := s.cfg.Troubles(ctx)
 	for _, t := range wrong {
 		if _, known := s.first[t.key()]; t.Fatal && !known {
-			s.sendDirect(ctx, t.notice(s.cfg.Now()), t.key())
+			s.sendDirect(ctx, t.notification(s.cfg.Now()), t.key())
 		}
 	}
 	s.wait.Wait()

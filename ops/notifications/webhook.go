@@ -75,7 +75,7 @@ func parseSecret(text string) ([]byte, error) {
 }
 
 // Send implements [Sender].
-func (w *Webhook) Send(ctx context.Context, id string, n Notice) error {
+func (w *Webhook) Send(ctx context.Context, id string, n Notification) error {
 	body, err := w.format.body(n)
 	if err != nil {
 		return err

@@ -328,7 +328,7 @@ print(a.signature(a.string_to_sign(r, c), r), end="")`)
 // Nothing is sent to addresses that the configuration does not allow (WEB-20).
 func TestGuard(t *testing.T) {
 	h := newHost(t)
-	web, err := publish.NewHTTP(h.URL, nil, &egress.Guard{Cure: "; name its network"})
+	web, err := publish.NewHTTP(h.URL, nil, &egress.Guard{Remedy: "; name its network"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -82,7 +82,7 @@ func New(cfg Config) *Publisher {
 }
 
 // Changed returns the row changes that commit with a new file of a group.
-func (p *Publisher) Changed(group string) (out []audit.Projection) {
+func (p *Publisher) Changed(group string) (out []audit.RowChange) {
 	for name := range p.cfg.Targets {
 		out = append(out, p.cfg.Jobs.Again(JobKind, name+"/"+group, []byte(name)))
 	}
@@ -104,7 +104,7 @@ func (p *Publisher) Start(ctx context.Context) error {
 		return err
 	}
 
-	var write []audit.Projection
+	var write []audit.RowChange
 	for _, group := range all {
 		write = append(write, p.Changed(group)...)
 	}

@@ -253,7 +253,7 @@ func (sel *Selection) Draft(ctx context.Context, reason ca.Reason) (*admin.Revok
 	if sel.by.MustSign() {
 		limited = ""
 	}
-	if err := sel.service.Board.Room(ctx, limited); err != nil {
+	if err := sel.service.Approvals.Room(ctx, limited); err != nil {
 		return nil, err
 	}
 

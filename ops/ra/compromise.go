@@ -31,7 +31,7 @@ type CompromisePreview struct {
 func (s *Service) PreviewCompromise(ctx context.Context, by admin.Principal, c Compromise) (CompromisePreview, error) {
 	// A name stands for the versions that have signed, which only the audit log shows.
 	if c.KeyName != "" {
-		for _, needs := range []rbac.Permission{rbac.RevokeCertificates, rbac.ReadLedger} {
+		for _, needs := range []rbac.Permission{rbac.RevokeCertificates, rbac.ReadAuditLog} {
 			if err := by.Require(needs, rbac.Resource{}); err != nil {
 				return CompromisePreview{}, err
 			}
@@ -40,14 +40,14 @@ func (s *Service) PreviewCompromise(ctx context.Context, by admin.Principal, c C
 
 	request := c.Request
 	request.MaySee = func(cert *ca.Certificate) bool { return by.May(rbac.ReadCertificates, cert.Resource()) }
-	request.Signatures = by.May(rbac.ReadLedger, rbac.Resource{})
+	request.Signatures = by.May(rbac.ReadAuditLog, rbac.Resource{})
 
 	var err error
 	if request.Keys, request.Named, err = s.keysOf(ctx, by, c); err != nil {
 		return CompromisePreview{}, err
 	}
 
-	preview, err := s.Recalls.Preview(ctx, request)
+	preview, err := s.Compromises.Preview(ctx, request)
 	if err != nil {
 		return CompromisePreview{}, err
 	}
@@ -92,8 +92,8 @@ func (s *Service) keysOf(ctx context.Context, by admin.Principal, c Compromise) 
 
 // OtherVersions lists the other versions of a key that have signed. It lists none for a caller who may not read the audit log.
 func (s *Service) OtherVersions(ctx context.Context, by admin.Principal, key [32]byte) ([]compromise.Version, error) {
-	if !by.May(rbac.ReadLedger, rbac.Resource{}) {
+	if !by.May(rbac.ReadAuditLog, rbac.Resource{}) {
 		return nil, nil
 	}
-	return s.Recalls.OtherVersions(ctx, key)
+	return s.Compromises.OtherVersions(ctx, key)
 }

@@ -43,9 +43,9 @@ func caller(kind admin.PrincipalKind, roles ...string) admin.Caller {
 const ofIssuing = "registration-officer,issuer=issuing"
 
 var (
-	unlimited = caller(admin.ByMachine, "registration-officer")
-	limited   = caller(admin.ByMachine, ofIssuing)
-	reader    = caller(admin.ByMachine, ofIssuing, "administrator") // reads every certificate
+	unlimited = caller(admin.ByServiceAccount, "registration-officer")
+	limited   = caller(admin.ByServiceAccount, ofIssuing)
+	reader    = caller(admin.ByServiceAccount, ofIssuing, "administrator") // reads every certificate
 	officer   = caller(admin.ByOfficer, ofIssuing)
 	ssoUser   = caller(admin.ByOIDC, ofIssuing)
 )
@@ -75,7 +75,9 @@ type backend struct{ *fixture }
 func newFixture() *fixture {
 	f := &fixture{}
 	b := backend{f}
-	f.Service = &ra.Service{Registry: b, Authority: b, Inventory: b, Revoker: b, Lists: b, Archive: b, Recalls: recalls{f}, Board: b}
+	f.Service = &ra.Service{
+		Registry: b, Authority: b, Inventory: b, Revoker: b, Lists: b, Archive: b, Compromises: compromises{f}, Approvals: b,
+	}
 	return f
 }
 
@@ -228,7 +230,7 @@ func (b backend) Prepare(ctx context.Context, r ca.Request) (*ca.Prepared, error
 	return &ca.Prepared{}, nil
 }
 
-func (backend) Issue(context.Context, *ca.Prepared, ca.Projections) (*ca.Certificate, error) {
+func (backend) Issue(context.Context, *ca.Prepared, ca.RowChanges) (*ca.Certificate, error) {
 	return &ca.Certificate{}, nil
 }
 
@@ -237,13 +239,13 @@ func (backend) IssueOnce(_ context.Context, _ ca.Request, once ca.Once) (*ca.Cer
 	return &ca.Certificate{Serial: string(once.Key[:])}, nil
 }
 
-type recalls struct{ *fixture }
+type compromises struct{ *fixture }
 
-func (r recalls) Preview(_ context.Context, request compromise.Request) (*compromise.Preview, error) {
+func (r compromises) Preview(_ context.Context, request compromise.Request) (*compromise.Preview, error) {
 	r.previewed = append(r.previewed, request)
 	return &compromise.Preview{}, nil
 }
 
-func (recalls) OtherVersions(context.Context, [32]byte) ([]compromise.Version, error) {
+func (compromises) OtherVersions(context.Context, [32]byte) ([]compromise.Version, error) {
 	return []compromise.Version{{Name: "release.v2"}}, nil
 }

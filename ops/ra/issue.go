@@ -53,7 +53,7 @@ func (s *Service) issue(ctx context.Context, r ca.Request, idempotencyKey string
 	if err != nil {
 		return nil, err
 	}
-	return s.Authority.Issue(ctx, prepared, ca.Projections{})
+	return s.Authority.Issue(ctx, prepared, ca.RowChanges{})
 }
 
 // IssueForForm is [Order.Issue] for a form of the console. A form that is sent twice gets the same certificate. A form that was edited in

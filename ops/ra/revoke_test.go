@@ -150,7 +150,7 @@ func TestPreviewNeedsThePermissionsOfTheRevocation(t *testing.T) {
 	byName.KeyName = "release"
 
 	wantForbidden(t, preview(reader, byName), rbac.RevokeCertificates)
-	wantForbidden(t, preview(unlimited, byName), rbac.ReadLedger)
+	wantForbidden(t, preview(unlimited, byName), rbac.ReadAuditLog)
 	wantForbidden(t, preview(reader, ra.Compromise{PublicKeys: []string{someKey}}), rbac.RevokeCertificates)
 	wantForbidden(t, preview(reader, ra.Compromise{Serials: []string{f.add("other", false).Serial}}), rbac.RevokeCertificates)
 	wantRefusal(t, preview(reader, ra.Compromise{Serials: []string{f.add("issuing", true).Serial}}), refusal.NeedsApproval)

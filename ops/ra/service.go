@@ -33,8 +33,8 @@ type Service struct {
 	Revoker     Revoker
 	Lists       Lists
 	Archive     Archive
-	Recalls     Recalls
-	Board       Board
+	Compromises Compromises
+	Approvals   Approvals
 	Credentials *credential.Checker `optional:"true"` // only for [Service.Renew]
 
 	// RevokeAlone is how many results of a search one caller may revoke without approval; 0 means any number.
@@ -51,7 +51,7 @@ type Authority interface {
 	Admit(ctx context.Context, r ca.Request) (*certprofile.Profile, error)
 	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
 	Prepare(ctx context.Context, r ca.Request) (*ca.Prepared, error)
-	Issue(ctx context.Context, p *ca.Prepared, with ca.Projections) (*ca.Certificate, error)
+	Issue(ctx context.Context, p *ca.Prepared, with ca.RowChanges) (*ca.Certificate, error)
 	IssueOnce(ctx context.Context, r ca.Request, o ca.Once) (*ca.Certificate, error)
 	ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile
 }
@@ -84,14 +84,14 @@ type Archive interface {
 	Report(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
 }
 
-// Recalls is implemented by [*compromise.Service].
-type Recalls interface {
+// Compromises is implemented by [*compromise.Service].
+type Compromises interface {
 	Preview(ctx context.Context, r compromise.Request) (*compromise.Preview, error)
 	OtherVersions(ctx context.Context, key [32]byte) ([]compromise.Version, error)
 }
 
-// Board is implemented by [*admin.Board].
-type Board interface {
+// Approvals is implemented by [*admin.Approvals].
+type Approvals interface {
 	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
 	Room(ctx context.Context, requester string) error
 	Show(ctx context.Context, id string) (*admin.Approval, error)
@@ -120,12 +120,12 @@ func (s *Service) propose(ctx context.Context, ask admin.Ask, parameters any) (_
 	if ask.Parameters, err = json.Marshal(parameters); err != nil {
 		return nil, fmt.Errorf("encoding the request for the officers: %w", err)
 	}
-	return s.Board.Propose(ctx, ask)
+	return s.Approvals.Propose(ctx, ask)
 }
 
 // OwnRequest returns a request for issuance or revocation to its requester, who need not be allowed to read other requests.
 func (s *Service) OwnRequest(ctx context.Context, by admin.Principal, id string) (*admin.Approval, error) {
-	request, err := s.Board.Show(ctx, id)
+	request, err := s.Approvals.Show(ctx, id)
 	if err != nil {
 		return nil, err
 	}

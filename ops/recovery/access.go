@@ -44,7 +44,7 @@ func (r *run) enrolment(e *entry) (recoverypolicy.Change, error) {
 	}, nil
 }
 
-// revocation repeats only the block of a compromised key; for the rest see [Lost.gatherSerials].
+// revocation repeats only the block of a compromised key; for the rest see [Lost.collectSerials].
 func (r *run) revocation(e *entry) (recoverypolicy.Change, error) {
 	if e.Op != audit.OpRevoke || !e.Has(audit.TagBlocked) {
 		return recoverypolicy.Change{}, recoverypolicy.ErrNothing

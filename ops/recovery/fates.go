@@ -26,7 +26,7 @@ import (
 
 type (
 	ops  = []audit.Op
-	rows = []audit.Projection
+	rows = []audit.RowChange
 )
 
 // kinds returns every operation and row change once: the kinds that every CA has, and between them the kinds of the features. An operation
@@ -55,14 +55,14 @@ var decisionKinds = []recoverypolicy.Kind{
 	},
 	{
 		What: "HSMs and backup tokens", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Gone,
-		Ops: ops{audit.OpMemberAdd, audit.OpMemberState, audit.OpBackup, audit.OpReplace}, // the last is refused
-		Rows: rows{record.PutMember{}, record.SetStanding{}, record.PutShares{}, record.PutRecipient{}, record.RecipientRemoved{},
+		Ops: ops{audit.OpHSMAdd, audit.OpHSMState, audit.OpBackup, audit.OpReplace}, // the last is refused
+		Rows: rows{record.PutHSM{}, record.SetStanding{}, record.PutShares{}, record.PutRecipient{}, record.RecipientRemoved{},
 			record.PutBackup{}},
 	},
 	{
 		What: "people", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
-		Ops:  ops{audit.OpRoster},
-		Rows: rows{admin.PutRosterChange{}},
+		Ops:  ops{audit.OpUserList},
+		Rows: rows{admin.PutUserListChange{}},
 	},
 	{
 		What: "requests and votes", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Gone,
@@ -87,9 +87,9 @@ var decisionKinds = []recoverypolicy.Kind{
 	},
 	{
 		What: "service accounts", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Returns,
-		Ops: ops{audit.OpMachine},
-		Rows: rows{admin.PutMachine{}, admin.RevokeMachine{}, admin.RenewMachine{}, admin.RotateMachine{},
-			admin.ReplayRotation{}, admin.RetireCredentials{}, admin.AdoptMachine{}},
+		Ops: ops{audit.OpServiceAccount},
+		Rows: rows{admin.PutServiceAccount{}, admin.RevokeServiceAccount{}, admin.RenewServiceAccount{}, admin.RotateServiceAccount{},
+			admin.ReplayRotation{}, admin.RetireCredentials{}, admin.AdoptServiceAccount{}},
 	},
 }
 
@@ -160,8 +160,9 @@ var otherKinds = []recoverypolicy.Kind{
 	{
 		What: "the server's own records", Recovery: recoverypolicy.Needless, Restore: recoverypolicy.Needless,
 		Ops: ops{audit.OpGenesis, audit.OpRestore, audit.OpRecovery, audit.OpConfig, audit.OpKeyProof, audit.OpCounts, audit.OpKeyDrift,
-			audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
-		Rows: rows{audit.Probe{}, audit.PutDecisionRecord{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
+			audit.OpHSMDevice, audit.OpActivate, audit.OpDeactivate},
+		Rows: rows{audit.Probe{}, audit.PutDecisionRecord{}, audit.PutRecovery{}, admin.PutUserList{}, admin.TouchServiceAccount{},
+			ca.PutSetting{},
 			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, batching.Spend{}, audit.AdoptRows{}, audit.RepairRows{},
 			jobs.Put{}, jobs.Claim{}, jobs.Renew{}, jobs.Finish{}, jobs.Retry{}, jobs.GiveUp{}, jobs.Resume{}, jobs.Sweep{},
 			notifications.PutTrouble{}, notifications.EndTrouble{}, notifications.TouchTrouble{}, notifications.PutReminderScan{},
@@ -172,32 +173,32 @@ var otherKinds = []recoverypolicy.Kind{
 // replayers turn a lost event into the change that repeats it. Their operations are journaled. Unlike the replayers of the features they
 // see the whole pass, because keys, requests and CAs depend on each other.
 var replayers = map[audit.Op]func(*run, *entry) (recoverypolicy.Change, error){
-	audit.OpProposal:     (*run).proposal,
-	audit.OpVote:         (*run).vote,
-	audit.OpGrant:        (*run).grant,
-	audit.OpGrantResult:  (*run).end,
-	audit.OpProposalEnd:  (*run).end,
-	audit.OpRoster:       (*run).roster,
-	audit.OpPolicy:       (*run).policy,
-	audit.OpKeyGenerate:  (*run).newKey,
-	audit.OpKeyAdopt:     (*run).newKey,
-	audit.OpKeyImport:    (*run).newKey,
-	audit.OpKeyReplicate: (*run).keyCopy,
-	audit.OpKeyState:     (*run).keyState,
-	audit.OpKeyDestroy:   (*run).keyDestroyed,
-	audit.OpKeyExport:    (*run).keyExported,
-	audit.OpMemberAdd:    (*run).newMember,
-	audit.OpMemberState:  (*run).memberState,
-	audit.OpBackup:       (*run).backup,
-	audit.OpIssuerAdopt:  (*run).adoptedIssuer,
-	audit.OpIssuerRenew:  (*run).renewedIssuer,
-	audit.OpReplace:      func(*run, *entry) (c recoverypolicy.Change, _ error) { return c, errReplaced },
-	audit.OpRevoke:       (*run).revocation,
-	audit.OpRelease:      (*run).revocation,
-	audit.OpKeyBlock:     (*run).block,
-	audit.OpKeyUnblock:   (*run).unblock,
-	audit.OpMachine:      (*run).machine,
-	audit.OpEnrol:        (*run).enrolment,
+	audit.OpProposal:       (*run).proposal,
+	audit.OpVote:           (*run).vote,
+	audit.OpGrant:          (*run).grant,
+	audit.OpGrantResult:    (*run).end,
+	audit.OpProposalEnd:    (*run).end,
+	audit.OpUserList:       (*run).userList,
+	audit.OpPolicy:         (*run).policy,
+	audit.OpKeyGenerate:    (*run).newKey,
+	audit.OpKeyAdopt:       (*run).newKey,
+	audit.OpKeyImport:      (*run).newKey,
+	audit.OpKeyReplicate:   (*run).keyCopy,
+	audit.OpKeyState:       (*run).keyState,
+	audit.OpKeyDestroy:     (*run).keyDestroyed,
+	audit.OpKeyExport:      (*run).keyExported,
+	audit.OpHSMAdd:         (*run).newHSM,
+	audit.OpHSMState:       (*run).hsmState,
+	audit.OpBackup:         (*run).backup,
+	audit.OpIssuerAdopt:    (*run).adoptedIssuer,
+	audit.OpIssuerRenew:    (*run).renewedIssuer,
+	audit.OpReplace:        func(*run, *entry) (c recoverypolicy.Change, _ error) { return c, errReplaced },
+	audit.OpRevoke:         (*run).revocation,
+	audit.OpRelease:        (*run).revocation,
+	audit.OpKeyBlock:       (*run).block,
+	audit.OpKeyUnblock:     (*run).unblock,
+	audit.OpServiceAccount: (*run).serviceAccount,
+	audit.OpEnrol:          (*run).enrolment,
 }
 
 // journaled are the rows that the decision journal holds, under names that never change. Replayers rebuild the others from the
@@ -213,7 +214,7 @@ var journaled = []recoverypolicy.Format{
 	recoverypolicy.Whole[record.KeyCopied]("key-copied"),
 	recoverypolicy.Whole[record.KeyGone]("key-gone"),
 	recoverypolicy.Whole[record.SetKeyState]("key-state"),
-	recoverypolicy.Whole[record.PutMember]("member"),
+	recoverypolicy.Whole[record.PutHSM]("member"),
 	recoverypolicy.Whole[record.PutShares]("shares"),
 	recoverypolicy.Whole[record.PutRecipient]("recipient"),
 	recoverypolicy.Whole[record.PutBackup]("backup"),
@@ -221,20 +222,22 @@ var journaled = []recoverypolicy.Format{
 	recoverypolicy.Whole[ca.PutIssuer]("issuer"),
 	recoverypolicy.Whole[ca.PutCrossCertificate]("cross-certificate"),
 	recoverypolicy.Whole[ca.PutSubordinate]("subordinate"),
-	recoverypolicy.Whole[admin.RevokeMachine]("machine-revoked"),
+	recoverypolicy.Whole[admin.RevokeServiceAccount]("machine-revoked"),
 	recoverypolicy.Whole[admin.CloseEnrolment]("enrolment-closed"),
 	recoverypolicy.Part("certificate", func(p ca.PutCertificate) ca.PutCertificate { return ca.PutCertificate{Profile: p.Profile} }),
-	recoverypolicy.Part("machine", func(p admin.PutMachine) admin.PutMachine {
-		return admin.PutMachine{Machine: admin.Machine{ID: p.ID, Name: p.Name}}
+	recoverypolicy.Part("machine", func(p admin.PutServiceAccount) admin.PutServiceAccount {
+		return admin.PutServiceAccount{ServiceAccount: admin.ServiceAccount{ID: p.ID, Name: p.Name}}
 	}),
-	recoverypolicy.Part("machine-rotated", func(p admin.RotateMachine) admin.RotateMachine {
-		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}
+	recoverypolicy.Part("machine-rotated", func(p admin.RotateServiceAccount) admin.RotateServiceAccount {
+		return admin.RotateServiceAccount{To: admin.ServiceAccount{ID: p.To.ID}, Retire: p.Retire}
 	}),
 	// A recovery repeats a rotation with one of these two rows. The journal gets them as the rotation that they stand for, so that the next
 	// recovery finds what this recovery found.
-	recoverypolicy.Part("machine-rotated", func(p admin.RetireCredentials) admin.RotateMachine { return admin.RotateMachine{Retire: p} }),
-	recoverypolicy.Part("machine-rotated", func(p admin.ReplayRotation) admin.RotateMachine {
-		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}
+	recoverypolicy.Part("machine-rotated", func(p admin.RetireCredentials) admin.RotateServiceAccount {
+		return admin.RotateServiceAccount{Retire: p}
 	}),
-	recoverypolicy.Whole[admin.RenewMachine]("machine-renewed"),
+	recoverypolicy.Part("machine-rotated", func(p admin.ReplayRotation) admin.RotateServiceAccount {
+		return admin.RotateServiceAccount{To: admin.ServiceAccount{ID: p.To.ID}, Retire: p.Retire}
+	}),
+	recoverypolicy.Whole[admin.RenewServiceAccount]("machine-renewed"),
 }

@@ -29,7 +29,7 @@ func (r *run) issuer(spki [32]byte) *ca.IssuerRecord {
 
 // certificate puts back the certificate of a new CA, or a cross-certificate, and returns the row of its intent too. The
 // signature by a key of the cluster shows that it is genuine.
-func (r *run) certificate(q *request, intent, done *entry) (c recoverypolicy.Change, reserved []audit.Projection, err error) {
+func (r *run) certificate(q *request, intent, done *entry) (c recoverypolicy.Change, reserved []audit.RowChange, err error) {
 	made, isNew := recoverypolicy.First[ca.PutIssuer](done.Rows)
 	der := made.DER
 	if cross, ok := recoverypolicy.First[ca.PutCrossCertificate](done.Rows); ok && !isNew {

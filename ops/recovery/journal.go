@@ -20,16 +20,16 @@ type namedRow struct {
 }
 
 // DecisionRows implements [audit.Options].DecisionRows. Issuance, signing and encryption pass it without an allocation.
-func (t *Table) DecisionRows(leaf *audit.Leaf, projections []audit.Projection) ([]byte, error) {
+func (t *Table) DecisionRows(leaf *audit.Leaf, rowChanges []audit.RowChange) ([]byte, error) {
 	if leaf == nil {
-		return nil, t.checkWithoutEntry(projections)
+		return nil, t.checkWithoutEntry(rowChanges)
 	}
-	if !t.isNeededForRecovery(leaf, projections) {
+	if !t.isNeededForRecovery(leaf, rowChanges) {
 		return nil, nil
 	}
 
 	out := []namedRow{}
-	for _, p := range projections {
+	for _, p := range rowChanges {
 		i := slices.IndexFunc(t.journaled, func(f recoverypolicy.Format) bool { return f.Of == reflect.TypeOf(p) })
 		if i < 0 {
 			continue
@@ -46,7 +46,7 @@ func (t *Table) DecisionRows(leaf *audit.Leaf, projections []audit.Projection) (
 
 // isNeededForRecovery reports whether a recovery needs an entry. Of the uses of keys it needs the entries that make a key usable or create
 // a CA.
-func (t *Table) isNeededForRecovery(leaf *audit.Leaf, projections []audit.Projection) bool {
+func (t *Table) isNeededForRecovery(leaf *audit.Leaf, rowChanges []audit.RowChange) bool {
 	switch leaf.Kind {
 	case audit.KindEvent:
 		return t.replayed[leaf.Op]
@@ -54,7 +54,7 @@ func (t *Table) isNeededForRecovery(leaf *audit.Leaf, projections []audit.Projec
 		_, granted := leaf.Get(audit.TagGrant)
 		return granted && (leaf.Op == audit.OpKeyProof || leaf.Op == audit.OpCertificate)
 	case audit.KindDone:
-		return slices.ContainsFunc(projections, func(p audit.Projection) bool {
+		return slices.ContainsFunc(rowChanges, func(p audit.RowChange) bool {
 			switch p.(type) {
 			case record.SetKeyState, record.KeyCopied, ca.PutIssuer, ca.PutCrossCertificate, ca.PutSubordinate:
 				return true
@@ -67,8 +67,8 @@ func (t *Table) isNeededForRecovery(leaf *audit.Leaf, projections []audit.Projec
 }
 
 // checkWithoutEntry refuses a row that is promised to return, but that no journal would hold.
-func (t *Table) checkWithoutEntry(projections []audit.Projection) error {
-	for _, p := range projections {
+func (t *Table) checkWithoutEntry(rowChanges []audit.RowChange) error {
+	for _, p := range rowChanges {
 		if shares, ok := p.(record.PutShares); ok && !shares.Current { // its entry follows when the PIN has changed
 			continue
 		}

@@ -22,8 +22,8 @@ var table = NewTable(features.All())
 
 func TestJournalHoldsNoSecrets(t *testing.T) {
 	secret := [32]byte(bytes.Repeat([]byte{0xff}, 32))
-	rows, err := table.DecisionRows(&audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine}, rows{
-		admin.PutMachine{Machine: admin.Machine{ID: "1", Name: "app", Secret: secret}},
+	rows, err := table.DecisionRows(&audit.Leaf{Kind: audit.KindEvent, Op: audit.OpServiceAccount}, rows{
+		admin.PutServiceAccount{ServiceAccount: admin.ServiceAccount{ID: "1", Name: "app", Secret: secret}},
 		acme.PutBinding{Binding: acme.Binding{ID: "2", Key: secret[:]}},
 	})
 	const want = `[{"name":"machine","row":{"ID":"1","Name":"app"}},{"name":"binding","row":{"ID":"2"}}]`
@@ -36,7 +36,7 @@ func TestJournalHoldsNoSecrets(t *testing.T) {
 var rebuilt = map[string]rows{
 	"the fields of its entry": {record.SetStanding{}, record.RecipientRemoved{}, ca.BlockKey{}, ca.UnblockKey{}, sshca.PutRevocation{}},
 	"the parameters that the officers signed": {
-		admin.PutRosterChange{}, admin.AdoptMachine{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{},
+		admin.PutUserListChange{}, admin.AdoptServiceAccount{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{},
 	},
 	"the serial in its entry, see Lost.gatherSerials": {
 		ca.RevokeSerial{}, ca.ReleaseSerial{}, ca.CarryRevocation{}, ca.LoseSerial{}, record.Orphaned{},
@@ -64,8 +64,8 @@ func TestEveryRowThatReturnsIsRecoverable(t *testing.T) {
 
 func TestARepeatedRotationIsJournaledAsARotation(t *testing.T) {
 	want := admin.RetireCredentials{Account: "1", Keep: "2", At: time.Unix(5, 0).UTC(), Ends: time.Unix(9, 0).UTC()}
-	for _, written := range (rows{want, admin.ReplayRotation{To: admin.Machine{ID: "3", Secret: [32]byte{1}}, Retire: want}}) {
-		got, _ := recoverypolicy.First[admin.RotateMachine](throughJournal(t, written).Rows)
+	for _, written := range (rows{want, admin.ReplayRotation{To: admin.ServiceAccount{ID: "3", Secret: [32]byte{1}}, Retire: want}}) {
+		got, _ := recoverypolicy.First[admin.RotateServiceAccount](throughJournal(t, written).Rows)
 		if got.Retire != want || got.To.Secret != [32]byte{} {
 			t.Errorf("a %T comes back as %+v, want %+v and no secret", written, got, want)
 		}
@@ -76,15 +76,15 @@ func TestARotationWithoutItsRowIsReported(t *testing.T) {
 	e := throughJournal(t)
 	e.Set(audit.TagReason, []byte("credential 3 of build replaces 2"))
 
-	if _, err := new(run).machine(e); err == nil || !strings.Contains(err.Error(), "of build") {
+	if _, err := new(run).serviceAccount(e); err == nil || !strings.Contains(err.Error(), "of build") {
 		t.Errorf("got %v, want an error that names the account", err)
 	}
 }
 
 // throughJournal returns an entry about a service account as a recovery reads it.
-func throughJournal(t *testing.T, written ...audit.Projection) *entry {
+func throughJournal(t *testing.T, written ...audit.RowChange) *entry {
 	t.Helper()
-	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine, ID: audit.NewOpID(), Time: time.Unix(1, 0), Closes: audit.NoIndex}
+	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpServiceAccount, ID: audit.NewOpID(), Time: time.Unix(1, 0), Closes: audit.NoIndex}
 	encoded, err := leaf.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -115,8 +115,8 @@ func TestIssuanceIsNotJournaled(t *testing.T) {
 	}
 }
 
-func TestWithdrawalNeedsEntry(t *testing.T) {
-	_, err := table.DecisionRows(nil, rows{admin.RevokeMachine{ID: "1", At: time.Now()}})
+func TestRevocationNeedsEntry(t *testing.T) {
+	_, err := table.DecisionRows(nil, rows{admin.RevokeServiceAccount{ID: "1", At: time.Now()}})
 	expect.Error(t, "DecisionRows of a withdrawal without an entry", err, "must be written with an entry")
 }
 
@@ -137,7 +137,7 @@ func TestCutVoidsLaterLines(t *testing.T) {
 
 // A request that passes a withdrawal over, or has other rows for it, does not keep a node from repeating it.
 func TestRequestCannotSilenceJournal(t *testing.T) {
-	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine, ID: audit.NewOpID(), Time: time.Unix(1, 0), Closes: audit.NoIndex}
+	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpServiceAccount, ID: audit.NewOpID(), Time: time.Unix(1, 0), Closes: audit.NoIndex}
 	encoded, err := leaf.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +164,7 @@ func TestRequestCannotSilenceJournal(t *testing.T) {
 }
 
 func FuzzDecisionJournal(f *testing.F) {
-	leaf, err := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine, Time: time.Unix(1, 0), Closes: audit.NoIndex}.Encode()
+	leaf, err := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpServiceAccount, Time: time.Unix(1, 0), Closes: audit.NoIndex}.Encode()
 	if err != nil {
 		f.Fatal(err)
 	}

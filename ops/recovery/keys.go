@@ -51,7 +51,7 @@ func (r *run) newKey(e *entry) (recoverypolicy.Change, error) {
 		return recoverypolicy.Change{}, err
 	}
 
-	m := r.memberOf(e)
+	m := r.hsmOf(e)
 	row, _ := recoverypolicy.First[record.PutKey](e.Rows)
 	purpose, _ := e.Uint(audit.TagPurpose)
 	spki, _ := e.Get(audit.TagSPKI)
@@ -93,7 +93,7 @@ func (k *key) completeFrom(q *request, row record.KeyRecord) bool {
 		return k.Adopted != nil && q.allows(quorum.AdoptKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash, k.Adopted.Weak...))
 	case audit.OpKeyImport:
 		p, err := admin.DecodeParameters[admin.ImportParameters](q.Parameters)
-		k.Confined = len(p.Members) > 0
+		k.Confined = len(p.HSMs) > 0
 		return err == nil && q.allows(quorum.ImportKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash))
 	}
 
@@ -104,8 +104,8 @@ func (k *key) completeFrom(q *request, row record.KeyRecord) bool {
 
 	k.Confined = true
 	return slices.ContainsFunc(q.asked.Acts, func(act string) bool {
-		members, ok := strings.CutPrefix(act, anywhere+" on ")
-		return ok && slices.Contains(strings.Split(members, ","), k.Origin)
+		hsms, ok := strings.CutPrefix(act, anywhere+" on ")
+		return ok && slices.Contains(strings.Split(hsms, ","), k.Origin)
 	})
 }
 
@@ -128,7 +128,7 @@ func (r *run) checkKeys(check KeyCheck) error {
 
 		if !k.Confined { // so that a false line cannot hide behind an HSM that is unavailable
 			rec.Members = nil
-			for _, m := range r.Members {
+			for _, m := range r.HSMs {
 				rec.Members = append(rec.Members, m.Name)
 			}
 		}
@@ -140,7 +140,7 @@ func (r *run) checkKeys(check KeyCheck) error {
 		return nil
 	}
 
-	found, err := check(r.ctx, records, r.Members)
+	found, err := check(r.ctx, records, r.HSMs)
 	if err != nil {
 		return err
 	}
@@ -160,12 +160,12 @@ func (r *run) checkKeys(check KeyCheck) error {
 }
 
 // copiedTo adds an HSM to the HSMs that hold a key. A worker uses no copy that differs from the pinned public half.
-func (r *run) copiedTo(k *key, member string, c recoverypolicy.Change) (recoverypolicy.Change, error) {
-	if r.member(member) == nil {
+func (r *run) copiedTo(k *key, hsm string, c recoverypolicy.Change) (recoverypolicy.Change, error) {
+	if r.hsm(hsm) == nil {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
-	c.Rows = append(c.Rows, record.KeyCopied{ID: k.ID, Member: member})
-	c.Then = func(uint64) { k.Members = append(k.Members, member) }
+	c.Rows = append(c.Rows, record.KeyCopied{ID: k.ID, Member: hsm})
+	c.Then = func(uint64) { k.Members = append(k.Members, hsm) }
 	return c, nil
 }
 
@@ -177,7 +177,7 @@ func (r *run) keyCopy(e *entry) (recoverypolicy.Change, error) {
 	if _, ok := recoverypolicy.First[record.KeyCopied](e.Rows); !ok { // the copy's proof adds the HSM
 		return recoverypolicy.Change{}, nil
 	}
-	return r.copiedTo(k, e.Text(audit.TagMember), recoverypolicy.Change{})
+	return r.copiedTo(k, e.Text(audit.TagHSM), recoverypolicy.Change{})
 }
 
 // proof repeats the proof with which a key became usable, or a joining HSM got it.
@@ -207,7 +207,7 @@ func (r *run) keyState(e *entry) (recoverypolicy.Change, error) {
 	}
 
 	to := record.KeyState(e.Text(audit.TagState))
-	holdsData := k.Purpose == audit.PurposeSealing || k.Purpose == audit.PurposeDecrypt || k.Purpose == audit.PurposeSecret
+	holdsData := k.Purpose == audit.PurposeEncryption || k.Purpose == audit.PurposeDecrypt || k.Purpose == audit.PurposeSecret
 	switch {
 	case e.Has(audit.TagGrant):
 		return r.keyEnded(e, k, to)
@@ -239,8 +239,8 @@ func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (recoverypolicy.Cha
 		return k.withoutCopies(e, recoverypolicy.Change{Says: fmt.Sprintf("some copies of key %s are destroyed", k.Name)}), nil
 	}
 
-	m := r.member(k.Origin)
-	if to == record.KeyDestroyed && k.Purpose == audit.PurposeCheckpoint && m != nil && q.allows(quorum.RemoveMemberAct(m.Name, m.Serial)) {
+	m := r.hsm(k.Origin)
+	if to == record.KeyDestroyed && k.Purpose == audit.PurposeCheckpoint && m != nil && q.allows(quorum.RemoveHSMAct(m.Name, m.Serial)) {
 		return k.becomes(to, ""), nil
 	}
 

@@ -41,7 +41,7 @@ func (t *Table) Gather(losses ...audit.Loss) *Lost {
 	}
 
 	slices.SortStableFunc(l.Entries, func(a, b audit.DecisionRecord) int { return cmp.Compare(a.Index, b.Index) })
-	l.gatherSerials(t, losses)
+	l.collectSerials(t, losses)
 	return l
 }
 
@@ -106,9 +106,9 @@ type lostSerial struct {
 	unknown bool // the intent journal names it, and no decision explains that: it was issued, or an older version revoked it
 }
 
-// gatherSerials reduces the revocations and releases to their result. Package ca records that result under the officers' recovery, because
+// collectSerials reduces the revocations and releases to their result. Package ca records that result under the officers' recovery, because
 // the certificate may be lost too.
-func (l *Lost) gatherSerials(table *Table, losses []audit.Loss) {
+func (l *Lost) collectSerials(table *Table, losses []audit.Loss) {
 	var all []*lostSerial
 	byName := map[string]*lostSerial{}
 	find := func(s audit.LostSerial) *lostSerial {

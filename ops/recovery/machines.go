@@ -11,19 +11,19 @@ import (
 	"chancery/feature/recoverypolicy"
 )
 
-func (r *run) machine(e *entry) (recoverypolicy.Change, error) {
+func (r *run) serviceAccount(e *entry) (recoverypolicy.Change, error) {
 	if e.Has(audit.TagGrant) {
-		return r.decidedMachine(e)
+		return r.decidedServiceAccount(e)
 	}
-	if row, ok := recoverypolicy.First[admin.PutMachine](e.Rows); ok {
+	if row, ok := recoverypolicy.First[admin.PutServiceAccount](e.Rows); ok {
 		r.noteUnsigned(row.ID, "service account "+row.Name)
 		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
-	if row, ok := recoverypolicy.First[admin.RotateMachine](e.Rows); ok {
+	if row, ok := recoverypolicy.First[admin.RotateServiceAccount](e.Rows); ok {
 		return r.retiredCredentials(e, row.Retire)
 	}
 
-	row, ok := recoverypolicy.First[admin.RevokeMachine](e.Rows)
+	row, ok := recoverypolicy.First[admin.RevokeServiceAccount](e.Rows)
 	if !ok {
 		return recoverypolicy.Change{}, withoutRow(e)
 	}
@@ -32,7 +32,7 @@ func (r *run) machine(e *entry) (recoverypolicy.Change, error) {
 	}
 
 	c := recoverypolicy.Change{
-		Rows:     rows{admin.RevokeMachine{ID: audit.Text(row.ID, 64), At: e.RowTime(), Account: row.Account}},
+		Rows:     rows{admin.RevokeServiceAccount{ID: audit.Text(row.ID, 64), At: e.RowTime(), Account: row.Account}},
 		Says:     fmt.Sprintf("credential %s is revoked", row.ID),
 		Optional: true,
 	}
@@ -61,7 +61,7 @@ func withoutRow(e *entry) error {
 
 // account finds the credentials of an account, or returns recoverypolicy.ErrNothing: the account was created in the lost time too.
 func (r *run) account(id string) (admin.Credentials, error) {
-	all, err := r.db.Machines.Credentials(r.ctx, audit.Text(id, 64))
+	all, err := r.db.ServiceAccounts.Credentials(r.ctx, audit.Text(id, 64))
 	if err != nil {
 		return nil, errors.Join(audit.ErrUnavailable, err)
 	}
@@ -89,8 +89,8 @@ func (r *run) retiredCredentials(e *entry, row admin.RetireCredentials) (recover
 	}, nil
 }
 
-// decidedMachine repeats a change from the parameters that the officers signed.
-func (r *run) decidedMachine(e *entry) (recoverypolicy.Change, error) {
+// decidedServiceAccount repeats a change from the parameters that the officers signed.
+func (r *run) decidedServiceAccount(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
 		return recoverypolicy.Change{}, err
@@ -98,16 +98,16 @@ func (r *run) decidedMachine(e *entry) (recoverypolicy.Change, error) {
 
 	switch q.asked.Action {
 	case admin.AdoptAccount:
-		return adoptedMachine(r, e, q)
+		return adoptedServiceAccount(r, e, q)
 	case admin.RotateAccount:
-		return rotatedMachine(r, e, q)
+		return rotatedServiceAccount(r, e, q)
 	}
 
-	return renewedMachine(r, e, q)
+	return renewedServiceAccount(r, e, q)
 }
 
-func adoptedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
-	p, err := admin.DecodeParameters[admin.AdoptMachineParameters](q.Parameters)
+func adoptedServiceAccount(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
+	p, err := admin.DecodeParameters[admin.AdoptServiceAccountParameters](q.Parameters)
 	approved := err == nil && q.allows(p.Act())
 	if !approved {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
@@ -118,14 +118,14 @@ func adoptedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error)
 	}
 
 	return recoverypolicy.Change{
-		Rows:     rows{admin.AdoptMachine{Account: all[0].AccountID(), At: e.RowTime()}},
+		Rows:     rows{admin.AdoptServiceAccount{Account: all[0].AccountID(), At: e.RowTime()}},
 		Says:     fmt.Sprintf("service account %s (%s) belongs to the organisation", p.Name, p.ID),
 		Optional: true,
 	}, nil
 }
 
-func rotatedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
-	p, err := admin.DecodeParameters[admin.RotateMachineParameters](q.Parameters)
+func rotatedServiceAccount(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
+	p, err := admin.DecodeParameters[admin.RotateServiceAccountParameters](q.Parameters)
 	approved := err == nil && q.allows(p.Act())
 	if !approved {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
@@ -141,10 +141,10 @@ func rotatedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error)
 	}
 
 	// The database does not know which credentials were used in the lost time, so the journal says which one stays.
-	journaled, _ := recoverypolicy.First[admin.RotateMachine](e.Rows)
+	journaled, _ := recoverypolicy.First[admin.RotateServiceAccount](e.Rows)
 	planned := all.Rotated(fresh, p.Rotation(), e.RowTime())
 	row := admin.ReplayRotation{To: planned.To, Retire: planned.Retire}
-	row.To.TokenLife = p.Rotation().TokenLife
+	row.To.TokenLife = p.Rotation().TokenLifetime
 	row.Retire.Keep = journaled.Retire.Keep
 	r.ended(row.To.Account)
 	return recoverypolicy.Change{
@@ -152,8 +152,8 @@ func rotatedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error)
 	}, nil
 }
 
-func renewedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
-	p, err := admin.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
+func renewedServiceAccount(r *run, e *entry, q *request) (recoverypolicy.Change, error) {
+	p, err := admin.DecodeParameters[admin.RenewServiceAccountsParameters](q.Parameters)
 	if err != nil {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
@@ -161,8 +161,8 @@ func renewedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error)
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	journaled, _ := recoverypolicy.First[admin.RenewMachine](e.Rows) // earlier releases have only the digest of the credential
-	for _, asked := range p.Machines {
+	journaled, _ := recoverypolicy.First[admin.RenewServiceAccount](e.Rows) // earlier releases have only the digest of the credential
+	for _, asked := range p.ServiceAccounts {
 		all, err := r.account(asked.ID)
 		if errors.Is(err, recoverypolicy.ErrNothing) {
 			continue
@@ -173,9 +173,9 @@ func renewedMachine(r *run, e *entry, q *request) (recoverypolicy.Change, error)
 
 		m := all[0]
 		isMeant := m.AccountID() == journaled.ID || m.Subject() == e.Digest(audit.TagSubject)
-		if isMeant && q.allows(quorum.RenewMachineAct(asked.ID, m.Name, p.Until)) {
+		if isMeant && q.allows(quorum.RenewServiceAccountAct(asked.ID, m.Name, p.Until)) {
 			return recoverypolicy.Change{
-				Rows:     rows{admin.RenewMachine{ID: m.AccountID(), At: e.Time, Expires: p.Until}},
+				Rows:     rows{admin.RenewServiceAccount{ID: m.AccountID(), At: e.Time, Expires: p.Until}},
 				Says:     fmt.Sprintf("service account %s (%s) is renewed until %s", m.Name, asked.ID, p.Until.UTC().Format(time.DateOnly)),
 				Optional: true,
 			}, nil

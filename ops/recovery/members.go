@@ -13,41 +13,41 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// member returns an HSM that has not left, or nil.
-func (r *run) member(name string) *record.MemberRecord {
-	for i, m := range r.Members {
+// hsm returns an HSM that has not left, or nil.
+func (r *run) hsm(name string) *record.HSMRecord {
+	for i, m := range r.HSMs {
 		if m.Name == name && m.Standing != record.StandingRemoved {
-			return &r.Members[i]
+			return &r.HSMs[i]
 		}
 	}
 	return nil
 }
 
-// memberOf returns the HSM that an entry names with its token, or nil.
-func (r *run) memberOf(e *entry) *record.MemberRecord {
-	m := r.member(e.Text(audit.TagMember))
+// hsmOf returns the HSM that an entry names with its token, or nil.
+func (r *run) hsmOf(e *entry) *record.HSMRecord {
+	m := r.hsm(e.Text(audit.TagHSM))
 	if m == nil || m.Serial != e.Text(audit.TagSerialNumber) {
 		return nil
 	}
 	return m
 }
 
-func (r *run) newMember(e *entry) (recoverypolicy.Change, error) {
+func (r *run) newHSM(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
 		return recoverypolicy.Change{}, err
 	}
-	p, err := admin.DecodeParameters[admin.MemberParameters](q.Parameters)
+	p, err := admin.DecodeParameters[admin.HSMParameters](q.Parameters)
 	if err != nil {
 		return recoverypolicy.Change{}, err
 	}
 
-	row, _ := recoverypolicy.First[record.PutMember](e.Rows)
+	row, _ := recoverypolicy.First[record.PutHSM](e.Rows)
 	if (row.Replication == hsmconfig.ReplicateNative) != (p.Replication == string(hsmconfig.ReplicateNative)) {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	m := record.MemberRecord{
+	m := record.HSMRecord{
 		Name:        p.Name,
 		Serial:      p.Serial,
 		Label:       p.Label,
@@ -57,35 +57,35 @@ func (r *run) newMember(e *entry) (recoverypolicy.Change, error) {
 	}
 
 	return recoverypolicy.Change{
-		Rows: rows{record.PutMember{MemberRecord: m}},
+		Rows: rows{record.PutHSM{HSMRecord: m}},
 		Says: fmt.Sprintf("HSM %s (token %s) joins", m.Name, m.Serial),
 		Then: func(uint64) {
 			delete(r.withdrawn, m.Name)
-			r.Members = append(r.Members, m)
+			r.HSMs = append(r.HSMs, m)
 		},
 	}, nil
 }
 
-func (r *run) memberState(e *entry) (recoverypolicy.Change, error) {
+func (r *run) hsmState(e *entry) (recoverypolicy.Change, error) {
 	if !e.Has(audit.TagState) {
 		return r.shares(e)
 	}
 
-	m := r.member(e.Text(audit.TagMember))
+	m := r.hsm(e.Text(audit.TagHSM))
 	if m == nil {
 		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
 
 	to := record.Standing(e.Text(audit.TagState))
 	c := recoverypolicy.Change{
-		Rows: rows{record.SetStanding{Member: m.Name, To: to}},
+		Rows: rows{record.SetStanding{HSM: m.Name, To: to}},
 		Says: fmt.Sprintf("HSM %s is %s", m.Name, to),
 		Then: func(uint64) { m.Standing = to },
 	}
 
 	switch was := r.withdrawn[m.Name]; {
 	case to == record.StandingRemoved: // the rules require its grant, as for a retirement
-		return r.memberRemoved(m, c), nil
+		return r.hsmRemoved(m, c), nil
 	case to == record.StandingActive && was != "":
 		r.notBack("that HSM %s was admitted; it stays %s: chancery hsm admit %[1]s", m.Name, m.Standing)
 		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
@@ -98,8 +98,8 @@ func (r *run) memberState(e *entry) (recoverypolicy.Change, error) {
 	return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 }
 
-// memberRemoved adds to a removal that the HSM holds no key any more, and that its probe key is no longer in use.
-func (r *run) memberRemoved(m *record.MemberRecord, c recoverypolicy.Change) recoverypolicy.Change {
+// hsmRemoved adds to a removal that the HSM holds no key any more, and that its probe key is no longer in use.
+func (r *run) hsmRemoved(m *record.HSMRecord, c recoverypolicy.Change) recoverypolicy.Change {
 	held := slices.DeleteFunc(slices.Clone(r.keys), func(k *key) bool {
 		return k.State == record.KeyDestroyed && k.Purpose != audit.PurposeCheckpoint || !slices.Contains(k.Members, m.Name)
 	})
@@ -133,12 +133,12 @@ func (r *run) shares(e *entry) (recoverypolicy.Change, error) {
 
 	recorded := e.Digest(audit.TagSubject)
 	knownPIN := row.Set.Of == protocol.PINOfSO || row.Set.Of == protocol.PINOfUser
-	matchesEntry := hash == hex.EncodeToString(recorded[:]) && row.Set.Member == e.Text(audit.TagMember)
+	matchesEntry := hash == hex.EncodeToString(recorded[:]) && row.Set.HSM == e.Text(audit.TagHSM)
 	if !knownPIN || !matchesEntry {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 	row.Current = true
 	return recoverypolicy.Change{
-		Rows: rows{row}, Says: fmt.Sprintf("the officers' shares of the %s of HSM %s", row.Set.Of, row.Set.Member),
+		Rows: rows{row}, Says: fmt.Sprintf("the officers' shares of the %s of HSM %s", row.Set.Of, row.Set.HSM),
 	}, nil
 }

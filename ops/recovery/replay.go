@@ -35,12 +35,12 @@ type Database struct {
 		admin.Storage
 		ProposalOfGrant(ctx context.Context, grant [32]byte) (id string, err error)
 	}
-	Machines interface {
+	ServiceAccounts interface {
 		Credentials(ctx context.Context, id string) (admin.Credentials, error)
 	}
 	Cluster interface {
 		Keys(ctx context.Context) ([]record.KeyRecord, error)
-		Members(ctx context.Context) ([]record.MemberRecord, error)
+		HSMs(ctx context.Context) ([]record.HSMRecord, error)
 	}
 	CA interface {
 		Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
@@ -124,8 +124,8 @@ func (p *Replayer) read(ctx context.Context, head audit.Head) error {
 	return nil
 }
 
-// judges reports whether lost entries are evaluated by the events of an operation.
-func (p *Replayer) judges(op audit.Op) bool {
+// evaluators reports whether lost entries are evaluated by the events of an operation.
+func (p *Replayer) evaluators(op audit.Op) bool {
 	return op == audit.OpRestore || p.table.replayed[op] && op != audit.OpRevoke
 }
 
@@ -139,7 +139,7 @@ func (p *Replayer) judgingEvents(ctx context.Context, head audit.Head) ([]*entry
 		switch {
 		case err != nil:
 			unreadable = cmp.Or(unreadable, fmt.Errorf("reading entry %d: %w", index, err))
-		case leaf.Kind == audit.KindEvent && p.judges(leaf.Op):
+		case leaf.Kind == audit.KindEvent && p.evaluators(leaf.Op):
 			events = append(events, &entry{Leaf: leaf, index: index, hash: hash})
 		}
 	})
@@ -153,8 +153,8 @@ func (p *Replayer) judgingEvents(ctx context.Context, head audit.Head) ([]*entry
 type Outcome struct {
 	Head      audit.Head // afterwards
 	Replayed  uint64     // entries
-	Rosters   admin.History
-	Members   []record.MemberRecord
+	UserLists admin.History
+	HSMs      []record.HSMRecord
 	Revoked   int      // serials that are still to be revoked
 	Back      []string // in words
 	NotBack   []string
@@ -162,7 +162,7 @@ type Outcome struct {
 }
 
 // KeyCheck compares keys with the contents of the HSMs.
-type KeyCheck func(context.Context, []record.KeyRecord, []record.MemberRecord) (map[string]rollback.Presence, error)
+type KeyCheck func(context.Context, []record.KeyRecord, []record.HSMRecord) (map[string]rollback.Presence, error)
 
 // Plan rehearses a recovery. It adds to lost.Skipped the entries that only the whole run shows to be useless or false.
 func (p *Replayer) Plan(ctx context.Context, lost *Lost, check KeyCheck) (*Outcome, error) {
@@ -288,17 +288,17 @@ func (r *run) load(events []*entry) (err error) {
 		}
 	}
 
-	if r.Rosters, err = r.db.Admin.Rosters(r.ctx); err != nil {
+	if r.UserLists, err = r.db.Admin.UserLists(r.ctx); err != nil {
 		return fmt.Errorf("reading the officers: %w", err)
 	}
 	if r.issuers, err = r.db.CA.Issuers(r.ctx); err != nil {
 		return fmt.Errorf("reading the CAs: %w", err)
 	}
-	if r.Members, err = r.db.Cluster.Members(r.ctx); err != nil {
+	if r.HSMs, err = r.db.Cluster.HSMs(r.ctx); err != nil {
 		return fmt.Errorf("reading the HSMs: %w", err)
 	}
 
-	for _, m := range r.Members {
+	for _, m := range r.HSMs {
 		if m.Standing != record.StandingActive {
 			r.withdrawn[m.Name] = m.Standing
 		}
@@ -386,7 +386,7 @@ func (r *run) replay(e *entry) error {
 }
 
 // append records an entry under its new index.
-func (r *run) append(e *entry, rows ...audit.Projection) (audit.Opened, error) {
+func (r *run) append(e *entry, rows ...audit.RowChange) (audit.Opened, error) {
 	if e.Has(audit.TagGrant) && e.Op != audit.OpGrant {
 		q, err := r.granted(e)
 		if err != nil {
@@ -434,7 +434,7 @@ func (r *run) done(e *entry) (recoverypolicy.Change, error) {
 	}
 
 	var c recoverypolicy.Change
-	var reserved []audit.Projection
+	var reserved []audit.RowChange
 	switch e.Op {
 	case audit.OpKeyProof:
 		c, err = r.proof(intent, e)

@@ -83,25 +83,25 @@ func (r *run) granted(e *entry) (*request, error) {
 // allows reports whether the officers signed an act.
 func (q *request) allows(act string) bool { return slices.Contains(q.asked.Acts, act) }
 
-func (q *request) warrant(h admin.History) *quorum.Warrant {
-	roster, _ := h.WithDigest(q.asked.Roster) // a check refuses a signed approval without a user list
+func (q *request) signedApproval(h admin.History) *quorum.SignedApproval {
+	userList, _ := h.WithDigest(q.asked.UserList) // a check refuses a signed approval without a user list
 	approvals := slices.DeleteFunc(slices.Clone(q.votes), func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
-	return &quorum.Warrant{Proposal: q.Proposal, Votes: approvals, Roster: roster}
+	return &quorum.SignedApproval{Proposal: q.Proposal, Votes: approvals, UserList: userList}
 }
 
 // signer returns the officer who signed a decision about a proposal, of the user list that it names.
 func (r *run) signer(e *entry, q *request, d quorum.Decision) (string, error) {
-	roster, known := r.Rosters.WithDigest(q.asked.Roster)
+	userList, known := r.UserLists.WithDigest(q.asked.UserList)
 	if !known {
 		return "", errUngranted
 	}
 
 	signature, _ := e.Get(audit.TagVote)
-	name, _, err := roster.Signer(e.Digest(audit.TagOfficer), uint8(d), q.Proposal, signature)
+	name, _, err := userList.Signer(e.Digest(audit.TagOfficer), uint8(d), q.Proposal, signature)
 	if err != nil {
 		return "", fmt.Errorf("no officer signed it: %v", err)
 	}
-	if roster.Asked(q.asked.Requester, name) != (d == quorum.Request) {
+	if userList.Asked(q.asked.Requester, name) != (d == quorum.Request) {
 		return "", recoverypolicy.ErrMismatch
 	}
 
@@ -161,9 +161,9 @@ func (r *run) grant(e *entry) (recoverypolicy.Change, error) {
 		return recoverypolicy.Change{}, err
 	}
 
-	roster := r.Rosters.Current()
-	w := q.warrant(r.Rosters)
-	if _, _, err := w.Check(r.id, r.Rosters.Tenure().Trusted(w), q.asked.NotBefore); err != nil { // the rules check the entry's time
+	userList := r.UserLists.Current()
+	w := q.signedApproval(r.UserLists)
+	if _, _, err := w.Check(r.id, r.UserLists.Tenure().Trusted(w), q.asked.NotBefore); err != nil { // the rules check the entry's time
 		return recoverypolicy.Change{}, err
 	}
 	if quorum.ParametersDigest(q.Parameters) != q.asked.Parameters {
@@ -171,7 +171,7 @@ func (r *run) grant(e *entry) (recoverypolicy.Change, error) {
 	}
 
 	row, _ := recoverypolicy.First[admin.SpendProposal](e.Rows)
-	spend := admin.SpendProposal{Proposal: q.Hash, Grant: w.Grant(), Roster: roster.Version, Node: row.Node, At: row.At}
+	spend := admin.SpendProposal{Proposal: q.Hash, Grant: w.Grant(), Roster: userList.Version, Node: row.Node, At: row.At}
 	var indexes []byte
 	for _, v := range w.Votes {
 		spend.Votes = append(spend.Votes, v.Leaf)
@@ -214,44 +214,44 @@ func (r *run) skipUngranted() {
 	}
 }
 
-func (r *run) roster(e *entry) (recoverypolicy.Change, error) {
+func (r *run) userList(e *entry) (recoverypolicy.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
 		return recoverypolicy.Change{}, err
 	}
-	p, err := admin.DecodeParameters[admin.RosterParameters](q.Parameters)
+	p, err := admin.DecodeParameters[admin.UserListParameters](q.Parameters)
 	if err != nil {
 		return recoverypolicy.Change{}, err
 	}
 
-	next, err := r.Rosters.Successor(p)
+	next, err := r.UserLists.Successor(p)
 	if err != nil {
 		return recoverypolicy.Change{}, err
 	}
 
 	// The entry is appended as it is. If an addition before it was not restored, it names another user list.
-	if version, _ := e.Uint(audit.TagVersion); version != next.Version || e.Digest(audit.TagRoster) != next.Digest() {
+	if version, _ := e.Uint(audit.TagVersion); version != next.Version || e.Digest(audit.TagUserList) != next.Digest() {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 
-	before := r.Rosters.Current()
-	c := quorum.RosterChange{Roster: next, Warrant: *q.warrant(r.Rosters)}
-	if err := r.Rosters.Tenure().Verify(c); err != nil {
+	before := r.UserLists.Current()
+	c := quorum.UserListChange{UserList: next, SignedApproval: *q.signedApproval(r.UserLists)}
+	if err := r.UserLists.Tenure().Verify(c); err != nil {
 		return recoverypolicy.Change{}, err
 	}
-	c.Warrant.Votes = r.countedVotes(q, c.Warrant.Votes)
+	c.SignedApproval.Votes = r.countedVotes(q, c.SignedApproval.Votes)
 
 	var differences []string
-	for _, d := range admin.Differences(before, c.Roster) {
+	for _, d := range admin.Differences(before, c.UserList) {
 		differences = append(differences, d.What)
 	}
 
 	return recoverypolicy.Change{
-		Rows: rows{admin.PutRosterChange{RosterChange: c}},
-		Says: fmt.Sprintf("version %d of the people and quorum, which changes: %s", c.Roster.Version, strings.Join(differences, ", ")),
+		Rows: rows{admin.PutUserListChange{UserListChange: c}},
+		Says: fmt.Sprintf("version %d of the people and quorum, which changes: %s", c.UserList.Version, strings.Join(differences, ", ")),
 		Then: func(index uint64) {
 			c.Leaf = index
-			r.Rosters.Changes = append(r.Rosters.Changes, c)
+			r.UserLists.Changes = append(r.UserLists.Changes, c)
 		},
 	}, nil
 }

@@ -49,17 +49,17 @@ func (t *Table) Kinds() []recoverypolicy.Kind { return slices.Clone(t.kinds) }
 
 // GoneInRecovery names what a recovery does not bring back from the lost time.
 func (t *Table) GoneInRecovery() []string {
-	return t.gone(func(k recoverypolicy.Kind) recoverypolicy.Fate { return k.Recovery })
+	return t.gone(func(k recoverypolicy.Kind) recoverypolicy.Policy { return k.Recovery })
 }
 
 // GoneInRestore names what no manifest holds.
 func (t *Table) GoneInRestore() []string {
-	return t.gone(func(k recoverypolicy.Kind) recoverypolicy.Fate { return k.Restore })
+	return t.gone(func(k recoverypolicy.Kind) recoverypolicy.Policy { return k.Restore })
 }
 
-func (t *Table) gone(fateOf func(recoverypolicy.Kind) recoverypolicy.Fate) (out []string) {
+func (t *Table) gone(recoveryPolicyOf func(recoverypolicy.Kind) recoverypolicy.Policy) (out []string) {
 	for _, k := range t.kinds {
-		if fateOf(k) == recoverypolicy.Gone && !slices.Contains(out, k.What) {
+		if recoveryPolicyOf(k) == recoverypolicy.Gone && !slices.Contains(out, k.What) {
 			out = append(out, k.What)
 		}
 	}

@@ -9,16 +9,16 @@ import (
 )
 
 // adoptAccount hands a service account over to the organisation.
-var adoptAccount = kind[admin.AdoptMachineParameters]{
+var adoptAccount = kind[admin.AdoptServiceAccountParameters]{
 	Name:     admin.AdoptAccount,
-	Acts:     oneAct(admin.AdoptMachineParameters.Act),
+	Acts:     oneAct(admin.AdoptServiceAccountParameters.Act),
 	Describe: describeAccountAdoption,
-	handle: func(s Services) request.Handler[admin.AdoptMachineParameters] {
-		return request.Handler[admin.AdoptMachineParameters]{Check: bounded(s.Accounts.MayAdopt), Execute: s.adoptAccount}
+	handle: func(s Services) request.Handler[admin.AdoptServiceAccountParameters] {
+		return request.Handler[admin.AdoptServiceAccountParameters]{Check: bounded(s.Accounts.MayAdopt), Execute: s.adoptAccount}
 	},
 }
 
-func describeAccountAdoption(p admin.AdoptMachineParameters) request.Description {
+func describeAccountAdoption(p admin.AdoptServiceAccountParameters) request.Description {
 	return request.Reversible(phrase.Of("hand the service account %s over to the organisation", p.Name),
 		phrase.Of("It then outlives its creator, and cannot make requests that need approval."))
 }
@@ -29,7 +29,7 @@ type AccountResult struct {
 	Credential string `json:"credential,omitempty"` // the ID of the new token
 }
 
-func (s Services) adoptAccount(ctx context.Context, g *admin.Grant, p admin.AdoptMachineParameters) (any, error) {
+func (s Services) adoptAccount(ctx context.Context, g *admin.Grant, p admin.AdoptServiceAccountParameters) (any, error) {
 	if err := s.Accounts.Adopt(ctx, g, p); err != nil {
 		return nil, err
 	}

@@ -9,26 +9,26 @@ import (
 	"chancery/internal/phrase"
 )
 
-// renewMachines extends the access of service accounts.
-var renewMachines = kind[admin.RenewMachinesParameters]{
-	Name:     admin.RenewMachines,
+// renewServiceAccounts extends the access of service accounts.
+var renewServiceAccounts = kind[admin.RenewServiceAccountsParameters]{
+	Name:     admin.RenewServiceAccounts,
 	Acts:     renewalActs,
 	Describe: describeRenewal,
-	handle: func(s Services) request.Handler[admin.RenewMachinesParameters] {
-		return request.Handler[admin.RenewMachinesParameters]{Check: bounded(s.Accounts.MayRenew), Execute: s.renewAccounts}
+	handle: func(s Services) request.Handler[admin.RenewServiceAccountsParameters] {
+		return request.Handler[admin.RenewServiceAccountsParameters]{Check: bounded(s.Accounts.MayRenew), Execute: s.renewAccounts}
 	},
 }
 
-func renewalActs(p admin.RenewMachinesParameters) (acts []string, _ error) {
-	for _, m := range p.Machines {
-		acts = append(acts, quorum.RenewMachineAct(m.ID, m.Name, p.Until))
+func renewalActs(p admin.RenewServiceAccountsParameters) (acts []string, _ error) {
+	for _, m := range p.ServiceAccounts {
+		acts = append(acts, quorum.RenewServiceAccountAct(m.ID, m.Name, p.Until))
 	}
 	return acts, nil
 }
 
-func describeRenewal(p admin.RenewMachinesParameters) request.Description {
+func describeRenewal(p admin.RenewServiceAccountsParameters) request.Description {
 	var names []string
-	for _, m := range p.Machines {
+	for _, m := range p.ServiceAccounts {
 		names = append(names, m.Name)
 	}
 
@@ -36,6 +36,6 @@ func describeRenewal(p admin.RenewMachinesParameters) request.Description {
 		phrase.Of("They keep their credentials and roles until %s.", p.Until.UTC().Format("2006-01-02")))
 }
 
-func (s Services) renewAccounts(ctx context.Context, g *admin.Grant, p admin.RenewMachinesParameters) (any, error) {
+func (s Services) renewAccounts(ctx context.Context, g *admin.Grant, p admin.RenewServiceAccountsParameters) (any, error) {
 	return s.Accounts.Renew(ctx, g, p)
 }

@@ -9,21 +9,21 @@ import (
 )
 
 // rotateAccount gives the requester a new API token of a service account.
-var rotateAccount = kind[admin.RotateMachineParameters]{
+var rotateAccount = kind[admin.RotateServiceAccountParameters]{
 	Name:     admin.RotateAccount,
-	Acts:     oneAct(admin.RotateMachineParameters.Act),
+	Acts:     oneAct(admin.RotateServiceAccountParameters.Act),
 	Describe: describeAccountRotation,
-	handle: func(s Services) request.Handler[admin.RotateMachineParameters] {
-		return request.Handler[admin.RotateMachineParameters]{Check: bounded(s.Accounts.MayRotate), Execute: s.rotateAccount}
+	handle: func(s Services) request.Handler[admin.RotateServiceAccountParameters] {
+		return request.Handler[admin.RotateServiceAccountParameters]{Check: bounded(s.Accounts.MayRotate), Execute: s.rotateAccount}
 	},
 }
 
-func describeAccountRotation(p admin.RotateMachineParameters) request.Description {
+func describeAccountRotation(p admin.RotateServiceAccountParameters) request.Description {
 	return request.Reversible(phrase.Of("get a new API token of the service account %s", p.Name),
 		phrase.Of("The requester can then do all that this account may."))
 }
 
-func (s Services) rotateAccount(ctx context.Context, g *admin.Grant, p admin.RotateMachineParameters) (any, error) {
+func (s Services) rotateAccount(ctx context.Context, g *admin.Grant, p admin.RotateServiceAccountParameters) (any, error) {
 	one, err := s.Accounts.Rotate(ctx, g, p)
 	if err != nil {
 		return nil, err

@@ -13,8 +13,8 @@ type Group interface {
 	Actions() map[string]admin.Action
 }
 
-// Table merges groups into the table of actions that an [admin.Board] takes. An action whose Acts touches a token, searches the audit log
-// or works on one node only needs a Recheck of its own.
+// Table merges groups into the table of actions that an [admin.Approvals] takes. An action whose Acts touches a token, searches the audit
+// log or works on one node only needs a Recheck of its own.
 func Table(groups ...Group) map[string]admin.Action {
 	all := map[string]admin.Action{}
 	for _, g := range groups {
@@ -28,17 +28,17 @@ func Table(groups ...Group) map[string]admin.Action {
 
 // Services is the group of the requests that every CA has, with all that their handlers need.
 type Services struct {
-	Features     feature.List
-	Accounts     *admin.Machines
-	Backups      Backups
-	Ceilings     Ceilings
-	Certificates Certificates
-	Issuers      Issuers
-	KeyRotations KeyRotations
-	Keys         Keys
-	Members      Members
-	Policies     Policies
-	Rotations    Rotations
+	Features      feature.List
+	Accounts      *admin.ServiceAccounts
+	Backups       Backups
+	SigningLimits SigningLimits
+	Certificates  Certificates
+	Issuers       Issuers
+	KeyRotations  KeyRotations
+	Keys          Keys
+	HSMs          HSMs
+	Policies      Policies
+	Rotations     Rotations
 }
 
 // Actions implements [Group].

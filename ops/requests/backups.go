@@ -38,5 +38,5 @@ func WithManifests(actions map[string]admin.Action, hsm *hsmstore.Store, save fu
 
 // RecipientTokens inspects the tokens that hsm.backups names. Each call reads the configuration again.
 type RecipientTokens interface {
-	RecipientCandidate(ctx context.Context, name string) (hsmstore.MemberConfig, admin.RecipientParameters, error)
+	RecipientCandidate(ctx context.Context, name string) (hsmstore.HSMConfig, admin.RecipientParameters, error)
 }

@@ -40,7 +40,7 @@ func issuerActs(p admin.IssuerParameters) ([]string, error) {
 }
 
 func issuerEffect(p admin.IssuerParameters) (request.Effect, error) {
-	issuer := request.Issuer{Name: p.Name, Key: p.Name, Root: p.Parent == p.Name, HSMs: p.Members}
+	issuer := request.Issuer{Name: p.Name, Key: p.Name, Root: p.Parent == p.Name, HSMs: p.HSMs}
 	return request.Effect{Issuers: []request.Issuer{issuer}}, nil
 }
 
@@ -72,9 +72,9 @@ func (a Issuers) checkMakeIssuer(ctx context.Context, p admin.IssuerParameters) 
 		return err
 	}
 
-	for _, m := range a.HSM.Members() {
-		if slices.Contains(p.Members, m.Name) && m.State == hsmstore.Inactive {
-			return &hsmstore.InactiveError{Member: m.Name}
+	for _, m := range a.HSM.HSMs() {
+		if slices.Contains(p.HSMs, m.Name) && m.State == hsmstore.Inactive {
+			return &hsmstore.InactiveError{HSM: m.Name}
 		}
 	}
 	if err := a.requireActive(ctx, p.Parent); err != nil {

@@ -17,26 +17,26 @@ import (
 	"chancery/internal/phrase"
 )
 
-// setCeilings sets the signing limits. It has no parameters but its reason and its terms.
-var setCeilings = kind[admin.Why]{
-	Name:     admin.SetCeilings,
-	Acts:     oneAct(func(admin.Why) string { return quorum.SetCeilingsAct() }),
-	Describe: describeCeilings,
+// setSigningLimits sets the signing limits. It has no parameters but its reason and its terms.
+var setSigningLimits = kind[admin.Why]{
+	Name:     admin.SetSigningLimits,
+	Acts:     oneAct(func(admin.Why) string { return quorum.SetSigningLimitsAct() }),
+	Describe: describeSigningLimits,
 	handle: func(s Services) request.Handler[admin.Why] {
-		return request.Handler[admin.Why]{Check: s.Ceilings.check, Execute: s.Ceilings.set}
+		return request.Handler[admin.Why]{Check: s.SigningLimits.check, Execute: s.SigningLimits.set}
 	},
 }
 
-func describeCeilings(admin.Why) request.Description {
+func describeSigningLimits(admin.Why) request.Description {
 	d := request.Reversible(phrase.Of("set the ceilings to what the policies need"),
 		phrase.Of("From then on, whatever the ceilings do not allow is refused."))
 	d.Notes = []request.Row{{PipedLabel: "note", Value: phrase.Of("From the grant on, whatever the ceilings do not allow is refused")}}
 	return d
 }
 
-// Ceilings derives the signing limits from the policies. It is the approvals service's [admin.SignerTerms], and handles the request that
-// sets them.
-type Ceilings struct {
+// SigningLimits derives the signing limits from the policies. It is the approvals service's [admin.SignerTerms], and handles the request
+// that sets them.
+type SigningLimits struct {
 	HSM      *hsmstore.Store
 	Book     *policy.Book
 	Issuers  func() []ca.IssuerFacts
@@ -44,7 +44,7 @@ type Ceilings struct {
 	Dev      bool
 }
 
-func (a Ceilings) check(ctx context.Context, _ admin.Why) error {
+func (a SigningLimits) check(ctx context.Context, _ admin.Why) error {
 	report, err := a.Report(ctx)
 	if err != nil {
 		return err
@@ -56,12 +56,12 @@ func (a Ceilings) check(ctx context.Context, _ admin.Why) error {
 }
 
 // set has nothing left to do, because terms come into force with their grant.
-func (a Ceilings) set(ctx context.Context, g *admin.Grant, _ admin.Why) (any, error) {
-	if err := g.Spend(quorum.SetCeilingsAct()); err != nil {
+func (a SigningLimits) set(ctx context.Context, g *admin.Grant, _ admin.Why) (any, error) {
+	if err := g.Spend(quorum.SetSigningLimitsAct()); err != nil {
 		return nil, err
 	}
 
-	approved, _, err := a.HSM.Ceilings(ctx)
+	approved, _, err := a.HSM.SigningLimits(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -69,17 +69,17 @@ func (a Ceilings) set(ctx context.Context, g *admin.Grant, _ admin.Why) (any, er
 }
 
 // Report returns the signing limits, and how they differ from what the policies need.
-func (a Ceilings) Report(ctx context.Context) (adminapi.Ceilings, error) {
-	approved, enforced, err := a.HSM.Ceilings(ctx)
+func (a SigningLimits) Report(ctx context.Context) (adminapi.SigningLimits, error) {
+	approved, enforced, err := a.HSM.SigningLimits(ctx)
 	if err != nil {
-		return adminapi.Ceilings{}, err
+		return adminapi.SigningLimits{}, err
 	}
 	stock, err := a.stock(ctx)
 	if err != nil {
-		return adminapi.Ceilings{}, err
+		return adminapi.SigningLimits{}, err
 	}
 
-	return adminapi.Ceilings{
+	return adminapi.SigningLimits{
 		Digest:   approved.Digest(),
 		Enforced: enforced.Digest(),
 		Approved: approved,
@@ -88,19 +88,19 @@ func (a Ceilings) Report(ctx context.Context) (adminapi.Ceilings, error) {
 }
 
 // InUse implements [admin.SignerTerms].
-func (a Ceilings) InUse(ctx context.Context) bool { return a.HSM.HasCeilings(ctx) }
+func (a SigningLimits) InUse(ctx context.Context) bool { return a.HSM.HasSigningLimits(ctx) }
 
 // Granted implements [admin.SignerTerms].
-func (a Ceilings) Granted(ctx context.Context) { a.HSM.NoteGrant(ctx) }
+func (a SigningLimits) Granted(ctx context.Context) { a.HSM.NoteGrant(ctx) }
 
 // For implements [admin.SignerTerms].
-func (a Ceilings) For(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
+func (a SigningLimits) For(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
 	change, err := a.changeFor(ctx, action, parameters)
-	return terms.Terms{Ceilings: change}, err
+	return terms.Terms{SigningLimits: change}, err
 }
 
-func (a Ceilings) changeFor(ctx context.Context, action string, parameters []byte) (signlimit.Entries, error) {
-	if action == admin.SetCeilings {
+func (a SigningLimits) changeFor(ctx context.Context, action string, parameters []byte) (signlimit.Entries, error) {
+	if action == admin.SetSigningLimits {
 		report, err := a.Report(ctx)
 		return report.Needed, err
 	}
@@ -109,7 +109,7 @@ func (a Ceilings) changeFor(ctx context.Context, action string, parameters []byt
 	if !has {
 		return nil, nil
 	}
-	approved, _, err := a.HSM.Ceilings(ctx)
+	approved, _, err := a.HSM.SigningLimits(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (a Ceilings) changeFor(ctx context.Context, action string, parameters []byt
 
 // stock lists keys in every state. A signing limit need not follow these states, since a key that is disabled or destroyed signs nothing
 // anyway.
-func (a Ceilings) stock(ctx context.Context) (feature.Stock, error) {
+func (a SigningLimits) stock(ctx context.Context) (feature.Stock, error) {
 	policies, err := a.Book.InForce(ctx)
 	if err != nil {
 		return feature.Stock{}, err
@@ -142,7 +142,7 @@ func (a Ceilings) stock(ctx context.Context) (feature.Stock, error) {
 	for _, i := range a.Issuers() {
 		s.Issuers[i.Name] = i
 	}
-	for _, m := range a.HSM.Members() {
+	for _, m := range a.HSM.HSMs() {
 		if m.Role == hsmstore.RoleOffline {
 			s.OfflineHSMs = append(s.OfflineHSMs, m.Name)
 		}

@@ -78,7 +78,7 @@ func (a Certificates) issueGranted(ctx context.Context, g *admin.Grant, p admin.
 	if err != nil {
 		return nil, err
 	}
-	c, err := a.Authority.Issue(ctx, prepared, ca.Projections{})
+	c, err := a.Authority.Issue(ctx, prepared, ca.RowChanges{})
 	if err != nil {
 		return nil, fmt.Errorf("issuing: %w", err)
 	}

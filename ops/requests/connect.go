@@ -17,38 +17,38 @@ import (
 
 // Connect declares [admin.ConnectProgram] with the uses of some features. Package ops/setup handles it.
 func Connect(features feature.List) request.Request[connect.Parameters] {
-	offers := features.Offers()
+	templates := features.Templates()
 	purposes := keys.Purposes(features)
 
 	acts := func(p connect.Parameters) ([]string, error) {
-		offer, err := offers.Find(p.Use)
+		template, err := templates.Find(p.Use)
 		if err != nil {
 			return nil, err
 		}
-		return connectActs(purposes, offer, p)
+		return connectActs(purposes, template, p)
 	}
 	describe := func(p connect.Parameters) request.Description {
-		offer, err := offers.Find(p.Use)
+		template, err := templates.Find(p.Use)
 		if err != nil {
 			return request.Description{}
 		}
-		return describeConnection(offer, p)
+		return describeConnection(template, p)
 	}
 	effect := func(p connect.Parameters) (request.Effect, error) {
-		offer, err := offers.Find(p.Use)
+		template, err := templates.Find(p.Use)
 		if err != nil {
 			return request.Effect{}, err
 		}
-		specs, err := KeysToConnect(purposes, offer, p)
-		return request.Effect{Policies: offer.Changes(p), Keys: keysOf(specs)}, err
+		specs, err := KeysToConnect(purposes, template, p)
+		return request.Effect{Policies: template.Changes(p), Keys: keysOf(specs)}, err
 	}
 
 	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Describe: describe, Effect: effect}
 }
 
 // connectActs returns the acts of the keys, the policy and the credential.
-func connectActs(purposes feature.Purposes, offer connect.Offer, p connect.Parameters) (list []string, err error) {
-	specs, err := KeysToConnect(purposes, offer, p)
+func connectActs(purposes feature.Purposes, template connect.Template, p connect.Parameters) (list []string, err error) {
+	specs, err := KeysToConnect(purposes, template, p)
 	if err != nil {
 		return nil, err
 	}
@@ -56,22 +56,22 @@ func connectActs(purposes feature.Purposes, offer connect.Offer, p connect.Param
 		list = append(list, spec.Act())
 	}
 
-	for _, c := range offer.Changes(p) {
+	for _, c := range template.Changes(p) {
 		list = append(list, c.Act())
 	}
 
-	switch offer.Gives {
+	switch template.Gives {
 	case connect.Token:
-		list = append(list, offer.Machine(p).Act())
+		list = append(list, template.ServiceAccount(p).Act())
 	case connect.Secret:
-		list = append(list, offer.SecretAct(p))
+		list = append(list, template.SecretAct(p))
 	}
 	return list, nil
 }
 
 // KeysToConnect returns the keys that a request to connect a program generates.
-func KeysToConnect(purposes feature.Purposes, offer connect.Offer, p connect.Parameters) (specs []hsmstore.KeySpec, err error) {
-	wanted, err := offer.NewKeys(p)
+func KeysToConnect(purposes feature.Purposes, template connect.Template, p connect.Parameters) (specs []hsmstore.KeySpec, err error) {
+	wanted, err := template.NewKeys(p)
 	if err != nil {
 		return nil, err
 	}
@@ -88,27 +88,27 @@ func KeysToConnect(purposes feature.Purposes, offer connect.Offer, p connect.Par
 }
 
 // describeConnection tells the officers what the program gets. A template that gives no credential has its own rows.
-func describeConnection(offer connect.Offer, p connect.Parameters) (d request.Description) {
-	if offer.IsForKey() {
-		d = describeKeyAccess(offer, p)
+func describeConnection(template connect.Template, p connect.Parameters) (d request.Description) {
+	if template.IsForKey() {
+		d = describeKeyAccess(template, p)
 	} else {
-		d = offer.Describe(p)
+		d = template.Describe(p)
 	}
 
-	d.Policies = offer.Changes(p)
-	if offer.Gives != connect.NoCredential {
+	d.Policies = template.Changes(p)
+	if template.Gives != connect.NoCredential {
 		d.Heading = phrase.Of("What %s gets", p.Name)
-		d.Rows = slices.Concat(scopeRows(p), connectedKeyRows(offer, p), []request.Row{credentialRow(offer, p)})
+		d.Rows = slices.Concat(scopeRows(p), connectedKeyRows(template, p), []request.Row{credentialRow(template, p)})
 	}
 	return d
 }
 
 // describeKeyAccess describes a template that lets a program or the jobs of a repository use a key.
-func describeKeyAccess(offer connect.Offer, p connect.Parameters) request.Description {
-	use := useOfKey(offer.Roles, p.Key)
+func describeKeyAccess(template connect.Template, p connect.Parameters) request.Description {
+	use := useOfKey(template.Roles, p.Key)
 	d := request.Reversible(phrase.Of("let the program %s %s", p.Name, use),
 		phrase.Count(p.Days, "Anyone with its API token can do that, for %s day.", "Anyone with its API token can do that, for %s days."))
-	if offer.GivesLogin() {
+	if template.GivesLogin() {
 		d = request.Reversible(phrase.Of("let the jobs of %s %s", p.Repository, use),
 			phrase.Of("Anyone to whom %s gives an ID token for such a job can do that, without a stored secret.", p.Issuer))
 	}
@@ -127,8 +127,8 @@ func describeKeyAccess(offer connect.Offer, p connect.Parameters) request.Descri
 }
 
 func useOfKey(roles []rbac.Role, key string) phrase.Phrase {
-	encrypts := slices.Contains(roles, rbac.Sealer)
-	decrypts := slices.Contains(roles, rbac.Opener)
+	encrypts := slices.Contains(roles, rbac.Encrypter)
+	decrypts := slices.Contains(roles, rbac.Decrypter)
 
 	switch {
 	case encrypts && decrypts:
@@ -152,8 +152,8 @@ func scopeRows(p connect.Parameters) []request.Row {
 	}
 }
 
-func connectedKeyRows(offer connect.Offer, p connect.Parameters) (rows []request.Row) {
-	if offer.IsForKey() {
+func connectedKeyRows(template connect.Template, p connect.Parameters) (rows []request.Row) {
+	if template.IsForKey() {
 		key := phrase.Of("%s, an existing key (%s), with all that it protects", p.Key, p.Algorithm)
 		if slices.Contains(p.Generate, p.Key) {
 			key = phrase.Of("%s, a new key (%s)", p.Key, p.Algorithm)
@@ -164,7 +164,7 @@ func connectedKeyRows(offer connect.Offer, p connect.Parameters) (rows []request
 	for _, name := range p.Generate {
 		switch {
 		case name == p.Key:
-		case offer.GivesLogin():
+		case template.GivesLogin():
 			rows = append(rows, request.Fact("Also generated", phrase.Of("%s, which makes timestamps", name)))
 		default:
 			rows = append(rows, request.Fact("Also generated", phrase.Of("aws-access, from which all AWS access keys are derived")))
@@ -180,20 +180,20 @@ func connectedKeyRows(offer connect.Offer, p connect.Parameters) (rows []request
 	return rows
 }
 
-func credentialRow(offer connect.Offer, p connect.Parameters) request.Row {
+func credentialRow(template connect.Template, p connect.Parameters) request.Row {
 	owner := strings.TrimPrefix(p.Owner, quorum.OfficerRequester(""))
 
 	var credential phrase.Phrase
 	switch {
-	case offer.GivesPodLogin():
+	case template.GivesPodLogin():
 		return request.Row{}
-	case offer.GivesLogin():
+	case template.GivesLogin():
 		credential = phrase.Of("The login %s, by an ID token from %s. Anyone who can start those jobs can ask for signatures",
 			p.Name, p.Issuer)
 	case p.Many:
 		credential = phrase.Of("An external account key for any number of accounts, to be used within %s days, which %s sees",
 			p.Days, owner)
-	case offer.GivesSecret():
+	case template.GivesSecret():
 		credential = phrase.Of("An external account key for one account, to be used within %s days, which %s sees", p.Days, owner)
 	default:
 		credential = phrase.Of("An API token for %s days, which %s sees", p.Days, owner)

@@ -29,14 +29,14 @@ type Sources struct {
 	OfFeatures map[string]request.Assessor
 
 	Keys        keys.Service
-	Rosters     func(context.Context) (admin.History, error)
+	UserLists   func(context.Context) (admin.History, error)
 	Requests    func(context.Context, admin.State) ([]*admin.Approval, error)
-	Accounts    func(context.Context) ([]admin.Machine, error)
+	Accounts    func(context.Context) ([]admin.ServiceAccount, error)
 	Issuers     func(context.Context) ([]ca.IssuerInfo, error)
 	Certificate func(ctx context.Context, serial string) (*ca.Certificate, error)
 	Report      func(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
 	InUse       func(ctx context.Context, issuer string) (certificates int, err error)
-	Members     func() []hsmstore.MemberStatus
+	HSMs        func() []hsmstore.HSMStatus
 	Recipients  func(context.Context) ([]hsmstore.RecipientRecord, error)
 	// Plan is [Policies.Plan].
 	Plan func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
@@ -52,7 +52,7 @@ type Describer struct {
 	assessors map[string]request.Assessor
 
 	// known saves a list from reading all user lists for each of its rows. User lists are only ever added.
-	known atomic.Pointer[[]quorum.Roster]
+	known atomic.Pointer[[]quorum.UserList]
 }
 
 // NewDescriber returns the describer of a server.
@@ -68,25 +68,25 @@ func NewDescriber(s Sources) *Describer {
 
 // Describe is the function [Describe] with all user lists that this CA has had.
 func (d *Describer) Describe(ctx context.Context, action string, parameters []byte) request.Description {
-	if action != quorum.ChangeRoster {
+	if action != quorum.ChangeUserList {
 		return d.declared.Describe(action, parameters)
 	}
 
 	if known := d.known.Load(); known != nil {
-		if description, told := rosterChange(*known, action, parameters); told {
+		if description, told := userListChange(*known, action, parameters); told {
 			return description
 		}
 	}
 
-	history, err := d.Rosters(ctx)
+	history, err := d.UserLists(ctx)
 	if err != nil {
 		d.Log.Warn("a change of people is shown without its difference", "err", err)
 		return d.declared.Describe(action, parameters)
 	}
 
-	known := []quorum.Roster{history.Base}
+	known := []quorum.UserList{history.Base}
 	for _, change := range history.Changes {
-		known = append(known, change.Roster)
+		known = append(known, change.UserList)
 	}
 	d.known.Store(&known)
 	return Describe(d.declared, known, action, parameters)
@@ -150,9 +150,9 @@ func (d *Describer) hsmsWithoutCopy(v request.Viewer, action string, parameters 
 		return nil
 	}
 
-	var cluster hsmapi.MemberList
-	for _, m := range d.Members() {
-		cluster.Members = append(cluster.Members, hsmapi.Member{Name: m.Name, Role: m.Role, Profile: m.Profile})
+	var cluster hsmapi.HSMList
+	for _, m := range d.HSMs() {
+		cluster.HSMs = append(cluster.HSMs, hsmapi.HSM{Name: m.Name, Role: m.Role, Profile: m.Profile})
 	}
 	return phrase.Messages(keys.PassedOver(action, parameters, cluster)...)
 }

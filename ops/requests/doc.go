@@ -11,5 +11,5 @@
 // Creating an issuer takes a key and then a certificate. If the process ends between the two, the next request says that the
 // key exists and continues from there.
 //
-// A restore and a recovery are decided while no server runs. Their votes are collected in a [WarrantFile].
+// A restore and a recovery are decided while no server runs. Their votes are collected in a [SignedApprovalFile].
 package requests

@@ -13,21 +13,21 @@ import (
 	"chancery/internal/phrase"
 )
 
-// addMember adds an HSM to the cluster.
-var addMember = kind[admin.MemberParameters]{
-	Name:     admin.AddMember,
-	Acts:     memberActs,
+// addHSM adds an HSM to the cluster.
+var addHSM = kind[admin.HSMParameters]{
+	Name:     admin.AddHSM,
+	Acts:     hsmActs,
 	Describe: describeHSMAddition,
-	handle: func(s Services) request.Handler[admin.MemberParameters] {
-		return request.Handler[admin.MemberParameters]{
-			Check: s.Members.checkAddMember, Execute: s.Members.addMember, Obstacle: s.Members.readyToAdd, Recheck: s.Members.recheckAdd,
+	handle: func(s Services) request.Handler[admin.HSMParameters] {
+		return request.Handler[admin.HSMParameters]{
+			Check: s.HSMs.checkAddHSM, Execute: s.HSMs.addHSM, Obstacle: s.HSMs.readyToAdd, Recheck: s.HSMs.recheckAdd,
 		}
 	},
 }
 
-func memberActs(p admin.MemberParameters) ([]string, error) {
+func hsmActs(p admin.HSMParameters) ([]string, error) {
 	acts := []string{
-		quorum.AddMemberAct(p.Name, p.Serial, p.Role),
+		quorum.AddHSMAct(p.Name, p.Serial, p.Role),
 		quorum.GenerateKeyAct(p.ProbeKey, audit.PurposeProbe.String(), keyalg.Probe, nil, p.Name),
 	}
 	if p.CheckpointKey != "" {
@@ -36,7 +36,7 @@ func memberActs(p admin.MemberParameters) ([]string, error) {
 	return acts, nil
 }
 
-func describeHSMAddition(p admin.MemberParameters) request.Description {
+func describeHSMAddition(p admin.HSMParameters) request.Description {
 	switch hsmstore.Role(p.Role) {
 	case hsmstore.RoleAll:
 		return request.Reversible(phrase.Of("add the HSM %s", p.Name),
@@ -49,7 +49,7 @@ func describeHSMAddition(p admin.MemberParameters) request.Description {
 		phrase.Of("It holds only keys for its role, %s. Anyone with its PIN can use them.", p.Role))
 }
 
-func (a Members) checkAddMember(ctx context.Context, p admin.MemberParameters) error {
+func (a HSMs) checkAddHSM(ctx context.Context, p admin.HSMParameters) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
 
@@ -66,8 +66,8 @@ func (a Members) checkAddMember(ctx context.Context, p admin.MemberParameters) e
 	return nil
 }
 
-func (a Members) recheckAdd(ctx context.Context, p admin.MemberParameters) error {
-	for _, m := range a.HSM.Members() {
+func (a HSMs) recheckAdd(ctx context.Context, p admin.HSMParameters) error {
+	for _, m := range a.HSM.HSMs() {
 		if m.Name == p.Name && m.State != hsmstore.Out {
 			return fmt.Errorf("HSM %s is already in the cluster and is %s", m.Name, m.State)
 		}
@@ -75,15 +75,15 @@ func (a Members) recheckAdd(ctx context.Context, p admin.MemberParameters) error
 	return a.HSM.Backups.NotRecipient(ctx, p.Serial)
 }
 
-func (a Members) readyToAdd(ctx context.Context, effort admin.Effort, p admin.MemberParameters) error {
-	cfg, err := a.Tokens.Member(p.Name)
+func (a HSMs) readyToAdd(ctx context.Context, effort admin.Effort, p admin.HSMParameters) error {
+	cfg, err := a.Tokens.HSM(p.Name)
 	if err != nil {
 		return err
 	}
 	return a.HSM.Membership.ReadyToAdd(ctx, effort, cfg, p.Serial)
 }
 
-func (a Members) addMember(ctx context.Context, g *admin.Grant, p admin.MemberParameters) (any, error) {
+func (a HSMs) addHSM(ctx context.Context, g *admin.Grant, p admin.HSMParameters) (any, error) {
 	now, err := a.Tokens.Candidate(ctx, p.Name) // the configuration may have changed since the vote
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (a Members) addMember(ctx context.Context, g *admin.Grant, p admin.MemberPa
 	}
 
 	steps := []string{}
-	err = a.HSM.Membership.AddMember(ctx, g, cfg, func(step string) {
+	err = a.HSM.Membership.AddHSM(ctx, g, cfg, func(step string) {
 		a.Log.Info("adding HSM", "member", p.Name, "step", step)
 		steps = append(steps, step)
 	})

@@ -13,14 +13,14 @@ import (
 	"chancery/internal/phrase"
 )
 
-// removeMember removes an HSM from the cluster.
-var removeMember = kind[admin.RemoveParameters]{
-	Name:     admin.RemoveMember,
-	Acts:     oneAct(func(p admin.RemoveParameters) string { return quorum.RemoveMemberAct(p.Name, p.Serial) }),
+// removeHSM removes an HSM from the cluster.
+var removeHSM = kind[admin.RemoveParameters]{
+	Name:     admin.RemoveHSM,
+	Acts:     oneAct(func(p admin.RemoveParameters) string { return quorum.RemoveHSMAct(p.Name, p.Serial) }),
 	Describe: describeHSMRemoval,
-	figures:  (*Describer).membersLeft,
+	figures:  (*Describer).hsmsLeft,
 	handle: func(s Services) request.Handler[admin.RemoveParameters] {
-		return request.Handler[admin.RemoveParameters]{Check: s.Members.checkRemoveMember, Execute: s.Members.removeMember}
+		return request.Handler[admin.RemoveParameters]{Check: s.HSMs.checkRemoveHSM, Execute: s.HSMs.removeHSM}
 	},
 }
 
@@ -29,9 +29,9 @@ func describeHSMRemoval(p admin.RemoveParameters) request.Description {
 		phrase.Of("The CA no longer uses it. The keys stay on it, until somebody wipes it with the vendor’s tools."))
 }
 
-func (d *Describer) membersLeft(_ context.Context, p admin.RemoveParameters) ([]phrase.Phrase, error) {
-	all := d.Members()
-	leaving := slices.IndexFunc(all, func(m hsmstore.MemberStatus) bool { return m.Name == p.Name })
+func (d *Describer) hsmsLeft(_ context.Context, p admin.RemoveParameters) ([]phrase.Phrase, error) {
+	all := d.HSMs()
+	leaving := slices.IndexFunc(all, func(m hsmstore.HSMStatus) bool { return m.Name == p.Name })
 	if leaving < 0 {
 		return nil, nil
 	}
@@ -50,8 +50,8 @@ func (d *Describer) membersLeft(_ context.Context, p admin.RemoveParameters) ([]
 	return []phrase.Phrase{phrase.Of("HSMs with the same role that are left: %s. Of these, working now: %s.", left, up)}, nil
 }
 
-func (a Members) checkRemoveMember(_ context.Context, p admin.RemoveParameters) error {
-	for _, m := range a.HSM.Members() {
+func (a HSMs) checkRemoveHSM(_ context.Context, p admin.RemoveParameters) error {
+	for _, m := range a.HSM.HSMs() {
 		switch {
 		case m.Name != p.Name:
 		case m.Serial != p.Serial:
@@ -69,6 +69,6 @@ func (a Members) checkRemoveMember(_ context.Context, p admin.RemoveParameters) 
 	return fmt.Errorf("name: there is no HSM %q", audit.Text(p.Name, 64))
 }
 
-func (a Members) removeMember(ctx context.Context, g *admin.Grant, p admin.RemoveParameters) (any, error) {
-	return map[string]string{"removed": p.Name}, a.HSM.Membership.RemoveMember(ctx, g, p.Name)
+func (a HSMs) removeHSM(ctx context.Context, g *admin.Grant, p admin.RemoveParameters) (any, error) {
+	return map[string]string{"removed": p.Name}, a.HSM.Membership.RemoveHSM(ctx, g, p.Name)
 }

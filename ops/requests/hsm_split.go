@@ -16,54 +16,54 @@ import (
 // splitSOPIN splits an HSM's SO PIN among the officers.
 var splitSOPIN = kind[admin.SplitParameters]{
 	Name:     admin.SplitSOPIN,
-	Acts:     oneAct(func(p admin.SplitParameters) string { return quorum.RotateSOPINAct(p.Member, p.Threshold) }),
+	Acts:     oneAct(func(p admin.SplitParameters) string { return quorum.RotateSOPINAct(p.HSM, p.Threshold) }),
 	Describe: describeSplit,
 	handle: func(s Services) request.Handler[admin.SplitParameters] {
 		return request.Handler[admin.SplitParameters]{
-			Check: s.Members.checkSplit, Execute: s.Members.splitSOPIN, Obstacle: s.Members.readyToSplit,
+			Check: s.HSMs.checkSplit, Execute: s.HSMs.splitSOPIN, Obstacle: s.HSMs.readyToSplit,
 		}
 	},
 }
 
 func describeSplit(p admin.SplitParameters) request.Description {
-	return request.Reversible(phrase.Of("split the SO PIN of the HSM %s among the officers", p.Member),
+	return request.Reversible(phrase.Of("split the SO PIN of the HSM %s among the officers", p.HSM),
 		phrase.Of("The present SO PIN stops working. To create or copy a key there, %s officers must then give their shares.", p.Threshold))
 }
 
-func (a Members) checkSplit(ctx context.Context, p admin.SplitParameters) error {
-	rosters, err := a.Users.Rosters(ctx)
+func (a HSMs) checkSplit(ctx context.Context, p admin.SplitParameters) error {
+	userLists, err := a.Users.UserLists(ctx)
 	if err != nil {
 		return err
 	}
 
-	holders := rosters.Current().ShareHolders()
+	holders := userLists.Current().ShareHolders()
 	if p.Threshold < quorum.MinQuorum || p.Threshold > quorum.MaxQuorum || p.Threshold > len(holders) {
 		return fmt.Errorf("threshold: %d of %d officers with a CLI key is not possible; M must be %d to %d",
 			p.Threshold, len(holders), quorum.MinQuorum, quorum.MaxQuorum)
 	}
 
-	if !slices.ContainsFunc(a.HSM.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == p.Member }) {
-		return fmt.Errorf("member: there is no HSM %q", audit.Text(p.Member, 64))
+	if !slices.ContainsFunc(a.HSM.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == p.HSM }) {
+		return fmt.Errorf("member: there is no HSM %q", audit.Text(p.HSM, 64))
 	}
-	if a.DeviceSO(p.Member) {
+	if a.DeviceSO(p.HSM) {
 		return fmt.Errorf(
 			"member: the SO of %s is opened by the vendor's quorum at the device (so_pin: device), so there is no SO PIN to split; "+
-				"change who belongs to the quorum with the vendor's tools", p.Member)
+				"change who belongs to the quorum with the vendor's tools", p.HSM)
 	}
 
 	return nil
 }
 
-func (a Members) readyToSplit(ctx context.Context, effort admin.Effort, p admin.SplitParameters) error {
-	return a.HSM.Custody.ReadyToSplit(ctx, effort, p.Member)
+func (a HSMs) readyToSplit(ctx context.Context, effort admin.Effort, p admin.SplitParameters) error {
+	return a.HSM.Custody.ReadyToSplit(ctx, effort, p.HSM)
 }
 
-func (a Members) splitSOPIN(ctx context.Context, g *admin.Grant, p admin.SplitParameters) (any, error) {
-	if err := a.HSM.Custody.SplitSOPIN(ctx, g, p.Member, p.Threshold); err != nil {
+func (a HSMs) splitSOPIN(ctx context.Context, g *admin.Grant, p admin.SplitParameters) (any, error) {
+	if err := a.HSM.Custody.SplitSOPIN(ctx, g, p.HSM, p.Threshold); err != nil {
 		return nil, err
 	}
 	return map[string]string{
-		"member": p.Member,
+		"member": p.HSM,
 		"next":   "write so_pin: \"shares:\" for it in the configuration and remove its SO PIN file",
 	}, nil
 }

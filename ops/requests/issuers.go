@@ -64,7 +64,7 @@ func (a Issuers) requireActive(ctx context.Context, issuer string) error {
 }
 
 func (a Issuers) issueCA(ctx context.Context, p *ca.Prepared) (map[string]any, error) {
-	c, err := a.Authority.Issue(ctx, p, ca.Projections{})
+	c, err := a.Authority.Issue(ctx, p, ca.RowChanges{})
 	if err != nil {
 		return nil, err
 	}

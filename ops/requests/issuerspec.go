@@ -32,13 +32,13 @@ func issuerPlan(p admin.IssuerParameters) (key hsmstore.KeySpec, spec ca.IssuerS
 			audit.Text(p.Algorithm, 64), strings.Join(issuerAlgorithms, ", "))
 	}
 
-	for _, name := range append([]string{p.Name, p.Parent}, p.Members...) {
+	for _, name := range append([]string{p.Name, p.Parent}, p.HSMs...) {
 		if err := hsmconfig.CheckName("issuer or HSM", name); err != nil {
 			return key, spec, err
 		}
 	}
 
-	key = hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, Members: p.Members}
+	key = hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, HSMs: p.HSMs}
 	spec = ca.IssuerSpec{Name: p.Name, Profile: p.Profile, KeyName: p.Name, RawSubject: subject, Parent: p.Parent}
 	spec.Limits, err = certprofile.ParseConstraints(p.Permit, p.Deny)
 	return key, spec, err

@@ -34,7 +34,7 @@ func adoptKeyActs(p admin.AdoptParameters) ([]string, error) {
 }
 
 func describeKeyAdoption(p admin.AdoptParameters) request.Description {
-	d := request.Reversible(phrase.Of("adopt a key that is on the HSM %s, as %s", p.Member, keyCalled(p.Name, p.Purpose)),
+	d := request.Reversible(phrase.Of("adopt a key that is on the HSM %s, as %s", p.HSM, keyCalled(p.Name, p.Purpose)),
 		phrase.Of("The key was not generated here, so the audit log cannot say what it has done before."))
 	d.Heading = phrase.Of("Adopt a key")
 	d.Rows = keyRows(p.Name, p.Purpose)
@@ -44,7 +44,7 @@ func describeKeyAdoption(p admin.AdoptParameters) request.Description {
 
 // checkAdoptKey does a dry run of the adoption, so that anything that would be refused is refused now.
 func (a Keys) checkAdoptKey(ctx context.Context, p admin.AdoptParameters) error {
-	spec, err := adoptSpec(a.Life.Purposes, p)
+	spec, err := adoptSpec(a.KeyService.Purposes, p)
 	if err != nil {
 		return err
 	}
@@ -72,11 +72,11 @@ func (a Keys) recheckAdopt(_ context.Context, p admin.AdoptParameters) error {
 }
 
 func (a Keys) readyToAdopt(_ context.Context, _ admin.Effort, p admin.AdoptParameters) error {
-	return a.HSM.Lifecycle.ReadyToAdopt(p.Member)
+	return a.HSM.Lifecycle.ReadyToAdopt(p.HSM)
 }
 
 func (a Keys) adoptKey(ctx context.Context, g *admin.Grant, p admin.AdoptParameters) (any, error) {
-	spec, err := adoptSpec(a.Life.Purposes, p)
+	spec, err := adoptSpec(a.KeyService.Purposes, p)
 	if err != nil {
 		return nil, err
 	}

@@ -16,10 +16,10 @@ import (
 
 // keysCalled names the keys of the purposes that users and programs use by their roles.
 var keysCalled = map[string]phrase.Form{
-	audit.PurposeSealing.String():  phrase.Form("the encryption key %s"),
-	audit.PurposeCode.String():     phrase.Form("the code-signing key %s"),
-	audit.PurposeDocument.String(): phrase.Form("the document-signing key %s"),
-	audit.PurposeOpenPGP.String():  phrase.Form("the OpenPGP key %s"),
+	audit.PurposeEncryption.String(): phrase.Form("the encryption key %s"),
+	audit.PurposeCode.String():       phrase.Form("the code-signing key %s"),
+	audit.PurposeDocument.String():   phrase.Form("the document-signing key %s"),
+	audit.PurposeOpenPGP.String():    phrase.Form("the OpenPGP key %s"),
 }
 
 func keyCalled(name, purpose string) phrase.Phrase {

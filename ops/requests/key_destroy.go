@@ -69,7 +69,7 @@ func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, p admin.DestroyPar
 		return nil, err
 	}
 
-	key, err := a.Life.Find(ctx, p.Name)
+	key, err := a.KeyService.Find(ctx, p.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -93,14 +93,16 @@ func (a Keys) revokeCertificatesOf(ctx context.Context, purpose, spki string) er
 	}
 
 	// A key's policy may have named any profile. A key for digests has requested certificates, of which only some are for files.
-	all := a.Life.Purposes.Named(purpose).RevokedWithKey
+	all := a.KeyService.Purposes.Named(purpose).RevokedWithKey
 	return a.Revoker.RevokeOfKey(ctx, hash, func(profile string) bool {
-		return all || slices.ContainsFunc(a.Life.Purposes, func(p feature.Purpose) bool { return p.RevokedWithKey && p.Profile == profile })
+		return all || slices.ContainsFunc(a.KeyService.Purposes, func(p feature.Purpose) bool {
+			return p.RevokedWithKey && p.Profile == profile
+		})
 	})
 }
 
 func (a Keys) sparesOtherVersions(ctx context.Context, clusterKey string) error {
-	k, err := a.Life.Find(ctx, clusterKey)
+	k, err := a.KeyService.Find(ctx, clusterKey)
 	if err != nil {
 		return err
 	}

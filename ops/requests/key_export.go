@@ -71,7 +71,7 @@ func (a Keys) checkExportKey(ctx context.Context, p admin.ExportParameters) erro
 
 // mayLeave evaluates a version as a part of its key, which the HSMs know nothing of.
 func (a Keys) mayLeave(ctx context.Context, clusterKey string) error {
-	k, err := a.Life.Find(ctx, clusterKey)
+	k, err := a.KeyService.Find(ctx, clusterKey)
 	if err != nil {
 		return err
 	}

@@ -32,8 +32,8 @@ func generateKey(purposes feature.Purposes) kind[admin.KeyParameters] {
 
 func describeGeneration(p admin.KeyParameters) request.Description {
 	where := phrase.Of("It is generated in the HSMs, and never leaves them in clear.")
-	if len(p.Members) > 0 {
-		where = phrase.Of("It exists only on %s, and no backup token gets it.", phrase.List(p.Members))
+	if len(p.HSMs) > 0 {
+		where = phrase.Of("It exists only on %s, and no backup token gets it.", phrase.List(p.HSMs))
 	}
 
 	d := request.Reversible(phrase.Of("create %s", keyCalled(p.Name, p.Purpose)), where)
@@ -56,7 +56,7 @@ func warnOfVendorBackup(p admin.KeyParameters) []request.Row {
 
 // CheckGenerate refuses a key that could not be generated, before any officer is asked.
 func (a Keys) CheckGenerate(ctx context.Context, p admin.KeyParameters) error {
-	spec, err := keySpec(a.Life.Purposes, p)
+	spec, err := keySpec(a.KeyService.Purposes, p)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (a Keys) CheckGenerate(ctx context.Context, p admin.KeyParameters) error {
 
 // ReadyToGenerate returns what the generation of a key waits for.
 func (a Keys) ReadyToGenerate(ctx context.Context, effort admin.Effort, p admin.KeyParameters) error {
-	spec, err := keySpec(a.Life.Purposes, p)
+	spec, err := keySpec(a.KeyService.Purposes, p)
 	if err != nil {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (a Keys) ReadyToGenerate(ctx context.Context, effort admin.Effort, p admin.
 
 // generateKey carries out admin.GenerateKey.
 func (a Keys) generateKey(ctx context.Context, g *admin.Grant, p admin.KeyParameters) (any, error) {
-	spec, err := keySpec(a.Life.Purposes, p)
+	spec, err := keySpec(a.KeyService.Purposes, p)
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func describeImport(p admin.ImportParameters) request.Description {
 }
 
 func (a Keys) checkImportKey(_ context.Context, p admin.ImportParameters) error {
-	spec, err := importSpec(a.Life.Purposes, p)
+	spec, err := importSpec(a.KeyService.Purposes, p)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (a Keys) recheckImport(_ context.Context, p admin.ImportParameters) error {
 }
 
 func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, p admin.ImportParameters) error {
-	spec, err := importSpec(a.Life.Purposes, p)
+	spec, err := importSpec(a.KeyService.Purposes, p)
 	if err != nil {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, p admin.Im
 }
 
 func (a Keys) importKey(ctx context.Context, g *admin.Grant, p admin.ImportParameters) (any, error) {
-	spec, err := importSpec(a.Life.Purposes, p)
+	spec, err := importSpec(a.KeyService.Purposes, p)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 // repairKey replaces one HSM's copy of a key.
 var repairKey = kind[admin.RepairParameters]{
 	Name:     admin.RepairKey,
-	Acts:     oneAct(func(p admin.RepairParameters) string { return quorum.RepairKeyAct(p.Name, p.Member) }),
+	Acts:     oneAct(func(p admin.RepairParameters) string { return quorum.RepairKeyAct(p.Name, p.HSM) }),
 	Describe: describeRepair,
 	handle: func(s Services) request.Handler[admin.RepairParameters] {
 		return request.Handler[admin.RepairParameters]{
@@ -26,7 +26,7 @@ var repairKey = kind[admin.RepairParameters]{
 }
 
 func describeRepair(p admin.RepairParameters) request.Description {
-	return request.Reversible(phrase.Of("repair the copy of the key %s on the HSM %s", p.Name, p.Member),
+	return request.Reversible(phrase.Of("repair the copy of the key %s on the HSM %s", p.Name, p.HSM),
 		phrase.Of("That HSM gets a new copy from another one. The key itself does not change."))
 }
 
@@ -35,18 +35,18 @@ func (a Keys) checkRepairKey(_ context.Context, p admin.RepairParameters) error 
 		return err
 	}
 	for _, k := range a.HSM.Keys() {
-		if k.Name == p.Name && !slices.Contains(k.Members, p.Member) {
+		if k.Name == p.Name && !slices.Contains(k.Members, p.HSM) {
 			return fmt.Errorf("member: key %s is not on HSM %q; its HSMs are %s",
-				p.Name, audit.Text(p.Member, 64), strings.Join(k.Members, ", "))
+				p.Name, audit.Text(p.HSM, 64), strings.Join(k.Members, ", "))
 		}
 	}
-	return a.HSM.Lifecycle.MayRepair(p.Name, p.Member)
+	return a.HSM.Lifecycle.MayRepair(p.Name, p.HSM)
 }
 
 func (a Keys) readyToRepair(ctx context.Context, effort admin.Effort, p admin.RepairParameters) error {
-	return a.HSM.Lifecycle.ReadyToRepair(ctx, effort, p.Name, p.Member)
+	return a.HSM.Lifecycle.ReadyToRepair(ctx, effort, p.Name, p.HSM)
 }
 
 func (a Keys) repairKey(ctx context.Context, g *admin.Grant, p admin.RepairParameters) (any, error) {
-	return map[string]string{"key": p.Name, "member": p.Member}, a.HSM.Lifecycle.Repair(ctx, g, p.Name, p.Member)
+	return map[string]string{"key": p.Name, "member": p.HSM}, a.HSM.Lifecycle.Repair(ctx, g, p.Name, p.HSM)
 }

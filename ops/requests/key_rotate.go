@@ -38,20 +38,20 @@ func keyRotationEffect(p keys.Rotation) (request.Effect, error) {
 }
 
 func describeKeyRotation(purposes feature.Purposes, p keys.Rotation) request.Description {
-	if p.Wish.Retire > 0 { // only the server knows whom that stops
-		d := request.Reversible(RetirementTitle(p.Name, p.Wish.Retire), phrase.Of("Later versions go on working."))
+	if p.Options.Retire > 0 { // only the server knows whom that stops
+		d := request.Reversible(RetirementTitle(p.Name, p.Options.Retire), phrase.Of("Later versions go on working."))
 		d.Heading = phrase.Of("Retire this version")
 		return d
 	}
 
-	d := request.Reversible(rotationTitle(p.Name, p.Wish), phrase.Of("Programs go on using the key by the same name."))
+	d := request.Reversible(rotationTitle(p.Name, p.Options), phrase.Of("Programs go on using the key by the same name."))
 	d.Heading = phrase.Of("Rotate this key")
 	d.Rows = append(keyRows(p.Name, p.Purpose), request.Fact("Algorithm", p.Algorithm))
 
 	for _, effect := range request.Warnings(p.Describe(purposes)...) {
 		d.Notes = append(d.Notes, effect.Piped("note"))
 	}
-	d.Notes = append(d.Notes, warnOfVendorBackup(admin.KeyParameters{Purpose: p.Purpose, Members: p.Wish.Members})...)
+	d.Notes = append(d.Notes, warnOfVendorBackup(admin.KeyParameters{Purpose: p.Purpose, HSMs: p.Options.HSMs})...)
 	return d
 }
 
@@ -60,7 +60,7 @@ func RetirementTitle(key string, last int) phrase.Phrase {
 	return phrase.Of("retire the versions of the key %s up to version %s", key, last)
 }
 
-func rotationTitle(key string, w keys.Wish) phrase.Phrase {
+func rotationTitle(key string, w keys.Options) phrase.Phrase {
 	schedules := w.EveryDays != nil && *w.EveryDays > 0
 	endsSchedule := w.EveryDays != nil && !schedules
 
@@ -80,10 +80,10 @@ func rotationTitle(key string, w keys.Wish) phrase.Phrase {
 }
 
 func (d *Describer) assessKeyRotation(ctx context.Context, v request.Viewer, p keys.Rotation) (request.Assessment, error) {
-	if p.Wish.Retire == 0 {
+	if p.Options.Retire == 0 {
 		return request.Assessment{}, nil
 	}
-	return d.assessImpact(ctx, v, versions.Name(p.Name, p.Wish.Retire), keys.Retire)
+	return d.assessImpact(ctx, v, versions.Name(p.Name, p.Options.Retire), keys.Retire)
 }
 
 // KeyRotations adds versions to keys, schedules them and retires them.
@@ -129,8 +129,8 @@ func keyRotationActs(p keys.Rotation) (list []string, err error) {
 
 // bringsVersion reports whether a rotation has another version take over, now or later. That may be a prepared version.
 func bringsVersion(p keys.Rotation) bool {
-	scheduled := p.Wish.EveryDays != nil && *p.Wish.EveryDays > 0
-	return len(p.Generate) > 0 || p.Wish.Now || scheduled
+	scheduled := p.Options.EveryDays != nil && *p.Options.EveryDays > 0
+	return len(p.Generate) > 0 || p.Options.Now || scheduled
 }
 
 // permit lets the key of a feature that is off only lose versions, or its schedule.
@@ -147,11 +147,11 @@ func (a KeyRotations) recheck(ctx context.Context, p keys.Rotation) error {
 		return err
 	}
 
-	k, err := a.Keys.Life.Find(ctx, r.Name)
+	k, err := a.Keys.KeyService.Find(ctx, r.Name)
 	if err != nil {
 		return err
 	}
-	if err := k.Check(a.Keys.Life.Purposes, r.Rotation); err != nil {
+	if err := k.Check(a.Keys.KeyService.Purposes, r.Rotation); err != nil {
 		return err
 	}
 
@@ -160,7 +160,7 @@ func (a KeyRotations) recheck(ctx context.Context, p keys.Rotation) error {
 		return err
 	}
 
-	if check := a.Keys.Life.Purposes.Named(k.Purpose).CheckNewVersion; check != nil && bringsVersion(p) {
+	if check := a.Keys.KeyService.Purposes.Named(k.Purpose).CheckNewVersion; check != nil && bringsVersion(p) {
 		if err := check(set, r.Name); err != nil {
 			return err
 		}
@@ -224,7 +224,7 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, p keys.Rotatio
 		result.Generated = append(result.Generated, spec.Name)
 	}
 
-	k, err := a.Keys.Life.Find(ctx, r.Name)
+	k, err := a.Keys.KeyService.Find(ctx, r.Name)
 	if err != nil { // the rotation is done all the same
 		a.Log.Warn("a key could not be read after its rotation", "key", r.Name, "err", err)
 	}

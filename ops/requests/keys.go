@@ -21,17 +21,17 @@ import (
 
 // Keys generates, adopts, imports, repairs and destroys keys.
 type Keys struct {
-	HSM       *hsmstore.Store
-	Authority *ca.Authority
-	Revoker   *revocation.Revoker
-	Life      keys.Service
-	On        feature.Set
-	InUse     func(key string) string // why a key must not be destroyed, or ""
+	HSM        *hsmstore.Store
+	Authority  *ca.Authority
+	Revoker    *revocation.Revoker
+	KeyService keys.Service
+	On         feature.Set
+	InUse      func(key string) string // why a key must not be destroyed, or ""
 }
 
 // permit refuses a new key for a feature that is off.
 func (a Keys) permit(purpose string) error {
-	return a.On.Require(a.Life.Purposes.Named(purpose).Feature)
+	return a.On.Require(a.KeyService.Purposes.Named(purpose).Feature)
 }
 
 // mayCreate refuses a version of a key that could not be generated, or would get no certificate.
@@ -40,11 +40,11 @@ func (a Keys) mayCreate(ctx context.Context, key string, spec hsmstore.KeySpec) 
 		return err
 	}
 
-	inForce, err := a.Life.Policies.InForce(ctx)
+	inForce, err := a.KeyService.Policies.InForce(ctx)
 	if err != nil {
 		return err
 	}
-	profile := a.Life.Purposes.Named(spec.Purpose.String()).ProfileOf(inForce, key)
+	profile := a.KeyService.Purposes.Named(spec.Purpose.String()).ProfileOf(inForce, key)
 	if profile == "" {
 		return nil
 	}
@@ -76,8 +76,8 @@ func mayGenerate(hsm *hsmstore.Store, spec hsmstore.KeySpec) error {
 	if err := nameFree(hsm, spec.Name); err != nil {
 		return err
 	}
-	for _, name := range spec.Members {
-		if !slices.ContainsFunc(hsm.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == name }) {
+	for _, name := range spec.HSMs {
+		if !slices.ContainsFunc(hsm.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == name }) {
 			return fmt.Errorf("members: there is no HSM %q", name)
 		}
 	}

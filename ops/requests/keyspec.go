@@ -40,7 +40,7 @@ func keySpec(purposes feature.Purposes, p admin.KeyParameters) (spec hsmstore.Ke
 	if _, err := keyalg.ByName(p.Algorithm); err != nil {
 		return spec, err
 	}
-	for _, name := range append([]string{p.Name}, p.Members...) {
+	for _, name := range append([]string{p.Name}, p.HSMs...) {
 		if err := hsmconfig.CheckName("key or HSM", name); err != nil {
 			return spec, err
 		}
@@ -48,10 +48,10 @@ func keySpec(purposes feature.Purposes, p admin.KeyParameters) (spec hsmstore.Ke
 	if err := purposes.CheckAlgorithm(p.Purpose, p.Algorithm); err != nil {
 		return spec, err
 	}
-	if purpose.ID == audit.PurposeCheckpoint && len(p.Members) != 1 {
+	if purpose.ID == audit.PurposeCheckpoint && len(p.HSMs) != 1 {
 		return spec, errors.New("members: a checkpoint key never leaves its HSM; name the one that should hold it")
 	}
-	return hsmstore.KeySpec{Name: p.Name, Purpose: purpose.ID, Algorithm: p.Algorithm, Members: p.Members}, nil
+	return hsmstore.KeySpec{Name: p.Name, Purpose: purpose.ID, Algorithm: p.Algorithm, HSMs: p.HSMs}, nil
 }
 
 // issuerKey returns the key of an issuer whose certificate another CA is to sign. It is bound to its subject when generated.
@@ -61,14 +61,14 @@ func issuerKey(p admin.KeyParameters) (spec hsmstore.KeySpec, err error) {
 			audit.Text(p.Algorithm, 64), strings.Join(issuerAlgorithms, ", "))
 	}
 
-	for _, name := range append([]string{p.Name}, p.Members...) {
+	for _, name := range append([]string{p.Name}, p.HSMs...) {
 		if err := hsmconfig.CheckName("key or HSM", name); err != nil {
 			return spec, err
 		}
 	}
 
 	subject, err := certprofile.SubjectDER(p.Subject)
-	return hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, Members: p.Members}, err
+	return hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, HSMs: p.HSMs}, err
 }
 
 func adoptSpec(purposes feature.Purposes, p admin.AdoptParameters) (spec hsmstore.AdoptSpec, err error) {
@@ -87,7 +87,7 @@ func adoptSpec(purposes feature.Purposes, p admin.AdoptParameters) (spec hsmstor
 		Purpose:     purpose,
 		Algorithm:   p.Algorithm,
 		Subject:     p.Subject,
-		Member:      p.Member,
+		HSM:         p.HSM,
 		CKAID:       id,
 		Label:       p.Label,
 		AcceptWeak:  p.AcceptWeak,
@@ -111,7 +111,7 @@ func importSpec(purposes feature.Purposes, p admin.ImportParameters) (spec hsmst
 		SPKI:      p.SPKI,
 		Mechanism: p.Mechanism,
 		Blob:      p.Blob,
-		Members:   p.Members,
+		HSMs:      p.HSMs,
 	}
 
 	return spec, purposes.CheckAlgorithm(purpose.String(), p.Algorithm)

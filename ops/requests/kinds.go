@@ -15,10 +15,10 @@ import (
 func kinds(features feature.List) []anyKind {
 	purposes := keys.Purposes(features)
 	return []anyKind{
-		changeRoster, changePolicy(features), setCeilings, kind[connect.Parameters]{Request: Connect(features)},
-		renewMachines, adoptAccount, rotateAccount,
+		changeUserList, changePolicy(features), setSigningLimits, kind[connect.Parameters]{Request: Connect(features)},
+		renewServiceAccounts, adoptAccount, rotateAccount,
 		generateKey(purposes), adoptKey, importKey(purposes), rotateKey(purposes), exportKey, repairKey, destroyKey,
-		addMember, removeMember, splitSOPIN,
+		addHSM, removeHSM, splitSOPIN,
 		makeIssuer, rotateIssuer, crossSign, signSubordinate, adoptIssuer, revokeIssuer, issueCertificate, revokeMany,
 		designateRecipient, removeRecipient, backUp, retireCluster, restore, replaceHSMs, recoverLedger,
 	}

@@ -47,10 +47,10 @@ func TestPoliciesWhileTheirFeatureIsOff(t *testing.T) {
 }
 
 func TestVersionsAreRetiredWhileTheirFeatureIsOff(t *testing.T) {
-	a := KeyRotations{Keys: Keys{Life: keys.Service{Purposes: keys.Purposes(features.All())}, On: feature.Only()}}
-	for _, wish := range []keys.Wish{{Retire: 1}, {EveryDays: new(0)}} {
-		if err := a.permit(t.Context(), keys.Rotation{Purpose: "code", Wish: wish}); err != nil {
-			t.Errorf("permit(%+v) = %v, want nil", wish, err)
+	a := KeyRotations{Keys: Keys{KeyService: keys.Service{Purposes: keys.Purposes(features.All())}, On: feature.Only()}}
+	for _, options := range []keys.Options{{Retire: 1}, {EveryDays: new(0)}} {
+		if err := a.permit(t.Context(), keys.Rotation{Purpose: "code", Options: options}); err != nil {
+			t.Errorf("permit(%+v) = %v, want nil", options, err)
 		}
 	}
 }

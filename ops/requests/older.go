@@ -42,13 +42,13 @@ var actionsOf040 = []string{admin.IssueCertificate, admin.SignFile, admin.SignRe
 // nothing short of its own code can tell whether it does.
 var (
 	actionsOf020 = map[string]string{
-		admin.AddMember: "checkpoint_algorithm checkpoint_key firmware label manufacturer model module name probe_key replication " +
+		admin.AddHSM: "checkpoint_algorithm checkpoint_key firmware label manufacturer model module name probe_key replication " +
 			"role serial weak_unwrap",
 		admin.AdoptIssuer:      "certificate chain crl_number crl_sha256 crl_time crl_urls key name renews revoked",
 		admin.AdoptKey:         "accept_weak algorithm attestation cka_id label member name purpose spki_sha256 subject",
 		admin.Backup:           "recipient serial",
 		admin.BackupRecipient:  "name serial",
-		quorum.ChangeRoster:    "before roster",
+		quorum.ChangeUserList:  "before roster",
 		admin.CrossSign:        "by of profile",
 		admin.DestroyKey:       "name spki_sha256",
 		admin.ExportKey:        "hash mechanism name spki_sha256 wrapping_key",
@@ -56,7 +56,7 @@ var (
 		admin.ImportKey:        "algorithm blob mechanism members name purpose session spki subject",
 		admin.IssueCertificate: "asked csr issuer profile requester",
 		admin.MakeIssuer:       "algorithm deny key_there members name parent permit profile subject",
-		admin.RemoveMember:     "name serial",
+		admin.RemoveHSM:        "name serial",
 		admin.RemoveRecipient:  "name serial",
 		admin.RepairKey:        "member name",
 		admin.RetireCluster:    "",
@@ -66,13 +66,13 @@ var (
 		admin.SplitSOPIN:       "member threshold",
 	}
 	changesOf030 = map[string]string{
-		admin.AdoptAccount:    "id name owner roles",
-		admin.RenewMachines:   "machines until",
-		admin.RevokeIssuer:    "cause name serials",
-		admin.RotateAccount:   "id name overlap_seconds owner roles token_digest token_lifetime_seconds",
-		admin.RotateIssuer:    "changes cross_sign exists issuer name successor",
-		admin.RotateKey:       "algorithm current_version generate members name planned_at purpose schedule wish",
-		admin.SignSubordinate: "csr deny issuer name path_len permit profile validity",
+		admin.AdoptAccount:         "id name owner roles",
+		admin.RenewServiceAccounts: "machines until",
+		admin.RevokeIssuer:         "cause name serials",
+		admin.RotateAccount:        "id name overlap_seconds owner roles token_digest token_lifetime_seconds",
+		admin.RotateIssuer:         "changes cross_sign exists issuer name successor",
+		admin.RotateKey:            "algorithm current_version generate members name planned_at purpose schedule wish",
+		admin.SignSubordinate:      "csr deny issuer name path_len permit profile validity",
 	}
 )
 
@@ -107,7 +107,7 @@ func CheckOlderNodes(ctx context.Context, nodes Nodes, action string, parameters
 type laterValues struct {
 	Purpose   string `json:"purpose"`
 	Algorithm string `json:"algorithm"`
-	Roster    struct {
+	UserList  struct {
 		Officers []struct {
 			Roles []rbac.Assignment `json:"roles"`
 		} `json:"officers"`
@@ -116,7 +116,7 @@ type laterValues struct {
 
 // givesRole reports whether the parameters have a user list in which somebody has the role.
 func (v laterValues) givesRole(role rbac.Role) bool {
-	for _, o := range v.Roster.Officers {
+	for _, o := range v.UserList.Officers {
 		if slices.ContainsFunc(o.Roles, func(a rbac.Assignment) bool { return a.Role == role }) {
 			return true
 		}
@@ -135,7 +135,7 @@ func isKnownTo020(action string, parameters []byte) bool {
 
 	// A node of 0.2.0 cannot be told from a node of 0.1.0, which lacks the keys for encryption too.
 	purpose, _ := audit.ParsePurpose(values.Purpose) // an unknown purpose is refused elsewhere
-	return purpose < audit.PurposeSealing && !keyalg.IsMLDSA(values.Algorithm)
+	return purpose < audit.PurposeEncryption && !keyalg.IsMLDSA(values.Algorithm)
 }
 
 func isKnownTo030(action string, parameters []byte) bool {
@@ -152,13 +152,13 @@ func isKnownTo030(action string, parameters []byte) bool {
 // hasOnlyMembers reports whether a table has the action, and lists every member of its parameters.
 func hasOnlyMembers(table map[string]string, action string, parameters []byte) bool {
 	list, listed := table[action]
-	var members map[string]jsontext.Value
-	if !listed || json.Unmarshal(parameters, &members) != nil {
+	var hsms map[string]jsontext.Value
+	if !listed || json.Unmarshal(parameters, &hsms) != nil {
 		return false
 	}
 
 	known := append(strings.Fields(list), "reason")
-	for name := range members {
+	for name := range hsms {
 		if !slices.Contains(known, name) {
 			return false
 		}

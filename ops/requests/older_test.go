@@ -29,15 +29,15 @@ func TestRequestsBesideOlderNodes(t *testing.T) {
 		needs              oneNode
 	}{
 		{admin.GenerateKey, `{"name":"k","purpose":"code","algorithm":"P-256","reason":"x"}`, v020},
-		{quorum.ChangeRoster, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"auditor"}]}]}}`, v020},
+		{quorum.ChangeUserList, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"auditor"}]}]}}`, v020},
 		{admin.RevokeIssuer, `{"name":"issuing","cause":"cACompromise"}`, v020},
 		{admin.IssueCertificate, `{"profile":"p"}`, v020},
 		{admin.GenerateKey, `{"name":"k","purpose":"ssh-user","algorithm":"P-256"}`, v030},
 		{admin.MakeIssuer, `{"name":"pq","algorithm":"ML-DSA-65"}`, v030},
-		{quorum.ChangeRoster, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"enroller"}]}]}}`, v030},
+		{quorum.ChangeUserList, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"enroller"}]}]}}`, v030},
 		{admin.RevokeIssuer, `{"name":"partner","serials":["01"]}`, v030},
 		{admin.RotateIssuer, `{"name":"issuing"}`, v030},
-		{admin.RenewMachines, `{"machines":[]}`, v030},
+		{admin.RenewServiceAccounts, `{"machines":[]}`, v030},
 		{admin.IssueCertificate, `{"profile":"p","lifetime":"1d"}`, v040},
 		{admin.SignRelease, `{"key":"k"}`, v040},
 		{admin.ChangePolicy, `{"changes":[]}`, current},

@@ -36,7 +36,7 @@ type Policies struct {
 	OwnNames  []san.Name    // of the server's HTTPS certificate
 	Witnesses []*cosign.Key // in the configuration file
 
-	// WithTerms is [admin.Board.WithTerms].
+	// WithTerms is [admin.Approvals.WithTerms].
 	WithTerms func(ctx context.Context, action string, parameters []byte) ([]byte, error)
 	// Requests lists the newest requests in a state.
 	Requests func(ctx context.Context, state admin.State, limit int) ([]admin.Record, error)

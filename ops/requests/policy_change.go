@@ -107,7 +107,7 @@ func (d *Describer) assessPolicyChange(ctx context.Context, v request.Viewer, p 
 
 // RefusedSigners names the service accounts that can sign with a key now, and could not after a change of its policy.
 func (d *Describer) RefusedSigners(ctx context.Context, reader admin.Principal, changes []policy.Change) (out []phrase.Phrase, _ error) {
-	if !reader.May(rbac.ReadMachines, rbac.Resource{}) {
+	if !reader.May(rbac.ReadServiceAccounts, rbac.Resource{}) {
 		return nil, nil
 	}
 
@@ -153,7 +153,7 @@ func (d *Describer) accountsThatSign(ctx context.Context, key string) (signers [
 	}
 
 	for _, m := range accounts {
-		who := admin.Principal{Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner, Assignments: m.Roles}
+		who := admin.Principal{Kind: admin.ByServiceAccount, Name: m.Name, Owner: m.Owner, Assignments: m.Roles}
 		if m.IsCurrent(d.Keys.Now()) && who.May(rbac.SignDocuments, rbac.Resource{Key: key}) {
 			signers = append(signers, who.Requester())
 		}
@@ -182,7 +182,7 @@ func (a Policies) activated(ctx context.Context, before *policy.Set) error {
 		return err
 	}
 
-	var rows []audit.Projection
+	var rows []audit.RowChange
 	for _, kind := range a.Kinds {
 		if kind.Activated != nil {
 			rows = append(rows, kind.Activated(before, now)...)

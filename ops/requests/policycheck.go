@@ -63,7 +63,7 @@ func (a Policies) checkNameLimits(ctx context.Context, r *feature.Review) error 
 		return nil
 	}
 
-	if a.HSM == nil || !a.HSM.HasCeilings(ctx) {
+	if a.HSM == nil || !a.HSM.HasSigningLimits(ctx) {
 		return errors.New("the list needs signing limits, and this CA has none yet; ask for them with chancery hsm ceilings propose")
 	}
 	if own, has := limits.Outside(a.OwnNames); has {

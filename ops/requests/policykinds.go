@@ -37,8 +37,8 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 			{Path: "subject.take", Control: feature.Ticks, Values: "CN O OU C ST L GN SN DC UID emailAddress"},
 			{Path: "key_usage", Control: feature.Ticks, Values: "digitalSignature keyEncipherment keyAgreement"},
 			{Path: "ext_key_usage", Control: feature.Ticks, Values: "serverAuth clientAuth emailProtection codeSigning smartcardLogon"},
-			{Path: "issuers", Control: feature.Lines, Values: "issuing", Offers: feature.IssuerNames},
-			{Path: "requesters", Control: feature.Lines, Values: "acme:*", Offers: feature.RequesterNames},
+			{Path: "issuers", Control: feature.Lines, Values: "issuing", Templates: feature.IssuerNames},
+			{Path: "requesters", Control: feature.Lines, Values: "acme:*", Templates: feature.RequesterNames},
 			{Path: "fresh_key", Control: feature.Flag},
 			{Path: "approval", Control: feature.Flag},
 		},
@@ -55,7 +55,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 			{Path: "crl.shard_size", Control: feature.Number, Values: "10000"},
 			{Path: "crl.delta", Control: feature.Flag},
 			{Path: "ocsp.enabled", Control: feature.Flag},
-			{Path: "ocsp.key", Control: feature.OneLine, Values: "ocsp-issuing", Offers: feature.OCSPKeys},
+			{Path: "ocsp.key", Control: feature.OneLine, Values: "ocsp-issuing", Templates: feature.OCSPKeys},
 			{Path: "ocsp.validity", Control: feature.OneLine, Values: "1d"},
 			{Path: "ocsp.presign", Control: feature.Flag},
 			{Path: "closed", Control: feature.Flag},
@@ -68,7 +68,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 		Read:    ca.CheckServer,
 		Implied: always,
 		Example: `{}`,
-		Form:    []feature.Field{{Path: "issuer", Control: feature.OneLine, Values: "issuing", Offers: feature.IssuerNames}},
+		Form:    []feature.Field{{Path: "issuer", Control: feature.OneLine, Values: "issuing", Templates: feature.IssuerNames}},
 	}
 
 	// Only a rotation writes the schedule of a key, so it has neither a folder nor pages.

@@ -13,51 +13,51 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// changeRoster changes the users or the rules of approval. The approvals service carries it out itself, and reads its parameters.
-var changeRoster = kind[[]byte]{
-	Name:     quorum.ChangeRoster,
+// changeUserList changes the users or the rules of approval. The approvals service carries it out itself, and reads its parameters.
+var changeUserList = kind[[]byte]{
+	Name:     quorum.ChangeUserList,
 	Read:     func(parameters []byte) ([]byte, error) { return parameters, nil },
-	Acts:     admin.RosterActs,
-	Describe: describeRoster,
-	figures:  (*Describer).effectOnPeople,
+	Acts:     admin.UserListActs,
+	Describe: describeUserList,
+	figures:  (*Describer).effectOnUsers,
 }
 
-func describeRoster([]byte) request.Description {
+func describeUserList([]byte) request.Description {
 	return request.Reversible(phrase.Of("change the people or the rules of approval"),
 		phrase.Of("That decides who may use this CA, and who votes on its requests."))
 }
 
 // Describe puts a request into words. A change of users has only the new list in its parameters, and the digest of the old list. If the old
 // list is among the known user lists, the description tells the difference.
-func Describe(declared request.List, known []quorum.Roster, action string, parameters []byte) request.Description {
-	if d, told := rosterChange(known, action, parameters); told {
+func Describe(declared request.List, known []quorum.UserList, action string, parameters []byte) request.Description {
+	if d, told := userListChange(known, action, parameters); told {
 		return d
 	}
 	return declared.Describe(action, parameters)
 }
 
-// rosterChange reports false for another action, and for a change that begins at none of the known user lists.
-func rosterChange(known []quorum.Roster, action string, parameters []byte) (request.Description, bool) {
-	if action != quorum.ChangeRoster {
+// userListChange reports false for another action, and for a change that begins at none of the known user lists.
+func userListChange(known []quorum.UserList, action string, parameters []byte) (request.Description, bool) {
+	if action != quorum.ChangeUserList {
 		return request.Description{}, false
 	}
-	p, err := admin.DecodeParameters[admin.RosterParameters](parameters)
+	p, err := admin.DecodeParameters[admin.UserListParameters](parameters)
 	if err != nil {
 		return request.Description{}, false
 	}
 
 	for _, before := range known {
-		if before.Version+1 != p.Roster.Version {
+		if before.Version+1 != p.UserList.Version {
 			continue
 		}
 		if digest := before.Digest(); hex.EncodeToString(digest[:]) == p.Before {
-			return rosterDifference(before, p.Roster), true
+			return userListDifference(before, p.UserList), true
 		}
 	}
 	return request.Description{}, false
 }
 
-func rosterDifference(before, after quorum.Roster) request.Description {
+func userListDifference(before, after quorum.UserList) request.Description {
 	var changes []phrase.Phrase
 	if rulesDiffer(before, after) { // first, so that no long list of users hides it
 		changes = append(changes, phrase.Of("change the rules of approval"))
@@ -74,7 +74,7 @@ func rosterDifference(before, after quorum.Roster) request.Description {
 		changes = append(changes, changesOf(person, before, after)...)
 	}
 	if len(changes) == 0 {
-		return describeRoster(nil)
+		return describeUserList(nil)
 	}
 
 	d := request.Reversible(phrase.List(changes), whoDecides(before, after))
@@ -87,16 +87,16 @@ func rosterDifference(before, after quorum.Roster) request.Description {
 	return d
 }
 
-func rulesDiffer(a, b quorum.Roster) bool { return a.Quorum != b.Quorum || furtherRulesDiffer(a, b) }
+func rulesDiffer(a, b quorum.UserList) bool { return a.Quorum != b.Quorum || furtherRulesDiffer(a, b) }
 
 // furtherRulesDiffer compares what a request needs besides a number of votes.
-func furtherRulesDiffer(a, b quorum.Roster) bool {
+func furtherRulesDiffer(a, b quorum.UserList) bool {
 	sameGroup := func(x, y quorum.Group) bool { return reflect.DeepEqual(x, y) }
 	return a.CLI != b.CLI || !slices.EqualFunc(a.Groups, b.Groups, sameGroup)
 }
 
 // changesOf says what changes for a person who is on the new user list.
-func changesOf(person quorum.Officer, before, after quorum.Roster) (changes []phrase.Phrase) {
+func changesOf(person quorum.Officer, before, after quorum.UserList) (changes []phrase.Phrase) {
 	roles := rolesOf(after, person)
 	earlier, wasThere := before.Officer(person.Name)
 	if !wasThere {
@@ -118,7 +118,7 @@ func changesOf(person quorum.Officer, before, after quorum.Roster) (changes []ph
 	return append(changes, phrase.Of("change the keys with which %s signs in", person.Name))
 }
 
-func rolesOf(r quorum.Roster, person quorum.Officer) (roles []string) {
+func rolesOf(r quorum.UserList, person quorum.Officer) (roles []string) {
 	for _, a := range admin.PrincipalOf(r, person).Assignments {
 		roles = append(roles, plaintext.Roles([]string{a.String()}))
 	}
@@ -126,7 +126,7 @@ func rolesOf(r quorum.Roster, person quorum.Officer) (roles []string) {
 	return roles
 }
 
-func whoDecides(before, after quorum.Roster) phrase.Phrase {
+func whoDecides(before, after quorum.UserList) phrase.Phrase {
 	voters := votersOf(after)
 	if slices.Equal(votersOf(before), voters) && !rulesDiffer(before, after) {
 		return phrase.Of("As before, a request needs the votes of %s of %s officers.", after.Quorum, len(voters))
@@ -134,13 +134,13 @@ func whoDecides(before, after quorum.Roster) phrase.Phrase {
 	return phrase.Of("A request then needs the votes of %s of %s officers: %s.", after.Quorum, len(voters), phrase.List(voters))
 }
 
-func votersOf(r quorum.Roster) []string {
+func votersOf(r quorum.UserList) []string {
 	voters := slices.DeleteFunc(slices.Clone(r.Officers), func(o quorum.Officer) bool { return !r.Votes(o) })
 	return sortedNames(voters)
 }
 
-func sortedNames(people []quorum.Officer) (names []string) {
-	for _, person := range people {
+func sortedNames(users []quorum.Officer) (names []string) {
+	for _, person := range users {
 		names = append(names, person.Name)
 	}
 	slices.Sort(names)

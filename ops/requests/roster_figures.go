@@ -11,13 +11,13 @@ import (
 	"chancery/internal/phrase"
 )
 
-// effectOnPeople says what a change of users would do now, beyond what its parameters show.
-func (d *Describer) effectOnPeople(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
-	change, err := admin.DecodeParameters[admin.RosterParameters](parameters)
+// effectOnUsers says what a change of users would do now, beyond what its parameters show.
+func (d *Describer) effectOnUsers(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
+	change, err := admin.DecodeParameters[admin.UserListParameters](parameters)
 	if err != nil {
 		return nil, err
 	}
-	history, err := d.Rosters(ctx)
+	history, err := d.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -29,10 +29,10 @@ func (d *Describer) effectOnPeople(ctx context.Context, parameters []byte) ([]ph
 	now := history.Current()
 	next, unfit := history.Successor(change)
 	if unfit != nil { // the request is about to be cancelled
-		next = change.Roster
+		next = change.UserList
 	}
 
-	figures := slices.Concat(addedSince(change.Roster, next), approversAffected(now, next, approvers), namesAlike(now, next))
+	figures := slices.Concat(addedSince(change.UserList, next), approversAffected(now, next, approvers), namesAlike(now, next))
 	if next.OnlyAddsTo(now) {
 		return figures, nil
 	}
@@ -42,7 +42,7 @@ func (d *Describer) effectOnPeople(ctx context.Context, parameters []byte) ([]ph
 }
 
 // namesBeyond returns the names of a user list that another does not have.
-func namesBeyond(r, other quorum.Roster) []string {
+func namesBeyond(r, other quorum.UserList) []string {
 	return slices.DeleteFunc(sortedNames(r.Officers), func(name string) bool {
 		_, inOther := other.Officer(name)
 		return inOther
@@ -50,7 +50,7 @@ func namesBeyond(r, other quorum.Roster) []string {
 }
 
 // addedSince corrects the description, which counts the users of the request alone.
-func addedSince(asked, next quorum.Roster) []phrase.Phrase {
+func addedSince(asked, next quorum.UserList) []phrase.Phrase {
 	added := namesBeyond(next, asked)
 	if len(added) == 0 {
 		return nil
@@ -65,7 +65,7 @@ func addedSince(asked, next quorum.Roster) []phrase.Phrase {
 }
 
 // approversAffected names the keys whose policies list somebody who leaves or comes. A policy lists names, and not people.
-func approversAffected(now, next quorum.Roster, approvers map[string][]string) (figures []phrase.Phrase) {
+func approversAffected(now, next quorum.UserList, approvers map[string][]string) (figures []phrase.Phrase) {
 	for _, name := range namesBeyond(now, next) {
 		if keys := approvers[name]; len(keys) > 0 {
 			figures = append(figures, phrase.Of("%s approves the releases of %s. Without enough approvers, a key signs nothing.",
@@ -83,7 +83,7 @@ func approversAffected(now, next quorum.Roster, approvers map[string][]string) (
 }
 
 // namesAlike finds newcomers whom voters could take for somebody who is there.
-func namesAlike(now, next quorum.Roster) (figures []phrase.Phrase) {
+func namesAlike(now, next quorum.UserList) (figures []phrase.Phrase) {
 	for _, name := range namesBeyond(next, now) {
 		for _, other := range sortedNames(next.Officers) {
 			if other != name && strings.EqualFold(other, name) {

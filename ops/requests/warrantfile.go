@@ -10,27 +10,28 @@ import (
 	"chancery/internal/textfile"
 )
 
-// WarrantFile is a request for a restore, a recovery or a replacement with the officers' votes: they sign without a server, as none is
-// running.
-type WarrantFile struct {
-	Parameters json.RawMessage `json:"parameters"`
-	Warrant    quorum.Warrant  `json:"warrant"`
-	Lost       []byte          `json:"lost,omitempty"` // of a recovery: the entries and serials that its parameters name by digest
+// SignedApprovalFile is a request for a restore, a recovery or a replacement with the officers' votes: they sign without a server, as none
+// is running.
+type SignedApprovalFile struct {
+	Parameters     json.RawMessage       `json:"parameters"`
+	SignedApproval quorum.SignedApproval `json:"warrant"`
+	// of a recovery: the entries and serials that its parameters name by digest
+	Lost []byte `json:"lost,omitempty"`
 
 	// Replacement is the request to replace lost HSMs directly after this recovery. The officers sign both in one step.
-	Replacement *WarrantFile `json:"replacement,omitempty"`
+	Replacement *SignedApprovalFile `json:"replacement,omitempty"`
 }
 
 // Parts returns the requests in the file, in the order in which they are carried out.
-func (w *WarrantFile) Parts() []*WarrantFile {
+func (w *SignedApprovalFile) Parts() []*SignedApprovalFile {
 	if w.Replacement == nil {
-		return []*WarrantFile{w}
+		return []*SignedApprovalFile{w}
 	}
-	return []*WarrantFile{w, w.Replacement}
+	return []*SignedApprovalFile{w, w.Replacement}
 }
 
 // Save replaces the file at path.
-func (w *WarrantFile) Save(path string) error {
+func (w *SignedApprovalFile) Save(path string) error {
 	b, err := w.Text()
 	if err != nil {
 		return err
@@ -39,19 +40,19 @@ func (w *WarrantFile) Save(path string) error {
 }
 
 // Text returns the content of the file.
-func (w *WarrantFile) Text() ([]byte, error) {
+func (w *SignedApprovalFile) Text() ([]byte, error) {
 	b, err := json.MarshalIndent(w, "", "  ")
 	return append(b, '\n'), err
 }
 
-// ReadWarrantFile reads a request with its votes so far. It verifies none of them.
-func ReadWarrantFile(path string) (*WarrantFile, error) {
+// ReadSignedApprovalFile reads a request with its votes so far. It verifies none of them.
+func ReadSignedApprovalFile(path string) (*SignedApprovalFile, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 
-	w, ok := ParseWarrantFile(b)
+	w, ok := ParseSignedApprovalFile(b)
 	if !ok {
 		return nil, exit.Errorf(exit.Usage,
 			"%s is not a request file from chancery recover, hsm restore, hsm replace or audit recover", path)
@@ -59,9 +60,10 @@ func ReadWarrantFile(path string) (*WarrantFile, error) {
 	return w, nil
 }
 
-// ParseWarrantFile is [ReadWarrantFile] for a file's content. Officers pass that around by mail, so an editor may have saved it.
-func ParseWarrantFile(b []byte) (w *WarrantFile, ok bool) {
-	w = &WarrantFile{}
+// ParseSignedApprovalFile is [ReadSignedApprovalFile] for a file's content. Officers pass that around by mail, so an editor may have saved
+// it.
+func ParseSignedApprovalFile(b []byte) (w *SignedApprovalFile, ok bool) {
+	w = &SignedApprovalFile{}
 	if err := json.Unmarshal(textfile.Text(b), w); err != nil {
 		return nil, false
 	}

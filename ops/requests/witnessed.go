@@ -35,7 +35,7 @@ func (a Policies) checkWitnessed(ctx context.Context, r *feature.Review) error {
 			continue
 		}
 
-		if a.HSM == nil || !a.HSM.HasCeilings(ctx) {
+		if a.HSM == nil || !a.HSM.HasSigningLimits(ctx) {
 			return errors.New("witnesses need signing limits, and this CA has none yet; ask for them with chancery hsm ceilings propose")
 		}
 		if err := a.checkWitnessesOf(name, after[name]); err != nil {

@@ -21,10 +21,10 @@ type Service struct {
 	Features []feature.Running // including features that are off
 	On       feature.Set
 
-	Keys     requests.Keys
-	Policies requests.Policies
-	Machines *admin.Machines
-	Traffic  Traffic
+	Keys            requests.Keys
+	Policies        requests.Policies
+	ServiceAccounts *admin.ServiceAccounts
+	Traffic         Traffic
 	// SaveManifests writes the manifests that a new encryption key waits for, unless [requests.WithManifests] does.
 	// It returns their folder.
 	SaveManifests func(context.Context) (dir string, err error)
@@ -33,9 +33,9 @@ type Service struct {
 
 // Planner has the methods that the API and the console need from a [Service].
 type Planner interface {
-	Plan(ctx context.Context, requester string, w connect.Wish) (connect.Parameters, error)
+	Plan(ctx context.Context, requester string, w connect.Options) (connect.Parameters, error)
 	HasBackupToken(ctx context.Context) (bool, error)
-	Collect(ctx context.Context, site connect.Site, p connect.Parameters, r connect.Result) ([]connect.Recipe, error)
+	Collect(ctx context.Context, site connect.Site, p connect.Parameters, r connect.Result) ([]connect.Snippet, error)
 	Arrival(ctx context.Context, c Connection) (*connect.Arrival, error)
 }
 
@@ -82,26 +82,26 @@ func (s *Service) check(ctx context.Context, p connect.Parameters) error {
 var ErrFulfilled = errors.New("the provisioner is already in force like this")
 
 // checkPlanned refuses parameters that are not what their options require now, and otherwise returns their template.
-func (s *Service) checkPlanned(ctx context.Context, p connect.Parameters) (connect.Offer, error) {
-	now, err := s.Plan(ctx, p.Owner, p.Wish)
+func (s *Service) checkPlanned(ctx context.Context, p connect.Parameters) (connect.Template, error) {
+	now, err := s.Plan(ctx, p.Owner, p.Options)
 	if err != nil {
-		return connect.Offer{}, err
+		return connect.Template{}, err
 	}
 
 	now.Why = p.Why
 	if !reflect.DeepEqual(now, p) {
-		return connect.Offer{}, errors.New("the key or its policy has changed since this request was written; ask again")
+		return connect.Template{}, errors.New("the key or its policy has changed since this request was written; ask again")
 	}
-	return s.Declared.Offers().Find(p.Use)
+	return s.Declared.Templates().Find(p.Use)
 }
 
 // ready returns what the keys wait for. Parameters that make no sense are no obstacle: the operation fails.
 func (s *Service) ready(ctx context.Context, effort admin.Effort, p connect.Parameters) error {
-	offer, err := s.Declared.Offers().Find(p.Use)
+	template, err := s.Declared.Templates().Find(p.Use)
 	if err != nil {
 		return nil
 	}
-	keys, err := offer.NewKeys(p)
+	keys, err := template.NewKeys(p)
 	if err != nil {
 		return nil
 	}
@@ -117,33 +117,33 @@ func (s *Service) ready(ctx context.Context, effort admin.Effort, p connect.Para
 // connect carries out the request. The policy comes first, so that the key is never without it, and the credential last, so that
 // a request that was interrupted can be made again under the same name.
 func (s *Service) connect(ctx context.Context, g *admin.Grant, p connect.Parameters) (any, error) {
-	offer, err := s.checkPlanned(ctx, p)
+	template, err := s.checkPlanned(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	if offer.Gives == connect.NoCredential {
-		return s.provision(ctx, g, offer, p)
+	if template.Gives == connect.NoCredential {
+		return s.provision(ctx, g, template, p)
 	}
 
-	if err := s.Policies.Book.Activate(ctx, g, offer.Changes(p), "officers"); err != nil {
+	if err := s.Policies.Book.Activate(ctx, g, template.Changes(p), "officers"); err != nil {
 		return nil, err
 	}
-	if offer.Gives == connect.Secret {
+	if template.Gives == connect.Secret {
 		return s.handler(p.Use).Give(ctx, g, p)
 	}
 
-	if err := s.generateKeys(ctx, g, offer, p); err != nil {
+	if err := s.generateKeys(ctx, g, template, p); err != nil {
 		return nil, err
 	}
-	if offer.Gives == connect.Login || offer.Gives == connect.PodLogin {
+	if template.Gives == connect.Login || template.Gives == connect.PodLogin {
 		return connect.Result{Key: p.Key, Login: p.Name}, nil
 	}
-	if _, err := s.Machines.Create(ctx, g, offer.Machine(p)); err != nil {
+	if _, err := s.ServiceAccounts.Create(ctx, g, template.ServiceAccount(p)); err != nil {
 		return nil, err
 	}
 
 	result := connect.Result{Key: p.Key, Account: p.Name}
-	if offer.Encrypts && slices.Contains(p.Generate, p.Key) {
+	if template.Encrypts && slices.Contains(p.Generate, p.Key) {
 		if result.Manifests, err = s.SaveManifests(ctx); err != nil {
 			return nil, fmt.Errorf("key and service account exist, but the key encrypts nothing until a manifest is written: %w", err)
 		}
@@ -152,8 +152,8 @@ func (s *Service) connect(ctx context.Context, g *admin.Grant, p connect.Paramet
 }
 
 // generateKeys uses one ceremony, because an HSM accepts a signed approval only once.
-func (s *Service) generateKeys(ctx context.Context, g *admin.Grant, offer connect.Offer, p connect.Parameters) error {
-	specs, err := requests.KeysToConnect(s.Keys.Life.Purposes, offer, p)
+func (s *Service) generateKeys(ctx context.Context, g *admin.Grant, template connect.Template, p connect.Parameters) error {
+	specs, err := requests.KeysToConnect(s.Keys.KeyService.Purposes, template, p)
 	if err != nil {
 		return err
 	}
@@ -165,11 +165,11 @@ func (s *Service) generateKeys(ctx context.Context, g *admin.Grant, offer connec
 }
 
 // provision generates the keys first: if that fails, the provisioner that was to be replaced still serves its clients.
-func (s *Service) provision(ctx context.Context, g *admin.Grant, offer connect.Offer, p connect.Parameters) (any, error) {
-	if err := s.generateKeys(ctx, g, offer, p); err != nil {
+func (s *Service) provision(ctx context.Context, g *admin.Grant, template connect.Template, p connect.Parameters) (any, error) {
+	if err := s.generateKeys(ctx, g, template, p); err != nil {
 		return nil, err
 	}
-	if err := s.Policies.Book.Activate(ctx, g, offer.Changes(p), "officers"); err != nil {
+	if err := s.Policies.Book.Activate(ctx, g, template.Changes(p), "officers"); err != nil {
 		return nil, err
 	}
 	return connect.Result{Key: p.Key, Provisioner: p.Name}, nil

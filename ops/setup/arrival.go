@@ -52,13 +52,13 @@ func (s *Service) arrivalAtFeature(ctx context.Context, c Connection) (*connect.
 
 // isOwn reports whether a requester is the program that was connected.
 func (c Connection) isOwn(requester string) bool {
-	return slices.ContainsFunc(c.Offer.TracesOf(c.Parameters).Requesters, func(beginning string) bool {
+	return slices.ContainsFunc(c.Template.TracesOf(c.Parameters).Requesters, func(beginning string) bool {
 		return strings.HasPrefix(requester, beginning)
 	})
 }
 
 func (s *Service) useOfKey(ctx context.Context, c Connection) (*connect.Arrival, error) {
-	if !c.Offer.IsForKey() {
+	if !c.Template.IsForKey() {
 		return nil, nil
 	}
 
@@ -73,7 +73,7 @@ func (s *Service) useOfKey(ctx context.Context, c Connection) (*connect.Arrival,
 	}
 
 	period := activity.Period{From: activity.DayOf(c.Since.Time), To: activity.DayOf(time.Now())}
-	report, err := s.Keys.Life.Activity.Report(ctx, versions, period)
+	report, err := s.Keys.KeyService.Activity.Report(ctx, versions, period)
 	if err != nil {
 		return nil, err
 	}
@@ -87,11 +87,11 @@ func (s *Service) useOfKey(ctx context.Context, c Connection) (*connect.Arrival,
 }
 
 func (s *Service) newestCertificate(ctx context.Context, c Connection) (*connect.Arrival, error) {
-	if c.Offer.IsForKey() {
+	if c.Template.IsForKey() {
 		return nil, nil
 	}
 
-	for _, beginning := range c.Offer.TracesOf(c.Parameters).Requesters {
+	for _, beginning := range c.Template.TracesOf(c.Parameters).Requesters {
 		ofRequesters := []certsearch.Term{{Key: certsearch.ByAccount, Text: beginning + "*"}}
 		page, err := ca.FillPage(ctx, s.Traffic.Certificates, ca.Query{Terms: ofRequesters, At: time.Now(), Limit: 1})
 		if err != nil {
@@ -113,7 +113,7 @@ func (s *Service) newestCertificate(ctx context.Context, c Connection) (*connect
 
 // pendingRequest finds a signature that waits for approval.
 func (s *Service) pendingRequest(ctx context.Context, c Connection) (*connect.Arrival, error) {
-	if !c.Offer.TakesApproval {
+	if !c.Template.TakesApproval {
 		return nil, nil
 	}
 
@@ -136,13 +136,13 @@ func (s *Service) newestRefusal(ctx context.Context, c Connection) (*connect.Arr
 		return nil, err
 	}
 
-	traces := c.Offer.TracesOf(c.Parameters)
+	traces := c.Template.TracesOf(c.Parameters)
 	for _, r := range all {
 		// Several connections may share a path, as the namespaces of a cluster do.
 		atOwnPath := slices.ContainsFunc(traces.Paths, func(part string) bool { return strings.Contains("/"+r.Path+"/", part) })
 		mayBeOwn := r.Requester == "" || traces.Requesters == nil
 		if r.At.After(c.Since.Time) && (atOwnPath && mayBeOwn || c.isOwn(r.Requester)) {
-			return &connect.Arrival{Progress: connect.Refused, At: r.At, Requester: r.Requester, Reason: r.Told, Cure: r.Cause}, nil
+			return &connect.Arrival{Progress: connect.Refused, At: r.At, Requester: r.Requester, Reason: r.Told, Remedy: r.Cause}, nil
 		}
 	}
 	return nil, nil

@@ -18,7 +18,7 @@ func TestAFirstCertificateIsFoundBehindAnEmptyPage(t *testing.T) {
 	s := &Service{Traffic: Traffic{Certificates: find}}
 
 	traces := func(connect.Parameters) connect.Traces { return connect.Traces{Requesters: []string{"est:lan/"}} }
-	c := Connection{Offer: connect.Offer{Gives: connect.Secret, Traces: traces}, Since: connect.Since{Entry: 10}}
+	c := Connection{Template: connect.Template{Gives: connect.Secret, Traces: traces}, Since: connect.Since{Entry: 10}}
 
 	found, err := s.newestCertificate(t.Context(), c)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // Connection is a request to connect a program, as its requester follows it.
 type Connection struct {
 	connect.Parameters
-	Offer connect.Offer
+	Template connect.Template
 
 	// These are set once the request is done.
 	Result connect.Result
@@ -20,14 +20,14 @@ type Connection struct {
 }
 
 // Read returns a requester's request to connect something. Errors: *refusal.Error, also for the request of somebody else.
-func Read(offers connect.Offers, a *admin.Approval, requester string) (c Connection, err error) {
+func Read(templates connect.Templates, a *admin.Approval, requester string) (c Connection, err error) {
 	if a.Asked.Action == admin.ConnectProgram {
 		if c.Parameters, err = admin.DecodeParameters[connect.Parameters](a.Parameters); err != nil {
 			return c, err
 		}
 	}
 
-	c.Offer, err = offers.Find(c.Use)
+	c.Template, err = templates.Find(c.Use)
 	if c.Owner != requester || err != nil {
 		return c, refusal.New(refusal.NoSuchItem, "id", "you have made no request with this id to connect a program")
 	}
@@ -40,7 +40,7 @@ func Read(offers connect.Offers, a *admin.Approval, requester string) (c Connect
 }
 
 // Collect returns the lines with the secret that a request made, for its requester, or nil if there is none to collect.
-func (s *Service) Collect(ctx context.Context, site connect.Site, p connect.Parameters, r connect.Result) ([]connect.Recipe, error) {
+func (s *Service) Collect(ctx context.Context, site connect.Site, p connect.Parameters, r connect.Result) ([]connect.Snippet, error) {
 	collect := s.handler(p.Use).Collect
 	if collect == nil {
 		return nil, nil

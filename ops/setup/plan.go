@@ -19,31 +19,31 @@ import (
 // The days for which a credential is valid.
 const (
 	tokenDays = 365 // unless the options say otherwise
-	MaxDays   = int(admin.MaxMachineLife / (24 * time.Hour))
+	MaxDays   = int(admin.MaxServiceAccountLifetime / (24 * time.Hour))
 )
 
 // Plan returns the request that fulfils the options, or refuses options that cannot work. Errors: *refusal.Error, whose field is a member
 // of the options unless their feature is off, and errors from the storage.
-func (s *Service) Plan(ctx context.Context, requester string, w connect.Wish) (connect.Parameters, error) {
+func (s *Service) Plan(ctx context.Context, requester string, w connect.Options) (connect.Parameters, error) {
 	p, err := s.newPlan(ctx, requester, w)
 	if err != nil {
 		return connect.Parameters{}, err
 	}
 
 	switch {
-	case p.Offer.Gives != connect.NoCredential && p.Provisioner != nil:
+	case p.Template.Gives != connect.NoCredential && p.Provisioner != nil:
 		err = connect.Refuse("use", "a provisioner is for devices only")
-	case p.NamesJobs() && p.Offer.Gives != connect.Login:
+	case p.NamesJobs() && p.Template.Gives != connect.Login:
 		err = connect.Refuse("use", "a repository, its tags and its branches are for the uses github and gitlab only")
-	case (p.Many || p.Exclusive) && p.Offer.Gives != connect.Secret:
+	case (p.Many || p.Exclusive) && p.Template.Gives != connect.Secret:
 		err = connect.Refuse("use", "many and exclusive are for ACME clients only")
-	case p.Namespace+p.Cluster != "" && p.Offer.Gives != connect.PodLogin:
+	case p.Namespace+p.Cluster != "" && p.Template.Gives != connect.PodLogin:
 		err = connect.Refuse("use", "a namespace and a cluster are for the use kubernetes only")
 	case p.Users != nil:
 		err = connect.Refuse("use", "users are for the use ssh only, and not beside a whole provisioner")
-	case p.Approval && !p.Offer.TakesApproval:
+	case p.Approval && !p.Template.TakesApproval:
 		err = connect.Refuse("use", "approval is for signing only")
-	case p.Offer.IsForKey():
+	case p.Template.IsForKey():
 		err = s.planKey(ctx, p)
 	default:
 		err = s.handler(p.Use).Plan(ctx, p)
@@ -52,12 +52,12 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Wish) (c
 }
 
 // newPlan checks and fills in what all uses have in common.
-func (s *Service) newPlan(ctx context.Context, requester string, w connect.Wish) (*connect.Plan, error) {
-	offer, err := s.Declared.Offers().Find(w.Use)
+func (s *Service) newPlan(ctx context.Context, requester string, w connect.Options) (*connect.Plan, error) {
+	template, err := s.Declared.Templates().Find(w.Use)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.On.Require(s.Declared.Offering(offer.Use)); err != nil {
+	if err := s.On.Require(s.Declared.Offering(template.Use)); err != nil {
 		return nil, err
 	}
 
@@ -65,17 +65,17 @@ func (s *Service) newPlan(ctx context.Context, requester string, w connect.Wish)
 		return nil, connect.Refuse("days", "a credential lasts 1 to %d days", MaxDays)
 	}
 
-	w.Use = offer.Use
+	w.Use = template.Use
 	w.Name = strings.TrimSpace(w.Name)
-	if w.Name == "" && offer.DefaultName != nil {
-		w.Name = offer.DefaultName(w)
+	if w.Name == "" && template.DefaultName != nil {
+		w.Name = template.DefaultName(w)
 	}
-	if offer.Gives != connect.NoCredential { // otherwise it may be the name of a policy in force
+	if template.Gives != connect.NoCredential { // otherwise it may be the name of a policy in force
 		w.Name = strings.ToLower(w.Name)
 	}
 
 	w.Approval = w.Approval || len(w.Approvers) > 0
-	if w, err = expandOutline(offer, w); err != nil {
+	if w, err = expandOutline(template, w); err != nil {
 		return nil, err
 	}
 
@@ -88,19 +88,21 @@ func (s *Service) newPlan(ctx context.Context, requester string, w connect.Wish)
 		Canonical: s.Policies.Book.Canonical, Key: s.Policies.KeyNamed, HasBackupToken: s.HasBackupToken,
 		CheckKey: s.Keys.CheckGenerate, CheckPolicy: s.Policies.Check,
 	}
-	return &connect.Plan{Parameters: connect.Parameters{Wish: w, Owner: requester}, Offer: offer, InForce: set, Server: server}, nil
+	return &connect.Plan{
+		Parameters: connect.Parameters{Options: w, Owner: requester}, Template: template, InForce: set, Server: server,
+	}, nil
 }
 
 // expandOutline replaces the domains and the users of the options with the provisioner that they describe.
-func expandOutline(offer connect.Offer, w connect.Wish) (connect.Wish, error) {
+func expandOutline(template connect.Template, w connect.Options) (connect.Options, error) {
 	if len(w.Users) == 0 {
 		w.Users = nil
 	}
-	if offer.Outline == nil || w.Provisioner != nil {
+	if template.Outline == nil || w.Provisioner != nil {
 		return w, nil
 	}
 
-	document, err := offer.Outline(w)
+	document, err := template.Outline(w)
 	if err != nil {
 		return w, err
 	}
@@ -120,9 +122,9 @@ func KeyName(version string) string {
 
 // checkCredential refuses a service account or a login that could not be made.
 func (s *Service) checkCredential(ctx context.Context, p *connect.Plan) error {
-	if p.Offer.Gives == connect.Token {
+	if p.Template.Gives == connect.Token {
 		p.Days = cmp.Or(p.Days, tokenDays)
-		return s.Machines.MayCreate(ctx, p.Offer.Machine(p.Parameters))
+		return s.ServiceAccounts.MayCreate(ctx, p.Template.ServiceAccount(p.Parameters))
 	}
 
 	switch {
@@ -154,7 +156,7 @@ func (s *Service) planKey(ctx context.Context, p *connect.Plan) error {
 		return err
 	}
 
-	if k, err := s.Keys.Life.Find(ctx, p.Key); err == nil && k.State == keys.Disabled {
+	if k, err := s.Keys.KeyService.Find(ctx, p.Key); err == nil && k.State == keys.Disabled {
 		return connect.Refuse("key", "key %s is disabled; enable it first", p.Key)
 	}
 
@@ -174,7 +176,7 @@ func (s *Service) planKey(ctx context.Context, p *connect.Plan) error {
 
 // findOrGenerate sets purpose and algorithm: the values of the key, or of the key to generate.
 func (s *Service) findOrGenerate(p *connect.Plan) error {
-	purposes := p.Offer.Purposes
+	purposes := p.Template.Purposes
 	if p.Purpose != "" && !slices.Contains(purposes, p.Purpose) {
 		return connect.Refuse("purpose", "a key with the purpose %s cannot be connected for %s", refusal.Clip(p.Purpose), p.Use)
 	}
@@ -183,10 +185,10 @@ func (s *Service) findOrGenerate(p *connect.Plan) error {
 		return KeyName(k.Name) != p.Key || k.State == hsmstore.KeyUnproved
 	})
 	if len(existing) == 0 {
-		if p.Offer.ExistingKey {
+		if p.Template.ExistingKey {
 			return connect.Refuse("key", "there is no key %s, so there is nothing to decrypt; check the name", refusal.Clip(p.Key))
 		}
-		p.Purpose, p.Algorithm = cmp.Or(p.Purpose, purposes[0]), cmp.Or(p.Algorithm, p.Offer.Algorithm)
+		p.Purpose, p.Algorithm = cmp.Or(p.Purpose, purposes[0]), cmp.Or(p.Algorithm, p.Template.Algorithm)
 		p.Generate = []string{p.Key}
 		return nil
 	}

@@ -30,13 +30,13 @@ const Requester = "server"
 
 // Need is something that expires, and how far its request has come.
 type Need struct {
-	Issuer   string    // name; "": service accounts
-	Machines []string  // names
-	Ends     time.Time // of the first that does
-	Request  string    // ID of the request that waits for the officers; "": there is none
-	Obstacle string    // why there is none, or what it waits for besides votes
-	Approved bool      // the request has its votes
-	Failure  string    // why the previous request failed, if it did within its lifetime
+	Issuer          string    // name; "": service accounts
+	ServiceAccounts []string  // names
+	Ends            time.Time // of the first that does
+	Request         string    // ID of the request that waits for the officers; "": there is none
+	Obstacle        string    // why there is none, or what it waits for besides votes
+	Approved        bool      // the request has its votes
+	Failure         string    // why the previous request failed, if it did within its lifetime
 
 	action     string
 	parameters []byte // canonical; nil: it cannot be planned
@@ -44,18 +44,18 @@ type Need struct {
 
 // Service prepares requests. [Service.Run] must run.
 type Service struct {
-	planner  cas.Planner
-	board    *admin.Board
-	machines *admin.Machines
-	log      *slog.Logger
+	planner         cas.Planner
+	approvals       *admin.Approvals
+	serviceAccounts *admin.ServiceAccounts
+	log             *slog.Logger
 
 	needs atomic.Pointer[[]Need]
 	wake  chan struct{}
 }
 
 // New returns the service for an approvals service.
-func New(planner cas.Planner, board *admin.Board, machines *admin.Machines, log *slog.Logger) *Service {
-	return &Service{planner: planner, board: board, machines: machines, log: log, wake: make(chan struct{}, 1)}
+func New(planner cas.Planner, approvals *admin.Approvals, serviceAccounts *admin.ServiceAccounts, log *slog.Logger) *Service {
+	return &Service{planner: planner, approvals: approvals, serviceAccounts: serviceAccounts, log: log, wake: make(chan struct{}, 1)}
 }
 
 // Needs returns what the last check found.
@@ -136,7 +136,7 @@ func (s *Service) Check(ctx context.Context) error {
 			needs[at].Request = a.ID
 			needs[at].Obstacle = a.WaitsFor
 			needs[at].Approved = approvals(a) >= a.Quorum
-		} else if _, err := s.board.Cancel(ctx, a.ID); err != nil && !refusal.Is(err, refusal.Closed) {
+		} else if _, err := s.approvals.Cancel(ctx, a.ID); err != nil && !refusal.Is(err, refusal.Closed) {
 			return err
 		}
 	}
@@ -186,14 +186,14 @@ func (n Need) isMetBy(a *admin.Approval) bool {
 	if a.Asked.Action != n.action || !isCurrent(a) {
 		return false
 	}
-	return n.action == admin.RenewMachines || bytes.Equal(terms.Without(a.Parameters), n.parameters)
+	return n.action == admin.RenewServiceAccounts || bytes.Equal(terms.Without(a.Parameters), n.parameters)
 }
 
 // own lists the requests that this package has made, in a state and newest first. The server also asks for signing limits.
 func (s *Service) own(ctx context.Context, state admin.State) ([]*admin.Approval, error) {
-	all, err := s.board.List(ctx, state)
+	all, err := s.approvals.List(ctx, state)
 	isOfOthers := func(a *admin.Approval) bool {
-		return a.Asked.Requester != Requester || a.Asked.Action == admin.SetCeilings
+		return a.Asked.Requester != Requester || a.Asked.Action == admin.SetSigningLimits
 	}
 	return slices.DeleteFunc(all, isOfOthers), err
 }
@@ -220,19 +220,19 @@ func (s *Service) find(ctx context.Context) (needs []Need, err error) {
 		needs = append(needs, n)
 	}
 
-	machines, err := s.machines.DueForRenewal(ctx)
+	serviceAccounts, err := s.serviceAccounts.DueForRenewal(ctx)
 	if err != nil {
 		return needs, err
 	}
-	if len(machines) == 0 {
+	if len(serviceAccounts) == 0 {
 		return needs, nil
 	}
 
-	n := Need{Ends: machines[0].End(), action: admin.RenewMachines}
-	p := admin.RenewMachinesParameters{Until: time.Now().UTC().Truncate(time.Second).AddDate(0, 0, 365)}
-	for _, m := range machines[:min(len(machines), admin.MaxRenewed)] {
-		n.Machines = append(n.Machines, m.Name)
-		p.Machines = append(p.Machines, m.Renewed())
+	n := Need{Ends: serviceAccounts[0].End(), action: admin.RenewServiceAccounts}
+	p := admin.RenewServiceAccountsParameters{Until: time.Now().UTC().Truncate(time.Second).AddDate(0, 0, 365)}
+	for _, m := range serviceAccounts[:min(len(serviceAccounts), admin.MaxRenewed)] {
+		n.ServiceAccounts = append(n.ServiceAccounts, m.Name)
+		p.ServiceAccounts = append(p.ServiceAccounts, m.Renewed())
 	}
 
 	p.Reason = fmt.Sprintf("The access of these programs ends, the first on %s. They keep their credentials and roles for another year. "+
@@ -267,7 +267,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 	}
 
 	ask := admin.Ask{Action: n.action, Parameters: n.parameters, Lifetime: quorum.MaxLifetime, Requester: Requester}
-	a, err := s.board.Propose(ctx, ask)
+	a, err := s.approvals.Propose(ctx, ask)
 	if r := refusal.As(err); r != nil {
 		n.Obstacle = r.Detail
 		return nil
@@ -279,20 +279,20 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 	n.Request = a.ID
 	n.Obstacle = a.WaitsFor
 	s.log.Warn("a certificate or credential expires soon; a request to replace it is waiting for the officers",
-		"what", n.Issuer+strings.Join(n.Machines, ", "), "ends", n.Ends, "id", a.ID)
+		"what", n.Issuer+strings.Join(n.ServiceAccounts, ", "), "ends", n.Ends, "id", a.ID)
 	return nil
 }
 
 // wasDeclinedIn reports whether a request that was not approved asked for all that is needed now.
 func (n Need) wasDeclinedIn(a *admin.Approval) bool {
-	if !n.isMetBy(a) || n.action != admin.RenewMachines {
+	if !n.isMetBy(a) || n.action != admin.RenewServiceAccounts {
 		return n.isMetBy(a)
 	}
-	var p admin.RenewMachinesParameters
+	var p admin.RenewServiceAccountsParameters
 	if json.Unmarshal(a.Parameters, &p) != nil {
 		return false
 	}
-	return !slices.ContainsFunc(n.Machines, func(name string) bool {
-		return !slices.ContainsFunc(p.Machines, func(m admin.RenewedMachine) bool { return m.Name == name })
+	return !slices.ContainsFunc(n.ServiceAccounts, func(name string) bool {
+		return !slices.ContainsFunc(p.ServiceAccounts, func(m admin.RenewedServiceAccount) bool { return m.Name == name })
 	})
 }

@@ -49,13 +49,13 @@ type Relay struct {
 	Timeout time.Duration // how long calls wait for an agent that is unavailable; after that they fail at once until it is back
 	Report  func(error)   // may be nil; gets the cause of the first call that fails so
 
-	version   byte
-	conn      io.ReadWriteCloser // nil: not connected
-	answers   *bufio.Reader
-	awaySince time.Time
-	reported  bool
-	sessions  map[uint64]*relayedSession // by the handle that the program knows
-	last      uint64
+	version          byte
+	conn             io.ReadWriteCloser // nil: not connected
+	answers          *bufio.Reader
+	unavailableSince time.Time
+	reported         bool
+	sessions         map[uint64]*relayedSession // by the handle that the program knows
+	last             uint64
 }
 
 type relayedSession struct {
@@ -158,15 +158,15 @@ func (r *Relay) forward(q request, s *relayedSession) (a request, err error) {
 			a, err = r.exchange(q, s)
 		}
 		if err == nil {
-			r.awaySince = time.Time{}
+			r.unavailableSince = time.Time{}
 			r.reported = false
 			return a, nil
 		}
 
 		r.disconnect()
-		if r.awaySince.IsZero() {
-			r.awaySince = time.Now()
-		} else if time.Since(r.awaySince) > r.Timeout {
+		if r.unavailableSince.IsZero() {
+			r.unavailableSince = time.Now()
+		} else if time.Since(r.unavailableSince) > r.Timeout {
 			if r.Report != nil && !r.reported {
 				r.Report(err)
 			}

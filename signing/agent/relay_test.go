@@ -31,9 +31,9 @@ func dialer(t *testing.T, a *agent.Agent, lives ...int) func() (io.ReadWriteClos
 		if len(lives) == 0 {
 			return nil, os.ErrNotExist
 		}
-		life := lives[0]
+		lifetime := lives[0]
 		lives = lives[1:]
-		return &mortal{a.Pipe(t.Context(), 1000), life}, nil
+		return &mortal{a.Pipe(t.Context(), 1000), lifetime}, nil
 	}
 }
 
@@ -43,10 +43,10 @@ func TestRelay(t *testing.T) {
 	digest := join(bytes.Repeat([]byte{1}, 16), bytes.Repeat([]byte{2}, 16))
 	sent := join(hello, session, session, frame(11, "u", u64(1)), // so the next agent gives the session another handle
 		frame(42, "uMu", u64(2), u32(mechanismECDSA), handle(1)), part(1), part(2), frame(45, "ufy", u64(2), u32(64)))
-	for life := range 9 {
+	for lifetime := range 9 {
 		a, s := newAgent(t, "1000=ec")
 		var got bytes.Buffer
-		relay := agent.Relay{Dial: dialer(t, a, life, 1, 100), Timeout: time.Hour}
+		relay := agent.Relay{Dial: dialer(t, a, lifetime, 1, 100), Timeout: time.Hour}
 		if err := relay.Run(bytes.NewReader(sent), &got); err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestRelay(t *testing.T) {
 		sig := got.Bytes()[got.Len()-64:]
 		public := a.Keys[0].Public.(*ecdsa.PublicKey)
 		if s.calls != 1 || !ecdsa.Verify(public, digest, new(big.Int).SetBytes(sig[:32]), new(big.Int).SetBytes(sig[32:])) {
-			t.Errorf("agent died after %d messages: %d signatures, answers %x", life, s.calls, got.Bytes())
+			t.Errorf("agent died after %d messages: %d signatures, answers %x", lifetime, s.calls, got.Bytes())
 		}
 	}
 }
@@ -90,17 +90,17 @@ func TestRelayNeverBreaksAChain(t *testing.T) {
 	want := p.whole(encryptInit, cbc, key, join(iv, iv))[16:]
 	part := frame(encryptInit+2, "uayfy", u64(1), array(iv), u32(16))
 	sent := join(hello, session, frame(encryptInit, "uMu", u64(1), cbc, key), part, part)
-	for life := range 6 {
+	for lifetime := range 6 {
 		k.uses = 0
 		var got bytes.Buffer
-		relay := agent.Relay{Dial: dialer(t, familyAgent(t, k), life, 100), Timeout: time.Hour}
+		relay := agent.Relay{Dial: dialer(t, familyAgent(t, k), lifetime, 100), Timeout: time.Hour}
 		if err := relay.Run(bytes.NewReader(sent), &got); err != nil {
 			t.Fatal(err)
 		}
 
 		_, code := answer(got.Bytes())
-		if between := life == 4; between != (code == 0x91) || !between && !bytes.HasSuffix(got.Bytes(), want) || k.uses > 2 {
-			t.Errorf("agent died after %d messages: code %#x, %d uses", life, code, k.uses)
+		if between := lifetime == 4; between != (code == 0x91) || !between && !bytes.HasSuffix(got.Bytes(), want) || k.uses > 2 {
+			t.Errorf("agent died after %d messages: code %#x, %d uses", lifetime, code, k.uses)
 		}
 	}
 }
@@ -109,12 +109,12 @@ func TestRelayEndsAnOperationWithTooLongAPart(t *testing.T) {
 	a, s := newAgent(t, "1000=ec")
 	part := frame(44, "uay", u64(1), array(make([]byte, 2<<20)))
 	sent := join(hello, session, signInit(1, 0x1044), part, frame(45, "ufy", u64(1), u32(64)))
-	for life := range 5 {
+	for lifetime := range 5 {
 		var got bytes.Buffer
-		relay := agent.Relay{Dial: dialer(t, a, life, 100), Timeout: time.Hour}
+		relay := agent.Relay{Dial: dialer(t, a, lifetime, 100), Timeout: time.Hour}
 		err := relay.Run(bytes.NewReader(sent), &got)
 		if _, code := answer(got.Bytes()); err != nil || code != 0x91 || s.calls > 0 {
-			t.Errorf("agent died after %d messages: code %#x, %d signatures, %v", life, code, s.calls, err)
+			t.Errorf("agent died after %d messages: code %#x, %d signatures, %v", lifetime, code, s.calls, err)
 		}
 	}
 }

@@ -24,8 +24,8 @@ import (
 // the same calls are made again and the server repeats their answers. Each further line has a request for approval, or a file that is
 // about to be replaced by its signed copy.
 
-// journalLife is how long a run can be continued. An approval lasts no longer.
-const journalLife = 48 * time.Hour
+// journalLifetime is how long a run can be continued. An approval lasts no longer.
+const journalLifetime = 48 * time.Hour
 
 // runStart is the first line of a journal.
 type runStart struct {
@@ -99,7 +99,7 @@ func (j *journal) open(name string, w options) error {
 	first, _ := lines.ReadBytes('\n')
 	var start runStart
 	readable := json.Unmarshal(first, &start) == nil && start.Run != ""
-	isRecent := w.at.Sub(start.Time).Abs() < journalLife
+	isRecent := w.at.Sub(start.Time).Abs() < journalLifetime
 	if !readable || !isRecent || w.request != "" && !start.Time.Equal(w.at) {
 		return j.restart()
 	}
@@ -162,7 +162,7 @@ func (j *journal) readLines(lines *bufio.Reader) {
 func removeOldJournals(folder string) {
 	entries, _ := os.ReadDir(folder) // opening the journal reports a folder that cannot be used
 	for _, entry := range entries {
-		if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > journalLife {
+		if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > journalLifetime {
 			_ = os.Remove(filepath.Join(folder, entry.Name()))
 		}
 	}

@@ -120,7 +120,7 @@ func (r *ledgerRig) measure(way string, nodes, writers int) {
 		if way == "ACME" {
 			return r.order(ctx, ledgers[writer%nodes], accounts[writer], host)
 		}
-		r.certificate(ctx, ledgers[writer%nodes], newSerial(), host, ca.Projections{})
+		r.certificate(ctx, ledgers[writer%nodes], newSerial(), host, ca.RowChanges{})
 		return nil
 	}); err != nil {
 		r.b.Fatal(err)
@@ -140,7 +140,7 @@ func (r *ledgerRig) size() uint64 {
 }
 
 func (r *ledgerRig) accounts(ctx context.Context, ledger *audit.Ledger, n int) (ids []string) {
-	var rows []audit.Projection
+	var rows []audit.RowChange
 	for range n {
 		account := r.account
 		account.ID = timedID()
@@ -190,15 +190,15 @@ func (r *ledgerRig) order(ctx context.Context, ledger *audit.Ledger, account, ho
 	processing := acme.OrderProcessing{
 		ID: order.ID, Account: account, CSR: r.pattern.DER[:csrSize], Serial: text, Now: now, Authzs: order.Authzs, Deadline: order.Expires,
 	}
-	r.certificate(ctx, ledger, serial, host, ca.Projections{
-		Intent: []audit.Projection{processing},
-		Done:   []audit.Projection{acme.OrderValid{ID: order.ID, Serial: text, Deadline: order.Expires}},
+	r.certificate(ctx, ledger, serial, host, ca.RowChanges{
+		Intent: []audit.RowChange{processing},
+		Done:   []audit.RowChange{acme.OrderValid{ID: order.ID, Serial: text, Deadline: order.Expires}},
 	})
 	return nil
 }
 
 // certificate makes the two commits of a certificate, with a nonce and the hash of a key that are as random as real ones.
-func (r *ledgerRig) certificate(ctx context.Context, ledger *audit.Ledger, serial []byte, host string, with ca.Projections) {
+func (r *ledgerRig) certificate(ctx context.Context, ledger *audit.Ledger, serial []byte, host string, with ca.RowChanges) {
 	l := r.pattern
 	l.ledger = ledger
 	row := l.PutCertificate

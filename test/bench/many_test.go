@@ -49,7 +49,7 @@ func fillWith(s *site.Site, b *testing.B, certificates int) {
 	defer func() { cancel(); <-ended }()
 
 	first := newLike(b, ctx, db, ledger)
-	const hosts, batch, life = manyRows / 12, 20_000, 90 * 24 * time.Hour
+	const hosts, batch, lifetime = manyRows / 12, 20_000, 90 * 24 * time.Hour
 	mark := must1(db.Inventory().InventoryMark(ctx))
 	if mark != first.Done {
 		b.Fatalf("the inventory is at %d, the newest certificate at %d", mark, first.Done)
@@ -63,7 +63,7 @@ func fillWith(s *site.Site, b *testing.B, certificates int) {
 			wg.Go(func() {
 				for i := int(next.Add(1)) - 1; i < batch; i = int(next.Add(1)) - 1 {
 					from := now.Add(-time.Duration(manyRows-n-i) * (12 * 61 * 24 * time.Hour / manyRows)).UTC().Truncate(time.Second)
-					rows[i] = first.another(ctx, fmt.Sprintf("w%06d", (n+i)%hosts), from, from.Add(life-time.Second))
+					rows[i] = first.another(ctx, fmt.Sprintf("w%06d", (n+i)%hosts), from, from.Add(lifetime-time.Second))
 					if (n+i)%200 == 5 {
 						first.revoke(ctx, rows[i].Serial, from)
 					}
@@ -117,7 +117,7 @@ func newLike(b *testing.B, ctx context.Context, db *tables.Store, ledger *audit.
 
 	tries, _ := done.Get(audit.TagAttempts)
 	for _, member := range must1(audit.ParseList(tries))[:1] {
-		l.attempts = append(l.attempts, audit.Attempt{Member: string(member), Count: 1})
+		l.attempts = append(l.attempts, audit.Attempt{HSM: string(member), Count: 1})
 	}
 	if !bytes.Contains(l.DER, []byte(firstHost)) || !bytes.Contains(l.DER, l.point) || len(l.Serial) != 16 {
 		b.Fatal("the certificate has another form")
@@ -144,7 +144,7 @@ func (l *like) another(ctx context.Context, host string, from, to time.Time) ca.
 		Issuer: l.Issuer, Serial: serial, Shard: l.Shard, Profile: l.Profile, Requester: l.Requester,
 		Names:     []san.Name{{Kind: san.DNS, Value: cert.DNSNames[0]}},
 		NotBefore: from, NotAfter: to, SPKI: sha256.Sum256(cert.RawSubjectPublicKeyInfo), DER: der,
-	}, cert.Signature, ca.Projections{})
+	}, cert.Signature, ca.RowChanges{})
 }
 
 func newSerial() []byte {
@@ -155,17 +155,17 @@ func newSerial() []byte {
 }
 
 // commit writes the intent and the done entry of a certificate with one name, and returns its row for the inventory.
-func (l *like) commit(ctx context.Context, row ca.PutCertificate, signature []byte, with ca.Projections) ca.InventoryRow {
+func (l *like) commit(ctx context.Context, row ca.PutCertificate, signature []byte, with ca.RowChanges) ca.InventoryRow {
 	name := row.Names[0]
 	in := l.intent
 	in.Serial, in.TBSHash = row.Serial, sha256.Sum256(row.DER[l.tbs:l.end])
 	in.Private = []audit.Private{{Tag: audit.TagAddress, Value: "192.0.2.7"}, {Tag: audit.TagAsked, Value: name.String()}}
 	reserve := ca.ReserveSerial{Issuer: l.Issuer, Serial: row.Serial, Shard: l.Shard, NotAfter: row.NotAfter, Evidence: l.evidence}
-	opened := must1(l.ledger.Begin(ctx, in, append([]audit.Projection{reserve}, with.Intent...)...))
+	opened := must1(l.ledger.Begin(ctx, in, append([]audit.RowChange{reserve}, with.Intent...)...))
 	row.Intent = opened.Index
 
 	outcome := audit.Done{Signature: sha256.Sum256(signature), Artefact: sha256.Sum256(row.DER), Attempts: l.attempts}
-	done := must1(l.ledger.Done(ctx, opened, outcome, append([]audit.Projection{row}, with.Done...)...))
+	done := must1(l.ledger.Done(ctx, opened, outcome, append([]audit.RowChange{row}, with.Done...)...))
 	return ca.InventoryRow{
 		Done: done.Index, Issuer: l.Issuer, Serial: row.Serial, Profile: l.Profile, Requester: l.Requester, Names: name.Value,
 		NotAfter: row.NotAfter, Due: ca.RenewalDue(row.NotBefore, row.NotAfter), Chain: ca.Lineage(l.Profile, row.Names, nil),

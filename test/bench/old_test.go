@@ -96,16 +96,16 @@ func BenchmarkFar(b *testing.B) {
 	}
 
 	var n atomic.Int64
-	for _, away := range []time.Duration{0, 5 * time.Millisecond} {
+	for _, unavailable := range []time.Duration{0, 5 * time.Millisecond} {
 		for _, control := range s.Controls {
-			control.SetLatency(away)
+			control.SetLatency(unavailable)
 		}
 
-		b.Run(fmt.Sprintf("%v/order", away), func(b *testing.B) {
+		b.Run(fmt.Sprintf("%v/order", unavailable), func(b *testing.B) {
 			measure(s.Site, b, 32, func(int) error { return r.Order(c, fmt.Sprintf("n%d.localhost", n.Add(1))) })
 		})
 
-		b.Run(fmt.Sprintf("%v/certificate", away), func(b *testing.B) {
+		b.Run(fmt.Sprintf("%v/certificate", unavailable), func(b *testing.B) {
 			measure(s.Site, b, 32, func(int) error {
 				_, err := s.API(client, token, "POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server"}, nil)
 				return err

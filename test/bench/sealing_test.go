@@ -14,8 +14,8 @@ import (
 	"chancery/test/kit/site"
 )
 
-// BenchmarkSealing seals and opens over TLS with 32 callers: by the AWS API, and by Vault's in turns with Vault itself.
-func BenchmarkSealing(b *testing.B) {
+// BenchmarkEncryption seals and opens over TLS with 32 callers: by the AWS API, and by Vault's in turns with Vault itself.
+func BenchmarkEncryption(b *testing.B) {
 	s := site.NewKMS(b, "", "")
 	s.Generate("orders", "sealing", "HMAC-256")
 	app := s.Machine("app", "sealer", "opener")

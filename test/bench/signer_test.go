@@ -24,7 +24,7 @@ func BenchmarkTwoUsers(b *testing.B) {
 
 	alone := a.start(site.New(b))
 	guarded := a.start(site.New(b))
-	guarded.ApproveCeilings()
+	guarded.ApproveSigningLimits()
 
 	// Both servers start again, so that neither process has the genesis behind it.
 	alone.Stop()

@@ -18,22 +18,22 @@ import (
 )
 
 // wantOutage sends a request, and checks that it is told to come back, and why.
-func wantOutage(t *testing.T, c *http.Client, door string, r *http.Request, cause string) {
+func wantOutage(t *testing.T, c *http.Client, entryPoint string, r *http.Request, cause string) {
 	t.Helper()
 	resp, err := c.Do(r)
 	if err != nil {
-		t.Fatalf("the request to %s: %v", door, err)
+		t.Fatalf("the request to %s: %v", entryPoint, err)
 	}
 	defer resp.Body.Close()
 
 	text := string(must1(io.ReadAll(resp.Body)))
 	retry := resp.Header.Get("Retry-After")
 	if resp.StatusCode != http.StatusServiceUnavailable || retry != "5" || !strings.Contains(text, cause) {
-		t.Errorf("%s answers %d, Retry-After %q, %s; want 503, 5 and %q", door, resp.StatusCode, retry, text, cause)
+		t.Errorf("%s answers %d, Retry-After %q, %s; want 503, 5 and %q", entryPoint, resp.StatusCode, retry, text, cause)
 	}
 }
 
-func TestDoorsGiveOneAnswerForADisabledIssuerKey(t *testing.T) {
+func TestEntryPointsGiveOneAnswerForADisabledIssuerKey(t *testing.T) {
 	t.Parallel()
 	f := newFleet(site.NewKMS(t, "", ""))
 	f.PutInForce(map[string]string{"mounts/pki": `{"roles": {"web": {"profile": "tls-server", "names": ["*"], "requesters": ["*"]}}}`})
@@ -43,7 +43,7 @@ func TestDoorsGiveOneAnswerForADisabledIssuerKey(t *testing.T) {
 
 	csr := device.CSR(f.key, device.Named(ownHost, ownHost), password)
 	inJSON := must1(json.Marshal(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))))
-	for _, door := range []struct {
+	for _, entryPoint := range []struct {
 		name, url, secret string
 		body              []byte
 	}{
@@ -53,10 +53,10 @@ func TestDoorsGiveOneAnswerForADisabledIssuerKey(t *testing.T) {
 		{"EST", f.estURL("default") + "/simpleenroll", password, base64.StdEncoding.AppendEncode(nil, csr)},
 		{"SCEP", f.scepURL("default") + "?operation=PKIOperation", "", scep.Message(csr)},
 	} {
-		r := must1(http.NewRequest(http.MethodPost, door.url, bytes.NewReader(door.body)))
+		r := must1(http.NewRequest(http.MethodPost, entryPoint.url, bytes.NewReader(entryPoint.body)))
 		r.Header.Set("Content-Type", "application/json")
-		r.Header.Set("Authorization", "Bearer "+door.secret)
-		wantOutage(t, f.web, door.name, r, "the key that would sign is disabled")
+		r.Header.Set("Authorization", "Bearer "+entryPoint.secret)
+		wantOutage(t, f.web, entryPoint.name, r, "the key that would sign is disabled")
 	}
 }
 

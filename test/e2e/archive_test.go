@@ -76,8 +76,8 @@ func (a *archiving) app() site.KMSClient {
 
 // encrypt returns the ciphertexts of one request, which are bound to a customer.
 func encrypt(app site.KMSClient, n int, customer string) (ciphertexts []string, err error) {
-	item := members{"plaintext": []byte("text"), "associated_data": []byte(customer)}
-	got, err := app.Send("transit/encrypt/orders", members{"batch_input": slices.Repeat([]members{item}, n)})
+	item := hsms{"plaintext": []byte("text"), "associated_data": []byte(customer)}
+	got, err := app.Send("transit/encrypt/orders", hsms{"batch_input": slices.Repeat([]hsms{item}, n)})
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func archiveStory(whole *testing.T, database string) {
 	revoked := must1(a.Issue(a.Client(), a.Token(), "revoked.example.lab"))
 	sealed := app.Seals(1)
 	app.Opens(sealed)
-	app.Do("Encrypt", site.ButWith(site.ToEncrypt, "EncryptionContext", members{"customer": "customer-17"}))
+	app.Do("Encrypt", site.ButWith(site.ToEncrypt, "EncryptionContext", hsms{"customer": "customer-17"}))
 	sealedFile := a.TempFile("sealed", base64.StdEncoding.EncodeToString(sealed))
 	why := a.local(0, "audit", "why", ordered)
 	withoutProof := func(text string) string { before, _, _ := strings.Cut(text, "\nproof "); return before }
@@ -198,7 +198,7 @@ func archiveStory(whole *testing.T, database string) {
 			t.Errorf("%d personal values and uses are still in the database", n)
 		}
 
-		must1(a.API(a.Client(), a.Token(), "POST", "/api/v1/certificates/"+revoked.Serial+"/revoke", members{"reason": "superseded"}, nil))
+		must1(a.API(a.Client(), a.Token(), "POST", "/api/v1/certificates/"+revoked.Serial+"/revoke", hsms{"reason": "superseded"}, nil))
 		a.AwaitRevoked(revoked.Serial)
 		program.Must(t, nil, "sh", "-c", `cd "$0" && sha256sum --quiet -c SHA256SUMS`, filepath.Dir(a.file("SHA256SUMS")))
 	})
@@ -387,8 +387,8 @@ func archiveStory(whole *testing.T, database string) {
 
 		a.Stop()
 		newest := filepath.Join(a.folder, must1(db.History().Newest(context.Background())).Folder)
-		away := filepath.Join(t.TempDir(), "newest")
-		a.Check(os.Rename(newest, away))
+		unavailable := filepath.Join(t.TempDir(), "newest")
+		a.Check(os.Rename(newest, unavailable))
 
 		before := len(filesIn(t, a.folder))
 		a.Start()
@@ -401,7 +401,7 @@ func archiveStory(whole *testing.T, database string) {
 		if now := len(filesIn(t, a.folder)); now != before {
 			t.Errorf("it has %d files, and had %d", now, before)
 		}
-		a.Check(os.Rename(away, newest))
+		a.Check(os.Rename(unavailable, newest))
 		await.Until(t, "health is well again", func() bool { return a.finding("archive")+a.finding("archive-damaged") == "" })
 	})
 

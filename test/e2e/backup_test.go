@@ -68,7 +68,7 @@ func TestBackupAndRestore(whole *testing.T) {
 	var (
 		kept     site.Issued
 		revoked  site.Issued
-		recalled site.Issued
+		affected site.Issued
 		held     site.Issued
 		unsaved  = map[string][]byte{"/crl/unsaved.crl": nil, "/ca/unsaved.cer": nil}
 		manifest string
@@ -105,8 +105,8 @@ func TestBackupAndRestore(whole *testing.T) {
 			nil); err != nil {
 			t.Fatal(err)
 		}
-		recalled = must1(s.Issue(client, adminToken, "recalled.example"))
-		cli.Run(0, "cert", "revoke", "0x"+recalled.Serial, "--cause", "keyCompromise", "--since", "2026-02-01")
+		affected = must1(s.Issue(client, adminToken, "recalled.example"))
+		cli.Run(0, "cert", "revoke", "0x"+affected.Serial, "--cause", "keyCompromise", "--since", "2026-02-01")
 		held = must1(s.Issue(client, adminToken, "held.example"))
 		cli.Run(0, "cert", "hold", held.Serial)
 		for _, step := range []string{ // no backup holds the key of this root
@@ -330,7 +330,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		if !site.Revokes(l, revoked.Serial) || site.Revokes(l, kept.Serial) {
 			t.Error("the new CRL does not hold what the old one did")
 		}
-		expect.Equal(t, "the date of the compromise", compromisedSince(n, recalled.Serial).Format(time.DateOnly), "2026-02-01")
+		expect.Equal(t, "the date of the compromise", compromisedSince(n, affected.Serial).Format(time.DateOnly), "2026-02-01")
 		if l.Number.Uint64() < uint64(l.ThisUpdate.Add(-time.Hour).Unix())<<24 || old.Number.Uint64() >= 1<<40 ||
 			!l.ThisUpdate.After(old.ThisUpdate) {
 			t.Errorf("CRL numbers %v and %v are not disjoint, or %v is not after %v", old.Number, l.Number, l.ThisUpdate, old.ThisUpdate)
@@ -644,7 +644,7 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 	defer cancel()
 
 	dir := t.TempDir()
-	roster := quorum.Roster{Quorum: 2}
+	userList := quorum.UserList{Quorum: 2}
 	for _, name := range []string{"mallory-1", "mallory-2"} {
 		k, err := admin.NewOfficerKey(name)
 		if err != nil {
@@ -654,7 +654,7 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 		if err != nil {
 			t.Fatal(err)
 		}
-		roster.Officers = append(roster.Officers, o)
+		userList.Officers = append(userList.Officers, o)
 	}
 
 	db, err := tables.Open(ctx, "sqlite:"+filepath.Join(dir, "forged.db"))
@@ -683,7 +683,8 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 		t.Fatal(err)
 	}
 	if err := ledger.Genesis(ctx, audit.Genesis{
-		Random: [32]byte{9}, Dev: true, Domain: "localhost", Roster: roster.Digest(), CheckpointKeys: [][]byte{spki}, Acts: []string{"x"},
+		Random: [32]byte{9}, Dev: true, Domain: "localhost", UserList: userList.Digest(), CheckpointKeys: [][]byte{spki},
+		Acts: []string{"x"},
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -702,9 +703,9 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 	id := ledger.ID()
 	put("ledger", hex.EncodeToString(id[:]))
 	put("origin", ledger.Origin())
-	put("rosters", admin.History{Base: roster})
+	put("rosters", admin.History{Base: userList})
 	if older {
-		put("roster", roster)
+		put("roster", userList)
 		delete(m, "rosters")
 	}
 

@@ -165,7 +165,7 @@ func TestP14UnmountedJournalsHideNoRemovedProtection(t *testing.T) {
 	t.Parallel()
 	p := site.NewOnDevices(t)
 	p.Hsm = site.PlainHSM(t, filepath.Join(p.Dir, "hsm"))
-	p.ConfigureMembers(p.Hsm.Member("one") + p.Hsm.Ceremony)
+	p.ConfigureHSMs(p.Hsm.HSM("one") + p.Hsm.Ceremony)
 	p.Init()
 	p.Reconfigure()
 
@@ -219,7 +219,7 @@ func TestP14RecoveryWarnsOfARemovedProtection(t *testing.T) {
 }
 
 // A trigger makes a statement fail as if its row were there already.
-func TestP14RecoverySkipsNoWithdrawalThatTheDatabaseRefuses(t *testing.T) {
+func TestP14RecoverySkipsNoRevocationThatTheDatabaseRefuses(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
 	s.Start()

@@ -50,15 +50,16 @@ func (s setupSite) servesSCEP(name string) {
 
 func TestDeviceSetupTakesOneVote(t *testing.T) {
 	s := newSetupSite(t)
-	const wish = "network --names net.example,10.0.0.0/8"
-	id := s.ask(wish)
+	const options = "network --names net.example,10.0.0.0/8"
+	id := s.ask(options)
 	s.says(0, "approve show "+id, "by EST and SCEP for dns:**.net.example, ip:10.0.0.0/8", "key scep-ra is generated")
 
 	s.Approve(id)
 	s.says(0, "key show scep-ra", "envelope", "RSA-OAEP-2048")
 
 	s.servesSCEP("network")
-	s.says(0, "enrol setup "+wish, "Nothing to do", "/.well-known/est/network", "/scep/network", "enrol invite NAME --provisioner network")
+	s.says(0, "enrol setup "+options, "Nothing to do", "/.well-known/est/network", "/scep/network",
+		"enrol invite NAME --provisioner network")
 	s.says(0, "enrol invite sw1.net.example 10.0.0.1 --provisioner network", "password")
 	if out, code := s.Try("enrol", "invite", "www.example.org", "--provisioner", "network"); code == 0 {
 		t.Errorf("a name beyond the rules was invited: %s", out)

@@ -323,8 +323,8 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			"a.other.example": "does not allow", "upn:boss@net.example": "names.entitled",
 			"subject:CN=a,O=Corp": "several attributes", "CN=a": "subject:CN=", "Jane Doe": "subject:CN=",
 		} {
-			wish := api.InvitationRequest{Names: []string{name}, Provisioner: "net"}
-			_, err := f.API(f.web, officer.Token, "POST", "/api/v1/enrol/invitations", wish, nil)
+			options := api.InvitationRequest{Names: []string{name}, Provisioner: "net"}
+			_, err := f.API(f.web, officer.Token, "POST", "/api/v1/enrol/invitations", options, nil)
 			expect.Error(t, "an invitation for "+name, err, want)
 		}
 

@@ -138,8 +138,8 @@ func TestP12SiteLost(whole *testing.T) {
 
 		// Neither half of the request counts without the other's signatures.
 		signed := b.ReadFile(b.request)
-		w := must1(requests.ReadWarrantFile(b.request))
-		w.Replacement.Warrant.Votes = w.Replacement.Warrant.Votes[:1]
+		w := must1(requests.ReadSignedApprovalFile(b.request))
+		w.Replacement.SignedApproval.Votes = w.Replacement.SignedApproval.Votes[:1]
 		b.Check(w.Save(b.request))
 		b.carryOut(4)
 		w.Replacement = nil

@@ -67,8 +67,8 @@ func TestDoctor(whole *testing.T) {
 
 	t.Step("a stopped CA is healthy", func() {
 		var got struct {
-			OK      bool               `json:"ok"`
-			Members []doctor.Diagnosis `json:"members"`
+			OK   bool               `json:"ok"`
+			HSMs []doctor.Diagnosis `json:"members"`
 		}
 
 		if err := json.Unmarshal([]byte(runDoctor(0, "--dir", s.Dir, "--json", "--member", "beta")), &got); err != nil {
@@ -77,13 +77,13 @@ func TestDoctor(whole *testing.T) {
 		if !got.OK {
 			t.Errorf("the doctor's report on beta is not OK: %+v", got)
 		}
-		if len(got.Members) != 1 {
-			t.Fatalf("the doctor's report on beta: got %d members, want 1: %+v", len(got.Members), got.Members)
+		if len(got.HSMs) != 1 {
+			t.Fatalf("the doctor's report on beta: got %d members, want 1: %+v", len(got.HSMs), got.HSMs)
 		}
-		expect.Equal(t, "the doctor's report on beta: name", got.Members[0].Member, "beta")
-		if len(got.Members[0].Steps) < 15 {
+		expect.Equal(t, "the doctor's report on beta: name", got.HSMs[0].HSM, "beta")
+		if len(got.HSMs[0].Steps) < 15 {
 			t.Errorf("the doctor's report on beta: got %d steps, want at least 15: %+v",
-				len(got.Members[0].Steps), got.Members[0].Steps)
+				len(got.HSMs[0].Steps), got.HSMs[0].Steps)
 		}
 
 		expect.Contains(t, "the doctor without a login: output", runDoctor(0, "--dir", s.Dir, "--no-login"), "--no-login")

@@ -39,8 +39,8 @@ import (
 	"chancery/test/kit/site"
 )
 
-// door is one way to get a certificate, a token, a signature or the use of an encryption key.
-type door struct {
+// entryPoint is one way to get a certificate, a token, a signature or the use of an encryption key.
+type entryPoint struct {
 	name     string
 	equip    func(*visit) error // obtains the credential for two requests; nil: the caller's token is all it takes
 	knock    func(*visit) error // makes one request
@@ -48,81 +48,81 @@ type door struct {
 }
 
 // column is a group of doors, for the table. A single door is a column too.
-type column []*door
+type column []*entryPoint
 
-func single(d door) column { return column{&d} }
+func single(d entryPoint) column { return column{&d} }
 
 var (
-	restAPI   = single(door{name: "REST", knock: issueByREST})
-	cfssl     = single(door{name: "cfssl sign", knock: issueByCfssl})
-	cfsslAuth = single(door{name: "cfssl authsign", knock: issueByCfsslAuth})
-	restDoors = slices.Concat(restAPI, cfssl, cfsslAuth)
+	restAPI         = single(entryPoint{name: "REST", knock: issueByREST})
+	cfssl           = single(entryPoint{name: "cfssl sign", knock: issueByCfssl})
+	cfsslAuth       = single(entryPoint{name: "cfssl authsign", knock: issueByCfsslAuth})
+	restEntryPoints = slices.Concat(restAPI, cfssl, cfsslAuth)
 
-	acmeAccount     = single(door{name: "ACME account", equip: registerWithACME, knock: orderByACME})
-	acmeExternalKey = single(door{name: "ACME external account key", equip: getExternalKeys, knock: registerAndOrder})
-	acmeDoors       = slices.Concat(acmeAccount, acmeExternalKey)
+	acmeAccount     = single(entryPoint{name: "ACME account", equip: registerWithACME, knock: orderByACME})
+	acmeExternalKey = single(entryPoint{name: "ACME external account key", equip: getExternalKeys, knock: registerAndOrder})
+	acmeEntryPoints = slices.Concat(acmeAccount, acmeExternalKey)
 
-	vaultRole = single(door{name: "Vault PKI role", knock: issueByVault})
-	vaultCA   = single(door{name: "Vault PKI intermediate", knock: issueCAByVault})
+	vaultRole = single(entryPoint{name: "Vault PKI role", knock: issueByVault})
+	vaultCA   = single(entryPoint{name: "Vault PKI intermediate", knock: issueCAByVault})
 	vaultPKI  = slices.Concat(vaultRole, vaultCA)
 
-	estInvitation   = single(door{name: "EST invitation", equip: inviteDevice, knock: enrolByEST})
-	estAccount      = single(door{name: "EST service account", knock: enrolByESTAccount})
-	estManufacturer = single(door{name: "EST manufacturer", equip: manufacture, knock: enrolByManufacturer})
-	estRenewal      = single(door{name: "EST renewal", equip: enrolDevice, knock: renewByEST})
-	scepInvitation  = single(door{name: "SCEP invitation", equip: inviteDevice, knock: enrolBySCEP, needsRSA: true})
-	scepRenewal     = single(door{name: "SCEP renewal", equip: enrolDevice, knock: renewBySCEP, needsRSA: true})
-	invitedDevices  = slices.Concat(estInvitation, scepInvitation)
-	renewingDevices = slices.Concat(estRenewal, scepRenewal)
-	deviceDoors     = slices.Concat(invitedDevices, estAccount, estManufacturer, renewingDevices)
+	estInvitation     = single(entryPoint{name: "EST invitation", equip: inviteDevice, knock: enrolByEST})
+	estAccount        = single(entryPoint{name: "EST service account", knock: enrolByESTAccount})
+	estManufacturer   = single(entryPoint{name: "EST manufacturer", equip: manufacture, knock: enrolByManufacturer})
+	estRenewal        = single(entryPoint{name: "EST renewal", equip: enrolDevice, knock: renewByEST})
+	scepInvitation    = single(entryPoint{name: "SCEP invitation", equip: inviteDevice, knock: enrolBySCEP, needsRSA: true})
+	scepRenewal       = single(entryPoint{name: "SCEP renewal", equip: enrolDevice, knock: renewBySCEP, needsRSA: true})
+	invitedDevices    = slices.Concat(estInvitation, scepInvitation)
+	renewingDevices   = slices.Concat(estRenewal, scepRenewal)
+	deviceEntryPoints = slices.Concat(invitedDevices, estAccount, estManufacturer, renewingDevices)
 
-	selfRenewal = single(door{name: "renew", equip: getOwnCertificate, knock: renewItself})
+	selfRenewal = single(entryPoint{name: "renew", equip: getOwnCertificate, knock: renewItself})
 
-	sshAPI        = single(door{name: "SSH REST", knock: signSSHByREST})
-	sshVault      = single(door{name: "SSH Vault", knock: signSSHByVault})
-	sshInvitation = single(door{name: "SSH invitation", equip: inviteHost, knock: enrolHost})
-	sshRenewal    = single(door{name: "SSH renewal", equip: enrolHostAhead, knock: renewHost})
-	sshUsers      = slices.Concat(sshAPI, sshVault)
-	sshDoors      = slices.Concat(sshUsers, sshInvitation, sshRenewal)
+	sshAPI         = single(entryPoint{name: "SSH REST", knock: signSSHByREST})
+	sshVault       = single(entryPoint{name: "SSH Vault", knock: signSSHByVault})
+	sshInvitation  = single(entryPoint{name: "SSH invitation", equip: inviteHost, knock: enrolHost})
+	sshRenewal     = single(entryPoint{name: "SSH renewal", equip: enrolHostAhead, knock: renewHost})
+	sshUsers       = slices.Concat(sshAPI, sshVault)
+	sshEntryPoints = slices.Concat(sshUsers, sshInvitation, sshRenewal)
 
 	// A login succeeds if its token then signs a file.
-	podLogin          = single(door{name: "login of a pod", knock: logInAsPod})
-	buildLogin        = single(door{name: "login of a build", knock: logInAsBuild})
-	appRoleLogin      = single(door{name: "login by AppRole", knock: logInByAppRole})
-	childToken        = single(door{name: "child token", knock: createChildToken})
-	personLogin       = single(door{name: "chancery login", equip: logInAtCommandLine, knock: signFile})
-	certificateLogin  = single(door{name: "login by certificate", equip: bindCertificate, knock: logInByCertificate})
-	spareLogin        = single(door{name: "login by a spare certificate", equip: bindCertificate, knock: logInBySpare})
-	adminListener     = single(door{name: "listen.admin", equip: bindCertificate, knock: signAtAdminListener})
-	spareAtAdmin      = single(door{name: "listen.admin with a spare certificate", equip: bindCertificate, knock: signWithSpare})
+	podLogin          = single(entryPoint{name: "login of a pod", knock: logInAsPod})
+	buildLogin        = single(entryPoint{name: "login of a build", knock: logInAsBuild})
+	appRoleLogin      = single(entryPoint{name: "login by AppRole", knock: logInByAppRole})
+	childToken        = single(entryPoint{name: "child token", knock: createChildToken})
+	personLogin       = single(entryPoint{name: "chancery login", equip: logInAtCommandLine, knock: signFile})
+	certificateLogin  = single(entryPoint{name: "login by certificate", equip: bindCertificate, knock: logInByCertificate})
+	spareLogin        = single(entryPoint{name: "login by a spare certificate", equip: bindCertificate, knock: logInBySpare})
+	adminListener     = single(entryPoint{name: "listen.admin", equip: bindCertificate, knock: signAtAdminListener})
+	spareAtAdmin      = single(entryPoint{name: "listen.admin with a spare certificate", equip: bindCertificate, knock: signWithSpare})
 	certificateLogins = slices.Concat(certificateLogin, spareLogin, adminListener, spareAtAdmin)
-	loginDoors        = slices.Concat(podLogin, buildLogin, appRoleLogin, childToken, personLogin, certificateLogins)
+	loginEntryPoints  = slices.Concat(podLogin, buildLogin, appRoleLogin, childToken, personLogin, certificateLogins)
 
-	kmsREST    = single(door{name: "KMS REST", knock: sealByREST})
-	kmsTransit = single(door{name: "KMS Vault transit", knock: sealByVault})
-	kmsAWS     = single(door{name: "KMS AWS", equip: getAccessKey, knock: sealByAWS})
-	kmsXKS     = single(door{name: "KMS XKS", equip: getAccessKey, knock: sealByXKS})
-	kmsObjects = single(door{name: "KMS PKCS #11 objects", knock: useObject})
-	kmsDerived = single(door{name: "KMS derived keys", knock: fetchDerivedKey})
-	kmsCPIX    = single(door{name: "KMS CPIX", knock: fetchContentKey})
-	kmsDoors   = slices.Concat(kmsREST, kmsTransit, kmsAWS, kmsXKS, kmsObjects, kmsDerived, kmsCPIX)
+	kmsREST        = single(entryPoint{name: "KMS REST", knock: sealByREST})
+	kmsTransit     = single(entryPoint{name: "KMS Vault transit", knock: sealByVault})
+	kmsAWS         = single(entryPoint{name: "KMS AWS", equip: getAccessKey, knock: sealByAWS})
+	kmsXKS         = single(entryPoint{name: "KMS XKS", equip: getAccessKey, knock: sealByXKS})
+	kmsObjects     = single(entryPoint{name: "KMS PKCS #11 objects", knock: useObject})
+	kmsDerived     = single(entryPoint{name: "KMS derived keys", knock: fetchDerivedKey})
+	kmsCPIX        = single(entryPoint{name: "KMS CPIX", knock: fetchContentKey})
+	kmsEntryPoints = slices.Concat(kmsREST, kmsTransit, kmsAWS, kmsXKS, kmsObjects, kmsDerived, kmsCPIX)
 
-	signingUpload = single(door{name: "signing by upload", knock: signFile})
-	signingVault  = single(door{name: "signing by Vault", knock: signByVault})
-	signingAWS    = single(door{name: "signing by AWS", equip: getAccessKey, knock: signByAWS})
-	signingDoors  = slices.Concat(signingUpload, signingVault, signingAWS)
+	signingUpload      = single(entryPoint{name: "signing by upload", knock: signFile})
+	signingVault       = single(entryPoint{name: "signing by Vault", knock: signByVault})
+	signingAWS         = single(entryPoint{name: "signing by AWS", equip: getAccessKey, knock: signByAWS})
+	signingEntryPoints = slices.Concat(signingUpload, signingVault, signingAWS)
 
-	consoleIssue   = single(door{name: "console certificate", equip: signInToConsole, knock: issueInConsole})
-	consoleSign    = single(door{name: "console signature", equip: signInToConsole, knock: signInConsole})
-	consoleEncrypt = single(door{name: "console encryption", equip: signInToConsole, knock: encryptInConsole})
-	consoleDoors   = slices.Concat(consoleIssue, consoleSign, consoleEncrypt)
+	consoleIssue       = single(entryPoint{name: "console certificate", equip: signInToConsole, knock: issueInConsole})
+	consoleSign        = single(entryPoint{name: "console signature", equip: signInToConsole, knock: signInConsole})
+	consoleEncrypt     = single(entryPoint{name: "console encryption", equip: signInToConsole, knock: encryptInConsole})
+	consoleEntryPoints = slices.Concat(consoleIssue, consoleSign, consoleEncrypt)
 )
 
 // --- REST and cfssl
 
 func (v *visit) certify(key crypto.Signer, token, profile string) (*x509.Certificate, error) {
 	var got site.Issued
-	if err := v.post(token, "/api/v1/certificates", members{"csr": v.csrPEM(key), "profile": profile}, &got); err != nil {
+	if err := v.post(token, "/api/v1/certificates", hsms{"csr": v.csrPEM(key), "profile": profile}, &got); err != nil {
 		return nil, err
 	}
 	return firstCertificate(got.Certificate), nil
@@ -142,8 +142,8 @@ func (v *visit) askCfssl(token, operation string, request any) error {
 	return nil
 }
 
-func (v *visit) cfsslRequest() members {
-	return members{"certificate_request": v.csrPEM(v.key), "profile": v.profile}
+func (v *visit) cfsslRequest() hsms {
+	return hsms{"certificate_request": v.csrPEM(v.key), "profile": v.profile}
 }
 
 func issueByCfssl(v *visit) error { return v.askCfssl(v.token, "sign", v.cfsslRequest()) }
@@ -152,7 +152,7 @@ func issueByCfsslAuth(v *visit) error {
 	request := must1(json.Marshal(v.cfsslRequest()))
 	mac := hmac.New(sha256.New, must1(admin.MACKey(v.token)))
 	mac.Write(request)
-	return v.askCfssl("", "authsign", members{"request": request, "token": mac.Sum(nil)})
+	return v.askCfssl("", "authsign", hsms{"request": request, "token": mac.Sum(nil)})
 }
 
 // --- ACME. The names are preapproved, as no rule of the table is about challenges.
@@ -163,7 +163,7 @@ func getExternalKeys(v *visit) error {
 			KID string
 			Key string `json:"hmac_key"`
 		}
-		request := members{"provisioner": "doors", "group": "ours", "lifetime": 3600}
+		request := hsms{"provisioner": "doors", "group": "ours", "lifetime": 3600}
 		if err := v.post(v.inviter, "/api/v1/acme/eab", request, &got); err != nil {
 			return err
 		}
@@ -218,7 +218,7 @@ func orderByACME(v *visit) error {
 
 func (v *visit) askMount(path string) error {
 	var got vaultAnswer
-	if err := v.post(v.token, path, members{"csr": v.csrPEM(v.key)}, &got); err != nil {
+	if err := v.post(v.token, path, hsms{"csr": v.csrPEM(v.key)}, &got); err != nil {
 		return err
 	}
 	v.issued = got.certificate()
@@ -253,7 +253,7 @@ func inviteDevice(v *visit) error {
 }
 
 func (v *visit) askEST(client *http.Client, operation, password string, key crypto.Signer) (err error) {
-	v.issued, err = device.EST(client, urlAt(v.ca.doors.est, "/.well-known/est/doors/"+operation), password, v.csr(key, ""))
+	v.issued, err = device.EST(client, urlAt(v.ca.listeners.est, "/.well-known/est/doors/"+operation), password, v.csr(key, ""))
 	return err
 }
 
@@ -289,7 +289,7 @@ func renewByEST(v *visit) error {
 }
 
 func (v *visit) askSCEP(client device.SCEP, challenge string) (err error) {
-	url := "http://" + v.ca.doors.http + "/scep/doors"
+	url := "http://" + v.ca.listeners.http + "/scep/doors"
 	client.RA, err = device.RA(v.ca.web, url)
 	if err != nil {
 		return err
@@ -315,8 +315,8 @@ func getOwnCertificate(v *visit) (err error) {
 }
 
 func renewItself(v *visit) error {
-	body := must1(json.Marshal(members{"csr": v.csrPEM(v.key)}))
-	request := newPost(urlAt(v.ca.doors.admin, "/api/v1/renew"), "", "application/json", body)
+	body := must1(json.Marshal(hsms{"csr": v.csrPEM(v.key)}))
+	request := newPost(urlAt(v.ca.listeners.admin, "/api/v1/renew"), "", "application/json", body)
 	var got site.Issued
 	if err := send(v.presenting(v.certificate), request, &got); err != nil {
 		return err
@@ -349,7 +349,7 @@ func signSSHByVault(v *visit) (err error) {
 		}
 	}
 
-	request := members{"public_key": sshLine(v.key), "valid_principals": v.principal}
+	request := hsms{"public_key": sshLine(v.key), "valid_principals": v.principal}
 	if err := v.post(v.token, "/v1/ssh/sign/default", request, &got); err != nil {
 		return err
 	}
@@ -387,13 +387,13 @@ func renewHost(v *visit) error {
 // --- Logins
 
 // shortToken returns the token that a path of Vault's API answers with.
-func (v *visit) shortToken(token, path string, request members) (string, error) {
+func (v *visit) shortToken(token, path string, request hsms) (string, error) {
 	var got vaultAnswer
 	err := v.post(token, "/v1/auth/"+path, request, &got)
 	return got.Auth.Token, err
 }
 
-func (v *visit) logInAndSign(token, path string, request members) error {
+func (v *visit) logInAndSign(token, path string, request hsms) error {
 	short, err := v.shortToken(token, path, request)
 	if err != nil {
 		return err
@@ -403,11 +403,11 @@ func (v *visit) logInAndSign(token, path string, request members) error {
 
 func logInAsPod(v *visit) error {
 	v.ca.provider.Claims = idp.Pod(podAudience, "shop", "api")
-	return v.logInAndSign("", "k8s/login", members{"role": v.name, "jwt": v.ca.provider.Token()})
+	return v.logInAndSign("", "k8s/login", hsms{"role": v.name, "jwt": v.ca.provider.Token()})
 }
 
 func logInAsBuild(v *visit) error {
-	v.ca.provider.Claims = members{"aud": podAudience, "sub": v.name}
+	v.ca.provider.Claims = hsms{"aud": podAudience, "sub": v.name}
 	form := url.Values{
 		"grant_type":         {"urn:ietf:params:oauth:grant-type:token-exchange"},
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},
@@ -425,17 +425,17 @@ func logInAsBuild(v *visit) error {
 	return v.signFileWith(got.Token)
 }
 
-func (v *visit) appRole() members { return members{"role_id": v.name, "secret_id": v.token} }
+func (v *visit) appRole() hsms { return hsms{"role_id": v.name, "secret_id": v.token} }
 
 func logInByAppRole(v *visit) error { return v.logInAndSign("", "approle/login", v.appRole()) }
 
-func createChildToken(v *visit) error { return v.logInAndSign(v.token, "token/create", members{}) }
+func createChildToken(v *visit) error { return v.logInAndSign(v.token, "token/create", hsms{}) }
 
 // startLogin does what chancery login does first. The token works once the code is confirmed.
 func (v *visit) startLogin() (token, code string, err error) {
 	token = "chl_" + rand.Text()
 	var got api.LoginCode
-	err = v.post("", "/api/v1/logins", members{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(token)))}, &got)
+	err = v.post("", "/api/v1/logins", hsms{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(token)))}, &got)
 	return token, got.Code, err
 }
 
@@ -473,7 +473,7 @@ func bindCertificate(v *visit) (err error) {
 
 func (v *visit) logInWith(certificate *x509.Certificate) error {
 	var got vaultAnswer
-	request := newPost(urlAt(v.ca.doors.programs, "/v1/auth/cert/login"), "", "application/json", []byte("{}"))
+	request := newPost(urlAt(v.ca.listeners.programs, "/v1/auth/cert/login"), "", "application/json", []byte("{}"))
 	if err := send(v.presenting(certificate), request, &got); err != nil {
 		return err
 	}
@@ -485,23 +485,23 @@ func logInByCertificate(v *visit) error { return v.logInWith(v.certificate) }
 func logInBySpare(v *visit) error { return v.logInWith(v.spare) }
 
 func signAtAdminListener(v *visit) error {
-	return send(v.presenting(v.certificate), upload(v.ca.doors.admin, ""), nil)
+	return send(v.presenting(v.certificate), upload(v.ca.listeners.admin, ""), nil)
 }
 
 func signWithSpare(v *visit) error {
-	return send(v.presenting(v.spare), upload(v.ca.doors.admin, ""), nil)
+	return send(v.presenting(v.spare), upload(v.ca.listeners.admin, ""), nil)
 }
 
 // --- Encryption. The doors that know no tenant keys use the key of their family.
 
 func sealByREST(v *visit) error {
-	return v.post(v.token, "/api/v1/sealing/seal", members{"key": v.tenant + "-key", "plaintext": site.Plaintext}, nil)
+	return v.post(v.token, "/api/v1/sealing/seal", hsms{"key": v.tenant + "-key", "plaintext": site.Plaintext}, nil)
 }
 
 // sealByVault sends a batch that is too large for the room that every request has.
 func sealByVault(v *visit) error {
-	item := members{"plaintext": make([]byte, 24<<10)}
-	return v.post(v.token, "/v1/transit/encrypt/"+v.tenant+"-key", members{"batch_input": slices.Repeat([]members{item}, 4)}, nil)
+	item := hsms{"plaintext": make([]byte, 24<<10)}
+	return v.post(v.token, "/v1/transit/encrypt/"+v.tenant+"-key", hsms{"batch_input": slices.Repeat([]hsms{item}, 4)}, nil)
 }
 
 func getAccessKey(v *visit) error {
@@ -513,13 +513,13 @@ func getAccessKey(v *visit) error {
 }
 
 func sealByAWS(v *visit) error {
-	_, err := v.aws.Send("Encrypt", members{"KeyId": "alias/" + v.tenant + "-key", "Plaintext": site.Plaintext})
+	_, err := v.aws.Send("Encrypt", hsms{"KeyId": "alias/" + v.tenant + "-key", "Plaintext": site.Plaintext})
 	return err
 }
 
 func sealByXKS(v *visit) error {
-	body := must1(json.Marshal(members{
-		"requestMetadata": members{
+	body := must1(json.Marshal(hsms{
+		"requestMetadata": hsms{
 			"kmsRequestId": "1", "kmsOperation": "Encrypt",
 			"awsPrincipalArn": "arn:aws:iam::123456789012:role/app", "kmsKeyArn": "arn:aws:kms:eu-west-1:123456789012:key/1",
 		},
@@ -557,17 +557,17 @@ func upload(listener, token string) *http.Request {
 }
 
 func (v *visit) signFileWith(token string) error {
-	return send(v.ca.web, upload(v.ca.doors.https, token), nil)
+	return send(v.ca.web, upload(v.ca.listeners.https, token), nil)
 }
 
 func signFile(v *visit) error { return v.signFileWith(v.token) }
 
 func signByVault(v *visit) error {
-	return v.post(v.token, "/v1/transit/sign/digests", members{"input": []byte(rand.Text())}, nil)
+	return v.post(v.token, "/v1/transit/sign/digests", hsms{"input": []byte(rand.Text())}, nil)
 }
 
 func signByAWS(v *visit) error {
-	_, err := v.aws.Send("Sign", members{"KeyId": "alias/digests", "Message": []byte(rand.Text()), "SigningAlgorithm": "ECDSA_SHA_256"})
+	_, err := v.aws.Send("Sign", hsms{"KeyId": "alias/digests", "Message": []byte(rand.Text()), "SigningAlgorithm": "ECDSA_SHA_256"})
 	return err
 }
 

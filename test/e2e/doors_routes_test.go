@@ -19,55 +19,56 @@ import (
 
 // routeFamily is some routes with the columns of the table that try them, or with the reason why they are not a door.
 type routeFamily struct {
-	routes []string // as [servedRoutes] writes them; a final * matches any ending
-	doors  column
-	noDoor string
+	routes       []string // as [servedRoutes] writes them; a final * matches any ending
+	listeners    column
+	noEntryPoint string
 }
 
-func triedBy(doors column, routes ...string) routeFamily {
-	return routeFamily{routes: routes, doors: doors}
+func triedBy(entryPoints column, routes ...string) routeFamily {
+	return routeFamily{routes: routes, listeners: entryPoints}
 }
 
-func noDoor(why string, routes ...string) routeFamily {
-	return routeFamily{routes: routes, noDoor: why}
+func noEntryPoint(why string, routes ...string) routeFamily {
+	return routeFamily{routes: routes, noEntryPoint: why}
 }
 
 // routeFamilies accounts for all that the server serves. A route that gives a client a certificate, a token, a signature or the use
 // of an encryption key is a door, and needs a column. The first family that matches a route counts.
 var routeFamilies = []routeFamily{
-	triedBy(restDoors, "listener HTTPS", "/api/v1/certificates", "/api/v1/certificate-requests/{id}", "/api/v1/cfssl/*"),
-	triedBy(acmeDoors, "/acme/{path}", "/api/v1/acme/eab"),
+	triedBy(restEntryPoints, "listener HTTPS", "/api/v1/certificates", "/api/v1/certificate-requests/{id}", "/api/v1/cfssl/*"),
+	triedBy(acmeEntryPoints, "/acme/{path}", "/api/v1/acme/eab"),
 	triedBy(vaultRole, "/v1/{path}", "vault pki sign/*", "vault pki issue/*", "vault pki issuer/{}/sign/*", "vault pki issuer/{}/issue/*"),
 	triedBy(vaultCA, "vault pki root/sign-intermediate", "vault pki issuer/{}/sign-intermediate"),
-	triedBy(deviceDoors, "listener EST", "listener HTTP", "/.well-known/est/{path}", "/scep/{path}", "/api/v1/enrol/invitations"),
+	triedBy(deviceEntryPoints, "listener EST", "listener HTTP", "/.well-known/est/{path}", "/scep/{path}", "/api/v1/enrol/invitations"),
 	triedBy(selfRenewal, "/api/v1/renew"),
-	triedBy(sshDoors, "/api/v1/ssh/certificates", "/api/v1/ssh/invitations", "/api/v1/ssh/enrol", "/api/v1/ssh/renew", "vault ssh sign/*"),
+	triedBy(sshEntryPoints, "/api/v1/ssh/certificates", "/api/v1/ssh/invitations", "/api/v1/ssh/enrol", "/api/v1/ssh/renew",
+		"vault ssh sign/*"),
 	triedBy(certificateLogins, "listener Admin", "listener Programs"),
 	triedBy(buildLogin, "/api/v1/token"),
 	triedBy(childToken, "vault auth/token/create", "vault auth/token/renew-self", "/api/v1/token/renew"),
 	triedBy(personLogin, "/api/v1/logins", "/api/v1/logins/poll", "/console/cli"),
-	triedBy(signingDoors, "/api/v1/sign/*", "/signserver/*", "vault transit/sign/*"),
-	triedBy(kmsDoors, "/api/v1/sealing/*", "/api/v1/cpix/*", "/xks/{path}", "/", "vault transit/*", "vault {}/data/{}"),
+	triedBy(signingEntryPoints, "/api/v1/sign/*", "/signserver/*", "vault transit/sign/*"),
+	triedBy(kmsEntryPoints, "/api/v1/sealing/*", "/api/v1/cpix/*", "/xks/{path}", "/", "vault transit/*", "vault {}/data/{}"),
 	triedBy(consoleIssue, "/console/certificates/new*", "/console/certificates/{serial}/renew", "/console/certificates/{serial}/reissue"),
 	triedBy(consoleSign, "/console/sign"),
 	triedBy(consoleEncrypt, "/console/encrypt", "/console/decrypt"),
-	triedBy(consoleDoors, "/console/{path}", "/console/sign-in", "/console/step-up", "/console/enrol", "/console/enrol/*"),
+	triedBy(consoleEntryPoints, "/console/{path}", "/console/sign-in", "/console/step-up", "/console/enrol", "/console/enrol/*"),
 
-	noDoor("it serves everybody, and takes no credential that a rule could end",
+	noEntryPoint("it serves everybody, and takes no credential that a rule could end",
 		"/tsa", "/ocsp*", "/crl/*", "/ca/*", "/roots.*", "/ssh/*", "/healthz", "/readyz", "/problems*", "/static/*", "/api/v1/openapi.yaml",
 		"/docs*", "vault pki ca", "vault pki ca/pem", "vault pki ca_chain", "vault pki crl*", "vault pki cert/*", "vault ssh public_key"),
-	noDoor("it only reads or checks",
+	noEntryPoint("it only reads or checks",
 		"/ledger/*", "/api/v1/whoami", "/api/v1/status", "/api/v1/settings", "/api/v1/algorithms*", "/api/v1/reports/*", "/api/v1/verify",
 		"/api/v1/certificates.*", "/api/v1/certificates/expiry", "/api/v1/enrol", "/api/v1/enrol/refusals", "/api/v1/ssh/roles",
 		"/api/v1/ssh/trust", "/api/v1/profiles/*", "vault sys/*", "vault auth/token/lookup-self", "vault pki roles*", "vault ssh roles*",
 		"vault ssh config/ca", "/console/verify", "/console/releases/*", "/console/ciphertexts", "/console/evidence*"),
-	noDoor("it reads, ends or annotates what a door has given",
+	noEntryPoint("it reads, ends or annotates what a door has given",
 		"/api/v1/certificates/{serial}*", "/api/v1/descendants",
 		"/api/v1/revocations*", "/api/v1/renewals", "/api/v1/blocked-keys*", "/api/v1/acme/*",
 		"/api/v1/auth*", "/api/v1/enrol/invitations/{id}/revoke", "/api/v1/ssh/revoke", "/api/v1/logins/{id}/revoke", "vault pki revoke",
 		"/api/v1/ssh/import-krl",
 		"vault auth/token/revoke-self", "/console/certificates/*", "/console/logins", "/console/auth/revoke", "/console/sign-out"),
-	noDoor("it administers the CA, and the credentials that it creates are tried at the doors that take them",
+	noEntryPoint("it administers the CA, and the credentials that it creates are tried at the doors that take them",
 		"/api/v1/backups",
 		"/api/v1/hsm/*", "/api/v1/keys*", "/api/v1/approvals*", "/api/v1/officers", "/api/v1/enrolments*", "/api/v1/issuers*",
 		"/api/v1/policies*", "/api/v1/connections/*", "/api/v1/machines*", "/api/v1/ledger/*", "/api/v1/notices/*",
@@ -103,7 +104,7 @@ func servedRoutes(t *testing.T) (routes []string) {
 	}
 
 	console := consoletest.NewFixture(t)
-	for _, face := range console.Faces(console.Backend, &kit.Sessions{}) {
+	for _, face := range console.Handlers(console.Backend, &kit.Sessions{}) {
 		for _, route := range face.Table().Routes {
 			if route.Post != nil {
 				routes = append(routes, route.Path)
@@ -127,7 +128,7 @@ func TestEveryRouteHasAColumn(t *testing.T) {
 			}
 		}
 
-		for _, d := range family.doors.but(allDoors) {
+		for _, d := range family.listeners.but(allEntryPoints) {
 			t.Errorf("the door %q is not in allDoors, so no rule is tried there", d.name)
 		}
 	}

@@ -162,7 +162,7 @@ var revokeAccount = rule{
 }
 
 // become starts a visit again, as another caller's.
-func (v *visit) become(who caller) { *v = *v.ca.newVisit(v.door, who) }
+func (v *visit) become(who caller) { *v = *v.ca.newVisit(v.entryPoint, who) }
 
 // removePeople removes ada, who owns the service accounts, and the person who has made the invitations.
 var removePeople = rule{
@@ -180,10 +180,10 @@ var removePeople = rule{
 
 // knockOnceSSHKnows gives the front node time to learn of an SSH revocation. An X.509 revocation must hold without that wait.
 func knockOnceSSHKnows(v *visit) error {
-	if slices.Contains(sshDoors, v.door) {
+	if slices.Contains(sshEntryPoints, v.entryPoint) {
 		v.ca.awaitFront()
 	}
-	return v.door.knock(v)
+	return v.entryPoint.knock(v)
 }
 
 // revokeCredential runs cert revoke or cert hold on the certificate by which a client is known.
@@ -218,7 +218,7 @@ func comeBackAs(other func(*fullCA) caller) rule {
 		if err := v.equip(); err != nil {
 			return err
 		}
-		return v.door.knock(v)
+		return v.entryPoint.knock(v)
 	}}
 }
 
@@ -261,7 +261,7 @@ func (c *fullCA) beginRequests(begun *sync.WaitGroup, count int, path, contentTy
 	config := &tls.Config{RootCAs: c.web.Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "localhost"}
 
 	for range count {
-		conn, err := tls.Dial("tcp", c.doors.https, config)
+		conn, err := tls.Dial("tcp", c.listeners.https, config)
 		c.check(err)
 		c.afterwards(func() { conn.Close() })
 
@@ -305,7 +305,7 @@ var signTokenWithStoredSecret = rule{
 var readRequester = rule{
 	again: func(v *visit) error {
 		v.entriesBefore = v.ca.newestEntries(v.ca.front, 1)[0].Index
-		return v.door.knock(v)
+		return v.entryPoint.knock(v)
 	},
 	read: func(v *visit) string {
 		var requesters []string
@@ -322,7 +322,7 @@ var readRequester = rule{
 var readFirstRequester = rule{
 	again: func(v *visit) error {
 		v.holdIssued()
-		return v.door.knock(v)
+		return v.entryPoint.knock(v)
 	},
 	read: func(v *visit) string {
 		var evidence api.Evidence
@@ -356,13 +356,13 @@ var spendQuotas = rule{
 }
 
 func (v *visit) spendQuota() error {
-	if slices.Contains(personLogin, v.door) {
+	if slices.Contains(personLogin, v.entryPoint) {
 		_, _, err := v.startLogin()
 		return err
 	}
 
-	if len(v.passwords) == 0 && slices.Contains(invitations, v.door) {
+	if len(v.passwords) == 0 && slices.Contains(invitations, v.entryPoint) {
 		v.ca.check(v.equip())
 	}
-	return v.door.knock(v)
+	return v.entryPoint.knock(v)
 }

@@ -33,10 +33,10 @@ import (
 // come to the node front, which has the public URL. With SQLite these are the same.
 type fullCA struct {
 	*site.OnDevices
-	t     *story.T
-	front *site.Site
-	doors listenerAddresses // of front
-	web   *http.Client
+	t         *story.T
+	front     *site.Site
+	listeners listenerAddresses // of front
+	web       *http.Client
 
 	provider     *idp.Issuer // of pods, builds and single sign-on
 	manufacturer struct {
@@ -150,15 +150,15 @@ func (c *fullCA) startNodes(database string) {
 	newAddresses := func() listenerAddresses {
 		return listenerAddresses{ports.Addr(c.t), ports.Addr(c.t), ports.Addr(c.t), ports.Addr(c.t), ports.Addr(c.t), ports.Addr(c.t)}
 	}
-	c.doors = newAddresses()
+	c.listeners = newAddresses()
 	twoNodes := database != ""
 	if twoNodes {
 		c.Database = database
 	}
 
 	hsm := site.PlainHSM(c.t, filepath.Join(c.Dir, "hsm"))
-	tokens := "  members:\n" + hsm.Member("one") + hsm.Ceremony + "  backups:\n" + site.NewBackupToken(c.t, "far")
-	shared := strings.NewReplacer("@DIR@", c.Dir, "@HTTPS@", port(c.doors.https), "@HTTP@", port(c.doors.http),
+	tokens := "  members:\n" + hsm.HSM("one") + hsm.Ceremony + "  backups:\n" + site.NewBackupToken(c.t, "far")
+	shared := strings.NewReplacer("@DIR@", c.Dir, "@HTTPS@", port(c.listeners.https), "@HTTP@", port(c.listeners.http),
 		"@DATABASE@", c.Database, "@PROVIDER@", c.provider.URL)
 	c.Write("oidc.secret", idp.Secret)
 	c.Env = []string{"SSL_CERT_FILE=" + c.Write("provider.pem", string(certfile.PEM(c.provider.Certificate().Raw)))}
@@ -177,7 +177,7 @@ func (c *fullCA) startNodes(database string) {
 		c.HTTP = at.http
 	}
 
-	configure("front", c.doors)
+	configure("front", c.listeners)
 	c.Init()
 
 	// A server does not start while it can read an SO PIN. They are put back afterwards, for the ceremonies of the setup.
@@ -364,7 +364,7 @@ func (c *fullCA) change(patches map[string]string) {
 }
 
 func patched(document, patch string) string {
-	var into, from members
+	var into, from hsms
 	if json.Unmarshal([]byte(document), &into) != nil || json.Unmarshal([]byte(patch), &from) != nil {
 		return patch // only objects are merged
 	}

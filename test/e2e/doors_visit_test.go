@@ -24,8 +24,8 @@ import (
 
 // visit is one client at one door. It has keys and names of its own, so a rule that is applied to it leaves the others alone.
 type visit struct {
-	ca   *fullCA
-	door *door
+	ca         *fullCA
+	entryPoint *entryPoint
 
 	// What it asks for.
 	key       crypto.Signer // to be certified
@@ -54,10 +54,10 @@ type visit struct {
 	entriesBefore uint64 // the index of the newest entry before its last request
 }
 
-func (c *fullCA) newVisit(at *door, who caller) *visit {
+func (c *fullCA) newVisit(at *entryPoint, who caller) *visit {
 	c.visits++
 	v := &visit{
-		ca: c, door: at, caller: who,
+		ca: c, entryPoint: at, caller: who,
 		host: fmt.Sprintf("h%d.%s.example", c.visits, who.name), principal: "ci-" + who.name,
 		profile: "doors", tenant: "ours", keyStore: who.name,
 	}
@@ -67,17 +67,17 @@ func (c *fullCA) newVisit(at *door, who caller) *visit {
 }
 
 func (v *visit) newKey() crypto.Signer {
-	if v.door != nil && v.door.needsRSA {
+	if v.entryPoint != nil && v.entryPoint.needsRSA {
 		return must1(rsa.GenerateKey(rand.Reader, 2048))
 	}
 	return newECDSA(v.ca.t)
 }
 
 func (v *visit) equip() error {
-	if v.door.equip == nil {
+	if v.entryPoint.equip == nil {
 		return nil
 	}
-	return v.door.equip(v)
+	return v.entryPoint.equip(v)
 }
 
 func (v *visit) csr(key crypto.Signer, challenge string) []byte {

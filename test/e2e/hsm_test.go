@@ -54,7 +54,7 @@ func TestHSMLife(whole *testing.T) {
 	}
 
 	var (
-		m      hsmconfig.Member
+		m      hsmconfig.HSM
 		config string
 		text   string
 	)

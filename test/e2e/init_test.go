@@ -40,7 +40,7 @@ func (p *founded) path(name string) string { return filepath.Join(p.Dir, name) }
 
 // configure writes the settings, with these backup tokens and further sections.
 func (p *founded) configure(backups, more string) {
-	p.ConfigureMembers(p.tokens["alpha"] + p.tokens["beta"] + "  backup_dir: " + p.path("manifests") + "\n  backups:\n" + backups + more)
+	p.ConfigureHSMs(p.tokens["alpha"] + p.tokens["beta"] + "  backup_dir: " + p.path("manifests") + "\n  backups:\n" + backups + more)
 }
 
 // safeInit are the flags that make a safe CA, besides those for the officers alice and bob.
@@ -177,7 +177,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 	}
 
 	t.Step("the backup token replaces both HSMs", func() {
-		p.ConfigureMembers(p.tokens["far"])
+		p.ConfigureHSMs(p.tokens["far"])
 		replace := append([]string{"hsm", "replace", "--config", p.Config, "--member", "far"}, ledger...)
 		said := p.local(0, append(replace, "--request", p.path("replace.json"))...)
 		p.signFile(p.path("replace.json"))
@@ -204,7 +204,7 @@ func restoreFounded(whole *testing.T, t testing.TB, old *founded, manifests stri
 
 	p := &founded{OnDevices: site.NewOnDevices(whole)}
 	p.T = t
-	p.ConfigureMembers(tokenFolder.ReplaceAllString(old.tokens["far"], "SOFTHSM2_CONF: "+to+"/softhsm2.conf"))
+	p.ConfigureHSMs(tokenFolder.ReplaceAllString(old.tokens["far"], "SOFTHSM2_CONF: "+to+"/softhsm2.conf"))
 	for _, name := range []string{"alice.pem", "bob.pem", "ada.pem"} {
 		p.Write(name, string(must1(os.ReadFile(old.path(name)))))
 	}

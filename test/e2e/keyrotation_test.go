@@ -174,7 +174,7 @@ func TestKeysRotate(whole *testing.T) {
 	})
 	t.Step("the API brings a key back to all HSMs", func() {
 		var asked adminapi.Approval
-		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/keys/tls/rotate", members{"all_hsms": true}, &asked))
+		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/keys/tls/rotate", hsms{"all_hsms": true}, &asked))
 		s.Approve(asked.ID)
 		k := key("tls")
 		expect.Equal(t, "the key tls: Current", k.Current, 4)
@@ -276,7 +276,7 @@ func TestUsesAreCountedOnce(t *testing.T) {
 	s.Decided("key", "generate", "orders", "--purpose", "encryption")
 
 	const uses = 150
-	client, request := s.Client(), kmsapi.SealRequest{Key: "orders", Plaintext: []byte("text")}
+	client, request := s.Client(), kmsapi.Request{Key: "orders", Plaintext: []byte("text")}
 	for range uses {
 		must1(s.API(client, s.Token(), "POST", "/api/v1/sealing/seal", request, &struct{}{}))
 	}

@@ -27,8 +27,8 @@ import (
 
 const day = 24 * time.Hour
 
-// life is a CA on a movable clock, with clients of every kind.
-type life struct {
+// lifetime is a CA on a movable clock, with clients of every kind.
+type lifetime struct {
 	*site.Site
 	born      time.Time
 	firstRoot *x509.Certificate
@@ -38,10 +38,10 @@ type life struct {
 	dir       string
 }
 
-func newLife(t *testing.T) *life {
+func newLifetime(t *testing.T) *lifetime {
 	tier.Slow(t)
 
-	l := &life{Site: site.New(t), born: time.Now(), dir: t.TempDir()}
+	l := &lifetime{Site: site.New(t), born: time.Now(), dir: t.TempDir()}
 	l.UseMovableClock()
 	l.Start()
 	l.firstRoot = site.Certificate(t, filepath.Join(l.Dir, "root.pem"))
@@ -59,13 +59,13 @@ func newLife(t *testing.T) *life {
 	return l
 }
 
-func (l *life) asProgram(args ...string) string {
+func (l *lifetime) asProgram(args ...string) string {
 	l.T.Helper()
 	return l.Command(0, append(args, "--token-file", l.token)...)
 }
 
 // restartAt starts the server at a later time.
-func (l *life) restartAt(at time.Time) {
+func (l *lifetime) restartAt(at time.Time) {
 	l.T.Helper()
 	l.Stop()
 	args := l.Args
@@ -78,7 +78,7 @@ func (l *life) restartAt(at time.Time) {
 }
 
 // waiting returns the requests that wait for the officers. Only the server makes any.
-func (l *life) waiting() []adminapi.Approval {
+func (l *lifetime) waiting() []adminapi.Approval {
 	l.T.Helper()
 
 	var list adminapi.ApprovalList
@@ -96,7 +96,7 @@ func (l *life) waiting() []adminapi.Approval {
 }
 
 // approveAll has the officers approve what waits, and returns the successors that they created.
-func (l *life) approveAll() (successors []string) {
+func (l *lifetime) approveAll() (successors []string) {
 	l.T.Helper()
 	for _, a := range l.waiting() {
 		if result := l.Approve(a.ID); a.Action == admin.RotateIssuer {
@@ -107,7 +107,7 @@ func (l *life) approveAll() (successors []string) {
 }
 
 // warns expects an exit code of chancery status, and findings ("check subject") whose cure is a request that waits.
-func (l *life) warns(code int, findings ...string) {
+func (l *lifetime) warns(code int, findings ...string) {
 	l.T.Helper()
 
 	var status api.Status
@@ -119,17 +119,17 @@ func (l *life) warns(code int, findings ...string) {
 	for _, want := range findings {
 		if !slices.ContainsFunc(status.Findings, func(f api.Finding) bool {
 			return f.Check+" "+f.Subject == want &&
-				slices.ContainsFunc(waiting, func(a adminapi.Approval) bool { return strings.Contains(f.Cure, "approve sign "+a.ID) })
+				slices.ContainsFunc(waiting, func(a adminapi.Approval) bool { return strings.Contains(f.Remedy, "approve sign "+a.ID) })
 		}) {
 			l.T.Errorf("%s: no finding %q with its request: %+v", l.Now().Format(time.DateOnly), want, status.Findings)
 		}
 	}
 }
 
-func (l *life) roots() *x509.CertPool { return certfile.Pool(l.Published("/roots.pem")) }
+func (l *lifetime) roots() *x509.CertPool { return certfile.Pool(l.Published("/roots.pem")) }
 
 // verifies checks a chain for its whole life against the published roots, and against the first root alone while that is valid.
-func (l *life) verifies(ders [][]byte) (leaf, issuer *x509.Certificate) {
+func (l *lifetime) verifies(ders [][]byte) (leaf, issuer *x509.Certificate) {
 	l.T.Helper()
 
 	leaf = must1(x509.ParseCertificate(ders[0]))
@@ -155,14 +155,14 @@ func (l *life) verifies(ders [][]byte) (leaf, issuer *x509.Certificate) {
 	return leaf, issuer
 }
 
-func (l *life) fetch(req *http.Request) []byte {
+func (l *lifetime) fetch(req *http.Request) []byte {
 	resp := must1(await.Client.Do(req))
 	defer resp.Body.Close()
 	return must1(io.ReadAll(resp.Body))
 }
 
 // isGood asks the CRL and the responder that a certificate names.
-func (l *life) isGood(leaf, issuer *x509.Certificate) {
+func (l *lifetime) isGood(leaf, issuer *x509.Certificate) {
 	l.T.Helper()
 
 	await.Until(l.T, "the CRL is current", func() bool {
@@ -179,7 +179,7 @@ func (l *life) isGood(leaf, issuer *x509.Certificate) {
 }
 
 // byAPI gets a certificate as the program does, and returns what the command printed.
-func (l *life) byAPI() (leaf *x509.Certificate, out string) {
+func (l *lifetime) byAPI() (leaf *x509.Certificate, out string) {
 	l.T.Helper()
 	file := filepath.Join(l.T.TempDir(), "shop")
 	out = l.asProgram("cert", "issue", "shop.example.org", "--issuer", "issuing", "--out", file)
@@ -189,7 +189,7 @@ func (l *life) byAPI() (leaf *x509.Certificate, out string) {
 }
 
 // allClientsWork has every kind of client do its work.
-func (l *life) allClientsWork() {
+func (l *lifetime) allClientsWork() {
 	l.T.Helper()
 
 	l.account.HTTPClient = l.Client()
@@ -219,7 +219,7 @@ func TestTwentyFiveYears(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 
-	l := newLife(t)
+	l := newLifetime(t)
 	var successors []string
 	for at := l.born; at.Before(l.born.AddDate(26, 0, 0)); at = at.Add(350 * day) {
 		l.restartAt(at)
@@ -238,7 +238,7 @@ func TestTwentyFiveYears(t *testing.T) {
 func TestTwentyFiveYearsWithoutOfficers(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	l := newLife(t)
+	l := newLifetime(t)
 	l.allClientsWork()
 	issuer := must1(x509.ParseCertificate(l.Published("/ca/issuing.cer")))
 
@@ -277,7 +277,7 @@ func TestTwentyFiveYearsWithoutOfficers(t *testing.T) {
 // The server's request carries whole policies, so it follows what officers decide meanwhile.
 func TestTheRequestForASuccessor(t *testing.T) {
 	t.Parallel()
-	l := newLife(t)
+	l := newLifetime(t)
 	l.Command(0, "machine", "revoke", "shop", "--reason", "it would lose its access")
 	l.restartAt(l.born.AddDate(4, 0, 0))
 	first := l.waiting()
@@ -315,7 +315,7 @@ func TestTheRequestForASuccessor(t *testing.T) {
 // The successor and the server's certificate are then not valid yet.
 func TestASuccessorFromAClockThatRanAhead(t *testing.T) {
 	t.Parallel()
-	l := newLife(t)
+	l := newLifetime(t)
 	l.restartAt(l.born.AddDate(4, 0, 0))
 	l.approveAll()
 	l.restartAt(l.Now()) // now it takes a certificate of the successor
@@ -330,7 +330,7 @@ func TestASuccessorFromAClockThatRanAhead(t *testing.T) {
 func TestCertificatesThatNoVoteRenews(t *testing.T) {
 	t.Parallel()
 
-	l := newLife(t)
+	l := newLifetime(t)
 	client := filepath.Join(l.dir, "client")
 	l.Command(0, "cert", "issue", "app.lab.internal", "--profile", "tls-client", "--out", client)
 	l.Command(0, "machine", "add-certificate", "app", "--cert", client+".pem", "--role", "signer", "--lifetime", "8760h")

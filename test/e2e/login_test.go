@@ -106,7 +106,7 @@ func (p *past) loginThing() thing {
 			tokens[name] = "chl_" + rand.Text()
 			var code api.LoginCode
 			must1(p.API(p.Client(), "", "POST", "/api/v1/logins",
-				members{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(tokens[name]))), "device": name}, &code))
+				hsms{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(tokens[name]))), "device": name}, &code))
 			post := p.signedIn(p.nodes[1], "lee")
 			shown := post(url.Values{"code": {code.Code}})
 			ids[name] = regexp.MustCompile(`name="confirm" value="(\w+)"`).FindStringSubmatch(shown)[1]
@@ -125,8 +125,8 @@ func (p *past) loginThing() thing {
 func (p *past) signedIn(on *site.KMS, name string) func(url.Values) string {
 	var people adminapi.OfficerList
 	must1(p.API(p.Client(), p.Token(), "GET", "/api/v1/officers", nil, &people))
-	officer, _ := people.Roster.Officer(name)
-	entry := must1(sessions.EntryDigest(people.Roster, officer))
+	officer, _ := people.UserList.Officer(name)
+	entry := must1(sessions.EntryDigest(people.UserList, officer))
 	cookie := fmt.Sprintf("%x", sha256.Sum256([]byte(rand.Text())))
 	id := sessions.IDOf(cookie)
 	now := time.Now()

@@ -90,7 +90,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 			hashes(sha256.Sum256(ours), sha256.Sum256(theirs))
 		}
 
-		line, err := json.Marshal(members{"entry": e})
+		line, err := json.Marshal(hsms{"entry": e})
 		p.Check(err)
 		forged = append(append(forged, line...), '\n')
 	}
@@ -104,7 +104,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s comes back", word)
 		}
 	}
-	intruder.Fails("403", "transit/encrypt/orders", members{"plaintext": ""})
+	intruder.Fails("403", "transit/encrypt/orders", hsms{"plaintext": ""})
 	for _, key := range []string{"swapped", "unsigned"} {
 		p.app.Fails("NotFound", "GetPublicKey", toSign(key))
 	}
@@ -137,7 +137,7 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 			d.Back = append(d.Back, "service account thief is revoked")
 		},
 	} {
-		w, err := requests.ReadWarrantFile(honest)
+		w, err := requests.ReadSignedApprovalFile(honest)
 		p.Check(err)
 		var decided admin.RecoverParameters
 		p.Check(json.Unmarshal(w.Parameters, &decided))
@@ -148,11 +148,11 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 
 		w.Parameters, err = quorum.CanonicalParameters(text)
 		p.Check(err)
-		proposal, err := quorum.DecodeProposal(w.Warrant.Proposal)
+		proposal, err := quorum.DecodeProposal(w.SignedApproval.Proposal)
 		p.Check(err)
 
 		proposal.Parameters = quorum.ParametersDigest(w.Parameters)
-		w.Warrant.Proposal, err = proposal.Encode()
+		w.SignedApproval.Proposal, err = proposal.Encode()
 		p.Check(err)
 		changed := filepath.Join(t.TempDir(), "request.json")
 		p.Check(w.Save(changed))

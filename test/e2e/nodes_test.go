@@ -85,7 +85,7 @@ func TestNodes(t *testing.T) {
 	// The officers change on one node; the workers of the other are told, too.
 	ca.Approve(nil, "officer", "add", "officer-3", "--public", newOfficer(a, "officer-3"), "--role", "crypto-officer")
 	await.Until(t, "all workers know the new officer", func() bool {
-		for _, known := range append(rosters(a), rosters(b)...) {
+		for _, known := range append(userLists(a), userLists(b)...) {
 			if strings.Count(known, "\n") != 2 {
 				return false
 			}

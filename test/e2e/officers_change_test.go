@@ -24,8 +24,8 @@ func newOfficer(s *site.Site, name string) (public string) {
 	return file + ".pub"
 }
 
-// rosters returns the lines "roster …" of the account of each HSM member.
-func rosters(s *site.Site) (out []string) {
+// userLists returns the lines "roster …" of the account of each HSM member.
+func userLists(s *site.Site) (out []string) {
 	s.T.Helper()
 
 	files, err := filepath.Glob(filepath.Join(s.Dir, "journal", "*.mandates"))
@@ -98,7 +98,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 	}
 	count := func(want int) {
 		t.Helper()
-		for _, known := range rosters(s) {
+		for _, known := range userLists(s) {
 			if n := strings.Count(known, "\n"); n != want {
 				t.Errorf("a member knows %d rosters, want %d", n, want)
 			}

@@ -68,7 +68,7 @@ func TestOracleTDE(whole *testing.T) {
 	t.Step("heartbeats are not recorded", d.heartbeatsAreNotRecorded)
 
 	t.Step("heartbeats outlast the HSMs", d.hsmsAreLost)
-	t.Step("heartbeats outlast the server, and a decryption waits for it", d.serverIsAway)
+	t.Step("heartbeats outlast the server, and a decryption waits for it", d.serverIsUnavailable)
 	t.Step("heartbeats outlast the agent", d.agentRestarts)
 	t.Step("a disabled key fails the heartbeat", d.keyIsDisabled)
 	t.Step("the export has every object, and no value", d.isExported)
@@ -362,7 +362,7 @@ func (d *tde) hsmsAreLost() {
 	d.expect("the table key", tableKey, k.tableKey)
 }
 
-func (d *tde) serverIsAway() {
+func (d *tde) serverIsUnavailable() {
 	want := d.beat()
 	k := d.keys[1]
 	d.Stop()

@@ -18,8 +18,8 @@ func TestOwnKeys(t *testing.T) {
 	t.Parallel()
 	p := site.NewOnDevices(t)
 	p.Hsm, p.Others = site.PlainHSM(t, filepath.Join(p.Dir, "one")), site.PlainHSM(t,
-		filepath.Join(p.Dir, "two")).Member("two")+site.NativeYAML
-	p.ConfigureMembers(p.Hsm.Member("one") + p.Hsm.Ceremony + p.Others)
+		filepath.Join(p.Dir, "two")).HSM("two")+site.NativeYAML
+	p.ConfigureHSMs(p.Hsm.HSM("one") + p.Hsm.Ceremony + p.Others)
 	p.Init("--root-algorithm", "RSA-3072-SHA512", "--issuing-algorithm", "P-256-SHA384")
 	p.Start()
 	file := func(name string) string { return filepath.Join(p.Dir, name) }
@@ -77,7 +77,7 @@ func TestOwnKeys(t *testing.T) {
 
 	// A device that cannot take copies says so, and keeps saying so.
 	odd := site.Played(lookalike.Kryoptic, "")(t, file("odd"))
-	p.Others += odd.Member("odd") + p.Hsm.Ceremony
+	p.Others += odd.HSM("odd") + p.Hsm.Ceremony
 	p.Reconfigure()
 	p.VerifyAll()
 	if shown := p.Decide("hsm", "add", "odd"); shown.State != "failed" {

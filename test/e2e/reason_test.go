@@ -97,7 +97,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 			t.Fatal(err)
 		}
 
-		write(t, dir, "roster.json", must1(json.Marshal(list.Roster)))
+		write(t, dir, "roster.json", must1(json.Marshal(list.UserList)))
 		decide(2, "people", "roles", "dan", "--role", "auditor")
 		decide(2, "people", "change", "--file", in("roster.json"))
 		decide(2, "people", "remove", "dan")

@@ -24,7 +24,7 @@ import (
 const opensslTime = "Jan _2 15:04:05 2006 GMT"
 
 // A key signs a good release, and then a thief's. The compromise is dated between the two.
-func TestRecall(whole *testing.T) {
+func TestCompromise(whole *testing.T) {
 	tier.Real(whole)
 	whole.Parallel()
 	t := story.Of(whole)
@@ -90,7 +90,7 @@ func TestRecall(whole *testing.T) {
 	})
 
 	t.Step("a dry run lists what was signed since, and for whom", func() {
-		var found api.Recall
+		var found api.CompromiseImpact
 		if err := json.Unmarshal([]byte(revoke(afterGood, "--dry-run", "--json")), &found); err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func TestRecall(whole *testing.T) {
 }
 
 // The key is rotated before its signatures are recalled, so the thief's file is by a version that is no longer the current one.
-func TestRecallAfterRotation(t *testing.T) {
+func TestCompromiseAfterRotation(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 
@@ -206,7 +206,7 @@ func TestRecallAfterRotation(t *testing.T) {
 	bad, receipt := sign("stolen.txt")
 	rotate()
 
-	var found api.Recall
+	var found api.CompromiseImpact
 	if err := json.Unmarshal([]byte(revoke(0, "--key-name", "rec", "--since", since, "--dry-run", "--json")), &found); err != nil {
 		t.Fatal(err)
 	}

@@ -105,7 +105,7 @@ func (p *past) issueUnder(issuer string, key *ecdsa.PrivateKey) (one site.Issued
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"under.localhost"}}, key)
 	p.Check(err)
 	csr := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
-	body := members{"csr": string(csr), "profile": "tls-server", "issuer": issuer}
+	body := hsms{"csr": string(csr), "profile": "tls-server", "issuer": issuer}
 	_, err = p.API(p.Client(), p.Token(), "POST", "/api/v1/certificates", body, &one)
 	return one, err
 }
@@ -119,16 +119,16 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 		p.T.Errorf("a client of the lost issuer is told: %v", err)
 	}
 
-	const cure = "no CRL can show it.*chancery ca revoke local --cause cessationOfOperation"
-	p.says(1, "cert revoke "+one.Serial, "1 revoked", cure)
+	const remedy = "no CRL can show it.*chancery ca revoke local --cause cessationOfOperation"
+	p.says(1, "cert revoke "+one.Serial, "1 revoked", remedy)
 	p.says(0, "cert show "+one.Serial, "revoked")
-	p.says(1, "cert revoke "+one.Serial, "1 were already", cure)
-	p.says(1, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already", cure)
-	p.says(1, "cert revoke --reason keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 revoked", cure)
+	p.says(1, "cert revoke "+one.Serial, "1 were already", remedy)
+	p.says(1, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already", remedy)
+	p.says(1, "cert revoke --reason keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 revoked", remedy)
 
 	block, _ := pem.Decode([]byte(one.Certificate))
 	err := p.AcmeClient().RevokeCert(p.T.Context(), key, block.Bytes, acme.CRLReasonUnspecified)
-	if !regexp.MustCompile(cure).MatchString(fmt.Sprint(err)) {
+	if !regexp.MustCompile(remedy).MatchString(fmt.Sprint(err)) {
 		p.T.Errorf("an ACME client that revokes is told: %v", err)
 	}
 
@@ -139,11 +139,11 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 
 // withOtherKey returns a copy of a signed request whose checkpoint key is not the one that the officers saw.
 func (p *past) withOtherKey(request string) string {
-	w, err := requests.ReadWarrantFile(request)
+	w, err := requests.ReadSignedApprovalFile(request)
 	p.Check(err)
-	var parameters members
+	var parameters hsms
 	p.Check(json.Unmarshal(w.Parameters, &parameters))
-	parameters["checkpoint_key"].(members)["spki"], err = x509.MarshalPKIXPublicKey(newECDSA(p.T).Public())
+	parameters["checkpoint_key"].(hsms)["spki"], err = x509.MarshalPKIXPublicKey(newECDSA(p.T).Public())
 	p.Check(err)
 	w.Parameters, err = json.Marshal(parameters)
 	p.Check(err)
@@ -402,7 +402,7 @@ func (p *past) follow(code int, command string) {
 }
 
 // The backup token has only the first version of a sealing key, which was made after its designation.
-func TestP12CuresOfALostRoot(t *testing.T) {
+func TestP12RemediesOfALostRoot(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 

@@ -42,9 +42,9 @@ type optionCase struct {
 const voted = "voted"
 
 func optionCases() []optionCase {
-	const day, board = 24 * time.Hour, "ilo-7.lab.example"
-	const plain = "CN=" + board + " [dns:" + board + "]"
-	onlyCN := device.Named(board)
+	const day, approvals = 24 * time.Hour, "ilo-7.lab.example"
+	const plain = "CN=" + approvals + " [dns:" + approvals + "]"
+	onlyCN := device.Named(approvals)
 	ofFactory := device.Named("Laser Printer 400", "localhost", "npi_4f2a")
 	ofFactory.IPAddresses = []net.IP{net.ParseIP("169.254.1.1")}
 
@@ -71,7 +71,7 @@ func optionCases() []optionCase {
 		},
 		{
 			name: "names added to a common name", csr: onlyCN, ask: api.IssueRequest{Names: []string{"ILO-7", "10.0.0.7"}},
-			want: "CN=" + board + " [dns:" + board + " dns:ilo-7 ip:10.0.0.7]",
+			want: "CN=" + approvals + " [dns:" + approvals + " dns:ilo-7 ip:10.0.0.7]",
 		},
 		{
 			name: "names in place of a factory's", csr: ofFactory,
@@ -85,7 +85,7 @@ func optionCases() []optionCase {
 		{
 			name: "names and a lifetime that officers approve", csr: onlyCN,
 			ask:  api.IssueRequest{Profile: voted, Names: []string{"10.0.0.7"}, Lifetime: week, Reason: "a new board"},
-			want: "CN=" + board + " [dns:" + board + " ip:10.0.0.7]", lasts: 7 * day,
+			want: "CN=" + approvals + " [dns:" + approvals + " ip:10.0.0.7]", lasts: 7 * day,
 		},
 	}
 }

@@ -27,9 +27,9 @@ func TestPostgresRestart(t *testing.T) {
 	l := s.Load(8)
 	l.Begun()
 
-	for _, away := range []time.Duration{0, 7 * time.Second} {
+	for _, unavailable := range []time.Duration{0, 7 * time.Second} {
 		signal := syscall.SIGINT
-		if away > 0 {
+		if unavailable > 0 {
 			signal = syscall.SIGKILL // a commit is in progress, mostly
 		}
 
@@ -41,8 +41,8 @@ func TestPostgresRestart(t *testing.T) {
 
 		c.Stop(signal)
 		down := time.Now()
-		if away > 0 {
-			refusedFor(s, client, token, away-time.Since(down))
+		if unavailable > 0 {
+			refusedFor(s, client, token, unavailable-time.Since(down))
 		}
 
 		c.Start()

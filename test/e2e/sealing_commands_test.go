@@ -20,7 +20,7 @@ import (
 )
 
 // The commands of encryption exit with 0 only if they did what was asked.
-func TestSealingCommands(whole *testing.T) {
+func TestEncryptionCommands(whole *testing.T) {
 	tier.Real(whole)
 	whole.Parallel()
 	t := story.Of(whole)
@@ -64,7 +64,7 @@ func TestSealingCommands(whole *testing.T) {
 
 	var lines []string
 	for range 20 {
-		lines = append(lines, app.Do("transit/encrypt/orders", members{"plaintext": "aGk="}).Data["ciphertext"].(string))
+		lines = append(lines, app.Do("transit/encrypt/orders", hsms{"plaintext": "aGk="}).Data["ciphertext"].(string))
 	}
 	bound := app.Seals(1)
 	s.Decided("sealing", "rotate", "orders")

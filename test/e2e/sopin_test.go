@@ -89,11 +89,11 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 			return filepath.Join(filepath.Dir(regexp.MustCompile(`so_pin: file:(\S+)`).FindStringSubmatch(token)[1]), name)
 		}
 
-		var cures []func()
+		var remedies []func()
 		spoil := func(path string, with []byte) {
 			was := must1(os.ReadFile(path))
 			write(t, filepath.Dir(path), filepath.Base(path), with)
-			cures = append(cures, func() { write(t, filepath.Dir(path), filepath.Base(path), was) })
+			remedies = append(remedies, func() { write(t, filepath.Dir(path), filepath.Base(path), was) })
 		}
 
 		spoil(file(far, "softhsm2.conf"), []byte("directories.tokendir = "+t.TempDir()+"\n"))
@@ -122,8 +122,8 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 			}
 		}
 
-		for _, cure := range cures {
-			cure()
+		for _, remedy := range remedies {
+			remedy()
 		}
 		for _, id := range ids {
 			await.Until(t, id+" is done", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), id+", done") })

@@ -27,7 +27,7 @@ func counts(c *site.Counted, path string, from time.Time) string {
 	db := c.Database()
 	defer db.Close()
 
-	members, err := db.Cluster().Members(context.Background())
+	members, err := db.Cluster().HSMs(context.Background())
 	if err != nil {
 		c.T.Fatal(err)
 	}

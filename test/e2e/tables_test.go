@@ -101,8 +101,8 @@ func newExposedCA(full *fullCA) *exposedCA {
 		c.S.Stop()
 		c.S = c.front
 	}
-	c.HTTPS = c.doors.https
-	c.HTTP = c.doors.http
+	c.HTTPS = c.listeners.https
+	c.HTTP = c.listeners.http
 	settings := c.S.ReadFile(filepath.Join(c.Dir, "front.yaml"))
 	settings = regexp.MustCompile(`.*so_pin:.*\n`).ReplaceAllString(settings, "")
 	c.Config = c.Write("front.yaml", strings.Replace(settings, "ledger: {", "ledger: {sweep: 100ms, ", 1))
@@ -360,7 +360,7 @@ func (c *exposedCA) tryForgeries(when moment) {
 	genuine := strings.Split(c.desk.token, "_")
 	const id = "0123456789abcdef"
 	secret := strings.Repeat("5", len(genuine[2]))
-	verifier := admin.Machine{ID: id, Secret: [32]byte(hashOfText(secret))}.Subject()
+	verifier := admin.ServiceAccount{ID: id, Secret: [32]byte(hashOfText(secret))}.Subject()
 	adminToken := c.S.Token() + "0"
 	authorization := path.Base(c.unproven.AuthzURLs[0])
 

@@ -209,9 +209,9 @@ func checkVerdicts(t testing.TB, database string) {
 
 	dump := rawdb.Read(t, database)
 	for _, name := range slices.Sorted(maps.Keys(dump)) {
-		v, judged := verdicts[name]
+		v, evaluated := verdicts[name]
 		switch {
-		case !judged:
+		case !evaluated:
 			t.Errorf("the table %s has no verdict: protect it, tag it, or say in tables_verdicts_test.go why it is harmless", name)
 		case declared[name] != (v.guard == protectedTable):
 			t.Errorf("the verdict on the table %s and its noun disagree on whether it is protected", name)

@@ -84,7 +84,7 @@ func (l *lives) onlyGoneIsStopped(when string) {
 }
 
 // finding returns the cure of a finding ("check subject") of chancery status.
-func (l *lives) finding(kind, want string) (cure string) {
+func (l *lives) finding(kind, want string) (remedy string) {
 	l.T.Helper()
 	out, _ := l.Try("status", "--json")
 	var status api.Status
@@ -93,7 +93,7 @@ func (l *lives) finding(kind, want string) (cure string) {
 	if at < 0 {
 		l.T.Fatalf("%s: no finding %q in %s", kind, want, out)
 	}
-	return status.Findings[at].Cure
+	return status.Findings[at].Remedy
 }
 
 func (l *lives) setClocks(ahead time.Duration) {
@@ -166,12 +166,12 @@ func (l *lives) endsAreAnnouncedAndCured() {
 	travel(340 * day)
 	for _, one := range l.things {
 		if one.ends != never && one.ends != byDesign {
-			cure := strings.Fields(l.finding(one.kind, one.ends))
+			remedy := strings.Fields(l.finding(one.kind, one.ends))
 			if one.renew != nil {
 				one.renew()
 				continue
 			}
-			l.Approve(cure[slices.Index(cure, "sign")+1])
+			l.Approve(remedy[slices.Index(remedy, "sign")+1])
 		}
 	}
 

@@ -25,7 +25,7 @@ func TestSettingTheClockRaisesNoAlarm(whole *testing.T) {
 	s.OwnGenesis = true
 	s.UseMovableClock()
 	s.Start()
-	s.ApproveCeilings()
+	s.ApproveSigningLimits()
 	s.Stop()
 	s.MoveBehindSigner()
 	s.Start()

@@ -29,7 +29,7 @@ import (
 )
 
 var (
-	members  = []string{"alpha", "beta"}
+	hsms     = []string{"alpha", "beta"}
 	officers = [2]string{"officer-1", "officer-2"}
 )
 
@@ -181,7 +181,7 @@ hsm:
   members:
 `
 
-const memberSettings = `    - name: %[1]s
+const hsmSettings = `    - name: %[1]s
       module: %[2]s
       token: chancery-dev-%[1]s
       pin: file:%[3]s/pin
@@ -211,10 +211,10 @@ func (c *cluster) create() clients.CA {
 	// The signer's user cannot reach the cache in which the module is built.
 	module := filepath.Join(c.dir, "hsmfault.so")
 	program.Must(c.t, nil, "install", hsmfault.Build(c.t), module)
-	for _, name := range members {
+	for _, name := range hsms {
 		c.hsms[name] = hsmfault.New(c.t, c.controlFile(name))
 		control := strings.Replace(c.hsms[name].Env()[0], "=", ": ", 1)
-		text += fmt.Sprintf(memberSettings, name, module, filepath.Join(first.Dir, "hsm", name), control)
+		text += fmt.Sprintf(hsmSettings, name, module, filepath.Join(first.Dir, "hsm", name), control)
 	}
 	c.check(os.Mkdir(first.Dir, 0o700))
 	c.check(os.WriteFile(filepath.Join(first.Dir, "chancery.yaml"), []byte(text), 0o600))
@@ -225,7 +225,7 @@ func (c *cluster) create() clients.CA {
 	first.Start()
 	c.setUpFeatures(first)
 	if c.hasSigners() {
-		first.ApproveCeilings()
+		first.ApproveSigningLimits()
 	}
 	ca := c.describe(first)
 	first.Stop()
@@ -265,8 +265,8 @@ func (c *cluster) setUpFeatures(n *node) {
 // describe collects what the clients must know, and gives them a service account.
 func (c *cluster) describe(n *node) clients.CA {
 	const year = 365 * 86400
-	var app adminapi.Machine
-	account := adminapi.MachineRequest{Name: "app", Roles: []string{"encrypt", "decrypt"}, Lifetime: year}
+	var app adminapi.ServiceAccount
+	account := adminapi.ServiceAccountRequest{Name: "app", Roles: []string{"encrypt", "decrypt"}, Lifetime: year}
 	_, err := n.API(n.Client(), n.Token(), "POST", "/api/v1/machines", account, &app)
 	c.check(err)
 
@@ -301,7 +301,7 @@ func (c *cluster) copyFirstNodeTo(n *node) {
 // moveBehindSigners gives each node its own signer, which shares its disk and its clock.
 func (c *cluster) moveBehindSigners() {
 	program.Must(c.t, nil, "chown", "-R", site.ServerUser, filepath.Join(c.dir, "archive", "files"))
-	for _, name := range members {
+	for _, name := range hsms {
 		program.Must(c.t, nil, "chown", site.SignerUser, c.controlFile(name))
 	}
 

@@ -177,7 +177,7 @@ func cutLink(c *cluster, d drawn) (heal func()) {
 }
 
 func hangHSM(c *cluster, d drawn) (heal func()) {
-	names := choose(d, members[:1], members[1:], members)
+	names := choose(d, hsms[:1], hsms[1:], hsms)
 	c.report.note("it hits %v", names)
 	for _, name := range names {
 		c.hsms[name].Hang(hsmfault.Sign)

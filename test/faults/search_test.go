@@ -63,7 +63,7 @@ func search(c *cluster) {
 	}
 
 	c.calm()
-	c.judge()
+	c.evaluate()
 }
 
 // episode is a few faults that overlap. When it ends, all are healed and all nodes are ready.

@@ -17,8 +17,8 @@ import (
 	"chancery/test/kit/program"
 )
 
-// judge ends a run. The last fault is a calm ago.
-func (c *cluster) judge() {
+// evaluate ends a run. The last fault is a calm ago.
+func (c *cluster) evaluate() {
 	c.report.note("the verdict begins")
 	finished := c.clients.Finish()
 	c.checkHistory()
@@ -90,7 +90,7 @@ func (c *cluster) signatures() map[keyOnHSM]uint64 {
 	db := c.nodes[0].Database()
 	defer db.Close()
 
-	hsms, err := db.Cluster().Members(c.t.Context())
+	hsms, err := db.Cluster().HSMs(c.t.Context())
 	c.check(err)
 	keys, err := db.Cluster().Keys(c.t.Context())
 	c.check(err)
@@ -120,7 +120,7 @@ func (c *cluster) checkSurplus() {
 	c.check(os.WriteFile(file, []byte(counts), 0o600))
 	command := []string{"audit", "surplus", "--counts", file}
 	for _, other := range c.nodes[1:] {
-		for _, name := range members {
+		for _, name := range hsms {
 			command = append(command, "--journal", other.workerJournal(name))
 		}
 	}
@@ -160,7 +160,7 @@ func (c *cluster) findings() (all error) {
 		for _, f := range status.Findings {
 			recallsJump := f.Check == "clock-jumped" || f.Check == "clock-ran-ahead"
 			if !recallsJump || c.report.byKind[clockJump] == 0 {
-				all = errors.Join(all, fmt.Errorf("status of %s: %s", n, strings.Join([]string{f.Check, f.Text, f.Cure}, ": ")))
+				all = errors.Join(all, fmt.Errorf("status of %s: %s", n, strings.Join([]string{f.Check, f.Text, f.Remedy}, ": ")))
 			}
 		}
 	}

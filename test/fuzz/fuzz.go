@@ -109,7 +109,7 @@ func fuzzOne(ctx context.Context, o options, t target, b *binary, corpus string)
 	cmd.WaitDelay = 10 * time.Second
 
 	output, err := cmd.CombinedOutput()
-	return judge(t, string(output), err), output
+	return evaluate(t, string(output), err), output
 }
 
 var (
@@ -117,8 +117,8 @@ var (
 	failingInput = regexp.MustCompile(`Failing input written to testdata/fuzz/(\S+)`)
 )
 
-// judge reads what a target has printed. ended is the error of its process.
-func judge(t target, output string, ended error) result {
+// evaluate reads what a target has printed. ended is the error of its process.
+func evaluate(t target, output string, ended error) result {
 	res := result{Outcome: passed}
 	if all := executions.FindAllStringSubmatch(output, -1); all != nil {
 		res.Executions, _ = strconv.Atoi(all[len(all)-1][1])

@@ -84,11 +84,11 @@ func TestLoginInProduction(t *testing.T) {
 	run(0, "", "cert", "issue", "sso.example.lab", "--out", filepath.Join(dir, "sso"))
 
 	// They could be one of the officers, so nothing lets them submit a request.
-	const cure = "log in with a passkey"
-	run(4, cure, "key", "generate", "theirs")
-	run(4, cure, "cert", "issue", "sso.example.lab", "--profile", "guarded", "--out", filepath.Join(dir, "guarded"))
-	run(4, cure, "cert", "revoke", "--search", "example.lab", "--cause", "superseded")
-	run(4, cure, "sign", filepath.Join(dir, "secret"))
+	const remedy = "log in with a passkey"
+	run(4, remedy, "key", "generate", "theirs")
+	run(4, remedy, "cert", "issue", "sso.example.lab", "--profile", "guarded", "--out", filepath.Join(dir, "guarded"))
+	run(4, remedy, "cert", "revoke", "--search", "example.lab", "--cause", "superseded")
+	run(4, remedy, "sign", filepath.Join(dir, "secret"))
 	for _, page := range []string{"certificates/new", "approvals", "keys/new"} {
 		p.Contains(p.Fetch(page), "ith single sign-on", "ask an administrator to invite you")
 	}

@@ -40,7 +40,7 @@ func newProduction(t *testing.T, settings string, env ...string) production {
 	ca.Resolver = dns.Addr
 	ca.Env = env
 	ca.Hsm = site.PlainHSM(t, t.TempDir())
-	ca.ConfigureMembers(ca.Hsm.Member("one") + ca.Hsm.Ceremony)
+	ca.ConfigureHSMs(ca.Hsm.HSM("one") + ca.Hsm.Ceremony)
 	ca.Init()
 	ca.Others = settings
 	ca.Start()

@@ -24,10 +24,10 @@ import (
 )
 
 // once waits until member one is in a state.
-func once(p *site.OnDevices, state hsmstore.State) (m hsmapi.Member) {
+func once(p *site.OnDevices, state hsmstore.State) (m hsmapi.HSM) {
 	p.T.Helper()
 	await.Until(p.T, "the member is "+string(state), func() bool {
-		m = hsmapi.Member{}
+		m = hsmapi.HSM{}
 		p.Get("hsm/members/one", &m)
 		return m.State == state
 	})
@@ -156,7 +156,7 @@ func badDays(p *site.OnDevices) {
 	}
 
 	ctl.SetAbsent(true)
-	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Cure, "chancery doctor --hsm one") {
+	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Remedy, "chancery doctor --hsm one") {
 		p.T.Errorf("without its token: %+v", m)
 	}
 	p.Says(6, "not up", "hsm", "verify")
@@ -183,8 +183,8 @@ func secondKind(p *site.OnDevices) {
 		two.Module = filepath.Join(p.Dir, "libsofthsm2.so")
 		program.Must(p.T, nil, "install", site.SoftHSMModule, two.Module)
 	}
-	if p.Others = two.Member("two") + site.NativeYAML; once(p, hsmstore.Up).Replication == hsmstore.ReplicateNative {
-		p.Others = two.Member("two") + two.Ceremony
+	if p.Others = two.HSM("two") + site.NativeYAML; once(p, hsmstore.Up).Replication == hsmstore.ReplicateNative {
+		p.Others = two.HSM("two") + two.Ceremony
 	}
 
 	p.Reconfigure()
@@ -208,7 +208,7 @@ func TestInitOnSmallTwins(t *testing.T) {
 		return d
 	}
 
-	p.Hsm, p.Others = twin("left"), twin("right").Member("another")
+	p.Hsm, p.Others = twin("left"), twin("right").HSM("another")
 	p.Reconfigure()
 	if out := p.Init(); !regexp.MustCompile(`Key root +P-256 on one\n`).MatchString(out) {
 		t.Errorf("init must report the key root on the HSM one:\n%s", out)
@@ -221,7 +221,7 @@ func TestInitOnSmallTwins(t *testing.T) {
 	}
 	p.Says(1, "the device has no P-384 keys", "key", "generate", "large", "--algorithm", "P-384", "--members", "one")
 
-	p.Others += twin("third").Member("third")
+	p.Others += twin("third").HSM("third")
 	p.Reconfigure()
 	p.Act("hsm", "add", "third")
 	p.VerifyAll()

@@ -67,9 +67,9 @@ func TestDevices(t *testing.T) {
 			p := site.NewOnDevices(t)
 			p.Hsm = d.make(t, filepath.Join(p.Dir, "hsm"))
 			p.Bin = p.Hsm.Program(t, program.Chancery)
-			p.ConfigureMembers(p.Hsm.Member("one"))
+			p.ConfigureHSMs(p.Hsm.HSM("one"))
 			qualify(p, d.verdict, d.profile)
-			p.ConfigureMembers(p.Hsm.Member("one") + p.Hsm.Ceremony)
+			p.ConfigureHSMs(p.Hsm.HSM("one") + p.Hsm.Ceremony)
 			p.Init()
 			p.Start()
 			if got := p.Key("root").Attributes[0].GivenUp; strings.Join(got, ", ") != d.givenUp {

@@ -276,14 +276,14 @@ func stolenKey(d *site.Desk) {
 
 func expiredInTheNight(d *site.Desk) {
 	for _, name := range []string{"night.example.lab", "retired.example.lab"} {
-		for life := 2 * time.Second; ; life *= 2 { // a slow server refuses what has expired on its way
+		for lifetime := 2 * time.Second; ; lifetime *= 2 { // a slow server refuses what has expired on its way
 			ask := map[string]any{
-				"csr": must1(site.NewCSR(name)), "profile": "tls-server", "not_after": time.Now().Add(life).Truncate(time.Second),
+				"csr": must1(site.NewCSR(name)), "profile": "tls-server", "not_after": time.Now().Add(lifetime).Truncate(time.Second),
 			}
 			if _, err := d.S.API(d.S.Client(), d.S.Token(), "POST", "/api/v1/certificates", ask, nil); err == nil {
 				break
-			} else if life > time.Minute {
-				d.T.Fatalf("issuing a certificate that lives for %v: %v", life, err)
+			} else if lifetime > time.Minute {
+				d.T.Fatalf("issuing a certificate that lives for %v: %v", lifetime, err)
 			}
 		}
 	}

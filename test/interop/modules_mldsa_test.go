@@ -241,7 +241,7 @@ func TestInitCannotCopyToOpenCryptoki(t *testing.T) {
 		"--so-pin", openCryptokiSOPIN, "--change-pin", "--new-pin", "so-pin")
 	copying := p.Hsm
 	copying.More = "      so_pin: file:" + site.SecretFile(t, p.Dir, "so-pin", "so-pin") + "\n"
-	p.ConfigureMembers(first.Member("first") + first.Ceremony + copying.Member("one"))
+	p.ConfigureHSMs(first.HSM("first") + first.Ceremony + copying.HSM("one"))
 
 	out, code := program.Run(t, nil, p.Bin, p.InitArguments()...)
 	if code == 0 {
@@ -256,6 +256,6 @@ func TestInitCannotCopyToOpenCryptoki(t *testing.T) {
 		expect.Lacks(t, "the objects on token "+d.Token, objects, "chancery:")
 	}
 
-	p.ConfigureMembers(first.Member("first") + first.Ceremony + p.Hsm.Member("one"))
+	p.ConfigureHSMs(first.HSM("first") + first.Ceremony + p.Hsm.HSM("one"))
 	p.Init()
 }

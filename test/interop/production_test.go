@@ -107,7 +107,7 @@ func configure(p *site.Production, ceremony bool) {
 		}
 	}
 
-	p.ConfigureMembers(b.String())
+	p.ConfigureHSMs(b.String())
 }
 
 // refused runs serve, which has to end with a code and words.
@@ -190,7 +190,7 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 
 	// alice gets a passkey.
 	out, code := cli("admin.token", "officer", "list", "--json")
-	var v struct{ Roster quorum.Roster }
+	var v struct{ Roster quorum.UserList }
 	if err := json.Unmarshal([]byte(out), &v); code != 0 || err != nil {
 		t.Fatalf("officer list --json exits with %d, %v; want 0 and a roster: %s", code, err, out)
 	}

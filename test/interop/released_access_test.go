@@ -306,7 +306,7 @@ func clientsComeBack(whole *testing.T, s *site.Site) {
 	t.Step("certificates renew, and a blocked key stays so", func() { c.useCertificates(held) })
 	t.Step("devices enrol and renew", func() { c.useDevices(held) })
 	t.Step("SSH hosts enrol and renew, and revocations hold", func() { c.useSSH(held) })
-	t.Step("the officers approve the ceilings that the old policies need", s.ApproveCeilings)
+	t.Step("the officers approve the ceilings that the old policies need", s.ApproveSigningLimits)
 	t.Step("the archive is read and continued", func() { continuesArchive(c.KMS) })
 	if site.CanHaveSigner(t) {
 		t.Step("all clients are served behind a signer", func() { c.comeBackBehindSigner(held) })

@@ -115,7 +115,7 @@ func goesOn(s *site.Site) (ledger string) {
 	s.Start()
 	size, ledger := verify()
 	doesDailyWork(s)
-	s.ApproveCeilings()
+	s.ApproveSigningLimits()
 	s.Stop()
 	if now, same := verify(); now <= size || same != ledger {
 		s.T.Errorf("ledger %s had %d entries, and ledger %s has %d", ledger, size, same, now)

@@ -16,7 +16,7 @@ var denials = strings.Fields(`
 
 	AccountDoesNotExist BadAttestationStatement BadNonce BadSignatureAlgorithm RejectedIdentifier StatusForbidden Unauthorized
 
-	Denial ErrAccessEnded ErrExceeded ErrNotGranted ErrUnknownMachine TokenErrorf
+	Denial ErrAccessEnded ErrExceeded ErrNotGranted ErrUnknownServiceAccount TokenErrorf
 	ErrAltered ErrTampered Violation
 	ErrKeyBlocked ErrOtherFile ErrSignedByOther ErrSpent ErrUntrusted
 	ErrForeign ErrKeyStopped ErrOtherMessage ErrQuota ErrRate ErrRefused ErrReused ErrUnwitnessed ErrUsed ErrWeak errBadSig

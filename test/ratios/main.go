@@ -123,8 +123,8 @@ var goals = []struct {
 	{what: "memory of a worker, MB", name: "Idle", unit: "worker-MB", atMost: 20},
 }
 
-// judge prints the figures that have a goal.
-func judge(figures map[string]float64) {
+// evaluate prints the figures that have a goal.
+func evaluate(figures map[string]float64) {
 	fmt.Println()
 	for _, g := range goals {
 		v, measured := figures[g.name+" "+g.unit]
@@ -173,7 +173,7 @@ func main() {
 		fmt.Printf("%-49s %5.2f   (%.0f %s, %s %.0f %s)\n", c.what, v/limit, v, c.unit, c.limit, limit, c.limitUnit)
 	}
 
-	judge(figures)
+	evaluate(figures)
 }
 
 var cpus = regexp.MustCompile(`-\d+$`)

@@ -125,19 +125,19 @@ func newSSHKey() ssh.PublicKey {
 	return must(ssh.NewPublicKey(public))
 }
 
-// ceilingsAtSigner returns the digest that chancery-hsm status shows. That also fails if the signer has refused anything.
-func ceilingsAtSigner(p *site.WithSigner) string {
+// signingLimitsAtSigner returns the digest that chancery-hsm status shows. That also fails if the signer has refused anything.
+func signingLimitsAtSigner(p *site.WithSigner) string {
 	p.T.Helper()
 	return regexp.MustCompile(`(?m)^Ceilings +(\S+)$`).FindStringSubmatch(p.Signer(0, "status"))[1]
 }
 
-// expectCeilingsInStep checks that the signer has exactly the ceilings that the policies need.
-func expectCeilingsInStep(p *site.WithSigner) {
+// expectSigningLimitsInStep checks that the signer has exactly the ceilings that the policies need.
+func expectSigningLimitsInStep(p *site.WithSigner) {
 	p.T.Helper()
 
 	shown := p.Run(0, "hsm", "ceilings", "show")
 	expect.Contains(p.T, "hsm ceilings show", shown, "The signing limits allow what the policies need, and no more")
-	expect.Contains(p.T, "hsm ceilings show", shown, "Ceilings  "+ceilingsAtSigner(p))
+	expect.Contains(p.T, "hsm ceilings show", shown, "Ceilings  "+signingLimitsAtSigner(p))
 }
 
 // stampAtOnce asks for several timestamps at the same time, so that they share batches.
@@ -168,14 +168,14 @@ func stamp(server string, text byte) error {
 	return err
 }
 
-func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
+func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 	whole.Parallel()
 	p := site.NewWithSigner(whole)
 	t := story.Of(whole)
 	p.Found()
 
 	t.Step("a new CA has its ceilings without a vote", func() {
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 		p.Says(0, "certificates for up to 90d", "hsm", "ceilings", "show")
 		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "set-ceilings")
 
@@ -220,7 +220,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 
 		c := must(issue(p, "", "lab", labHost))
 		expect.Equal(t, "the years of the certificate", int(c.NotAfter.Sub(c.NotBefore).Hours()/24/365+0.5), 2)
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 	})
 
 	t.Step("requests outlast new colleagues", func() {
@@ -241,7 +241,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 
 		c := must(issue(p, "", "lab", labHost))
 		expect.Equal(t, "the years of the certificate", int(c.NotAfter.Sub(c.NotBefore).Hours()/24/365+0.5), 3)
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 	})
 
 	t.Step("an SSH role signs", func() {
@@ -320,7 +320,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		act(p, apply(p, "server/names", `{}`)...)
 		_, err = issue(p, "", "tls-server", bank)
 		expect.Outcome(t, "a foreign name without the list", err, "")
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 	})
 
 	t.Step("the server stops below a rate, also after its restart", func() {
@@ -391,12 +391,12 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 	})
 
 	t.Step("the signer has refused nothing, and the ledger verifies", func() {
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 		asRoot(p, 0, "audit", "verify")
 	})
 }
 
-func TestCeilingsAfterALoss(whole *testing.T) {
+func TestSigningLimitsAfterALoss(whole *testing.T) {
 	whole.Parallel()
 	b := newBackedUp(whole)
 	t := story.Of(whole)
@@ -408,26 +408,26 @@ func TestCeilingsAfterALoss(whole *testing.T) {
 		b.Start()
 
 		act(b.WithSigner, apply(b.WithSigner, "profiles/lab", labProfile("2y"))...)
-		before := ceilingsAtSigner(b.WithSigner)
+		before := signingLimitsAtSigner(b.WithSigner)
 		b.crash(2)
 		b.lose("database/*", "backups", "journal/*")
 		program.Must(t, nil, "mv", filepath.Join(b.Dir, "earlier"), filepath.Join(b.Dir, "backups"))
 		b.recover()
 		b.resume(2)
 
-		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(b.WithSigner), before)
+		expect.Equal(t, "the signer's ceilings", signingLimitsAtSigner(b.WithSigner), before)
 		b.Says(0, "profile lab (version 2)\n  nothing", "hsm", "ceilings", "show")
 		b.Act("hsm", "ceilings", "propose")
-		expectCeilingsInStep(b.WithSigner)
+		expectSigningLimitsInStep(b.WithSigner)
 	})
 
 	t.Step("a signer on an empty machine gets them from entry 0 and the officers' votes", func() {
-		before := ceilingsAtSigner(b.WithSigner)
+		before := signingLimitsAtSigner(b.WithSigner)
 		b.crash(2)
 		b.lose("database/*", "journal/*", "signer/*")
 		b.recover()
 		b.resume(2)
-		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(b.WithSigner), before)
+		expect.Equal(t, "the signer's ceilings", signingLimitsAtSigner(b.WithSigner), before)
 	})
 
 	t.Step("a restore begins a new ledger with those of the manifest's policies", func() {
@@ -438,7 +438,7 @@ func TestCeilingsAfterALoss(whole *testing.T) {
 		b.lose("database/*", "backups/*")
 		b.recover(manifests)
 		b.resume(1)
-		expectCeilingsInStep(b.WithSigner)
+		expectSigningLimitsInStep(b.WithSigner)
 		b.Says(0, "profile restored\n  certificates for up to 3y", "hsm", "ceilings", "show")
 	})
 }
@@ -458,7 +458,7 @@ func serversRequest(p *site.WithSigner) string {
 	return pending.Approvals[0].ID
 }
 
-func TestSignerWithoutCeilingsSignsNothing(t *testing.T) {
+func TestSignerWithoutSigningLimitsSignsNothing(t *testing.T) {
 	t.Parallel()
 	b := prepareBackups(t)
 	p := b.WithSigner
@@ -474,7 +474,7 @@ func TestSignerWithoutCeilingsSignsNothing(t *testing.T) {
 
 	p.StartSigner()
 	p.S = p.Serve()
-	expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(p), "none")
+	expect.Equal(t, "the signer's ceilings", signingLimitsAtSigner(p), "none")
 	_, err := issue(p, "", "tls-server", labHost)
 	expect.Error(t, "a certificate", err, "has no allowance")
 	status, _ := p.Try("status")
@@ -482,11 +482,11 @@ func TestSignerWithoutCeilingsSignsNothing(t *testing.T) {
 
 	expect.Equal(t, "the server's request", p.Approve(serversRequest(p)).State, "done")
 	p.Certificate("ceilings")
-	expectCeilingsInStep(p)
+	expectSigningLimitsInStep(p)
 }
 
 // With one user only the server checks, so that the officers can try their ceilings before they move over.
-func TestEveryNodeFollowsTheCeilings(t *testing.T) {
+func TestEveryNodeFollowsTheSigningLimits(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 

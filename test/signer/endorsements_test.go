@@ -41,7 +41,7 @@ func TestPeopleEncryptOnlyToEndorsedKeys(whole *testing.T) {
 
 	t.Step("and so is a share given", func() {
 		entry := p.NewToken("vault")
-		p.Members += strings.Replace(entry, "pin: file:"+p.TokenFile("vault", "pin"), "pin: \"shares:\"\n      role: offline", 1)
+		p.HSMs += strings.Replace(entry, "pin: file:"+p.TokenFile("vault", "pin"), "pin: \"shares:\"\n      role: offline", 1)
 		p.Reconfigure()
 		p.Act("hsm", "add", "vault")
 		p.Run(5, "hsm", "activate", "vault", "--reason", "a test", "--no-wait")

@@ -105,7 +105,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 	})
 
 	t.Step("an HSM joins, and neither service restarts", func() {
-		p.Members += p.NewToken("gamma")
+		p.HSMs += p.NewToken("gamma")
 		p.Reconfigure()
 		p.Act("hsm", "add", "gamma")
 		expect.Equal(t, "the state of gamma", stateOf(p, "gamma"), "up")
@@ -143,7 +143,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 	})
 
 	t.Step("an offline HSM joins, is activated by shares, and ends with the signer", func() {
-		p.Members += offlineToken(p, "vault")
+		p.HSMs += offlineToken(p, "vault")
 		p.Reconfigure()
 		p.Act("hsm", "add", "vault")
 

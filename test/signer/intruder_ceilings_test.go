@@ -86,19 +86,19 @@ func forgedTimestamp(at time.Time) (attributes, info []byte) {
 	return must(asn1.MarshalWithParams([]attribute{contentType, messageDigest}, "set")), info
 }
 
-// deliverCeilings hands the signer a change for which these people have voted, after an edit of its parameters.
-func (in *intruder) deliverCeilings(people []*admin.OfficerKey, change signlimit.Entries, edit func([]byte) []byte) error {
-	parameters := must(terms.With([]byte("{}"), terms.Terms{Ceilings: change}))
-	m := in.signedBy(people, admin.SetCeilings, parameters, quorum.SetCeilingsAct())
+// deliverSigningLimits hands the signer a change for which these people have voted, after an edit of its parameters.
+func (in *intruder) deliverSigningLimits(people []*admin.OfficerKey, change signlimit.Entries, edit func([]byte) []byte) error {
+	parameters := must(terms.With([]byte("{}"), terms.Terms{SigningLimits: change}))
+	m := in.signedBy(people, admin.SetSigningLimits, parameters, quorum.SetSigningLimitsAct())
 
-	d := protocol.Delivery{RosterChain: in.approved("none").RosterChain}
-	d.Resolutions = []quorum.Resolution{{Warrant: *m.Warrant, Parameters: edit(parameters)}}
+	d := protocol.Delivery{UserListChain: in.approved("none").UserListChain}
+	d.Resolutions = []quorum.Resolution{{SignedApproval: *m.SignedApproval, Parameters: edit(parameters)}}
 	return in.service().ask(protocol.OpDeliver, protocol.ServiceRequest{Delivery: &d}, nil)
 }
 
 // Threat (HSMs and officers): An intruder in the server asks for 100 years or a foreign name. Defence: the signer enforces signing
 // limits.
-func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
+func TestIntruderStaysBelowTheSigningLimits(whole *testing.T) {
 	whole.Parallel()
 
 	var wide signlimit.Entries // from the time when the profile lab allowed four years
@@ -106,7 +106,7 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 		p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole))
 		act(p, apply(p, "profiles/lab", labProfile("4y"))...)
 		p.Act("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
-		wide = ceilingsOf(p)
+		wide = signingLimitsOf(p)
 
 		act(p, apply(p, "profiles/lab", labProfile("2y"))...)
 		act(p, apply(p, "issuers/issuing", `{"ceiling": {"per_hour": 10}}`)...)
@@ -176,24 +176,24 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 
 	unchanged := func(parameters []byte) []byte { return parameters }
 	t.Step("an older ceiling does not come back", func() {
-		before := ceilingsAtSigner(in.WithSigner)
-		expect.Outcome(t, "delivering it", in.deliverCeilings(in.officers, wide, unchanged), "")
-		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(in.WithSigner), before)
+		before := signingLimitsAtSigner(in.WithSigner)
+		expect.Outcome(t, "delivering it", in.deliverSigningLimits(in.officers, wide, unchanged), "")
+		expect.Equal(t, "the signer's ceilings", signingLimitsAtSigner(in.WithSigner), before)
 		in.refused("three years", certificate(threeYears), "its end")
 	})
 
 	raised := signlimit.Entries{"profile lab": {Version: 9, Allowances: wide["profile lab"].Allowances}}
 	t.Step("only the officers raise a ceiling", func() {
-		renumber := func([]byte) []byte { return must(terms.With([]byte("{}"), terms.Terms{Ceilings: raised})) }
-		in.refused("an old ceiling with a new version", in.deliverCeilings(in.officers, wide, renumber), "not those that were signed")
+		renumber := func([]byte) []byte { return must(terms.With([]byte("{}"), terms.Terms{SigningLimits: raised})) }
+		in.refused("an old ceiling with a new version", in.deliverSigningLimits(in.officers, wide, renumber), "not those that were signed")
 
 		strangers := []*admin.OfficerKey{must(admin.NewOfficerKey("alice")), must(admin.NewOfficerKey("bob"))}
-		_ = in.deliverCeilings(strangers, raised, unchanged) // the signer passes over the decisions of another roster
+		_ = in.deliverSigningLimits(strangers, raised, unchanged) // the signer passes over the decisions of another roster
 		in.refused("three years", certificate(threeYears), "its end")
 	})
 
 	t.Step("a running worker sees the officers' change at once", func() {
-		expect.Outcome(t, "delivering it", in.deliverCeilings(in.officers, raised, unchanged), "")
+		expect.Outcome(t, "delivering it", in.deliverSigningLimits(in.officers, raised, unchanged), "")
 		expect.Outcome(t, "three years", certificate(threeYears), "")
 	})
 
@@ -238,7 +238,7 @@ func TestRepeatedInitSignsNoCertificate(t *testing.T) {
 	expect.Equal(t, "the number of issuers", len(must(db.CA().Issuers(t.Context()))), 1)
 }
 
-func TestIntruderGetsNothingFromASignerWithoutCeilings(t *testing.T) {
+func TestIntruderGetsNothingFromASignerWithoutSigningLimits(t *testing.T) {
 	t.Parallel()
 	in := takeOver(t, func(*site.WithSigner) {})
 	expect.ErrorIs(t, "losing the ceilings", os.Remove(filepath.Join(in.Folder.Journals(), "hsm-signer.ceilings")), nil)
@@ -262,8 +262,8 @@ func (in *intruder) workerOf(t testing.TB, keys []protocol.PinnedKey) *peer {
 	return w
 }
 
-func ceilingsOf(p *site.WithSigner) signlimit.Entries {
-	c := statelog.CeilingsOf(p.Folder)
+func signingLimitsOf(p *site.WithSigner) signlimit.Entries {
+	c := statelog.SigningLimitsOf(p.Folder)
 	defer c.Close()
 
 	set, _, err := c.Current()

@@ -58,18 +58,18 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 		}
 		expect.ErrorIs(t, "reading the journal", in.asServer(read(journal)), nil)
 
-		drop := protocol.ServiceRequest{Member: "alpha", Part: filepath.Base(journal)}
+		drop := protocol.ServiceRequest{HSM: "alpha", Part: filepath.Base(journal)}
 		in.refused("dropping the journal", in.service().ask(protocol.OpDropPart, drop, nil), "not a closed part")
 	})
 
 	t.Step("what is the operator's is not offered", func() {
-		_, err := in.launch(protocol.ServiceRequest{Member: "alpha", Command: protocol.DoctorCommand})
+		_, err := in.launch(protocol.ServiceRequest{HSM: "alpha", Command: protocol.DoctorCommand})
 		in.refused("a diagnosis", err, "the server cannot start")
 
 		c := must(in.ceremony("alpha", in.approved(quorum.RetireAct())))
 		in.refused("a new token", c.ask(protocol.CmdInit, protocol.InitToken{Label: "mine"}, nil), "for an operator's command")
 
-		_, err = in.ceremony("alpha", protocol.Mandate{Acts: []string{quorum.RetireAct()}, RosterChain: in.approved("x").RosterChain})
+		_, err = in.ceremony("alpha", protocol.Approval{Acts: []string{quorum.RetireAct()}, UserListChain: in.approved("x").UserListChain})
 		in.refused("a genesis", err, "genesis is over")
 	})
 
@@ -77,7 +77,7 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 		_, err := in.ceremony("alpha", in.signedBy(strangers, "retire-cluster", nil, quorum.RetireAct()))
 		in.refused("their warrant", err, "not those in force")
 
-		delivery := protocol.Delivery{RosterChain: in.signedBy(strangers, "retire-cluster", nil, "x").RosterChain}
+		delivery := protocol.Delivery{UserListChain: in.signedBy(strangers, "retire-cluster", nil, "x").UserListChain}
 		err = in.service().ask(protocol.OpDeliver, protocol.ServiceRequest{Delivery: &delivery}, nil)
 		in.refused("their roster", err, "older than those recorded for this token")
 
@@ -89,16 +89,16 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 	t.Step("a warrant is good once", func() {
 		key := protocol.KeyObject{ID: protocol.NewKeyID("once"), Name: "once", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 		key.Act = quorum.GenerateKeyAct(key.Name, "document", key.Algorithm, nil)
-		mandate := in.approved(key.Act)
+		approval := in.approved(key.Act)
 		generate := func() error {
-			return must(in.ceremony("alpha", mandate)).ask(protocol.CmdGenerate, []protocol.KeyObject{key}, nil)
+			return must(in.ceremony("alpha", approval)).ask(protocol.CmdGenerate, []protocol.KeyObject{key}, nil)
 		}
 
 		expect.ErrorIs(t, "the approved act", generate(), nil)
 		in.refused("the act again", generate(), "already carried out")
 
-		mandate.Session = "another"
-		_, err := in.ceremony("beta", mandate)
+		approval.Session = "another"
+		_, err := in.ceremony("beta", approval)
 		in.refused("the warrant on another HSM", err, "already used")
 	})
 
@@ -109,7 +109,7 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 		defer os.RemoveAll(shown)
 
 		pins := protocol.PINs{User: true}
-		w := must(in.launch(protocol.ServiceRequest{Member: "alpha", Command: protocol.WorkerCommand, PINs: pins}))
+		w := must(in.launch(protocol.ServiceRequest{HSM: "alpha", Command: protocol.WorkerCommand, PINs: pins}))
 		defer w.conn.Close()
 		err := w.ask(protocol.OpLoad, protocol.LoadRequest{Serial: in.serials["beta"]}, nil)
 		in.refused("alpha's PIN on beta", err, "has the label")
@@ -132,7 +132,7 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 
 	t.Step("no key is exported", func() {
 		export := protocol.Export{Key: root, WrappingKey: ownSPKI, Mechanism: protocol.ImportRSAAES, CAKeys: true}
-		c := must(in.ceremony("alpha", protocol.Mandate{}))
+		c := must(in.ceremony("alpha", protocol.Approval{}))
 		in.refused("an export without a vote", c.ask(protocol.CmdExport, export, nil), "needs the officers' signed approval")
 
 		c = must(in.ceremony("alpha", in.approved(export.Act())))
@@ -140,20 +140,20 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 	})
 
 	t.Step("an approved copy cannot be diverted", func() {
-		mandate := in.approved(quorum.RepairKeyAct("root", "beta"))
+		approval := in.approved(quorum.RepairKeyAct("root", "beta"))
 		types := []uint{keyalg.KeyTypeEC}
 
 		ownHop := []protocol.Hop{{Class: 3, Modulus: own.N.Bytes()}}
-		err := must(in.ceremony("alpha", mandate)).ask(protocol.CmdHopImport, ownHop, nil)
+		err := must(in.ceremony("alpha", approval)).ask(protocol.CmdHopImport, ownHop, nil)
 		in.refused("their own key as the target's", err, "does not come from an HSM")
 
 		ownTransport := protocol.NewKEKs{Transport: protocol.Transport{Modulus: own.N.Bytes()}, Types: types}
-		err = must(in.ceremony("beta", mandate)).ask(protocol.CmdNewKEKs, ownTransport, nil)
+		err = must(in.ceremony("beta", approval)).ask(protocol.CmdNewKEKs, ownTransport, nil)
 		in.refused("their own key as the source's", err, "does not come from an HSM")
 
 		// From here on the keys are exchanged as an honest server does it.
 		connect := func() (source, target *peer) {
-			source, target = must(in.ceremony("alpha", mandate)), must(in.ceremony("beta", mandate))
+			source, target = must(in.ceremony("alpha", approval)), must(in.ceremony("beta", approval))
 			ask := protocol.NewKEKs{Types: types}
 			var keks []protocol.WrappedKEK
 			expect.ErrorIs(t, "the transport key", source.ask(protocol.CmdTransport, struct{}{}, &ask.Transport), nil)
@@ -169,8 +169,8 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 		copies[0].Key.ID = protocol.KeyID{2}
 		in.refused("the root as a key for digests", target.ask(protocol.CmdUnwrap, copies, nil), "does not come from an HSM")
 
-		clear := protocol.ClearKey{Name: "root", Member: "beta", ID: root.ID}
-		err = must(in.ceremony("alpha", mandate)).ask(protocol.CmdClear, clear, nil)
+		clear := protocol.ClearKey{Name: "root", HSM: "beta", ID: root.ID}
+		err = must(in.ceremony("alpha", approval)).ask(protocol.CmdClear, clear, nil)
 		in.refused("clearing the good copy", err, "this is HSM alpha")
 	})
 

@@ -57,7 +57,7 @@ func takeOver(t *testing.T, before func(*site.WithSigner)) *intruder {
 	for _, k := range must(cluster.Keys(t.Context())) {
 		in.keys[k.Name] = k
 	}
-	for _, m := range must(cluster.Members(t.Context())) {
+	for _, m := range must(cluster.HSMs(t.Context())) {
 		in.serials[m.Name] = m.Serial
 	}
 	return in
@@ -161,7 +161,7 @@ func (in *intruder) pinned(name string) protocol.PinnedKey {
 func (in *intruder) worker(member string, keys ...protocol.PinnedKey) (w *peer, refused string) {
 	in.t.Helper()
 
-	w = must(in.launch(protocol.ServiceRequest{Member: member, Command: protocol.WorkerCommand, PINs: protocol.PINs{User: true}}))
+	w = must(in.launch(protocol.ServiceRequest{HSM: member, Command: protocol.WorkerCommand, PINs: protocol.PINs{User: true}}))
 	var reply protocol.LoadReply
 	if err := w.ask(protocol.OpLoad, protocol.LoadRequest{Ledger: in.ledger, Origin: in.origin, Keys: keys}, &reply); err != nil {
 		in.t.Fatal(err)
@@ -174,38 +174,38 @@ func (in *intruder) worker(member string, keys ...protocol.PinnedKey) (w *peer, 
 }
 
 // ceremony starts a ceremony process with both PINs.
-func (in *intruder) ceremony(member string, m protocol.Mandate) (*peer, error) {
-	q := protocol.ServiceRequest{Member: member, Command: protocol.CeremonyCommand, PINs: protocol.PINs{User: true, SO: true}}
+func (in *intruder) ceremony(member string, m protocol.Approval) (*peer, error) {
+	q := protocol.ServiceRequest{HSM: member, Command: protocol.CeremonyCommand, PINs: protocol.PINs{User: true, SO: true}}
 	c := must(in.launch(q))
-	return c, c.ask(protocol.CmdOpen, protocol.OpenCeremony{Mandate: m}, nil)
+	return c, c.ask(protocol.CmdOpen, protocol.OpenCeremony{Approval: m}, nil)
 }
 
 // approved returns the mandate of a request that the real officers have approved.
-func (in *intruder) approved(acts ...string) protocol.Mandate {
+func (in *intruder) approved(acts ...string) protocol.Approval {
 	return in.signedBy(in.officers, "generate-key", nil, acts...)
 }
 
 // signedBy returns the mandate of a request for which all of these people have voted, as if they were the officers.
-func (in *intruder) signedBy(people []*admin.OfficerKey, action string, parameters []byte, acts ...string) protocol.Mandate {
-	roster := quorum.Roster{Quorum: len(people)}
+func (in *intruder) signedBy(people []*admin.OfficerKey, action string, parameters []byte, acts ...string) protocol.Approval {
+	userList := quorum.UserList{Quorum: len(people)}
 	for _, key := range people {
-		roster.Officers = append(roster.Officers, must(key.Officer()))
+		userList.Officers = append(userList.Officers, must(key.Officer()))
 	}
 
 	ledger := [32]byte(must(hex.DecodeString(in.ledger)))
-	terms := admin.Terms{Ledger: ledger, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	terms := admin.Terms{Ledger: ledger, UserListDigest: userList.Digest(), PolicyDigest: userList.PolicyDigest()}
 	proposal := terms.Draft(action, acts, parameters, quorum.AdminToken, time.Now(), time.Hour)
 
-	w := &quorum.Warrant{Proposal: must(proposal.Encode()), Roster: roster}
+	w := &quorum.SignedApproval{Proposal: must(proposal.Encode()), UserList: userList}
 	for i, key := range people {
 		w.Votes = append(w.Votes, quorum.VoteRecord{
-			Officer: key.Name, SPKI: roster.Officers[i].SPKI, Decision: quorum.Approve,
+			Officer: key.Name, SPKI: userList.Officers[i].SPKI, Decision: quorum.Approve,
 			Signature: must(key.SignVote(quorum.Approve, w.Proposal)), Leaf: uint64(i),
 		})
 	}
 
-	chain := protocol.NewRosterChain(ledger, roster.Digest(), nil)
-	return protocol.Mandate{Acts: acts, Warrant: w, Session: rand.Text(), RosterChain: chain}
+	chain := protocol.NewUserListChain(ledger, userList.Digest(), nil)
+	return protocol.Approval{Acts: acts, SignedApproval: w, Session: rand.Text(), UserListChain: chain}
 }
 
 // refused expects that an attempt has failed for a reason, and that the signer tells the operator so.

@@ -29,16 +29,16 @@ import (
 )
 
 // signUnder is [intruder.signOn] with a warrant.
-func (in *intruder) signUnder(w *peer, key string, message []byte, warrant *terms.Warrant) error {
+func (in *intruder) signUnder(w *peer, key string, message []byte, signedApproval *terms.SignedApproval) error {
 	frame := protocol.SignFrame(1, in.keys[key].ID, 1_000_000, message)
-	_, err := w.exchange(protocol.SignWarrantedFrame(1, must(json.Marshal(warrant)), frame))
+	_, err := w.exchange(protocol.SignApprovedFrame(1, must(json.Marshal(signedApproval)), frame))
 	return err
 }
 
-// warrantBy returns the warrant of a request with these terms, for which all of these people have voted.
-func (in *intruder) warrantBy(people []*admin.OfficerKey, action string, t terms.Terms) *terms.Warrant {
+// signedApprovalBy returns the warrant of a request with these terms, for which all of these people have voted.
+func (in *intruder) signedApprovalBy(people []*admin.OfficerKey, action string, t terms.Terms) *terms.SignedApproval {
 	parameters := must(terms.With([]byte("{}"), t))
-	return &terms.Warrant{Votes: *in.signedBy(people, action, parameters, action).Warrant, Parameters: parameters}
+	return &terms.SignedApproval{Votes: *in.signedBy(people, action, parameters, action).SignedApproval, Parameters: parameters}
 }
 
 // certificateFor returns a TBSCertificate for a key, in the name of a CA. Unless it is changed, it is that of a CA for a year.
@@ -90,7 +90,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	approved.CA = "lab"
 	approved.Lifetime = period.Duration(365 * 24 * time.Hour)
 	forLab := terms.Terms{Certificates: []signlimit.Approved{approved}}
-	warrant := in.warrantBy(in.officers, admin.CrossSign, forLab)
+	signedApproval := in.signedApprovalBy(in.officers, admin.CrossSign, forLab)
 
 	t.Step("no CA without a warrant", func() {
 		for _, issuer := range []string{"root", "issuing"} {
@@ -98,16 +98,17 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		}
 
 		strangers := []*admin.OfficerKey{must(admin.NewOfficerKey("alice")), must(admin.NewOfficerKey("bob"))}
-		in.refused("the votes of strangers", in.signUnder(w, "root", labCA, in.warrantBy(strangers, admin.CrossSign, forLab)), "in force")
+		in.refused("the votes of strangers", in.signUnder(w, "root", labCA, in.signedApprovalBy(strangers, admin.CrossSign, forLab)),
+			"in force")
 
-		short := in.warrantBy(in.officers, admin.CrossSign, forLab)
+		short := in.signedApprovalBy(in.officers, admin.CrossSign, forLab)
 		short.Votes.Votes = short.Votes.Votes[:1]
 		in.refused("one vote", in.signUnder(w, "root", labCA, short), "not granted")
 	})
 
 	t.Step("a warrant is for nothing but its certificate", func() {
 		try := func(key crypto.PublicKey, issuer string, change func(*x509.Certificate)) error {
-			return in.signUnder(w, issuer, in.certificateFor(key, issuer, change), warrant)
+			return in.signUnder(w, issuer, in.certificateFor(key, issuer, change), signedApproval)
 		}
 		lab := in.publicKey("lab")
 
@@ -122,7 +123,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	})
 
 	t.Step("it is spent on the first bytes, for all HSMs and across a restart", func() {
-		expect.Outcome(t, "the approved certificate", in.signUnder(w, "root", labCA, warrant), "")
+		expect.Outcome(t, "the approved certificate", in.signUnder(w, "root", labCA, signedApproval), "")
 
 		in.StopSigner(syscall.SIGKILL)
 		w.conn.Close()
@@ -131,12 +132,12 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		beta, _ := in.worker("beta", keys...)
 
 		other := in.certificateFor(in.publicKey("lab"), "root", func(c *x509.Certificate) { c.SerialNumber.SetInt64(8) })
-		in.refused("other bytes", in.signUnder(beta, "root", other, warrant), "already used")
-		expect.Outcome(t, "the same bytes", in.signUnder(beta, "root", labCA, warrant), "")
+		in.refused("other bytes", in.signUnder(beta, "root", other, signedApproval), "already used")
+		expect.Outcome(t, "the same bytes", in.signUnder(beta, "root", labCA, signedApproval), "")
 	})
 
 	t.Step("the server's user cannot make the signer forget that", func() {
-		name := "spent-" + quorum.HexHash(quorum.ProposalHash(warrant.Votes.Proposal))
+		name := "spent-" + quorum.HexHash(quorum.ProposalHash(signedApproval.Votes.Proposal))
 		path := filepath.Join(in.Folder.Journals(), "hsm-signer.warrants", name)
 		expect.ErrorIs(t, "deleting the record", in.asServer(func() error { return os.Remove(path) }), os.ErrPermission)
 		expect.ErrorIs(t, "emptying it", in.asServer(func() error { return os.Truncate(path, 0) }), os.ErrPermission)
@@ -164,12 +165,12 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		var tree terms.Tree
 		must(tree.Add(attributesOf("one")))
 		must(tree.Add(attributesOf("two")))
-		release := in.warrantBy(in.officers, admin.SignRelease, terms.Terms{Signatures: must(tree.Signatures("signing release"))})
+		release := in.signedApprovalBy(in.officers, admin.SignRelease, terms.Terms{Signatures: must(tree.Signatures("signing release"))})
 		first := must(tree.Prove(*release, 0))
 
 		in.refused("an unapproved file", in.signOn(w, "release", attributesOf("evil")), "only with a signed approval")
 		in.refused("it under the approval of another", in.signUnder(w, "release", attributesOf("evil"), first), "not among the approved")
-		in.refused("it under the warrant of a CA", in.signUnder(w, "release", attributesOf("evil"), warrant), "for no signature")
+		in.refused("it under the warrant of a CA", in.signUnder(w, "release", attributesOf("evil"), signedApproval), "for no signature")
 		in.refused("a CA under that of a release", in.signUnder(w, "root", labCA, first), "for no certificate")
 
 		expect.Outcome(t, "the approved file", in.signUnder(w, "release", attributesOf("one"), first), "")

@@ -104,7 +104,7 @@ func foundWithOneUser(p *site.WithSigner) (ledger string) {
 	p.T.Helper()
 
 	giveTokensTo(p, "nobody")
-	p.ConfigureMembers(p.Members + "  backups:\n" + p.Backups + p.More)
+	p.ConfigureHSMs(p.HSMs + "  backups:\n" + p.Backups + p.More)
 	program.Must(p.T, nil, "chmod", "644", p.Config)
 	ledger = digestAfter(p.T, "Ledger ID", p.Init("--designate", "far"))
 
@@ -244,7 +244,7 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 		expect.Contains(t, "init after its last step", asRoot(p, 3, arguments...), "the services can be started")
 		p.StartSigner()
 		p.Start()
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 		p.Run(0, "hsm", "backup", "far", "--out", filepath.Join(p.Dir, "manifests"))
 		p.S.Stop()
 		p.StopSigner(syscall.SIGTERM)

@@ -141,7 +141,7 @@ func TestUpdatesOfABackupFollowAnOfflineHSM(t *testing.T) {
 	t.Parallel()
 	b := newBackedUp(t)
 
-	b.Members += offlineToken(b.WithSigner, "vault")
+	b.HSMs += offlineToken(b.WithSigner, "vault")
 	b.Reconfigure()
 	b.Act("hsm", "add", "vault")
 	b.Run(0, "backup")
@@ -219,7 +219,7 @@ func TestSingleProceduresWithASigner(whole *testing.T) {
 	t.Step("hsm replace", func() {
 		b.S.Stop()
 		b.StopSigner(syscall.SIGTERM)
-		b.Members = b.Backups
+		b.HSMs = b.Backups
 		b.Backups = ""
 		b.Reconfigure()
 

@@ -50,7 +50,7 @@ func newCSR(p *site.WithSigner, commonName string) string {
 	return p.Write("request.csr", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})))
 }
 
-func TestHonestServerCertifiesUnderWarrants(whole *testing.T) {
+func TestHonestServerCertifiesUnderSignedApprovals(whole *testing.T) {
 	whole.Parallel()
 	p := site.NewWithSigner(whole)
 	t := story.Of(whole)
@@ -125,7 +125,7 @@ func TestHonestServerCertifiesUnderWarrants(whole *testing.T) {
 	})
 
 	t.Step("the signer has refused nothing, and the ledger verifies", func() {
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 		asRoot(p, 0, "audit", "verify")
 	})
 }
@@ -140,7 +140,7 @@ func askToSign(p *site.WithSigner, args ...string) (id string, collect []string)
 	return found[2], append(slices.Clip(args), "--request", found[1])
 }
 
-func TestHonestServerSignsUnderWarrants(whole *testing.T) {
+func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 	whole.Parallel()
 	p := site.NewWithSigner(whole)
 	t := story.Of(whole)
@@ -199,7 +199,7 @@ func TestHonestServerSignsUnderWarrants(whole *testing.T) {
 	})
 
 	t.Step("the signer has refused nothing, and the ledger verifies", func() {
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 		asRoot(p, 0, "audit", "verify")
 	})
 }

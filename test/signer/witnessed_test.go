@@ -108,7 +108,7 @@ func TestKeySignsOnlyWhatWitnessesHaveSeen(whole *testing.T) {
 		_, shown := decide(p, demand(p, []string{"root", "release", "images"}, one, two)...)
 		expect.Contains(t, "the request", shown, "what is in the audit log and cosigned by 2 of these witnesses: "+one.Key())
 		p.Says(0, "it signs only what 2 of these have seen: one.example+", "key", "show", "release")
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 	})
 
 	t.Step("the keys sign files, batches, a CSR, and certificates under a warrant", func() {
@@ -167,7 +167,7 @@ func TestKeySignsOnlyWhatWitnessesHaveSeen(whole *testing.T) {
 	})
 
 	t.Step("the signer has refused nothing, and the log verifies", func() {
-		expectCeilingsInStep(p)
+		expectSigningLimitsInStep(p)
 		p.VerifyAll()
 	})
 }

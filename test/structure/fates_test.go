@@ -15,17 +15,17 @@ import (
 )
 
 // P12: anyone who adds a ledger operation or a projection says what becomes of it when the database is lost.
-func TestEveryRecordHasAFate(t *testing.T) {
+func TestEveryRecordHasARecoveryPolicy(t *testing.T) {
 	ops, rows := map[audit.Op]int{}, map[string]int{}
-	fates := recovery.NewTable(features.All())
-	for _, k := range fates.Kinds() {
+	recoveryPolicies := recovery.NewTable(features.All())
+	for _, k := range recoveryPolicies.Kinds() {
 		if k.What == "" || k.Recovery == 0 || k.Restore == 0 {
 			t.Errorf("the kind %q lacks a name or a fate", k.What)
 		}
 
 		for _, op := range k.Ops {
 			ops[op]++
-			rows, err := fates.DecisionRows(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
+			rows, err := recoveryPolicies.DecisionRows(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
 			if err != nil || (rows != nil) != (k.Recovery == recoverypolicy.Returns) {
 				t.Errorf("operation %s must be journaled if, and only if, %q return in a recovery (%v)", op, k.What, err)
 			}

@@ -13,7 +13,7 @@ import (
 
 // request is a parsed proposal: tags 1 to 10, each once and in order.
 type request struct {
-	ledger, roster     leaf.Hash
+	ledger, userList   leaf.Hash
 	action, requester  string
 	targets            [][]byte
 	notBefore, expires int64 // seconds since 1970
@@ -39,7 +39,7 @@ func readRequest(b []byte) (q request, err error) {
 		return q, errors.New("the proposal is not correctly encoded")
 	}
 
-	q = request{ledger: leaf.Hash(values[1]), roster: leaf.Hash(values[6]), action: string(values[2]), requester: string(values[7]),
+	q = request{ledger: leaf.Hash(values[1]), userList: leaf.Hash(values[6]), action: string(values[2]), requester: string(values[7]),
 		notBefore: int64(binary.BigEndian.Uint64(values[9])), expires: int64(binary.BigEndian.Uint64(values[10]))}
 	q.targets, err = leaf.List(values[4])
 	return q, err
@@ -74,8 +74,8 @@ func (v *verifier) approval(index uint64, l *leaf.Leaf) error {
 	hash, named := l.Hash(leaf.TagProposalHash)
 	p := s.Proposals[hash]
 	switch {
-	case v.rosters.why != "":
-		return bad(0, "%s", v.rosters.why)
+	case v.userLists.why != "":
+		return bad(0, "%s", v.userLists.why)
 	case !named || (p == nil) != (l.Op == leaf.OpProposal):
 		return bad(index, "its proposal is unknown or a duplicate")
 	}
@@ -114,11 +114,11 @@ func (v *verifier) propose(index uint64, l *leaf.Leaf, hash leaf.Hash) error {
 		return bad(index, "the proposal has a different hash")
 	case err != nil:
 		return bad(index, "%v", err)
-	case q.ledger != v.s.Ledger || v.rosters.by[q.roster] == nil:
+	case q.ledger != v.s.Ledger || v.userLists.by[q.userList] == nil:
 		return bad(index, "the proposal is for another audit log or other officers")
 	}
 
-	r := v.rosters.by[q.roster]
+	r := v.userLists.by[q.userList]
 	by, personal := l.Hash(leaf.TagOfficer)
 	switch {
 	case personal && !r.signed(by, asks, raw, l.Get(leaf.TagVote)):
@@ -146,7 +146,7 @@ func (v *verifier) vote(index uint64, l *leaf.Leaf, p *proposal) error {
 	}
 
 	q, err := readRequest(p.Raw)
-	r := v.rosters.by[q.roster].narrowedTo(p.Panel)
+	r := v.userLists.by[q.userList].narrowedTo(p.Panel)
 	switch {
 	case err != nil:
 		return bad(index, "%v", err)
@@ -186,11 +186,11 @@ func (v *verifier) grant(index uint64, l *leaf.Leaf, p *proposal, hash leaf.Hash
 	}
 
 	q, err := readRequest(p.Raw)
-	if err != nil || !q.inForce(l.Time, slack) || !v.stillCounts(l, q.roster) {
+	if err != nil || !q.inForce(l.Time, slack) || !v.stillCounts(l, q.userList) {
 		return bad(index, "a grant of a proposal that is not in force")
 	}
 
-	r := v.rosters.by[q.roster].narrowedTo(p.Panel)
+	r := v.userLists.by[q.userList].narrowedTo(p.Panel)
 	if r == nil { // an earlier run knew them, this export does not
 		return bad(index, "the export does not contain the officers of the grant")
 	}
@@ -199,7 +199,7 @@ func (v *verifier) grant(index uint64, l *leaf.Leaf, p *proposal, hash leaf.Hash
 	}
 
 	p.State, p.Grant = "approved", grant
-	v.s.Grants[grant] = newMandate(q.targets)
+	v.s.Grants[grant] = newApproval(q.targets)
 	v.s.Counts.Grants++
 	return nil
 }

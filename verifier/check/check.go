@@ -144,7 +144,7 @@ type verifier struct {
 		der   []byte
 		any   bool
 	}
-	rosters      rosters
+	userLists    userLists
 	before       leaf.Hash    // root of the entries before the current one; of a recovery
 	recovered    tree         // the tree that the last recovery continued from
 	beyond       []checkpoint // larger than the audit log: only a recovery explains them
@@ -273,7 +273,7 @@ func (v *verifier) begin() error {
 	}
 
 	v.notes = append(v.notes, v.newest)
-	if v.rosters, err = readRosters(v.f, g); err != nil {
+	if v.userLists, err = readUserLists(v.f, g); err != nil {
 		return err
 	}
 

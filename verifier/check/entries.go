@@ -371,8 +371,8 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 	switch l.Op {
 	case leaf.OpProposal, leaf.OpVote, leaf.OpGrant, leaf.OpGrantResult, leaf.OpProposalEnd:
 		return v.approval(index, l)
-	case leaf.OpRoster:
-		return v.rosterChange(index, l)
+	case leaf.OpUserList:
+		return v.userListChange(index, l)
 	case leaf.OpReport:
 		report, _ := l.Hash(leaf.TagArtefact)
 		return v.matchFiles(index, report)
@@ -388,9 +388,9 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 	case leaf.OpKeyExport:
 		needs = true
 		s.Exported = append(s.Exported, Export{Entry: index, Key: l.Text(leaf.TagKeyName)})
-	case leaf.OpMemberAdd:
+	case leaf.OpHSMAdd:
 		needs = true
-		delete(s.Members, l.Text(leaf.TagMember))
+		delete(s.HSMs, l.Text(leaf.TagHSM))
 	case leaf.OpKeyDestroy:
 		needs = true
 		if named {
@@ -402,16 +402,16 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 			return bad(index, "a key that is %q becomes %.20q", was, state)
 		}
 		s.KeyStates[key] = state
-	case leaf.OpMemberState: // removing an HSM permanently needs a grant; the other changes are protective
+	case leaf.OpHSMState: // removing an HSM permanently needs a grant; the other changes are protective
 		needs = state == "removed" || state == "retired"
-		member := l.Text(leaf.TagMember)
-		if was := s.Members[member]; state != "" && was != state && (was == "removed" || was == "retired") {
+		member := l.Text(leaf.TagHSM)
+		if was := s.HSMs[member]; state != "" && was != state && (was == "removed" || was == "retired") {
 			return bad(index, "an HSM that was %s is %.20q again", was, state)
 		} else if state != "" { // else its SO PIN was split
-			s.Members[member] = state
+			s.HSMs[member] = state
 		}
 		s.Retired = s.Retired || state == "retired"
-	case leaf.OpMachine:
+	case leaf.OpServiceAccount:
 		needs = state == "renewed"
 	case leaf.OpBackup: // a manifest alone reveals nothing
 		needs = named || state != ""
@@ -439,7 +439,7 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		}
 	case leaf.OpRecovery:
 		needs = true
-		if l.Get(leaf.TagWarrant) != nil {
+		if l.Get(leaf.TagSignedApproval) != nil {
 			if err := v.recovery(index, l); err != nil {
 				return err
 			}

@@ -37,10 +37,10 @@ type Step struct {
 
 // Authorities are the CAs and the officers, as the server names them.
 type Authorities struct {
-	Issuers [][]byte `json:"issuers"`
-	Rosters struct {
-		Base    folder.Roster         `json:"base"`
-		Changes []folder.RosterChange `json:"changes"`
+	Issuers   [][]byte `json:"issuers"`
+	UserLists struct {
+		Base    folder.UserList         `json:"base"`
+		Changes []folder.UserListChange `json:"changes"`
 	} `json:"rosters"`
 }
 
@@ -91,7 +91,7 @@ func (f *Follower) NeedsAuthorities(entries [][]byte) bool {
 
 		issuer, named := l.Hash(leaf.TagIssuer)
 		_, known := f.v.issuers[issuer]
-		if l.Op == leaf.OpRoster || named && !known {
+		if l.Op == leaf.OpUserList || named && !known {
 			return true
 		}
 	}
@@ -208,7 +208,7 @@ func (f *Follower) supply(step Step) error {
 	v := &f.v
 	if a := step.Authorities; a != nil {
 		g, _, _, _ := leaf.GenesisOf(f.genesis) // begin has checked it
-		v.rosters = newRosters(folder.Rosters{Roster: a.Rosters.Base, Changes: a.Rosters.Changes}, g)
+		v.userLists = newUserLists(folder.UserLists{UserList: a.UserLists.Base, Changes: a.UserLists.Changes}, g)
 
 		v.issuers = map[leaf.Hash]issuer{}
 		v.byHash = map[leaf.Hash]*issuer{}

@@ -76,8 +76,8 @@ func stepsOf(t testing.TB, f *folder.Folder) (steps []check.Step) {
 	}
 
 	var authorities check.Authorities
-	rosters := must(f.Rosters())
-	authorities.Rosters.Base, authorities.Rosters.Changes = rosters.Roster, rosters.Changes
+	userLists := must(f.UserLists())
+	authorities.UserLists.Base, authorities.UserLists.Changes = userLists.UserList, userLists.Changes
 	for _, issuer := range allRecords(f.Issuers()) {
 		authorities.Issuers = append(authorities.Issuers, issuer.Value)
 	}

@@ -23,8 +23,8 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// laterRoster adds a roster with passkeys and groups to a file of rosters.
-func laterRoster(f *testing.F, first []byte) []byte {
+// laterUserList adds a roster with passkeys and groups to a file of rosters.
+func laterUserList(f *testing.F, first []byte) []byte {
 	f.Helper()
 
 	b, err := os.ReadFile("../../admin/testdata/vectors.json")
@@ -81,10 +81,10 @@ func FuzzRun(f *testing.F) {
 		seed("chancery/roster.json"), seed("chancery/checkpoints"), []byte(`{}`),
 		record(3, "chancery/evidence/v1\n"), record(3, "\x00\x78"+strings.Repeat("\x00", 35)+"\x01x"))
 	f.Add(entries, seed("chancery/certificates.bin"), seed("chancery/crls.bin"), seed("chancery/issuers.bin"), seed("chancery/orphans.bin"),
-		laterRoster(f, seed("chancery/roster.json")), seed("chancery/checkpoints"), []byte(`{}`), []byte{}, []byte{})
+		laterUserList(f, seed("chancery/roster.json")), seed("chancery/checkpoints"), []byte(`{}`), []byte{}, []byte{})
 
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)) // the same content has the same seal, as fuzzing wants
-	f.Fuzz(func(t *testing.T, entries, certs, crls, issuers, orphans, roster, notes, state, evidence, openings []byte) {
+	f.Fuzz(func(t *testing.T, entries, certs, crls, issuers, orphans, userList, notes, state, evidence, openings []byte) {
 		dir := t.TempDir()
 		put := func(name string, b []byte) {
 			path := filepath.Join(dir, name)
@@ -95,7 +95,7 @@ func FuzzRun(f *testing.F) {
 
 		origin, size := seal(t, key, entries, put)
 		for name, b := range map[string][]byte{
-			"certificates.bin": certs, "crls.bin": crls, "issuers.bin": issuers, "orphans.bin": orphans, "roster.json": roster,
+			"certificates.bin": certs, "crls.bin": crls, "issuers.bin": issuers, "orphans.bin": orphans, "roster.json": userList,
 			"checkpoints": notes,
 		} {
 			put("chancery/"+name, b)

@@ -8,15 +8,15 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// mandate is what a grant allows, and how much of it was used.
-type mandate struct {
+// approval is what a grant allows, and how much of it was used.
+type approval struct {
 	Acts  []string     `json:"acts"`
 	Used  map[int]bool `json:"used,omitempty"` // by index in Acts: the acts that count once
 	Ended bool         `json:"ended,omitempty"`
 }
 
-func newMandate(acts [][]byte) *mandate {
-	m := &mandate{Used: map[int]bool{}}
+func newApproval(acts [][]byte) *approval {
+	m := &approval{Used: map[int]bool{}}
 	for _, a := range acts {
 		m.Acts = append(m.Acts, string(a))
 	}
@@ -66,7 +66,7 @@ type act struct {
 
 // actsOf lists the acts of which one has to appear in the grant; none: the grant need not name what the entry does.
 func actsOf(l *leaf.Leaf) []act {
-	name, member, serial := l.Text(leaf.TagKeyName), l.Text(leaf.TagMember), l.Text(leaf.TagSerialNumber)
+	name, member, serial := l.Text(leaf.TagKeyName), l.Text(leaf.TagHSM), l.Text(leaf.TagSerialNumber)
 	recipient, state := l.Text(leaf.TagRecipient), l.Text(leaf.TagState)
 	purpose := ""
 	if n, _ := l.Uint(leaf.TagPurpose); n < uint64(len(purposes)) {
@@ -79,7 +79,7 @@ func actsOf(l *leaf.Leaf) []act {
 	any := func(words ...string) act { return act{words: words} }
 
 	// with a role joining is a different act
-	joins := act{words: []string{"add-member", member, serial}, once: l.Op == leaf.OpMemberAdd, whole: true}
+	joins := act{words: []string{"add-member", member, serial}, once: l.Op == leaf.OpHSMAdd, whole: true}
 	if role := l.Text(leaf.TagRole); role != "" && joins.once {
 		joins.words = append(joins.words, role)
 	}
@@ -97,7 +97,7 @@ func actsOf(l *leaf.Leaf) []act {
 		return []act{once("export-key", name, key.String(), recipient)}
 	case leaf.OpKeyDestroy:
 		return []act{any("destroy-key", name, key.String())}
-	case leaf.OpMemberAdd:
+	case leaf.OpHSMAdd:
 		return []act{joins}
 	case leaf.OpPolicy:
 		digest, _ := l.Hash(leaf.TagSubject)
@@ -125,7 +125,7 @@ func actsOf(l *leaf.Leaf) []act {
 		issuer, _ := l.Hash(leaf.TagIssuer)
 		cert, _ := l.Hash(leaf.TagArtefact)
 		return []act{{words: []string{"renew-issuer", l.Text(leaf.TagIssuerName), issuer.String(), cert.String()}, once: true, whole: true}}
-	case leaf.OpMachine: // its entry names the service account by a digest, so only the number of such entries is compared
+	case leaf.OpServiceAccount: // its entry names the service account by a digest, so only the number of such entries is compared
 		return []act{once("renew-machine")}
 	case leaf.OpRecovery:
 		return []act{any("recover-ledger")}
@@ -134,7 +134,7 @@ func actsOf(l *leaf.Leaf) []act {
 			return []act{any("recover-ledger")}
 		}
 		return []act{any("recover-ledger"), any("restore"), any("revoke-certificates"), once("revoke-issuer")}
-	case leaf.OpMemberState:
+	case leaf.OpHSMState:
 		switch state {
 		case "removed":
 			return []act{any("remove-member", member, serial)}
@@ -162,7 +162,7 @@ var purposes = [...]string{
 }
 
 // allow reports whether the grant is for what an entry does, and uses it.
-func (m *mandate) allow(l *leaf.Leaf) bool {
+func (m *approval) allow(l *leaf.Leaf) bool {
 	if m.Ended {
 		return false
 	}
@@ -175,7 +175,7 @@ func (m *mandate) allow(l *leaf.Leaf) bool {
 	return wanted == nil
 }
 
-func (m *mandate) use(a act) bool {
+func (m *approval) use(a act) bool {
 	for i, w := range a.words {
 		a.words[i] = word(w)
 	}
@@ -203,7 +203,7 @@ func word(w string) string {
 
 // signsCA reports whether the grant is for the certificate of a CA. Entries do not have the
 // names that the act has.
-func (m *mandate) signsCA() bool {
+func (m *approval) signsCA() bool {
 	return m != nil && slices.ContainsFunc(m.Acts, func(a string) bool {
 		return strings.HasPrefix(a, "sign-root ") || strings.HasPrefix(a, "sign-ca ") || strings.HasPrefix(a, "cross-sign ")
 	})

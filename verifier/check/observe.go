@@ -16,8 +16,8 @@ type Entry struct {
 	Key leaf.Hash
 	// Certificate is the DER of the certificate that a done entry records, or nil.
 	Certificate []byte
-	// Roster is set if the entry puts a user list into force, as entry 0 does.
-	Roster *folder.Roster
+	// UserList is set if the entry puts a user list into force, as entry 0 does.
+	UserList *folder.UserList
 	// Officer is the name of the person who signed a request or a vote.
 	Officer string
 	// Request is what the entry asks of the officers, or what they decided without a server, as for a recovery.
@@ -78,9 +78,9 @@ func (v *verifier) observe(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 	switch {
 	case l.Kind == leaf.Done && l.Op == leaf.OpCertificate:
 		e.Certificate = v.observed
-	case l.Op == leaf.OpGenesis || l.Op == leaf.OpRoster:
-		if r := v.rosters.by[v.s.Roster]; r != nil && v.rosters.why == "" {
-			e.Roster = &r.Roster
+	case l.Op == leaf.OpGenesis || l.Op == leaf.OpUserList:
+		if r := v.userLists.by[v.s.UserList]; r != nil && v.userLists.why == "" {
+			e.UserList = &r.UserList
 		}
 	case l.Op == leaf.OpProposal || l.Op == leaf.OpVote:
 		e.Officer = v.signerOf(l)
@@ -112,8 +112,8 @@ func (v *verifier) requestIn(l *leaf.Leaf) *Request {
 	case leaf.OpProposal:
 		raw = l.Get(leaf.TagProposal)
 	case leaf.OpRecovery, leaf.OpReplace, leaf.OpRestore:
-		if warrant, _ := leaf.List(l.Get(leaf.TagWarrant)); len(warrant) > 0 {
-			raw, votes = warrant[0], warrant[1:]
+		if signedApproval, _ := leaf.List(l.Get(leaf.TagSignedApproval)); len(signedApproval) > 0 {
+			raw, votes = signedApproval[0], signedApproval[1:]
 		}
 	}
 	if raw == nil {
@@ -121,7 +121,7 @@ func (v *verifier) requestIn(l *leaf.Leaf) *Request {
 	}
 
 	q, err := readRequest(raw)
-	officers := v.rosters.by[q.roster]
+	officers := v.userLists.by[q.userList]
 	if err != nil || officers == nil {
 		return nil
 	}
@@ -146,5 +146,5 @@ func (v *verifier) signerOf(l *leaf.Leaf) string {
 	if err != nil || !signed {
 		return ""
 	}
-	return v.rosters.by[q.roster].keys[by].officer
+	return v.userLists.by[q.userList].keys[by].officer
 }

@@ -41,7 +41,7 @@ func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
 	}
 
 	act := fmt.Sprintf("recover-ledger %d %s %d %d", index, v.before, kept, known)
-	err := v.fileWarrant(index, l, func(q request) bool {
+	err := v.fileSignedApproval(index, l, func(q request) bool {
 		return q.action == "recover-ledger" && len(q.targets) == 1 && string(q.targets[0]) == act
 	})
 	if err != nil {
@@ -53,9 +53,9 @@ func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
 	return nil
 }
 
-// fileWarrant checks an approval that the officers in force signed without a server, and notes its grant.
-func (v *verifier) fileWarrant(index uint64, l *leaf.Leaf, fits func(request) bool) error {
-	items, q, err := warrantIn(index, l)
+// fileSignedApproval checks an approval that the officers in force signed without a server, and notes its grant.
+func (v *verifier) fileSignedApproval(index uint64, l *leaf.Leaf, fits func(request) bool) error {
+	items, q, err := signedApprovalIn(index, l)
 	if err != nil {
 		return err
 	}
@@ -70,27 +70,27 @@ func (v *verifier) fileWarrant(index uint64, l *leaf.Leaf, fits func(request) bo
 	switch {
 	case !fits(q):
 		return bad(index, "its signed approval is for something else, not for continuing from the entries before it")
-	case q.ledger != v.s.Ledger || q.roster != v.s.Roster:
+	case q.ledger != v.s.Ledger || q.userList != v.s.UserList:
 		return bad(index, "its signed approval is for another audit log or other officers")
-	case v.rosters.why != "":
-		return bad(0, "%s", v.rosters.why)
-	case l.Time/1_000_000 < q.notBefore || l.Time/1_000_000 > q.expires+int64(warrantSlack/time.Second):
+	case v.userLists.why != "":
+		return bad(0, "%s", v.userLists.why)
+	case l.Time/1_000_000 < q.notBefore || l.Time/1_000_000 > q.expires+int64(signedApprovalSlack/time.Second):
 		return bad(index, "its signed approval was not in force")
 	case leaf.Digest("grant", hash[:], places) != grant:
 		return bad(index, "its grant is not that of its signed approval")
 	}
 
-	if err := v.warrantVotes(index, items, q); err != nil {
+	if err := v.signedApprovalVotes(index, items, q); err != nil {
 		return err
 	}
 
-	v.s.Grants[grant] = newMandate(q.targets)
+	v.s.Grants[grant] = newApproval(q.targets)
 	return nil
 }
 
-// warrantIn returns the proposal and votes in an entry, and what the proposal says.
-func warrantIn(index uint64, l *leaf.Leaf) (items [][]byte, q request, err error) {
-	if items, err = leaf.List(l.Get(leaf.TagWarrant)); err != nil || len(items) < 2 {
+// signedApprovalIn returns the proposal and votes in an entry, and what the proposal says.
+func signedApprovalIn(index uint64, l *leaf.Leaf) (items [][]byte, q request, err error) {
+	if items, err = leaf.List(l.Get(leaf.TagSignedApproval)); err != nil || len(items) < 2 {
 		return nil, q, bad(index, "its signed approval cannot be read")
 	}
 	if q, err = readRequest(items[0]); err != nil {

@@ -35,7 +35,7 @@ func signsFile(op leaf.Op) bool {
 }
 
 // checkRelease holds an entry to what a release allows; m is the grant that the entry names, or nil.
-func checkRelease(index uint64, l *leaf.Leaf, m *mandate) error {
+func checkRelease(index uint64, l *leaf.Leaf, m *approval) error {
 	var r release
 	isRelease := false
 	if m != nil {
@@ -95,7 +95,7 @@ func (s *State) panelOf(index uint64, l *leaf.Leaf, q request) (*panel, error) {
 		return nil, nil
 	}
 
-	r, isRelease := readRelease(newMandate(q.targets).Acts)
+	r, isRelease := readRelease(newApproval(q.targets).Acts)
 	if !isRelease {
 		return nil, bad(index, "it lets the approvers of a key decide something other than a release")
 	}
@@ -120,12 +120,12 @@ func (s *State) panelOf(index uint64, l *leaf.Leaf, q request) (*panel, error) {
 }
 
 // narrowedTo returns the user list in which the officers of a panel vote, and nobody else. Both may be nil.
-func (r *roster) narrowedTo(p *panel) *roster {
+func (r *userList) narrowedTo(p *panel) *userList {
 	if r == nil || p == nil {
 		return r
 	}
 
-	narrow := &roster{Roster: folder.Roster{Quorum: p.Need, RPID: r.RPID, Origins: r.Origins}, keys: map[leaf.Hash]key{}}
+	narrow := &userList{UserList: folder.UserList{Quorum: p.Need, RPID: r.RPID, Origins: r.Origins}, keys: map[leaf.Hash]key{}}
 	for hash, k := range r.keys {
 		k.votes = slices.Contains(p.People, k.officer)
 		narrow.keys[hash] = k

@@ -46,7 +46,7 @@ func (v *verifier) replacement(index uint64, l *leaf.Leaf) error {
 	}
 
 	act := fmt.Sprintf("%s %d %s %s", replaceHSMs, signed.size, signed.root, leaf.Sum(spki))
-	err := v.fileWarrant(index, l, func(q request) bool {
+	err := v.fileSignedApproval(index, l, func(q request) bool {
 		return q.action == replaceHSMs && len(q.targets) > 0 && string(q.targets[0]) == act
 	})
 	if err != nil {
@@ -65,8 +65,8 @@ func (v *verifier) replacement(index uint64, l *leaf.Leaf) error {
 type replaced struct {
 	Entry    []byte
 	Officers struct {
-		Base    folder.Roster
-		Changes []folder.RosterChange
+		Base    folder.UserList
+		Changes []folder.UserListChange
 	}
 }
 
@@ -77,7 +77,7 @@ func (r *replaced) key(genesis *leaf.Leaf) (spki []byte, by Replacement, err err
 		return nil, by, err
 	}
 
-	items, q, err := warrantIn(0, &l)
+	items, q, err := signedApprovalIn(0, &l)
 	if err != nil {
 		return nil, by, err
 	}
@@ -96,20 +96,20 @@ func (r *replaced) key(genesis *leaf.Leaf) (spki []byte, by Replacement, err err
 		return nil, by, errors.New("its signed approval names no entry")
 	}
 
-	v := verifier{rosters: rosters{by: map[leaf.Hash]*roster{}}}
-	v.rosters.add(&roster{Roster: r.Officers.Base})
+	v := verifier{userLists: userLists{by: map[leaf.Hash]*userList{}}}
+	v.userLists.add(&userList{UserList: r.Officers.Base})
 
 	for _, c := range r.Officers.Changes {
-		v.rosters.add(&roster{Roster: c.Roster, warrant: c.Warrant})
+		v.userLists.add(&userList{UserList: c.UserList, signedApproval: c.SignedApproval})
 	}
-	if v.rosters.why != "" {
-		return nil, by, errors.New(v.rosters.why)
+	if v.userLists.why != "" {
+		return nil, by, errors.New(v.userLists.why)
 	}
 
-	first, _ := genesis.Hash(leaf.TagRoster)
-	if err := v.rosters.checkSuccession(first, q.roster, genesis.Ledger); err != nil {
+	first, _ := genesis.Hash(leaf.TagUserList)
+	if err := v.userLists.checkSuccession(first, q.userList, genesis.Ledger); err != nil {
 		return nil, by, errors.New("its signed approval is not from officers of this audit log")
 	}
 
-	return spki, by, v.warrantVotes(by.Entry, items, q)
+	return spki, by, v.signedApprovalVotes(by.Entry, items, q)
 }

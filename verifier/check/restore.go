@@ -12,12 +12,12 @@ import (
 
 // restore is what the entries record about the restore that began an audit log.
 type restore struct {
-	Previous  string    `json:"previous"` // last checkpoint of the predecessor; "": there is none
-	Manifest  leaf.Hash `json:"manifest"` // of the backup
-	Warranted bool      `json:"warranted"`
-	Carried   uint64    `json:"carried"` // revocations
-	Ended     bool      `json:"ended"`
-	Succeeds  string    `json:"succeeds"` // id of the predecessor, once its officers' signed approval is verified
+	Previous string    `json:"previous"` // last checkpoint of the predecessor; "": there is none
+	Manifest leaf.Hash `json:"manifest"` // of the backup
+	Approved bool      `json:"warranted"`
+	Carried  uint64    `json:"carried"` // revocations
+	Ended    bool      `json:"ended"`
+	Succeeds string    `json:"succeeds"` // id of the predecessor, once its officers' signed approval is verified
 }
 
 func (r *restore) origin() string { origin, _, _ := strings.Cut(r.Previous, "\n"); return origin }
@@ -27,7 +27,7 @@ func (r *restore) origin() string { origin, _, _ := strings.Cut(r.Previous, "\n"
 func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 	r := &v.s.Restore
 	manifest, _ := l.Hash(leaf.TagManifest)
-	warrant := l.Get(leaf.TagWarrant)
+	signedApproval := l.Get(leaf.TagSignedApproval)
 	switch {
 	case r.Previous == "":
 		return bad(index, "it restores something, but leaf 0 names no predecessor")
@@ -35,11 +35,11 @@ func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 		return bad(index, "it restores from %.100q, leaf 0 names %.100q", l.Text(leaf.TagSource), r.origin())
 	case r.Ended:
 		return bad(index, "it restores something after the restore had ended")
-	case (warrant != nil) == r.Warranted:
+	case (signedApproval != nil) == r.Approved:
 		return bad(index, "a restore must begin with exactly one signed approval")
-	case warrant != nil:
-		r.Manifest, r.Warranted = manifest, true
-		return v.warrant(index, l)
+	case signedApproval != nil:
+		r.Manifest, r.Approved = manifest, true
+		return v.signedApproval(index, l)
 	case manifest != r.Manifest:
 		return bad(index, "it restores from a manifest other than the one the officers approved")
 	}
@@ -73,12 +73,12 @@ func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 	return nil
 }
 
-// warrantSlack is how long after its expiry a signed approval may still be recorded.
-const warrantSlack = time.Hour
+// signedApprovalSlack is how long after its expiry a signed approval may still be recorded.
+const signedApprovalSlack = time.Hour
 
-// warrant checks that a quorum of the predecessor's officers, who are also the officers of this audit log, signed for exactly this
+// signedApproval checks that a quorum of the predecessor's officers, who are also the officers of this audit log, signed for exactly this
 // manifest; leaf 0 of the predecessor shows whose officers they were.
-func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
+func (v *verifier) signedApproval(index uint64, l *leaf.Leaf) error {
 	r := &v.s.Restore
 	zero, origin, keys, err := leaf.GenesisOf(l.Get(leaf.TagPredecessor))
 	if err != nil {
@@ -96,13 +96,13 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 		return bad(0, "the checkpoint of the predecessor that it names is not signed by that audit log's keys: %v", err)
 	}
 
-	items, err := leaf.List(l.Get(leaf.TagWarrant))
+	items, err := leaf.List(l.Get(leaf.TagSignedApproval))
 	if err != nil || len(items) == 0 {
 		return bad(index, "its signed approval cannot be read")
 	}
 
 	q, err := readRequest(items[0])
-	rosterOfZero, _ := zero.Hash(leaf.TagRoster)
+	userListOfZero, _ := zero.Hash(leaf.TagUserList)
 	act := "restore " + hex.EncodeToString(r.Manifest[:])
 	allows := slices.ContainsFunc(q.targets, func(t []byte) bool { return string(t) == act })
 	switch {
@@ -110,15 +110,15 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 		return bad(index, "its signed approval: %v", err)
 	case origin != r.origin() || q.ledger != zero.Ledger || q.action != "restore" || !allows:
 		return bad(index, "its signed approval is for something else")
-	case v.rosters.why != "":
-		return bad(0, "%s", v.rosters.why)
-	case q.roster != v.s.Roster || v.rosters.checkSuccession(rosterOfZero, v.s.Roster, zero.Ledger) != nil:
+	case v.userLists.why != "":
+		return bad(0, "%s", v.userLists.why)
+	case q.userList != v.s.UserList || v.userLists.checkSuccession(userListOfZero, v.s.UserList, zero.Ledger) != nil:
 		return bad(index, "its signed approval is from other officers, not the predecessor's")
-	case l.Time/1_000_000 < q.notBefore || l.Time/1_000_000 > q.expires+int64(warrantSlack/time.Second):
+	case l.Time/1_000_000 < q.notBefore || l.Time/1_000_000 > q.expires+int64(signedApprovalSlack/time.Second):
 		return bad(index, "its signed approval was not in force")
 	}
 
-	if err := v.warrantVotes(index, items, q); err != nil {
+	if err := v.signedApprovalVotes(index, items, q); err != nil {
 		return err
 	}
 
@@ -126,10 +126,10 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 	return nil
 }
 
-// warrantVotes checks that a quorum of distinct officers, none of them the requester, approved exactly the proposal that is the first of
-// items; the other items are SHA-256 of SPKI ‖ signature.
-func (v *verifier) warrantVotes(index uint64, items [][]byte, q request) error {
-	r := v.rosters.by[q.roster]
+// signedApprovalVotes checks that a quorum of distinct officers, none of them the requester, approved exactly the proposal that is the
+// first of items; the other items are SHA-256 of SPKI ‖ signature.
+func (v *verifier) signedApprovalVotes(index uint64, items [][]byte, q request) error {
+	r := v.userLists.by[q.userList]
 	if r == nil { // an earlier run knew them, this export does not
 		return bad(index, "the export does not contain the officers of its signed approval")
 	}
@@ -158,7 +158,7 @@ func (v *verifier) warrantVotes(index uint64, items [][]byte, q request) error {
 }
 
 func (r *restore) finish() error {
-	if r.Previous != "" && (!r.Warranted || !r.Ended) {
+	if r.Previous != "" && (!r.Approved || !r.Ended) {
 		return bad(0, "it names a predecessor, but the restore was never finished")
 	}
 	return nil

@@ -29,21 +29,21 @@ const (
 	rejects  = 2
 )
 
-// rosters are all user lists that were ever in force, by their digests.
-type rosters struct {
-	by  map[leaf.Hash]*roster
-	all []*roster // oldest first
-	why string    // why the user lists cannot be used; "" if they can
+// userLists are all user lists that were ever in force, by their digests.
+type userLists struct {
+	by  map[leaf.Hash]*userList
+	all []*userList // oldest first
+	why string      // why the user lists cannot be used; "" if they can
 }
 
-// roster says who may decide, and how many must approve.
-type roster struct {
-	folder.Roster
+// userList says who may decide, and how many must approve.
+type userList struct {
+	folder.UserList
 	digest leaf.Hash
 	keys   map[leaf.Hash]key // by SPKI
 
-	warrant folder.Warrant // from the previous officers; the first user list has none
-	entry   uint64         // the entry that put the user list into force; 0: no entry of this audit log
+	signedApproval folder.SignedApproval // from the previous officers; the first user list has none
+	entry          uint64                // the entry that put the user list into force; 0: no entry of this audit log
 }
 
 // key is one of an officer's keys.
@@ -54,35 +54,35 @@ type key struct {
 	spki    []byte
 }
 
-// readRosters takes the officers of the export if the digest of one user list appears in leaf 0. Otherwise it is only an
+// readUserLists takes the officers of the export if the digest of one user list appears in leaf 0. Otherwise it is only an
 // error once a decision is to be checked.
-func readRosters(f *folder.Folder, g leaf.Leaf) (r rosters, err error) {
-	file, err := f.Rosters()
+func readUserLists(f *folder.Folder, g leaf.Leaf) (r userLists, err error) {
+	file, err := f.UserLists()
 	if errors.Is(err, folder.ErrMissing) {
-		return rosters{why: "the export does not say who the officers are"}, nil
+		return userLists{why: "the export does not say who the officers are"}, nil
 	} else if err != nil {
 		return r, err
 	}
 
-	return newRosters(file, g), nil
+	return newUserLists(file, g), nil
 }
 
-func newRosters(file folder.Rosters, g leaf.Leaf) (r rosters) {
-	r.by = map[leaf.Hash]*roster{}
-	r.add(&roster{Roster: file.Roster})
+func newUserLists(file folder.UserLists, g leaf.Leaf) (r userLists) {
+	r.by = map[leaf.Hash]*userList{}
+	r.add(&userList{UserList: file.UserList})
 
 	for _, c := range file.Changes {
-		r.add(&roster{Roster: c.Roster, warrant: c.Warrant, entry: c.Leaf})
+		r.add(&userList{UserList: c.UserList, signedApproval: c.SignedApproval, entry: c.Leaf})
 	}
-	if want, _ := g.Hash(leaf.TagRoster); r.by[want] == nil {
+	if want, _ := g.Hash(leaf.TagUserList); r.by[want] == nil {
 		r.why = "the officers or the quorum in the export are not those that it names"
 	}
 
 	return r
 }
 
-func (r *rosters) add(one *roster) {
-	one.digest, one.keys = digestOf(one.Roster), map[leaf.Hash]key{}
+func (r *userLists) add(one *userList) {
+	one.digest, one.keys = digestOf(one.UserList), map[leaf.Hash]key{}
 	names := map[string]bool{}
 	put := func(k key) {
 		h := leaf.Sum(k.spki)
@@ -109,7 +109,7 @@ func (r *rosters) add(one *roster) {
 		}
 	}
 
-	if why := flaw(one.Roster); why != "" {
+	if why := flaw(one.UserList); why != "" {
 		r.why = fmt.Sprintf("version %d of the list of users %s", one.Version, why)
 	}
 	r.by[one.digest] = one
@@ -121,7 +121,7 @@ const maxQuorum = 20
 
 // flaw reports why a user list is invalid even if its digest matches: the digest of version 0 covers only names, keys and the quorum, and
 // every digest only 16 bits of a number.
-func flaw(r folder.Roster) string {
+func flaw(r folder.UserList) string {
 	more := len(r.Groups) > 0 || r.CLI != 0 || r.RPID != "" || len(r.Origins) > 0
 	for _, o := range r.Officers {
 		more = more || len(o.Passkeys) > 0 || len(o.Roles) > 0
@@ -149,7 +149,7 @@ func flaw(r folder.Roster) string {
 // digestOf is, for version 0, H("roster", quorum u16 ‖ (name, SPKI)*) in the order of the SPKIs; for other versions H("people", version u64
 // ‖ quorum u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), these in the order of their names. Texts are prefixed with u32 lengths,
 // lists with u16 counts.
-func digestOf(r folder.Roster) leaf.Hash {
+func digestOf(r folder.UserList) leaf.Hash {
 	var b []byte
 	n := func(n int) { b = binary.BigEndian.AppendUint16(b, uint16(n)) }
 	put := func(v ...[]byte) {
@@ -208,7 +208,7 @@ func digestOf(r folder.Roster) leaf.Hash {
 
 // signed reports whether the officer with this key signed a decision over a proposal
 // (docs/reference/encodings.md, D), and may do so.
-func (r *roster) signed(by leaf.Hash, decision byte, proposal, signature []byte) bool {
+func (r *userList) signed(by leaf.Hash, decision byte, proposal, signature []byte) bool {
 	k, ok := r.keys[by]
 	if !ok || decision != asks && !k.votes {
 		return false
@@ -230,7 +230,7 @@ const maxAssertion = 8 << 10
 
 // verifyAssertion verifies what a passkey signed (W3C WebAuthn Level 3 §7.2): a list of
 // authenticator data, client data and signature.
-func (r *roster) verifyAssertion(spki []byte, challenge leaf.Hash, signature []byte) error {
+func (r *userList) verifyAssertion(spki []byte, challenge leaf.Hash, signature []byte) error {
 	parts, err := leaf.List(signature)
 	if err != nil || len(parts) != 3 || len(signature) > maxAssertion {
 		return errors.New("it is not an assertion")
@@ -286,14 +286,14 @@ func (r *roster) verifyAssertion(spki []byte, challenge leaf.Hash, signature []b
 
 // isRequester reports whether a requester is this officer, or a service account of theirs: the requester has no vote.
 func isRequester(requester, officer string) bool {
-	if machine, ok := strings.CutPrefix(requester, "machine:"); ok {
-		_, requester, _ = strings.Cut(machine, "/")
+	if serviceAccount, ok := strings.CutPrefix(requester, "machine:"); ok {
+		_, requester, _ = strings.Cut(serviceAccount, "/")
 	}
 	return requester == "officer:"+officer
 }
 
 // shortfall reports why approvals with these keys are insufficient, or "" if they suffice.
-func (r *roster) shortfall(keys []leaf.Hash) string {
+func (r *userList) shortfall(keys []leaf.Hash) string {
 	names, cli := map[string]bool{}, map[string]bool{}
 	for _, h := range keys {
 		k := r.keys[h]
@@ -327,8 +327,8 @@ func (r *roster) shortfall(keys []leaf.Hash) string {
 
 // checkSuccession checks that the officers of each user list approved the next user list, from one digest to another: in a predecessor's
 // audit log, which is not available.
-func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
-	at := slices.IndexFunc(r.all, func(x *roster) bool { return x.digest == from })
+func (r userLists) checkSuccession(from, to, ledger leaf.Hash) error {
+	at := slices.IndexFunc(r.all, func(x *userList) bool { return x.digest == from })
 	if at < 0 {
 		return errors.New("the export does not contain the officers of the predecessor")
 	}
@@ -351,23 +351,23 @@ func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
 }
 
 // checkApproved checks that officers approved a user list to follow another user list, in an audit log.
-func (r rosters) checkApproved(next, before *roster, ledger leaf.Hash) error {
-	q, err := readRequest(next.warrant.Proposal)
+func (r userLists) checkApproved(next, before *userList, ledger leaf.Hash) error {
+	q, err := readRequest(next.signedApproval.Proposal)
 	isChange := err == nil && q.ledger == ledger && q.action == "change-roster" && len(q.targets) == 1
-	if !isChange || !slices.Contains(r.actsFor(next, before, q.roster), string(q.targets[0])) {
+	if !isChange || !slices.Contains(r.actsFor(next, before, q.userList), string(q.targets[0])) {
 		return fmt.Errorf("version %d of the list of users was not approved after version %d", next.Version, before.Version)
 	}
-	return next.checkVotes(r.by[q.roster], q)
+	return next.checkVotes(r.by[q.userList], q)
 }
 
 // checkVotes checks the signed approval of a user list against the officers whom its request names.
-func (r *roster) checkVotes(before *roster, q request) error {
+func (r *userList) checkVotes(before *userList, q request) error {
 	var keys []leaf.Hash
 	seen := map[string]bool{}
-	for _, v := range r.warrant.Votes {
+	for _, v := range r.signedApproval.Votes {
 		by := leaf.Sum(v.SPKI)
 		name := before.keys[by].officer
-		if seen[name] || isRequester(q.requester, name) || !before.signed(by, approves, r.warrant.Proposal, v.Signature) {
+		if seen[name] || isRequester(q.requester, name) || !before.signed(by, approves, r.signedApproval.Proposal, v.Signature) {
 			return fmt.Errorf("version %d of the list of users relies on an invalid vote", r.Version)
 		}
 		seen[name] = true
@@ -381,21 +381,21 @@ func (r *roster) checkVotes(before *roster, q request) error {
 	return nil
 }
 
-func changeRoster(version uint64, before, after leaf.Hash) string {
+func changeUserList(version uint64, before, after leaf.Hash) string {
 	return fmt.Sprintf("change-roster %d %s %s", version, before, after)
 }
 
-// rosterChange checks that the officers in force approved exactly this successor (P7).
-func (v *verifier) rosterChange(index uint64, l *leaf.Leaf) error {
+// userListChange checks that the officers in force approved exactly this successor (P7).
+func (v *verifier) userListChange(index uint64, l *leaf.Leaf) error {
 	g, named := l.Hash(leaf.TagGrant)
-	digest, says := l.Hash(leaf.TagRoster)
+	digest, says := l.Hash(leaf.TagUserList)
 	version, counts := l.Uint(leaf.TagVersion)
 	m := v.s.Grants[g]
 	spend := func(text string) bool { return m.use(act{words: strings.Fields(text), once: true, whole: true}) }
 
-	acts := []string{changeRoster(version, v.s.Roster, digest)}
-	if asked, merged := l.Hash(leaf.TagEarlierRoster); merged {
-		acts = v.rosters.actsFor(v.rosters.by[digest], v.rosters.by[v.s.Roster], asked)
+	acts := []string{changeUserList(version, v.s.UserList, digest)}
+	if asked, merged := l.Hash(leaf.TagEarlierUserList); merged {
+		acts = v.userLists.actsFor(v.userLists.by[digest], v.userLists.by[v.s.UserList], asked)
 	}
 
 	switch {
@@ -405,16 +405,16 @@ func (v *verifier) rosterChange(index uint64, l *leaf.Leaf) error {
 		return bad(index, "no officers approved this list of users as the successor of the one in force")
 	}
 
-	if v.rosters.why == "" {
-		r := v.rosters.by[digest]
+	if v.userLists.why == "" {
+		r := v.userLists.by[digest]
 		if r == nil || r.entry != index || r.Version != version {
 			return bad(index, "the export does not contain the list of users that it put into force")
 		}
-		if before := v.rosters.by[v.s.Roster]; before == nil || version != before.Version+1 {
+		if before := v.userLists.by[v.s.UserList]; before == nil || version != before.Version+1 {
 			return bad(index, "version %d of the list of users does not follow version %d", version, version-1)
 		}
 	}
 
-	v.s.Roster = digest
+	v.s.UserList = digest
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 
 // The digests of rosters and the votes of passkeys are those of the vectors that package
 // admin is tested with.
-func TestRosterVectors(t *testing.T) {
+func TestUserListVectors(t *testing.T) {
 	b, err := os.ReadFile("../../admin/testdata/vectors.json")
 	if err != nil {
 		t.Fatal(err)
@@ -21,7 +21,7 @@ func TestRosterVectors(t *testing.T) {
 	var all struct {
 		Rosters []struct {
 			Name, Digest string
-			Roster       folder.Roster
+			Roster       folder.UserList
 		}
 		Assertions []struct {
 			Name, SPKI, Challenge, Vote string
@@ -50,7 +50,7 @@ func TestRosterVectors(t *testing.T) {
 	}
 
 	for _, v := range all.Assertions {
-		r := roster{Roster: folder.Roster{RPID: v.RPID, Origins: v.Origins}}
+		r := userList{UserList: folder.UserList{RPID: v.RPID, Origins: v.Origins}}
 		if err := r.verifyAssertion(unhex(v.SPKI), leaf.Hash(unhex(v.Challenge)), unhex(v.Vote)); (err == nil) != v.Good {
 			t.Errorf("verifyAssertion of %q = %v, want it to pass: %t", v.Name, err, v.Good)
 		}

@@ -191,7 +191,7 @@ func (s *State) revoke(index uint64, l *leaf.Leaf) error {
 		r.by, r.ends = true, int64(ends)
 
 		switch {
-		case !s.Restore.Warranted || s.Restore.Ended != asked:
+		case !s.Restore.Approved || s.Restore.Ended != asked:
 			return bad(index, "it revokes what a predecessor issued, but no restore is in progress, or it has not ended yet")
 		case string(source) != s.Restore.origin():
 			return bad(index, "it revokes what %.100q issued, leaf 0 names %.100q", source, s.Restore.origin())

@@ -157,7 +157,7 @@ const (
 func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 	token, role := l.Text(leaf.TagSerialNumber), l.Text(leaf.TagRole)
 	switch l.Op {
-	case leaf.OpMemberAdd:
+	case leaf.OpHSMAdd:
 		if role != "" && (role != "checkpoint" && role != "offline" || s.Others[token]) {
 			return bad(index, "an HSM joins with role %.20q, which is not known or not for a token that has other keys", role)
 		}

@@ -28,14 +28,14 @@ type State struct {
 	Keys       map[leaf.Hash]uint64      `json:"keys"`      // the single purpose of each key (P8)
 	Destroyed  map[leaf.Hash]uint64      `json:"destroyed"` // keys: by which entry
 	KeyStates  map[leaf.Hash]string      `json:"key_states"`
-	Roster     leaf.Hash                 `json:"roster"` // digest
+	UserList   leaf.Hash                 `json:"roster"` // digest
 	Proposals  map[leaf.Hash]*proposal   `json:"proposals"`
-	Grants     map[leaf.Hash]*mandate    `json:"grants"`
+	Grants     map[leaf.Hash]*approval   `json:"grants"`
 	Signers    []signer                  `json:"signers"` // keys of checkpoints
 	Roles      map[string]string         `json:"roles"`   // of tokens, by serial number
 	Others     map[string]bool           `json:"others"`  // tokens with keys that are not for checkpoints or probes
 	Offline    map[leaf.Hash]bool        `json:"offline"` // keys of offline HSMs
-	Members    map[string]string         `json:"members"` // the state of HSMs that are not active
+	HSMs       map[string]string         `json:"members"` // the state of HSMs that are not active
 	Retired    bool                      `json:"retired"`
 	Mounted    bool                      `json:"mounted,omitempty"` // a PKI mount has been in force
 	Signing    []signingPolicy           `json:"signing_policies,omitempty"`
@@ -119,7 +119,7 @@ func (s *State) make() {
 	def(&s.Destroyed)
 
 	def(&s.KeyStates)
-	def(&s.Members)
+	def(&s.HSMs)
 	def(&s.Roles)
 	def(&s.Others)
 	def(&s.Offline)
@@ -136,10 +136,10 @@ func def[K comparable, V any](m *map[K]V) {
 
 // genesis notes the officers' digest, the predecessor, and the grant of leaf 0.
 func (s *State) genesis(l *leaf.Leaf) {
-	s.Roster, _ = l.Hash(leaf.TagRoster)
+	s.UserList, _ = l.Hash(leaf.TagUserList)
 	s.Restore.Previous = l.Text(leaf.TagPrevious)
 	acts, _ := leaf.List(l.Get(leaf.TagActs)) // a list that cannot be read allows nothing
-	s.Grants[genesisGrant(l)] = newMandate(acts)
+	s.Grants[genesisGrant(l)] = newApproval(acts)
 }
 
 // bindPurpose checks that a key keeps its one purpose.

@@ -13,16 +13,16 @@ import (
 // stillCounts reports whether the request of a grant was made under the user list in force, or under an earlier user list that the entry
 // names and to which users were only added.
 func (v *verifier) stillCounts(grant *leaf.Leaf, asked leaf.Hash) bool {
-	named, isEarlier := grant.Hash(leaf.TagEarlierRoster)
+	named, isEarlier := grant.Hash(leaf.TagEarlierUserList)
 	if !isEarlier {
-		return asked == v.s.Roster
+		return asked == v.s.UserList
 	}
-	return named == asked && v.rosters.onlyAddedBetween(asked, v.s.Roster)
+	return named == asked && v.userLists.onlyAddedBetween(asked, v.s.UserList)
 }
 
 // onlyAddedBetween reports whether each user list after a given user list, up to another, only adds users to its predecessor.
-func (r rosters) onlyAddedBetween(from, to leaf.Hash) bool {
-	at := slices.IndexFunc(r.all, func(one *roster) bool { return one.digest == from })
+func (r userLists) onlyAddedBetween(from, to leaf.Hash) bool {
+	at := slices.IndexFunc(r.all, func(one *userList) bool { return one.digest == from })
 	if at < 0 {
 		return false
 	}
@@ -37,10 +37,10 @@ func (r rosters) onlyAddedBetween(from, to leaf.Hash) bool {
 
 // onlyAddsTo reports whether r follows a user list with further users and no other change. If that user list had no relying party, r may
 // name one.
-func (r *roster) onlyAddsTo(before *roster) bool {
+func (r *userList) onlyAddsTo(before *userList) bool {
 	added := except(r.Officers, before.Officers)
 
-	want := before.Roster
+	want := before.UserList
 	want.Version++
 	want.Officers = slices.Clone(before.Officers)
 	if before.Version == 0 {
@@ -59,12 +59,12 @@ func (r *roster) onlyAddsTo(before *roster) bool {
 
 // actsFor returns the acts, any of which lets a user list follow another, in a request that was made under the user list asked. If users
 // were added since then, the officers approved the user list without them, and they must have stayed as they were.
-func (r rosters) actsFor(next, before *roster, asked leaf.Hash) []string {
+func (r userLists) actsFor(next, before *userList, asked leaf.Hash) []string {
 	if next == nil || before == nil || next.Version != before.Version+1 {
 		return nil
 	}
 	if asked == before.digest {
-		return []string{changeRoster(next.Version, asked, next.digest)}
+		return []string{changeUserList(next.Version, asked, next.digest)}
 	}
 	if !r.onlyAddedBetween(asked, before.digest) {
 		return nil
@@ -72,7 +72,7 @@ func (r rosters) actsFor(next, before *roster, asked leaf.Hash) []string {
 
 	then := r.by[asked]
 	added := except(before.Officers, then.Officers)
-	approved := next.Roster
+	approved := next.UserList
 	approved.Officers = except(next.Officers, added)
 
 	withThem := approved
@@ -82,7 +82,7 @@ func (r rosters) actsFor(next, before *roster, asked leaf.Hash) []string {
 	}
 
 	approved.Version = then.Version + 1
-	acts := []string{changeRoster(approved.Version, asked, digestOf(approved))}
+	acts := []string{changeUserList(approved.Version, asked, digestOf(approved))}
 	if then.RPID != "" || before.RPID == "" {
 		return acts
 	}
@@ -93,12 +93,12 @@ func (r rosters) actsFor(next, before *roster, asked leaf.Hash) []string {
 	}
 	approved.RPID = ""
 	approved.Origins = nil
-	return append(acts, changeRoster(approved.Version, asked, digestOf(approved)))
+	return append(acts, changeUserList(approved.Version, asked, digestOf(approved)))
 }
 
 // except returns the users whose names are not among others.
-func except(people, others []folder.Officer) []folder.Officer {
-	return slices.DeleteFunc(slices.Clone(people), func(o folder.Officer) bool {
+func except(users, others []folder.Officer) []folder.Officer {
+	return slices.DeleteFunc(slices.Clone(users), func(o folder.Officer) bool {
 		return slices.ContainsFunc(others, func(other folder.Officer) bool { return other.Name == o.Name })
 	})
 }

@@ -52,7 +52,7 @@ var rotation = regexp.MustCompile(`^credential (\S+) of (\S+) replaces (\S+)$`)
 
 func (as *accounts) event(e check.Entry) {
 	l := e.Leaf
-	if l.Op != leaf.OpMachine {
+	if l.Op != leaf.OpServiceAccount {
 		return
 	}
 

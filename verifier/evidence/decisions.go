@@ -125,9 +125,9 @@ var ceremonyEvents = map[leaf.Op]string{
 	leaf.OpKeyDestroy:   "key destroyed",
 	leaf.OpKeyState:     "state of a key changed",
 	leaf.OpKeyDrift:     "key compared with its entry",
-	leaf.OpMemberAdd:    "HSM added",
-	leaf.OpMemberState:  "state of an HSM changed",
-	leaf.OpMemberDevice: "device of an HSM changed",
+	leaf.OpHSMAdd:       "HSM added",
+	leaf.OpHSMState:     "state of an HSM changed",
+	leaf.OpHSMDevice:    "device of an HSM changed",
 	leaf.OpActivate:     "offline HSM activated",
 	leaf.OpDeactivate:   "offline HSM deactivated",
 	leaf.OpRestore:      "restored from a backup",
@@ -142,7 +142,7 @@ var ceremonyEvents = map[leaf.Op]string{
 func ceremonyOf(l *leaf.Leaf) string {
 	hasState := l.Get(leaf.TagState) != nil
 	switch {
-	case l.Op == leaf.OpMemberState && !hasState:
+	case l.Op == leaf.OpHSMState && !hasState:
 		return "PIN of an HSM split into shares"
 	case l.Op != leaf.OpBackup:
 		return ceremonyEvents[l.Op]
@@ -165,7 +165,7 @@ func (d *decisions) addCeremony(e check.Entry, event string) {
 		"reason", l.Text(leaf.TagReason),
 	)
 
-	token := l.Text(leaf.TagMember)
+	token := l.Text(leaf.TagHSM)
 	if l.Op == leaf.OpBackup {
 		token = l.Text(leaf.TagRecipient)
 	}

@@ -37,15 +37,15 @@ func newHSMs(open opener, period span) *hsms {
 
 func (hs *hsms) event(e check.Entry) {
 	l := e.Leaf
-	h := hs.byName[l.Text(leaf.TagMember)]
+	h := hs.byName[l.Text(leaf.TagHSM)]
 
 	switch {
-	case l.Op == leaf.OpMemberAdd:
-		h = &hsm{name: l.Text(leaf.TagMember), serial: l.Text(leaf.TagSerialNumber), state: "active", joined: timeOf(l)}
+	case l.Op == leaf.OpHSMAdd:
+		h = &hsm{name: l.Text(leaf.TagHSM), serial: l.Text(leaf.TagSerialNumber), state: "active", joined: timeOf(l)}
 		hs.byName[h.name] = h
 		hs.all = append(hs.all, h)
 
-	case l.Op == leaf.OpMemberState && h != nil:
+	case l.Op == leaf.OpHSMState && h != nil:
 		h.state = cmp.Or(l.Text(leaf.TagState), h.state)
 		if h.state == "removed" {
 			h.removedBy = cmp.Or(h.removedBy, e.Index)

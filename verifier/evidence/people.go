@@ -11,8 +11,8 @@ import (
 	"chancery/verifier/folder"
 )
 
-// people lists who had which role at some time of the period.
-type people struct {
+// users lists who had which role at some time of the period.
+type users struct {
 	roles   *table
 	quorums *table
 
@@ -33,8 +33,8 @@ type tenure struct {
 	givenBy, endedBy uint64 // entries; endedBy is 0 while it lasts
 }
 
-func newPeople(open opener, period span) *people {
-	return &people{
+func newUsers(open opener, period span) *users {
+	return &users{
 		roles: open("roles", "Person", "Role", "From (UTC)", "Until (UTC)", "Given by entry", "Ended by entry"),
 		quorums: open("quorum",
 			"From (UTC)", "Entry", "Approvals needed", "People who vote", "Approvals by a CLI key", "Groups that must approve"),
@@ -43,8 +43,8 @@ func newPeople(open opener, period span) *people {
 	}
 }
 
-func (p *people) event(e check.Entry) {
-	if e.Roster == nil {
+func (p *users) event(e check.Entry) {
+	if e.UserList == nil {
 		return
 	}
 
@@ -52,8 +52,8 @@ func (p *people) event(e check.Entry) {
 	p.noteQuorum(e)
 
 	listed := map[holding]bool{}
-	for _, person := range e.Roster.Officers {
-		for _, role := range rolesOf(person, e.Roster.Version) {
+	for _, person := range e.UserList.Officers {
+		for _, role := range rolesOf(person, e.UserList.Version) {
 			h := holding{person.Name, role}
 			listed[h] = true
 			if p.held[h] == nil {
@@ -73,8 +73,8 @@ func (p *people) event(e check.Entry) {
 }
 
 // noteQuorum keeps the rule by which the officers of a user list decide.
-func (p *people) noteQuorum(e check.Entry) {
-	r := e.Roster
+func (p *users) noteQuorum(e check.Entry) {
+	r := e.UserList
 
 	var voters, groups []string
 	for _, person := range r.Officers {
@@ -118,7 +118,7 @@ func rolesOf(person folder.Officer, version uint64) []string {
 	return roles
 }
 
-func (p *people) finish() {
+func (p *users) finish() {
 	for _, row := range p.rules {
 		p.quorums.add(row...)
 	}

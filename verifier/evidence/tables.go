@@ -51,7 +51,7 @@ type tables struct {
 	signatures   *signatures
 	certificates *certificates
 	sample       *sample
-	people       *people
+	people       *users
 	accounts     *accounts
 	decisions    *decisions
 	controls     *table
@@ -72,7 +72,7 @@ func newTables(out output, m Manifest, entries span, lint linter) *tables {
 	t.signatures = newSignatures(open, t.keys, m.PersonalData)
 	t.certificates = newCertificates(open, t.keys, m.PersonalData)
 	t.sample = newSample(open, m.Seed, lint)
-	t.people = newPeople(open, entries)
+	t.people = newUsers(open, entries)
 	t.accounts = newAccounts(open, entries, m.Stated.Accounts)
 	t.decisions = newDecisions(open, entries)
 	t.controls = controlsTable(open)
@@ -83,7 +83,7 @@ func newTables(out output, m Manifest, entries span, lint linter) *tables {
 type opener func(name string, columns ...string) *table
 
 func (t *tables) observe(e check.Entry) error {
-	if e.Leaf.Kind == leaf.Genesis && e.Roster == nil {
+	if e.Leaf.Kind == leaf.Genesis && e.UserList == nil {
 		return &Violation{What: "the export does not have the people whom it names"}
 	}
 

@@ -15,15 +15,15 @@ import (
 // SHA256SUMS, and its folder in the archive, which has the files of an export for these entries. The digests only serve to name a damaged
 // file: what the files hold is checked like the rest.
 
-type stretch struct {
+type segment struct {
 	from, to     uint64
 	sums, folder string
 }
 
 // Limits in bytes.
 const (
-	maxStretches = 1 << 30
-	maxArchived  = 256 << 20
+	maxSegments = 1 << 30
+	maxArchived = 256 << 20
 )
 
 // Damage is a file of the archive that is missing or altered.
@@ -44,26 +44,26 @@ func (f *Folder) UseArchive(path string) error {
 	return nil
 }
 
-// readStretches reads chancery/archived.
-func (f *Folder) readStretches() error {
+// readSegments reads chancery/archived.
+func (f *Folder) readSegments() error {
 	if f.archive == nil {
 		return errors.New("this export leaves out what is archived; name a copy of the archive with --archive")
 	}
 
-	text, err := f.read("chancery/archived", maxStretches)
+	text, err := f.read("chancery/archived", maxSegments)
 	if err != nil {
 		return err
 	}
 
-	f.stretches, err = parseStretches(string(text))
+	f.segments, err = parseSegments(string(text))
 	if err != nil {
 		return err
 	}
-	if len(f.stretches) == 0 {
+	if len(f.segments) == 0 {
 		return nil
 	}
 
-	ledger, _, _ := strings.Cut(f.stretches[0].folder, "/")
+	ledger, _, _ := strings.Cut(f.segments[0].folder, "/")
 	if _, err := fs.Stat(f.archive.files, ledger); err != nil {
 		return fmt.Errorf("--archive must be the folder that contains %s: %w", ledger, err)
 	}
@@ -71,10 +71,10 @@ func (f *Folder) readStretches() error {
 	return nil
 }
 
-func parseStretches(text string) (all []stretch, err error) {
+func parseSegments(text string) (all []segment, err error) {
 	end := uint64(0)
 	for line := range strings.Lines(text) {
-		var s stretch
+		var s segment
 		if _, err := fmt.Sscanf(line, "%d %d %s %s\n", &s.from, &s.to, &s.sums, &s.folder); err != nil {
 			return nil, fmt.Errorf("chancery/archived: line %d: %w", len(all)+1, err)
 		}
@@ -91,21 +91,21 @@ func parseStretches(text string) (all []stretch, err error) {
 // SkipBelow says that notes, certificates and evidence of the entries below an index are not needed.
 func (f *Folder) SkipBelow(index uint64) { f.skip = index }
 
-// stretchesFrom returns the archive segments from the segment that contains an entry onwards.
-func (f *Folder) stretchesFrom(index uint64) []stretch {
-	return f.stretches[sort.Search(len(f.stretches), func(i int) bool { return f.stretches[i].to > index }):]
+// segmentsFrom returns the archive segments from the segment that contains an entry onwards.
+func (f *Folder) segmentsFrom(index uint64) []segment {
+	return f.segments[sort.Search(len(f.segments), func(i int) bool { return f.segments[i].to > index }):]
 }
 
 // readAt reads a file about an entry: from the archive, if the entry is there.
 func (f *Folder) readAt(index uint64, name string, most int64) ([]byte, error) {
-	if rest := f.stretchesFrom(index); len(rest) > 0 {
+	if rest := f.segmentsFrom(index); len(rest) > 0 {
 		return f.archived(rest[0], name)
 	}
 	return f.read(name, most)
 }
 
 // archived reads a file of an archive segment.
-func (f *Folder) archived(s stretch, name string) ([]byte, error) {
+func (f *Folder) archived(s segment, name string) ([]byte, error) {
 	if f.sumsOf != s {
 		sums, err := f.withDigest(s, "SHA256SUMS", s.sums)
 		if err != nil {
@@ -125,7 +125,7 @@ func (f *Folder) archived(s stretch, name string) ([]byte, error) {
 
 // CheckIndexes compares the files of the archive segments that an export lacks, and so nothing else reads, with their digests.
 func (f *Folder) CheckIndexes() error {
-	for _, s := range f.stretchesFrom(f.skip) {
+	for _, s := range f.segmentsFrom(f.skip) {
 		for _, name := range []string{"chancery/certificates.jsonl", "chancery/orders.jsonl", "chancery/uses.bin"} {
 			if _, err := f.archived(s, name); err != nil {
 				return err
@@ -135,7 +135,7 @@ func (f *Folder) CheckIndexes() error {
 	return nil
 }
 
-func (f *Folder) withDigest(s stretch, name, digest string) ([]byte, error) {
+func (f *Folder) withDigest(s segment, name, digest string) ([]byte, error) {
 	b, err := f.archive.read(s.folder+"/"+name, maxArchived)
 	if errors.Is(err, ErrMissing) {
 		return nil, f.damaged(s, name, "is missing")
@@ -150,7 +150,7 @@ func (f *Folder) withDigest(s stretch, name, digest string) ([]byte, error) {
 	return b, nil
 }
 
-func (f *Folder) damaged(s stretch, name, how string) error {
+func (f *Folder) damaged(s segment, name, how string) error {
 	what := fmt.Sprintf("this file of the archive (entries %d to %d) %s", s.from, s.to-1, how)
 	f.damage = &Damage{File: s.folder + "/" + name, What: what}
 	return f.damage

@@ -25,12 +25,12 @@ const hashSize = 32
 
 // Maximum file sizes, in bytes.
 const (
-	maxNote    = 64 << 10
-	maxJSON    = 1 << 20
-	maxRosters = 64 << 20 // each holds all of its officers
-	maxNotes   = 1 << 30
-	maxBundle  = Width * (2 + 65535)
-	maxRecord  = 256 << 20 // a CRL
+	maxNote      = 64 << 10
+	maxJSON      = 1 << 20
+	maxUserLists = 64 << 20 // each holds all of its officers
+	maxNotes     = 1 << 30
+	maxBundle    = Width * (2 + 65535)
+	maxRecord    = 256 << 20 // a CRL
 )
 
 // ErrMissing means that a file does not exist.
@@ -41,12 +41,12 @@ type Folder struct {
 	files  fs.FS
 	closer io.Closer // nil: there is nothing to close
 
-	archive   *Folder // nil: none was named
-	stretches []stretch
-	skip      uint64
-	sumsOf    stretch // the archive segment whose list of files was read last
-	sums      []byte
-	damage    *Damage
+	archive  *Folder // nil: none was named
+	segments []segment
+	skip     uint64
+	sumsOf   segment // the archive segment whose list of files was read last
+	sums     []byte
+	damage   *Damage
 }
 
 // Open opens the folder of an export.
@@ -141,7 +141,7 @@ func (f *Folder) About() (a About, err error) {
 		return a, errors.New("the export was not finished: run chancery audit export again on this folder")
 	}
 	if a.Version > 1 && !a.Whole {
-		return a, f.readStretches()
+		return a, f.readSegments()
 	}
 	if f.archive != nil {
 		return a, errors.New("this export is complete, so the archive would not be checked; export with --without-archive")
@@ -180,8 +180,8 @@ type Group struct {
 	Members []string `json:"members"`
 }
 
-// Roster says who the officers are, and how many must approve.
-type Roster struct {
+// UserList says who the officers are, and how many must approve.
+type UserList struct {
 	Version  uint64    `json:"version"`
 	Quorum   int       `json:"quorum"`
 	Officers []Officer `json:"officers"`
@@ -191,8 +191,8 @@ type Roster struct {
 	Origins  []string  `json:"origins"`
 }
 
-// Warrant is the decision of officers, with their signatures.
-type Warrant struct {
+// SignedApproval is the decision of officers, with their signatures.
+type SignedApproval struct {
 	Proposal []byte `json:"proposal"`
 	Votes    []struct {
 		SPKI      []byte `json:"spki"`
@@ -200,23 +200,23 @@ type Warrant struct {
 	} `json:"votes"`
 }
 
-// RosterChange is a user list that followed another user list.
-type RosterChange struct {
-	Roster  Roster  `json:"roster"`
-	Warrant Warrant `json:"warrant"`
-	Leaf    uint64  `json:"leaf"` // the entry; 0: in an earlier audit log
+// UserListChange is a user list that followed another user list.
+type UserListChange struct {
+	UserList       UserList       `json:"roster"`
+	SignedApproval SignedApproval `json:"warrant"`
+	Leaf           uint64         `json:"leaf"` // the entry; 0: in an earlier audit log
 }
 
-// Rosters is chancery/roster.json: the first user list, and the user lists that followed it. The digest of one of them is recorded in leaf
-// 0.
-type Rosters struct {
-	Roster
-	Changes []RosterChange `json:"changes"`
+// UserLists is chancery/roster.json: the first user list, and the user lists that followed it. The digest of one of them is recorded in
+// leaf 0.
+type UserLists struct {
+	UserList
+	Changes []UserListChange `json:"changes"`
 }
 
-// Rosters reads chancery/roster.json.
-func (f *Folder) Rosters() (r Rosters, err error) {
-	return r, f.jsonUpTo("chancery/roster.json", maxRosters, &r)
+// UserLists reads chancery/roster.json.
+func (f *Folder) UserLists() (r UserLists, err error) {
+	return r, f.jsonUpTo("chancery/roster.json", maxUserLists, &r)
 }
 
 func (f *Folder) json(name string, into any) error { return f.jsonUpTo(name, maxJSON, into) }
@@ -241,7 +241,7 @@ func (f *Folder) Checkpoint() (string, error) {
 // Notes calls fn for each older signed note.
 func (f *Folder) Notes(fn func(note string) error) error {
 	const name = "chancery/checkpoints"
-	for _, s := range f.stretchesFrom(f.skip) {
+	for _, s := range f.segmentsFrom(f.skip) {
 		b, err := f.archived(s, name)
 		if err != nil {
 			return err
@@ -336,7 +336,7 @@ type Records struct {
 	buf     []byte
 
 	folder  *Folder
-	earlier []stretch // the archive segments whose records come before the records of f
+	earlier []segment // the archive segments whose records come before the records of f
 	size    int64     // of f, until it is its turn
 }
 
@@ -379,7 +379,7 @@ func (f *Folder) recordsAcross(name string) (*Records, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.earlier = f.stretchesFrom(f.skip)
+	r.earlier = f.segmentsFrom(f.skip)
 	return r, nil
 }
 

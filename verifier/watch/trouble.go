@@ -78,8 +78,8 @@ func (w *Watch) noteSuccess() error {
 	case standsStill && !p.Silent:
 		p.Silent = true
 		return w.tell(report.LogSilent, report.Data{
-			Text: "the log has not grown since " + p.Grew.Format(time.RFC3339) + ", though a running CA writes to it daily",
-			Cure: "Ask the CA's operators whether this watch is shown an old copy",
+			Text:   "the log has not grown since " + p.Grew.Format(time.RFC3339) + ", though a running CA writes to it daily",
+			Remedy: "Ask the CA's operators whether this watch is shown an old copy",
 		})
 	case !standsStill && p.Silent:
 		p.Silent = false
@@ -99,24 +99,24 @@ func (w *Watch) noteFailure(began time.Time, failure error) error {
 
 	p.Silent = true
 	return w.tell(report.LogSilent, report.Data{
-		Text: fmt.Sprintf("the log could not be followed since %s: %v", p.Failing.Format(time.RFC3339), failure),
-		Cure: "Check the server, the network and the token; what is issued meanwhile is reported afterwards",
+		Text:   fmt.Sprintf("the log could not be followed since %s: %v", p.Failing.Format(time.RFC3339), failure),
+		Remedy: "Check the server, the network and the token; what is issued meanwhile is reported afterwards",
 	})
 }
 
 // raise reports a violation or an entry that is newer than this program, unless an earlier process has.
 func (w *Watch) raise(finding error) error {
 	this := alarm{Type: report.LogBroken}
-	data := report.Data{Text: finding.Error(), Cure: "Treat it as an incident"}
+	data := report.Data{Text: finding.Error(), Remedy: "Treat it as an incident"}
 
 	violation, broken := errors.AsType[*check.Violation](finding)
 	switch {
 	case !broken:
 		this.Type = report.WatchOutdated
-		data.Cure = "The newer program continues with the same --state"
+		data.Remedy = "The newer program continues with the same --state"
 	case errors.As(finding, new(*check.Divergence)):
 		this.Cause = "divergence" // its entry changes as the other history grows
-		data.Cure = "Unless the officers have recovered the log, which --accept-recovery checks, treat it as an incident"
+		data.Remedy = "Unless the officers have recovered the log, which --accept-recovery checks, treat it as an incident"
 	default:
 		this.Cause = fmt.Sprint("entry ", violation.Index)
 	}
@@ -130,7 +130,7 @@ func (w *Watch) raise(finding error) error {
 	if broken {
 		var place string
 		if place, keeping = w.keepEvidence(finding); keeping == nil {
-			data.Cure += ". The evidence is in " + place
+			data.Remedy += ". The evidence is in " + place
 		}
 	}
 

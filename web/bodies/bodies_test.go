@@ -18,7 +18,9 @@ import (
 
 const mib = 1 << 20
 
-func account(name string) admin.Principal { return admin.Principal{Kind: admin.ByMachine, Name: name} }
+func account(name string) admin.Principal {
+	return admin.Principal{Kind: admin.ByServiceAccount, Name: name}
+}
 
 func pod(role, serviceAccount string) admin.Principal {
 	return admin.Principal{Kind: admin.ByLogin, Name: "cluster/" + role + "/shop/" + serviceAccount}
@@ -64,7 +66,7 @@ func TestEachCallerGetsHalfOfWhatTheOthersLeave(t *testing.T) {
 		want   int
 	}{
 		{"one account with many tokens", func(n int) admin.Principal {
-			return admin.Principal{Kind: admin.ByMachine, Name: "ci", Credential: fmt.Sprint(n), Short: true}
+			return admin.Principal{Kind: admin.ByServiceAccount, Name: "ci", Credential: fmt.Sprint(n), Short: true}
 		}, 64},
 		{"the pods of one service account", func(int) admin.Principal { return pod("web", "cart") }, 16},
 		{"ever new service accounts of that role", func(n int) admin.Principal { return pod("web", fmt.Sprint(n)) }, 16},

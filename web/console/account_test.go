@@ -20,10 +20,10 @@ func TestOwnPage(t *testing.T) {
 	for _, name := range []string{"cyd", "ada"} { // the last one, and another's
 		Has(t, post("/draft", "change", hex.EncodeToString(Hash(Passkeys()[name].SPKI))), 409)
 	}
-	now := Must(f.Board.Rosters(t.Context())).Current()
+	now := Must(f.Approvals.UserLists(t.Context())).Current()
 	next := now.Successor()
 	next.Officers[2].Roles = []rbac.Assignment{{Role: rbac.Administrator}}
-	Has(t, post("/ask", "action", quorum.ChangeRoster, "parameters", hex.EncodeToString(Must(admin.ChangeParameters(now, next)))),
+	Has(t, post("/ask", "action", quorum.ChangeUserList, "parameters", hex.EncodeToString(Must(admin.ChangeParameters(now, next)))),
 		409, "only your own")
 
 	v.Cookies["__Host-chancery-browser-zone"] = "Asia/Tokyo"

@@ -47,11 +47,11 @@ func TestMLDSAIsOfferedWhereAnHSMHasIt(t *testing.T) {
 
 	check(true, "issuer", "ocsp", "code", "document", "timestamp")
 	check(false, "openpgp", "digest", "ssh-user", "sealing")
-	f.Members[0].Profile.Lacks = keyalg.MLDSA
+	f.HSMs[0].Profile.Lacks = keyalg.MLDSA
 	check(true, "issuer", "code")
 
-	for i := range f.Members {
-		f.Members[i].Profile.Lacks = keyalg.MLDSA
+	for i := range f.HSMs {
+		f.HSMs[i].Profile.Lacks = keyalg.MLDSA
 	}
 	check(false, "issuer", "code")
 }

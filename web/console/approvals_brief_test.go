@@ -39,7 +39,7 @@ func wantInOrder(t *testing.T, text string, parts ...string) {
 
 func TestRevokingACALeadsWithWhatFails(t *testing.T) {
 	f := Filled(t)
-	a := f.Board.Put("officer:bob", admin.RevokeIssuer, `{"cause":"cACompromise","name":"issuing"}`, "x")
+	a := f.Approvals.Put("officer:bob", admin.RevokeIssuer, `{"cause":"cACompromise","name":"issuing"}`, "x")
 	v, path := f.As(t, "ada"), "/console/approvals/"+a.ID
 
 	page := Has(t, v.Get(path), 200, `<button class="danger" id="approve"`, `<button id="reject"`)
@@ -57,13 +57,13 @@ func TestRevokingACALeadsWithWhatFails(t *testing.T) {
 
 func TestTheFiguresOfACAIncludeThoseBelowIt(t *testing.T) {
 	f := Filled(t)
-	a := f.Board.Put("officer:bob", admin.RevokeIssuer, `{"cause":"superseded","name":"root"}`, "x")
+	a := f.Approvals.Put("officer:bob", admin.RevokeIssuer, `{"cause":"superseded","name":"root"}`, "x")
 	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, "5,662 certificates", "below it: issuing.", "not counted: mesh.")
 }
 
-// askToChangePeople submits an edited copy of the roster in force.
-func askToChangePeople(t *testing.T, f *Fixture, edit func(*quorum.Roster)) *admin.Approval {
-	before := Must(f.Board.Rosters(t.Context())).Current()
+// askToChangeUsers submits an edited copy of the roster in force.
+func askToChangeUsers(t *testing.T, f *Fixture, edit func(*quorum.UserList)) *admin.Approval {
+	before := Must(f.Approvals.UserLists(t.Context())).Current()
 	digest := before.Digest()
 
 	after := before
@@ -71,52 +71,52 @@ func askToChangePeople(t *testing.T, f *Fixture, edit func(*quorum.Roster)) *adm
 	after.Officers = slices.Clone(before.Officers)
 	edit(&after)
 
-	parameters := Must(json.Marshal(admin.RosterParameters{Before: hex.EncodeToString(digest[:]), Roster: after}))
-	return f.Board.Put("officer:bob", quorum.ChangeRoster, string(parameters), "x")
+	parameters := Must(json.Marshal(admin.UserListParameters{Before: hex.EncodeToString(digest[:]), UserList: after}))
+	return f.Approvals.Put("officer:bob", quorum.ChangeUserList, string(parameters), "x")
 }
 
-func TestAChangeOfPeopleNamesThem(t *testing.T) {
+func TestAChangeOfUsersNamesThem(t *testing.T) {
 	signer := []rbac.Assignment{{Role: rbac.Signer}}
-	for says, edit := range map[string]func(*quorum.Roster){
-		"add zoe as signer.": func(r *quorum.Roster) {
+	for says, edit := range map[string]func(*quorum.UserList){
+		"add zoe as signer.": func(r *quorum.UserList) {
 			r.Officers = append(r.Officers, quorum.Officer{Name: "zoe", Roles: signer})
 		},
-		"remove eve.":                                 func(r *quorum.Roster) { r.Officers = r.Officers[:4] },
-		"set the roles of cyd to signer.":             func(r *quorum.Roster) { r.Officers[2].Roles = signer },
-		"change the keys with which cyd signs in.":    func(r *quorum.Roster) { r.Officers[2].SPKI = []byte("another") },
-		"change the addresses at which passkeys work": func(r *quorum.Roster) { r.RPID = "elsewhere.example" },
-		"change the rules of approval and remove eve.": func(r *quorum.Roster) {
+		"remove eve.":                                 func(r *quorum.UserList) { r.Officers = r.Officers[:4] },
+		"set the roles of cyd to signer.":             func(r *quorum.UserList) { r.Officers[2].Roles = signer },
+		"change the keys with which cyd signs in.":    func(r *quorum.UserList) { r.Officers[2].SPKI = []byte("another") },
+		"change the addresses at which passkeys work": func(r *quorum.UserList) { r.RPID = "elsewhere.example" },
+		"change the rules of approval and remove eve.": func(r *quorum.UserList) {
 			r.Groups = nil
 			r.Officers = r.Officers[:4]
 		},
 	} {
 		f := NewFixture(t)
-		a := askToChangePeople(t, f, edit)
+		a := askToChangeUsers(t, f, edit)
 		page := Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200)
 		wantInOrder(t, beforeTheButtons(t, page), "bob wants to "+says, "the votes of 2 of 2 officers", `id="changes"`)
 		Lacks(t, page, "This cancels")
 	}
 }
 
-func TestAChangeOfPeopleNamesWhatItCancels(t *testing.T) {
+func TestAChangeOfUsersNamesWhatItCancels(t *testing.T) {
 	f := NewFixture(t)
-	f.Board.Put("officer:ada", admin.DestroyKey, `{"name":"old"}`, "x")
-	a := askToChangePeople(t, f, func(r *quorum.Roster) { r.Groups = nil })
+	f.Approvals.Put("officer:ada", admin.DestroyKey, `{"name":"old"}`, "x")
+	a := askToChangeUsers(t, f, func(r *quorum.UserList) { r.Groups = nil })
 
 	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, "This cancels 1 other pending request: “destroy the key old”.")
 
 	zoe := quorum.Officer{Name: "zoe", Roles: []rbac.Assignment{{Role: rbac.Signer}}}
-	a = askToChangePeople(t, f, func(r *quorum.Roster) { r.Officers = append(r.Officers, zoe) })
+	a = askToChangeUsers(t, f, func(r *quorum.UserList) { r.Officers = append(r.Officers, zoe) })
 	Lacks(t, Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200), "This cancels")
 }
 
 func TestFiguresAreOnlyForThoseWhoMayReadRequests(t *testing.T) {
 	f := NewFixture(t)
-	f.Board.Put("officer:ada", admin.DestroyKey, `{"name":"old"}`, "x")
+	f.Approvals.Put("officer:ada", admin.DestroyKey, `{"name":"old"}`, "x")
 
 	for role, want := range map[rbac.Role]int{rbac.CryptoOfficer: 2, rbac.Signer: 0} {
 		reader := admin.Principal{Kind: admin.ByOfficer, Name: "zoe", Assignments: []rbac.Assignment{{Role: role}}}
-		figures := f.Describer().Assess(t.Context(), request.Viewer{Principal: reader}, quorum.ChangeRoster, []byte(`{}`)).Figures
+		figures := f.Describer().Assess(t.Context(), request.Viewer{Principal: reader}, quorum.ChangeUserList, []byte(`{}`)).Figures
 		if len(figures) != want {
 			t.Errorf("a %s is told %q, want %d figures", role, figures, want)
 		}
@@ -128,7 +128,7 @@ func TestRetiringAPolicyShowsWhatIsLost(t *testing.T) {
 	f.Policies.Docs = []policy.Document{
 		{Kind: "signing", Name: "k", Version: 1, State: policy.Active, Leaf: 5, JSON: []byte(`{"approval":true}`)},
 	}
-	a := f.Board.Put("officer:bob", admin.ChangePolicy, `{"changes":[{"kind":"signing","name":"k"}]}`, "x")
+	a := f.Approvals.Put("officer:bob", admin.ChangePolicy, `{"changes":[{"kind":"signing","name":"k"}]}`, "x")
 
 	wantInOrder(t, beforeTheButtons(t, Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200)),
 		"retire the signing policy of k.", "The limits and approvals", "for each signature</th><td>Yes</td><td>–</td>")
@@ -141,7 +141,7 @@ func TestAChangeOfAPolicyShowsAsFields(t *testing.T) {
 		JSON: []byte(`{"claims":{"a":{"b":["1"]}},"formats":["pe"],"total":7}`),
 	}}
 	document := `{"approval":true,"claims":{"a.b":["1"]},"formats":["pe","msi"],"total":7}`
-	a := f.Board.Put("officer:bob", admin.ChangePolicy, `{"changes":[{"document":`+document+`,"kind":"signing","name":"k"}]}`, "x")
+	a := f.Approvals.Put("officer:bob", admin.ChangePolicy, `{"changes":[{"document":`+document+`,"kind":"signing","name":"k"}]}`, "x")
 
 	above := beforeTheButtons(t, Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200))
 	wantInOrder(t, above, "bob wants to put the signing policy of k into force.",
@@ -154,32 +154,32 @@ func TestAChangeOfAPolicyShowsAsFields(t *testing.T) {
 func TestARequestWarnsOfAnotherForTheSameKey(t *testing.T) {
 	const parameters = `{"algorithm":"P-256","name":"release","purpose":"code"}`
 	f := NewFixture(t)
-	page := "/console/approvals/" + f.Board.Put("officer:bob", admin.GenerateKey, parameters, "x").ID
+	page := "/console/approvals/" + f.Approvals.Put("officer:bob", admin.GenerateKey, parameters, "x").ID
 	Lacks(t, Has(t, f.As(t, "ada").Get(page), 200), "Another pending request")
 
-	f.Board.Put("officer:cyd", admin.GenerateKey, parameters, "x")
+	f.Approvals.Put("officer:cyd", admin.GenerateKey, parameters, "x")
 	Has(t, f.As(t, "ada").Get(page), 200, "Another pending request creates a key release too.")
 }
 
-func TestAChangeOfPeopleWarnsOfWhatNamesStandFor(t *testing.T) {
-	add := func(name string) func(*quorum.Roster) {
-		return func(r *quorum.Roster) {
+func TestAChangeOfUsersWarnsOfWhatNamesStandFor(t *testing.T) {
+	add := func(name string) func(*quorum.UserList) {
+		return func(r *quorum.UserList) {
 			r.Officers = append(r.Officers, quorum.Officer{Name: name, Roles: []rbac.Assignment{{Role: rbac.Approver}}})
 		}
 	}
 
-	for warning, edit := range map[string]func(*quorum.Roster){
-		"eve approves the releases of release.":          func(r *quorum.Roster) { r.Officers = r.Officers[:4] },
+	for warning, edit := range map[string]func(*quorum.UserList){
+		"eve approves the releases of release.":          func(r *quorum.UserList) { r.Officers = r.Officers[:4] },
 		"this person can approve the releases of tools.": add("gone"),
 		"Bob is a different person from bob.":            add("Bob"),
 	} {
 		f := NewFixture(t)
-		Has(t, f.As(t, "ada").Get("/console/approvals/"+askToChangePeople(t, f, edit).ID), 200, warning)
+		Has(t, f.As(t, "ada").Get("/console/approvals/"+askToChangeUsers(t, f, edit).ID), 200, warning)
 	}
 }
 
 func TestNamesInTheSentenceAreMarked(t *testing.T) {
 	f := NewFixture(t)
-	a := f.Board.Put("officer:bob", admin.DestroyKey, `{"name":"orders"}`, "x")
+	a := f.Approvals.Put("officer:bob", admin.DestroyKey, `{"name":"orders"}`, "x")
 	wantInOrder(t, f.As(t, "ada").Get("/console/approvals/"+a.ID).Body.String(), "<bdi>bob</bdi> wants to", "<bdi>orders</bdi>")
 }

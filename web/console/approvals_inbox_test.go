@@ -14,9 +14,9 @@ import (
 func TestAttack_WEB_18_Hidden(t *testing.T) {
 	f := NewFixture(t)
 	acts := []string{quorum.GenerateKeyAct("release", "code", "P-256", nil)}
-	hidden := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"release"}`, acts...)
+	hidden := f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"release"}`, acts...)
 	for i := range 200 {
-		f.Board.Put("machine:x/officer:mallory", admin.GenerateKey, fmt.Sprintf(`{"name":"n%d"}`, i), acts...).State = admin.Cancelled
+		f.Approvals.Put("machine:x/officer:mallory", admin.GenerateKey, fmt.Sprintf(`{"name":"n%d"}`, i), acts...).State = admin.Cancelled
 	}
 
 	for officer, tab := range map[string]string{"bob": "waiting", "ada": "mine"} {

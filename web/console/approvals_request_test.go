@@ -14,7 +14,7 @@ import (
 // WEB-19: numbers and lists are shown as they are signed.
 func TestAttack_WEB_19_Parameters(t *testing.T) {
 	f := Busy(t)
-	p := f.Board.Put("officer:bob", "recover-ledger", `{"entries_left":12345678,"list":["a, b","c"],"reason":"x"}`, "x")
+	p := f.Approvals.Put("officer:bob", "recover-ledger", `{"entries_left":12345678,"list":["a, b","c"],"reason":"x"}`, "x")
 	body := f.As(t, "ada").Get("/console/approvals/" + p.ID).Body.String()
 	for _, want := range []string{">12345678</dd>", ">[&#34;a, b&#34;,&#34;c&#34;]</dd>"} {
 		if !strings.Contains(body, want) {
@@ -26,7 +26,7 @@ func TestAttack_WEB_19_Parameters(t *testing.T) {
 // Parameters are shown as they are signed, whatever their kind.
 func TestParametersInWords(t *testing.T) {
 	f := Busy(t)
-	a := f.Board.Put("admin-token", admin.Restore,
+	a := f.Approvals.Put("admin-token", admin.Restore,
 		`{"entries":1000000,"issuers":0,"keys":3,"ledger":"ab","made":"2026-11-25T09:30:00Z","manifest_sha256":"cd","recipient":"far",`+
 			`"revocations":12,"serial":"5e","none":null,"list":["a","b"],"odd":[1,"x"]}`, "restore cd")
 	page := f.SignedIn(t).Get("/console/approvals/" + a.ID).Body.String()
@@ -45,7 +45,7 @@ func TestTermsInWords(t *testing.T) {
 	withTerms := func(allowance string) string {
 		parameters := `{"changes":[{"document":{"total":7},"kind":"signing","name":"k"}],` +
 			`"terms":{"ceilings":{"signing k":{"allowances":[` + allowance + `],"version":2}}}}`
-		return "/console/approvals/" + f.Board.Put("officer:ada", admin.ChangePolicy, parameters, "x").ID
+		return "/console/approvals/" + f.Approvals.Put("officer:ada", admin.ChangePolicy, parameters, "x").ID
 	}
 
 	Has(t, f.As(t, "cyd").Get(withTerms(`{"keys":["k"],"per_hour":10,"use":"signatures"}`)), 200,
@@ -69,7 +69,7 @@ func TestDecidedRequestShowsWhatChangedThen(t *testing.T) {
 	}
 
 	for version := 2; version <= 3; version++ {
-		a := f.Board.Put("officer:ada", admin.ChangePolicy,
+		a := f.Approvals.Put("officer:ada", admin.ChangePolicy,
 			fmt.Sprintf(`{"changes":[{"document":{"total":%d11},"kind":"signing","name":"k"}]}`, version), "x")
 		a.State, a.GrantLeaf, a.Votes = admin.Done, uint64(10*version-1), []quorum.VoteRecord{
 			{Officer: "bob", Decision: quorum.Approve, Leaf: 5},
@@ -82,17 +82,17 @@ func TestDecidedRequestShowsWhatChangedThen(t *testing.T) {
 
 func TestDecidedRevocationOffersTheSameKey(t *testing.T) {
 	f := Filled(t)
-	a := f.Board.Put("officer:ada", admin.RevokeMany, `{"cause":"keyCompromise","search":"www"}`, "x")
+	a := f.Approvals.Put("officer:ada", admin.RevokeMany, `{"cause":"keyCompromise","search":"www"}`, "x")
 	a.State, a.Result = admin.Done, []byte(`{"revoked":7,"still_valid_with_same_key":2,"search":"serial:0x4a,4b"}`)
-	const left, offer = "left valid with a compromised key: 2", "/console/certificates/revoke?q=serial%3A0x4a%2C4b"
-	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, left, offer)
-	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, left), offer)
+	const left, template = "left valid with a compromised key: 2", "/console/certificates/revoke?q=serial%3A0x4a%2C4b"
+	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, left, template)
+	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, left), template)
 }
 
 func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 	f := Filled(t)
 	v := f.As(t, "cyd")
-	for wish, says := range map[string]string{
+	for options, says := range map[string]string{
 		`{"now":true}`:                 "ada wants to rotate the key k now.",
 		`{"every_days":90}`:            "on a 90-day schedule.",
 		`{"every_days":90,"now":true}`: "now, and then on a 90-day schedule.",
@@ -100,21 +100,22 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 		`{"every_days":0,"now":true}`:  "now, and end its schedule.",
 		`{"ahead":2}`:                  "Prepare future versions of the key k",
 	} {
-		a := f.Board.Put("officer:ada", admin.RotateKey, `{"current_version":2,"name":"k","wish":`+wish+`}`, "x")
+		a := f.Approvals.Put("officer:ada", admin.RotateKey, `{"current_version":2,"name":"k","wish":`+options+`}`, "x")
 		Lacks(t, Has(t, v.Get("/console/approvals/"+a.ID), 200, says), "<dt>current_version", "<dt>wish")
 	}
 
-	a := f.Board.Put("officer:ada", admin.ChangePolicy, `{"changes":[{"document":{"oldest_version":3},"kind":"sealing","name":"k"}]}`, "x")
+	a := f.Approvals.Put("officer:ada", admin.ChangePolicy, `{"changes":[{"document":{"oldest_version":3},"kind":"sealing","name":"k"}]}`,
+		"x")
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire the versions of the key k", "the key k up to version 2.")
 
-	f.Board.Put("officer:ada", admin.ChangePolicy,
+	f.Approvals.Put("officer:ada", admin.ChangePolicy,
 		`{"changes":[{"document":{"oldest_version":3,"openers":["*"]},"kind":"sealing","name":"more"}]}`, "y")
 	Has(t, v.Get("/console/approvals?tab=pending"), 200, "Retire the versions of the key k", "Put the encryption policy of more")
 }
 
 func TestObsoleteRequestPromisesNothing(t *testing.T) {
 	f := Filled(t)
-	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
+	a := f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
 	a.WaitsFor, a.Obsolete = "its token is away", "its twin has run"
 	page := Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, "can no longer work", "its twin has run")
 	Lacks(t, page, "its token is away")
@@ -123,7 +124,7 @@ func TestObsoleteRequestPromisesNothing(t *testing.T) {
 // The page begins with the decision, follows the votes, and ends with what was made.
 func TestRequestFromWishToOutcome(t *testing.T) {
 	f := Filled(t)
-	a := f.Board.Put("machine:shop/officer:bob", admin.GenerateKey, `{"name":"billing","purpose":"sealing","reason":"Invoices"}`, "x")
+	a := f.Approvals.Put("machine:shop/officer:bob", admin.GenerateKey, `{"name":"billing","purpose":"sealing","reason":"Invoices"}`, "x")
 	v, path := f.As(t, "ada"), "/console/approvals/"+a.ID
 	page := Has(t, v.Get(path), 200, "shop (created by bob) wants to create the encryption key billing.", "<q>Invoices</q>",
 		"Approvals: 0 of 2", path+"/live?state=pending")
@@ -144,13 +145,13 @@ func TestRequestFromWishToOutcome(t *testing.T) {
 
 func TestRequestNamesHSMsWithoutMLDSA(t *testing.T) {
 	f := Busy(t)
-	f.Members[0].Profile.Lacks = []string{"ML-DSA-87"}
+	f.HSMs[0].Profile.Lacks = []string{"ML-DSA-87"}
 
 	for algorithm, warned := range map[string]bool{"ML-DSA-87": true, "ML-DSA-65": false} {
-		a := f.Board.Put("admin-token", admin.MakeIssuer,
+		a := f.Approvals.Put("admin-token", admin.MakeIssuer,
 			`{"algorithm":"`+algorithm+`","name":"pq","parent":"pq","profile":"root","subject":{"CN":"PQ Root"}}`, "sign-root pq")
 		page := f.SignedIn(t).Get("/console/approvals/" + a.ID).Body.String()
-		named := strings.Contains(page, "HSM "+f.Members[0].Name+" has no "+algorithm)
+		named := strings.Contains(page, "HSM "+f.HSMs[0].Name+" has no "+algorithm)
 		shown, _, _ := strings.Cut(page, `id="signed-data"`)
 		if named != warned || !strings.Contains(shown, "PQ Root") {
 			t.Errorf("%s: the HSM is named: %t; or the subject is hidden", algorithm, named)

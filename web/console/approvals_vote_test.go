@@ -14,8 +14,8 @@ import (
 // server knows; nobody decides what they asked for.
 func TestAttack_WEB_18_Votes(t *testing.T) {
 	f := Busy(t)
-	own := f.Board.Proposals[0]
-	theirs := f.Board.Put("officer:bob", admin.GenerateKey,
+	own := f.Approvals.Proposals[0]
+	theirs := f.Approvals.Put("officer:bob", admin.GenerateKey,
 		`{"name":"other","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("other", "code", "P-256", nil))
 	v := f.As(t, "ada")
 	token := f.FormTokenOf(v)
@@ -71,10 +71,10 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 	}
 
 	// Only the requester can cancel.
-	if w := v.Post("/console/approvals/"+theirs.ID+"/cancel", "form_token", token); w.Code != 403 || len(f.Board.Cancelled) != 0 {
+	if w := v.Post("/console/approvals/"+theirs.ID+"/cancel", "form_token", token); w.Code != 403 || len(f.Approvals.Cancelled) != 0 {
 		t.Errorf("somebody else's request was cancelled: %d", w.Code)
 	}
-	if w := v.Post("/console/approvals/"+own.ID+"/cancel", "form_token", token); w.Code != 303 || len(f.Board.Cancelled) != 1 {
+	if w := v.Post("/console/approvals/"+own.ID+"/cancel", "form_token", token); w.Code != 303 || len(f.Approvals.Cancelled) != 1 {
 		t.Errorf("cancelling: status %d, want 303 and one cancelled request", w.Code)
 	}
 }

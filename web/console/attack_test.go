@@ -38,11 +38,11 @@ func poisoned(t *testing.T, s string) *Fixture {
 	drills := &FakeDrills{Evil: s}
 	f := NewFixture(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
 	some := s[:min(len(s), 250)] // what is signed is shown whole
-	f.Board.Put("machine:ci", admin.RevokeMany,
+	f.Approvals.Put("machine:ci", admin.RevokeMany,
 		string(Must(json.Marshal(admin.RevokeManyParameters{Search: some, List: 8, Number: 1, Digest: some, Cause: some}))),
 		quorum.RevokeManyAct(1, [32]byte{}, "superseded"))
 
-	f.Members = []hsmstore.MemberStatus{
+	f.HSMs = []hsmstore.HSMStatus{
 		{Name: s, State: hsmstore.State(s), Since: Start, Serial: s, Label: s, Err: fmt.Errorf("%s", s)},
 		{Name: s, State: hsmstore.Down, Since: Start},
 	}
@@ -55,7 +55,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 		Kind: audit.KindEvent, Op: 99, Time: Start, Closes: audit.NoIndex, Fields: []audit.Field{
 			{Tag: audit.TagKey, Value: Hash([]byte(s))}, {Tag: audit.TagRequester, Value: []byte(plain)},
 			{Tag: audit.TagReason, Value: []byte(plain)},
-			{Tag: audit.TagKeyName, Value: []byte(plain)}, {Tag: audit.TagMember, Value: []byte(plain)}, {
+			{Tag: audit.TagKeyName, Value: []byte(plain)}, {Tag: audit.TagHSM, Value: []byte(plain)}, {
 				Tag: audit.TagAttributes, Value: EncodeList([]byte(s), []byte("\xff\x00")),
 			}, {Tag: audit.TagAttempts, Value: EncodeList([]byte(s), []byte{0, 0, 0, 1})}, {Tag: 0x9000, Value: []byte(s)},
 		},
@@ -67,7 +67,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 	drills.Serials, _ = json.Marshal(revocation.ChosenList{Search: s, By: s, Certificates: []string{"issuing/" + c.Serial}})
 	c.Profile, c.Issuer, c.Receipt.Origin, c.Receipt.ProofURL = s, s, s, s
 	f.CA.Lint, f.Signer.Evil, f.Service.Evil = s, s, s
-	f.Findings = []healthcheck.Finding{{Kind: health.HSMDown, Subject: s, Text: s, Cure: s, Affects: []string{s}}}
+	f.Findings = []healthcheck.Finding{{Kind: health.HSMDown, Subject: s, Text: s, Remedy: s, Affects: []string{s}}}
 
 	text, _ := json.Marshal(map[string]string{"description": audit.Text(s, 250)})
 	f.Policies.Docs = append(f.Policies.Docs,
@@ -88,7 +88,7 @@ func poisonedPaths(f *Fixture, s string) []string {
 		"/console/ledger/find", "/console/ledger/find?" + Form("op", s),
 		"/console/ledger/find?" + Form("key", s, "member", s, "actor", s, "certificate", s, "from", s, "to", s),
 		"/console/ledger/find?" + Form("actor", s), "/console/keys/adopt", "/console/cas/issuing/drill", "/console/cas/issuing/waves",
-		"/console/reports/7", "/console/approvals/" + f.Board.Proposals[0].ID, "/console/sign-in?" + Form("to", s),
+		"/console/reports/7", "/console/approvals/" + f.Approvals.Proposals[0].ID, "/console/sign-in?" + Form("to", s),
 	}
 }
 
@@ -285,17 +285,17 @@ func TestAttack_WEB_03_SessionFixation(t *testing.T) {
 	expect.Equal(t, "the cookie: Path", ck.Path, "/")
 	expect.Equal(t, "the cookie: Domain", ck.Domain, "")
 
-	for name, edit := range map[string]func(r *quorum.Roster){
-		"other roles":    func(r *quorum.Roster) { r.Officers[0].Roles = r.Officers[0].Roles[:1] },
-		"a passkey less": func(r *quorum.Roster) { r.Officers[0].Passkeys = r.Officers[0].Passkeys[:1] },
-		"a CLI key":      func(r *quorum.Roster) { r.Officers[0].SPKI = []byte("x") },
-		"another host":   func(r *quorum.Roster) { r.RPID = "example" },
-		"not there":      func(r *quorum.Roster) { r.Officers = r.Officers[1:] },
-		"a name like it": func(r *quorum.Roster) { r.Officers[0].Name = "Ada" },
+	for name, edit := range map[string]func(r *quorum.UserList){
+		"other roles":    func(r *quorum.UserList) { r.Officers[0].Roles = r.Officers[0].Roles[:1] },
+		"a passkey less": func(r *quorum.UserList) { r.Officers[0].Passkeys = r.Officers[0].Passkeys[:1] },
+		"a CLI key":      func(r *quorum.UserList) { r.Officers[0].SPKI = []byte("x") },
+		"another host":   func(r *quorum.UserList) { r.RPID = "example" },
+		"not there":      func(r *quorum.UserList) { r.Officers = r.Officers[1:] },
+		"a name like it": func(r *quorum.UserList) { r.Officers[0].Name = "Ada" },
 	} {
 		f := Filled(t)
 		v, other := f.As(t, "ada"), f.As(t, "bob")
-		f.Board.ChangeRoster(edit)
+		f.Approvals.ChangeUserList(edit)
 		if w := v.Get("/console/keys"); w.Code != 303 || f.Sessions.Count() != 1 {
 			t.Errorf("%s: status %d with %d sessions, want 303 and 1", name, w.Code, f.Sessions.Count())
 		}

@@ -41,13 +41,13 @@ func TestCouldWeRestore(t *testing.T) {
 func TestButtonsSayOnThePageWhatIsMissing(t *testing.T) {
 	f := Busy(t)
 	v := f.As(t, "bob")
-	for fault, cure := range map[error]string{
+	for fault, remedy := range map[error]string{
 		hsmstore.ErrToken: "Connect the right backup token", hsmstore.ErrPIN: "can lock it", hsmstore.ErrModule: "correct its path",
 	} {
 		f.BackupFault = fault
 		for _, button := range []string{"far/verify", "far/manifest", "spare/designate"} {
 			Has(t, v.Post("/console/backups/"+button, "form_token", f.FormTokenOf(v)), 409,
-				"Could we restore today?", `id="refused"`, fault.Error(), cure)
+				"Could we restore today?", `id="refused"`, fault.Error(), remedy)
 		}
 	}
 

@@ -174,7 +174,7 @@ func withSessions(t *testing.T, f *Fixture) http.Handler {
 
 	mux.HandleFunc("/test/session", func(w http.ResponseWriter, r *http.Request) {
 		http.SetCookie(w, &http.Cookie{
-			Name: kit.CookieName, Value: f.Session(t, f.Backend.Board, f.Backend.Sessions, r.URL.Query().Get("as")), Path: "/",
+			Name: kit.CookieName, Value: f.Session(t, f.Backend.Approvals, f.Backend.Sessions, r.URL.Query().Get("as")), Path: "/",
 			Secure:   true,
 			HttpOnly: true, SameSite: http.SameSiteStrictMode,
 		})

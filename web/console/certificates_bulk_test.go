@@ -151,21 +151,21 @@ func TestRegistrationOfficerAsks(t *testing.T) {
 		return v.Post(to, "form_token", h["form_token"], "action", action, "parameters", h["parameters"], "proposal", h["proposal"],
 			"digest", hex.EncodeToString(sum[:]), "fingerprint", h["fingerprint"], "assertion", Passkeys()["dan"].Answer(make([]byte, 32)))
 	}
-	if w := ask(admin.GenerateKey); w.Code == 200 || len(f.Board.Proposals) != 0 {
+	if w := ask(admin.GenerateKey); w.Code == 200 || len(f.Approvals.Proposals) != 0 {
 		t.Errorf("ATTACK WORKED: dan asks for a key: %d", w.Code)
 	}
 
 	all := f.As(t, "ada") // whose list has certificates that dan may not revoke
 	g := HiddenFields(all.Get(path + "?q=vpn").Body.String())
 	Has(t, all.Post(path, "form_token", g["form_token"], "q", "vpn", "shown", g["shown"], "reason", "keyCompromise"), 200, `id="ask"`)
-	if w := ask(h["action"]); w.Code != 403 || len(f.Board.Proposals) != 0 {
+	if w := ask(h["action"]); w.Code != 403 || len(f.Approvals.Proposals) != 0 {
 		t.Errorf("ATTACK WORKED: dan asks for the revocation of what he may not revoke: %d", w.Code)
 	}
 	Has(t, v.Post(path, "form_token", h["form_token"], "q", "ldap", "shown", shown, "reason", "keyCompromise", "why", "stolen laptop"), 200,
 		`id="ask"`)
 	Has(t, ask(h["action"]), 200, `id="asked"`)
-	if len(f.Board.Proposals) != 1 {
-		t.Errorf("got %d requests, want 1", len(f.Board.Proposals))
+	if len(f.Approvals.Proposals) != 1 {
+		t.Errorf("got %d requests, want 1", len(f.Approvals.Proposals))
 	}
 }
 
@@ -233,7 +233,7 @@ func TestRevokerWithoutPasskey(t *testing.T) {
 	shown := HiddenFields(f.As(t, "ada").Get(path + "?q=ldap").Body.String())["shown"]
 	Has(t, v.Post(path, "form_token", HiddenFields(page)["form_token"], "q", "ldap", "shown", shown, "reason", "superseded"), 403,
 		"With single sign-on you cannot", "invite you")
-	if len(f.CA.Revocations())+len(f.Board.Proposals) != 0 {
+	if len(f.CA.Revocations())+len(f.Approvals.Proposals) != 0 {
 		t.Error("ATTACK WORKED: something was revoked, or asked for")
 	}
 }

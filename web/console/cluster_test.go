@@ -12,7 +12,7 @@ import (
 )
 
 // What people do to members and keys needs a reason, which is recorded in the ledger with their name.
-func TestMemberActs(t *testing.T) {
+func TestHSMActs(t *testing.T) {
 	f := Filled(t)
 	v := f.SignedIn(t)
 	token := f.FormTokenOf(v)
@@ -104,7 +104,7 @@ func TestMemberActs(t *testing.T) {
 // Someone who has a role for one key sees and changes that key alone.
 func TestAttack_WEB_05_Keys(t *testing.T) {
 	f := Filled(t)
-	f.Board.ChangeRoster(func(r *quorum.Roster) {
+	f.Approvals.ChangeUserList(func(r *quorum.UserList) {
 		r.Officers[4].Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer, Key: "release-signing"}}
 	})
 

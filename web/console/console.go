@@ -60,10 +60,10 @@ type Config struct {
 	Now       func() time.Time `optional:"true"` // nil: time.Now
 }
 
-// Face is the part of the console that deals with one kind of resource: a pointer to a struct whose exported fields are its dependencies.
-// It usually embeds services.Core. Each string, pointer, function and interface among them must be set, unless it is tagged
+// Handlers is the part of the console that deals with one kind of resource: a pointer to a struct whose exported fields are its
+// dependencies. It usually embeds services.Core. Each string, pointer, function and interface among them must be set, unless it is tagged
 // `optional:"true"`.
-type Face interface {
+type Handlers interface {
 	Table() kit.Table
 }
 
@@ -80,7 +80,7 @@ type Console struct {
 }
 
 // New builds a console from its handler sets.
-func New(cfg Config, faces ...Face) (*Console, error) {
+func New(cfg Config, handlers ...Handlers) (*Console, error) {
 	if err := checkDependencies(reflect.ValueOf(cfg)); err != nil {
 		return nil, err
 	}
@@ -102,11 +102,11 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 		return nil, err
 	}
 
-	for _, face := range faces {
-		if err := checkDependencies(reflect.ValueOf(face)); err != nil {
+	for _, part := range handlers {
+		if err := checkDependencies(reflect.ValueOf(part)); err != nil {
 			return nil, err
 		}
-		if err := c.add(face.Table()); err != nil {
+		if err := c.add(part.Table()); err != nil {
 			return nil, err
 		}
 	}
@@ -193,8 +193,8 @@ func checkDependencies(v reflect.Value) error {
 		}
 	}
 
-	if face, ok := v.Interface().(interface{ Validate() error }); ok {
-		return face.Validate()
+	if handlers, ok := v.Interface().(interface{ Validate() error }); ok {
+		return handlers.Validate()
 	}
 
 	return nil

@@ -119,7 +119,7 @@ func TestSetupDraftsOneRequestInWords(t *testing.T) {
 
 func TestOfficersReadTheWarningsOfAProvisioner(t *testing.T) {
 	f := Filled(t)
-	request := f.Board.Put("officer:bob", admin.ConnectProgram, `{"name":"lan","use":"devices","owner":"officer:bob","replaces":3,`+
+	request := f.Approvals.Put("officer:bob", admin.ConnectProgram, `{"name":"lan","use":"devices","owner":"officer:bob","replaces":3,`+
 		`"provisioner":{"protocols":["scep"],"names":["*"],"scep":{"allow_des":true}}}`, "an act")
 	ada := f.As(t, "ada")
 	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to let devices enrol", "any name that the profile allows",

@@ -24,7 +24,7 @@ func TestTenantPages(t *testing.T) {
 	Has(t, v.Do("POST", key+"/switch", Form("form_token", token, "act", "destroy")), 400)
 }
 
-func TestSealingPages(t *testing.T) {
+func TestEncryptionPages(t *testing.T) {
 	v := Filled(t).SignedIn(t)
 	Has(t, v.Get("/console/sealing"), 200, "/console/keys/orders", "/console/key-stores/aws")
 	page := Has(t, v.Get("/console/ciphertexts/"+fakeencryption.ID), 200, "context.customer=42", "Did not decrypt",

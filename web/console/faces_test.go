@@ -18,12 +18,12 @@ import (
 )
 
 // A face that is not given has no routes and no menu item, and one that lacks a dependency is refused.
-func TestFaces(t *testing.T) {
+func TestHandlers(t *testing.T) {
 	f := NewFixture(t)
-	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
+	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, UserLists: f.Approvals.UserLists}, PublicURL: f.Backend.PublicURL,
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock, Describer: f.Describer()}
 	shared := f.Services(f.Backend)
-	accounts := &serviceaccounts.Pages{Core: shared.Core, Drafts: shared.Drafts()}
+	accounts := &serviceaccounts.Handlers{Core: shared.Core, Drafts: shared.Drafts()}
 	c, err := console.New(cfg, accounts)
 	if err != nil {
 		t.Fatal(err)
@@ -37,13 +37,13 @@ func TestFaces(t *testing.T) {
 
 	incomplete := *shared.Core
 	incomplete.Recorder = nil
-	weak := &signin.Pages{Core: shared.Core, Sessions: cfg.Sessions, Secret: f.Backend.Secret[:31], Now: f.Clock}
-	for want, face := range map[string]console.Face{
-		"serviceaccounts.Pages.Core": &serviceaccounts.Pages{},
-		"services.Core.Recorder":     &auditlog.Pages{Core: &incomplete, Ledger: shared.Reader()},
+	weak := &signin.Handlers{Core: shared.Core, Sessions: cfg.Sessions, Secret: f.Backend.Secret[:31], Now: f.Clock}
+	for want, handlers := range map[string]console.Handlers{
+		"serviceaccounts.Pages.Core": &serviceaccounts.Handlers{},
+		"services.Core.Recorder":     &auditlog.Handlers{Core: &incomplete, Ledger: shared.Reader()},
 		"Secret":                     weak,
 	} {
-		if _, err := console.New(cfg, face); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := console.New(cfg, handlers); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("New without %s = %v, want an error that names it", want, err)
 		}
 	}

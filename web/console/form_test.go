@@ -15,11 +15,11 @@ func TestFormFollowsFromItsDeclaration(t *testing.T) {
 	const path = "/console/machines/example"
 	var reason string
 	form := kit.Form{
-		Path: path, Permission: rbac.ManageMachines, Page: "machines", Parent: urls.Machines.List(), LinkID: "example",
+		Path: path, Permission: rbac.ManageServiceAccounts, Page: "machines", Parent: urls.ServiceAccounts.List(), LinkID: "example",
 		Title: "adoptmachine.title", Explanation: "adoptmachine.means", Inputs: []kit.Input{kit.RequestReason},
 		Submit: func(w http.ResponseWriter, r *kit.Request) error {
 			reason = r.Fields.Get("reason")
-			return kit.Redirect(w, urls.Machines.List())
+			return kit.Redirect(w, urls.ServiceAccounts.List())
 		},
 	}
 	f := Filled(t)

@@ -12,9 +12,9 @@ import (
 // A member whose key set differs, or that the check found something about, is flagged.
 func TestKeySets(t *testing.T) {
 	f := Filled(t)
-	a := f.Members[0]
+	a := f.HSMs[0]
 	n, same := a.KeySet(f.Keys)
-	b := f.Members[1]
+	b := f.HSMs[1]
 	if m, other := b.KeySet(f.Keys); m != n || other != same {
 		t.Error("two members with the same keys differ")
 	}
@@ -29,10 +29,10 @@ func TestKeySets(t *testing.T) {
 	}
 }
 
-func TestMemberDown(t *testing.T) {
+func TestHSMDown(t *testing.T) {
 	f := Filled(t)
-	f.Members = []hsmstore.MemberStatus{
-		{Name: "hsm-c", State: hsmstore.Down, Err: errors.New("token not present"), Cure: "plug it in"},
+	f.HSMs = []hsmstore.HSMStatus{
+		{Name: "hsm-c", State: hsmstore.Down, Err: errors.New("token not present"), Remedy: "plug it in"},
 		{Name: "blank", State: hsmstore.Up},
 	}
 	page := Has(t, f.As(t, "bob").Get("/console/hsm"), 200, `data-member="hsm-c" data-state="bad"`, "token not present",

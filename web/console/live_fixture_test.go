@@ -29,14 +29,14 @@ import (
 // liveConsole is a console on a real ledger, database and board, served as http://localhost.
 type liveConsole struct {
 	*Fixture
-	t      *testing.T
-	base   string
-	file   string // of the database
-	db     *tables.Store
-	ledger *audit.Ledger
-	board  *admin.Board
-	links  *admin.Enrolments
-	people map[string]*admin.OfficerKey // with CLI keys
+	t         *testing.T
+	base      string
+	file      string // of the database
+	db        *tables.Store
+	ledger    *audit.Ledger
+	approvals *admin.Approvals
+	links     *admin.Enrolments
+	people    map[string]*admin.OfficerKey // with CLI keys
 }
 
 // newLiveConsole begins as dev does: two officers with CLI keys, who decide 2 of 2.
@@ -44,10 +44,10 @@ func newLiveConsole(t *testing.T) *liveConsole {
 	t.Helper()
 
 	h := &liveConsole{t: t, people: map[string]*admin.OfficerKey{}}
-	roster := quorum.Roster{Quorum: 2}
+	userList := quorum.UserList{Quorum: 2}
 	for _, name := range []string{"officer-1", "officer-2"} {
 		h.people[name] = Must(admin.NewOfficerKey(name))
-		roster.Officers = append(roster.Officers, Must(h.people[name].Officer()))
+		userList.Officers = append(userList.Officers, Must(h.people[name].Officer()))
 	}
 
 	ctx := t.Context()
@@ -66,29 +66,32 @@ func newLiveConsole(t *testing.T) *liveConsole {
 
 	run(h.ledger.Run)
 	if err := h.ledger.Genesis(ctx, audit.Genesis{
-		Random: [32]byte{1}, Dev: true, Domain: "d.example", CheckpointKeys: [][]byte{{1}}, Roster: roster.Digest(), Acts: []string{"x"},
-	}, admin.PutRoster{History: admin.History{Base: roster}}); err != nil {
+		Random: [32]byte{1}, Dev: true, Domain: "d.example", CheckpointKeys: [][]byte{{1}}, UserList: userList.Digest(),
+		Acts: []string{"x"},
+	}, admin.PutUserList{History: admin.History{Base: userList}}); err != nil {
 		t.Fatal(err)
 	}
 
-	h.board = Must(admin.NewBoard(admin.Config{
-		Ledger: h.ledger, Storage: h.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
+	h.approvals = Must(admin.NewApprovals(admin.Config{
+		Ledger: h.ledger, Storage: h.db.Users(), UserLists: admin.History{Base: userList}, Log: slog.New(slog.DiscardHandler),
 		Actions: map[string]admin.Action{admin.GenerateKey: {Acts: keyActs, Execute: makeKey}},
 	}))
-	run(h.board.Run)
+	run(h.approvals.Run)
 
 	srv := httptest.NewUnstartedServer(nil)
 	h.base = "http://" + strings.Replace(srv.Listener.Addr().String(), "127.0.0.1", "localhost", 1)
-	h.links = &admin.Enrolments{Ledger: h.ledger, Storage: h.db.People(), Board: h.board, RPID: "localhost", Origins: []string{h.base}}
+	h.links = &admin.Enrolments{
+		Ledger: h.ledger, Storage: h.db.Users(), Approvals: h.approvals, RPID: "localhost", Origins: []string{h.base},
+	}
 	secret := make([]byte, 32)
 	rand.Read(secret)
 
 	h.Fixture = Filled(t, func(f *Fixture, c *Backend) {
 		f.Now = time.Now().UTC()
 		c.Now, c.Dev, c.Secret, c.PublicURL = time.Now, true, secret, h.base
-		c.Board, c.Enrolments, c.Sessions = h.board, h.links, h.db.Sessions(h.ledger)
-		c.Machines = &admin.Machines{Ledger: h.ledger, Storage: h.db.ServiceAccounts(), Board: h.board}
-		c.Recorder, c.Entries, c.RequestIndex = h.ledger, h.db, h.db.People()
+		c.Approvals, c.Enrolments, c.Sessions = h.approvals, h.links, h.db.Sessions(h.ledger)
+		c.ServiceAccounts = &admin.ServiceAccounts{Ledger: h.ledger, Storage: h.db.ServiceAccounts(), Approvals: h.approvals}
+		c.Recorder, c.Entries, c.RequestIndex = h.ledger, h.db, h.db.Users()
 		c.AuditLog = withoutCheckpoint{c.AuditLog}
 	})
 
@@ -128,9 +131,9 @@ func (h *liveConsole) invite(name string, roles ...rbac.Assignment) string {
 // approve has the CLI keys approve a proposal, and waits until it is carried out.
 func (h *liveConsole) approve(id string) {
 	h.t.Helper()
-	a := Must(h.board.Show(h.t.Context(), id))
+	a := Must(h.approvals.Show(h.t.Context(), id))
 	for name, k := range h.people {
-		a = Must(h.board.Vote(h.t.Context(), id,
+		a = Must(h.approvals.Vote(h.t.Context(), id,
 			admin.Ballot{Officer: name, Decision: quorum.Approve, Signature: Must(k.SignVote(quorum.Approve, a.Proposal))}))
 	}
 	h.settled(id, admin.Done)
@@ -155,7 +158,7 @@ func (h *liveConsole) stayConfirmed() {
 func (h *liveConsole) settled(id string, want admin.State) (a *admin.Approval) {
 	h.t.Helper()
 	await.Until(h.t, "proposal "+id+" is "+string(want), func() bool {
-		a = Must(h.board.Show(h.t.Context(), id))
+		a = Must(h.approvals.Show(h.t.Context(), id))
 		return a.State == want
 	})
 	return a

@@ -50,11 +50,11 @@ func TestAttack_WEB_24_ConfirmingALogin(t *testing.T) {
 			t.Fatal(err)
 		}
 		if who.Requester() != "officer:ada" || !who.MaySome(rbac.Propose) || who.MaySome(rbac.Vote) ||
-			who.MaySome(rbac.ManageMachines) != grants {
+			who.MaySome(rbac.ManageServiceAccounts) != grants {
 			t.Errorf("after %s the terminal is %+v", age, who)
 		}
 	}
-	f.Now = Start.Add(logins.Life)
+	f.Now = Start.Add(logins.Lifetime)
 	noAccess(t, f, "after its time")
 	f.Now = Start.Add(-time.Hour)
 	noAccess(t, f, "with the clock set back")
@@ -78,7 +78,7 @@ func TestAttack_WEB_24_DeniedAndLateCodes(t *testing.T) {
 	noAccess(t, f, "once denied")
 
 	one = ask(t, f)
-	f.Now = Start.Add(logins.CodeLife)
+	f.Now = Start.Add(logins.CodeLifetime)
 	Has(t, ada.Post("/console/cli", "form_token", f.FormTokenOf(ada), "code", one.Code, "confirm", one.ID), 303) // to the passkey
 	if _, err := f.Logins.Waiting(t.Context(), one.Code); !errors.Is(err, logins.ErrUnknown) {
 		t.Errorf("an expired code: %v", err)

@@ -26,7 +26,7 @@ func TestTokenNeedsItsKey(t *testing.T) {
 func TestNewTokenAndHandOver(t *testing.T) {
 	f := Filled(t)
 	end := Start.AddDate(1, 0, 0)
-	f.Machines.Items = []admin.Machine{
+	f.ServiceAccounts.Items = []admin.ServiceAccount{
 		{ID: "a2", Account: "a1", Name: "shop", Owner: "officer:ada", Expires: end, TokenLife: time.Hour},
 		{ID: "a1", Name: "shop", Owner: "officer:ada", Expires: end, Replaced: Start},
 		{ID: "b1", Name: "bobs", Owner: "officer:bob", Expires: end},
@@ -50,15 +50,15 @@ func TestNewTokenAndHandOver(t *testing.T) {
 		"new API token of the service account ours", digest, "7200")
 }
 
-func TestTickedMachines(t *testing.T) {
+func TestTickedServiceAccounts(t *testing.T) {
 	f := Filled(t)
 	for _, m := range [][2]string{{"a1", "bob"}, {"a2", "ada"}, {"a3", "bob"}, {"a4", "bob"}} {
-		f.Machines.Items = append(f.Machines.Items,
-			admin.Machine{ID: m[0], Name: "host-" + m[0], Owner: "officer:" + m[1], Expires: Start.AddDate(1, 0, 0)})
+		f.ServiceAccounts.Items = append(f.ServiceAccounts.Items,
+			admin.ServiceAccount{ID: m[0], Name: "host-" + m[0], Owner: "officer:" + m[1], Expires: Start.AddDate(1, 0, 0)})
 	}
 	revoked := func(want ...string) {
 		t.Helper()
-		for _, m := range f.Machines.Items {
+		for _, m := range f.ServiceAccounts.Items {
 			if m.Revoked.IsZero() == slices.Contains(want, m.ID) {
 				t.Errorf("%s: revoked at %v", m.ID, m.Revoked)
 			}

@@ -41,8 +41,8 @@ func TestJump(t *testing.T) {
 	to := func(q string) string { return v.Get("/console/jump?" + Form("q", q)).Header().Get("Location") }
 	c := f.CA.Certs[5]
 	for q, want := range map[string]string{
-		c.Serial:                                 "/console/certificates/" + c.Serial,
-		strings.ToUpper(f.Board.Proposals[0].ID): "/console/approvals/" + f.Board.Proposals[0].ID, "#11": "/console/ledger/11",
+		c.Serial: "/console/certificates/" + c.Serial,
+		strings.ToUpper(f.Approvals.Proposals[0].ID): "/console/approvals/" + f.Approvals.Proposals[0].ID, "#11": "/console/ledger/11",
 		"tea.corp": "/console/certificates/" + f.CA.Certs[len(f.CA.Certs)-1].Serial, ACMEID: "/console/acme/orders/" + ACMEID,
 		"quorum and": "/console/officers/quorum", "builder": "/console/machines", "mtls": "/console/policies/profile/mtls",
 		string(pemOf(c)): "/console/certificates/" + c.Serial,
@@ -154,9 +154,9 @@ func TestLinksLeadWhereTheReaderMayGo(t *testing.T) {
 		routes[r.Path] = r
 	}
 
-	link, roster := regexp.MustCompile(`(?:href|action)="(/console/[^"?#]*)`), Must(f.Board.Rosters(t.Context())).Current()
-	for _, o := range roster.Officers[1:] {
-		v, who, seen := f.As(t, o.Name), admin.PrincipalOf(roster, o), map[string]bool{}
+	link, userList := regexp.MustCompile(`(?:href|action)="(/console/[^"?#]*)`), Must(f.Approvals.UserLists(t.Context())).Current()
+	for _, o := range userList.Officers[1:] {
+		v, who, seen := f.As(t, o.Name), admin.PrincipalOf(userList, o), map[string]bool{}
 		for queue := []string{"/console/"}; len(queue) > 0; queue = queue[1:] {
 			for _, m := range link.FindAllStringSubmatch(v.Get(queue[0]).Body.String(), -1) {
 				_, pattern := mux.Handler(&http.Request{Method: "GET", URL: &url.URL{Path: m[1]}})
@@ -184,7 +184,7 @@ func TestDangerousActsLookAlike(t *testing.T) {
 	v, button, red := f.SignedIn(t), regexp.MustCompile(`<a class="button( danger)?"[^>]* href="([^"?]+)"[^>]*>[^<]*…`), 0
 	for _, page := range []string{
 		"hsm/hsm-a", "hsm/hsm-c", "keys/issuing", "cas", "machines", "acme/bindings", "certificates/" + f.CA.Certs[0].Serial,
-		"approvals/" + f.Board.Proposals[0].ID,
+		"approvals/" + f.Approvals.Proposals[0].ID,
 	} {
 		for _, m := range button.FindAllStringSubmatch(Has(t, v.Get("/console/"+page), 200), -1) {
 			dangerous := regexp.MustCompile(`<section class="[^"]*danger`).MatchString(Has(t, v.Get(m[2]), 200))
@@ -212,7 +212,7 @@ func TestAPageWithoutAPlaceInTheMenuIsRefused(t *testing.T) {
 // The menu is grouped, counts what awaits the user's vote, and keeps the chosen colours.
 func TestMenu(t *testing.T) {
 	f := Filled(t)
-	f.Board.Put("officer:bob", admin.GenerateKey, `{"name":"k"}`, "x")
+	f.Approvals.Put("officer:bob", admin.GenerateKey, `{"name":"k"}`, "x")
 	v := f.As(t, "ada")
 	page := Has(t, v.Get("/console/settings"), 200, `Approvals <span class="count">`, `data-theme="system"`)
 	if !regexp.MustCompile(`(?s)Overview.*Approvals.*Connect.*Keys.*"group">Certificates.*Authorities.*"group">Infrastructure.*HSMs.*` +

@@ -13,7 +13,7 @@ import (
 func TestNodes(t *testing.T) {
 	a := Filled(t)
 	b := Filled(t, func(f *Fixture, c *Backend) {
-		c.Board, c.Sessions, c.Secret = a.Backend.Board, a.Backend.Sessions, a.Backend.Secret
+		c.Approvals, c.Sessions, c.Secret = a.Backend.Approvals, a.Backend.Sessions, a.Backend.Secret
 	})
 	at := func(f *Fixture, v *Visitor) *Visitor { return &Visitor{Fixture: f, Cookies: v.Cookies, Addr: v.Addr} }
 	v := a.NewVisitor()

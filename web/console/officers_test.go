@@ -17,7 +17,7 @@ func TestAttack_WEB_09_Removed(t *testing.T) {
 	f.Enrolments.Items[0].State, f.Enrolments.Items[0].Passkeys = admin.EnrolmentDone, []quorum.Passkey{Passkeys()["cyd"].Passkey}
 	v := f.As(t, "ada")
 	accept := `class="accept"`
-	f.Board.ChangeRoster(func(r *quorum.Roster) { r.Officers = append(r.Officers[:2:2], r.Officers[3:]...) })
+	f.Approvals.ChangeUserList(func(r *quorum.UserList) { r.Officers = append(r.Officers[:2:2], r.Officers[3:]...) })
 	if strings.Contains(v.Get("/console/officers").Body.String(), accept) {
 		t.Error("ATTACK WORKED: the page offers to take passkeys up that the officers removed")
 	}

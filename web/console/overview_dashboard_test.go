@@ -19,10 +19,10 @@ import (
 func TestOverview(t *testing.T) {
 	f := Busy(t)
 	f.Findings = []healthcheck.Finding{
-		{Kind: health.CRLOld, Severity: healthcheck.Warning, Text: "CRL issuing.crl is stale", Cure: "look at the log"},
+		{Kind: health.CRLOld, Severity: healthcheck.Warning, Text: "CRL issuing.crl is stale", Remedy: "look at the log"},
 		{Kind: health.IssuerStopped, Severity: healthcheck.Broken, Text: "no certificates", Affects: []string{"profile smime"}},
 	}
-	f.Board.Put("officer:bob", admin.GenerateKey,
+	f.Approvals.Put("officer:bob", admin.GenerateKey,
 		`{"name":"x","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("x", "code", "P-256", nil))
 
 	v := f.As(t, "ada")
@@ -66,7 +66,7 @@ func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 	Has(t, v.Get("/console/live"), 200, `data-tone="bad"`, "Out of service: hsm-c.")
 
 	// What is left are the troubles of clients.
-	f.Members = slices.DeleteFunc(f.Members, func(m hsmstore.MemberStatus) bool { return m.State != hsmstore.Up })
+	f.HSMs = slices.DeleteFunc(f.HSMs, func(m hsmstore.HSMStatus) bool { return m.State != hsmstore.Up })
 	page := Has(t, v.Get("/console/live"), 200)
 	ofTheCA, toDo, _ := strings.Cut(page, `id="to-do"`)
 	Lacks(t, ofTheCA, `data-tone="bad"`, "www.lab", "overdue")
@@ -90,11 +90,11 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	f.Findings = []healthcheck.Finding{
 		{
 			Kind: health.IssuerStopped, Severity: healthcheck.Broken, Subject: "ca", Text: "stopped",
-			Cure: "chancery key enable k1 --reason TEXT",
+			Remedy: "chancery key enable k1 --reason TEXT",
 		},
 	}
 
-	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2","purpose":"code"}`, "x")
+	a := f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"k2","purpose":"code"}`, "x")
 	a.WaitsFor = "its SO PIN is missing"
 	v := f.As(t, "ada")
 	Lacks(t, Has(t, v.Get("/console/"), 200, `href="/console/keys/k1"`), "Approved, and waiting")
@@ -112,7 +112,7 @@ func TestAttack_WEB_06_Count(t *testing.T) {
 	f.Keys = append(f.Keys, hsmstore.KeyInfo{
 		KeyRecord: hsmstore.KeyRecord{Name: "release", Purpose: audit.PurposeCode, State: hsmstore.KeyUsable, SPKI: []byte("release")},
 	})
-	f.Board.ChangeRoster(func(r *quorum.Roster) {
+	f.Approvals.ChangeUserList(func(r *quorum.UserList) {
 		r.Officers[4].Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer, Key: "release"}}
 	})
 

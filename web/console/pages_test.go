@@ -473,7 +473,7 @@ func assetPath(name string) (string, error) {
 
 func TestExportsAndTargets(t *testing.T) {
 	f := Filled(t)
-	f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k","purpose":"code","reason":"=1+1"}`, "x")
+	f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"k","purpose":"code","reason":"=1+1"}`, "x")
 	v := f.SignedIn(t)
 	Has(t, v.Get("/console/approvals/export?format=csv&from=2026-11-01"), 200, ",Create the code-signing key k,'=1+1,ada,")
 	Has(t, v.Get("/console/approvals/export?from=soon"), 400, "Invalid date")

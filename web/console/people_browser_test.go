@@ -79,7 +79,7 @@ func TestBrowserEnrolment(t *testing.T) {
 		t.Errorf("the page does not say how to approve:\n%s", page)
 	}
 
-	a := Must(h.board.Show(t.Context(), id))
+	a := Must(h.approvals.Show(t.Context(), id))
 	expect.Equal(t, "the request: fingerprint", get(t, tb, browse.Text("#proposal-fingerprint")), quorum.Fingerprint(a.Proposal))
 
 	// Before the officers have decided, the passkey signs nobody in.
@@ -146,7 +146,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 		return at[strings.LastIndex(at, "/")+1:]
 	}
 	id := ask(ada, "release")
-	a := Must(h.board.Show(t.Context(), id))
+	a := Must(h.approvals.Show(t.Context(), id))
 	if a.Asked.Requester != "officer:ada" || a.Asked.Action != admin.GenerateKey || len(a.Signature) == 0 {
 		t.Fatalf("the request is %+v, want one for a key, signed by ada", a.Asked)
 	}
@@ -180,7 +180,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 		bob.do(t, eval(script+";0"), browse.Click("#approve"), browse.Until(
 			`document.getElementById('approve-form').dataset.state === 'differs' && document.querySelector('#approve-form `+
 				`.status').textContent.startsWith('Stopped')`))
-		if a := Must(h.board.Show(t.Context(), id)); len(a.Votes) != 0 {
+		if a := Must(h.approvals.Show(t.Context(), id)); len(a.Votes) != 0 {
 			t.Fatalf("%s: a changed page was signed", what)
 		}
 	}
@@ -212,7 +212,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 	bob.do(t, browse.Open(h.base+"/console/approvals"), browse.Shown("#sign-in"),
 		browse.Click("#sign-in"), browse.Shown("#problem"))
 	bob.refused(t, 401)
-	if a := Must(h.board.Show(t.Context(), pending)); a.State != admin.Cancelled {
+	if a := Must(h.approvals.Show(t.Context(), pending)); a.State != admin.Cancelled {
 		t.Errorf("the request with bob's vote is %s", a.State)
 	}
 	for _, tb := range tabs {
@@ -276,7 +276,7 @@ func (tb *tab) session(t *testing.T, base string) string {
 
 // An administrator invites someone at the console, that person makes passkeys, the administrator asks for the roster, and
 // officers decide; then roles and quorum change the same way, and a machine gets a token.
-func TestBrowserPeople(t *testing.T) {
+func TestBrowserUsers(t *testing.T) {
 	tier.WithoutRace(t)
 	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada")
@@ -327,9 +327,9 @@ func TestBrowserPeople(t *testing.T) {
 	ada.do(t, browse.Click("#add-group"), chromedp.SendKeys(`[name="group.0.name"]`, "founders"),
 		browse.Click(`[value="officer-1"]`), browse.Click(`[value="officer-2"]`), browse.Click("#draft"))
 	signed()
-	roster := Must(h.board.Rosters(t.Context())).Current()
-	if o, _ := roster.Officer("bob"); len(o.Roles) != 2 || len(roster.Groups) != 1 || roster.Groups[0].Quorum != 1 {
-		t.Errorf("the roster is %+v, want two roles for bob, and one group with a quorum of 1", roster)
+	userList := Must(h.approvals.UserLists(t.Context())).Current()
+	if o, _ := userList.Officer("bob"); len(o.Roles) != 2 || len(userList.Groups) != 1 || userList.Groups[0].Quorum != 1 {
+		t.Errorf("the roster is %+v, want two roles for bob, and one group with a quorum of 1", userList)
 	}
 	ada.open(t, h.base+"/console/machines/new")
 	ada.do(t, chromedp.SendKeys("#name", "builder"), browse.Click("#role-signer"), browse.Click("#do-token"),
@@ -352,6 +352,6 @@ func TestBrowserPeople(t *testing.T) {
 // propose asks for a key as the admin token does.
 func (h *liveConsole) propose(t *testing.T) string {
 	t.Helper()
-	return Must(h.board.Propose(t.Context(),
+	return Must(h.approvals.Propose(t.Context(),
 		admin.Ask{Action: admin.GenerateKey, Parameters: []byte(`{"name":"x","purpose":"code","algorithm":"P-256"}`)})).ID
 }

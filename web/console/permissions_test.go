@@ -23,16 +23,16 @@ func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 	tier.Slow(t)
 
 	f := Busy(t)
-	h, err := f.Board.Rosters(t.Context())
+	h, err := f.Approvals.UserLists(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	roster := h.Current()
+	userList := h.Current()
 	seen := map[rbac.Permission]bool{}
 	for _, name := range []string{"ada", "bob", "cyd", "dan", "eve"} {
-		o, _ := roster.Officer(name)
-		who := admin.PrincipalOf(roster, o)
+		o, _ := userList.Officer(name)
+		who := admin.PrincipalOf(userList, o)
 		for _, r := range f.Routes() {
 			if r.Public || strings.HasSuffix(r.Path, "sign-out") {
 				continue
@@ -61,7 +61,8 @@ func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 
 	for _, p := range []rbac.Permission{
 		rbac.ReadCertificates, rbac.RevokeCertificates, rbac.ReadApprovals, rbac.Propose, rbac.Vote, rbac.CancelApprovals,
-		rbac.ReadOfficers, rbac.ManageOfficers, rbac.ReadMachines, rbac.ManageMachines, rbac.ReadLedger, rbac.ReadHSM, rbac.ReadKeys,
+		rbac.ReadOfficers, rbac.ManageOfficers, rbac.ReadServiceAccounts, rbac.ManageServiceAccounts, rbac.ReadAuditLog, rbac.ReadHSM,
+		rbac.ReadKeys,
 	} {
 		if !seen[p] {
 			t.Errorf("no route needs %s", p)
@@ -69,7 +70,7 @@ func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 	}
 
 	// Nobody changed anything: the forms were empty.
-	if len(f.CA.Revocations()) != 0 || len(f.Machines.Items) != 1 {
+	if len(f.CA.Revocations()) != 0 || len(f.ServiceAccounts.Items) != 1 {
 		t.Error("an empty form did something")
 	}
 }
@@ -139,7 +140,7 @@ func TestAttack_WEB_05_CertificatesOfAnotherIssuer(t *testing.T) {
 	auditor := f.As(t, "cyd")
 	for p, not := range map[string]string{
 		"/console/officers": `id="invite"`, "/console/machines": `id="new-machine"`, "/console/keys": `id="new-key"`,
-		"/console/certificates/" + mine.Serial: `id="revoke"`, "/console/approvals/" + f.Board.Proposals[0].ID: `id="approve"`,
+		"/console/certificates/" + mine.Serial: `id="revoke"`, "/console/approvals/" + f.Approvals.Proposals[0].ID: `id="approve"`,
 		"/console/ssh": `id="invite-host"`, f.FillPath("/console/ssh/certificates/{serial}"): `id="revoke`,
 	} {
 		if w := auditor.Get(p); w.Code != 200 || strings.Contains(w.Body.String(), not) {
@@ -188,8 +189,8 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 	if n != 43 {
 		t.Errorf("%d routes are dangerous", n)
 	}
-	if len(f.CA.Revocations())+len(f.Board.Cancelled) != 0 || f.Enrolments.Items[0].State != admin.EnrolmentOpen ||
-		!f.Machines.Items[0].Revoked.IsZero() {
+	if len(f.CA.Revocations())+len(f.Approvals.Cancelled) != 0 || f.Enrolments.Items[0].State != admin.EnrolmentOpen ||
+		!f.ServiceAccounts.Items[0].Revoked.IsZero() {
 		t.Error("something happened on the way")
 	}
 }
@@ -200,27 +201,28 @@ func unescaped(to string) string {
 }
 
 // WEB-19: names of people, keys and groups are shown for what they are wherever they appear.
-func TestAttack_WEB_19_People(t *testing.T) {
+func TestAttack_WEB_19_Users(t *testing.T) {
 	tier.WithoutRace(t)
 
 	for _, s := range append([]string{"ada\u202egnp", "x\u2066\u2069", "a\u200b"}, HostileTexts...) {
 		f := Busy(t)
-		f.Board.ChangeRoster(func(r *quorum.Roster) {
+		f.Approvals.ChangeUserList(func(r *quorum.UserList) {
 			r.Officers[1].Name, r.Officers[1].Passkeys[0].Label, r.Groups[0].Name, r.Groups[0].Members[0] = s, s, s, s
 		})
 
 		name, _ := audit.Text(s, 60), 0
-		p := f.Board.Put("officer:"+name, admin.GenerateKey, fmt.Sprintf(`{"name":%q,"members":[%q]}`, "key", "m"), name)
+		p := f.Approvals.Put("officer:"+name, admin.GenerateKey, fmt.Sprintf(`{"name":%q,"members":[%q]}`, "key", "m"), name)
 		p.Reason, p.Result = s, []byte(s)
 		p.Votes = []quorum.VoteRecord{{Officer: s, Decision: quorum.Approve, Leaf: 1}}
 		f.Enrolments.Items[0].Name, f.Enrolments.Items[0].By = s, s
-		f.Machines.Items[0].Name, f.Machines.Items[0].Owner = s, s
+		f.ServiceAccounts.Items[0].Name, f.ServiceAccounts.Items[0].Owner = s, s
 
 		v := f.As(t, "ada")
 		for _, path := range []string{
 			"/console/approvals?tab=history", "/console/approvals/" + p.ID, "/console/officers", "/console/machines",
-			"/console/officers/enrolments/00112233445566aa/withdraw", "/console/machines/" + f.Machines.Items[0].ID + "/revoke",
-			"/console/machines/" + f.Machines.Items[0].ID + "/rotate", "/console/machines/" + f.Machines.Items[0].ID + "/adopt",
+			"/console/officers/enrolments/00112233445566aa/withdraw", "/console/machines/" + f.ServiceAccounts.Items[0].ID + "/revoke",
+			"/console/machines/" + f.ServiceAccounts.Items[0].ID + "/rotate",
+			"/console/machines/" + f.ServiceAccounts.Items[0].ID + "/adopt",
 			"/console/officers/roles?" + Form("name", s),
 		} {
 			w := v.Get(path)
@@ -304,7 +306,7 @@ func TestAttack_WEB_02_EveryForm(t *testing.T) {
 		}
 	}
 
-	if len(f.CA.Revocations())+len(f.Board.Cancelled) != 0 || len(f.Machines.Items) != 1 || len(f.Enrolments.Items) != 1 {
+	if len(f.CA.Revocations())+len(f.Approvals.Cancelled) != 0 || len(f.ServiceAccounts.Items) != 1 || len(f.Enrolments.Items) != 1 {
 		t.Error("something happened")
 	}
 }

@@ -34,9 +34,9 @@ func TestTickedLimitsBecomeRoles(t *testing.T) {
 		"role-enroller", "yes", "role-enroller-issuer", "issuing", "role-enroller-profile", "mtls", "role-enroller-profile", "vpn",
 		"role-sealer", "yes", "role-signer-key", "release-signing"), 200)
 
-	expect.Equal(t, "the roles", f.Machines.Items[0].Roles, []rbac.Assignment{
+	expect.Equal(t, "the roles", f.ServiceAccounts.Items[0].Roles, []rbac.Assignment{
 		{Role: rbac.Enroller, Issuer: "issuing", Profile: "mtls"}, {Role: rbac.Enroller, Issuer: "issuing", Profile: "vpn"},
-		{Role: rbac.Sealer},
+		{Role: rbac.Encrypter},
 	})
 }
 
@@ -45,12 +45,12 @@ func TestAnEmptyLimitGivesNoRole(t *testing.T) {
 	ada := f.SignedIn(t)
 	Has(t, ada.Post("/console/machines/new", "form_token", f.FormTokenOf(ada), "name", "ci", "days", "7",
 		"role-signer", "yes", "role-signer-key", ""), 422)
-	expect.Equal(t, "the number of service accounts", len(f.Machines.Items), 0)
+	expect.Equal(t, "the number of service accounts", len(f.ServiceAccounts.Items), 0)
 }
 
 func TestTheRolePickerWidensNoLimit(t *testing.T) {
 	f := Filled(t)
-	f.Board.ChangeRoster(func(r *quorum.Roster) {
+	f.Approvals.ChangeUserList(func(r *quorum.UserList) {
 		r.Officers[3].Roles = []rbac.Assignment{
 			{Role: rbac.Enroller, Issuer: "a", Profile: "x"}, {Role: rbac.Enroller, Issuer: "b", Profile: "y"},
 			{Role: rbac.Signer, Key: "gone"},
@@ -70,7 +70,7 @@ func TestTheRolePickerWidensNoLimit(t *testing.T) {
 func TestGroupsArePicked(t *testing.T) {
 	const path = "/console/officers/quorum"
 	f := Filled(t)
-	f.Board.ChangeRoster(func(r *quorum.Roster) {
+	f.Approvals.ChangeUserList(func(r *quorum.UserList) {
 		r.Groups = []quorum.Group{{Name: "founders", Quorum: 1, Members: []string{"ada"}}}
 	})
 	ada := f.SignedIn(t)

@@ -168,7 +168,7 @@ func TestNewPolicyOffersWhatExists(t *testing.T) {
 }
 
 func TestSigningPolicySaysWhomItRefuses(t *testing.T) {
-	f := Filled(t, func(_ *Fixture, b *Backend) { b.Machines = signer{b.Machines} })
+	f := Filled(t, func(_ *Fixture, b *Backend) { b.ServiceAccounts = signer{b.ServiceAccounts} })
 	v := f.As(t, "ada")
 	preview := func(requester string) string {
 		return Has(t, v.Post("/console/policies/signing/contracts/preview", "form_token", f.FormTokenOf(v), "view", "text",
@@ -182,10 +182,10 @@ func TestSigningPolicySaysWhomItRefuses(t *testing.T) {
 }
 
 // signer has one service account, which may sign with any key.
-type signer struct{ services.Machines }
+type signer struct{ services.ServiceAccounts }
 
-func (signer) List(context.Context) ([]admin.Machine, error) {
-	return []admin.Machine{
+func (signer) List(context.Context) ([]admin.ServiceAccount, error) {
+	return []admin.ServiceAccount{
 		{Name: "ci", Owner: "officer:ada", Roles: []rbac.Assignment{{Role: rbac.Signer}}, Expires: Start.AddDate(1, 0, 0)},
 	}, nil
 }

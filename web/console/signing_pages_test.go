@@ -33,7 +33,7 @@ func TestSigningPages(t *testing.T) {
 	}
 
 	// Someone who signs with one key sees that one; someone who does neither sees none.
-	f.Board.ChangeRoster(func(r *quorum.Roster) {
+	f.Approvals.ChangeUserList(func(r *quorum.UserList) {
 		r.Officers[4].Roles = []rbac.Assignment{{Role: rbac.Signer, Key: "contracts"}}
 	})
 	if page := Has(t, f.As(t, "eve").Get("/console/signing"), 200, "contracts"); strings.Contains(page, "release-signing") {

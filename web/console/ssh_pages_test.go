@@ -95,7 +95,7 @@ func TestRevocationNeedsAConfirmationWithAReason(t *testing.T) {
 
 func TestALimitedRoleReachesOnlyItsOwn(t *testing.T) {
 	f := Filled(t)
-	f.Board.ChangeRoster(func(r *quorum.Roster) {
+	f.Approvals.ChangeUserList(func(r *quorum.UserList) {
 		r.Officers[3].Roles = []rbac.Assignment{{Role: rbac.RegistrationOfficer, Issuer: "ssh-host"}}
 	})
 
@@ -167,7 +167,7 @@ func TestSSH_SetupDraftsOneRequestInWords(t *testing.T) {
 
 func TestOfficersReadTheWarningsOfACA(t *testing.T) {
 	f := Filled(t)
-	request := f.Board.Put("officer:bob", admin.ConnectProgram, `{"name":"lab","use":"ssh","owner":"officer:bob","replaces":3,`+
+	request := f.Approvals.Put("officer:bob", admin.ConnectProgram, `{"name":"lab","use":"ssh","owner":"officer:bob","replaces":3,`+
 		`"generate":["ssh-lab-user"],`+
 		`"provisioner":{"users":{"roles":{"ops":{"requesters":["group:ops"],"principals":["root"]}}}}}`, "an act")
 	ada := f.As(t, "ada")

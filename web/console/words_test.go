@@ -24,8 +24,8 @@ import (
 // What lower packages say is translated too.
 func TestMessagesInJapanese(t *testing.T) {
 	f := Filled(t)
-	f.Members = []hsmstore.MemberStatus{
-		{Name: "hsm-c", State: hsmstore.Down, Err: protocol.ErrModule, Cure: protocol.Cure("hsm-c", protocol.ErrModule)},
+	f.HSMs = []hsmstore.HSMStatus{
+		{Name: "hsm-c", State: hsmstore.Down, Err: protocol.ErrModule, Remedy: protocol.Remedy("hsm-c", protocol.ErrModule)},
 	}
 
 	v := f.SignedIn(t)

@@ -12,23 +12,23 @@ import (
 	"chancery/web"
 )
 
-// Face holds what these routes need.
-type Face struct {
+// Handlers holds what these routes need.
+type Handlers struct {
 	Landing Page
 
 	site web.Site
 }
 
-// Routes implements [web.Face].
-func (s *Face) Routes(site web.Site) []web.Route {
+// Routes implements [web.Handlers].
+func (s *Handlers) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/", api.Public, s.landing).At(s.site.PageDoors()),
+		web.Get("/", api.Public, s.landing).At(s.site.PageListeners()),
 	}
 }
 
 // landing handles GET /.
-func (s *Face) landing(c web.Context) error {
+func (s *Handlers) landing(c web.Context) error {
 	l := s.Landing
 	if l.Name == "" {
 		if u, err := url.Parse(s.site.Base); err == nil {

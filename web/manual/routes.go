@@ -29,14 +29,14 @@ var contentTypes = map[string]string{
 // built is rendered for the first reader, so that it costs a server nothing at startup.
 var built = sync.OnceValues(Build)
 
-// Face serves the manual. It needs no credential: the manual is the same for every installation of a version.
-type Face struct{}
+// Handlers serves the manual. It needs no credential: the manual is the same for every installation of a version.
+type Handlers struct{}
 
-// Routes implements [web.Face].
-func (*Face) Routes(site web.Site) []web.Route {
+// Routes implements [web.Handlers].
+func (*Handlers) Routes(site web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/docs", api.Public, serve).At(site.PageDoors()),
-		web.Get("/docs/{path}", api.Public, serve).At(site.PageDoors()),
+		web.Get("/docs", api.Public, serve).At(site.PageListeners()),
+		web.Get("/docs/{path}", api.Public, serve).At(site.PageListeners()),
 	}
 }
 

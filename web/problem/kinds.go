@@ -59,7 +59,7 @@ type Kind struct {
 	Status  int
 	Title   string
 	Meaning string // for the help page
-	Cure    string
+	Remedy  string
 	Retry   int // seconds of Retry-After; 0: none
 }
 

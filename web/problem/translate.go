@@ -163,7 +163,7 @@ func ForHSM(err error) error {
 		is   error
 		slug Slug
 	}{
-		{hsmstore.ErrNoMember, NotFound}, {hsmstore.ErrNoRecipient, NotFound}, {hsmstore.ErrToken, HSMFault}, {hsmstore.ErrPIN, HSMFault},
+		{hsmstore.ErrNoHSM, NotFound}, {hsmstore.ErrNoRecipient, NotFound}, {hsmstore.ErrToken, HSMFault}, {hsmstore.ErrPIN, HSMFault},
 		{hsmstore.ErrModule, HSMFault}, {hsmstore.ErrRandom, HSMFault}, {hsmstore.ErrNoKey, HSMConflict},
 		{hsmstore.ErrImportOpen, HSMConflict},
 	} {

@@ -24,7 +24,7 @@ import (
 const ocspAge = 5 * time.Second
 
 // ocspPost handles POST /ocsp (RFC 6960 §A.1). A malformed request gets an OCSP error response, with status 200.
-func (s *Face) ocspPost(c web.Context) error {
+func (s *Handlers) ocspPost(c web.Context) error {
 	request, err := io.ReadAll(io.LimitReader(c.Request().Body, responder.MaxRequest+1))
 	if err != nil {
 		return problem.New(problem.MalformedRequest, "the request ended early")
@@ -34,7 +34,7 @@ func (s *Face) ocspPost(c web.Context) error {
 
 // ocspGet handles GET /ocsp/{base64 of the request} (RFC 6960 §A.1, RFC 5019 §5). Some clients leave + and / unescaped, which
 // the escaped path shows; some add a slash.
-func (s *Face) ocspGet(c web.Context) error {
+func (s *Handlers) ocspGet(c web.Context) error {
 	text, err := url.PathUnescape(strings.TrimPrefix(c.Request().URL.EscapedPath(), "/ocsp/"))
 	var request []byte
 	if err == nil {
@@ -56,7 +56,7 @@ func addressOf(r *http.Request) (netip.Addr, error) {
 	return ap.Addr(), nil
 }
 
-func (s *Face) ocsp(c web.Context, request []byte) error {
+func (s *Handlers) ocsp(c web.Context, request []byte) error {
 	from, err := addressOf(c.Request())
 	if err != nil {
 		from = netip.IPv6Unspecified() // all of these share one budget

@@ -16,8 +16,8 @@ import (
 	"chancery/web"
 )
 
-// Face holds what these routes need.
-type Face struct {
+// Handlers holds what these routes need.
+type Handlers struct {
 	Registry  Registry
 	Publisher Publisher
 	Responder Responder
@@ -27,18 +27,18 @@ type Face struct {
 	bundles bundles
 }
 
-// Routes implements [web.Face].
-func (s *Face) Routes(site web.Site) []web.Route {
+// Routes implements [web.Handlers].
+func (s *Handlers) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/roots.pem", api.Public, s.roots).At(web.DoorHTTPS | web.DoorHTTP),
-		web.Get("/roots.p7c", api.Public, s.rootsPKCS7).At(web.DoorHTTPS | web.DoorHTTP),
-		web.Get("/roots.mobileconfig", api.Public, s.rootsProfile).At(web.DoorHTTPS | web.DoorHTTP),
-		web.Get("/crl/{issuer}.crl", api.Public, s.crl).At(web.DoorHTTP),
-		web.Get("/crl/{issuer}/{file}", api.Public, s.crlOf).At(web.DoorHTTP),
-		web.Get("/ca/{issuer}.cer", api.Public, s.issuerCertificate).At(web.DoorHTTP),
-		web.Post("/ocsp", api.Public, s.ocspPost).At(web.DoorHTTP),
-		web.Get("/ocsp/{path}", api.Public, s.ocspGet).At(web.DoorHTTP),
+		web.Get("/roots.pem", api.Public, s.roots).At(web.ListenerHTTPS | web.ListenerHTTP),
+		web.Get("/roots.p7c", api.Public, s.rootsPKCS7).At(web.ListenerHTTPS | web.ListenerHTTP),
+		web.Get("/roots.mobileconfig", api.Public, s.rootsProfile).At(web.ListenerHTTPS | web.ListenerHTTP),
+		web.Get("/crl/{issuer}.crl", api.Public, s.crl).At(web.ListenerHTTP),
+		web.Get("/crl/{issuer}/{file}", api.Public, s.crlOf).At(web.ListenerHTTP),
+		web.Get("/ca/{issuer}.cer", api.Public, s.issuerCertificate).At(web.ListenerHTTP),
+		web.Post("/ocsp", api.Public, s.ocspPost).At(web.ListenerHTTP),
+		web.Get("/ocsp/{path}", api.Public, s.ocspGet).At(web.ListenerHTTP),
 	}
 }
 
@@ -65,7 +65,7 @@ type Responder interface {
 }
 
 // crl handles GET /crl/{issuer}.crl (RFC 5280 §4.2.1.13, RFC 2585 §4).
-func (s *Face) crl(c web.Context) error {
+func (s *Handlers) crl(c web.Context) error {
 	issuer := web.Param(c, "issuer", ".crl")
 	if issuer == "" {
 		return web.ErrNoRoute
@@ -75,7 +75,7 @@ func (s *Face) crl(c web.Context) error {
 
 // crlOf handles GET /crl/{issuer}/{file}: the CRL of a shard, N.crl, its delta CRL, N-delta.crl, or all.pem, which servers
 // like nginx need.
-func (s *Face) crlOf(c web.Context) error {
+func (s *Handlers) crlOf(c web.Context) error {
 	issuer, file := web.Param(c, "issuer", ""), web.Param(c, "file", "")
 	if issuer == "" {
 		return web.ErrNoRoute
@@ -94,7 +94,7 @@ func (s *Face) crlOf(c web.Context) error {
 	return s.serveCRL(c, issuer, shard, delta)
 }
 
-func (s *Face) serveCRL(c web.Context, issuer string, shard uint64, delta bool) error {
+func (s *Handlers) serveCRL(c web.Context, issuer string, shard uint64, delta bool) error {
 	p, err := s.Publisher.CRL(c.Request().Context(), issuer, shard, delta)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (s *Face) serveCRL(c web.Context, issuer string, shard uint64, delta bool) 
 
 // allCRLs handles GET /crl/{issuer}/all.pem. Its ETag is over the hashes of the CRLs, so that what has not changed is neither
 // read nor written into PEM.
-func (s *Face) allCRLs(c web.Context, issuer string) error {
+func (s *Handlers) allCRLs(c web.Context, issuer string) error {
 	if _, err := s.Registry.IssuerCertificate(issuer); err != nil { // so that unknown names take no memory
 		return err
 	}
@@ -116,7 +116,7 @@ func (s *Face) allCRLs(c web.Context, issuer string) error {
 }
 
 // issuerCertificate handles GET /ca/{issuer}.cer (RFC 5280 §4.2.2.1, RFC 2585 §4).
-func (s *Face) issuerCertificate(c web.Context) error {
+func (s *Handlers) issuerCertificate(c web.Context) error {
 	issuer := web.Param(c, "issuer", ".cer")
 	if issuer == "" { // which the CA would take for its default
 		return web.ErrNoRoute

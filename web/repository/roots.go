@@ -18,7 +18,7 @@ import (
 
 // rootCertificates returns all roots in an order that does not change: while a root is being replaced, the old root and the new root.
 // ML-DSA roots come only on request, or if there are no others: an old client may reject a whole file for one of them.
-func (s *Face) rootCertificates(c web.Context) ([][]byte, error) {
+func (s *Handlers) rootCertificates(c web.Context) ([][]byte, error) {
 	ders := slices.SortedFunc(slices.Values(s.Registry.Roots()), bytes.Compare)
 	switch include := c.Request().URL.Query().Get("include"); include {
 	case "post-quantum":
@@ -38,7 +38,7 @@ func (s *Face) rootCertificates(c web.Context) ([][]byte, error) {
 }
 
 // roots handles GET /roots.pem.
-func (s *Face) roots(c web.Context) error {
+func (s *Handlers) roots(c web.Context) error {
 	ders, err := s.rootCertificates(c)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (s *Face) roots(c web.Context) error {
 }
 
 // rootsPKCS7 handles GET /roots.p7c (RFC 8551 §3.8), which Windows and Java import.
-func (s *Face) rootsPKCS7(c web.Context) error {
+func (s *Handlers) rootsPKCS7(c web.Context) error {
 	ders, err := s.rootCertificates(c)
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (s *Face) rootsPKCS7(c web.Context) error {
 
 // rootsProfile handles GET /roots.mobileconfig: a configuration profile by which iOS, iPadOS and macOS install the roots
 // (Apple, Device Management, CertificateRoot). It is not signed: anyone who installs it sees that, and compares fingerprints.
-func (s *Face) rootsProfile(c web.Context) error {
+func (s *Handlers) rootsProfile(c web.Context) error {
 	ders, err := s.rootCertificates(c)
 	if err != nil {
 		return err

@@ -44,17 +44,17 @@ type API struct {
 	BackupSets BackupSets
 
 	// Approvals, policies and accounts.
-	Board         Board
-	Describer     request.Describer
-	Limits        Limits
-	Policies      Policies
-	PolicyPlanner PolicyPlanner
-	Connections   setup.Planner
-	Enrolments    Enrolments
-	Logins        *logins.Service
-	Machines      Machines
-	Workloads     Workloads
-	Lineage       Lineage
+	Approvals       Approvals
+	Describer       request.Describer
+	Limits          Limits
+	Policies        Policies
+	PolicyPlanner   PolicyPlanner
+	Connections     setup.Planner
+	Enrolments      Enrolments
+	Logins          *logins.Service
+	ServiceAccounts ServiceAccounts
+	Workloads       Workloads
+	Lineage         Lineage
 
 	// The audit log and the node.
 	AuditLog   AuditLog
@@ -73,7 +73,7 @@ type API struct {
 	tokenExchanges ratelimit.Budget
 }
 
-// Routes implements [web.Face].
+// Routes implements [web.Handlers].
 func (s *API) Routes(site web.Site) []web.Route {
 	s.site = site
 	s.withheld = s.Features.WithheldProfiles(site.Features)

@@ -23,7 +23,7 @@ import (
 
 // Limits reports the signing limits that the officers approved and those that the signer enforces.
 type Limits interface {
-	Report(ctx context.Context) (adminapi.Ceilings, error)
+	Report(ctx context.Context) (adminapi.SigningLimits, error)
 }
 
 func (s *API) approvalRoutes() []web.Route {
@@ -33,7 +33,7 @@ func (s *API) approvalRoutes() []web.Route {
 		web.Query(adminapi.ListApprovals, s.approvals),
 		web.Action(adminapi.Propose, s.proposeAction),
 		web.Action(adminapi.AddTerms, s.addTerms),
-		web.Query(adminapi.ShowLimits, s.ceilings),
+		web.Query(adminapi.ShowLimits, s.signingLimits),
 		web.Query(adminapi.ShowApproval, s.approval),
 		web.Action(adminapi.CastVote, s.vote),
 		web.Action(adminapi.CancelApproval, s.cancelApproval),
@@ -43,7 +43,7 @@ func (s *API) approvalRoutes() []web.Route {
 // proposeKey handles [hsmapi.ProposeKey]: a key is generated when officers have approved.
 func (s *API) proposeKey(ctx context.Context, c web.Context, body hsmapi.KeyRequest) (none adminapi.Approval, _ error) {
 	return s.propose(ctx, c, admin.GenerateKey,
-		admin.KeyParameters{Name: body.Name, Purpose: body.Purpose, Algorithm: body.Algorithm, Members: body.Members}, body.AskedBy)
+		admin.KeyParameters{Name: body.Name, Purpose: body.Purpose, Algorithm: body.Algorithm, HSMs: body.HSMs}, body.AskedBy)
 }
 
 func (s *API) proposeRotation(ctx context.Context, c web.Context, body hsmapi.RotateRequest) (none adminapi.Approval, _ error) {
@@ -53,8 +53,8 @@ func (s *API) proposeRotation(ctx context.Context, c web.Context, body hsmapi.Ro
 	}
 
 	now := body.Now || body.EveryDays == nil && body.Ahead == nil
-	wish := keys.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs}
-	plan, err := k.Plan(s.Keys.Purposes, wish)
+	options := keys.Options{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, HSMs: body.HSMs, AllHSMs: body.AllHSMs}
+	plan, err := k.Plan(s.Keys.Purposes, options)
 	if err != nil {
 		return none, err
 	}
@@ -76,7 +76,7 @@ func (s *API) propose(
 		return none, fmt.Errorf("encoding the parameters of %s: %w", action, err)
 	}
 
-	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Lifetime: time.Duration(by.Lifetime) * time.Second,
+	a, err := s.Approvals.Propose(ctx, admin.Ask{Action: action, Parameters: j, Lifetime: time.Duration(by.Lifetime) * time.Second,
 		Officer: by.Officer, Proposal: by.Proposal, Signature: by.Signature, Requester: web.Principal(c).Proposer()})
 	if err != nil {
 		return none, err
@@ -125,22 +125,22 @@ func (s *API) approvals(ctx context.Context, c web.Context) (none adminapi.Appro
 		return none, err
 	}
 
-	found, err := s.Board.List(ctx, admin.State(values.Get("state")))
+	found, err := s.Approvals.List(ctx, admin.State(values.Get("state")))
 	if err != nil {
 		return none, err
 	}
 
-	t, err := s.Board.Terms(ctx)
+	t, err := s.Approvals.Terms(ctx)
 	if err != nil {
 		return none, err
 	}
 	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) { // an approver makes no proposals, and need not know all users
-		t.Roster = quorum.Roster{}
+		t.UserList = quorum.UserList{}
 	}
 
 	out := adminapi.ApprovalList{Approvals: []adminapi.Approval{},
-		Terms: adminapi.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
-			RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:]),
+		Terms: adminapi.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), UserList: t.UserList,
+			UserListDigest: hex.EncodeToString(t.UserListDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:]),
 			ForSigner: t.ForSigner}}
 	for _, a := range found {
 		if web.Principal(c).MayReview(a) {
@@ -193,7 +193,7 @@ func inEnglish(phrases []phrase.Phrase) []string {
 
 // reviewed returns the request in the path, if the caller may see it.
 func (s *API) reviewed(c web.Context) (*admin.Approval, error) {
-	a, err := s.Board.Show(c.Request().Context(), c.Param("id"))
+	a, err := s.Approvals.Show(c.Request().Context(), c.Param("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +215,7 @@ func (s *API) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest
 	}
 
 	ballot := admin.Ballot{Officer: body.Officer, Decision: d, Signature: body.Signature, Reason: body.Reason, Checked: body.Checked}
-	a, err := s.Board.Vote(ctx, c.Param("id"), ballot)
+	a, err := s.Approvals.Vote(ctx, c.Param("id"), ballot)
 	if err != nil {
 		return none, err
 	}
@@ -224,7 +224,7 @@ func (s *API) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest
 }
 
 func (s *API) cancelApproval(ctx context.Context, c web.Context, _ api.Empty) (adminapi.Approval, error) {
-	a, err := s.Board.Cancel(ctx, c.Param("id"))
+	a, err := s.Approvals.Cancel(ctx, c.Param("id"))
 	if err != nil {
 		return adminapi.Approval{}, err
 	}
@@ -233,14 +233,14 @@ func (s *API) cancelApproval(ctx context.Context, c web.Context, _ api.Empty) (a
 
 // addTerms handles [adminapi.AddTerms]. It stores nothing.
 func (s *API) addTerms(ctx context.Context, _ web.Context, draft adminapi.Draft) (adminapi.Draft, error) {
-	parameters, err := s.Board.WithTerms(ctx, draft.Action, draft.Parameters)
+	parameters, err := s.Approvals.WithTerms(ctx, draft.Action, draft.Parameters)
 	if err != nil {
 		return adminapi.Draft{}, err
 	}
 	return adminapi.Draft{Action: draft.Action, Parameters: parameters}, nil
 }
 
-func (s *API) ceilings(ctx context.Context, _ web.Context) (adminapi.Ceilings, error) {
+func (s *API) signingLimits(ctx context.Context, _ web.Context) (adminapi.SigningLimits, error) {
 	return s.Limits.Report(ctx)
 }
 

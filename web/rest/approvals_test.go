@@ -13,7 +13,7 @@ import (
 // What is asked for reaches the board as it was sent, and what the board says reaches the client.
 func TestApprovalRoutes(t *testing.T) {
 	f := NewFixture(t)
-	b := f.Parts.Approvals.(*FakeBoard)
+	b := f.Parts.Approvals.(*FakeApprovals)
 	w := f.Do(Call{
 		Method: "POST", Path: "/api/v1/keys",
 		Body: `{"name": "k1", "purpose": "code", "algorithm": "P-256", "officer": "ada", "proposal": "AQI=", "signature": "Aw=="}`,

@@ -64,7 +64,7 @@ func (s *API) findEntries(ctx context.Context, c web.Context) (none api.EntryLis
 		return none, err
 	}
 
-	f := audit.Filter{Member: asked.Get("member"), Actor: asked.Get("requester")}
+	f := audit.Filter{HSM: asked.Get("member"), Actor: asked.Get("requester")}
 	bad := func(name, format string, args ...any) error {
 		return problem.New(problem.BadParameter, name+" "+format, args...).At("", name)
 	}

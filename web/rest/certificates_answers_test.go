@@ -12,13 +12,13 @@ import (
 	. "chancery/test/kit/webtest"
 )
 
-// users is [FakeMachines] with two more tokens: an officer who must sign requests, and a user of single sign-on.
-type users struct{ FakeMachines }
+// users is [FakeServiceAccounts] with two more tokens: an officer who must sign requests, and a user of single sign-on.
+type users struct{ FakeServiceAccounts }
 
 func (u users) ByToken(ctx context.Context, token string) (admin.Principal, error) {
 	kind, ok := map[string]admin.PrincipalKind{"officer": admin.ByOfficer, "sso": admin.ByOIDC}[token]
 	if !ok {
-		return u.FakeMachines.ByToken(ctx, token)
+		return u.FakeServiceAccounts.ByToken(ctx, token)
 	}
 	return admin.Principal{Kind: kind, Name: "dan", Assignments: []rbac.Assignment{{Role: rbac.RegistrationOfficer}}}, nil
 }
@@ -56,7 +56,7 @@ func TestReleasedRefusalsOfRevocationAndIssuance(t *testing.T) {
 		{"another issuer, before the CSR", other, "certificates", `{"profile": "tls-server", "csr": "x"}`, 403, "forbidden", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := NewFixture(t, func(p *Parts) { p.Machines = users{p.Machines.(FakeMachines)} })
+			f := NewFixture(t, func(p *Parts) { p.ServiceAccounts = users{p.ServiceAccounts.(FakeServiceAccounts)} })
 			f.CA.Newest[1].Namesakes = []string{"other"}
 
 			header := map[string]string{"Authorization": "Bearer " + c.token}

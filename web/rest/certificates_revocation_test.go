@@ -203,7 +203,7 @@ func TestRevokeKnownPredecessor(t *testing.T) {
 func TestAttack_ListsWithoutRequests(t *testing.T) {
 	k := &KeepingCA{}
 	f := NewFixture(t, func(cfg *Parts) { k.Drills, cfg.Drills = cfg.Drills, k })
-	f.Parts.Approvals.(*FakeBoard).Full = true
+	f.Parts.Approvals.(*FakeApprovals).Full = true
 	w := f.Do(Call{Method: "POST", Path: "/api/v1/revocations", Body: `{"query": "-san:nowhere", "reason": "superseded"}`})
 	if WantProblem(t, w, 409, "approval-closed"); k.Kept != 0 {
 		t.Errorf("ATTACK WORKED: %d lists", k.Kept)

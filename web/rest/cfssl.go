@@ -154,8 +154,8 @@ func (s *API) cfsslAuthSign(ctx context.Context, c web.Context, body auth.Authen
 				"programs that can present a client certificate use the admin listener")
 	}
 
-	who, err := s.Machines.ByMACKey(ctx, func(key []byte) bool { return cfsslVerifies(key, &body) })
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	who, err := s.ServiceAccounts.ByMACKey(ctx, func(key []byte) bool { return cfsslVerifies(key, &body) })
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return none, problem.New(problem.Unauthorized, "the auth key gives no access here; chancery service-account cfssl-key shows the "+
 			"key for a token").
 			At("/token", "")

@@ -18,8 +18,8 @@ func (s *API) connectionRoutes() []web.Route {
 }
 
 // planConnection handles [opsapi.PlanConnection]. It stores nothing.
-func (s *API) planConnection(ctx context.Context, c web.Context, wish connect.Wish) (connect.Parameters, error) {
-	return s.Connections.Plan(ctx, web.Principal(c).Requester(), wish)
+func (s *API) planConnection(ctx context.Context, c web.Context, options connect.Options) (connect.Parameters, error) {
+	return s.Connections.Plan(ctx, web.Principal(c).Requester(), options)
 }
 
 // showConnection handles [opsapi.ShowConnection], for the requester.
@@ -28,26 +28,26 @@ func (s *API) showConnection(ctx context.Context, c web.Context) (none opsapi.Co
 	if err != nil {
 		return none, err
 	}
-	a, err := s.Board.Show(ctx, c.Param("id"))
+	a, err := s.Approvals.Show(ctx, c.Param("id"))
 	if err != nil {
 		return none, err
 	}
-	asked, err := setup.Read(s.Features.Offers(), a, web.Principal(c).Requester())
+	asked, err := setup.Read(s.Features.Templates(), a, web.Principal(c).Requester())
 	if err != nil {
 		return none, err
 	}
 
-	out := opsapi.Connection{Recipes: []connect.Recipe{}}
-	if asked.Offer.Lines != nil {
+	out := opsapi.Connection{Snippets: []connect.Snippet{}}
+	if asked.Template.Lines != nil {
 		credential := connect.Credential{File: cmp.Or(values.Get("token_file"), asked.Name+".token")}
-		out.Recipes = s.Features.Offers().Lines(s.ConnectSite, asked.Wish, credential)
+		out.Snippets = s.Features.Templates().Lines(s.ConnectSite, asked.Options, credential)
 	}
 	withSecret, err := s.Connections.Collect(ctx, s.ConnectSite, asked.Parameters, asked.Result)
 	if err != nil {
 		return none, err
 	}
 	if withSecret != nil {
-		out.Recipes = withSecret
+		out.Snippets = withSecret
 	}
 
 	if values.Get("first_request") == "true" {

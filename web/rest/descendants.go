@@ -43,7 +43,7 @@ func (s *API) listDescendants(ctx context.Context, c web.Context) (none opsapi.D
 		return none, err
 	}
 
-	if !web.Principal(c).May(rbac.ReadMachines, rbac.Resource{}) {
+	if !web.Principal(c).May(rbac.ReadServiceAccounts, rbac.Resource{}) {
 		isAccount := func(d lineage.Descendant) bool { return d.Kind == lineage.ServiceAccountKind }
 		all := len(found.Descendants) + len(found.Untraced)
 		found.Descendants = slices.DeleteFunc(found.Descendants, isAccount)

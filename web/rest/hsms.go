@@ -17,11 +17,11 @@ import (
 
 func (s *API) hsmRoutes() []web.Route {
 	return []web.Route{
-		web.Query(hsmapi.ListHSMs, s.listMembers),
-		web.Query(hsmapi.ShowHSM, s.showMember),
-		web.Action(hsmapi.ActivateHSM, s.activateMember),
+		web.Query(hsmapi.ListHSMs, s.listHSMs),
+		web.Query(hsmapi.ShowHSM, s.showHSM),
+		web.Action(hsmapi.ActivateHSM, s.activateHSM),
 		web.Command(hsmapi.DeactivateHSM, s.deactivate),
-		web.Command(hsmapi.DrainHSM, s.drainMember),
+		web.Command(hsmapi.DrainHSM, s.drainHSM),
 		web.Command(hsmapi.FenceHSM, s.fence),
 		web.Command(hsmapi.AdmitHSM, s.admit),
 		web.Action(hsmapi.DiagnoseHSM, s.doctor),
@@ -35,7 +35,7 @@ func (s *API) hsmRoutes() []web.Route {
 
 // Cluster reports the current state of the HSM cluster.
 type Cluster interface {
-	Members() []hsmstore.MemberStatus
+	HSMs() []hsmstore.HSMStatus
 	Stats() hsmstore.Stats
 	Keys() []hsmstore.KeyInfo
 }
@@ -62,7 +62,7 @@ type Tokens interface {
 	// Doctor diagnoses an HSM, call by call.
 	Doctor(ctx context.Context, name string) (doctor.Diagnosis, error)
 	// Candidate inspects the token of an HSM that is configured but not yet in the cluster.
-	Candidate(ctx context.Context, name string) (admin.MemberParameters, error)
+	Candidate(ctx context.Context, name string) (admin.HSMParameters, error)
 	// BackupCandidate inspects a token that hsm.backups names.
 	BackupCandidate(ctx context.Context, name string) (admin.RecipientParameters, error)
 }
@@ -72,21 +72,21 @@ type Drift interface {
 	Verify(ctx context.Context) (hsmstore.Drift, error)
 }
 
-// members returns the HSMs with that name; "" is all.
-func (s *API) members(name string) (out []hsmapi.Member) {
-	out = []hsmapi.Member{}
+// hsms returns the HSMs with that name; "" is all.
+func (s *API) hsms(name string) (out []hsmapi.HSM) {
+	out = []hsmapi.HSM{}
 	keys := s.Cluster.Keys()
-	counted := map[string]hsmstore.MemberStats{}
-	for _, m := range s.Cluster.Stats().Members {
-		counted[m.Name] = m.MemberStats
+	counted := map[string]hsmstore.HSMStats{}
+	for _, m := range s.Cluster.Stats().HSMs {
+		counted[m.Name] = m.HSMStats
 	}
 
-	for _, m := range s.Cluster.Members() {
+	for _, m := range s.Cluster.HSMs() {
 		if name != "" && m.Name != name {
 			continue
 		}
 
-		v := hsmapi.Member{
+		v := hsmapi.HSM{
 			Name:        m.Name,
 			State:       m.State,
 			Since:       m.Since.UTC(),
@@ -102,7 +102,7 @@ func (s *API) members(name string) (out []hsmapi.Member) {
 			Bad:         []string{},
 			Standing:    m.Standing,
 			Model:       m.Model,
-			Cure:        m.Cure,
+			Remedy:      m.Remedy,
 			Replacement: m.Replacement,
 			Profile:     m.Profile,
 		}
@@ -133,27 +133,27 @@ func (s *API) members(name string) (out []hsmapi.Member) {
 	return out
 }
 
-func (s *API) listMembers(_ context.Context, _ web.Context) (hsmapi.MemberList, error) {
-	return hsmapi.MemberList{Members: s.members("")}, nil
+func (s *API) listHSMs(_ context.Context, _ web.Context) (hsmapi.HSMList, error) {
+	return hsmapi.HSMList{HSMs: s.hsms("")}, nil
 }
 
-func (s *API) showMember(_ context.Context, c web.Context) (hsmapi.Member, error) {
+func (s *API) showHSM(_ context.Context, c web.Context) (hsmapi.HSM, error) {
 	name := c.Param("name")
-	one := s.members(name)
+	one := s.hsms(name)
 	if len(one) != 1 {
-		return hsmapi.Member{}, problem.New(problem.NotFound, "HSM %s does not exist; chancery hsm list shows the HSMs",
+		return hsmapi.HSM{}, problem.New(problem.NotFound, "HSM %s does not exist; chancery hsm list shows the HSMs",
 			problem.Quote(name)).
 			At("", "name")
 	}
 	return one[0], nil
 }
 
-func (s *API) drainMember(ctx context.Context, c web.Context, body hsmapi.DrainRequest) error {
+func (s *API) drainHSM(ctx context.Context, c web.Context, body hsmapi.DrainRequest) error {
 	return problem.ForHSM(s.Membership.Drain(ctx, c.Param("name"), web.ReasonOf(c, body.Reason), body.Force))
 }
 
-// activateMember handles [hsmapi.ActivateHSM]: it answers when officers can give their shares.
-func (s *API) activateMember(ctx context.Context, c web.Context, body hsmapi.ActivateRequest) (hsmstore.Collection, error) {
+// activateHSM handles [hsmapi.ActivateHSM]: it answers when officers can give their shares.
+func (s *API) activateHSM(ctx context.Context, c web.Context, body hsmapi.ActivateRequest) (hsmstore.Collection, error) {
 	if limit := int(hsmstore.MaxActivation / time.Minute); body.Minutes < 0 || body.Minutes > limit {
 		return hsmstore.Collection{}, problem.New(problem.MalformedRequest, "minutes is %d; allowed: 1 to %d, or 0 for %d",
 			body.Minutes, limit, int(hsmstore.DefaultActivation/time.Minute)).At("/minutes", "")
@@ -170,10 +170,10 @@ func (s *API) activateMember(ctx context.Context, c web.Context, body hsmapi.Act
 
 // candidate handles [hsmapi.ShowCandidate]: the token of an HSM that the server's configuration names and the cluster does not have, as the
 // parameters of an add-member proposal.
-func (s *API) candidate(ctx context.Context, c web.Context) (admin.MemberParameters, error) {
+func (s *API) candidate(ctx context.Context, c web.Context) (admin.HSMParameters, error) {
 	p, err := s.Tokens.Candidate(ctx, c.Param("name"))
 	if err != nil {
-		return admin.MemberParameters{}, problem.ForHSM(err)
+		return admin.HSMParameters{}, problem.ForHSM(err)
 	}
 	return p, nil
 }

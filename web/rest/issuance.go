@@ -14,7 +14,7 @@ import (
 func (s *API) issuanceRoutes() []web.Route {
 	return []web.Route{
 		web.CustomResponse(api.IssueCertificate, s.issue),
-		web.CustomResponse(api.RenewCertificate, s.renew).At(web.DoorAdmin),
+		web.CustomResponse(api.RenewCertificate, s.renew).At(web.ListenerAdmin),
 		web.Action(cfsslInfo, s.cfsslInfo),
 		web.Action(cfsslSign, s.cfsslSign),
 		web.Action(cfsslAuthSign, s.cfsslAuthSign),

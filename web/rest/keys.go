@@ -38,13 +38,13 @@ func (s *API) keyRoutes() []web.Route {
 // Lifecycle is what can be done to a key without the officers.
 type Lifecycle interface {
 	keys.Switch
-	Attributes(ctx context.Context, name string) ([]hsmstore.MemberAttributes, error)
-	InspectKey(ctx context.Context, member string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
+	Attributes(ctx context.Context, name string) ([]hsmstore.HSMAttributes, error)
+	InspectKey(ctx context.Context, hsm string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
 }
 
 // Imports opens and closes the session in which a wrapped key is imported.
 type Imports interface {
-	OpenImport(ctx context.Context, member string) (hsmstore.ImportTerms, error)
+	OpenImport(ctx context.Context, hsm string) (hsmstore.ImportTerms, error)
 	CloseImport() error
 }
 
@@ -118,11 +118,11 @@ func (s *API) inspectKey(ctx context.Context, _ web.Context, body hsmapi.Inspect
 		return hsmstore.AdoptReport{}, problem.New(problem.BadProposal, "cka_id and label are both missing; give one of them, or both").
 			At("/cka_id", "")
 	}
-	if err := s.requireMember(body.Member); err != nil {
+	if err := s.requireHSM(body.HSM); err != nil {
 		return hsmstore.AdoptReport{}, err
 	}
 
-	r, err := s.Lifecycle.InspectKey(ctx, body.Member, id, body.Label)
+	r, err := s.Lifecycle.InspectKey(ctx, body.HSM, id, body.Label)
 	if errors.Is(err, hsmstore.ErrNoKey) {
 		return hsmstore.AdoptReport{}, problem.New(problem.NotFound, "%s", plaintext.Clip(err.Error(), 500))
 	}
@@ -136,11 +136,11 @@ func (s *API) inspectKey(ctx context.Context, _ web.Context, body hsmapi.Inspect
 // openImport handles [hsmapi.OpenImport]: a one-time key to wrap a private key to. The officers decide on the
 // import itself.
 func (s *API) openImport(ctx context.Context, _ web.Context, body hsmapi.ImportRequest) (hsmstore.ImportTerms, error) {
-	if err := s.requireMember(body.Member); err != nil {
+	if err := s.requireHSM(body.HSM); err != nil {
 		return hsmstore.ImportTerms{}, err
 	}
 
-	terms, err := s.Imports.OpenImport(ctx, body.Member)
+	terms, err := s.Imports.OpenImport(ctx, body.HSM)
 	if err != nil {
 		return hsmstore.ImportTerms{}, problem.ForHSM(err)
 	}
@@ -176,12 +176,12 @@ func (s *API) createCSR(ctx context.Context, c web.Context, body hsmapi.CSRReque
 	return hsmapi.CSR{CSR: der}, nil
 }
 
-// requireMember returns a problem if a body names no HSM of the cluster, or nil.
-func (s *API) requireMember(member string) error {
-	if slices.ContainsFunc(s.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == member }) {
+// requireHSM returns a problem if a body names no HSM of the cluster, or nil.
+func (s *API) requireHSM(hsm string) error {
+	if slices.ContainsFunc(s.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == hsm }) {
 		return nil
 	}
-	return problem.New(problem.BadProposal, "member: HSM %s does not exist; chancery hsm list shows the HSMs", problem.Quote(member)).
+	return problem.New(problem.BadProposal, "member: HSM %s does not exist; chancery hsm list shows the HSMs", problem.Quote(hsm)).
 		At("/member", "")
 }
 
@@ -204,7 +204,7 @@ func keyOf(k hsmstore.KeyInfo) hsmapi.Key {
 		State:       k.ShownState(),
 		SPKI:        hex.EncodeToString(hash[:]),
 		Origin:      k.Origin,
-		Members:     append([]string{}, k.Members...),
+		HSMs:        append([]string{}, k.Members...),
 		Ready:       append([]string{}, k.Ready...),
 		Birth:       k.CreationEntry,
 		Adopted:     k.Adopted != nil,

@@ -46,7 +46,7 @@ func (s *API) startLogin(ctx context.Context, c web.Context, body api.LoginReque
 		base = s.site.HTTPBase
 	}
 
-	code := api.LoginCode{URL: base + "/console/cli", Code: one.Code, ExpiresIn: int64(logins.CodeLife / time.Second)}
+	code := api.LoginCode{URL: base + "/console/cli", Code: one.Code, ExpiresIn: int64(logins.CodeLifetime / time.Second)}
 	return code, nil
 }
 

@@ -33,7 +33,7 @@ type Enrolments interface {
 	List(ctx context.Context) ([]admin.Enrolment, error)
 	Named(ctx context.Context, id string) (admin.Enrolment, error)
 	Withdraw(ctx context.Context, id, by string) error
-	// Parameters returns the parameters of quorum.ChangeRoster for an enrolment that is done; a used enrolment is refused with
+	// Parameters returns the parameters of quorum.ChangeUserList for an enrolment that is done; a used enrolment is refused with
 	// admin.Closed.
 	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
 }
@@ -52,7 +52,7 @@ func enrolmentOf(e admin.Enrolment) adminapi.Enrolment {
 }
 
 func (s *API) officers(ctx context.Context, c web.Context) (adminapi.OfficerList, error) {
-	h, err := s.Board.Rosters(ctx)
+	h, err := s.Approvals.UserLists(ctx)
 	if err != nil {
 		return adminapi.OfficerList{}, err
 	}
@@ -60,7 +60,7 @@ func (s *API) officers(ctx context.Context, c web.Context) (adminapi.OfficerList
 	r := h.Current()
 	digest := r.Digest()
 	out := adminapi.OfficerList{
-		Version: r.Version, RosterDigest: hex.EncodeToString(digest[:]), Roster: r, Enrolments: []adminapi.Enrolment{},
+		Version: r.Version, UserListDigest: hex.EncodeToString(digest[:]), UserList: r, Enrolments: []adminapi.Enrolment{},
 	}
 	if n := len(h.Changes); n > 0 {
 		out.Entry = h.Changes[n-1].Leaf

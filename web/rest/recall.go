@@ -32,17 +32,17 @@ func readSince(since *time.Time, reason ca.Reason) (time.Time, error) {
 }
 
 // preview handles [api.PreviewCompromise], which changes nothing.
-func (s *API) preview(ctx context.Context, c web.Context, body api.RecallRequest) (api.Recall, error) {
+func (s *API) preview(ctx context.Context, c web.Context, body api.CompromiseRequest) (api.CompromiseImpact, error) {
 	if err := checkSelection(body); err != nil {
-		return api.Recall{}, err
+		return api.CompromiseImpact{}, err
 	}
 	if body.Limit < 0 || body.Limit > compromise.MaxListed {
-		return api.Recall{}, problem.New(problem.BadParameter, "limit must be 1 to %d", compromise.MaxListed).At("/limit", "")
+		return api.CompromiseImpact{}, problem.New(problem.BadParameter, "limit must be 1 to %d", compromise.MaxListed).At("/limit", "")
 	}
 
 	since, err := readSince(body.Since, ca.KeyCompromise)
 	if err != nil {
-		return api.Recall{}, err
+		return api.CompromiseImpact{}, err
 	}
 
 	ctx, stop := web.UntilHangUp(c)
@@ -53,13 +53,13 @@ func (s *API) preview(ctx context.Context, c web.Context, body api.RecallRequest
 		Request: compromise.Request{KeyName: body.KeyName, Except: body.Except, Since: since, Limit: cmp.Or(body.Limit, defaultListed)},
 	})
 	if errors.Is(err, compromise.ErrName) {
-		return api.Recall{}, problem.New(problem.BadParameter, "%s", err.Error()).At("/key_name", "")
+		return api.CompromiseImpact{}, problem.New(problem.BadParameter, "%s", err.Error()).At("/key_name", "")
 	}
 	if err != nil {
-		return api.Recall{}, err
+		return api.CompromiseImpact{}, err
 	}
 
-	out := recallOf(found.Preview)
+	out := compromiseOf(found.Preview)
 	out.Since = since.UTC()
 	out.SignedHidden = found.SignaturesHidden
 	for _, v := range found.Versions {
@@ -74,7 +74,7 @@ func (s *API) preview(ctx context.Context, c web.Context, body api.RecallRequest
 }
 
 // checkSelection checks that a preview names its keys in one way.
-func checkSelection(body api.RecallRequest) error {
+func checkSelection(body api.CompromiseRequest) error {
 	n := len(body.Serials) + len(body.Keys)
 	byName := body.KeyName != ""
 	switch {
@@ -86,15 +86,15 @@ func checkSelection(body api.RecallRequest) error {
 	return nil
 }
 
-func versionOf(v compromise.Version) api.RecallVersion {
-	return api.RecallVersion{
+func versionOf(v compromise.Version) api.CompromiseVersion {
+	return api.CompromiseVersion{
 		KeyName: v.KeyName, Name: v.Name, Key: hex.EncodeToString(v.Key[:]),
 		Signatures: v.Signatures, Unsearched: v.Unsearched, Covered: v.Covered, Serials: v.Serials,
 	}
 }
 
-func recallOf(p *compromise.Preview) api.Recall {
-	out := api.Recall{Certificates: []api.Summary{}, MoreCertificates: p.MoreCertificates, KeysElsewhere: p.KeysElsewhere}
+func compromiseOf(p *compromise.Preview) api.CompromiseImpact {
+	out := api.CompromiseImpact{Certificates: []api.Summary{}, MoreCertificates: p.MoreCertificates, KeysElsewhere: p.KeysElsewhere}
 	for _, c := range p.Certificates {
 		out.Certificates = append(out.Certificates, summaryOf(c))
 	}

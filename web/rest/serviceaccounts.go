@@ -21,9 +21,9 @@ import (
 func (s *API) serviceAccountRoutes() []web.Route {
 	return []web.Route{
 		web.Custom(api.ExchangeToken.Operation, s.token).Of(feature.Signing),
-		web.Query(adminapi.ListServiceAccounts, s.machines),
-		web.Action(adminapi.CreateServiceAccount, s.makeMachine),
-		web.Command(adminapi.RevokeServiceAccount, s.revokeMachine),
+		web.Query(adminapi.ListServiceAccounts, s.serviceAccounts),
+		web.Action(adminapi.CreateServiceAccount, s.makeServiceAccount),
+		web.Command(adminapi.RevokeServiceAccount, s.revokeServiceAccount),
 		web.Action(adminapi.RotateServiceAccount, s.rotate),
 		web.Action(adminapi.RenewOwnToken, s.renewOwnToken),
 	}
@@ -31,29 +31,31 @@ func (s *API) serviceAccountRoutes() []web.Route {
 
 // Workloads are builds that get access because their CI system vouches for them.
 type Workloads interface {
-	// Exchange takes the ID token of a build and returns a token of ours. Errors: *workload.Denial, *oidc.TokenError, oidc.ErrAway.
+	// Exchange takes the ID token of a build and returns a token of ours. Errors: *workload.Denial, *oidc.TokenError, oidc.ErrUnavailable.
 	Exchange(ctx context.Context, idToken, login string) (*workload.Token, error)
 	// Record keeps a refusal for administrators, and reports whether it did.
 	Record(ctx context.Context, r workload.Refusal) (bool, error)
 }
 
-func (s *API) machines(ctx context.Context, _ web.Context) (adminapi.MachineList, error) {
-	all, err := s.Machines.List(ctx)
+func (s *API) serviceAccounts(ctx context.Context, _ web.Context) (adminapi.ServiceAccountList, error) {
+	all, err := s.ServiceAccounts.List(ctx)
 	if err != nil {
-		return adminapi.MachineList{}, err
+		return adminapi.ServiceAccountList{}, err
 	}
-	out := adminapi.MachineList{Machines: []adminapi.Machine{}}
+	out := adminapi.ServiceAccountList{ServiceAccounts: []adminapi.ServiceAccount{}}
 	for _, m := range all {
-		out.Machines = append(out.Machines, machineOf(m))
+		out.ServiceAccounts = append(out.ServiceAccounts, serviceAccountOf(m))
 	}
 	return out, nil
 }
 
-func (s *API) makeMachine(ctx context.Context, c web.Context, body adminapi.MachineRequest) (none adminapi.Machine, _ error) {
+func (s *API) makeServiceAccount(
+	ctx context.Context, c web.Context, body adminapi.ServiceAccountRequest,
+) (none adminapi.ServiceAccount, _ error) {
 	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
 		return none, problem.New(problem.BadProposal,
 			"a service account's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
-			admin.MaxMachineLife/time.Hour, admin.MaxMachineLife/time.Second).At("/lifetime", "")
+			admin.MaxServiceAccountLifetime/time.Hour, admin.MaxServiceAccountLifetime/time.Second).At("/lifetime", "")
 	}
 
 	roles, err := web.ReadRoles(body.Roles)
@@ -63,7 +65,7 @@ func (s *API) makeMachine(ctx context.Context, c web.Context, body adminapi.Mach
 
 	lifetime := time.Duration(body.Lifetime) * time.Second
 	if body.Certificate == "" {
-		token, m, err := s.Machines.NewRenewableToken(ctx, web.Principal(c), body.Name, roles, lifetime, seconds(body.TokenLifetime))
+		token, m, err := s.ServiceAccounts.NewRenewableToken(ctx, web.Principal(c), body.Name, roles, lifetime, seconds(body.TokenLifetime))
 		if err != nil {
 			return none, err
 		}
@@ -71,19 +73,19 @@ func (s *API) makeMachine(ctx context.Context, c web.Context, body adminapi.Mach
 	}
 
 	if body.TokenLifetime != 0 {
-		return none, admin.ErrTokenLifeOfCertificate
+		return none, admin.ErrTokenLifetimeOfCertificate
 	}
 
 	issuer, spki, err := s.clientKey(ctx, body.Certificate)
 	if err != nil {
 		return none, err
 	}
-	m, err := s.Machines.AddCertificate(ctx, web.Principal(c), body.Name, issuer, spki, roles, lifetime)
+	m, err := s.ServiceAccounts.AddCertificate(ctx, web.Principal(c), body.Name, issuer, spki, roles, lifetime)
 	if err != nil {
 		return none, err
 	}
 
-	return machineOf(m), nil
+	return serviceAccountOf(m), nil
 }
 
 // clientKey reads a client certificate of this CA: SHA-256 of its issuer's SPKI and of its own.
@@ -114,16 +116,16 @@ func (s *API) clientKey(ctx context.Context, text string) (issuer, spki [32]byte
 	return sha256.Sum256(over.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo), nil
 }
 
-func (s *API) revokeMachine(ctx context.Context, c web.Context, body adminapi.MachineRevocation) error {
-	revoke := s.Machines.Revoke
+func (s *API) revokeServiceAccount(ctx context.Context, c web.Context, body adminapi.ServiceAccountRevocation) error {
+	revoke := s.ServiceAccounts.Revoke
 	if body.Replaced {
-		revoke = s.Machines.EndOverlap
+		revoke = s.ServiceAccounts.EndOverlap
 	}
 	return revoke(ctx, web.Principal(c), c.Param("id"), body.Reason)
 }
 
-func machineOf(m admin.Machine) adminapi.Machine {
-	out := adminapi.Machine{
+func serviceAccountOf(m admin.ServiceAccount) adminapi.ServiceAccount {
+	out := adminapi.ServiceAccount{
 		ID:      m.ID,
 		Name:    m.Name,
 		Kind:    m.Kind,

@@ -44,8 +44,8 @@ type Revoker interface {
 	ImportCRL(ctx context.Context, r revocation.CRLRequest) (revocation.CRLResult, error)
 }
 
-// Board holds the requests for approval, and the users who decide them.
-type Board interface {
+// Approvals holds the requests for approval, and the users who decide them.
+type Approvals interface {
 	Terms(ctx context.Context) (admin.Terms, error)
 	// WithTerms returns the parameters that an officer who asks must sign.
 	WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error)
@@ -58,25 +58,26 @@ type Board interface {
 	Show(ctx context.Context, id string) (*admin.Approval, error)
 	// List returns the newest proposals in a state, or in all ("").
 	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
-	// Rosters returns all user lists up to the user list in force.
-	Rosters(ctx context.Context) (admin.History, error)
+	// UserLists returns all user lists up to the user list in force.
+	UserLists(ctx context.Context) (admin.History, error)
 }
 
-// Machines manages the service accounts.
-type Machines interface {
-	List(ctx context.Context) ([]admin.Machine, error)
+// ServiceAccounts manages the service accounts.
+type ServiceAccounts interface {
+	List(ctx context.Context) ([]admin.ServiceAccount, error)
 	// NewRenewableToken returns the token, which is shown only now.
 	NewRenewableToken(
-		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
-	) (token string, m admin.Machine, err error)
+		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLifetime time.Duration,
+	) (token string, m admin.ServiceAccount, err error)
 	AddCertificate(
 		ctx context.Context, by admin.Principal, name string, issuer, spki [32]byte, roles []rbac.Assignment, lifetime time.Duration,
-	) (admin.Machine, error)
+	) (admin.ServiceAccount, error)
 	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
 	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error
-	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
-	RotateCertificate(ctx context.Context, by admin.Principal, id string, issuer, spki [32]byte, how admin.Rotation) (admin.Machine, error)
-	RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (next string, m admin.Machine, err error)
+	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.ServiceAccount, err error)
+	RotateCertificate(ctx context.Context, by admin.Principal, id string, issuer, spki [32]byte, how admin.Rotation) (admin.ServiceAccount,
+		error)
+	RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (next string, m admin.ServiceAccount, err error)
 	// ByMACKey is for clients that authenticate a request with admin.MACKey of their token.
 	ByMACKey(ctx context.Context, made func(key []byte) bool) (admin.Principal, error)
 }

@@ -12,8 +12,8 @@ import (
 type Node interface {
 	// Settings returns the configuration in force, without secrets.
 	Settings() api.Settings
-	// TestNotice sends a test notification to a target, if the configuration has it.
-	TestNotice(ctx context.Context, target string) (known bool, err error)
+	// TestNotification sends a test notification to a target, if the configuration has it.
+	TestNotification(ctx context.Context, target string) (known bool, err error)
 }
 
 // Health reports the health of this node.
@@ -25,7 +25,7 @@ func (s *API) settingsRoutes() []web.Route {
 	return []web.Route{
 		web.Query(api.ShowStatus, s.status),
 		web.Query(api.ShowSettings, s.settings),
-		web.Action(api.TestNotification, s.testNotice),
+		web.Action(api.TestNotification, s.testNotification),
 	}
 }
 
@@ -38,8 +38,8 @@ func (s *API) status(ctx context.Context, _ web.Context) (api.Status, error) {
 	return s.Health.Status(ctx), nil
 }
 
-func (s *API) testNotice(ctx context.Context, c web.Context, _ api.Empty) (api.Delivery, error) {
-	known, err := s.Node.TestNotice(ctx, c.Param("target"))
+func (s *API) testNotification(ctx context.Context, c web.Context, _ api.Empty) (api.Delivery, error) {
+	known, err := s.Node.TestNotification(ctx, c.Param("target"))
 	switch {
 	case !known:
 		return api.Delivery{}, problem.New(problem.NotFound, "the configuration has no such notification target; see notices.targets")

@@ -12,11 +12,11 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) rotate(ctx context.Context, c web.Context, body adminapi.RotationRequest) (none adminapi.Machine, _ error) {
+func (s *API) rotate(ctx context.Context, c web.Context, body adminapi.RotationRequest) (none adminapi.ServiceAccount, _ error) {
 	id := c.Param("id")
-	how := admin.Rotation{Overlap: overlapOf(body.OwnTokenRequest), TokenLife: seconds(body.TokenLifetime)}
+	how := admin.Rotation{Overlap: overlapOf(body.OwnTokenRequest), TokenLifetime: seconds(body.TokenLifetime)}
 	if body.Certificate == "" {
-		token, m, err := s.Machines.RotateToken(ctx, web.Principal(c), id, how)
+		token, m, err := s.ServiceAccounts.RotateToken(ctx, web.Principal(c), id, how)
 		if err != nil {
 			return none, err
 		}
@@ -27,18 +27,18 @@ func (s *API) rotate(ctx context.Context, c web.Context, body adminapi.RotationR
 	if err != nil {
 		return none, err
 	}
-	m, err := s.Machines.RotateCertificate(ctx, web.Principal(c), id, issuer, spki, how)
+	m, err := s.ServiceAccounts.RotateCertificate(ctx, web.Principal(c), id, issuer, spki, how)
 	if err != nil {
 		return none, err
 	}
 
-	return machineOf(m), nil
+	return serviceAccountOf(m), nil
 }
 
-func (s *API) renewOwnToken(ctx context.Context, c web.Context, body adminapi.OwnTokenRequest) (none adminapi.Machine, _ error) {
+func (s *API) renewOwnToken(ctx context.Context, c web.Context, body adminapi.OwnTokenRequest) (none adminapi.ServiceAccount, _ error) {
 	_, presented, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
-	token, m, err := s.Machines.RenewOwnToken(ctx, presented, overlapOf(body))
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	token, m, err := s.ServiceAccounts.RenewOwnToken(ctx, presented, overlapOf(body))
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return none, problem.New(problem.Forbidden, "only the API token of a service account can renew itself")
 	}
 	if err != nil {
@@ -48,8 +48,8 @@ func (s *API) renewOwnToken(ctx context.Context, c web.Context, body adminapi.Ow
 	return withToken(m, token), nil
 }
 
-func withToken(m admin.Machine, token string) adminapi.Machine {
-	out := machineOf(m)
+func withToken(m admin.ServiceAccount, token string) adminapi.ServiceAccount {
+	out := serviceAccountOf(m)
 	out.Token = token
 	return out
 }

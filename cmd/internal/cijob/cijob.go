@@ -39,8 +39,8 @@ const (
 // HasIDToken reports whether the CI system provides tokens: GitLab and others in a variable, GitHub on demand.
 func HasIDToken() bool { return os.Getenv(idTokenVariable) != "" || os.Getenv(githubURLVariable) != "" }
 
-// Cure says what a job without an ID token lacks.
-func Cure() string {
+// Remedy says what a job without an ID token lacks.
+func Remedy() string {
 	switch {
 	case os.Getenv("GITHUB_ACTIONS") != "":
 		return "to log in by its ID token, the job needs the permission id-token: write"
@@ -110,7 +110,7 @@ func (s *Session) Token(ctx context.Context) (string, error) {
 	}
 
 	asked := time.Now()
-	token, life, err := s.exchange(ctx, id)
+	token, lifetime, err := s.exchange(ctx, id)
 	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return "", exit.Errorf(exit.Auth, "%s presents a certificate that is not trusted: %w; give its root in CHANCERY_ROOT, or set %s",
 			s.server, untrusted.Err, fingerprintVariable)
@@ -120,11 +120,11 @@ func (s *Session) Token(ctx context.Context) (string, error) {
 	}
 
 	s.token = token
-	s.renewAt = asked.Add(life * 4 / 5)
+	s.renewAt = asked.Add(lifetime * 4 / 5)
 	return s.token, nil
 }
 
-func (s *Session) exchange(ctx context.Context, id string) (token string, life time.Duration, err error) {
+func (s *Session) exchange(ctx context.Context, id string) (token string, lifetime time.Duration, err error) {
 	form := url.Values{
 		"grant_type":         {"urn:ietf:params:oauth:grant-type:token-exchange"},
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},

@@ -60,9 +60,10 @@ func AddCommands(root *cobra.Command) {
 		officer.Command(), officer.AuthCommand(), workloads.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),
 		policies.Command(), policies.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
-		status.Command(), status.AlgorithmsCommand(), status.NoticesCommand(), auditGroup, backupGroup, docs.Command(),
+		status.Command(), status.AlgorithmsCommand(), status.NotificationsCommand(), auditGroup, backupGroup, docs.Command(),
 		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),
-		encryption.SealCommand(), encryption.OpenCommand(), encryption.ResealCommand(), encryption.Command(), encryption.KMSPluginCommand(),
+		encryption.EncryptCommand(), encryption.DecryptCommand(), encryption.ReencryptCommand(), encryption.Command(),
+		encryption.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),
 	)
 }

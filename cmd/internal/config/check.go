@@ -128,7 +128,7 @@ func (c *Config) Check() error {
 	if err := c.Backup.check(); err != nil {
 		return bad("%v", err)
 	}
-	if err := c.Sealing.check(); err != nil {
+	if err := c.Encryption.check(); err != nil {
 		return err
 	}
 
@@ -138,7 +138,7 @@ func (c *Config) Check() error {
 	if err := c.Signing.check(); err != nil {
 		return bad("%v", err)
 	}
-	if err := c.checkNotices(); err != nil {
+	if err := c.checkNotifications(); err != nil {
 		return bad("%v", err)
 	}
 
@@ -182,7 +182,7 @@ func (c *Config) CheckProduction() error {
 }
 
 // OfDev reports whether chancery dev has made a token.
-func OfDev(m MemberConfig) bool {
+func OfDev(m HSMConfig) bool {
 	return strings.Contains(m.Token, DevTokenLabel) || strings.Contains(m.URI, DevTokenLabel)
 }
 

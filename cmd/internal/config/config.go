@@ -146,12 +146,12 @@ type Config struct {
 		SignerFolder string `yaml:"signer_folder,omitempty"`
 
 		// Members lists the HSMs that hold the keys.
-		Members []MemberConfig `yaml:"members"`
+		Members []HSMConfig `yaml:"members"`
 
 		// Backups lists the backup HSMs: tokens outside the cluster for which every key is wrapped. They cannot have PIN shares,
 		// `replication`, `role`, `sessions` or `weak_unwrap`. The list is read again on each use, so it needs no restart. See
 		// docs/operating/backup.md.
-		Backups []MemberConfig `yaml:"backups,omitempty"`
+		Backups []HSMConfig `yaml:"backups,omitempty"`
 
 		// BackupDir is a directory that gets a backup manifest, the file with the wrapped keys, every day. The latest 30 are kept. The
 		// server also tests every backed-up key once a day, if the backup HSM is connected. With `backup.to`, the default is the
@@ -237,7 +237,7 @@ type Config struct {
 	//	        address: mail.example.internal:587
 	//	        from: Chancery <ca@example.internal>
 	//	        to: [pay@example.internal]
-	Notices NoticesConfig `yaml:"notices,omitempty"`
+	Notices NotificationsConfig `yaml:"notices,omitempty"`
 
 	// Signing configures timestamps, uploads and CI jobs that may sign. See docs/signing/keys.md.
 	//
@@ -248,8 +248,8 @@ type Config struct {
 	//	      roles: ["signer,key=release"]
 	Signing SigningConfig `yaml:"signing,omitempty"`
 
-	// Sealing configures encryption.
-	Sealing SealingConfig `yaml:"sealing,omitempty"`
+	// Encryption configures encryption.
+	Encryption EncryptionConfig `yaml:"sealing,omitempty"`
 
 	// Publish uploads a copy of each CRL to other hosts. See docs/certificates/revocation.md.
 	//

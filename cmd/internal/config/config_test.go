@@ -26,7 +26,7 @@ func TestExampleConfig(t *testing.T) {
 		t.Error(err)
 	}
 
-	m, err := c.Members()
+	m, err := c.HSMs()
 	if err != nil {
 		t.Fatalf("Members: %v", err)
 	}
@@ -117,7 +117,7 @@ func TestServeRefusesAReadableSOPIN(t *testing.T) {
 		"env:CHANCERY_TEST_SO": true, "env:CHANCERY_TEST_NONE": false,
 	} {
 		var c Config
-		c.HSM.Members = []MemberConfig{{Name: "alpha", SOPIN: source}}
+		c.HSM.Members = []HSMConfig{{Name: "alpha", SOPIN: source}}
 		err := c.CheckProduction()
 		if (err != nil) != refused {
 			t.Errorf("CheckProduction with the so_pin %q = %v, want it refused: %t", source, err, refused)
@@ -135,8 +135,8 @@ func TestSOPINSources(t *testing.T) {
 		"shares:": "shares", "device": "device", "file:/none": "file", "": "", "device:": "refused", "devise": "refused",
 	} {
 		var c Config
-		c.HSM.Members = []MemberConfig{{Name: "alpha", Module: "/m.so", Token: "t", PIN: "file:/none", SOPIN: source}}
-		list, err := c.Members()
+		c.HSM.Members = []HSMConfig{{Name: "alpha", Module: "/m.so", Token: "t", PIN: "file:/none", SOPIN: source}}
+		list, err := c.HSMs()
 
 		got := "refused"
 		switch {
@@ -264,7 +264,7 @@ func TestHandedSOPIN(t *testing.T) {
 		"file:" + string(hsmconfig.ServerCredentials) + "x/alpha-so-pin": false,
 	} {
 		c := &Config{}
-		c.HSM.Members = []MemberConfig{{Name: "alpha", SOPIN: source}}
+		c.HSM.Members = []HSMConfig{{Name: "alpha", SOPIN: source}}
 		if refused := c.CheckProduction() != nil; refused != want {
 			t.Errorf("CheckProduction with %s refuses: %t, want %t", source, refused, want)
 		}

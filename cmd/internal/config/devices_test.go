@@ -44,7 +44,7 @@ func checkDeviceSettings(t *testing.T, block string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	members, err := c.Members()
+	members, err := c.HSMs()
 	if err != nil {
 		t.Fatal(err)
 	}

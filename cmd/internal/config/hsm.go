@@ -10,11 +10,11 @@ import (
 	"chancery/internal/exit"
 )
 
-// MemberConfig is one HSM or backup HSM.
-type MemberConfig = hsmconfig.Settings
+// HSMConfig is one HSM or backup HSM.
+type HSMConfig = hsmconfig.Settings
 
-// Members returns the typed form of the HSMs.
-func (c *Config) Members() ([]hsmstore.MemberConfig, error) {
+// HSMs returns the typed form of the HSMs.
+func (c *Config) HSMs() ([]hsmstore.HSMConfig, error) {
 	if len(c.HSM.Members) == 0 {
 		return nil, exit.Errorf(exit.Config, "config: hsm.members is empty; name at least one HSM")
 	}
@@ -22,7 +22,7 @@ func (c *Config) Members() ([]hsmstore.MemberConfig, error) {
 }
 
 // Backups returns the typed form of the backup recipients.
-func (c *Config) Backups() ([]hsmstore.MemberConfig, error) {
+func (c *Config) Backups() ([]hsmstore.HSMConfig, error) {
 	for i, m := range c.HSM.Backups {
 		at := fmt.Sprintf("config: hsm.backups[%d] (%s)", i, m.Name)
 		switch {
@@ -34,7 +34,7 @@ func (c *Config) Backups() ([]hsmstore.MemberConfig, error) {
 			return nil, exit.Errorf(exit.Config,
 				"%s: replication, role, sessions and weak_unwrap are for hsm.members; "+
 					"a backup HSM needs a module that enforces unwrap templates", at)
-		case slices.ContainsFunc(c.HSM.Backups[:i], func(o MemberConfig) bool { return o.Name == m.Name }):
+		case slices.ContainsFunc(c.HSM.Backups[:i], func(o HSMConfig) bool { return o.Name == m.Name }):
 			return nil, exit.Errorf(exit.Config, "%s: the name appears twice", at)
 		}
 	}
@@ -48,10 +48,10 @@ func (c *Config) BackupJournal(name string) string {
 }
 
 // tokens returns the typed form of a list of tokens.
-func (c *Config) tokens(key string, list []MemberConfig, backup bool) ([]hsmstore.MemberConfig, error) {
-	var out []hsmstore.MemberConfig
+func (c *Config) tokens(key string, list []HSMConfig, backup bool) ([]hsmstore.HSMConfig, error) {
+	var out []hsmstore.HSMConfig
 	for i, settings := range list {
-		m, err := settings.Member(c.pinSources())
+		m, err := settings.HSM(c.pinSources())
 		if err != nil {
 			return nil, exit.Errorf(exit.Config, "config: hsm.%s[%d] (%s): %w", key, i, settings.Name, err)
 		}
@@ -72,7 +72,7 @@ func (c *Config) tokens(key string, list []MemberConfig, backup bool) ([]hsmstor
 
 // DeviceSO reports whether the SO role of an HSM is opened by the vendor's quorum, so that it has no SO PIN.
 func (c *Config) DeviceSO(member string) bool {
-	return slices.ContainsFunc(c.HSM.Members, func(m MemberConfig) bool { return m.Name == member && m.SOPIN == hsmconfig.DevicePIN })
+	return slices.ContainsFunc(c.HSM.Members, func(m HSMConfig) bool { return m.Name == member && m.SOPIN == hsmconfig.DevicePIN })
 }
 
 // WorkerJournal returns the file that an HSM worker writes its uses of keys to.

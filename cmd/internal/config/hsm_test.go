@@ -16,9 +16,9 @@ func TestIncompleteNumbersForMLDSAAreRefused(t *testing.T) {
 		"sets needs the three values": {Generate: 1, Sign: 2, ParameterSet: 3, Sets: []uint{1, 2}},
 	} {
 		var c Config
-		c.HSM.Members = []MemberConfig{{Name: "alpha", Replication: "native", MLDSA: &numbers}}
+		c.HSM.Members = []HSMConfig{{Name: "alpha", Replication: "native", MLDSA: &numbers}}
 
-		_, err := c.Members()
+		_, err := c.HSMs()
 		expect.Error(t, "Members", err, reason)
 		expect.Equal(t, "the exit code", exit.Code(err), exit.Config)
 	}

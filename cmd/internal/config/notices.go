@@ -11,8 +11,8 @@ import (
 	"chancery/ops/notifications"
 )
 
-// NoticesConfig says who is notified of what.
-type NoticesConfig struct {
+// NotificationsConfig says who is notified of what.
+type NotificationsConfig struct {
 	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which targets may be.
 	AllowNetworks []string `yaml:"allow_networks,omitempty"`
 
@@ -73,8 +73,8 @@ type OwnerConfig struct {
 	Target string `yaml:"target"`
 }
 
-// NoticeTargets returns the typed form of targets and owners.
-func (c *Config) NoticeTargets(g *egress.Guard) (targets []notifications.Target, owners []notifications.Owner, err error) {
+// NotificationTargets returns the typed form of targets and owners.
+func (c *Config) NotificationTargets(g *egress.Guard) (targets []notifications.Target, owners []notifications.Owner, err error) {
 	for i, o := range c.Owners {
 		if len(o.Names) == 0 {
 			return nil, nil, fmt.Errorf("owners[%d].names is empty; list domains, networks or email domains", i)
@@ -192,8 +192,8 @@ func (t TargetConfig) webhook(g *egress.Guard) (notifications.Sender, error) {
 	return out, nil
 }
 
-// checkNotices refuses a configuration with which notifications could not be sent later.
-func (c *Config) checkNotices() error {
+// checkNotifications refuses a configuration with which notifications could not be sent later.
+func (c *Config) checkNotifications() error {
 	network, err := c.Network(false)
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func (c *Config) checkNotices() error {
 		return err
 	}
 
-	targets, owners, err := c.NoticeTargets(g)
+	targets, owners, err := c.NotificationTargets(g)
 	if err != nil {
 		return err
 	}
@@ -222,8 +222,8 @@ func (c *Config) checkNotices() error {
 	return err
 }
 
-// NoticeSummaries describes the targets without their secrets.
-func (c *Config) NoticeSummaries() (out []notifications.TargetSummary) {
+// NotificationSummaries describes the targets without their secrets.
+func (c *Config) NotificationSummaries() (out []notifications.TargetSummary) {
 	for _, t := range c.Notices.Targets {
 		s := notifications.TargetSummary{Name: t.Name, Mail: t.SMTP != nil}
 		s.Events, _ = c.events(t) // checked when the server started

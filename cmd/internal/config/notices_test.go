@@ -28,7 +28,7 @@ func TestExamplesOfNotices(t *testing.T) {
 		found++
 		c, err := parseConfig("example.yaml", []byte(block))
 		if err == nil {
-			err = c.checkNotices()
+			err = c.checkNotifications()
 		}
 		if err != nil {
 			t.Errorf("%v in\n%s", err, block)
@@ -70,7 +70,7 @@ func TestMistakesOfNotices(t *testing.T) {
 	} {
 		c, err := parseConfig("x.yaml", []byte(text))
 		if err == nil {
-			err = c.checkNotices()
+			err = c.checkNotifications()
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", text, err, want)

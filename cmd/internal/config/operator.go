@@ -17,7 +17,7 @@ import (
 )
 
 // BecomeOperator is [Config.BecomeServiceUser] for a command that does what a signer does not offer the server.
-func (c *Config) BecomeOperator(needs ...func(MemberConfig) string) error {
+func (c *Config) BecomeOperator(needs ...func(HSMConfig) string) error {
 	if err := c.BecomeServiceUser(needs...); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (c *Config) IgnoreSigner() {
 
 // BorrowSignerUser is for a command that tries tokens and opens no database. In an installation with a signer, root starts the HSM
 // processes as the signer's user, and stays root for the files that the command writes: the server must not own a device's profile.
-func (c *Config) BorrowSignerUser(needs ...func(MemberConfig) string) error {
+func (c *Config) BorrowSignerUser(needs ...func(HSMConfig) string) error {
 	c.LeaveSignerAlone()
 	if c.HSM.Signer == "" || os.Geteuid() != 0 {
 		return c.operateAsSigner()
@@ -89,7 +89,7 @@ func (c *Config) checkFilesProtected() error {
 // is missing is reported by the process that needs it, since its HSM may be lost.
 func (c *Config) checkDevicesProtected() error {
 	for _, settings := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
-		m, _ := settings.Member(c.pinSources()) // [Config.Members] reports a mistake
+		m, _ := settings.HSM(c.pinSources()) // [Config.HSMs] reports a mistake
 		for _, path := range []string{m.Module, settings.Profile} {
 			if path == "" {
 				continue

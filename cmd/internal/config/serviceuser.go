@@ -19,7 +19,7 @@ import (
 //
 // In an installation with a signer, it also makes this an operator's command, which starts the HSM processes itself and as the
 // signer's user. They do what the server cannot ask for, such as a genesis.
-func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
+func (c *Config) BecomeServiceUser(needs ...func(HSMConfig) string) error {
 	uid, err := c.serviceUser()
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
 	return nil
 }
 
-func (c *Config) becomeBothUsers(server int, needs []func(MemberConfig) string) error {
+func (c *Config) becomeBothUsers(server int, needs []func(HSMConfig) string) error {
 	signer, err := c.signerUser()
 	if err != nil {
 		return err
@@ -111,16 +111,16 @@ func (c *Config) GiveToServiceUser(folder string) error {
 }
 
 // UserPIN selects the user PINs for [Config.BecomeServiceUser].
-func UserPIN(m MemberConfig) string { return m.PIN }
+func UserPIN(m HSMConfig) string { return m.PIN }
 
 // SOPIN selects the SO PINs for [Config.BecomeServiceUser].
-func SOPIN(m MemberConfig) string { return m.SOPIN }
+func SOPIN(m HSMConfig) string { return m.SOPIN }
 
 // preloadPINs reads the needed PINs of all HSMs that can be read now. A PIN that cannot is read when it is needed, and reported as missing
 // then.
-func (c *Config) preloadPINs(needs []func(MemberConfig) string) {
+func (c *Config) preloadPINs(needs []func(HSMConfig) string) {
 	c.held = map[string]hsmconfig.Secret{}
-	for _, list := range [][]MemberConfig{c.HSM.Members, c.HSM.Backups} {
+	for _, list := range [][]HSMConfig{c.HSM.Members, c.HSM.Backups} {
 		for _, m := range list {
 			for _, need := range needs {
 				source := need(m)

@@ -22,7 +22,7 @@ func TestBecomeServiceUser(t *testing.T) {
 		var c Config
 		c.Ledger.Journal = filepath.Join(dir, "journal", "intents")
 		pin, so := "file:"+filepath.Join(dir, "pin"), "file:"+filepath.Join(dir, "so-pin")
-		c.HSM.Members = []MemberConfig{{Name: "alpha", PIN: pin, SOPIN: so}}
+		c.HSM.Members = []HSMConfig{{Name: "alpha", PIN: pin, SOPIN: so}}
 		bucket := &S3Config{SecretKey: pin}
 		c.Backup.To = []DestinationConfig{{Name: "site", S3: bucket}}
 		if err := c.BecomeServiceUser(UserPIN); err != nil {

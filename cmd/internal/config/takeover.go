@@ -17,16 +17,16 @@ import (
 // WithTakeover returns the configuration for a CA whose HSMs are lost, and whose backup HSM of that name takes their place. Offline HSMs
 // stay, unless the CA begins again with the token alone.
 func (c *Config) WithTakeover(name string, alone bool) (*Config, error) {
-	isToken := func(m MemberConfig) bool { return m.Name == name }
+	isToken := func(m HSMConfig) bool { return m.Name == name }
 	all := slices.Concat(c.HSM.Members, c.HSM.Backups)
 	at := slices.IndexFunc(all, isToken)
 	if at < 0 {
 		return nil, fmt.Errorf("config: neither hsm.backups nor hsm.members names the backup HSM %q", name)
 	}
 
-	isGone := func(m MemberConfig) bool { return alone || m.PIN != hsmconfig.SharesPIN }
+	isGone := func(m HSMConfig) bool { return alone || m.PIN != hsmconfig.SharesPIN }
 	next := *c
-	next.HSM.Members = append([]MemberConfig{all[at]}, slices.DeleteFunc(slices.Clone(c.HSM.Members), isGone)...)
+	next.HSM.Members = append([]HSMConfig{all[at]}, slices.DeleteFunc(slices.Clone(c.HSM.Members), isGone)...)
 	next.HSM.Backups = slices.DeleteFunc(slices.Clone(c.HSM.Backups), isToken)
 	return &next, nil
 }

@@ -26,7 +26,7 @@ hsm:
 node_id: ca-7
 `
 
-func namesOf(list []MemberConfig) (names []string) {
+func namesOf(list []HSMConfig) (names []string) {
 	for _, m := range list {
 		names = append(names, m.Name)
 	}

@@ -32,12 +32,12 @@ type (
 		Label    string `json:"label"`
 		Standing string `json:"standing"`
 	}
-	exportedMachine struct {
-		admin.RenewedMachine
-		Kind    admin.MachineKind `json:"kind"`
-		Created time.Time         `json:"created"`
-		Expires time.Time         `json:"expires"`
-		Revoked time.Time         `json:"revoked,omitzero"`
+	exportedServiceAccount struct {
+		admin.RenewedServiceAccount
+		Kind    admin.ServiceAccountKind `json:"kind"`
+		Created time.Time                `json:"created"`
+		Expires time.Time                `json:"expires"`
+		Revoked time.Time                `json:"revoked,omitzero"`
 
 		Credential  string    `json:"credential"`
 		AccountEnds time.Time `json:"account_ends"`
@@ -86,25 +86,25 @@ func (l *fullExport) keys(ctx context.Context) error {
 		return err
 	}
 
-	members, err := l.st.Cluster().Members(ctx)
+	members, err := l.st.Cluster().HSMs(ctx)
 	if err != nil {
 		return err
 	}
 
-	return writeLines(l.x, "hsms.jsonl", members, func(m hsmstore.MemberRecord) exportedHSM {
+	return writeLines(l.x, "hsms.jsonl", members, func(m hsmstore.HSMRecord) exportedHSM {
 		return exportedHSM{Name: m.Name, Serial: m.Serial, Label: m.Label, Standing: string(m.Standing)}
 	})
 }
 
 func (l *fullExport) credentials(ctx context.Context) error {
-	machines, err := l.st.ServiceAccounts().Machines(ctx, math.MaxInt32)
+	serviceAccounts, err := l.st.ServiceAccounts().ServiceAccounts(ctx, math.MaxInt32)
 	if err != nil {
 		return err
 	}
 
-	err = writeLines(l.x, "service-accounts.jsonl", machines, func(m admin.Machine) exportedMachine {
-		return exportedMachine{
-			RenewedMachine: m.Renewed(), Kind: m.Kind, Created: m.Created, Expires: m.Expires, Revoked: m.Revoked,
+	err = writeLines(l.x, "service-accounts.jsonl", serviceAccounts, func(m admin.ServiceAccount) exportedServiceAccount {
+		return exportedServiceAccount{
+			RenewedServiceAccount: m.Renewed(), Kind: m.Kind, Created: m.Created, Expires: m.Expires, Revoked: m.Revoked,
 			Credential: m.ID, AccountEnds: m.End(), Replaced: m.Replaced, Adopted: m.Adopted,
 		}
 	})

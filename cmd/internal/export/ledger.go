@@ -233,7 +233,7 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 
 	for _, step := range []func(context.Context, tree) error{
 		e.wantIssuers, e.skipArchive, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeRecords, e.writeOpenings,
-		e.writeIssuers, e.writeRoster, e.writeCheckpoints, e.writeNoStretches,
+		e.writeIssuers, e.writeUserList, e.writeCheckpoints, e.writeNoSegments,
 	} {
 		if err := step(ctx, x); err != nil {
 			return err
@@ -338,7 +338,7 @@ func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 	}
 
 	var list []byte
-	e.skipped, err = e.st.History().EachStretch(ctx, func(s archive.Stretch) error {
+	e.skipped, err = e.st.History().EachSegment(ctx, func(s archive.Segment) error {
 		list = fmt.Appendf(list, "%d %d %x %s\n", s.From, s.To, s.Sums[:], s.Folder)
 		return nil
 	})
@@ -353,9 +353,9 @@ func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 	return x.put("chancery/archived", list)
 }
 
-// writeNoStretches writes an empty list of archive segments. To chancery-verify 0.3.0, version 2 means that the export leaves out what is
+// writeNoSegments writes an empty list of archive segments. To chancery-verify 0.3.0, version 2 means that the export leaves out what is
 // archived. With this list, and any folder as its --archive, it verifies an export that leaves out nothing.
-func (e *Snapshot) writeNoStretches(_ context.Context, x tree) error {
+func (e *Snapshot) writeNoSegments(_ context.Context, x tree) error {
 	if e.WithoutArchive || e.Format != audit.Format2 {
 		return nil
 	}
@@ -671,21 +671,21 @@ func nameOfCRL(issuer [32]byte, shard uint64, delta bool) string {
 	return name
 }
 
-// writeRoster writes all user lists that were ever in force: the first one, and each that followed with the signatures that decided it.
-func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
-	h, err := e.st.People().Rosters(ctx)
+// writeUserList writes all user lists that were ever in force: the first one, and each that followed with the signatures that decided it.
+func (e *Snapshot) writeUserList(ctx context.Context, x tree) error {
+	h, err := e.st.Users().UserLists(ctx)
 	if err != nil {
 		return err
 	}
 
-	type warrant struct {
+	type signedApproval struct {
 		Proposal []byte              `json:"proposal"`
 		Votes    []quorum.VoteRecord `json:"votes"`
 	}
 	type change struct {
-		Roster  quorum.Roster `json:"roster"`
-		Warrant warrant       `json:"warrant"`
-		Leaf    uint64        `json:"leaf"`
+		UserList       quorum.UserList `json:"roster"`
+		SignedApproval signedApproval  `json:"warrant"`
+		Leaf           uint64          `json:"leaf"`
 	}
 
 	out := struct {
@@ -696,13 +696,13 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 	}{Version: h.Base.Version, Quorum: h.Base.Quorum, Officers: append([]quorum.Officer{}, h.Base.Officers...)}
 	for _, c := range h.Changes {
 		if c.Leaf >= e.Size { // the change decided nothing before the checkpoint
-			e.LeftOut = append(e.LeftOut, fmt.Sprintf("roster %d", c.Roster.Version))
+			e.LeftOut = append(e.LeftOut, fmt.Sprintf("roster %d", c.UserList.Version))
 			break
 		}
-		out.Changes = append(out.Changes, change{c.Roster, warrant{c.Warrant.Proposal, c.Warrant.Votes}, c.Leaf})
+		out.Changes = append(out.Changes, change{c.UserList, signedApproval{c.SignedApproval.Proposal, c.SignedApproval.Votes}, c.Leaf})
 
 		// A restored audit log has no entries for the changes of its predecessor, so these do not show its format.
-		if wasMerged := c.Warrant.Roster.Version+1 != c.Roster.Version; wasMerged {
+		if wasMerged := c.SignedApproval.UserList.Version+1 != c.UserList.Version; wasMerged {
 			e.Format = max(e.Format, audit.Format3)
 		}
 	}

@@ -137,7 +137,7 @@ func (e *Snapshot) writeTables(
 
 // accountNames returns the names of the service accounts, by the digests under which the log knows their credentials.
 func (e *Snapshot) accountNames(ctx context.Context) (map[string]string, error) {
-	accounts, err := e.st.ServiceAccounts().Machines(ctx, math.MaxInt32)
+	accounts, err := e.st.ServiceAccounts().ServiceAccounts(ctx, math.MaxInt32)
 	if err != nil {
 		return nil, fmt.Errorf("reading the service accounts: %w", err)
 	}

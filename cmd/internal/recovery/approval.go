@@ -16,7 +16,7 @@ import (
 
 // Approval is a request with the officers' votes. Nothing in it has been verified.
 type Approval struct {
-	*requests.WarrantFile
+	*requests.SignedApprovalFile
 	Path string // of its file, for messages
 }
 
@@ -26,38 +26,40 @@ func (a Approval) refuse(exitCode int, err error) error {
 }
 
 // replacement returns the part of the approval that replaces the HSMs.
-func (a Approval) replacement() Approval { return Approval{WarrantFile: a.Replacement, Path: a.Path} }
+func (a Approval) replacement() Approval {
+	return Approval{SignedApprovalFile: a.Replacement, Path: a.Path}
+}
 
 // checkVotes verifies that a quorum of the user list has signed, and returns the proposal and its acts.
-func (a Approval) checkVotes(ledger audit.LedgerID, roster quorum.Roster) (proposal quorum.Proposal, acts []string, err error) {
-	acts, _, err = a.Warrant.Check(ledger, roster.Digest(), time.Now())
+func (a Approval) checkVotes(ledger audit.LedgerID, userList quorum.UserList) (proposal quorum.Proposal, acts []string, err error) {
+	acts, _, err = a.SignedApproval.Check(ledger, userList.Digest(), time.Now())
 	if err != nil {
 		return proposal, nil, err
 	}
 
-	for i, v := range a.Warrant.Votes { // the grant is derived from their positions
+	for i, v := range a.SignedApproval.Votes { // the grant is derived from their positions
 		if v.Leaf != uint64(i) {
 			return proposal, nil, fmt.Errorf("%w: vote %d is at position %d", quorum.ErrNotGranted, v.Leaf, i)
 		}
 	}
 
-	proposal, err = quorum.DecodeProposal(a.Warrant.Proposal)
+	proposal, err = quorum.DecodeProposal(a.SignedApproval.Proposal)
 	return proposal, acts, err
 }
 
 // propose completes a request that has its canonical parameters.
-func propose(w *requests.WarrantFile, action string, ledger audit.LedgerID, roster quorum.Roster, lifetime time.Duration) error {
+func propose(w *requests.SignedApprovalFile, action string, ledger audit.LedgerID, userList quorum.UserList, lifetime time.Duration) error {
 	list, err := requests.Declared(features.All()).Derive(action, w.Parameters)
 	if err != nil {
 		return err
 	}
 
-	t := admin.Terms{Ledger: ledger, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	t := admin.Terms{Ledger: ledger, UserList: userList, UserListDigest: userList.Digest(), PolicyDigest: userList.PolicyDigest()}
 	proposal, err := t.Draft(action, list, w.Parameters, quorum.AdminToken, time.Now(), lifetime).Encode()
 	if err != nil {
 		return err
 	}
-	w.Warrant = quorum.Warrant{Proposal: proposal, Votes: []quorum.VoteRecord{}, Roster: roster}
+	w.SignedApproval = quorum.SignedApproval{Proposal: proposal, Votes: []quorum.VoteRecord{}, UserList: userList}
 	return nil
 }
 

@@ -54,34 +54,34 @@ func expectExit(t *testing.T, what string, err error, code int, reason string) {
 
 // officers are two officers who must both sign.
 type officers struct {
-	keys   []*admin.OfficerKey
-	roster quorum.Roster
+	keys     []*admin.OfficerKey
+	userList quorum.UserList
 }
 
 func newOfficers() officers {
-	o := officers{roster: quorum.Roster{Quorum: 2}}
+	o := officers{userList: quorum.UserList{Quorum: 2}}
 	for _, name := range []string{"ada", "bob"} {
 		key := must(admin.NewOfficerKey(name))
 		o.keys = append(o.keys, key)
-		o.roster.Officers = append(o.roster.Officers, must(key.Officer()))
+		o.userList.Officers = append(o.userList.Officers, must(key.Officer()))
 	}
 	return o
 }
 
 // approve returns a copy of a request with the votes of all officers.
-func (o officers) approve(request *requests.WarrantFile) Approval {
-	signed, _ := requests.ParseWarrantFile(must(request.Text()))
+func (o officers) approve(request *requests.SignedApprovalFile) Approval {
+	signed, _ := requests.ParseSignedApprovalFile(must(request.Text()))
 	for i, key := range o.keys {
-		officer := o.roster.Officers[i]
-		signed.Warrant.Votes = append(signed.Warrant.Votes, quorum.VoteRecord{
+		officer := o.userList.Officers[i]
+		signed.SignedApproval.Votes = append(signed.SignedApproval.Votes, quorum.VoteRecord{
 			Officer:   officer.Name,
 			SPKI:      officer.SPKI,
 			Decision:  quorum.Approve,
-			Signature: must(key.SignVote(quorum.Approve, signed.Warrant.Proposal)),
+			Signature: must(key.SignVote(quorum.Approve, signed.SignedApproval.Proposal)),
 			Leaf:      uint64(i),
 		})
 	}
-	return Approval{WarrantFile: signed, Path: "request.json"}
+	return Approval{SignedApprovalFile: signed, Path: "request.json"}
 }
 
 // node is a stopped node with a SQLite database and journals. It has no HSMs.
@@ -100,9 +100,9 @@ func newNode(t *testing.T) *node {
 	n.cfg.Ledger.Journal = filepath.Join(dir, "intents")
 
 	check(t, n.serve(func(ledger *audit.Ledger) {
-		genesis := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Roster: n.roster.Digest(), Acts: []string{"x"}}
+		genesis := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", UserList: n.userList.Digest(), Acts: []string{"x"}}
 		check(t, ledger.Genesis(t.Context(), genesis))
-		check(t, ledger.Write(t.Context(), admin.PutRoster{History: admin.History{Base: n.roster}}))
+		check(t, ledger.Write(t.Context(), admin.PutUserList{History: admin.History{Base: n.userList}}))
 
 		id := ledger.ID()
 		n.ledger = hex.EncodeToString(id[:])

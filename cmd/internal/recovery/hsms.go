@@ -33,11 +33,11 @@ func probeTokens(ctx context.Context, cfg *config.Config, progress Progress) (al
 		return nil, err
 	}
 	if len(cfg.HSM.Members) > 0 {
-		members, err := cfg.Members()
+		hsms, err := cfg.HSMs()
 		if err != nil {
 			return nil, err
 		}
-		configured = append(members, configured...)
+		configured = append(hsms, configured...)
 	}
 
 	for _, m := range configured {
@@ -52,8 +52,8 @@ func probeTokens(ctx context.Context, cfg *config.Config, progress Progress) (al
 }
 
 // workingHSMs returns the names of the HSMs that answer and can hold the CA's keys.
-func workingHSMs(tokens []token, members []hsmstore.MemberRecord) (names []string) {
-	for _, m := range members {
+func workingHSMs(tokens []token, hsms []hsmstore.HSMRecord) (names []string) {
+	for _, m := range hsms {
 		holdsKeys := m.Standing != hsmstore.StandingRemoved && m.Role == hsmstore.RoleAll
 
 		// A vendor's cluster keeps its keys when the device behind its name is exchanged.
@@ -88,8 +88,8 @@ func unresponsive(tokens []token) (lines []string) {
 }
 
 func errNoToken(what string, tokens []token) error {
-	cure := what + ". Connect the backup HSM, list it in hsm.backups with its PIN, and run this again"
-	return exit.Errorf(exit.HSM, "%s", strings.Join(append([]string{cure}, unresponsive(tokens)...), "; "))
+	remedy := what + ". Connect the backup HSM, list it in hsm.backups with its PIN, and run this again"
+	return exit.Errorf(exit.HSM, "%s", strings.Join(append([]string{remedy}, unresponsive(tokens)...), "; "))
 }
 
 // backupSerials returns the serial numbers of a CA's backup HSMs. The HSMs that still get keys come first.
@@ -156,7 +156,7 @@ func (s *Site) planReplacement(ctx context.Context, db *tables.Store, token stri
 	}
 
 	root := head.Root()
-	r := &replacer{env: s.env, cfg: cfg, member: token, ledger: s.ledger, withRecovery: true}
+	r := &replacer{env: s.env, cfg: cfg, hsm: token, ledger: s.ledger, withRecovery: true}
 	r.size = head.Size
 	r.root = fmt.Sprintf("%x", root[:])
 

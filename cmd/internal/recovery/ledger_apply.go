@@ -62,7 +62,7 @@ type applyOptions struct {
 func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*LedgerResult, error) {
 	// 1. Once is enough: another loss needs another decision.
 	if a.isApplied() {
-		if err := a.tellMembers(ctx, options.confirmedLedger); err != nil {
+		if err := a.tellHSMs(ctx, options.confirmedLedger); err != nil {
 			return nil, err
 		}
 		return &LedgerResult{AlreadyApplied: true}, nil
@@ -104,7 +104,7 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 	if result.SetAside, err = a.setAsideAnchors(ctx); err != nil {
 		return nil, err
 	}
-	if err := a.tellMembers(ctx, options.confirmedLedger); err != nil {
+	if err := a.tellHSMs(ctx, options.confirmedLedger); err != nil {
 		return nil, err
 	}
 	if err := a.db.ResetMark(a.cfg.MarkFile()); err != nil {
@@ -118,7 +118,7 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 
 func (a *approvedRecovery) record(ctx context.Context, replacement *replace.Unwrapped) (done *replay.Outcome, err error) {
 	var f audit.Fields
-	f.List(audit.TagWarrant, a.approval.Warrant.Evidence()...)
+	f.List(audit.TagSignedApproval, a.approval.SignedApproval.Evidence()...)
 	f.Hash(audit.TagGrant, a.grant)
 	f.Uint64(audit.TagCommon, a.decided.Common)
 	f.Uint64(audit.TagKnown, a.decided.Known)
@@ -205,30 +205,30 @@ func (a *approvedRecovery) tellSigner(ctx context.Context, confirmedLedger strin
 	if confirmedLedger == "" {
 		return decisions.Deliver(ctx, a.cfg)
 	}
-	return decisions.Found(ctx, a.cfg, confirmedLedger, a.approval.Warrant.Roster.Digest())
+	return decisions.Found(ctx, a.cfg, confirmedLedger, a.approval.SignedApproval.UserList.Digest())
 }
 
-// tellMembers lets this node's workers sign checkpoints of the shorter audit log.
-func (a *approvedRecovery) tellMembers(ctx context.Context, confirmedLedger string) error {
+// tellHSMs lets this node's workers sign checkpoints of the shorter audit log.
+func (a *approvedRecovery) tellHSMs(ctx context.Context, confirmedLedger string) error {
 	if err := a.tellSigner(ctx, confirmedLedger); err != nil {
 		return fmt.Errorf("telling the signer of the recovery: %w", err)
 	}
 
-	members, err := a.members(a.state.Members)
+	hsms, err := a.hsms(a.state.HSMs)
 	if err != nil {
 		return err
 	}
 
-	first, _ := a.loss.Genesis.Hash(audit.TagRoster)
+	first, _ := a.loss.Genesis.Hash(audit.TagUserList)
 	a.env.Progress.Show("telling the HSMs to resume checkpoints")
 
-	err = rollback.Record(ctx, members, rollback.Decision{
-		Ledger:  a.loss.Ledger,
-		First:   first,
-		Rosters: a.state.Rosters,
-		Size:    a.decided.Size,
-		Act:     a.act(),
-		Warrant: &a.approval.Warrant,
+	err = rollback.Record(ctx, hsms, rollback.Decision{
+		Ledger:         a.loss.Ledger,
+		First:          first,
+		UserLists:      a.state.UserLists,
+		Size:           a.decided.Size,
+		Act:            a.act(),
+		SignedApproval: &a.approval.SignedApproval,
 	})
 
 	a.env.Progress.End()

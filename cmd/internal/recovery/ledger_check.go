@@ -77,14 +77,16 @@ func (r *session) readApproval(approval Approval) (*approvedRecovery, error) {
 		return nil, err
 	}
 
-	a := &approvedRecovery{session: r, approval: approval, digest: quorum.ParametersDigest(parameters), grant: approval.Warrant.Grant()}
+	a := &approvedRecovery{
+		session: r, approval: approval, digest: quorum.ParametersDigest(parameters), grant: approval.SignedApproval.Grant(),
+	}
 	if a.decided, err = admin.DecodeParameters[admin.RecoverParameters](parameters); err != nil {
 		return nil, err
 	}
 	if a.decided.Replayed >= a.decided.Size {
 		return nil, errors.New("it leaves no entries")
 	}
-	if _, err := quorum.DecodeProposal(approval.Warrant.Proposal); err != nil {
+	if _, err := quorum.DecodeProposal(approval.SignedApproval.Proposal); err != nil {
 		return nil, err
 	}
 
@@ -146,7 +148,7 @@ func (a *approvedRecovery) check(ctx context.Context) (state *replay.Outcome, er
 		return nil, err
 	}
 
-	err = a.checkSignatures(state.Rosters.Current())
+	err = a.checkSignatures(state.UserLists.Current())
 	if err == nil && !a.recorded {
 		err = a.checkHead(state.Head)
 	}
@@ -171,8 +173,8 @@ func (a *approvedRecovery) act() string {
 	return fmt.Sprintf("%s %d %s %d %d", admin.RecoverLedger, a.decided.Size, a.decided.Root, a.decided.Common, a.decided.Known)
 }
 
-func (a *approvedRecovery) checkSignatures(roster quorum.Roster) error {
-	p, list, err := a.approval.checkVotes(a.loss.Ledger, roster)
+func (a *approvedRecovery) checkSignatures(userList quorum.UserList) error {
+	p, list, err := a.approval.checkVotes(a.loss.Ledger, userList)
 	if err != nil {
 		return err
 	}

@@ -121,7 +121,7 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 }
 
 // request returns the request for the plan. lists describes the revocation lists to import.
-func (p plannedRecovery) request(options PlanOptions, lists []string) (w *requests.WarrantFile, err error) {
+func (p plannedRecovery) request(options PlanOptions, lists []string) (w *requests.SignedApprovalFile, err error) {
 	root := p.Head.Root()
 	decided := admin.RecoverParameters{
 		Size:     p.Head.Size,
@@ -136,7 +136,7 @@ func (p plannedRecovery) request(options PlanOptions, lists []string) (w *reques
 		Lists:    lists,
 	}
 
-	w = &requests.WarrantFile{}
+	w = &requests.SignedApprovalFile{}
 	if w.Lost, decided.Lost, err = p.lost.Encode(); err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (p plannedRecovery) request(options PlanOptions, lists []string) (w *reques
 		return nil, err
 	}
 
-	return w, propose(w, admin.RecoverLedger, p.loss.Ledger, p.Rosters.Current(), options.Lifetime)
+	return w, propose(w, admin.RecoverLedger, p.loss.Ledger, p.UserLists.Current(), options.Lifetime)
 }
 
 func (p plannedRecovery) summary() *LedgerPlan {
@@ -196,21 +196,22 @@ func blindSpots(common uint64, losses []audit.Loss) (out []string) {
 		since, damaged = min(since, l.Decided.Since), damaged+l.Decided.Damaged
 	}
 
-	const cure = "keys, policies, and withdrawals of access such as revoked service accounts and blocked keys. Repeat those before serving"
+	const remedy = "keys, policies, and withdrawals of access such as revoked service accounts and blocked keys. " +
+		"Repeat those before serving"
 	switch {
 	case since == audit.NoIndex:
-		out = append(out, "WARNING: there is no decision journal, so nothing is known of lost "+cure)
+		out = append(out, "WARNING: there is no decision journal, so nothing is known of lost "+remedy)
 	case since > common:
-		out = append(out, fmt.Sprintf("WARNING: the decision journal starts at entry %d, and may lack earlier %s", since, cure))
+		out = append(out, fmt.Sprintf("WARNING: the decision journal starts at entry %d, and may lack earlier %s", since, remedy))
 	}
 
 	if n := unjournaled(common, losses); n > 0 && since != audit.NoIndex {
 		out = append(out, fmt.Sprintf("WARNING: the decision journal is an old or damaged copy: it lacks at least %d decisions that the "+
-			"intent journal knows. Look for a newer one. They may be %s", n, cure))
+			"intent journal knows. Look for a newer one. They may be %s", n, remedy))
 	}
 	if damaged > 0 {
 		out = append(out, fmt.Sprintf("WARNING: %d lines of the decision journal cannot be read. A crash can leave one that was never "+
-			"answered; others may be %s", damaged, cure))
+			"answered; others may be %s", damaged, remedy))
 	}
 
 	return out

@@ -55,11 +55,13 @@ func TestApprovalIsCheckedBeforeAnyChange(t *testing.T) {
 		code   int
 		reason string
 	}{
-		"too few votes":   {func(a *Approval) { a.Warrant.Votes = a.Warrant.Votes[:1] }, exit.Auth, "signed approval request.json"},
+		"too few votes": {func(a *Approval) {
+			a.SignedApproval.Votes = a.SignedApproval.Votes[:1]
+		}, exit.Auth, "signed approval request.json"},
 		"other officers":  {func(a *Approval) { *a = newOfficers().approve(request) }, exit.Auth, "signed approval request.json"},
-		"a moved vote":    {func(a *Approval) { a.Warrant.Votes[1].Leaf = 7 }, exit.Auth, "vote 7 is at position 1"},
+		"a moved vote":    {func(a *Approval) { a.SignedApproval.Votes[1].Leaf = 7 }, exit.Auth, "vote 7 is at position 1"},
 		"other lost data": {func(a *Approval) { a.Lost = append(a.Lost, ' ') }, exit.Verify, "signed approval request.json"},
-		"a replacement":   {func(a *Approval) { a.Replacement = &requests.WarrantFile{} }, exit.Usage, "with chancery recover"},
+		"a replacement":   {func(a *Approval) { a.Replacement = &requests.SignedApprovalFile{} }, exit.Usage, "with chancery recover"},
 		"another reason": {
 			func(a *Approval) { a.Parameters = bytes.Replace(a.Parameters, []byte("a test"), []byte("a fire"), 1) },
 			exit.Auth, "with other parameters",

@@ -68,7 +68,7 @@ func (ap *applier) signedLists(issuers map[string][]byte, signed []string) (serv
 		}
 	}
 
-	lists.Grant = ap.approval.Warrant.Grant()
+	lists.Grant = ap.approval.SignedApproval.Grant()
 	return lists, nil
 }
 

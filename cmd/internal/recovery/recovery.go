@@ -34,7 +34,7 @@ type PlanOptions struct {
 
 // Plan is a request for the officers, and what applying it would do. The procedures that it does not use are nil.
 type Plan struct {
-	Request *requests.WarrantFile
+	Request *requests.SignedApprovalFile
 
 	Ledger      *LedgerPlan
 	Replacement *admin.ReplaceParameters

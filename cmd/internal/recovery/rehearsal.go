@@ -74,7 +74,7 @@ func (s *Site) Rehearse(ctx context.Context, maxAge time.Duration) (*Rehearsal, 
 		}
 		if replacement != nil {
 			passed, failed := replacement.plan.Proved()
-			rehearsal.Keys = &KeyProof{HSM: replacement.member, Passed: passed, Failed: failed, NotBack: replacement.plan.NotBack()}
+			rehearsal.Keys = &KeyProof{HSM: replacement.hsm, Passed: passed, Failed: failed, NotBack: replacement.plan.NotBack()}
 		}
 		return nil
 	})

@@ -37,7 +37,7 @@ var ErrAlreadyReplaced = errors.New("the database already records the replacemen
 
 // PlanReplacement verifies the database and the keys on the backup HSM, generates a checkpoint key there, and returns the request.
 func PlanReplacement(ctx context.Context, env Env, cfg *config.Config, options ReplaceOptions, lifetime time.Duration) (*Plan, error) {
-	r := &replacer{env: env, cfg: cfg, member: options.HSM, ledger: options.Ledger}
+	r := &replacer{env: env, cfg: cfg, hsm: options.HSM, ledger: options.Ledger}
 	db, err := r.verifyDatabase(ctx, options.ConfigName)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func PlanReplacement(ctx context.Context, env Env, cfg *config.Config, options R
 func ApplyReplacement(
 	ctx context.Context, env Env, cfg *config.Config, options ReplaceOptions, approval Approval,
 ) (*admin.ReplaceParameters, error) {
-	r := &replacer{env: env, cfg: cfg, member: options.HSM, ledger: options.Ledger}
+	r := &replacer{env: env, cfg: cfg, hsm: options.HSM, ledger: options.Ledger}
 	db, err := r.verifyDatabase(ctx, options.ConfigName)
 	if err != nil {
 		return nil, err
@@ -82,9 +82,9 @@ func ApplyReplacement(
 
 // replacer replaces the lost HSMs with a backup HSM; see package replace.
 type replacer struct {
-	env            Env
-	cfg            *config.Config
-	member, ledger string
+	env         Env
+	cfg         *config.Config
+	hsm, ledger string
 
 	withRecovery bool // see [admin.ReplaceParameters]
 
@@ -93,8 +93,8 @@ type replacer struct {
 	root       string // hex
 	unread     []string
 	id         audit.LedgerID
-	roster     quorum.Roster
-	officers   protocol.RosterChain
+	userList   quorum.UserList
+	officers   protocol.UserListChain
 	checkpoint string           // the newest by a key of leaf 0
 	decisions  server.Decisions // for a signer
 	plan       *replace.Plan
@@ -113,7 +113,7 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store, appro
 	}
 
 	for _, k := range keys {
-		if bytes.Equal(k.SPKI, asked.Checkpoint.SPKI) && slices.Contains(k.Members, r.member) {
+		if bytes.Equal(k.SPKI, asked.Checkpoint.SPKI) && slices.Contains(k.Members, r.hsm) {
 			return ErrAlreadyReplaced
 		}
 	}
@@ -184,17 +184,17 @@ func (r *replacer) makePlan(ctx context.Context, db *tables.Store) error {
 		return err
 	}
 
-	history, err := db.People().Rosters(ctx)
+	history, err := db.Users().UserLists(ctx)
 	if err != nil {
 		return err
 	}
 
-	first, _ := genesis.Hash(audit.TagRoster)
+	first, _ := genesis.Hash(audit.TagUserList)
 	changes, err := history.CheckChain(first)
 	if err != nil {
 		return err
 	}
-	r.id, r.roster, r.officers = genesis.Ledger, history.Current(), protocol.NewRosterChain(genesis.Ledger, first, changes)
+	r.id, r.userList, r.officers = genesis.Ledger, history.Current(), protocol.NewUserListChain(genesis.Ledger, first, changes)
 	if r.checkpoint, err = newestSignedBy(ctx, db, origin, firstKeys); err != nil {
 		return err
 	}
@@ -204,11 +204,11 @@ func (r *replacer) makePlan(ctx context.Context, db *tables.Store) error {
 		}
 	}
 
-	members, err := r.cfg.Members()
+	hsms, err := r.cfg.HSMs()
 	if err != nil {
 		return err
 	}
-	if r.plan, err = replace.NewPlan(ctx, r.id, db.Cluster(), members, r.member); err != nil {
+	if r.plan, err = replace.NewPlan(ctx, r.id, db.Cluster(), hsms, r.hsm); err != nil {
 		return err
 	}
 	if mode, _ := genesis.Uint(audit.TagMode); mode != audit.ModeDev && strings.Contains(r.plan.Label(), config.DevTokenLabel) {
@@ -251,7 +251,9 @@ func (r *replacer) parameters(checkpoint, probe admin.OwnKey) (p admin.ReplacePa
 }
 
 // request generates the token's own keys, and returns the request.
-func (r *replacer) request(ctx context.Context, lifetime time.Duration) (w *requests.WarrantFile, p admin.ReplaceParameters, err error) {
+func (r *replacer) request(
+	ctx context.Context, lifetime time.Duration,
+) (w *requests.SignedApprovalFile, p admin.ReplaceParameters, err error) {
 	if err := r.decisions.Deliver(ctx, r.cfg); err != nil {
 		return nil, p, err
 	}
@@ -261,11 +263,11 @@ func (r *replacer) request(ctx context.Context, lifetime time.Duration) (w *requ
 		return nil, p, err
 	}
 
-	w = &requests.WarrantFile{}
+	w = &requests.SignedApprovalFile{}
 	if p, w.Parameters, err = r.parameters(checkpoint, probe); err != nil {
 		return nil, p, err
 	}
-	return w, p, propose(w, admin.ReplaceHSMs, r.id, r.roster, lifetime)
+	return w, p, propose(w, admin.ReplaceHSMs, r.id, r.userList, lifetime)
 }
 
 // unwrap checks a signed request, and stores the keys on the token.
@@ -276,13 +278,13 @@ func (r *replacer) unwrap(ctx context.Context, approval Approval) (*replace.Unwr
 	}
 
 	// For a signer on a new machine, the operator has named the audit log, and the officers have shown with their signatures who they are.
-	if err := r.decisions.Found(ctx, r.cfg, strings.ToLower(r.ledger), r.roster.Digest()); err != nil {
+	if err := r.decisions.Found(ctx, r.cfg, strings.ToLower(r.ledger), r.userList.Digest()); err != nil {
 		return nil, p, err
 	}
 
 	r.env.Progress.Show("unwrapping the keys")
 	unwrapped, err := r.plan.Unwrap(ctx, replace.Decision{
-		Parameters: p, Warrant: &approval.Warrant, Officers: r.officers, Checkpoint: r.checkpoint,
+		Parameters: p, SignedApproval: &approval.SignedApproval, Officers: r.officers, Checkpoint: r.checkpoint,
 		Journal: r.cfg.BackupJournal(r.plan.Recipient()),
 	})
 	return unwrapped, p, err
@@ -290,7 +292,7 @@ func (r *replacer) unwrap(ctx context.Context, approval Approval) (*replace.Unwr
 
 // checkApproval checks that the officers signed exactly what would be done now.
 func (r *replacer) checkApproval(approval Approval) (p admin.ReplaceParameters, err error) {
-	proposal, signed, err := approval.checkVotes(r.id, r.roster)
+	proposal, signed, err := approval.checkVotes(r.id, r.userList)
 	if err != nil {
 		return p, err
 	}

@@ -98,7 +98,7 @@ func (r restorer) parameters() (parameters []byte, list []string, err error) {
 		Revocations: m.Revoked,
 
 		Policies:        len(m.Policies),
-		ServiceAccounts: len(m.Machines),
+		ServiceAccounts: len(m.ServiceAccounts),
 		ACMEAccounts:    m.Count(feature.ACME),
 		Replaced:        m.Replaced,
 		NotBack:         append(shortened(m.Lacks()), policies().GoneInRestore()...),
@@ -123,8 +123,8 @@ func (r restorer) plan(lifetime time.Duration) (*Plan, error) {
 		return nil, err
 	}
 
-	w := &requests.WarrantFile{Parameters: parameters}
-	if err := propose(w, admin.Restore, r.manifest.LedgerID, r.manifest.Rosters.Current(), lifetime); err != nil {
+	w := &requests.SignedApprovalFile{Parameters: parameters}
+	if err := propose(w, admin.Restore, r.manifest.LedgerID, r.manifest.UserLists.Current(), lifetime); err != nil {
 		return nil, err
 	}
 	return &Plan{Request: w, Restore: &RestorePlan{Manifest: r.manifest, NotBack: r.notBack()}}, nil
@@ -138,11 +138,11 @@ func (r restorer) checkApproval(approval Approval) error {
 		return err
 	}
 
-	signed, _, err := approval.Warrant.Check(m.LedgerID, m.Rosters.Current().Digest(), time.Now())
+	signed, _, err := approval.SignedApproval.Check(m.LedgerID, m.UserLists.Current().Digest(), time.Now())
 	if err != nil {
 		return approval.refuse(exit.Auth, err)
 	}
-	p, err := quorum.DecodeProposal(approval.Warrant.Proposal)
+	p, err := quorum.DecodeProposal(approval.SignedApproval.Proposal)
 	if err != nil {
 		return approval.refuse(exit.Auth, err)
 	}
@@ -182,7 +182,7 @@ func loadAdminToken(file string) (adminToken, error) {
 // restore builds the new CA.
 func (r restorer) restore(ctx context.Context, env Env, cfg *config.Config, approval Approval, token adminToken) (*Restored, error) {
 	env.Progress.Show("restoring and verifying the keys in the backup")
-	made, err := server.Restore(ctx, cfg, env.serverOptions(), r.manifest, &approval.Warrant, sha256.Sum256([]byte(token.value)))
+	made, err := server.Restore(ctx, cfg, env.serverOptions(), r.manifest, &approval.SignedApproval, sha256.Sum256([]byte(token.value)))
 	env.Progress.End()
 
 	refused := made.Origin == "" && !errors.Is(err, server.ErrHalfRestored)

@@ -14,7 +14,7 @@ import (
 func newManifest(o officers) *backup.Manifest {
 	m := &backup.Manifest{Hash: [32]byte{5}, LedgerID: audit.LedgerID{0xab}, Size: 4711}
 	m.Ledger = hex.EncodeToString(m.LedgerID[:])
-	m.Rosters.Base = o.roster
+	m.UserLists.Base = o.userList
 	m.Made = time.Now()
 	m.Recipient = backup.ManifestRecipient{Name: "far", Serial: "5e71a1"}
 	return m
@@ -27,7 +27,7 @@ func TestRestoreApprovalIsForOneManifest(t *testing.T) {
 	approval := o.approve(request)
 	check(t, restorer{manifest: m}.checkApproval(approval))
 
-	_, err := ApplyRestore(t.Context(), testEnv, m, Approval{WarrantFile: request}, Files{})
+	_, err := ApplyRestore(t.Context(), testEnv, m, Approval{SignedApprovalFile: request}, Files{})
 	expectExit(t, "a restore without votes", err, exit.Auth, "signed approval")
 
 	err = restorer{manifest: m, lists: []string{"a CRL"}}.checkApproval(approval)

@@ -132,12 +132,12 @@ func (r *session) openLedger(ctx context.Context, shared bool) (err error) {
 	}
 
 	left := replay.Database{
-		Ledger:   r.db,
-		Admin:    r.db.People(),
-		Machines: r.db.ServiceAccounts(),
-		Cluster:  r.db.Cluster(),
-		CA:       r.db.CA(),
-		Features: server.StoredFeatures(r.db),
+		Ledger:          r.db,
+		Admin:           r.db.Users(),
+		ServiceAccounts: r.db.ServiceAccounts(),
+		Cluster:         r.db.Cluster(),
+		CA:              r.db.CA(),
+		Features:        server.StoredFeatures(r.db),
 	}
 
 	r.replayer, err = replay.NewReplayer(ctx, policies(), left, r.ledger)
@@ -147,13 +147,13 @@ func (r *session) openLedger(ctx context.Context, shared bool) (err error) {
 // checkOfficers refuses a recovery that would lose a change of the officers: the HSMs know the later officers and follow no others, so
 // checkpoints and ceremonies would stop.
 func (r *session) checkOfficers(loss audit.Loss, state *replay.Outcome) error {
-	members, err := r.members(state.Members)
+	hsms, err := r.hsms(state.HSMs)
 	if err != nil {
 		return err
 	}
 
-	first, _ := loss.Genesis.Hash(audit.TagRoster)
-	err = rollback.CheckRosters(members, loss.Ledger, first, state.Rosters)
+	first, _ := loss.Genesis.Hash(audit.TagUserList)
+	err = rollback.CheckUserLists(hsms, loss.Ledger, first, state.UserLists)
 	if errors.Is(err, quorum.ErrNotGranted) {
 		return exit.Errorf(exit.Verify,
 			"the officers changed in the lost entries, the request lacks that change, and the HSMs follow only the later officers: %w. "+
@@ -165,25 +165,25 @@ func (r *session) checkOfficers(loss audit.Loss, state *replay.Outcome) error {
 }
 
 // findKeys is a [replay.KeyCheck].
-func (r *session) findKeys(ctx context.Context, keys []hsmstore.KeyRecord, enrolled []hsmstore.MemberRecord) (
+func (r *session) findKeys(ctx context.Context, keys []hsmstore.KeyRecord, enrolled []hsmstore.HSMRecord) (
 	map[string]rollback.Presence, error,
 ) {
-	members, err := r.members(enrolled)
+	hsms, err := r.hsms(enrolled)
 	if err != nil {
 		return nil, err
 	}
 	r.env.Progress.Show("looking for the lost keys on the HSMs")
 	defer r.env.Progress.End()
-	return rollback.FindKeys(ctx, members, keys)
+	return rollback.FindKeys(ctx, hsms, keys)
 }
 
-// members returns the HSMs of the configuration that are enrolled.
-func (r *session) members(enrolled []hsmstore.MemberRecord) (out []hsmstore.MemberConfig, err error) {
+// hsms returns the HSMs of the configuration that are enrolled.
+func (r *session) hsms(enrolled []hsmstore.HSMRecord) (out []hsmstore.HSMConfig, err error) {
 	if len(r.cfg.HSM.Members) == 0 { // as in a rehearsal
 		return nil, nil
 	}
 
-	configured, err := r.cfg.Members()
+	configured, err := r.cfg.HSMs()
 	if err != nil {
 		return nil, err
 	}

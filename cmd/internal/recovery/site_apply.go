@@ -16,7 +16,7 @@ import (
 // Apply does what the officers have signed. The approval says which procedure that is, and each procedure checks it. If a late step fails,
 // the result describes the earlier steps.
 func (s *Site) Apply(ctx context.Context, approval Approval, files Files) (Result, error) {
-	proposal, err := quorum.DecodeProposal(approval.Warrant.Proposal)
+	proposal, err := quorum.DecodeProposal(approval.SignedApproval.Proposal)
 	if err != nil {
 		return Result{}, approval.refuse(exit.Verify, err)
 	}
@@ -90,7 +90,7 @@ func (ap *applier) recover(ctx context.Context) (Result, error) {
 
 	// 4. The recovery, with the replacement in its transaction.
 	if takeover != nil {
-		if ap.cfg, err = ap.cfg.WithTakeover(takeover.Member, false); err != nil {
+		if ap.cfg, err = ap.cfg.WithTakeover(takeover.HSM, false); err != nil {
 			return Result{}, exit.With(exit.Config, err)
 		}
 	}
@@ -101,7 +101,7 @@ func (ap *applier) recover(ctx context.Context) (Result, error) {
 
 	// 5. The configuration file, the lists and the first checkpoint.
 	if takeover != nil {
-		notes = append(notes, ap.configFile.takeOver(takeover.Member, false))
+		notes = append(notes, ap.configFile.takeOver(takeover.HSM, false))
 	}
 
 	// A key that needs witnesses can sign its CRLs now, but not in the server until they have accepted the recovery.
@@ -173,7 +173,7 @@ func (ap *applier) checkStaged(
 		if takeover == nil {
 			return nil
 		}
-		checked.replacement, err = ap.checkReplacement(ctx, a, takeover.Member)
+		checked.replacement, err = ap.checkReplacement(ctx, a, takeover.HSM)
 		return err
 	})
 	return checked, err
@@ -187,7 +187,7 @@ func (ap *applier) checkRecordedTakeover(ctx context.Context, a *approvedRecover
 		return nil
 	}
 
-	proposal, err := quorum.DecodeProposal(w.Warrant.Proposal)
+	proposal, err := quorum.DecodeProposal(w.SignedApproval.Proposal)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -204,7 +204,7 @@ func (ap *applier) checkRecordedTakeover(ctx context.Context, a *approvedRecover
 	}
 
 	grant, _ := entry.Hash(audit.TagGrant)
-	recorded := entry.ReplacesWithRecovery() && grant == w.Warrant.Grant()
+	recorded := entry.ReplacesWithRecovery() && grant == w.SignedApproval.Grant()
 	if !recorded || proposal.Parameters != quorum.ParametersDigest(parameters) {
 		return exit.Errorf(exit.Auth, "signed approval %s: the audit log has its recovery, "+
 			"but not the replacement of HSMs that it names", ap.approval.Path)
@@ -214,7 +214,7 @@ func (ap *applier) checkRecordedTakeover(ctx context.Context, a *approvedRecover
 
 // checkHSMsAsPlanned refuses if the HSMs have come back or gone since the request.
 func (ap *applier) checkHSMsAsPlanned(tokens []token, a *approvedRecovery, takeover *admin.ReplaceParameters) error {
-	working := workingHSMs(tokens, a.state.Members)
+	working := workingHSMs(tokens, a.state.HSMs)
 	switch {
 	case takeover != nil && len(working) > 0:
 		return exit.Errorf(exit.Failure, "the request replaces the HSMs, but %s answers again. Nothing was changed; make a new request",

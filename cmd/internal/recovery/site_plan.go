@@ -67,7 +67,7 @@ func (s *Site) planRecovery(ctx context.Context, db *candidateDatabase, tokens [
 			return err
 		}
 
-		working := workingHSMs(tokens, planned.Members)
+		working := workingHSMs(tokens, planned.HSMs)
 		if len(working) == 0 {
 			if plan.Request.Replacement, plan.Replacement, err = s.requestReplacement(ctx, r, planned, tokens, options); err != nil {
 				return err
@@ -128,7 +128,7 @@ func describeHSMs(working []string, tokens []token) []string {
 // requestReplacement returns the request that lets the backup HSM take over, and its parameters.
 func (s *Site) requestReplacement(
 	ctx context.Context, r *session, planned plannedRecovery, tokens []token, options PlanOptions,
-) (*requests.WarrantFile, *admin.ReplaceParameters, error) {
+) (*requests.SignedApprovalFile, *admin.ReplaceParameters, error) {
 	replacement, err := s.findReplacement(ctx, r, planned, tokens)
 	if err != nil {
 		return nil, nil, err

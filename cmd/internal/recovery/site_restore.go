@@ -90,8 +90,8 @@ func (s *Site) planRestore(tokens []token, lifetime time.Duration) (*Plan, error
 	}
 
 	for _, t := range tokens {
-		isMember := slices.ContainsFunc(s.cfg.HSM.Members, func(c config.MemberConfig) bool { return c.Name == t.name })
-		if isMember && t.err == nil && t.name != m.token {
+		isHSM := slices.ContainsFunc(s.cfg.HSM.Members, func(c config.HSMConfig) bool { return c.Name == t.name })
+		if isHSM && t.err == nil && t.name != m.token {
 			s.warnings = append(s.warnings, "HSM "+t.name+" still answers, but the new installation will not use it")
 		}
 	}

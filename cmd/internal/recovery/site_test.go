@@ -86,7 +86,7 @@ func TestRehearsalFailures(t *testing.T) {
 }
 
 func TestWhichHSMsAreWorking(t *testing.T) {
-	enrolled := []hsmstore.MemberRecord{{Name: "alpha", Serial: "1", Role: hsmstore.RoleAll}}
+	enrolled := []hsmstore.HSMRecord{{Name: "alpha", Serial: "1", Role: hsmstore.RoleAll}}
 	isWorking := func(probed token) bool { return len(workingHSMs([]token{probed}, enrolled)) == 1 }
 
 	expect.Equal(t, "the enrolled token", isWorking(token{name: "alpha", serial: "1"}), true)

@@ -21,8 +21,8 @@ func verifiedSnapshot(
 	ctx context.Context, cfg *config.Config, name string, checkTables selfcheck.TableCheck,
 ) (st *tables.Store, rep verify.Report, unread []string, err error) {
 	whatIsLeft := func(ctx context.Context, src verify.Source, journal io.Reader, anchors ...io.Reader) (verify.Report, error) {
-		rep, stretches, err := verify.WhatIsLeft(ctx, src, journal, anchors...)
-		unread = describeUnread(stretches)
+		rep, segments, err := verify.WhatIsLeft(ctx, src, journal, anchors...)
+		unread = describeUnread(segments)
 		return rep, err
 	}
 	open := func(ctx context.Context) (*tables.Store, error) { return database.OpenSnapshot(ctx, cfg) }
@@ -31,8 +31,8 @@ func verifiedSnapshot(
 	return st, rep, unread, err
 }
 
-func describeUnread(stretches []verify.Unread) (lines []string) {
-	for _, s := range stretches {
+func describeUnread(segments []verify.Unread) (lines []string) {
+	for _, s := range segments {
 		lines = append(lines, fmt.Sprintf("the audit log's entries %d to %d, which the archive cannot supply: they are not verified",
 			s.From, s.To-1))
 	}

@@ -62,7 +62,7 @@ func checkWorkerJournals(cfg *config.Config) error {
 	for _, m := range cfg.HSM.Members {
 		err := journal.Check(cfg.WorkerJournal(m.Name))
 		if errors.Is(err, journal.ErrDamaged) {
-			return exit.Errorf(exit.Verify, "%w; %s", err, journal.Cure)
+			return exit.Errorf(exit.Verify, "%w; %s", err, journal.Remedy)
 		}
 		if err != nil {
 			return err

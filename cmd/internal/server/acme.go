@@ -22,11 +22,11 @@ func (s *servingCA) buildACME(ctx context.Context) (_ servedFeature, err error) 
 		return servedFeature{}, err
 	}
 
-	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
-		api := []web.Face{&acmerest.Face{Records: s.db.ACME(), Office: s.acme.Office}}
-		return api, []console.Face{&acmepages.Pages{Core: shared.Core, Records: s.db.ACME(), Office: s.acme.Office}}
+	handlers := func(shared *wiring.Services) ([]web.Handlers, []console.Handlers) {
+		api := []web.Handlers{&acmerest.Handlers{Records: s.db.ACME(), Office: s.acme.Office}}
+		return api, []console.Handlers{&acmepages.Handlers{Core: shared.Core, Records: s.db.ACME(), Office: s.acme.Office}}
 	}
-	return servedFeature{Running: s.acme.Running(), faces: faces}, nil
+	return servedFeature{Running: s.acme.Running(), handlers: handlers}, nil
 }
 
 // acmeNames returns the names that the default provisioner allows until officers define it.

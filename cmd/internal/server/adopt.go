@@ -66,7 +66,7 @@ func (s *storage) prepareAdoption(ctx context.Context, marked protection.Positio
 	}
 
 	if err := s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: true}); err != nil {
-		return s.withProtectionCure(err)
+		return s.withProtectionRemedy(err)
 	}
 
 	if s.adoption.Previous != nil {

@@ -27,9 +27,9 @@ func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*o
 
 		if time.Since(told) >= awaitTold {
 			told = time.Now()
-			n.log.Warn(whatIsAway(err)+" is unavailable; startup is waiting for it", "err", err)
+			n.log.Warn(whatIsUnavailable(err)+" is unavailable; startup is waiting for it", "err", err)
 		}
-		systemd.Notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for " + whatIsAway(err))
+		systemd.Notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for " + whatIsUnavailable(err))
 		select {
 		case <-ctx.Done():
 			return nil, err
@@ -41,8 +41,8 @@ func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*o
 // notifyReady tells systemd that the server is ready (sd_notify(3)); without systemd it does nothing.
 func notifyReady() { systemd.Notify("READY=1\nSTATUS=serving") }
 
-// whatIsAway tells the database from a signer that hangs, whose timeout is of the same kind.
-func whatIsAway(err error) string {
+// whatIsUnavailable tells the database from a signer that hangs, whose timeout is of the same kind.
+func whatIsUnavailable(err error) string {
 	if errors.Is(err, protocol.ErrSigner) {
 		return "the signer"
 	}

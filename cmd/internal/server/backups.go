@@ -9,10 +9,10 @@ import (
 )
 
 func (s *openCA) backups() *backup.Service {
-	access := backup.Access{Policies: s.policies, Machines: s.db.ServiceAccounts(), Pepper: s.sealer.Pepper}
+	access := backup.Access{Policies: s.policies, ServiceAccounts: s.db.ServiceAccounts(), Pepper: s.encryption.Pepper}
 	return &backup.Service{
 		HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
-		Rows:     backup.Rows{Storage: s.db.CA(), Entries: s.db, Users: s.db.People(), Access: access},
+		Rows:     backup.Rows{Storage: s.db.CA(), Entries: s.db, Users: s.db.Users(), Access: access},
 		Features: features.All(),
 		Stored:   storedFeatures(s.db, s.otherKinds),
 	}

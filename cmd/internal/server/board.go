@@ -25,16 +25,16 @@ import (
 	"chancery/signing/signapi"
 )
 
-// buildBoard builds the approvals service through which officers decide, with all that it can carry out.
-func (s *servingCA) buildBoard(ctx context.Context) error {
-	cfg, err := s.boardConfig(ctx)
+// buildApprovals builds the approvals service through which officers decide, with all that it can carry out.
+func (s *servingCA) buildApprovals(ctx context.Context) error {
+	cfg, err := s.approvalsConfig(ctx)
 	if err != nil {
 		return err
 	}
 	cfg.Actions = s.actions()
-	cfg.SignerTerms = s.ceilings()
+	cfg.SignerTerms = s.signingLimits()
 	cfg.Ended = s.proposalEnded
-	cfg.RequesterWithdrawn = s.machines.RequesterWithdrawn
+	cfg.RequesterWithdrawn = s.serviceAccounts.RequesterWithdrawn
 	cfg.HoldStoppedNode = s.db.HoldStoppedNode
 	cfg.Nodes = s.db
 	cfg.CheckOlderNodes = func(ctx context.Context, action string, parameters []byte) error {
@@ -44,41 +44,41 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
 	}
 
-	if s.board, err = admin.NewBoard(cfg); err != nil {
+	if s.approvals, err = admin.NewApprovals(cfg); err != nil {
 		return err
 	}
 
 	// Officers decide about service accounts, and an account's rights depend on the officers, so the circle is closed here.
-	s.machines.Board = s.board
-	s.releases = signing.NewReleases(s.files, s.board)
+	s.serviceAccounts.Approvals = s.approvals
+	s.releases = signing.NewReleases(s.files, s.approvals)
 	if s.shortcuts != nil {
-		s.shortcuts.board = s.board
+		s.shortcuts.approvals = s.approvals
 	}
 
-	s.enrolments = s.newEnrolments(s.board)
-	s.logins = &logins.Service{Ledger: s.ledger, Storage: s.db.Logins(), Users: s.board, Now: time.Now}
+	s.enrolments = s.newEnrolments(s.approvals)
+	s.logins = &logins.Service{Ledger: s.ledger, Storage: s.db.Logins(), Users: s.approvals, Now: time.Now}
 	return nil
 }
 
-// boardConfig returns what an approvals service needs to know who the officers are, after it has checked them against the audit log and the
-// HSMs.
-func (s *storage) boardConfig(ctx context.Context) (admin.Config, error) {
-	rosters, err := s.db.People().Rosters(ctx)
+// approvalsConfig returns what an approvals service needs to know who the officers are, after it has checked them against the audit log and
+// the HSMs.
+func (s *storage) approvalsConfig(ctx context.Context) (admin.Config, error) {
+	userLists, err := s.db.Users().UserLists(ctx)
 	if err != nil {
 		return admin.Config{}, fmt.Errorf("reading the officers: %w", err)
 	}
-	if err := rosters.Check(ctx, s.ledger.Leaf); err != nil {
+	if err := userLists.Check(ctx, s.ledger.Leaf); err != nil {
 		return admin.Config{}, err
 	}
-	if err := s.announceRosters(ctx, rosters); err != nil {
+	if err := s.announceUserLists(ctx, userLists); err != nil {
 		return admin.Config{}, err
 	}
 
 	return admin.Config{
 		Ledger:          s.ledger,
-		Storage:         s.db.People(),
-		Rosters:         rosters,
-		RosterChanged:   s.hsm.Membership.RosterChanged,
+		Storage:         s.db.Users(),
+		UserLists:       userLists,
+		UserListChanged: s.hsm.Membership.UserListChanged,
 		AwaitOtherNodes: s.hsm.AwaitOtherNodes,
 		Log:             s.log,
 	}, nil
@@ -91,23 +91,23 @@ func (s *servingCA) actions() map[string]admin.Action {
 		Log: s.log, PublicURL: s.cfg.PublicURL,
 	}
 	keys := requests.Keys{
-		HSM: s.hsm, Authority: s.authority, Revoker: s.revoker, Life: s.keyLife(), InUse: s.keyInUse, On: s.on,
+		HSM: s.hsm, Authority: s.authority, Revoker: s.revoker, KeyService: s.keyService(), InUse: s.keyInUse, On: s.on,
 	}
 	s.connections = s.newConnections(keys)
 
-	members := requests.Members{HSM: s.hsm, Tokens: s.tokens(), Users: s.db.People(), DeviceSO: s.cfg.DeviceSO, Log: s.log}
+	hsms := requests.HSMs{HSM: s.hsm, Tokens: s.tokens(), Users: s.db.Users(), DeviceSO: s.cfg.DeviceSO, Log: s.log}
 	central := requests.Services{
-		Features:     features.All(),
-		Accounts:     s.machines,
-		Backups:      requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
-		Ceilings:     s.ceilings(),
-		Certificates: requests.Certificates{Authority: s.authority, Revoker: s.revoker, PublicURL: s.cfg.PublicURL},
-		Issuers:      issuers,
-		KeyRotations: requests.KeyRotations{Keys: keys, Book: s.policies, Certify: s.files.Certify, Log: s.log},
-		Keys:         keys,
-		Members:      members,
-		Policies:     s.policyActs(),
-		Rotations:    requests.Rotations{Issuers: issuers, Policies: s.policyActs(), HandOver: s.planner.HandOver},
+		Features:      features.All(),
+		Accounts:      s.serviceAccounts,
+		Backups:       requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
+		SigningLimits: s.signingLimits(),
+		Certificates:  requests.Certificates{Authority: s.authority, Revoker: s.revoker, PublicURL: s.cfg.PublicURL},
+		Issuers:       issuers,
+		KeyRotations:  requests.KeyRotations{Keys: keys, Book: s.policies, Certify: s.files.Certify, Log: s.log},
+		Keys:          keys,
+		HSMs:          hsms,
+		Policies:      s.policyActs(),
+		Rotations:     requests.Rotations{Issuers: issuers, Policies: s.policyActs(), HandOver: s.planner.HandOver},
 	}
 
 	actions := requests.Table(central, s.connections, requests.Features{All: s.allFeatures(), On: s.on})
@@ -122,10 +122,10 @@ func (s *servingCA) describer() *requests.Describer {
 	}
 
 	return requests.NewDescriber(requests.Sources{
-		Features: features.All(), OfFeatures: ofFeatures, Keys: s.keyLife(), Plan: s.policyActs().Plan,
+		Features: features.All(), OfFeatures: ofFeatures, Keys: s.keyService(), Plan: s.policyActs().Plan,
 		Certificate: s.authority.Inventory.Certificate, Report: s.authority.Archive.Report,
-		Accounts: s.machines.List, Rosters: s.board.Rosters, Requests: s.board.List,
-		Issuers: s.authority.Registry.Issuers, InUse: s.drill.InUse, Members: s.hsm.Members, Recipients: s.hsm.Backups.Recipients,
+		Accounts: s.serviceAccounts.List, UserLists: s.approvals.UserLists, Requests: s.approvals.List,
+		Issuers: s.authority.Registry.Issuers, InUse: s.drill.InUse, HSMs: s.hsm.HSMs, Recipients: s.hsm.Backups.Recipients,
 		Log: s.log,
 		Approvers: func(ctx context.Context) (map[string][]string, error) {
 			set, err := s.policies.InForce(ctx)
@@ -140,18 +140,18 @@ func (s *servingCA) describer() *requests.Describer {
 func (s *servingCA) policyActs() requests.Policies {
 	return requests.Policies{
 		Book: s.policies, Kinds: policyKinds(), Features: s.allFeatures(), On: s.on, Withheld: features.All().WithheldProfiles(s.on),
-		CA: s.authority, HSM: s.hsm, Ledger: s.ledger, Requests: s.db.People().Proposals,
+		CA: s.authority, HSM: s.hsm, Ledger: s.ledger, Requests: s.db.Users().Proposals,
 		OwnNames: s.ownNames(), Witnesses: s.auditLog.Cosigned.Keys,
 		WithTerms: func(ctx context.Context, action string, parameters []byte) ([]byte, error) { // the approvals service is created later
-			return s.board.WithTerms(ctx, action, parameters)
+			return s.approvals.WithTerms(ctx, action, parameters)
 		},
 	}
 }
 
-// announceRosters updates the HSMs that were unavailable when the officers changed. Members that know of later officers than the database
+// announceUserLists updates the HSMs that were unavailable when the officers changed. Members that know of later officers than the database
 // mean that someone deleted rows; after a recovery the officers gave up what was lost, and only ceremonies are refused.
-func (s *storage) announceRosters(ctx context.Context, rosters admin.History) error {
-	err := s.hsm.Membership.RosterChanged(ctx, rosters)
+func (s *storage) announceUserLists(ctx context.Context, userLists admin.History) error {
+	err := s.hsm.Membership.UserListChanged(ctx, userLists)
 	if errors.Is(err, audit.ErrTampered) {
 		recovered, rerr := s.db.Recoveries(ctx)
 		if rerr != nil {
@@ -170,8 +170,8 @@ func (s *storage) announceRosters(ctx context.Context, rosters admin.History) er
 }
 
 // newEnrolments returns where officers get their passkeys.
-func (s *storage) newEnrolments(board *admin.Board) *admin.Enrolments {
-	e := &admin.Enrolments{Ledger: s.ledger, Storage: s.db.People(), Board: board, Origins: []string{s.cfg.PublicURL}}
+func (s *storage) newEnrolments(approvals *admin.Approvals) *admin.Enrolments {
+	e := &admin.Enrolments{Ledger: s.ledger, Storage: s.db.Users(), Approvals: approvals, Origins: []string{s.cfg.PublicURL}}
 	if u, err := url.Parse(s.cfg.PublicURL); err == nil {
 		e.RPID = u.Hostname()
 	}
@@ -184,15 +184,15 @@ func (s *storage) newEnrolments(board *admin.Board) *admin.Enrolments {
 // offlineEnrolments returns the enrolments of a CA that does not serve. Their approvals service knows the officers, and carries nothing
 // out.
 func (s *storage) offlineEnrolments(ctx context.Context) (*admin.Enrolments, error) {
-	cfg, err := s.boardConfig(ctx)
+	cfg, err := s.approvalsConfig(ctx)
 	if err != nil {
 		return nil, err
 	}
-	board, err := admin.NewBoard(cfg)
+	approvals, err := admin.NewApprovals(cfg)
 	if err != nil {
 		return nil, err
 	}
-	return s.newEnrolments(board), nil
+	return s.newEnrolments(approvals), nil
 }
 
 // invite opens an enrolment without a server, for init and dev, and returns its link.
@@ -209,7 +209,7 @@ func (s *storage) invite(ctx context.Context, name string, roles []rbac.Assignme
 }
 
 // proposalEnded tells anyone waiting, as for a signature, that the officers have decided.
-func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason string) []audit.Projection {
+func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason string) []audit.RowChange {
 	p, err := quorum.DecodeProposal(rec.Proposal)
 	if s.successors != nil { // one decision may make the next request possible
 		s.successors.Wake()
@@ -218,7 +218,7 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 		return nil
 	}
 
-	r, ok := signingNotice(p.Action, rec.Parameters)
+	r, ok := signingNotification(p.Action, rec.Parameters)
 	if !ok {
 		return nil
 	}
@@ -229,12 +229,12 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 
 	description := requests.Declared(features.All()).Describe(p.Action, terms.Without(rec.Parameters))
 	sentence := description.Sentence(requesters.InWords(r.Requester).String())
-	return s.outbound.notices.SigningDecided(r, sentence.String(), reason)
+	return s.outbound.notifications.SigningDecided(r, sentence.String(), reason)
 }
 
-// signingNotice describes a request for signatures. Parameters that only an older version accepted count as none, since nobody waits
+// signingNotification describes a request for signatures. Parameters that only an older version accepted count as none, since nobody waits
 // for that any more.
-func signingNotice(action string, parameters []byte) (notifications.Request, bool) {
+func signingNotification(action string, parameters []byte) (notifications.Request, bool) {
 	switch action {
 	case admin.SignFile:
 		o, err := signing.SignFile.Decode(parameters)

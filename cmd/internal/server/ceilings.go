@@ -27,16 +27,16 @@ import (
 // limits from the command that begins it: entry 0 names their digest, and a setting has their text. For any other audit log, the server
 // asks the officers.
 
-func (s *servingCA) ceilings() requests.Ceilings {
-	return requests.Ceilings{HSM: s.hsm, Book: s.policies, Issuers: s.authority.Registry.Facts, Features: features.All(), Dev: s.dev}
+func (s *servingCA) signingLimits() requests.SigningLimits {
+	return requests.SigningLimits{HSM: s.hsm, Book: s.policies, Issuers: s.authority.Registry.Facts, Features: features.All(), Dev: s.dev}
 }
 
-// firstCeilingsSetting has the digest in its name, because an attempt that failed before entry 0 may have left others.
-func firstCeilingsSetting(digest string) string { return "first-ceilings " + digest }
+// firstSigningLimitsSetting has the digest in its name, because an attempt that failed before entry 0 may have left others.
+func firstSigningLimitsSetting(digest string) string { return "first-ceilings " + digest }
 
-// storeFirstCeilings stores the signing limits that a new audit log needs, and returns the acts by which its entry 0 must name them.
+// storeFirstSigningLimits stores the signing limits that a new audit log needs, and returns the acts by which its entry 0 must name them.
 // Without a separate signer there are none, as in earlier versions.
-func (s *storage) storeFirstCeilings(ctx context.Context, stock feature.Stock) (acts []string, err error) {
+func (s *storage) storeFirstSigningLimits(ctx context.Context, stock feature.Stock) (acts []string, err error) {
 	if s.cfg.Signer() == nil {
 		return nil, nil
 	}
@@ -51,15 +51,15 @@ func (s *storage) storeFirstCeilings(ctx context.Context, stock feature.Stock) (
 		return nil, fmt.Errorf("encoding the first signing limits: %w", err)
 	}
 
-	err = s.ledger.Write(ctx, ca.PutSetting{Name: firstCeilingsSetting(first.Digest()), Value: text})
+	err = s.ledger.Write(ctx, ca.PutSetting{Name: firstSigningLimitsSetting(first.Digest()), Value: text})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return nil, fmt.Errorf("storing the first signing limits: %w", err)
 	}
-	return []string{quorum.FirstCeilingsAct(first.Digest())}, nil
+	return []string{quorum.FirstSigningLimitsAct(first.Digest())}, nil
 }
 
-// readFirstCeilings returns the signing limits that entry 0 names, or nil if it names none.
-func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf) (first signlimit.Entries, err error) {
+// readFirstSigningLimits returns the signing limits that entry 0 names, or nil if it names none.
+func readFirstSigningLimits(ctx context.Context, db *tables.Store, genesis audit.Leaf) (first signlimit.Entries, err error) {
 	list, _ := genesis.Get(audit.TagActs)
 	acts, err := audit.ParseList(list)
 	if err != nil {
@@ -67,12 +67,12 @@ func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf
 	}
 
 	for _, act := range acts {
-		digest, namesThem := quorum.FirstCeilingsIn(string(act))
+		digest, namesThem := quorum.FirstSigningLimitsIn(string(act))
 		if !namesThem {
 			continue
 		}
 
-		text, err := db.Setting(ctx, firstCeilingsSetting(digest))
+		text, err := db.Setting(ctx, firstSigningLimitsSetting(digest))
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
 			return nil, fmt.Errorf("reading the first signing limits: %w", err)
 		}
@@ -83,8 +83,8 @@ func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf
 	return first, nil
 }
 
-// firstCeilings returns the first signing limits of this audit log.
-func (s *storage) firstCeilings(ctx context.Context) (signlimit.Entries, error) {
+// firstSigningLimits returns the first signing limits of this audit log.
+func (s *storage) firstSigningLimits(ctx context.Context) (signlimit.Entries, error) {
 	if s.ledger.Head().Size == 0 {
 		return nil, nil
 	}
@@ -93,7 +93,7 @@ func (s *storage) firstCeilings(ctx context.Context) (signlimit.Entries, error) 
 	if err != nil {
 		return nil, err
 	}
-	return readFirstCeilings(ctx, s.db, genesis)
+	return readFirstSigningLimits(ctx, s.db, genesis)
 }
 
 // checkSignerAwaitsGenesis refuses a genesis behind a signer that has ever been given signing limits. These come last, so only the database
@@ -108,7 +108,7 @@ func (s *storage) checkSignerAwaitsGenesis(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !a.HasCeilings {
+	if !a.HasSigningLimits {
 		return nil
 	}
 
@@ -128,7 +128,7 @@ func (s *storage) checkSignerAwaitsGenesis(ctx context.Context) error {
 
 // checkResumedSigner refuses to finish a genesis behind a signer if it began without one, and the reverse.
 func (s *storage) checkResumedSigner(ctx context.Context) error {
-	first, err := s.firstCeilings(ctx)
+	first, err := s.firstSigningLimits(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -142,10 +142,10 @@ func (s *storage) checkResumedSigner(ctx context.Context) error {
 	return nil
 }
 
-// enforceFirstCeilings comes at the end of a genesis or a restore, because the certificates of the first CAs have no signed approval. From
-// here on, a command that is made to repeat a genesis gets no such certificate either.
-func (s *storage) enforceFirstCeilings(ctx context.Context, officers quorum.Roster) error {
-	if err := s.noteCeilingsOffered(ctx); err != nil {
+// enforceFirstSigningLimits comes at the end of a genesis or a restore, because the certificates of the first CAs have no signed approval.
+// From here on, a command that is made to repeat a genesis gets no such certificate either.
+func (s *storage) enforceFirstSigningLimits(ctx context.Context, officers quorum.UserList) error {
+	if err := s.noteSigningLimitsOffered(ctx); err != nil {
 		return err
 	}
 	if s.cfg.Signer() == nil {
@@ -159,26 +159,27 @@ func (s *storage) enforceFirstCeilings(ctx context.Context, officers quorum.Rost
 	return decisions.Found(ctx, s.cfg, quorum.HexHash(s.ledger.ID()), officers.Digest())
 }
 
-// ceilingsOfferedSetting exists once this version has begun the audit log, or has offered the officers the signing limits that it needs.
-func (n *node) ceilingsOfferedSetting() string { return "ceilings-offered " + n.build }
+// signingLimitsOfferedSetting exists once this version has begun the audit log, or has offered the officers the signing limits that it
+// needs.
+func (n *node) signingLimitsOfferedSetting() string { return "ceilings-offered " + n.build }
 
-func (s *storage) noteCeilingsOffered(ctx context.Context) error {
-	err := s.ledger.Write(ctx, ca.PutSetting{Name: s.ceilingsOfferedSetting(), Value: []byte{1}})
+func (s *storage) noteSigningLimitsOffered(ctx context.Context) error {
+	err := s.ledger.Write(ctx, ca.PutSetting{Name: s.signingLimitsOfferedSetting(), Value: []byte{1}})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return fmt.Errorf("noting that this version has offered its signing limits: %w", err)
 	}
 	return nil
 }
 
-// offerCeilings asks the officers for the signing limits that today's policies need: once after each upgrade, and at each start while a
-// signer or a list of names lacks them. While that is refused, as it is beside older nodes, it tries again.
-func (s *servingCA) offerCeilings(ctx context.Context) error {
+// offerSigningLimits asks the officers for the signing limits that today's policies need: once after each upgrade, and at each start while
+// a signer or a list of names lacks them. While that is refused, as it is beside older nodes, it tries again.
+func (s *servingCA) offerSigningLimits(ctx context.Context) error {
 	if s.dev {
 		return nil
 	}
 
 	for {
-		err := s.askForCeilings(ctx)
+		err := s.askForSigningLimits(ctx)
 		if err == nil {
 			return nil
 		}
@@ -194,17 +195,17 @@ func (s *servingCA) offerCeilings(ctx context.Context) error {
 	}
 }
 
-const reasonForCeilings = "These are the ceilings that today's policies need. A signer enforces them, whatever the server asks for. " +
+const reasonForSigningLimits = "These are the ceilings that today's policies need. A signer enforces them, whatever the server asks for. " +
 	"Read docs/operating/signer.md#signing-limits before you vote."
 
-func (s *servingCA) askForCeilings(ctx context.Context) error {
-	_, err := s.db.Setting(ctx, s.ceilingsOfferedSetting())
+func (s *servingCA) askForSigningLimits(ctx context.Context) error {
+	_, err := s.db.Setting(ctx, s.signingLimitsOfferedSetting())
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return err
 	}
 	offered := err == nil
 
-	report, err := s.ceilings().Report(ctx)
+	report, err := s.signingLimits().Report(ctx)
 	if err != nil {
 		return err
 	}
@@ -218,25 +219,25 @@ func (s *servingCA) askForCeilings(ctx context.Context) error {
 		return nil
 	}
 
-	pending, err := s.board.List(ctx, admin.Pending)
+	pending, err := s.approvals.List(ctx, admin.Pending)
 	if err != nil {
 		return err
 	}
-	isAsked := slices.ContainsFunc(pending, func(a *admin.Approval) bool { return a.Asked.Action == admin.SetCeilings })
+	isAsked := slices.ContainsFunc(pending, func(a *admin.Approval) bool { return a.Asked.Action == admin.SetSigningLimits })
 	if isAsked || len(report.Needed) == 0 {
-		return s.noteCeilingsOffered(ctx)
+		return s.noteSigningLimitsOffered(ctx)
 	}
 
-	parameters, err := json.Marshal(admin.Why{Reason: reasonForCeilings})
+	parameters, err := json.Marshal(admin.Why{Reason: reasonForSigningLimits})
 	if err != nil {
 		return err
 	}
-	ask := admin.Ask{Action: admin.SetCeilings, Parameters: parameters, Lifetime: quorum.MaxLifetime, Requester: successors.Requester}
-	asked, err := s.board.Propose(ctx, ask)
+	ask := admin.Ask{Action: admin.SetSigningLimits, Parameters: parameters, Lifetime: quorum.MaxLifetime, Requester: successors.Requester}
+	asked, err := s.approvals.Propose(ctx, ask)
 	if err != nil {
 		return err
 	}
 
 	s.log.Warn("a request for the signing limits waits for the officers", "id", asked.ID)
-	return s.noteCeilingsOffered(ctx)
+	return s.noteSigningLimitsOffered(ctx)
 }

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	clockSlow = time.Minute          // how far a clock may be behind the newest entry, which another node may have written
-	clockAway = 400 * 24 * time.Hour // how long a CA may have been down: a running one writes each hour
+	clockSlow        = time.Minute          // how far a clock may be behind the newest entry, which another node may have written
+	clockUnavailable = 400 * 24 * time.Hour // how long a CA may have been down: a running one writes each hour
 )
 
 // firstYear predates this program.
@@ -27,16 +27,16 @@ func checkClock(now, newest time.Time) error {
 		return nil
 	}
 
-	const cure = "correct it. If it is right, and the server was down that long or the clock was wrong then, " +
+	const remedy = "correct it. If it is right, and the server was down that long or the clock was wrong then, " +
 		"start once with --clock-is-right"
 	if back := newest.Sub(now); back > clockSlow {
 		return exit.Errorf(exit.Failure, "the clock says %s, but the newest entry of the audit log is dated %s; %s",
-			says, newest.UTC().Format(time.RFC3339), cure)
+			says, newest.UTC().Format(time.RFC3339), remedy)
 	}
-	if now.Sub(newest) > clockAway {
+	if now.Sub(newest) > clockUnavailable {
 		return exit.Errorf(exit.Failure, "the clock says %s, and the newest entry of the audit log is dated %s, "+
 			"more than a year earlier; %s",
-			says, newest.UTC().Format(time.RFC3339), cure)
+			says, newest.UTC().Format(time.RFC3339), remedy)
 	}
 
 	return nil

@@ -13,13 +13,13 @@ import (
 func (s *servingCA) newConnections(keys requests.Keys) *setup.Service {
 	return &setup.Service{
 		Declared: features.All(), Features: s.allFeatures(), On: s.on,
-		Keys: keys, Policies: s.policyActs(), Machines: s.machines, Dev: s.dev,
+		Keys: keys, Policies: s.policyActs(), ServiceAccounts: s.serviceAccounts, Dev: s.dev,
 		Traffic: setup.Traffic{
 			Certificates: s.authority.Inventory.Certificates,
 			Refusals:     s.db.Logins().Refusals,
 			// The approvals service is built later, with the actions of this service.
 			Requests: func(ctx context.Context, state admin.State) ([]*admin.Approval, error) {
-				return s.board.List(ctx, state)
+				return s.approvals.List(ctx, state)
 			},
 		},
 		SaveManifests: func(ctx context.Context) (string, error) {

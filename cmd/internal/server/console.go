@@ -27,7 +27,7 @@ import (
 )
 
 // newConsole builds the console from the pages that every CA has, and the pages of the features.
-func (s *servingCA) newConsole(ctx context.Context, shared *wiring.Services, ofFeatures []console.Face) (*console.Console, error) {
+func (s *servingCA) newConsole(ctx context.Context, shared *wiring.Services, ofFeatures []console.Handlers) (*console.Console, error) {
 	consoleSecret, err := s.setting(ctx, "console-secret", func() ([]byte, error) { return random(32), nil })
 	if err != nil {
 		return nil, err
@@ -38,8 +38,8 @@ func (s *servingCA) newConsole(ctx context.Context, shared *wiring.Services, ofF
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
 	}
 
-	sessions := &kit.Sessions{Store: s.db.Sessions(s.ledger), Rosters: s.board.Rosters, Lineage: s.authority.Registry}
-	entrance := &signin.Pages{Core: shared.Core, Sessions: sessions, Secret: consoleSecret, Now: time.Now}
+	sessions := &kit.Sessions{Store: s.db.Sessions(s.ledger), UserLists: s.approvals.UserLists, Lineage: s.authority.Registry}
+	entrance := &signin.Handlers{Core: shared.Core, Sessions: sessions, Secret: consoleSecret, Now: time.Now}
 	if provider != nil { // a nil pointer in an interface would count as a provider
 		sessions.Provider, entrance.Provider = provider, provider
 		s.logins.Provider = provider
@@ -49,13 +49,13 @@ func (s *servingCA) newConsole(ctx context.Context, shared *wiring.Services, ofF
 		Sessions: sessions, Bodies: s.bodies, PublicURL: s.cfg.PublicURL, Shell: s.shell(s.landing), Dev: s.dev, Log: s.log,
 		Features: s.on, Describer: shared.Describer,
 	}
-	faces := slices.Concat(shared.Parts(), ofFeatures, []console.Face{entrance})
+	handlers := slices.Concat(shared.Parts(), ofFeatures, []console.Handlers{entrance})
 	if s.shortcuts != nil {
 		entrance.Admit = s.shortcuts.admit
-		faces = append(faces, &devmode.Pages{Approve: s.shortcuts.Approve})
+		handlers = append(handlers, &devmode.Handlers{Approve: s.shortcuts.Approve})
 	}
 
-	return console.New(cfg, faces...)
+	return console.New(cfg, handlers...)
 }
 
 // shell says where the lines that pages offer for pasting find programs and files.
@@ -84,20 +84,20 @@ func (s *servingCA) consoleServices() *wiring.Services {
 		SSHNames: sshpages.Names{Certificates: s.db.SSHCertificates()}, Watcher: s.endpoints, Algorithms: s.algorithms,
 
 		Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
-		Keys: s.keyLife(), Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, OpenPGP: s.files, Usage: keyUsage{s},
+		Keys: s.keyService(), Lifecycle: s.encryption.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, OpenPGP: s.files, Usage: keyUsage{s},
 		Backups: s.hsm.Backups, KeyBackups: s.db.Cluster(), Manifests: s.backups(),
 
-		Board: s.board, Acts: requests.Declared(features.All()), RequestIndex: s.db.People(), ReleaseReviews: s.releases,
+		Approvals: s.approvals, Acts: requests.Declared(features.All()), RequestIndex: s.db.Users(), ReleaseReviews: s.releases,
 		Describer: s.describer(), Policies: s.policies, PolicyPlanner: s.policyActs(), Connections: s.connections,
-		Enrolments: s.enrolments, Logins: s.logins, Machines: s.machines,
+		Enrolments: s.enrolments, Logins: s.logins, ServiceAccounts: s.serviceAccounts,
 
 		Recorder: s.ledger, Entries: s.db, Intents: s.db.Uses(), AuditLog: s.auditLog, AuditTasks: s.auditTasks,
 		Health: s.health, Node: s.service(),
 
 		Features: features.All(), On: s.on, ACMEDirectory: s.cfg.PublicURL + "/acme/directory",
-		NoticeTargets: s.cfg.NoticeSummaries(), ExportCAKeys: s.cfg.HSM.ExportCAKeys,
+		NotificationTargets: s.cfg.NotificationSummaries(), ExportCAKeys: s.cfg.HSM.ExportCAKeys,
 	}
-	return &wiring.Services{Core: core, Signer: s.files, Cipher: s.sealer, Encryption: s.sealer.Inventory()}
+	return &wiring.Services{Core: core, Signer: s.files, Cipher: s.encryption, Encryption: s.encryption.Inventory()}
 }
 
 // keyUsage implements [services.Usage].
@@ -112,7 +112,7 @@ func (u keyUsage) HasSigned(ctx context.Context) (bool, error) {
 
 func (u keyUsage) HasEncrypted(ctx context.Context) (bool, error) {
 	for _, k := range u.hsm.Keys() {
-		if k.Purpose != audit.PurposeSealing {
+		if k.Purpose != audit.PurposeEncryption {
 			continue
 		}
 		_, err := u.db.Encryption().LastCreating(ctx, sha256.Sum256(k.SPKI), audit.AllEntries)

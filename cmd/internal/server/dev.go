@@ -36,8 +36,8 @@ import (
 // softHSM is where Debian and Ubuntu install the module.
 const softHSM = "/usr/lib/softhsm/libsofthsm2.so"
 
-// devMembers are the HSMs that chancery dev makes, on SoftHSM.
-var devMembers = []string{"alpha", "beta"}
+// devHSMs are the HSMs that chancery dev makes, on SoftHSM.
+var devHSMs = []string{"alpha", "beta"}
 
 // devQuorum is M of the two officers that chancery dev makes.
 const devQuorum = 2
@@ -179,8 +179,8 @@ func (d *DevCA) writeConfig() (err error) {
 	c.Ledger.Journal = d.path("journal", "intents")
 	c.Ledger.Anchors = []string{"file:" + d.path("journal", "checkpoints")}
 
-	for _, name := range devMembers {
-		c.HSM.Members = append(c.HSM.Members, devMember(d.Dir, name))
+	for _, name := range devHSMs {
+		c.HSM.Members = append(c.HSM.Members, devHSM(d.Dir, name))
 	}
 
 	c.ACME.Validation = config.ValidationConfig{HTTPPort: 5002, TLSPort: 5001, AllowNetworks: []string{"127.0.0.0/8", "::1/128"}}
@@ -193,10 +193,10 @@ func (d *DevCA) writeConfig() (err error) {
 	return safefile.Write(d.path("chancery.yaml"), append([]byte(head), b...), 0o600)
 }
 
-// devMember returns the configuration of a SoftHSM token in a folder of chancery dev.
-func devMember(dir, name string) config.MemberConfig {
+// devHSM returns the configuration of a SoftHSM token in a folder of chancery dev.
+func devHSM(dir, name string) config.HSMConfig {
 	base := filepath.Join(dir, "hsm", name)
-	return config.MemberConfig{
+	return config.HSMConfig{
 		Name:   name,
 		Module: softHSM,
 		Token:  config.DevTokenLabel + name,
@@ -304,7 +304,7 @@ func (d *DevCA) open(ctx context.Context, n *node) (*openCA, error) {
 
 // genesis generates the officers' keys and then creates the CA. Later starts do not need the keys: officers may remove them.
 func (d *DevCA) genesis(ctx context.Context, s *storage, tokenHash [32]byte) (*openCA, error) {
-	roster, err := d.officers()
+	userList, err := d.officers()
 	if err != nil {
 		return nil, err
 	}
@@ -312,7 +312,7 @@ func (d *DevCA) genesis(ctx context.Context, s *storage, tokenHash [32]byte) (*o
 		done := d.Progress("generating keys, copying them to every HSM and verifying them")
 		defer done()
 	}
-	return s.genesis(ctx, Founding{Roster: roster, TokenHash: tokenHash})
+	return s.genesis(ctx, Founding{UserList: userList, TokenHash: tokenHash})
 }
 
 // tokens creates the SoftHSM tokens. While the audit log is empty nothing in them is of use: what a crash during the very first start left
@@ -342,7 +342,7 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 			"and move the CA to the signer afterwards (docs/operating/development-mode.md)")
 	}
 
-	members, err := cfg.Members()
+	hsms, err := cfg.HSMs()
 	if err != nil {
 		return err
 	}
@@ -358,10 +358,10 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 		if _, err := softhsm.WriteConfig(d.Dir, m.Name); err != nil {
 			return fmt.Errorf("HSM %s: %w", m.Name, err)
 		}
-		if err := os.Remove(members[i].JournalPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(hsms[i].JournalPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if err := softhsm.InitToken(ctx, members[i], m.Token); err != nil {
+		if err := softhsm.InitToken(ctx, hsms[i], m.Token); err != nil {
 			return fmt.Errorf("HSM %s: %w", m.Name, err)
 		}
 	}
@@ -386,29 +386,29 @@ func removeAll(ctx context.Context, dir string) error {
 }
 
 // officers generates the two officers' keys on the first start and returns the user list. They vote on later sensitive operations.
-func (d *DevCA) officers() (roster quorum.Roster, err error) {
-	roster.Quorum = devQuorum
+func (d *DevCA) officers() (userList quorum.UserList, err error) {
+	userList.Quorum = devQuorum
 	for _, name := range devOfficerNames {
 		path := d.path("officers", name+".pem")
 		k, err := admin.LoadOfficerKey(name, path)
 		if errors.Is(err, fs.ErrNotExist) {
 			if k, err = admin.NewOfficerKey(name); err != nil {
-				return roster, err
+				return userList, err
 			}
 			err = k.Save(path)
 		}
 		if err != nil {
-			return roster, err
+			return userList, err
 		}
 
 		o, err := k.Officer()
 		if err != nil {
-			return roster, err
+			return userList, err
 		}
-		roster.Officers = append(roster.Officers, o)
+		userList.Officers = append(userList.Officers, o)
 	}
 
-	return roster, nil
+	return userList, nil
 }
 
 // certbot returns a ready-to-run command that gets a certificate, without root.
@@ -505,8 +505,8 @@ func (s *openCA) firstLink(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	rosters, err := e.Board.Rosters(ctx)
-	if err != nil || rosters.Current().Enrolled() {
+	userLists, err := e.Approvals.UserLists(ctx)
+	if err != nil || userLists.Current().Enrolled() {
 		return "", err
 	}
 

@@ -29,7 +29,7 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 		},
 		CA: s.authority, Revoker: s.revoker, Ledger: s.ledger, Storage: s.db.Invitations(), Policies: s.policies,
 		Credentials: s.credentials, Creators: s.workloads,
-		Accounts: s.machines, Workloads: s.workloads, Nodes: s.db, Intune: s.outbound.intune,
+		Accounts: s.serviceAccounts, Workloads: s.workloads, Nodes: s.db, Intune: s.outbound.intune,
 		ESTBase: strings.TrimSuffix(s.estBase(), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),
 		ESTListener: s.hasESTListener(), Dev: s.dev, Now: time.Now, Log: s.log,
 	}
@@ -42,15 +42,15 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 	scepServer := &scep.Server{Devices: s.devices, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID}
 	estServer := &est.Server{Devices: s.devices, Registry: s.authority.Registry}
 
-	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
-		api := []web.Face{&devicesrest.Face{Devices: s.devices}}
-		pages := &devicespages.Pages{Core: shared.Core, Devices: s.devices, Refusals: s.workloads.Refusals, Drafts: shared.Drafts()}
-		return api, []console.Face{pages}
+	handlers := func(shared *wiring.Services) ([]web.Handlers, []console.Handlers) {
+		api := []web.Handlers{&devicesrest.Handlers{Devices: s.devices}}
+		pages := &devicespages.Handlers{Core: shared.Core, Devices: s.devices, Refusals: s.workloads.Refusals, Drafts: shared.Drafts()}
+		return api, []console.Handlers{pages}
 	}
 	node := devices.Node{
 		ESTListener: s.hasESTListener(), Key: s.hsm.KeyInAnyState, CheckRA: scepServer.CheckRA, Lapsed: s.db.Inventory().LapsedDevices,
 	}
-	return servedFeature{Running: s.devices.Running(estServer, scepServer, node), faces: faces}, nil
+	return servedFeature{Running: s.devices.Running(estServer, scepServer, node), handlers: handlers}, nil
 }
 
 func (n *node) hasESTListener() bool { return n.dev || n.cfg.Listen.EST != "" }

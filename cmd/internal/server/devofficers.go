@@ -18,15 +18,15 @@ var devOfficerNames = []string{"officer-1", "officer-2"}
 
 // devOfficers vote with the keys that chancery dev keeps in its folder. The votes are ordinary ones, which HSMs and verifiers check.
 type devOfficers struct {
-	dir   string
-	board *admin.Board
-	log   *slog.Logger
+	dir       string
+	approvals *admin.Approvals
+	log       *slog.Logger
 }
 
 // Approve casts the votes that a request still lacks.
 func (o devOfficers) Approve(ctx context.Context, id string) error {
 	for _, name := range devOfficerNames {
-		a, err := o.board.Show(ctx, id)
+		a, err := o.approvals.Show(ctx, id)
 		if err != nil {
 			return err
 		}
@@ -45,7 +45,7 @@ func (o devOfficers) Approve(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
-		if _, err := o.board.Vote(ctx, id, admin.Ballot{Officer: name, Decision: quorum.Approve, Signature: signature}); err != nil {
+		if _, err := o.approvals.Vote(ctx, id, admin.Ballot{Officer: name, Decision: quorum.Approve, Signature: signature}); err != nil {
 			return err
 		}
 	}
@@ -60,7 +60,7 @@ func (o devOfficers) Decide(ctx context.Context, id string) error {
 	}
 
 	for {
-		a, err := o.board.Show(ctx, id)
+		a, err := o.approvals.Show(ctx, id)
 		if err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func (o devOfficers) approveOrWarn(ctx context.Context, id string) {
 
 // approvePending approves the requests of earlier starts, oldest first.
 func (o devOfficers) approvePending(ctx context.Context) error {
-	pending, err := o.board.List(ctx, admin.Pending)
+	pending, err := o.approvals.List(ctx, admin.Pending)
 	if err != nil {
 		return err
 	}

@@ -105,7 +105,7 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 		return err
 	}
 
-	ours := func(m config.MemberConfig) bool { return m.Name == devBackupToken }
+	ours := func(m config.HSMConfig) bool { return m.Name == devBackupToken }
 	if len(cfg.HSM.Backups) == 0 && len(recipients) == 0 && cfg.HSM.Signer == "" {
 		if err := d.createToken(ctx, cfg); err != nil {
 			return err
@@ -163,7 +163,7 @@ func (d *devShortcuts) request(ctx context.Context, action string, parameters an
 	if err != nil {
 		return err
 	}
-	a, err := d.board.Propose(ctx, admin.Ask{Action: action, Parameters: text})
+	a, err := d.approvals.Propose(ctx, admin.Ask{Action: action, Parameters: text})
 	if err != nil {
 		return err
 	}
@@ -185,10 +185,10 @@ func (d *devShortcuts) createToken(ctx context.Context, cfg *config.Config) erro
 	}
 
 	var added struct {
-		Backups   []config.MemberConfig `yaml:"backups"`
-		BackupDir string                `yaml:"backup_dir,omitempty"`
+		Backups   []config.HSMConfig `yaml:"backups"`
+		BackupDir string             `yaml:"backup_dir,omitempty"`
 	}
-	added.Backups = append(added.Backups, devMember(d.dir, devBackupToken))
+	added.Backups = append(added.Backups, devHSM(d.dir, devBackupToken))
 	if cfg.HSM.BackupDir == "" {
 		added.BackupDir = filepath.Join(d.dir, "backups")
 	}

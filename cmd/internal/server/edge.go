@@ -19,7 +19,7 @@ import (
 )
 
 // buildEdge builds the HTTP server from the handlers that every CA has, and the handlers of the features.
-func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeatures []web.Face) error {
+func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeatures []web.Handlers) error {
 	tokenOK, err := s.isAdminToken(ctx)
 	if err != nil {
 		return err
@@ -27,20 +27,21 @@ func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeature
 
 	cfg := web.Config{
 		Features: s.on,
-		Registry: s.authority.Registry, Credentials: s.credentials, Board: s.board, Machines: s.machines, Workloads: s.workloads,
-		Logins: s.logins, Lineage: s.authority.Registry, Bodies: s.bodies,
+		Registry: s.authority.Registry, Credentials: s.credentials, Approvals: s.approvals, ServiceAccounts: s.serviceAccounts,
+		Workloads: s.workloads,
+		Logins:    s.logins, Lineage: s.authority.Registry, Bodies: s.bodies,
 		AdminToken: tokenOK, TokenOver: s.adminTokenRefused, Ready: s.health.ready, Findings: s.health.public,
 		Refused:   s.ledger.Refused,
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: s.own.get,
 	}
-	faces := []web.Face{
+	handlers := []web.Handlers{
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
 		s.restAPI(),
-		&repository.Face{Registry: s.authority.Registry, Publisher: s.crls, Responder: s.ocsp, Keyless: s.keyless},
-		&landing.Face{Landing: s.landing},
-		&manual.Face{},
+		&repository.Handlers{Registry: s.authority.Registry, Publisher: s.crls, Responder: s.ocsp, Keyless: s.keyless},
+		&landing.Handlers{Landing: s.landing},
+		&manual.Handlers{},
 	}
-	s.edge, err = web.New(cfg, append(faces, ofFeatures...)...)
+	s.edge, err = web.New(cfg, append(handlers, ofFeatures...)...)
 	return err
 }
 
@@ -48,7 +49,7 @@ func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeature
 func (s *servingCA) ra() *ra.Service {
 	return &ra.Service{
 		Registry: s.authority.Registry, Authority: s.authority, Inventory: s.authority.Inventory, Archive: s.authority.Archive,
-		Revoker: s.revoker, Lists: s.revoker, Recalls: s.recalls(), Board: s.board, Credentials: s.credentials,
+		Revoker: s.revoker, Lists: s.revoker, Compromises: s.compromises(), Approvals: s.approvals, Credentials: s.credentials,
 		RevokeAlone: s.cfg.RevokeAloneLimit(),
 	}
 }
@@ -61,11 +62,12 @@ func (s *servingCA) restAPI() *rest.API {
 		Office: s.acme.Office, ACMENames: s.acmeNames(),
 
 		Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
-		Keys: s.keyLife(), Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Backups: s.backups(), BackupSets: s.sets,
+		Keys: s.keyService(), Lifecycle: s.encryption.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Backups: s.backups(),
+		BackupSets: s.sets,
 
-		Board: s.board, Describer: s.describer(), Limits: s.ceilings(), Policies: s.policies, PolicyPlanner: s.policyActs(),
-		Connections: s.connections, Enrolments: s.enrolments, Logins: s.logins, Machines: s.machines, Workloads: s.workloads,
-		Lineage: s.newDescent(),
+		Approvals: s.approvals, Describer: s.describer(), Limits: s.signingLimits(), Policies: s.policies, PolicyPlanner: s.policyActs(),
+		Connections: s.connections, Enrolments: s.enrolments, Logins: s.logins, ServiceAccounts: s.serviceAccounts, Workloads: s.workloads,
+		Lineage: s.newDescendants(),
 
 		AuditLog: s.auditLog, AuditTasks: s.auditTasks, Why: why.In(s.db), Node: s.service(), Health: s.health,
 
@@ -73,15 +75,15 @@ func (s *servingCA) restAPI() *rest.API {
 	}
 }
 
-// recalls returns the service that shows the impact of a compromise.
-func (s *servingCA) recalls() *compromise.Service {
+// compromises returns the service that shows the impact of a compromise.
+func (s *servingCA) compromises() *compromise.Service {
 	return &compromise.Service{Revoker: s.revoker, HSM: s.hsm, Policies: s.policies, AuditLog: s.auditLog, FileName: s.uploadName}
 }
 
-// newDescent returns the service that follows credential lineage to find a credential's descendants.
-func (s *servingCA) newDescent() *descendants.Service {
+// newDescendants returns the service that follows credential lineage to find a credential's descendants.
+func (s *servingCA) newDescendants() *descendants.Service {
 	return &descendants.Service{
-		Accounts: s.db.ServiceAccounts(), Workloads: s.workloads, Board: s.board, Certificates: s.authority.Inventory,
+		Accounts: s.db.ServiceAccounts(), Workloads: s.workloads, Approvals: s.approvals, Certificates: s.authority.Inventory,
 		Credentials: s.credentials, Ledger: s.ledger, Now: time.Now, Features: s.allFeatures(),
 	}
 }

@@ -23,7 +23,7 @@ func newServingDev(t *testing.T, on feature.Set) *servingCA {
 		t.Fatal(err)
 	}
 
-	ofFeatures, _ := serving.featureFaces(serving.consoleServices())
+	ofFeatures, _ := serving.featureHandlers(serving.consoleServices())
 	if err := serving.buildEdge(t.Context(), http.NotFoundHandler(), ofFeatures); err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	encryptionrest "chancery/web/rest/encryption"
 )
 
-func (s *openCA) newSealing() *kms.Service {
+func (s *openCA) newEncryption() *kms.Service {
 	return kms.New(kms.Config{
 		Cluster:    s.hsm,
 		Ledger:     s.ledger,
@@ -36,29 +36,30 @@ func (s *openCA) newSealing() *kms.Service {
 func (s *openCA) protectsData(name string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	if err := s.sealer.CheckDestroy(ctx, name); err != nil {
+	if err := s.encryption.CheckDestroy(ctx, name); err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
 func (s *servingCA) buildEncryption(context.Context) (servedFeature, error) {
-	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
+	handlers := func(shared *wiring.Services) ([]web.Handlers, []console.Handlers) {
 		backend := s.gateway()
-		api := []web.Face{
-			&encryptionrest.Face{
-				Service: s.sealer, Tenants: s.sealer.Tenants, Objects: s.sealer.Objects, Media: kms.Media{Service: s.sealer},
+		api := []web.Handlers{
+			&encryptionrest.Handlers{
+				Service: s.encryption, Tenants: s.encryption.Tenants, Objects: s.encryption.Objects,
+				Media: kms.Media{Service: s.encryption},
 			},
 			&gateway.Root{Handler: aws.Handler(backend)},
-			&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
+			&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.HSMs)},
 		}
 
-		pages := &encryptionpages.Pages{
-			Core: shared.Core, Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.auditLog.FreshUseBundle,
-			NewToken: s.machines.NewToken,
+		pages := &encryptionpages.Handlers{
+			Core: shared.Core, Service: s.encryption, Tenants: s.encryption.Tenants, Proof: s.auditLog.FreshUseBundle,
+			NewToken: s.serviceAccounts.NewToken,
 		}
-		return api, []console.Face{pages}
+		return api, []console.Handlers{pages}
 	}
 
-	return servedFeature{Running: s.sealer.Running(), faces: faces}, nil
+	return servedFeature{Running: s.encryption.Running(), handlers: handlers}, nil
 }

@@ -17,8 +17,8 @@ import (
 type servedFeature struct {
 	feature.Running
 
-	// faces returns its parts of the REST API and of the console. It is called when the approvals service and all features exist.
-	faces func(*wiring.Services) ([]web.Face, []console.Face)
+	// handlers returns its parts of the REST API and of the console. It is called when the approvals service and all features exist.
+	handlers func(*wiring.Services) ([]web.Handlers, []console.Handlers)
 }
 
 // buildFeatures builds every feature. One may use the services of those before it.
@@ -75,16 +75,16 @@ func (s *servingCA) featuresOn() (on []feature.Running) {
 	return on
 }
 
-// featureFaces returns the features' parts of the HTTP server and of the console.
-func (s *servingCA) featureFaces(shared *wiring.Services) (api []web.Face, pages []console.Face) {
+// featureHandlers returns the features' parts of the HTTP server and of the console.
+func (s *servingCA) featureHandlers(shared *wiring.Services) (api []web.Handlers, pages []console.Handlers) {
 	for _, f := range s.features {
-		ownAPI, ownPages := f.faces(shared)
+		ownAPI, ownPages := f.handlers(shared)
 		for _, route := range f.Routes {
 			ownAPI = append(ownAPI, &web.Mount{Prefix: route.Prefix, Handler: route.Handler, Plain: route.Plain})
 		}
 
-		for _, face := range ownAPI {
-			api = append(api, web.Of(f.Name, face))
+		for _, handlers := range ownAPI {
+			api = append(api, web.Of(f.Name, handlers))
 		}
 		pages = append(pages, ownPages...)
 	}

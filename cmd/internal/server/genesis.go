@@ -40,13 +40,13 @@ const genesisSetting = "genesis-done"
 type genesisPlan struct {
 	keys       []hsmstore.KeySpec
 	issuers    []ca.IssuerSpec
-	recipients []hsmstore.MemberConfig
+	recipients []hsmstore.HSMConfig
 }
 
 // Founding is what the operator chooses for a new CA.
 type Founding struct {
 	Algorithms     Algorithms
-	Roster         quorum.Roster
+	UserList       quorum.UserList
 	TokenHash      [32]byte // SHA-256 of the admin token
 	BackupTokens   []string // the entries of hsm.backups that are designated
 	Administrators []string // who are invited to create a passkey
@@ -82,7 +82,7 @@ func (s *storage) genesisPlan(f Founding) (*genesisPlan, error) {
 
 	holders := s.genesisHolders()
 	root := "P-384"
-	if slices.ContainsFunc(holders, func(m hsmstore.MemberStatus) bool { return !m.Profile.Has(root) }) {
+	if slices.ContainsFunc(holders, func(m hsmstore.HSMStatus) bool { return !m.Profile.Has(root) }) {
 		root = "P-256"
 	}
 
@@ -98,8 +98,8 @@ func (s *storage) genesisPlan(f Founding) (*genesisPlan, error) {
 	for i := range p.keys {
 		if holders[0].Replication != hsmstore.ReplicateNative {
 			p.keys[i].SkipNative = true
-		} else if len(s.generalMembers()) > 1 {
-			p.keys[i].Members = []string{holders[0].Name}
+		} else if len(s.generalHSMs()) > 1 {
+			p.keys[i].HSMs = []string{holders[0].Name}
 		}
 	}
 
@@ -118,23 +118,23 @@ func (p *genesisPlan) stock() feature.Stock {
 	return s
 }
 
-// generalMembers returns the HSMs without a role, in the order of the configuration.
-func (s *storage) generalMembers() []hsmstore.MemberStatus {
-	all := slices.DeleteFunc(s.hsm.Members(), func(m hsmstore.MemberStatus) bool { return m.Role != hsmstore.RoleAll })
-	place := func(m hsmstore.MemberStatus) int {
-		return slices.IndexFunc(s.cfg.HSM.Members, func(c config.MemberConfig) bool { return c.Name == m.Name })
+// generalHSMs returns the HSMs without a role, in the order of the configuration.
+func (s *storage) generalHSMs() []hsmstore.HSMStatus {
+	all := slices.DeleteFunc(s.hsm.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Role != hsmstore.RoleAll })
+	place := func(m hsmstore.HSMStatus) int {
+		return slices.IndexFunc(s.cfg.HSM.Members, func(c config.HSMConfig) bool { return c.Name == m.Name })
 	}
-	slices.SortStableFunc(all, func(a, b hsmstore.MemberStatus) int { return place(a) - place(b) })
+	slices.SortStableFunc(all, func(a, b hsmstore.HSMStatus) int { return place(a) - place(b) })
 	return all
 }
 
 // genesisHolders returns the HSMs that get the CA's keys: the first HSM, and all that it can copy them to.
-func (s *storage) genesisHolders() []hsmstore.MemberStatus {
-	all := s.generalMembers()
+func (s *storage) genesisHolders() []hsmstore.HSMStatus {
+	all := s.generalHSMs()
 	if all[0].Replication == hsmstore.ReplicateNative {
 		return all[:1]
 	}
-	return slices.DeleteFunc(all, func(m hsmstore.MemberStatus) bool { return m.Replication == hsmstore.ReplicateNative })
+	return slices.DeleteFunc(all, func(m hsmstore.HSMStatus) bool { return m.Replication == hsmstore.ReplicateNative })
 }
 
 // Algorithms are those of a new CA's keys. "": P-384 for the root, unless a device lacks it, and otherwise P-256.
@@ -181,7 +181,7 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 	if s.ledger.Head().Size == 0 {
 		start = s.beginGenesis
 	}
-	g, err := start(ctx, p, f.Roster)
+	g, err := start(ctx, p, f.UserList)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +190,7 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return nil, fmt.Errorf("storing the hash of the admin token: %w", err)
 	}
-	err = s.ledger.Write(ctx, admin.PutRoster{History: admin.History{Base: f.Roster}})
+	err = s.ledger.Write(ctx, admin.PutUserList{History: admin.History{Base: f.UserList}})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return nil, fmt.Errorf("storing the officers: %w", err)
 	}
@@ -215,7 +215,7 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, err
 	}
 
-	if err := s.enforceFirstCeilings(ctx, f.Roster); err != nil {
+	if err := s.enforceFirstSigningLimits(ctx, f.UserList); err != nil {
 		return nil, err
 	}
 	audit.Failpoint("genesis-ceilings")
@@ -230,24 +230,24 @@ func (s *storage) recordEndOfGenesis(ctx context.Context) error {
 }
 
 // beginGenesis writes entry 0, and returns the grant for the acts that it lists.
-func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, roster quorum.Roster) (*admin.Grant, error) {
+func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, userList quorum.UserList) (*admin.Grant, error) {
 	designations, err := s.tryRecipients(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 
-	ceilings, err := s.storeFirstCeilings(ctx, p.stock())
+	signingLimits, err := s.storeFirstSigningLimits(ctx, p.stock())
 	if err != nil {
 		return nil, err
 	}
 
-	acts := slices.Concat(s.genesisActs(p), designations, ceilings)
+	acts := slices.Concat(s.genesisActs(p), designations, signingLimits)
 	g, err := admin.Genesis(s.ledger.Head(), acts)
 	if err != nil {
 		return nil, err
 	}
 
-	leaf := audit.Genesis{Random: [32]byte(random(32)), Dev: s.dev, Domain: s.cfg.Domain(), Roster: roster.Digest(), Acts: acts}
+	leaf := audit.Genesis{Random: [32]byte(random(32)), Dev: s.dev, Domain: s.cfg.Domain(), UserList: userList.Digest(), Acts: acts}
 	if err := s.hsm.Bootstrap.Genesis(ctx, g, leaf, p.keys...); err != nil {
 		return nil, fmt.Errorf("genesis: %w", err)
 	}
@@ -255,7 +255,7 @@ func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, roster quoru
 }
 
 // resumeGenesis returns the grant for those acts of entry 0 that a crash has left undone.
-func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster quorum.Roster) (*admin.Grant, error) {
+func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, userList quorum.UserList) (*admin.Grant, error) {
 	leaf0, err := s.ledger.Leaf(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -263,7 +263,7 @@ func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster quor
 	if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0), p.checkResumedRecipients(leaf0)); err != nil {
 		return nil, err
 	}
-	if was, _ := leaf0.Hash(audit.TagRoster); was != roster.Digest() {
+	if was, _ := leaf0.Hash(audit.TagUserList); was != userList.Digest() {
 		return nil, exit.Errorf(exit.Config, "the audit log was started with other officers, roles or another quorum; continue with those")
 	}
 
@@ -297,7 +297,7 @@ func (s *openCA) makeFirstIssuers(ctx context.Context, g *admin.Grant, specs []c
 		if err != nil {
 			return fmt.Errorf("genesis: issuer %s: %w", i.Name, err)
 		}
-		if _, err := s.authority.Issue(ctx, prep, ca.Projections{}); err != nil {
+		if _, err := s.authority.Issue(ctx, prep, ca.RowChanges{}); err != nil {
 			return fmt.Errorf("genesis: issuer %s: %w", i.Name, err)
 		}
 	}
@@ -308,13 +308,13 @@ func (s *openCA) makeFirstIssuers(ctx context.Context, g *admin.Grant, specs []c
 // actsDone reports which acts the database shows as carried out.
 func (s *storage) actsDone(ctx context.Context, p *genesisPlan) (func(act string) bool, error) {
 	done := map[string]bool{}
-	members, err := s.db.Cluster().Members(ctx)
+	hsms, err := s.db.Cluster().HSMs(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, m := range members {
-		done[quorum.AddMemberAct(m.Name, m.Serial, string(m.Role))] = true
+	for _, m := range hsms {
+		done[quorum.AddHSMAct(m.Name, m.Serial, string(m.Role))] = true
 	}
 
 	recipients, err := s.hsm.Backups.Recipients(ctx)
@@ -387,7 +387,7 @@ func Init(ctx context.Context, cfg *config.Config, o Options, f Founding) (made 
 	}
 
 	n.settings = []string{f.SettingsFile}
-	n.founders = &f.Roster
+	n.founders = &f.UserList
 	if err := n.checkDestinations(ctx); err != nil {
 		return made, exit.Errorf(exit.Config, "config: %w", err)
 	}

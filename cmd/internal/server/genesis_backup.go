@@ -16,13 +16,13 @@ import (
 )
 
 // planRecipients finds the settings of the backup HSMs that a genesis is to designate.
-func (s *storage) planRecipients(names []string) ([]hsmstore.MemberConfig, error) {
+func (s *storage) planRecipients(names []string) ([]hsmstore.HSMConfig, error) {
 	if first := s.genesisHolders()[0]; len(names) > 0 && first.Replication == hsmstore.ReplicateNative {
 		return nil, exit.Errorf(exit.Config,
 			"--designate: the CA's keys never leave %s, which has replication: native; back them up with its vendor's tools", first.Name)
 	}
 
-	var recipients []hsmstore.MemberConfig
+	var recipients []hsmstore.HSMConfig
 	for _, name := range names {
 		token, err := s.tokens().backupToken(name)
 		if err != nil {

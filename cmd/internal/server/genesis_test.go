@@ -21,13 +21,13 @@ func TestOnlyAProductionLedgerIsServed(t *testing.T) {
 	}
 }
 
-func TestMembersOfGenesisAreCounted(t *testing.T) {
+func TestHSMsOfGenesisAreCounted(t *testing.T) {
 	acts := [][]byte{
-		[]byte(quorum.AddMemberAct("m1", "5e71a1", "")),
-		[]byte(quorum.AddMemberAct("with a blank", "", "offline")),
-		[]byte(quorum.SignRootAct(admin.AddMember)),
+		[]byte(quorum.AddHSMAct("m1", "5e71a1", "")),
+		[]byte(quorum.AddHSMAct("with a blank", "", "offline")),
+		[]byte(quorum.SignRootAct(admin.AddHSM)),
 	}
-	if n := countAddedMembers(acts); n != 2 {
+	if n := countAddedHSMs(acts); n != 2 {
 		t.Errorf("%d members, want 2", n)
 	}
 }

@@ -23,8 +23,9 @@ func (s *servingCA) newHealth() healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Dev: s.dev, Features: checks,
 		Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Policies: s.policies,
-		Copies: s.outbound.copies, Uploads: s.outbound.publish, Keyless: s.keyless, Endpoints: s.endpoints, Ceilings: s.ceilings(),
-		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), Machines: s.machines,
+		Copies: s.outbound.copies, Uploads: s.outbound.publish, Keyless: s.keyless, Endpoints: s.endpoints,
+		SigningLimits: s.signingLimits(),
+		Rows:          s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), ServiceAccounts: s.serviceAccounts,
 		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,
 		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External, FirstBackup: s.shortcuts.firstBackup(),
 		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State, Protection: s.protectionFacts,

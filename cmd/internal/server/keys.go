@@ -15,11 +15,11 @@ func (s *storage) useCounter() *activity.Counter {
 	}
 }
 
-func (s *servingCA) keyLife() keys.Service {
+func (s *servingCA) keyService() keys.Service {
 	ifDisabled := func(ctx context.Context, key string) []string { return s.health.Report(ctx).StopsWith(key) }
 
 	return keys.Service{
-		Keys: s.hsm.Keys, Policies: s.policies, Standings: s.sealer.Inventory().Standings, Activity: s.useCounter(),
+		Keys: s.hsm.Keys, Policies: s.policies, Standings: s.encryption.Inventory().Standings, Activity: s.useCounter(),
 		IfDisabled: ifDisabled, Purposes: keys.Purposes(features.All()), Now: time.Now,
 	}
 }

@@ -26,7 +26,7 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	memberState = describe("chancery_hsm_member_state",
+	hsmState = describe("chancery_hsm_member_state",
 		"1 for the state that an HSM is in. The label member is the name of the HSM.", "member", "state")
 	inFlight = describe("chancery_hsm_in_flight",
 		"Signatures that have been sent to an HSM and are not finished. An HSM gets two for each session.",
@@ -47,10 +47,10 @@ var (
 )
 
 var allMetrics = []*prometheus.Desc{
-	memberState, inFlight, sessions, signatureCount, signSeconds, failures, deadlines, starts, failovers, waiting, running, findings,
+	hsmState, inFlight, sessions, signatureCount, signSeconds, failures, deadlines, starts, failovers, waiting, running, findings,
 }
 
-var memberStates = []hsmstore.State{
+var hsmStates = []hsmstore.State{
 	hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Fenced, hsmstore.Out, hsmstore.Joining, hsmstore.Absent,
 	hsmstore.Inactive,
 }
@@ -72,13 +72,13 @@ func (m hsmMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 
 	s := m.stats()
-	for _, one := range s.Members {
-		for _, state := range memberStates {
+	for _, one := range s.HSMs {
+		for _, state := range hsmStates {
 			v := 0.0
 			if one.State == state {
 				v = 1
 			}
-			gauge(memberState, v, one.Name, string(state))
+			gauge(hsmState, v, one.Name, string(state))
 		}
 
 		gauge(inFlight, float64(one.Outstanding), one.Name)

@@ -33,8 +33,8 @@ import (
 
 // sampleStats has one member of everything.
 func sampleStats() hsmstore.Stats {
-	m := hsmstore.MemberSnapshot{
-		MemberStatus: hsmstore.MemberStatus{Name: "alpha", State: hsmstore.Up, Sessions: 8, Outstanding: 3, Starts: 2},
+	m := hsmstore.HSMSnapshot{
+		HSMStatus: hsmstore.HSMStatus{Name: "alpha", State: hsmstore.Up, Sessions: 8, Outstanding: 3, Starts: 2},
 	}
 	m.Signatures = map[hsmstore.Use]uint64{
 		{Purpose: audit.PurposeIssuer, Mechanism: "CKM_ECDSA"}: 5, {Purpose: audit.PurposeOCSP, Mechanism: "CKM_ECDSA"}: 2,
@@ -42,7 +42,7 @@ func sampleStats() hsmstore.Stats {
 	m.Latency[0], m.Latency[3], m.Latency[len(hsmstore.Buckets)] = 4, 2, 1
 	m.Sum, m.Failures, m.Deadlines = 7*time.Second, 3, 1
 	return hsmstore.Stats{
-		Members: []hsmstore.MemberSnapshot{m}, Failovers: 2, Waiting: map[hsmstore.Class]int{hsmstore.ClassOCSP: 6},
+		HSMs: []hsmstore.HSMSnapshot{m}, Failovers: 2, Waiting: map[hsmstore.Class]int{hsmstore.ClassOCSP: 6},
 		Running: 3, Findings: 1,
 	}
 }
@@ -51,10 +51,11 @@ func sampleStats() hsmstore.Stats {
 func sampleHealth(err error) healthMetrics {
 	facts := &health.Facts{Now: time.Now()}
 	for i := range 1000 {
-		facts.Machines = append(facts.Machines, admin.Machine{Name: fmt.Sprint("<", i), Expires: facts.Now.Add(time.Hour)})
+		facts.ServiceAccounts = append(facts.ServiceAccounts,
+			admin.ServiceAccount{Name: fmt.Sprint("<", i), Expires: facts.Now.Add(time.Hour)})
 	}
 	return healthMetrics{
-		report: func(context.Context) *health.Report { return health.Judge(facts) },
+		report: func(context.Context) *health.Report { return health.Evaluate(facts) },
 		jobs:   func(context.Context) ([]jobs.Count, error) { return nil, err },
 		expiry: func(context.Context, time.Time, time.Time) ([]ca.ExpiryCount, error) { return nil, err },
 		log:    slog.New(slog.DiscardHandler),

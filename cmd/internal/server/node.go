@@ -34,7 +34,7 @@ type node struct {
 	rootsFile  string // is kept up to date with what clients of dev must trust; "": none
 	log        *slog.Logger
 
-	founders *quorum.Roster // the officers that the operator has given to init; nil in any other command
+	founders *quorum.UserList // the officers that the operator has given to init; nil in any other command
 }
 
 func newNode(cfg *config.Config, o Options) (*node, error) {

@@ -44,7 +44,7 @@ func TestNothingIsSetUpForAFeatureThatIsOff(t *testing.T) {
 		parameters := []byte(c.parameters)
 
 		ask := admin.Ask{Action: c.action, Parameters: parameters, Vouched: true}
-		if err := s.board.Check(t.Context(), ask); !isOff(err) {
+		if err := s.approvals.Check(t.Context(), ask); !isOff(err) {
 			t.Errorf("submitting %s %s = %v, want %q", c.action, parameters, err, want)
 		}
 

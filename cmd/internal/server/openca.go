@@ -54,7 +54,7 @@ type openCA struct {
 	planner     cas.Planner
 
 	// These hold data of features that the CA itself must respect, whether the features are on or not.
-	sealer     *kms.Service
+	encryption *kms.Service
 	otherKinds *otherKinds
 }
 
@@ -88,7 +88,7 @@ func (s *openCA) readPolicies(ctx context.Context) (err error) {
 		return err
 	}
 
-	s.sealer = s.newSealing()
+	s.encryption = s.newEncryption()
 	s.otherKinds = s.followOtherKinds()
 	return nil
 }
@@ -106,20 +106,20 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 	}
 
 	caConfig := ca.Config{
-		CommitWith:  s.jobsForRow,
-		Withheld:    features.All().WithheldProfiles(s.on),
-		Policies:    s.policies,
-		Keys:        s.hsm,
-		HasCeilings: s.hsm.HasCeilings,
-		Ledger:      s.ledger,
-		Storage:     s.db.CAStorage(),
-		URL:         s.cfg.PublicHTTPURL,
-		API:         s.cfg.PublicURL,
-		Issuer:      config.IssuingName,
-		Predecessor: origin,
-		Keyless:     s.keyless,
-		Nodes:       s.db,
-		Log:         s.log,
+		CommitWith:       s.jobsForRow,
+		Withheld:         features.All().WithheldProfiles(s.on),
+		Policies:         s.policies,
+		Keys:             s.hsm,
+		HasSigningLimits: s.hsm.HasSigningLimits,
+		Ledger:           s.ledger,
+		Storage:          s.db.CAStorage(),
+		URL:              s.cfg.PublicHTTPURL,
+		API:              s.cfg.PublicURL,
+		Issuer:           config.IssuingName,
+		Predecessor:      origin,
+		Keyless:          s.keyless,
+		Nodes:            s.db,
+		Log:              s.log,
 		HasAccount: func(ctx context.Context, key crypto.PublicKey) (bool, error) {
 			return acme.HasAccount(ctx, s.db.ACME(), key)
 		},
@@ -137,7 +137,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 	s.crls = revocation.NewPublisher(s.authority.Registry, caConfig)
 	s.revoker = revocation.NewRevoker(s.authority, s.crls, caConfig)
 	s.drill = drill.New(s.authority, caConfig)
-	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Withdrawals: s.db.CA().Withdrawals, Now: time.Now}
+	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Revocations: s.db.CA().AccessRevocations, Now: time.Now}
 	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
 

@@ -23,12 +23,12 @@ import (
 
 // outbound holds the services that connect to other hosts, such as notifications and publishing.
 type outbound struct {
-	jobs    *jobs.Runner
-	notices *notifications.Service
-	publish *publish.Publisher
-	copies  *backup.Copies
-	stamps  *egress.Guard // for external time-stamping authorities
-	intune  *intune.Client
+	jobs          *jobs.Runner
+	notifications *notifications.Service
+	publish       *publish.Publisher
+	copies        *backup.Copies
+	stamps        *egress.Guard // for external time-stamping authorities
+	intune        *intune.Client
 
 	endpoints *egress.Guard // for the TLS endpoints that administrators list
 
@@ -41,24 +41,24 @@ type outbound struct {
 func (s *openCA) buildOutbound(context.Context) error {
 	o := &outbound{}
 	o.jobs = jobs.New(jobs.Config{Ledger: s.ledger, Storage: s.db.Jobs(), Node: s.cfg.NodeID, Log: s.log,
-		GaveUp: func(j jobs.Job, why string) []audit.Projection { return o.notices.GaveUp(j, why) }})
+		GaveUp: func(j jobs.Job, why string) []audit.RowChange { return o.notifications.GaveUp(j, why) }})
 	g, err := config.Guard(s.network, "notices.allow_networks", s.cfg.Notices.AllowNetworks)
 	if err != nil {
 		return err
 	}
 	o.endpoints = g
 
-	targets, owners, err := s.cfg.NoticeTargets(g)
+	targets, owners, err := s.cfg.NotificationTargets(g)
 	if err != nil {
 		return err
 	}
 
-	o.notices, err = notifications.New(notifications.Config{
+	o.notifications, err = notifications.New(notifications.Config{
 		Targets:  targets,
 		Owners:   owners,
 		Ledger:   s.ledger,
 		Jobs:     o.jobs,
-		Storage:  s.db.Notices(),
+		Storage:  s.db.Notifications(),
 		Node:     s.cfg.NodeID,
 		Log:      s.log,
 		Troubles: func(ctx context.Context) ([]notifications.Trouble, error) { return o.troubles(ctx) },
@@ -107,10 +107,10 @@ func (s *openCA) buildOutbound(context.Context) error {
 }
 
 // jobsForRow returns the jobs that commit with a row of the CA.
-func (s *openCA) jobsForRow(row audit.Projection) []audit.Projection {
+func (s *openCA) jobsForRow(row audit.RowChange) []audit.RowChange {
 	switch row := row.(type) {
 	case ca.PutCertificate:
-		return s.outbound.notices.Issued(row)
+		return s.outbound.notifications.Issued(row)
 	case ca.PutCRL:
 		return s.outbound.publish.Changed(crlGroup(row.Issuer, row.Shard))
 	}

@@ -22,7 +22,7 @@ import (
 
 // buildAccounts builds what tells which program is calling: service accounts, and the short tokens of logins and builds.
 func (s *servingCA) buildAccounts(ctx context.Context) (err error) {
-	s.machines = &admin.Machines{
+	s.serviceAccounts = &admin.ServiceAccounts{
 		Ledger: s.ledger, Storage: s.db.ServiceAccounts(), TokenOver: s.adminTokenRefused, Lineage: s.authority.Registry,
 		CheckKey: s.checkAccountKey,
 	}
@@ -37,11 +37,11 @@ func (s *servingCA) adminTokenRefused(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 
-	rosters, err := s.board.Rosters(ctx)
+	userLists, err := s.approvals.UserLists(ctx)
 	if err != nil {
 		return true, err
 	}
-	return admin.Administered(rosters.Current()), nil
+	return admin.Administered(userLists.Current()), nil
 }
 
 // isAdminToken returns a function that compares a token with the admin token, in constant time.
@@ -82,7 +82,7 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 	}
 
 	out, err := workload.New(workload.Config{
-		Ledger: s.ledger, Storage: s.db.Logins(), Machines: s.machines, Lineage: s.authority.Registry,
+		Ledger: s.ledger, Storage: s.db.Logins(), ServiceAccounts: s.serviceAccounts, Lineage: s.authority.Registry,
 		Policies: s.policies, AdminToken: adminToken, TokenOver: s.adminTokenRefused,
 		Trusted: s.credentials.MayLogIn,
 		Secret:  func(ctx context.Context) (workload.Secret, error) { return s.tokenSecret(ctx, stored) },
@@ -99,11 +99,11 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 
 // tokenSecret returns the key of short tokens. It also depends on what the HSMs derive, if they have a usable key for that.
 func (s *openCA) tokenSecret(ctx context.Context, stored []byte) (workload.Secret, error) {
-	if !s.sealer.HasPepper(ctx) {
+	if !s.encryption.HasPepper(ctx) {
 		return workload.Secret{Key: stored, InDatabase: true}, nil
 	}
 
-	pepper, err := s.sealer.Pepper(ctx)
+	pepper, err := s.encryption.Pepper(ctx)
 	if err != nil {
 		return workload.Secret{}, err
 	}
@@ -112,7 +112,7 @@ func (s *openCA) tokenSecret(ctx context.Context, stored []byte) (workload.Secre
 	return workload.Secret{Key: h.Sum(nil)}, nil
 }
 
-// checkAccountKey implements [admin.Machines.CheckKey].
+// checkAccountKey implements [admin.ServiceAccounts.CheckKey].
 func (s *openCA) checkAccountKey(ctx context.Context, spki [32]byte, created time.Time) error {
 	err := s.credentials.CheckAccountKey(ctx, spki, created)
 	if _, denied := errors.AsType[*credential.Denial](err); denied {

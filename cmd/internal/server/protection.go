@@ -39,7 +39,7 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	required := !asItIs && !marked.Protected() && !s.mayBeUpgrade()
 	if required && err == nil && !state.Protected() {
 		if err := s.checkLedgerIsEmpty(ctx); err != nil {
-			return s.withProtectionCure(err)
+			return s.withProtectionRemedy(err)
 		}
 	}
 
@@ -58,7 +58,7 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	if err == nil && wasStripped {
 		err = protection.ErrRolledBack
 	}
-	return s.withProtectionCure(err)
+	return s.withProtectionRemedy(err)
 }
 
 func newDatabaseSecret() []byte { return fmt.Appendf(nil, "%x", random(32)) }
@@ -88,7 +88,7 @@ func (s *storage) checkLedgerIsEmpty(ctx context.Context) error {
 	return nil
 }
 
-func (s *storage) withProtectionCure(err error) error {
+func (s *storage) withProtectionRemedy(err error) error {
 	switch {
 	case errors.Is(err, dbstore.ErrUnprotected):
 		return exit.Errorf(exit.Config, "%w, and the journal %s is empty. Mount the journals' disk. If they are lost, and you trust "+

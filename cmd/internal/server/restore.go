@@ -37,7 +37,7 @@ var ErrHalfRestored = errors.New("the restore had begun; run the command again w
 // audit log does not cover the CAs whose keys were not restored. Clients still check the signatures on their certificates and last
 // CRLs.
 func Restore(
-	ctx context.Context, cfg *config.Config, o Options, m *backup.Manifest, w *quorum.Warrant, tokenHash [32]byte,
+	ctx context.Context, cfg *config.Config, o Options, m *backup.Manifest, w *quorum.SignedApproval, tokenHash [32]byte,
 ) (made Created, err error) {
 	fresh := absentFiles(cfg)
 	if empty, err := ledgerIsEmpty(ctx, cfg); err != nil {
@@ -136,13 +136,13 @@ func removeUnused(ctx context.Context, cfg *config.Config, fresh freshFiles) err
 }
 
 // restore begins an audit log with what a manifest and the recipient's token hold.
-func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.Warrant, tokenHash [32]byte) (*openCA, error) {
-	ceilings, err := s.storeFirstCeilings(ctx, m.Stock())
+func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.SignedApproval, tokenHash [32]byte) (*openCA, error) {
+	signingLimits, err := s.storeFirstSigningLimits(ctx, m.Stock())
 	if err != nil {
 		return nil, err
 	}
 
-	acts := append(s.hsm.Bootstrap.RestoreActs(m.Hash), ceilings...)
+	acts := append(s.hsm.Bootstrap.RestoreActs(m.Hash), signingLimits...)
 	g, err := admin.Genesis(s.ledger.Head(), acts)
 	if err != nil {
 		return nil, err
@@ -154,18 +154,18 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.War
 		Dev:      s.dev,
 		Domain:   s.cfg.Domain(),
 		Previous: m.LastCheckpoint,
-		Roster:   m.Rosters.Current().Digest(),
+		UserList: m.UserLists.Current().Digest(),
 		Acts:     acts,
 	}
 	err = s.hsm.Bootstrap.Restore(ctx, g, leaf, hsmstore.Restoration{
-		Manifest:  m.Hash,
-		Ledger:    m.LedgerID,
-		Origin:    m.Origin,
-		Genesis:   m.Genesis,
-		Rosters:   m.Rosters,
-		Recipient: m.RecipientRecord(),
-		Keys:      m.WrappedKeys,
-		Warrant:   w,
+		Manifest:       m.Hash,
+		Ledger:         m.LedgerID,
+		Origin:         m.Origin,
+		Genesis:        m.Genesis,
+		UserLists:      m.UserLists,
+		Recipient:      m.RecipientRecord(),
+		Keys:           m.WrappedKeys,
+		SignedApproval: w,
 	})
 	if err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.War
 
 	// 2. Who may decide and ask.
 	if err := s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: tokenHash[:]},
-		admin.PutRoster{History: m.Rosters}); err != nil {
+		admin.PutUserList{History: m.UserLists}); err != nil {
 		return nil, fmt.Errorf("storing officers and admin token: %w", err)
 	}
 
@@ -190,7 +190,7 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.War
 	if err := adopt.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
 		return nil, err
 	}
-	if err := m.RestoreWithdrawals(ctx, s.ledger, time.Now()); err != nil {
+	if err := m.RestoreRevocations(ctx, s.ledger, time.Now()); err != nil {
 		return nil, err
 	}
 	if err := m.RestorePolicies(ctx, s.ledger, from); err != nil {
@@ -200,7 +200,7 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.War
 	if err != nil {
 		return nil, err
 	}
-	if err := m.RestoreAccounts(ctx, s.ledger, opened.sealer.Pepper); err != nil {
+	if err := m.RestoreAccounts(ctx, s.ledger, opened.encryption.Pepper); err != nil {
 		return nil, err
 	}
 	if err := m.RestoreFeatures(ctx, s.ledger, time.Now()); err != nil {
@@ -211,7 +211,7 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.War
 	}
 
 	// 4. Only now can the CA be started.
-	if err := s.enforceFirstCeilings(ctx, m.Rosters.Current()); err != nil {
+	if err := s.enforceFirstSigningLimits(ctx, m.UserLists.Current()); err != nil {
 		return nil, err
 	}
 	return opened, s.hsm.Bootstrap.FinishRestore(ctx, carried, ca.PutSetting{Name: genesisSetting, Value: []byte{1}})

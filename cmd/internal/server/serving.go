@@ -39,11 +39,11 @@ type servingCA struct {
 	bodies *bodies.Budget
 
 	// Who may do what.
-	board      *admin.Board
-	enrolments *admin.Enrolments
-	machines   *admin.Machines
-	logins     *logins.Service
-	workloads  *workload.Service
+	approvals       *admin.Approvals
+	enrolments      *admin.Enrolments
+	serviceAccounts *admin.ServiceAccounts
+	logins          *logins.Service
+	workloads       *workload.Service
 
 	// The features, and their services that other parts use.
 	features []servedFeature
@@ -88,7 +88,7 @@ func (s *openCA) serve(ctx context.Context, l listeners, page landing.Page, shor
 	}
 
 	shared := serving.consoleServices()
-	featureAPI, featurePages := serving.featureFaces(shared)
+	featureAPI, featurePages := serving.featureHandlers(shared)
 	pages, err := serving.newConsole(ctx, shared, featurePages)
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (s *openCA) newServing(ctx context.Context, l listeners, page landing.Page,
 	if err := s.outbound.publish.Start(ctx); err != nil {
 		s.log.Warn("published files could not be queued for resending at this start", "err", err)
 	}
-	if err := s.outbound.notices.Start(ctx); err != nil {
+	if err := s.outbound.notifications.Start(ctx); err != nil {
 		s.log.Warn("queued notifications keep their times at this start", "err", err)
 	}
 
@@ -124,7 +124,7 @@ func (s *openCA) newServing(ctx context.Context, l listeners, page landing.Page,
 	serving.bodies = bodies.New(bodies.DefaultLimits(s.cfg.Signing.MaxFileBytes()))
 
 	// The features need to know who calls, and the approvals service needs to know what the features let officers decide.
-	for _, step := range []func(context.Context) error{serving.buildAccounts, serving.buildFeatures, serving.buildBoard} {
+	for _, step := range []func(context.Context) error{serving.buildAccounts, serving.buildFeatures, serving.buildApprovals} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -142,14 +142,14 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 	s.drills = cas.NewDrills(s.planner, s.drill, records, s.log)
 	s.auditTasks = s.newAuditTasks()
 	s.algorithms = &algorithms.Service{
-		Certificates: s.db.CA().Valid(), Issuers: s.authority.Registry.Issuers, Keys: s.keyLife().List, Now: time.Now,
+		Certificates: s.db.CA().Valid(), Issuers: s.authority.Registry.Issuers, Keys: s.keyService().List, Now: time.Now,
 	}
 	s.endpoints = &endpoint.Watcher{
 		Results: s.db.Inventory().Endpoints, Certificate: s.authority.Inventory.CertificateByDER, Roots: s.authority.Registry.Roots,
 		Write: s.ledger.Write, Dial: s.outbound.endpoints.DialContext,
 	}
 
-	s.successors = successors.New(s.planner, s.board, s.machines, s.log)
+	s.successors = successors.New(s.planner, s.approvals, s.serviceAccounts, s.log)
 	if err := s.successors.Check(ctx); err != nil { // before the first client asks how things stand
 		s.log.Warn("requests for successors are not prepared yet", "err", err)
 	}
@@ -168,7 +168,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.useCounter().Run,
 		s.drills.Run,
 		s.auditTasks.Run,
-		s.board.Run,
+		s.approvals.Run,
 		s.checkpoint.Run,
 		s.witnesses.Run,
 		s.ledger.RunRefusals,
@@ -180,11 +180,11 @@ func (s *servingCA) loops() []feature.Loop {
 		s.archiver.Run,
 		s.followRoots,
 		s.outbound.jobs.Run,
-		s.outbound.notices.Run,
+		s.outbound.notifications.Run,
 		func(ctx context.Context) error { return s.endpoints.Run(ctx, s.log) },
 		s.own.run,
 		s.successors.Run,
-		s.offerCeilings,
+		s.offerSigningLimits,
 		s.clock.run,
 		s.runBackups,
 		s.sets.Run,

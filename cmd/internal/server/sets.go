@@ -84,7 +84,7 @@ func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 	for _, file := range s.cfg.Files() {
 		add(sets.Settings, file)
 	}
-	for _, m := range s.hsm.Members() {
+	for _, m := range s.hsm.HSMs() {
 		add(sets.Journals, s.cfg.WorkerJournal(m.Name))
 	}
 

@@ -12,12 +12,12 @@ import (
 
 // service is the running server as the settings page and GET /api/v1/settings show it.
 type service struct {
-	cfg      *config.Config
-	settings []string // the files that cfg was read from
-	build    string
-	started  time.Time
-	notices  *notifications.Service
-	log      *slog.Logger
+	cfg           *config.Config
+	settings      []string // the files that cfg was read from
+	build         string
+	started       time.Time
+	notifications *notifications.Service
+	log           *slog.Logger
 }
 
 func (s service) Settings() api.Settings {
@@ -40,10 +40,12 @@ func (s service) Settings() api.Settings {
 	return out
 }
 
-func (s service) TestNotice(ctx context.Context, target string) (bool, error) {
-	return s.notices.Try(ctx, target)
+func (s service) TestNotification(ctx context.Context, target string) (bool, error) {
+	return s.notifications.Try(ctx, target)
 }
 
 func (s *openCA) service() service {
-	return service{cfg: s.cfg, settings: s.settings, build: s.build, started: s.started, notices: s.outbound.notices, log: s.log}
+	return service{
+		cfg: s.cfg, settings: s.settings, build: s.build, started: s.started, notifications: s.outbound.notifications, log: s.log,
+	}
 }

@@ -28,16 +28,16 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 	schedules := signing.Schedules(s.policies.InForce)
 	s.files = signing.New(signing.Config{
 		Keys: s.hsm, CA: s.authority, Validator: s.crls, Ledger: s.ledger, Storage: s.db.Signing(),
-		Policy: schedules.Policy, Schedules: schedules, Users: s.db.People(), Blocked: s.authority.Inventory.BlockedKey,
+		Policy: schedules.Policy, Schedules: schedules, Users: s.db.Users(), Blocked: s.authority.Inventory.BlockedKey,
 		Stamps: stamps, CheckClock: tsa.CheckClock,
 		Spool: signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes()), API: s.cfg.PublicURL,
 	})
 
-	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
-		api := []web.Face{
+	handlers := func(shared *wiring.Services) ([]web.Handlers, []console.Handlers) {
+		api := []web.Handlers{
 			&signingrest.Signing{
-				Board: s.board, Keys: s.files, Signer: s.files, Releases: s.releases, Refused: s.ledger.Refused,
-				Requests: signing.Requests{Board: s.board, Signatures: s.files},
+				Approvals: s.approvals, Keys: s.files, Signer: s.files, Releases: s.releases, Refused: s.ledger.Refused,
+				Requests: signing.Requests{Approvals: s.approvals, Signatures: s.files},
 			},
 			&signingrest.Verification{Spool: s.files, Examiner: s.examiner()},
 			&signingrest.Timestamps{
@@ -46,13 +46,13 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 			},
 		}
 
-		pages := &signingpages.Pages{
+		pages := &signingpages.Handlers{
 			Core: shared.Core, Signer: s.files, Examine: s.examineUpload(), FileName: s.uploadName,
 			Releases: s.releases, Ledger: shared.Reader(),
 		}
-		return api, []console.Face{pages}
+		return api, []console.Handlers{pages}
 	}
-	return servedFeature{Running: s.files.Running(), faces: faces}, nil
+	return servedFeature{Running: s.files.Running(), handlers: handlers}, nil
 }
 
 // stamping returns the source of time-stamps for signatures, ours or external.

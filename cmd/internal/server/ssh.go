@@ -26,14 +26,14 @@ func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 	s.ssh = sshca.New(cfg)
 	s.otherKinds.service = s.ssh
 
-	faces := func(shared *wiring.Services) ([]web.Face, []console.Face) {
-		rest := []web.Face{&sshrest.Face{Issuer: s.ssh, Inventory: s.ssh, CAs: s.ssh, HasKeys: sshca.AnyKey(s.hsm.Keys())}}
-		pages := &sshpages.Pages{
+	handlers := func(shared *wiring.Services) ([]web.Handlers, []console.Handlers) {
+		rest := []web.Handlers{&sshrest.Handlers{Issuer: s.ssh, Inventory: s.ssh, CAs: s.ssh, HasKeys: sshca.AnyKey(s.hsm.Keys())}}
+		pages := &sshpages.Handlers{
 			Core: shared.Core, SSH: s.ssh, Invitations: s.devices, Refusals: s.workloads.Refusals, Drafts: shared.Drafts(),
 		}
-		return rest, []console.Face{pages}
+		return rest, []console.Handlers{pages}
 	}
-	return servedFeature{Running: s.ssh.Running(), faces: faces}, nil
+	return servedFeature{Running: s.ssh.Running(), handlers: handlers}, nil
 }
 
 func storedSSH(db *tables.Store, o *otherKinds) feature.Stored {

@@ -14,8 +14,8 @@ import (
 	"chancery/ops/health"
 )
 
-// stopgapLife leaves officers time to meet.
-const stopgapLife = 90 * 24 * time.Hour
+// stopgapLifetime leaves officers time to meet.
+const stopgapLifetime = 90 * 24 * time.Hour
 
 // maxSkipped is how many looks at the clock pass at most between two attempts to replace the stopgap: one minute's.
 const maxSkipped = int(time.Minute / clockCheckInterval)
@@ -72,7 +72,7 @@ func (o *ownCert) newStopgap(path string) (*tls.Certificate, error) {
 	tmpl := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "Chancery stopgap"},
 		NotBefore:             now.Add(-time.Hour),
-		NotAfter:              now.Add(stopgapLife),
+		NotAfter:              now.Add(stopgapLifetime),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true, // and no CA: trusting it trusts this server's names alone

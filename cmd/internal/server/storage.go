@@ -111,7 +111,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	s.ledger, err = audit.Open(ctx, s.db, audit.Options{
 		CheckpointKeyEntries: hsmstore.CheckpointKeyEntries(keys),
 		Archived:             archived,
-		Recall:               s.db.Recall,
+		Compromise:           s.db.Recall,
 		Node:                 s.cfg.NodeID,
 		Build:                s.build,
 		Journal:              s.journal,
@@ -128,7 +128,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 
 	// The journals come first, because they can say how many entries a rollback has lost.
 	if err := s.db.KeepMark(ctx, s.cfg.MarkFile()); err != nil {
-		return s.withProtectionCure(err)
+		return s.withProtectionRemedy(err)
 	}
 
 	return s.verifyClock(ctx, time.Now())
@@ -138,7 +138,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 func (s *storage) openCluster(ctx context.Context) error {
 	s.stopLedger, s.ledgerDone = background(s.ledger.Run)
 
-	members, err := s.cfg.Members()
+	hsms, err := s.cfg.HSMs()
 	if err != nil {
 		return err
 	}
@@ -146,15 +146,15 @@ func (s *storage) openCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	unfinished, err := s.membersMissing(ctx, enrolled)
+	unfinished, err := s.hsmsMissing(ctx, enrolled)
 	if err != nil {
 		return err
 	}
 	if unfinished {
-		for i := range members {
+		for i := range hsms {
 			for _, e := range enrolled {
-				if e.Name == members[i].Name {
-					members[i].TokenSerial = e.Serial // another token under that label is foreign
+				if e.Name == hsms[i].Name {
+					hsms[i].TokenSerial = e.Serial // another token under that label is foreign
 				}
 			}
 		}
@@ -166,23 +166,23 @@ func (s *storage) openCluster(ctx context.Context) error {
 	}
 	s.hsm, err = hsmstore.Open(ctx,
 		hsmstore.Config{
-			Nodes:        nodes,
-			Members:      members,
-			Ledger:       s.ledger,
-			Keys:         keys,
-			Enrolled:     enrolled,
-			Log:          s.log,
-			Shares:       s.db.Cluster(),
-			Rosters:      s.db.People().Rosters,
-			Resolutions:  resolutionsIn(s.db),
-			Ceilings:     s.firstCeilings,
-			InUse:        s.keyInUse,
-			CeremonyOnly: ceremonyKey,
-			ExportCAKeys: s.cfg.HSM.ExportCAKeys,
-			Backup:       s.db.Cluster(),
-			BackupToken:  s.tokens().backupToken,
-			Reread:       s.tokens().Member,
-			Backups:      s.backupHolders,
+			Nodes:         nodes,
+			HSMs:          hsms,
+			Ledger:        s.ledger,
+			Keys:          keys,
+			Enrolled:      enrolled,
+			Log:           s.log,
+			Shares:        s.db.Cluster(),
+			UserLists:     s.db.Users().UserLists,
+			Resolutions:   resolutionsIn(s.db),
+			SigningLimits: s.firstSigningLimits,
+			InUse:         s.keyInUse,
+			CeremonyOnly:  ceremonyKey,
+			ExportCAKeys:  s.cfg.HSM.ExportCAKeys,
+			Backup:        s.db.Cluster(),
+			BackupToken:   s.tokens().backupToken,
+			Reread:        s.tokens().HSM,
+			Backups:       s.backupHolders,
 		})
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 
 	// An HSM that is unavailable does not prevent startup: the others serve. A wrong PIN is a configuration error, and every further start
 	// would try it again.
-	for _, m := range s.hsm.Members() {
+	for _, m := range s.hsm.HSMs() {
 		if errors.Is(m.Err, hsmstore.ErrPIN) {
 			return fmt.Errorf("HSM %s: %w; its PIN is set in hsm.members; see docs/operating/hsms.md#recover-from-a-rejected-pin",
 				m.Name, m.Err)
@@ -225,13 +225,13 @@ func (s *storage) reconcile(ctx context.Context) error {
 }
 
 // hsmRecords are keys and HSMs as the database has them now.
-func (s *storage) hsmRecords(ctx context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
+func (s *storage) hsmRecords(ctx context.Context) ([]hsmstore.KeyRecord, []hsmstore.HSMRecord, error) {
 	keys, err := s.db.Cluster().Keys(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	members, err := s.db.Cluster().Members(ctx)
-	return keys, members, err
+	hsms, err := s.db.Cluster().HSMs(ctx)
+	return keys, hsms, err
 }
 
 // keyInUse says what still needs a key, so that nobody destroys it. It returns "" if nothing does.
@@ -251,8 +251,8 @@ func ceremonyKey(name string) bool { return rootKey.MatchString(name) }
 // rootKey matches the names of the first root's key and of its successors'.
 var rootKey = regexp.MustCompile(`^` + config.RootName + `(-[0-9]+)?$`)
 
-// membersMissing reports whether genesis was interrupted before all its HSMs had joined.
-func (s *storage) membersMissing(ctx context.Context, enrolled []hsmstore.MemberRecord) (bool, error) {
+// hsmsMissing reports whether genesis was interrupted before all its HSMs had joined.
+func (s *storage) hsmsMissing(ctx context.Context, enrolled []hsmstore.HSMRecord) (bool, error) {
 	if s.ledger.Head().Size == 0 {
 		return true, nil
 	}
@@ -278,13 +278,13 @@ func (s *storage) membersMissing(ctx context.Context, enrolled []hsmstore.Member
 	}
 
 	// Rows of HSMs stay when the HSMs leave, so their number never decreases.
-	return countAddedMembers(acts) > len(enrolled), nil
+	return countAddedHSMs(acts) > len(enrolled), nil
 }
 
-// countAddedMembers counts the acts that let an HSM join. An act begins with the name of its action.
-func countAddedMembers(acts [][]byte) (n int) {
+// countAddedHSMs counts the acts that let an HSM join. An act begins with the name of its action.
+func countAddedHSMs(acts [][]byte) (n int) {
 	for _, act := range acts {
-		if action, _, _ := strings.Cut(string(act), " "); action == admin.AddMember {
+		if action, _, _ := strings.Cut(string(act), " "); action == admin.AddHSM {
 			n++
 		}
 	}

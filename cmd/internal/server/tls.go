@@ -336,7 +336,7 @@ func (o *ownCert) request(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("HTTPS certificate: %w", err)
 	}
-	c, err := o.authority.Issue(ctx, p, ca.Projections{})
+	c, err := o.authority.Issue(ctx, p, ca.RowChanges{})
 	if err != nil {
 		return fmt.Errorf("HTTPS certificate: %w", err)
 	}

@@ -20,48 +20,48 @@ type hsmTokens struct {
 	reload func() (*config.Config, error)
 	dev    bool // tokens that chancery dev made are accepted
 	hsm    *hsmstore.Store
-	rows   func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error)
+	rows   func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.HSMRecord, error)
 }
 
 func (s *storage) tokens() hsmTokens {
 	return hsmTokens{reload: s.reload, dev: s.dev, hsm: s.hsm, rows: s.hsmRecords}
 }
 
-func (t hsmTokens) configured() ([]hsmstore.MemberConfig, error) {
+func (t hsmTokens) configured() ([]hsmstore.HSMConfig, error) {
 	cfg, err := t.reload()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
 	}
-	members, err := cfg.Members()
+	hsms, err := cfg.HSMs()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
 	}
-	return members, nil
+	return hsms, nil
 }
 
-// Member returns one HSM as the configuration has it now.
-func (t hsmTokens) Member(name string) (m hsmstore.MemberConfig, err error) {
-	members, err := t.configured()
+// HSM returns one HSM as the configuration has it now.
+func (t hsmTokens) HSM(name string) (m hsmstore.HSMConfig, err error) {
+	hsms, err := t.configured()
 	if err != nil {
 		return m, err
 	}
-	at := slices.IndexFunc(members, func(m hsmstore.MemberConfig) bool { return m.Name == name })
+	at := slices.IndexFunc(hsms, func(m hsmstore.HSMConfig) bool { return m.Name == name })
 	if at < 0 {
-		return m, fmt.Errorf("%w: hsm.members of the server's configuration has no %q", hsmstore.ErrNoMember, audit.Text(name, 64))
+		return m, fmt.Errorf("%w: hsm.members of the server's configuration has no %q", hsmstore.ErrNoHSM, audit.Text(name, 64))
 	}
-	return members[at], nil
+	return hsms[at], nil
 }
 
 // Candidates returns the HSMs that are configured and not in the cluster.
 func (t hsmTokens) Candidates(context.Context) ([]string, error) {
-	members, err := t.configured()
+	hsms, err := t.configured()
 	if err != nil {
 		return nil, err
 	}
 
 	out := []string{}
-	for _, m := range members {
-		if !slices.ContainsFunc(t.hsm.Members(), func(has hsmstore.MemberStatus) bool { return has.Name == m.Name }) {
+	for _, m := range hsms {
+		if !slices.ContainsFunc(t.hsm.HSMs(), func(has hsmstore.HSMStatus) bool { return has.Name == m.Name }) {
 			out = append(out, m.Name)
 		}
 	}
@@ -91,7 +91,7 @@ func (t hsmTokens) Doctor(ctx context.Context, name string) (d doctor.Diagnosis,
 	}
 	defer done()
 
-	m, err := t.Member(name)
+	m, err := t.HSM(name)
 	if err != nil {
 		return d, err
 	}
@@ -106,7 +106,7 @@ func (t hsmTokens) Doctor(ctx context.Context, name string) (d doctor.Diagnosis,
 }
 
 // Diagnose diagnoses one HSM, with what the database knows of it and of the others.
-func Diagnose(ctx context.Context, m hsmstore.MemberConfig, o doctor.Options, enrolled []hsmstore.MemberRecord) doctor.Diagnosis {
+func Diagnose(ctx context.Context, m hsmstore.HSMConfig, o doctor.Options, enrolled []hsmstore.HSMRecord) doctor.Diagnosis {
 	for _, e := range enrolled {
 		switch {
 		case e.Standing == hsmstore.StandingRemoved:
@@ -121,30 +121,30 @@ func Diagnose(ctx context.Context, m hsmstore.MemberConfig, o doctor.Options, en
 
 // Candidate examines the token of an HSM that the configuration names and the cluster does not have. The file is read again: that is how a
 // running server learns of a new HSM.
-func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberParameters, error) {
+func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.HSMParameters, error) {
 	cfg, cand, err := t.Inspect(ctx, name)
 	if err != nil {
-		return admin.MemberParameters{}, err
+		return admin.HSMParameters{}, err
 	}
 
-	for _, m := range t.hsm.Members() {
+	for _, m := range t.hsm.HSMs() {
 		if m.Name == cfg.Name && m.State != hsmstore.Out {
-			return admin.MemberParameters{}, fmt.Errorf("%w: HSM %s is already in the cluster and is %s",
+			return admin.HSMParameters{}, fmt.Errorf("%w: HSM %s is already in the cluster and is %s",
 				hsmstore.ErrStanding, name, m.State)
 		}
 	}
 
 	if err := t.hsm.Backups.NotRecipient(ctx, cand.Serial); err != nil {
-		return admin.MemberParameters{}, err
+		return admin.HSMParameters{}, err
 	}
 	if cfg.Role != hsmstore.RoleCheckpoint && cfg.SOPIN == nil && !cfg.SplitSO && !cfg.DeviceSO && !cfg.WeakUnwrap &&
 		cfg.Replication != hsmstore.ReplicateNative {
-		return admin.MemberParameters{}, fmt.Errorf(
+		return admin.HSMParameters{}, fmt.Errorf(
 			"%w: hsm.members of %s has no so_pin, which joining needs: give file:PATH, env:NAME, credential:NAME, or device, "+
 				"for the duration of the ceremony", hsmstore.ErrStanding, name)
 	}
 
-	p := admin.MemberParameters{
+	p := admin.HSMParameters{
 		Name:         name,
 		Serial:       cand.Serial,
 		Label:        cand.Label,
@@ -169,19 +169,19 @@ func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberPara
 }
 
 // Inspect returns the configuration of an HSM and what its token says about itself.
-func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberConfig, hsmstore.Candidate, error) {
+func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.HSMConfig, hsmstore.Candidate, error) {
 	done, err := beginInspection(ctx)
 	if err != nil {
-		return hsmstore.MemberConfig{}, hsmstore.Candidate{}, err
+		return hsmstore.HSMConfig{}, hsmstore.Candidate{}, err
 	}
 	defer done()
 
-	members, err := t.configured()
+	hsms, err := t.configured()
 	if err != nil {
-		return hsmstore.MemberConfig{}, hsmstore.Candidate{}, err
+		return hsmstore.HSMConfig{}, hsmstore.Candidate{}, err
 	}
 
-	for _, m := range members {
+	for _, m := range hsms {
 		if m.Name == name {
 			cand, err := t.hsm.Membership.Inspect(ctx, m)
 			if err == nil && !t.dev && strings.Contains(cand.Label, config.DevTokenLabel) {
@@ -193,9 +193,9 @@ func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberCon
 		}
 	}
 
-	return hsmstore.MemberConfig{}, hsmstore.Candidate{}, fmt.Errorf(
+	return hsmstore.HSMConfig{}, hsmstore.Candidate{}, fmt.Errorf(
 		"%w: hsm.members of the server's configuration has no %q; add it there (name, module, token, pin, and so_pin for the duration of "+
-			"the ceremony), no restart is needed", hsmstore.ErrNoMember, audit.Text(name, 64))
+			"the ceremony), no restart is needed", hsmstore.ErrNoHSM, audit.Text(name, 64))
 }
 
 // BackupNames returns the backup HSMs that the configuration has now.
@@ -212,14 +212,14 @@ func (t hsmTokens) BackupNames() (names []string, err error) {
 
 // backupToken returns where the token of a recipient is now: the configuration is read again, so that a running server finds
 // it.
-func (t hsmTokens) backupToken(name string) (hsmstore.MemberConfig, error) {
+func (t hsmTokens) backupToken(name string) (hsmstore.HSMConfig, error) {
 	cfg, err := t.reload()
 	if err != nil {
-		return hsmstore.MemberConfig{}, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
+		return hsmstore.HSMConfig{}, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
 	}
 	list, err := cfg.Backups()
 	if err != nil {
-		return hsmstore.MemberConfig{}, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
+		return hsmstore.HSMConfig{}, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
 	}
 
 	for _, m := range list {
@@ -228,7 +228,7 @@ func (t hsmTokens) backupToken(name string) (hsmstore.MemberConfig, error) {
 		}
 	}
 
-	return hsmstore.MemberConfig{}, fmt.Errorf(
+	return hsmstore.HSMConfig{}, fmt.Errorf(
 		"%w: hsm.backups of the server's configuration has no %q; add it there (name, module, token, pin, so_pin), no restart is needed",
 		hsmstore.ErrNoRecipient, audit.Text(name, 64))
 }
@@ -236,7 +236,7 @@ func (t hsmTokens) backupToken(name string) (hsmstore.MemberConfig, error) {
 // RecipientCandidate examines the token that hsm.backups names.
 func (t hsmTokens) RecipientCandidate(
 	ctx context.Context, name string,
-) (cfg hsmstore.MemberConfig, p admin.RecipientParameters, err error) {
+) (cfg hsmstore.HSMConfig, p admin.RecipientParameters, err error) {
 	if cfg, err = t.backupToken(name); err != nil {
 		return cfg, p, err
 	}

@@ -28,8 +28,8 @@ import (
 // signer, and a recovery on a new machine, also trust the HSMs' files about the purposes of adopted keys, the sets of shares, the roles
 // of the tokens, and earlier recoveries and retirements.
 type Decisions struct {
-	trust       hsmstore.Trust
-	hasCeilings bool
+	trust            hsmstore.Trust
+	hasSigningLimits bool
 }
 
 // ReadDecisions reads and verifies the decisions in a database.
@@ -44,43 +44,43 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 	}
 	t.Ledger = t.Genesis.Ledger
 
-	if t.Rosters, err = db.People().Rosters(ctx); err != nil {
+	if t.UserLists, err = db.Users().UserLists(ctx); err != nil {
 		return Decisions{}, fmt.Errorf("reading the officers: %w", err)
 	}
-	first, _ := t.Genesis.Hash(audit.TagRoster)
-	changes, err := t.Rosters.CheckChain(first)
+	first, _ := t.Genesis.Hash(audit.TagUserList)
+	changes, err := t.UserLists.CheckChain(first)
 	if err != nil {
 		return Decisions{}, err
 	}
 
 	// An empty state log also checks that each change was approved in this audit log, and not in another log of the same officers.
-	if _, err := new(statelog.Account).NewRosters(protocol.NewRosterChain(t.Ledger, first, changes)); err != nil {
+	if _, err := new(statelog.Account).NewUserLists(protocol.NewUserListChain(t.Ledger, first, changes)); err != nil {
 		return Decisions{}, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}
 
-	resolutions, err := resolutionsIn(db)(ctx, t.Rosters)
+	resolutions, err := resolutionsIn(db)(ctx, t.UserLists)
 	if err != nil {
 		return Decisions{}, err
 	}
 	t.Resolutions = func(context.Context, admin.History) ([]quorum.Resolution, error) { return resolutions, nil }
 
-	if t.Ceilings, err = readFirstCeilings(ctx, db, t.Genesis); err != nil {
+	if t.SigningLimits, err = readFirstSigningLimits(ctx, db, t.Genesis); err != nil {
 		return Decisions{}, err
 	}
-	setsCeilings := func(r quorum.Resolution) bool {
-		p, _ := quorum.DecodeProposal(r.Warrant.Proposal) // the signer verifies it
-		return p.Action == admin.SetCeilings
+	setsSigningLimits := func(r quorum.Resolution) bool {
+		p, _ := quorum.DecodeProposal(r.SignedApproval.Proposal) // the signer verifies it
+		return p.Action == admin.SetSigningLimits
 	}
 
-	return Decisions{trust: t, hasCeilings: t.Ceilings != nil || slices.ContainsFunc(resolutions, setsCeilings)}, nil
+	return Decisions{trust: t, hasSigningLimits: t.SigningLimits != nil || slices.ContainsFunc(resolutions, setsSigningLimits)}, nil
 }
 
-// HasCeilings reports whether the audit log began with signing limits, or its officers have approved any.
-func (d Decisions) HasCeilings() bool { return d.hasCeilings }
+// HasSigningLimits reports whether the audit log began with signing limits, or its officers have approved any.
+func (d Decisions) HasSigningLimits() bool { return d.hasSigningLimits }
 
 // resolutionsIn returns the reader of the approved requests that a signer keeps.
 func resolutionsIn(db *tables.Store) hsmstore.ResolutionReader {
-	requests := &admin.Resolutions{Storage: db.People()}
+	requests := &admin.Resolutions{Storage: db.Users()}
 	return func(ctx context.Context, h admin.History) ([]quorum.Resolution, error) {
 		all, err := requests.All(ctx, h)
 		if err != nil {
@@ -96,7 +96,7 @@ func resolutionsIn(db *tables.Store) hsmstore.ResolutionReader {
 func (d Decisions) Ledger() string { return hex.EncodeToString(d.trust.Ledger[:]) }
 
 // Officers returns the user list in force.
-func (d Decisions) Officers() quorum.Roster { return d.trust.Rosters.Current() }
+func (d Decisions) Officers() quorum.UserList { return d.trust.UserLists.Current() }
 
 // Found makes the signer serve this audit log, and verify the decisions that it does not know. ledger and officers are what people have
 // confirmed without the server. It does nothing in an installation without a separate signer.
@@ -182,7 +182,7 @@ func (s *storage) admitLedger(ctx context.Context) error {
 		return nil
 	}
 
-	resumes, err := s.resumesOwnGenesis(ctx, a.Roster)
+	resumes, err := s.resumesOwnGenesis(ctx, a.UserList)
 	if err != nil {
 		return err
 	}
@@ -195,8 +195,8 @@ func (s *storage) admitLedger(ctx context.Context) error {
 
 // resumesOwnGenesis reports whether init was interrupted between entry 0 and telling the signer of it. The ceremonies of that attempt
 // have left its officers in the signer's account, where the server cannot put any.
-func (s *storage) resumesOwnGenesis(ctx context.Context, knownRoster string) (bool, error) {
-	if s.founders == nil || quorum.HexHash(s.founders.Digest()) != knownRoster {
+func (s *storage) resumesOwnGenesis(ctx context.Context, knownUserList string) (bool, error) {
+	if s.founders == nil || quorum.HexHash(s.founders.Digest()) != knownUserList {
 		return false, nil
 	}
 
@@ -209,6 +209,6 @@ func (s *storage) resumesOwnGenesis(ctx context.Context, knownRoster string) (bo
 		return false, err
 	}
 
-	first, _ := genesis.Hash(audit.TagRoster)
+	first, _ := genesis.Hash(audit.TagUserList)
 	return first == s.founders.Digest() && !finished, nil
 }

@@ -22,34 +22,34 @@ import (
 func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 	s.mounts = mounts.New(mounts.Config{
 		CA: s.authority, Revoker: s.revoker, Publisher: s.crls,
-		Policies: s.policies, Accounts: s.db.ServiceAccounts(), KeyAt: s.sealer.KeyAt, Dev: s.dev, Now: time.Now,
+		Policies: s.policies, Accounts: s.db.ServiceAccounts(), KeyAt: s.encryption.KeyAt, Dev: s.dev, Now: time.Now,
 	})
 
-	faces := func(*wiring.Services) ([]web.Face, []console.Face) {
-		api := []web.Face{
+	handlers := func(*wiring.Services) ([]web.Handlers, []console.Handlers) {
+		api := []web.Handlers{
 			&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(s.gateway()), Methods: []string{vault.MethodList}},
-			&authrest.Face{Workloads: s.workloads, Mounts: s.mounts.Mounts},
+			&authrest.Handlers{Workloads: s.workloads, Mounts: s.mounts.Mounts},
 		}
-		return api, []console.Face{&authpages.Pages{Workloads: s.workloads, Mounts: s.mounts.Mounts}}
+		return api, []console.Handlers{&authpages.Handlers{Workloads: s.workloads, Mounts: s.mounts.Mounts}}
 	}
 
 	besides := mounts.API{
 		LoginFailures: s.workloads.Failures,
 		LoginsOn:      s.on.Has(feature.Logins),
 		Purposes: []audit.Purpose{
-			audit.PurposeSealing, audit.PurposeDecrypt, audit.PurposeDigest, audit.PurposeSSHUser, audit.PurposeSSHHost,
+			audit.PurposeEncryption, audit.PurposeDecrypt, audit.PurposeDigest, audit.PurposeSSHUser, audit.PurposeSSHHost,
 		},
 	}
-	return servedFeature{Running: s.mounts.Running(besides), faces: faces}, nil
+	return servedFeature{Running: s.mounts.Running(besides), handlers: handlers}, nil
 }
 
 // gateway returns the services that the protocols of other products use. They are part of the HTTP server, and ask it only when a request
 // comes.
 func (s *servingCA) gateway() *gateway.Backend {
 	return &gateway.Backend{
-		Features: s.on,
-		Sealing:  s.sealer, Signer: s.files, Machines: s.machines, Tokens: s.workloads, Mounts: s.mounts, SSH: s.ssh,
-		Refused: s.ledger.Refused, Bodies: s.bodies, Timeout: s.cfg.Sealing.RequestTime(), Log: s.log,
+		Features:   s.on,
+		Encryption: s.encryption, Signer: s.files, ServiceAccounts: s.serviceAccounts, Tokens: s.workloads, Mounts: s.mounts, SSH: s.ssh,
+		Refused: s.ledger.Refused, Bodies: s.bodies, Timeout: s.cfg.Encryption.RequestTime(), Log: s.log,
 		Ready:         func(ctx context.Context) error { return s.edge.Ready(ctx) },
 		ByCertificate: func(r *http.Request) (admin.Principal, *x509.Certificate, error) { return s.edge.ByCertificate(r) },
 	}

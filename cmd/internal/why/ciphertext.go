@@ -54,7 +54,7 @@ func (r *Records) ciphertext(ctx context.Context, c whyapi.Ciphertext) (whyapi.A
 	}
 
 	// Only the key can make a ciphertext that decrypts, so a decryption shows as much as a valid signature does.
-	isDecryption := first.action == kms.ActionOpen || first.action == kms.ActionResealFrom
+	isDecryption := first.action == kms.ActionOpen || first.action == kms.ActionReencryptFrom
 	if intent.Op == audit.OpSeal && isDecryption {
 		return whyapi.Answer{}, r.noEntry(ctx, key, "has decrypted it, and so must have made it")
 	}
@@ -80,7 +80,7 @@ func (r *Records) neverUsed(ctx context.Context, id blob.KeyID) error {
 
 	key, err := r.keyWhere(ctx, func(k hsmstore.KeyRecord) bool {
 		name, _ := versions.Split(k.Name)
-		return k.Purpose == audit.PurposeSealing && blob.IDOf(name) == id
+		return k.Purpose == audit.PurposeEncryption && blob.IDOf(name) == id
 	})
 	if err == nil {
 		name, _ = versions.Split(key.Name)

@@ -22,7 +22,7 @@ func (r *Records) approvals(ctx context.Context, l audit.Leaf) ([]string, error)
 	}
 
 	var request *verify.ProposalRow
-	err := r.db.People().ProposalRows(ctx, func(p verify.ProposalRow) error {
+	err := r.db.Users().ProposalRows(ctx, func(p verify.ProposalRow) error {
 		if p.Grant == grant {
 			request = &p
 		}
@@ -35,7 +35,7 @@ func (r *Records) approvals(ctx context.Context, l audit.Leaf) ([]string, error)
 		return []string{"genesis, entry 0"}, nil
 	}
 
-	votes, err := r.db.People().Votes(ctx, request.Hash)
+	votes, err := r.db.Users().Votes(ctx, request.Hash)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (r *Records) policyOfKey(ctx context.Context, intent uint64, kind string, k
 // nameOfAllVersions returns the name that a key shares with its other versions, and that its policy has.
 func (r *Records) nameOfAllVersions(ctx context.Context, key hsmstore.KeyRecord) (string, error) {
 	name, _ := versions.Split(key.Name)
-	isForEncryption := key.Purpose == audit.PurposeSealing || key.Purpose == audit.PurposeDecrypt
+	isForEncryption := key.Purpose == audit.PurposeEncryption || key.Purpose == audit.PurposeDecrypt
 	if name == key.Name || isForEncryption {
 		return name, nil
 	}

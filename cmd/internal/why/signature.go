@@ -23,7 +23,7 @@ func (r *Records) Keys(ctx context.Context) (whyapi.KeyList, error) {
 		return whyapi.KeyList{}, err
 	}
 
-	leftOut := []audit.Purpose{audit.PurposeSecret, audit.PurposeSealing, audit.PurposeEnvelope}
+	leftOut := []audit.Purpose{audit.PurposeSecret, audit.PurposeEncryption, audit.PurposeEnvelope}
 	var list whyapi.KeyList
 	for _, k := range all {
 		if !slices.Contains(leftOut, k.Purpose) {

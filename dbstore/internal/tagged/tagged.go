@@ -86,7 +86,7 @@ func (tb Table) Check() dbstore.TableCheck {
 // pageSize is how many rows are adopted at a time.
 const pageSize = "2000"
 
-// TagAll is a [dbstore.Noun.Tag]. It takes the rows in the order of the disk, because the order of their keys is random.
+// TagAll is a [dbstore.TableSet.Tag]. It takes the rows in the order of the disk, because the order of their keys is random.
 func (tb Table) TagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	adopt := tb.adoptSQLite
 	if t.Postgres() {

@@ -44,7 +44,7 @@ func (s *Source) Found(ctx context.Context, id audit.LedgerID, genesis audit.Lea
 	if err != nil {
 		return err
 	}
-	d.FirstCeilings = first
+	d.FirstSigningLimits = first
 	return deliver(s.Signer, d)
 }
 
@@ -54,7 +54,7 @@ func (s *Source) delivery(ctx context.Context, id audit.LedgerID, genesis audit.
 	if err != nil {
 		return d, err
 	}
-	d.RosterChain = chain
+	d.UserListChain = chain
 
 	if s.Resolutions != nil {
 		if d.Resolutions, err = s.Resolutions(ctx, history); err != nil {
@@ -89,7 +89,7 @@ func deliver(signer *hsmconfig.Signer, d protocol.Delivery) error {
 	if d.Resolutions, err = a.Unknown(d); err != nil {
 		return fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}
-	if len(d.Resolutions) == 0 && a.Roster == d.Current() {
+	if len(d.Resolutions) == 0 && a.UserList == d.Current() {
 		return nil
 	}
 

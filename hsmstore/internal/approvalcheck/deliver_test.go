@@ -19,14 +19,14 @@ func TestSignerGetsNoDeliveryThatContradictsIt(t *testing.T) {
 	officers := officertest.New(t)
 	change, _ := officers.Succeed(t, 1, officertest.Without("ada"))
 	forged := change
-	forged.Warrant.Votes = forged.Warrant.Votes[:1]
-	genesis, err := audit.Genesis{Roster: officers.Roster.Digest()}.Leaf(officers.Now)
+	forged.SignedApproval.Votes = forged.SignedApproval.Votes[:1]
+	genesis, err := audit.Genesis{UserList: officers.UserList.Digest()}.Leaf(officers.Now)
 	check(t, err)
 
 	signer := &hsmconfig.Signer{Folder: protocol.SignerFolder(t.TempDir())}
 	check(t, signer.Folder.Create())
-	deliver := func(id audit.LedgerID, changes ...quorum.RosterChange) error {
-		history := admin.History{Base: officers.Roster, Changes: changes}
+	deliver := func(id audit.LedgerID, changes ...quorum.UserListChange) error {
+		history := admin.History{Base: officers.UserList, Changes: changes}
 		source := approvalcheck.Source{Signer: signer, History: func(context.Context) (admin.History, error) { return history, nil }}
 		return source.Found(t.Context(), id, genesis, nil)
 	}

@@ -26,29 +26,29 @@ type Source struct {
 
 // ForGrant returns the Mandate for one use of a grant. All ceremonies of an operation must share it, because a ceremony process refuses a
 // signed approval that it has seen in another session.
-func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Mandate {
-	var m protocol.Mandate
-	if w, ok := grant.Warrant(); ok {
-		m = protocol.Mandate{Warrant: w, Session: rand.Text()}
+func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Approval {
+	var m protocol.Approval
+	if w, ok := grant.SignedApproval(); ok {
+		m = protocol.Approval{SignedApproval: w, Session: rand.Text()}
 	}
 
 	// An error travels inside the Mandate, and keeps any ceremony from starting with it.
-	m.RosterChain, m.Err = s.RosterChain(ctx)
+	m.UserListChain, m.Err = s.UserListChain(ctx)
 	if m.Err == nil {
 		m.Err = s.Deliver(ctx)
 	}
 	return m
 }
 
-// RosterChain returns the user lists from entry 0 to the user list in force, as the database has them. Before genesis there are none.
-func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) {
+// UserListChain returns the user lists from entry 0 to the user list in force, as the database has them. Before genesis there are none.
+func (s *Source) UserListChain(ctx context.Context) (protocol.UserListChain, error) {
 	if s.Ledger.Head().Size == 0 {
-		return protocol.RosterChain{}, nil
+		return protocol.UserListChain{}, nil
 	}
 
 	genesis, err := s.Ledger.Leaf(ctx, 0)
 	if err != nil {
-		return protocol.RosterChain{}, fmt.Errorf("reading entry 0: %w", err)
+		return protocol.UserListChain{}, fmt.Errorf("reading entry 0: %w", err)
 	}
 
 	chain, _, err := s.chainFrom(ctx, s.Ledger.ID(), genesis)
@@ -58,19 +58,19 @@ func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) 
 // chainFrom reads the user lists, and returns them as a chain from the user list that entry 0 names, and as they are stored.
 func (s *Source) chainFrom(
 	ctx context.Context, id audit.LedgerID, genesis audit.Leaf,
-) (chain protocol.RosterChain, h admin.History, err error) {
+) (chain protocol.UserListChain, h admin.History, err error) {
 	if s.History != nil {
 		if h, err = s.History(ctx); err != nil {
 			return chain, h, fmt.Errorf("reading the officers: %w", err)
 		}
 	}
 
-	first, _ := genesis.Hash(audit.TagRoster)
-	var changes []quorum.RosterChange
+	first, _ := genesis.Hash(audit.TagUserList)
+	var changes []quorum.UserListChange
 	if len(h.Changes) > 0 {
 		if changes, err = h.CheckChain(first); err != nil {
 			return chain, h, err
 		}
 	}
-	return protocol.NewRosterChain(id, first, changes), h, nil
+	return protocol.NewUserListChain(id, first, changes), h, nil
 }

@@ -16,21 +16,21 @@ import (
 // ErrNotTold means that an HSM needs the user lists and has no worker.
 var ErrNotTold = errors.New("its worker is not running; it gets the list of users at its next ceremony")
 
-// SendRosters sends an HSM's worker the user lists, if its state log does not know the current user list yet. l is nil if no worker runs.
-func SendRosters(ctx context.Context, m hsmconfig.Member, l *process.Link, c protocol.RosterChain) error {
+// SendUserLists sends an HSM's worker the user lists, if its state log does not know the current user list yet. l is nil if no worker runs.
+func SendUserLists(ctx context.Context, m hsmconfig.HSM, l *process.Link, c protocol.UserListChain) error {
 	a, err := statelog.Read(m.JournalPath + protocol.AccountSuffix)
 	if err != nil {
 		return err
 	}
 
-	neverChanged := a.Roster == "" && len(c.Changes) == 0
-	upToDate := a.Roster == c.Current() || neverChanged
+	neverChanged := a.UserList == "" && len(c.Changes) == 0
+	upToDate := a.UserList == c.Current() || neverChanged
 	if a.Retired || upToDate {
 		return nil
 	}
 
 	// A chain that does not continue from the user list in the state log comes from an older or a forged database.
-	if _, err := a.NewRosters(c); err != nil {
+	if _, err := a.NewUserLists(c); err != nil {
 		return fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}
 	if l == nil {
@@ -38,5 +38,5 @@ func SendRosters(ctx context.Context, m hsmconfig.Member, l *process.Link, c pro
 	}
 
 	var ok json.RawMessage
-	return l.Control(ctx, protocol.OpRosters, c, &ok)
+	return l.Control(ctx, protocol.OpUserLists, c, &ok)
 }

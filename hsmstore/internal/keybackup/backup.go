@@ -60,7 +60,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 		return nil, fmt.Errorf("backup to %s: %w", name, err)
 	}
 
-	auth := s.cfg.Mandates.ForGrant(ctx, grant)
+	auth := s.cfg.Approvals.ForGrant(ctx, grant)
 	r, err := s.openRecipient(ctx, rec, auth.For(act), true)
 	if err != nil {
 		return nil, fmt.Errorf("backup recipient %s: %w", name, err)
@@ -68,7 +68,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 	defer r.Proc.End()
 
 	// A source is found for every key before any is wrapped, so an HSM that is down stops the backup before it begins.
-	sources := map[string]Member{}
+	sources := map[string]HSM{}
 	keys := map[string][]protocol.KeyObject{} // by source
 	names := []string{}
 	for _, k := range s.toBackUp() {
@@ -231,7 +231,7 @@ func wrappedKeys(rec record.RecipientRecord, keys []Key) []protocol.WrappedKey {
 }
 
 // whyLeftOut reports why a key has no backup and gets none, or "".
-func whyLeftOut(k record.KeyRecord, members []Member) string {
+func whyLeftOut(k record.KeyRecord, hsms []HSM) string {
 	switch {
 	case k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint:
 		return record.LedgersOwn
@@ -243,7 +243,7 @@ func whyLeftOut(k record.KeyRecord, members []Member) string {
 		return "its members were named when it was created: it lives there alone"
 	case k.Algorithm == keyalg.Ed25519:
 		return "modules do not wrap Ed25519 keys"
-	case !slices.ContainsFunc(members, func(m Member) bool { return m.Wraps && slices.Contains(k.Members, m.Name) }):
+	case !slices.ContainsFunc(hsms, func(m HSM) bool { return m.Wraps && slices.Contains(k.Members, m.Name) }):
 		return "its members cannot give it wrapped: use their vendor's backup"
 	}
 
@@ -252,10 +252,10 @@ func whyLeftOut(k record.KeyRecord, members []Member) string {
 
 // toBackUp returns the live keys that a recipient should have, by age.
 func (s *Service) toBackUp() (out []record.KeyRecord) {
-	members := s.cfg.Cluster.Members()
+	hsms := s.cfg.Cluster.HSMs()
 	for _, k := range s.cfg.Cluster.Keys() {
 		live := k.State != record.KeyDestroyed && k.State != record.KeyUnproved
-		if live && whyLeftOut(k, members) == "" {
+		if live && whyLeftOut(k, hsms) == "" {
 			out = append(out, k)
 		}
 	}
@@ -265,10 +265,10 @@ func (s *Service) toBackUp() (out []record.KeyRecord) {
 
 // LeftOut reports by name which live keys no backup holds, and why.
 func (s *Service) LeftOut() map[string]string {
-	members := s.cfg.Cluster.Members()
+	hsms := s.cfg.Cluster.HSMs()
 	out := map[string]string{}
 	for _, k := range s.cfg.Cluster.Keys() {
-		if why := whyLeftOut(k, members); why != "" && k.State != record.KeyDestroyed {
+		if why := whyLeftOut(k, hsms); why != "" && k.State != record.KeyDestroyed {
 			out[k.Name] = why
 		}
 	}

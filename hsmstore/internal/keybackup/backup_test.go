@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-func withBackups(t *testing.T, names ...string) (*storetest.Cluster, map[string]hsmstore.MemberConfig) {
+func withBackups(t *testing.T, names ...string) (*storetest.Cluster, map[string]hsmstore.HSMConfig) {
 	t.Helper()
 	tier.Real(t)
 	return storetest.WithBackups(t, names...)
@@ -60,7 +60,7 @@ func TestBackupNeedsRecipientAndGrant(t *testing.T) {
 		quorum.ErrNotGranted) {
 		t.Errorf("designated without a grant: %v", err)
 	}
-	if _, err := c.Store.Backups.InspectRecipient(t.Context(), c.Members[0]); !errors.Is(err, audit.ErrExists) {
+	if _, err := c.Store.Backups.InspectRecipient(t.Context(), c.HSMs[0]); !errors.Is(err, audit.ErrExists) {
 		t.Errorf("a member of the cluster as recipient: %v", err)
 	}
 
@@ -110,7 +110,7 @@ func TestBackupWrapsExistingKeys(t *testing.T) {
 }
 
 // backedUp returns a cluster whose recipient "far" has the keys of the template, and those generated since.
-func backedUp(t *testing.T) (*storetest.Cluster, map[string]hsmstore.MemberConfig, hsmstore.RecipientRecord) {
+func backedUp(t *testing.T) (*storetest.Cluster, map[string]hsmstore.HSMConfig, hsmstore.RecipientRecord) {
 	t.Helper()
 
 	c, tokens := withBackups(t, "far", "other")
@@ -121,7 +121,7 @@ func backedUp(t *testing.T) (*storetest.Cluster, map[string]hsmstore.MemberConfi
 	for _, spec := range []hsmstore.KeySpec{
 		{Name: "new-ec", Purpose: audit.PurposeOCSP, Algorithm: "P-384"},
 		{Name: "new-rsa", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048"},
-		{Name: "alone", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m1"}},
+		{Name: "alone", Purpose: audit.PurposeOCSP, Algorithm: "P-256", HSMs: []string{"m1"}},
 	} {
 		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec); err != nil {
 			t.Fatal(err)
@@ -344,13 +344,13 @@ func TestBackupWrongPIN(t *testing.T) {
 	if _, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); !errors.Is(err, hsmstore.ErrPIN) || c.DB.Size() != before {
 		t.Errorf("%d leaves: %v", c.DB.Size()-before, err)
 	}
-	if err := c.Store.Backups.CheckRecipients(t.Context(), admin.Recall, rec); !errors.Is(err, hsmstore.ErrPIN) {
+	if err := c.Store.Backups.CheckRecipients(t.Context(), admin.Compromise, rec); !errors.Is(err, hsmstore.ErrPIN) {
 		t.Errorf("the node does not remember the failure: %v", err)
 	}
 }
 
 // A token that receives backups does not join the cluster.
-func TestRecipientIsNoMember(t *testing.T) {
+func TestRecipientIsNoHSM(t *testing.T) {
 	t.Parallel()
 
 	c, tokens := withBackups(t, "far")
@@ -360,7 +360,7 @@ func TestRecipientIsNoMember(t *testing.T) {
 
 	cand, err := c.Store.Membership.Inspect(t.Context(), m)
 	must(err)
-	if err := c.Store.Membership.AddMember(t.Context(), storetest.Granting(cand.Acts...), m, nil); !errors.Is(err, audit.ErrExists) ||
+	if err := c.Store.Membership.AddHSM(t.Context(), storetest.Granting(cand.Acts...), m, nil); !errors.Is(err, audit.ErrExists) ||
 		!strings.Contains(err.Error(), "far") {
 		t.Errorf("it joined: %v", err)
 	}
@@ -374,7 +374,7 @@ func TestAProofThatCannotBeRecordedLeavesNoIntentOpen(t *testing.T) {
 
 	// The done entry of an ECDSA signature comes with its nonce.
 	c.DB.Mu.Lock()
-	c.DB.Refuse = func(p audit.Projection) error {
+	c.DB.Refuse = func(p audit.RowChange) error {
 		if _, isNonce := p.(record.SeenNonce); isNonce {
 			return errors.New("the row is refused")
 		}

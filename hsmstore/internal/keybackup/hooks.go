@@ -22,7 +22,7 @@ func (h Hooks) EndVerification() {
 }
 
 // Try is the test of [Service.Designate]. A genesis runs it before there is an audit log.
-func (h Hooks) Try(ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, auth protocol.Mandate) error {
+func (h Hooks) Try(ctx context.Context, cfg hsmconfig.HSM, rec record.RecipientRecord, auth protocol.Approval) error {
 	return h.service.tryRecipient(ctx, cfg, rec, auth)
 }
 
@@ -40,7 +40,7 @@ type OpenRecipients struct {
 
 // Open opens every recipient, if needed, for the keys that some acts will create. Keys are wrapped when they are generated,
 // so an unavailable recipient stops generation before anything happens.
-func (h Hooks) Open(ctx context.Context, auth protocol.Mandate, needed bool) (OpenRecipients, error) {
+func (h Hooks) Open(ctx context.Context, auth protocol.Approval, needed bool) (OpenRecipients, error) {
 	if !needed {
 		return OpenRecipients{}, nil
 	}

@@ -18,7 +18,7 @@ func (s *Service) CheckRecipients(ctx context.Context, effort admin.Effort, reci
 	for _, r := range recipients {
 		cfg, err := s.cfg.Token(r.Name)
 		if err == nil {
-			token := pincheck.Token{Launcher: process.Launcher{Member: cfg}, Serial: r.Serial, SO: true, Outside: true}
+			token := pincheck.Token{Launcher: process.Launcher{HSM: cfg}, Serial: r.Serial, SO: true, Outside: true}
 			err = s.cfg.Logins.Check(ctx, effort, token)
 		}
 		missing = append(missing, err)
@@ -42,13 +42,13 @@ func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, 
 		return nil // nothing that an operator supplies would help
 	}
 
-	var sources []Member
+	var sources []HSM
 	for _, key := range keys {
 		from, ok := s.cfg.Cluster.WrappingSource(key)
 		if !ok {
 			return fmt.Errorf("no HSM that can wrap key %s is up", key)
 		}
-		if !slices.ContainsFunc(sources, func(m Member) bool { return m.Name == from.Name }) {
+		if !slices.ContainsFunc(sources, func(m HSM) bool { return m.Name == from.Name }) {
 			sources = append(sources, from)
 		}
 	}
@@ -56,7 +56,7 @@ func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, 
 	return s.readyToWrap(ctx, effort, record.RecipientRecord{Name: name, Serial: serial}, sources...)
 }
 
-func (s *Service) readyToWrap(ctx context.Context, effort admin.Effort, to record.RecipientRecord, from ...Member) error {
+func (s *Service) readyToWrap(ctx context.Context, effort admin.Effort, to record.RecipientRecord, from ...HSM) error {
 	var sources []pincheck.Token
 	for _, m := range from {
 		sources = append(sources, pincheck.Token{Launcher: m.Launcher, Serial: m.Serial, SO: true})

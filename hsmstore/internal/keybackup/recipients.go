@@ -73,7 +73,7 @@ func (s *Service) checkDesignation(ctx context.Context, rec record.RecipientReco
 
 // openRecipient starts a recipient's ceremony process, with the SO logged in if so is set, and reads which keys it has.
 func (s *Service) openRecipient(
-	ctx context.Context, rec record.RecipientRecord, auth protocol.Mandate, so bool,
+	ctx context.Context, rec record.RecipientRecord, auth protocol.Approval, so bool,
 ) (*transfer.Recipient, error) {
 	cfg, err := s.cfg.Token(rec.Name)
 	if err != nil {
@@ -86,13 +86,13 @@ func (s *Service) openRecipient(
 	// Work that needs the SO is an approved request, whose PINs were checked before it ran. A verification runs unattended, and
 	// must not use up the token's attempts with a wrong PIN.
 	if !so {
-		if err := s.cfg.Logins.Admit(ctx, pincheck.Token{Launcher: process.Launcher{Member: cfg}, Serial: rec.Serial}); err != nil {
+		if err := s.cfg.Logins.Admit(ctx, pincheck.Token{Launcher: process.Launcher{HSM: cfg}, Serial: rec.Serial}); err != nil {
 			return nil, err
 		}
 	}
 
 	r := &transfer.Recipient{Name: rec.Name, Serial: rec.Serial, Has: map[protocol.KeyID]bool{}}
-	if r.Proc, err = process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial,
+	if r.Proc, err = process.StartCeremony(ctx, process.Launcher{HSM: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial,
 		auth, so); err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (s *Service) openRecipient(
 //
 // Errors wrap quorum.ErrNotGranted, audit.ErrExists for a token of the cluster, ErrToken,
 // ErrPIN, ErrModule.
-func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconfig.Member) (record.RecipientRecord, error) {
+func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconfig.HSM) (record.RecipientRecord, error) {
 	unlock, err := s.cfg.Cluster.Lock(ctx, grant)
 	if err != nil {
 		return record.RecipientRecord{}, err
@@ -136,7 +136,7 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 		return record.RecipientRecord{}, fmt.Errorf("backup recipient %s: %w", cfg.Name, err)
 	}
 
-	auth := s.cfg.Mandates.ForGrant(ctx, grant)
+	auth := s.cfg.Approvals.ForGrant(ctx, grant)
 	rec := record.RecipientRecord{Name: cfg.Name, Serial: token.Serial, Label: token.Label}
 
 	// The token is tested before it is recorded, because a recipient that cannot take keys would block the generation of new keys.
@@ -159,23 +159,23 @@ func (s *Service) recordDesignation(ctx context.Context, grant *admin.Grant, rec
 }
 
 // testSource returns the HSM that sends the throwaway keys.
-func (s *Service) testSource() (Member, bool) {
-	for _, m := range s.cfg.Cluster.Members() {
+func (s *Service) testSource() (HSM, bool) {
+	for _, m := range s.cfg.Cluster.HSMs() {
 		if m.Running && m.Wraps {
 			return m, true
 		}
 	}
-	return Member{}, false
+	return HSM{}, false
 }
 
 // tryRecipient sends throwaway keys from some HSM to a token that is to become a recipient. Nothing stays there.
-func (s *Service) tryRecipient(ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, auth protocol.Mandate) error {
+func (s *Service) tryRecipient(ctx context.Context, cfg hsmconfig.HSM, rec record.RecipientRecord, auth protocol.Approval) error {
 	from, ok := s.testSource()
 	if !ok {
 		return fmt.Errorf("%w: no HSM that can wrap keys is up", protocol.ErrUnavailable)
 	}
 
-	proc, err := process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial, auth, true)
+	proc, err := process.StartCeremony(ctx, process.Launcher{HSM: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial, auth, true)
 	if err != nil {
 		return fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}
@@ -202,7 +202,7 @@ func recipientFields(rec record.RecipientRecord, grant *admin.Grant, state strin
 // MayDesignate refuses a token that is in the cluster or is another recipient, and a name that another token has. The error wraps
 // audit.ErrExists.
 func (s *Service) MayDesignate(ctx context.Context, name, serial string) error {
-	for _, m := range s.cfg.Cluster.Members() {
+	for _, m := range s.cfg.Cluster.HSMs() {
 		if m.Serial == serial {
 			return fmt.Errorf("%w: token %s is HSM %s in the cluster; a backup belongs on a token elsewhere",
 				audit.ErrExists, serial, m.Name)

@@ -23,10 +23,10 @@ func TestBackupHSMIsUsedOnlyAsDesignated(t *testing.T) {
 	control := hsmfault.New(t, filepath.Join(c.Dir, "control"))
 	far.Module = hsmfault.Build(t)
 	far.Env = append(far.Env, control.Env()...)
-	configure := func(*hsmstore.MemberConfig) {}
+	configure := func(*hsmstore.HSMConfig) {}
 	c.Start(t, func(cfg *hsmstore.Config) {
 		cfg.Backup = c.DB
-		cfg.BackupToken = func(string) (hsmstore.MemberConfig, error) {
+		cfg.BackupToken = func(string) (hsmstore.HSMConfig, error) {
 			m := far
 			configure(&m)
 			return m, nil
@@ -36,23 +36,23 @@ func TestBackupHSMIsUsedOnlyAsDesignated(t *testing.T) {
 	rec := c.Designate(t, far)
 	_, err := c.Store.Backups.Backup(ctx, storetest.Granting(quorum.BackupAct("far", rec.Serial)), "far")
 	must(err)
-	verifyWith := func(change func(*hsmstore.MemberConfig)) error {
+	verifyWith := func(change func(*hsmstore.HSMConfig)) error {
 		configure = change
 		_, err := c.Store.Backups.VerifyBackup(ctx, "far")
 		return err
 	}
-	unchanged := func(*hsmstore.MemberConfig) {}
+	unchanged := func(*hsmstore.HSMConfig) {}
 
 	var second error
-	expect.Outcome(t, "the first verification", verifyWith(func(*hsmstore.MemberConfig) { second = verifyWith(unchanged) }), "")
+	expect.Outcome(t, "the first verification", verifyWith(func(*hsmstore.HSMConfig) { second = verifyWith(unchanged) }), "")
 	expect.Error(t, "a second verification meanwhile", second, "already being verified")
 
-	err = verifyWith(func(m *hsmstore.MemberConfig) { m.TokenSerial = "other" })
+	err = verifyWith(func(m *hsmstore.HSMConfig) { m.TokenSerial = "other" })
 	expect.Error(t, "another serial number", err, "the configuration names other")
 
 	control.ResetCounts()
 	for range 2 {
-		err = verifyWith(func(m *hsmstore.MemberConfig) { m.PIN = func() (string, error) { return "99999999", nil } })
+		err = verifyWith(func(m *hsmstore.HSMConfig) { m.PIN = func() (string, error) { return "99999999", nil } })
 		expect.ErrorIs(t, "a wrong PIN", err, hsmstore.ErrPIN)
 	}
 	expect.Equal(t, "the logins with the wrong PIN", control.Count(hsmfault.Login), 1)

@@ -19,14 +19,14 @@ import (
 
 // Restoration is what a new audit log takes over from a predecessor. Its caller has verified the manifest.
 type Restoration struct {
-	Manifest  [32]byte       // its SHA-256
-	Ledger    audit.LedgerID // of the predecessor
-	Origin    string         // of the predecessor
-	Genesis   []byte         // its entry 0
-	Rosters   admin.History  // the predecessor's user lists, up to the user list that the new audit log begins with
-	Recipient record.RecipientRecord
-	Keys      []Key
-	Warrant   *quorum.Warrant // of the predecessor's officers, for quorum.RestoreAct
+	Manifest       [32]byte       // its SHA-256
+	Ledger         audit.LedgerID // of the predecessor
+	Origin         string         // of the predecessor
+	Genesis        []byte         // its entry 0
+	UserLists      admin.History  // the predecessor's user lists, up to the user list that the new audit log begins with
+	Recipient      record.RecipientRecord
+	Keys           []Key
+	SignedApproval *quorum.SignedApproval // of the predecessor's officers, for quorum.RestoreAct
 }
 
 // Restore is a restore that the predecessor's officers have approved. The store takes its steps between the steps of a genesis.
@@ -37,26 +37,26 @@ type Restore struct {
 	ledger *audit.Ledger
 	log    *slog.Logger
 	grant  *admin.Grant
-	member Member
+	hsm    HSM
 	from   Restoration
-	auth   protocol.Mandate
+	auth   protocol.Approval
 }
 
 // NewRestore checks that the keys can be restored, and that the officers of the user list with which the new audit log begins have signed
 // for it. m is the recipient, now the only HSM. Errors wrap quorum.ErrNotGranted.
-func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Member, roster [32]byte, r Restoration) (*Restore, error) {
+func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m HSM, userList [32]byte, r Restoration) (*Restore, error) {
 	for _, k := range r.Keys {
 		if !slices.Contains([]record.KeyState{record.KeyUsable, record.KeyDisabled, record.KeyQuarantined}, k.State) {
 			return nil, fmt.Errorf("key %q of the manifest is %q, which cannot be restored", k.Name, k.State)
 		}
 	}
 
-	rosters, err := rosterChain(r, roster)
+	userLists, err := userListChain(r, userList)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 
-	signed, _, err := r.Warrant.Check(r.Ledger, roster, time.Now())
+	signed, _, err := r.SignedApproval.Check(r.Ledger, userList, time.Now())
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
@@ -66,45 +66,46 @@ func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Me
 		return nil, fmt.Errorf("restore: %w: the officers did not sign %q", quorum.ErrNotGranted, act)
 	}
 
-	auth := protocol.Mandate{Acts: []string{act}, Warrant: r.Warrant, Session: rand.Text(), RosterChain: rosters}
-	return &Restore{ledger: ledger, log: log, grant: grant, member: m, from: r, auth: auth}, nil
+	auth := protocol.Approval{Acts: []string{act}, SignedApproval: r.SignedApproval, Session: rand.Text(), UserListChain: userLists}
+	return &Restore{ledger: ledger, log: log, grant: grant, hsm: m, from: r, auth: auth}, nil
 }
 
-// rosterChain returns the user lists of the predecessor, from its entry 0 to the user list with which this audit log begins: the
+// userListChain returns the user lists of the predecessor, from its entry 0 to the user list with which this audit log begins: the
 // recipient's token may know an earlier user list.
-func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
+func userListChain(r Restoration, now [32]byte) (protocol.UserListChain, error) {
 	genesis, _, _, err := audit.OpenGenesis(r.Genesis)
 	if err != nil {
-		return protocol.RosterChain{}, fmt.Errorf("entry 0 of the predecessor: %w", err)
+		return protocol.UserListChain{}, fmt.Errorf("entry 0 of the predecessor: %w", err)
 	}
 
-	first, _ := genesis.Hash(audit.TagRoster)
-	changes, err := r.Rosters.CheckChain(first)
+	first, _ := genesis.Hash(audit.TagUserList)
+	changes, err := r.UserLists.CheckChain(first)
 	if err != nil {
-		return protocol.RosterChain{}, err
+		return protocol.UserListChain{}, err
 	}
-	if r.Rosters.Current().Digest() != now {
-		return protocol.RosterChain{}, fmt.Errorf("%w: the new audit log begins with officers other than those the predecessor ended with",
+	if r.UserLists.Current().Digest() != now {
+		return protocol.UserListChain{}, fmt.Errorf(
+			"%w: the new audit log begins with officers other than those the predecessor ended with",
 			quorum.ErrNotGranted)
 	}
 
-	return protocol.NewRosterChain(r.Ledger, first, changes), nil
+	return protocol.NewUserListChain(r.Ledger, first, changes), nil
 }
 
-// Rosters returns the user lists of the predecessor.
-func (rs *Restore) Rosters() protocol.RosterChain { return rs.auth.RosterChain }
+// UserLists returns the user lists of the predecessor.
+func (rs *Restore) UserLists() protocol.UserListChain { return rs.auth.UserListChain }
 
 // Unwrap spends the act and unwraps the keys into the token. It returns them in the order of the restoration.
 func (rs *Restore) Unwrap(ctx context.Context) ([]protocol.CreatedKey, error) {
 	if err := rs.grant.Spend(quorum.RestoreAct(rs.from.Manifest)); err != nil {
 		return nil, err
 	}
-	return Unwrap(ctx, rs.member.Launcher, rs.from.Recipient, rs.auth, rs.from.Manifest, rs.from.Keys)
+	return Unwrap(ctx, rs.hsm.Launcher, rs.from.Recipient, rs.auth, rs.from.Manifest, rs.from.Keys)
 }
 
 // Unwrap has a ceremony process store keys on their recipient's token. The Mandate needs the quorum.RestoreAct of digest.
 func Unwrap(
-	ctx context.Context, token process.Launcher, rec record.RecipientRecord, auth protocol.Mandate, digest [32]byte, keys []Key,
+	ctx context.Context, token process.Launcher, rec record.RecipientRecord, auth protocol.Approval, digest [32]byte, keys []Key,
 ) ([]protocol.CreatedKey, error) {
 	c, err := process.StartCeremony(ctx, token, rec.Serial, auth, false)
 	if err != nil {
@@ -130,14 +131,14 @@ func Unwrap(
 	return created, nil
 }
 
-// RecordWarrant records the signatures with which the predecessor's officers approved the restore, and the predecessor's entry 0,
+// RecordSignedApproval records the signatures with which the predecessor's officers approved the restore, and the predecessor's entry 0,
 // which shows whose officers they were.
-func (rs *Restore) RecordWarrant(ctx context.Context) error {
+func (rs *Restore) RecordSignedApproval(ctx context.Context) error {
 	var f audit.Fields
 	f.Hash(audit.TagManifest, rs.from.Manifest)
 	f.Text(audit.TagSource, rs.from.Origin)
 	f.Hash(audit.TagGrant, rs.grant.Hash())
-	f.List(audit.TagWarrant, rs.from.Warrant.Evidence()...)
+	f.List(audit.TagSignedApproval, rs.from.SignedApproval.Evidence()...)
 	f.Bytes(audit.TagPredecessor, rs.from.Genesis)
 	if _, err := rs.ledger.Append(ctx, audit.Event(audit.OpRestore, f)); err != nil {
 		return fmt.Errorf("recording the officers' signed approval: %w", err)
@@ -147,9 +148,9 @@ func (rs *Restore) RecordWarrant(ctx context.Context) error {
 
 // Complete has the token record that the signed approval was used, and then the audit log that the restore is complete. carried is the
 // number of revocations; done commits with the entry.
-func (rs *Restore) Complete(ctx context.Context, carried uint64, done []audit.Projection) error {
+func (rs *Restore) Complete(ctx context.Context, carried uint64, done []audit.RowChange) error {
 	id := rs.ledger.ID()
-	c, err := process.StartCeremony(ctx, rs.member.Launcher, rs.member.Serial, rs.auth, false)
+	c, err := process.StartCeremony(ctx, rs.hsm.Launcher, rs.hsm.Serial, rs.auth, false)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ var manifest = [32]byte{9}
 // predecessor is a CA with officers that has backed up its issuer key to the token far.
 type predecessor struct {
 	officers *officertest.Officers
-	far      hsmstore.MemberConfig
+	far      hsmstore.HSMConfig
 	backup   hsmstore.Restoration // without a warrant
 }
 
@@ -35,11 +35,11 @@ func newPredecessor(t *testing.T) *predecessor {
 
 	ctx := t.Context()
 	c := storetest.Empty(t.TempDir())
-	c.Members = []hsmstore.MemberConfig{c.NewToken(t, "m1")}
+	c.HSMs = []hsmstore.HSMConfig{c.NewToken(t, "m1")}
 	p := &predecessor{officers: officertest.New(t), far: c.NewToken(t, "far")}
 	c.Start(t, func(cfg *hsmstore.Config) {
 		cfg.Backup = c.DB
-		cfg.BackupToken = func(string) (hsmstore.MemberConfig, error) { return p.far, nil }
+		cfg.BackupToken = func(string) (hsmstore.HSMConfig, error) { return p.far, nil }
 	})
 
 	acts := c.Store.Bootstrap.GenesisActs(storetest.IssuerSpec)
@@ -53,13 +53,13 @@ func newPredecessor(t *testing.T) *predecessor {
 	p.officers.Ledger, p.officers.Now = c.Ledger.ID(), time.Now().Truncate(time.Second)
 	p.backup = hsmstore.Restoration{
 		Manifest: manifest, Ledger: c.Ledger.ID(), Origin: c.Ledger.Origin(), Genesis: c.DB.StoredLeaves[0],
-		Rosters: admin.History{Base: p.officers.Roster}, Recipient: rec, Keys: keys,
+		UserLists: admin.History{Base: p.officers.UserList}, Recipient: rec, Keys: keys,
 	}
 	return p
 }
 
 func (p *predecessor) genesis(random byte, acts []string) audit.Genesis {
-	return audit.Genesis{Random: [32]byte{random}, Dev: true, Domain: "ca.example", Roster: p.officers.Roster.Digest(), Acts: acts}
+	return audit.Genesis{Random: [32]byte{random}, Dev: true, Domain: "ca.example", UserList: p.officers.UserList.Digest(), Acts: acts}
 }
 
 // restore begins a new ledger on the recipient, with a warrant for one act.
@@ -68,10 +68,10 @@ func (p *predecessor) restore(t *testing.T, signed string) (*storetest.Cluster, 
 	c := storetest.Empty(t.TempDir())
 	far := p.far
 	far.JournalPath = filepath.Join(c.Dir, "far.journal")
-	c.Members = []hsmstore.MemberConfig{far}
+	c.HSMs = []hsmstore.HSMConfig{far}
 	c.Start(t)
 	r := p.backup
-	r.Warrant = p.officers.Warrant(t, 1, signed)
+	r.SignedApproval = p.officers.SignedApproval(t, 1, signed)
 	acts := c.Store.Bootstrap.RestoreActs(manifest)
 	return c, c.Store.Bootstrap.Restore(t.Context(), storetest.Granting(acts...), p.genesis(2, acts), r)
 }
@@ -91,8 +91,8 @@ func TestRestore(t *testing.T) {
 		if !bytes.Equal(k.SPKI(), p.backup.Keys[0].SPKI) {
 			t.Error("it is another key")
 		}
-		if !slices.Equal(k.Members(), []string{"far"}) {
-			t.Errorf("it is on %v", k.Members())
+		if !slices.Equal(k.HSMs(), []string{"far"}) {
+			t.Errorf("it is on %v", k.HSMs())
 		}
 		if op := c.DB.Leaf(k.CreationEntry()).Op; op != audit.OpRestore {
 			t.Errorf("its origin is an entry of %s", op)
@@ -116,7 +116,7 @@ func TestRestore(t *testing.T) {
 	})
 }
 
-func TestRestoreNeedsTheWarrantForItsManifest(t *testing.T) {
+func TestRestoreNeedsTheSignedApprovalForItsManifest(t *testing.T) {
 	c, err := newPredecessor(t).restore(t, quorum.RestoreAct([32]byte{8}))
 	if !errors.Is(err, quorum.ErrNotGranted) || !strings.Contains(err.Error(), "did not sign") {
 		t.Errorf("got %v, want ErrNotGranted for the act", err)

@@ -32,11 +32,11 @@ type Cluster interface {
 	Lock(ctx context.Context, grant *admin.Grant) (unlock func(), err error)
 	Retired() bool
 	Keys() []record.KeyRecord
-	Members() []Member
+	HSMs() []HSM
 	// WrappingSource returns an HSM that is up and can wrap the key.
-	WrappingSource(key string) (Member, bool)
+	WrappingSource(key string) (HSM, bool)
 	// Identify looks at a token without its PIN.
-	Identify(ctx context.Context, cfg hsmconfig.Member) (Token, error)
+	Identify(ctx context.Context, cfg hsmconfig.HSM) (Token, error)
 	// KeepIntent keeps the store from closing an open intent as abandoned, until ReleaseIntent.
 	KeepIntent(index uint64)
 	ReleaseIntent(index uint64)
@@ -48,15 +48,15 @@ type Token struct {
 	Profile       device.Profile
 }
 
-// Member is an HSM of the cluster at one moment.
-type Member struct {
+// HSM is an HSM of the cluster at one moment.
+type HSM struct {
 	process.Launcher
 	Serial  string
 	Running bool // the HSM has a worker
 	Wraps   bool // keys can leave it wrapped
 }
 
-func (m Member) openSource(ctx context.Context, auth protocol.Mandate) (*transfer.Source, error) {
+func (m HSM) openSource(ctx context.Context, auth protocol.Approval) (*transfer.Source, error) {
 	return transfer.OpenSource(ctx, m.Launcher, m.Serial, auth)
 }
 
@@ -70,14 +70,14 @@ type Store interface {
 
 // Config configures a [Service].
 type Config struct {
-	Ledger   *audit.Ledger
-	Log      *slog.Logger
-	Cluster  Cluster
-	Mandates *approvalcheck.Source
-	Logins   *pincheck.Checker
-	Stored   Store                                       // nil: there are no recipients
-	Token    func(name string) (hsmconfig.Member, error) // where a recipient's token is now
-	AtDevice func(member, token string) (done func())    // see [process.Launcher]
+	Ledger    *audit.Ledger
+	Log       *slog.Logger
+	Cluster   Cluster
+	Approvals *approvalcheck.Source
+	Logins    *pincheck.Checker
+	Stored    Store                                    // nil: there are no recipients
+	Token     func(name string) (hsmconfig.HSM, error) // where a recipient's token is now
+	AtDevice  func(hsm, token string) (done func())    // see [process.Launcher]
 }
 
 // Service designates recipients, wraps keys to them, and verifies that the keys can be restored there.

@@ -50,9 +50,9 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	switch {
 	case ctx.Err() != nil:
 		// A caller who gave up has learned nothing about the token.
-	case isAway(err):
+	case isUnavailable(err):
 		// Nor has a caller who asked while the token was in its safe.
-		return nil, awayError{err}
+		return nil, unavailableError{err}
 	case err != nil:
 		s.failures.Store(rec.Leaf, err.Error())
 	case failed >= 0:
@@ -64,23 +64,23 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	return checks, err
 }
 
-// ErrTokenAway means that a backup HSM or its PIN is not on this machine.
-var ErrTokenAway = errors.New("the backup token is not connected")
+// ErrTokenUnavailable means that a backup HSM or its PIN is not on this machine.
+var ErrTokenUnavailable = errors.New("the backup token is not connected")
 
-// awayError is an [ErrTokenAway] with the words of its cause.
-type awayError struct{ error }
+// unavailableError is an [ErrTokenUnavailable] with the words of its cause.
+type unavailableError struct{ error }
 
-func (e awayError) Unwrap() []error { return []error{ErrTokenAway, e.error} }
+func (e unavailableError) Unwrap() []error { return []error{ErrTokenUnavailable, e.error} }
 
-// isAway reports whether a verification failed only because the token, its PIN or its entry in the configuration file is absent. Another
-// token in its place is a fault.
-func isAway(err error) bool {
+// isUnavailable reports whether a verification failed only because the token, its PIN or its entry in the configuration file is absent.
+// Another token in its place is a fault.
+func isUnavailable(err error) bool {
 	noToken := errors.Is(err, protocol.ErrToken) && !errors.Is(err, protocol.ErrForeign)
 	return noToken || errors.Is(err, ErrNoRecipient) || errors.Is(err, fs.ErrNotExist)
 }
 
 func (s *Service) verifyKeys(ctx context.Context, rec record.RecipientRecord, keys []Key) ([]transfer.BackupCheck, error) {
-	r, err := s.openRecipient(ctx, rec, protocol.Mandate{}, false)
+	r, err := s.openRecipient(ctx, rec, protocol.Approval{}, false)
 	if err != nil {
 		return nil, fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}
@@ -135,7 +135,7 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 			TBSLength:   uint64(len(text)),
 			Requester:   "backup:" + r.Name,
 			MaxAttempts: 1,
-			Member:      serial,
+			HSM:         serial,
 		})
 		if err != nil {
 			return nil, fmt.Errorf("committing the intent to prove the backup of key %s: %w", w.Key.Name, err)
@@ -160,11 +160,11 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 		done := audit.Done{
 			Signature: sha256.Sum256(sigs[i]),
 			Artefact:  sha256.Sum256(append(text[:len(text):len(text)], sigs[i]...)),
-			Attempts:  []audit.Attempt{{Member: "backup:" + r.Name, Count: 1}},
+			Attempts:  []audit.Attempt{{HSM: "backup:" + r.Name, Count: 1}},
 		}
 
 		// A proof is a signature with the real key, so its nonce is compared with all others too.
-		var p []audit.Projection
+		var p []audit.RowChange
 		if n, ok := nonce.Of(algs[i], keys[i].Key.Purpose, sha256.Sum256(keys[i].Key.SPKI), sigs[i], sha256.Sum256(text)); ok {
 			p = append(p, n)
 		}
@@ -189,12 +189,12 @@ func (s *Service) closeProof(ctx context.Context, o audit.Opened, why string) {
 // Rehearse proves the keys of a backup on their recipient without a server, a database or an audit log: nothing is signed but the
 // challenges, which name the log that the backup comes from, and nothing stays on the token. Errors mean that it could not be tried.
 func Rehearse(
-	ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, ledger audit.LedgerID, keys []Key,
+	ctx context.Context, cfg hsmconfig.HSM, rec record.RecipientRecord, ledger audit.LedgerID, keys []Key,
 ) ([]transfer.BackupCheck, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	proc, err := process.StartCeremony(ctx, process.Launcher{Member: cfg}, rec.Serial, protocol.Mandate{}, false)
+	proc, err := process.StartCeremony(ctx, process.Launcher{HSM: cfg}, rec.Serial, protocol.Approval{}, false)
 	if err != nil {
 		return nil, fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}

@@ -120,7 +120,7 @@ func (c *Checker) Admit(ctx context.Context, t Token) error {
 	c.asking.Lock()
 	defer c.asking.Unlock()
 
-	before, failure := c.recall(l.attempt)
+	before, failure := c.compromise(l.attempt)
 	if failure != nil {
 		return failure
 	}
@@ -171,21 +171,21 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 	}
 
 	var all []error
-	var away error
+	var unavailable error
 	for _, l := range logins {
 		all = append(all, l.missing)
 
 		// A token that has not answered for the user is not asked for the SO.
-		if away != nil {
+		if unavailable != nil {
 			continue
 		}
 
 		ask(l)
-		s, failure := c.recall(l.attempt)
-		away = s.unreachable
-		all = append(all, away, failure)
+		s, failure := c.compromise(l.attempt)
+		unavailable = s.unreachable
+		all = append(all, unavailable, failure)
 
-		nothingKnown := away == nil && failure == nil
+		nothingKnown := unavailable == nil && failure == nil
 		switch {
 		case s.checked == l.attempt:
 			all = append(all, s.withheld)
@@ -222,7 +222,7 @@ func newLogin(t Token, of protocol.PINOf) login {
 	var value string
 	var err error
 	if t.Signer.IsRemote() {
-		q := protocol.ServiceRequest{Member: t.Name, Backup: t.Backup, PINs: l.pins()}
+		q := protocol.ServiceRequest{HSM: t.Name, Backup: t.Backup, PINs: l.pins()}
 		err = process.AskService(t.Signer, protocol.OpNamePIN, q, &value)
 	} else {
 		value, err = (*read)()
@@ -251,8 +251,8 @@ func soLogin(t Token) login {
 	return l
 }
 
-// recall returns the last state of an attempt's account, and the error with which that very PIN has failed, if it has failed.
-func (c *Checker) recall(a attempt) (s state, failure error) {
+// compromise returns the last state of an attempt's account, and the error with which that very PIN has failed, if it has failed.
+func (c *Checker) compromise(a attempt) (s state, failure error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.states[a.account], c.failed[a]
@@ -265,7 +265,7 @@ func (s state) passedLately(a attempt) bool {
 // due reports whether the token has to be asked. A PIN that has failed is never tried again, and a token that hung is left alone
 // for a while.
 func (c *Checker) due(l login) bool {
-	s, failure := c.recall(l.attempt)
+	s, failure := c.compromise(l.attempt)
 	if failure != nil || time.Since(s.hung) < hungFor {
 		return false
 	}
@@ -297,7 +297,7 @@ func (c *Checker) probe(ctx context.Context, l login) error {
 		return nil
 	}
 
-	before, _ := c.recall(l.attempt)
+	before, _ := c.compromise(l.attempt)
 	after, failure := c.tryWithTimeout(ctx, l, before)
 	c.remember(l, after, failure)
 	return nil
@@ -392,7 +392,7 @@ func (l login) open(ctx context.Context) (p *process.Ceremony, count protocol.PI
 		pins = l.pins()
 	}
 
-	token := process.Launcher{Member: l.token.Member}
+	token := process.Launcher{HSM: l.token.HSM}
 	if err := token.CheckModule(); err != nil {
 		return nil, count, err
 	}

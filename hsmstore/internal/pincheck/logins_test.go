@@ -69,7 +69,7 @@ func newBench(t *testing.T) *bench {
 		return b.supplied, nil
 	}
 
-	b.token = Token{Launcher: process.Launcher{Member: cfg}, SO: true}
+	b.token = Token{Launcher: process.Launcher{HSM: cfg}, SO: true}
 	return b
 }
 
@@ -99,15 +99,15 @@ func (b *bench) expect(c *Checker, effort admin.Effort, pin, want string, logins
 func TestWrongPINIsTriedOnce(t *testing.T) {
 	b := newBench(t)
 	node := b.newNode()
-	b.expect(node, admin.Recall, "wrong", admin.ErrUnchecked.Error(), 0)
+	b.expect(node, admin.Compromise, "wrong", admin.ErrUnchecked.Error(), 0)
 
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() { _ = node.Check(t.Context(), admin.Probe, b.token) })
 	}
 	all.Wait()
-	b.expect(node, admin.Recall, "wrong", "the SO PIN of far must be corrected", 1)
-	b.expect(node, admin.Recall, b.right, admin.ErrUnchecked.Error(), 1)
+	b.expect(node, admin.Compromise, "wrong", "the SO PIN of far must be corrected", 1)
+	b.expect(node, admin.Compromise, b.right, admin.ErrUnchecked.Error(), 1)
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, "wrong", "must be corrected", 2)
@@ -195,7 +195,7 @@ func TestTokenOutsideIsLookedForEachTime(t *testing.T) {
 	b.expect(node, admin.Probe, b.right, "not reachable", 2)
 
 	b.control.SetAbsent(false)
-	b.expect(node, admin.Recall, b.right, "not reachable", 2)
+	b.expect(node, admin.Compromise, b.right, "not reachable", 2)
 	b.expect(node, admin.Probe, b.right, "", 3)
 
 	b.token.TokenSerial = "another"
@@ -234,7 +234,7 @@ func TestLastAttemptIsLeftToPeople(t *testing.T) {
 
 	// Commands without a server start ceremonies unchecked.
 	for _, so := range []bool{true, false} {
-		c, err := process.StartCeremony(t.Context(), b.token.Launcher, "", protocol.Mandate{}, so)
+		c, err := process.StartCeremony(t.Context(), b.token.Launcher, "", protocol.Approval{}, so)
 		if err == nil {
 			err = c.Do(t.Context(), protocol.CmdBackupFind, []protocol.BackupKEK{}, &struct{}{})
 			c.End()

@@ -13,7 +13,7 @@ import (
 
 // Ceremony is the server's end of a ceremony process. It takes one command at a time.
 type Ceremony struct {
-	Member string
+	HSM    string
 	Module string
 	proc   *Process
 	next   uint64
@@ -34,7 +34,7 @@ const DeviceTimeout = 5 * time.Minute
 // StartCeremony starts a ceremony process, which checks the Mandate and opens the token. If so is set, the SO is logged in when this
 // returns, so that logins happen one after the other: SoftHSM writes to the token at a login, and fails with CKR_GENERAL_ERROR if two
 // processes do so at the same moment.
-func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protocol.Mandate, so bool) (*Ceremony, error) {
+func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protocol.Approval, so bool) (*Ceremony, error) {
 	if err := cfg.CheckModule(); err != nil {
 		return nil, fmt.Errorf("HSM %s: %w", cfg.Name, err)
 	}
@@ -54,14 +54,14 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 			protocol.ErrPIN, cfg.Name)
 	}
 
-	c, err := OpenCeremony(ctx, cfg, pins, protocol.OpenCeremony{Serial: serial, Mandate: auth, SO: so && !shared})
+	c, err := OpenCeremony(ctx, cfg, pins, protocol.OpenCeremony{Serial: serial, Approval: auth, SO: so && !shared})
 	if err != nil {
 		return nil, err
 	}
 
 	// The shares go to the running process, so this login can come only now. It waits for the officers.
 	if shared {
-		if err := cfg.CollectShares(ctx, cfg.Member, c); err != nil {
+		if err := cfg.CollectShares(ctx, cfg.HSM, c); err != nil {
 			c.End()
 			return nil, err
 		}
@@ -77,7 +77,7 @@ func OpenCeremony(ctx context.Context, cfg Launcher, pins protocol.PINs, open pr
 		return nil, err
 	}
 
-	c := &Ceremony{Member: cfg.Name, Module: cfg.Module, proc: p}
+	c := &Ceremony{HSM: cfg.Name, Module: cfg.Module, proc: p}
 	if cfg.AtDevice != nil {
 		c.atDevice = func(token string) func() { return cfg.AtDevice(cfg.Name, token) }
 	}
@@ -129,11 +129,11 @@ func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 		err = errors.New("reply to another command")
 	}
 	if err != nil {
-		return fmt.Errorf("ceremony on HSM %s: %w", c.Member, err)
+		return fmt.Errorf("ceremony on HSM %s: %w", c.HSM, err)
 	}
 
 	if err := json.Unmarshal(f.Payload, a); err != nil {
-		return fmt.Errorf("decoding the reply of the ceremony on HSM %s: %w", c.Member, err)
+		return fmt.Errorf("decoding the reply of the ceremony on HSM %s: %w", c.HSM, err)
 	}
 	return nil
 }

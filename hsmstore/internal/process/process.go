@@ -21,12 +21,12 @@ import (
 // Launcher holds what is needed to start a process for an HSM: its configuration, and where the PINs come from that are not in the
 // configuration. Each function may be nil.
 type Launcher struct {
-	hsmconfig.Member
+	hsmconfig.HSM
 
-	CollectShares func(context.Context, hsmconfig.Member, *Ceremony) error // logs the SO in with the officers' shares
-	WithKeeper    func(start func(keeper *Ceremony) error) error           // calls start with the keeper of an offline HSM's PIN
-	AtDevice      func(member, token string) (done func())                 // reports that a login waits for officers at the device
-	Reread        func(member string) (hsmconfig.Member, error)            // the HSM as the configuration file has it now
+	CollectShares func(context.Context, hsmconfig.HSM, *Ceremony) error // logs the SO in with the officers' shares
+	WithKeeper    func(start func(keeper *Ceremony) error) error        // calls start with the keeper of an offline HSM's PIN
+	AtDevice      func(hsm, token string) (done func())                 // reports that a login waits for officers at the device
+	Reread        func(hsm string) (hsmconfig.HSM, error)               // the HSM as the configuration file has it now
 }
 
 // Current returns the launcher with the options that may change while the server runs: an SO PIN that was given for a ceremony, the profile
@@ -112,7 +112,7 @@ func start(command string, m Launcher, pins protocol.PINs, keeper child) (p *Pro
 	if m.Signer.IsRemote() {
 		p.child, p.Conn, err = startRemote(command, m, pins, keeper)
 	} else {
-		order := spawn.Order{Command: command, Member: m.Member, PINs: pins, Stderr: p.Stderr}
+		order := spawn.Order{Command: command, HSM: m.HSM, PINs: pins, Stderr: p.Stderr}
 		order.Keeper, _ = keeper.(*spawn.Child)
 		p.child, p.Conn, err = startHere(order)
 	}

@@ -7,12 +7,12 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-func reread(started, now hsmconfig.Member) Launcher {
-	return Launcher{Member: started, Reread: func(string) (hsmconfig.Member, error) { return now, nil }}.Current()
+func reread(started, now hsmconfig.HSM) Launcher {
+	return Launcher{HSM: started, Reread: func(string) (hsmconfig.HSM, error) { return now, nil }}.Current()
 }
 
 func TestSOSettingsStayWithTheirToken(t *testing.T) {
-	started := hsmconfig.Member{Module: "a.so", TokenLabel: "alpha", TokenSerial: "1"}
+	started := hsmconfig.HSM{Module: "a.so", TokenLabel: "alpha", TokenSerial: "1"}
 	for _, c := range []struct {
 		module, label, serial string
 		taken                 bool
@@ -23,7 +23,7 @@ func TestSOSettingsStayWithTheirToken(t *testing.T) {
 		{"a.so", "beta", "", false},
 		{"b.so", "alpha", "", false},
 	} {
-		now := hsmconfig.Member{Module: c.module, TokenLabel: c.label, TokenSerial: c.serial, SplitSO: true}
+		now := hsmconfig.HSM{Module: c.module, TokenLabel: c.label, TokenSerial: c.serial, SplitSO: true}
 		if got := reread(started, now).SplitSO; got != c.taken {
 			t.Errorf("%+v: got %v", c, got)
 		}
@@ -31,10 +31,10 @@ func TestSOSettingsStayWithTheirToken(t *testing.T) {
 }
 
 func TestAnySerialNeedsLabel(t *testing.T) {
-	now := hsmconfig.Member{TokenLabel: "alpha"}
+	now := hsmconfig.HSM{TokenLabel: "alpha"}
 	now.Replacement = protocol.AnySerial
 	for label, want := range map[string]string{"": "", "alpha": protocol.AnySerial} {
-		if got := reread(hsmconfig.Member{TokenLabel: label}, now).Replacement; got != want {
+		if got := reread(hsmconfig.HSM{TokenLabel: label}, now).Replacement; got != want {
 			t.Errorf("started with label %q: replacement %q, want %q", label, got, want)
 		}
 	}

@@ -77,7 +77,7 @@ type remoteChild struct {
 
 // startRemote has the signer's service start a process, and returns it with the server's end of its socket.
 func startRemote(command string, m Launcher, pins protocol.PINs, keeper child) (*remoteChild, *net.UnixConn, error) {
-	q := protocol.ServiceRequest{Member: m.Name, Backup: m.Backup, Command: command, PINs: pins}
+	q := protocol.ServiceRequest{HSM: m.Name, Backup: m.Backup, Command: command, PINs: pins}
 	if keeper != nil {
 		q.Keeper = keeper.Pid()
 	}

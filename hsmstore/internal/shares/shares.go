@@ -27,17 +27,17 @@ import (
 
 // Collector keeps the list of ceremonies that wait for officers, and passes their shares on.
 type Collector struct {
-	ledger   *audit.Ledger
-	log      *slog.Logger
-	mandates *approvalcheck.Source
+	ledger    *audit.Ledger
+	log       *slog.Logger
+	approvals *approvalcheck.Source
 
 	stored      Store // nil: no PIN is split
 	collections collections
 }
 
 // NewCollector returns a collector. stored is nil if no PIN is split.
-func NewCollector(ledger *audit.Ledger, log *slog.Logger, mandates *approvalcheck.Source, stored Store) *Collector {
-	return &Collector{ledger: ledger, log: log, mandates: mandates, stored: stored}
+func NewCollector(ledger *audit.Ledger, log *slog.Logger, approvals *approvalcheck.Source, stored Store) *Collector {
+	return &Collector{ledger: ledger, log: log, approvals: approvals, stored: stored}
 }
 
 // HasStore reports whether shares can be stored.
@@ -45,13 +45,13 @@ func (sc *Collector) HasStore() bool { return sc.stored != nil }
 
 // Store reads the sets of an HSM. next is a set whose PIN may have come into force just before a crash. Both may be nil.
 type Store interface {
-	Shares(ctx context.Context, member string, of protocol.PINOf) (current, next *protocol.ShareSet, err error)
+	Shares(ctx context.Context, hsm string, of protocol.PINOf) (current, next *protocol.ShareSet, err error)
 }
 
 // Collection is a ceremony that waits for officers: for shares, or for the vendor's quorum at the device.
 type Collection struct {
 	ID      string              `json:"id"`
-	Member  string              `json:"member"`
+	HSM     string              `json:"member"`
 	Key     []byte              `json:"key"` // SPKI of the ceremony process
 	Sets    []protocol.ShareSet `json:"sets"`
 	Have    []string            `json:"have"` // officers whose shares have arrived
@@ -99,7 +99,7 @@ type collection struct {
 
 // Collect has a ceremony process recover a PIN from officers' shares, log in and change the PIN at once. It is the SO PIN, or
 // the user PIN for an activation.
-func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *process.Ceremony, wanted *Activation) error {
+func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.HSM, p *process.Ceremony, wanted *Activation) error {
 	of := protocol.PINOfSO
 	if wanted != nil {
 		of = protocol.PINOfUser
@@ -128,7 +128,7 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	}
 
 	c := &collection{
-		Collection: Collection{ID: rand.Text(), Member: cfg.Name, Sets: sets, Have: []string{}, Expires: time.Now().Add(shareTimeout)},
+		Collection: Collection{ID: rand.Text(), HSM: cfg.Name, Sets: sets, Have: []string{}, Expires: time.Now().Add(shareTimeout)},
 		proc:       p,
 		full:       make(chan struct{}),
 		dead:       make(chan struct{}),
@@ -197,24 +197,24 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 }
 
 // RotatePIN gives the HSM a new PIN, split among the current officers.
-func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ceremony, of protocol.PINOf, threshold int) error {
-	rosters, err := sc.mandates.History(ctx)
+func (sc *Collector) RotatePIN(ctx context.Context, hsm string, p *process.Ceremony, of protocol.PINOf, threshold int) error {
+	userLists, err := sc.approvals.History(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the officers who hold shares: %w", err)
 	}
 
-	roster := rosters.Current()
+	userList := userLists.Current()
 	if of == protocol.PINOfUser { // the quorum may have risen since the last split
-		threshold = max(threshold, protocol.MinShares(roster))
+		threshold = max(threshold, protocol.MinShares(userList))
 	}
 
 	var set protocol.ShareSet
 	if err := p.Do(ctx, protocol.CmdNewShares, protocol.NewShares{
 		Of:        of,
-		Member:    member,
-		Officers:  roster.ShareHolders(),
+		HSM:       hsm,
+		Officers:  userList.ShareHolders(),
 		Threshold: threshold,
-		Roster:    roster,
+		UserList:  userList,
 	}, &set); err != nil {
 		return err
 	}
@@ -222,29 +222,29 @@ func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ce
 	// The new shares must be durable before the token's PIN changes, or a crash would lose the PIN for good. They become the
 	// current set only afterwards. A crash in between leaves both sets, and the next ceremony tries both.
 	if err := sc.ledger.Write(ctx, record.PutShares{Set: set}); err != nil {
-		return fmt.Errorf("storing the new shares of HSM %s: %w", member, err)
+		return fmt.Errorf("storing the new shares of HSM %s: %w", hsm, err)
 	}
 	if err := p.Do(ctx, protocol.CmdRotate, struct{}{}, &struct{}{}); err != nil {
 		return err
 	}
 
-	return sc.recordShares(ctx, member, set)
+	return sc.recordShares(ctx, hsm, set)
 }
 
 // recordShares records which set of shares is in force.
-func (sc *Collector) recordShares(ctx context.Context, member string, set protocol.ShareSet) error {
+func (sc *Collector) recordShares(ctx context.Context, hsm string, set protocol.ShareSet) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, set.Of.String()+" changed and split")
-	f.Text(audit.TagMember, member)
+	f.Text(audit.TagHSM, hsm)
 	f.Text(audit.TagSerialNumber, set.Serial)
 
 	b, err := json.Marshal(set)
 	if err != nil {
-		return fmt.Errorf("encoding the new shares of HSM %s: %w", member, err)
+		return fmt.Errorf("encoding the new shares of HSM %s: %w", hsm, err)
 	}
 	f.Hash(audit.TagSubject, sha256.Sum256(b))
-	if _, err := sc.ledger.Append(ctx, audit.Event(audit.OpMemberState, f), record.PutShares{Set: set, Current: true}); err != nil {
-		return fmt.Errorf("recording the new shares of HSM %s: %w", member, err)
+	if _, err := sc.ledger.Append(ctx, audit.Event(audit.OpHSMState, f), record.PutShares{Set: set, Current: true}); err != nil {
+		return fmt.Errorf("recording the new shares of HSM %s: %w", hsm, err)
 	}
 
 	return nil
@@ -272,14 +272,14 @@ func (c *collections) remove(one *collection) {
 
 // WaitAtDevice puts a ceremony that waits for the vendor's quorum on the list of [Collector.Collecting] and notifies the officers. done
 // removes it from the list.
-func (sc *Collector) WaitAtDevice(member, token string) (done func()) {
-	sc.log.Warn("HSM "+member+" waits for the vendor's quorum at the device (token "+token+")", "member", member,
+func (sc *Collector) WaitAtDevice(hsm, token string) (done func()) {
+	sc.log.Warn("HSM "+hsm+" waits for the vendor's quorum at the device (token "+token+")", "member", hsm,
 		"at_most", process.DeviceTimeout)
 
 	one := &collection{
 		Collection: Collection{
 			ID:      rand.Text(),
-			Member:  member,
+			HSM:     hsm,
 			Device:  true,
 			Token:   token,
 			Key:     []byte{},
@@ -314,14 +314,14 @@ func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []by
 	c := sc.collections.open[id]
 	sc.collections.mu.Unlock()
 	if c == nil || c.Device {
-		return fmt.Errorf("%w: no ceremony %q is waiting for shares; list them: chancery hsm share", record.ErrNoMember, audit.Text(id, 64))
+		return fmt.Errorf("%w: no ceremony %q is waiting for shares; list them: chancery hsm share", record.ErrNoHSM, audit.Text(id, 64))
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if c.combined {
-		return fmt.Errorf("%w: ceremony %q already has its shares", record.ErrNoMember, audit.Text(id, 64))
+		return fmt.Errorf("%w: ceremony %q already has its shares", record.ErrNoHSM, audit.Text(id, 64))
 	}
 
 	var v protocol.ShareVerdict

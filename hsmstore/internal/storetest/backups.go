@@ -11,10 +11,10 @@ import (
 )
 
 // WithBackups returns a cluster whose configuration names backup HSMs; a test may change the map.
-func WithBackups(t *testing.T, names ...string) (c *Cluster, tokens map[string]hsmstore.MemberConfig) {
+func WithBackups(t *testing.T, names ...string) (c *Cluster, tokens map[string]hsmstore.HSMConfig) {
 	t.Helper()
 
-	tokens = map[string]hsmstore.MemberConfig{}
+	tokens = map[string]hsmstore.HSMConfig{}
 	c = Copy(t)
 	for _, n := range names {
 		tokens[n] = c.NewToken(t, n)
@@ -22,11 +22,11 @@ func WithBackups(t *testing.T, names ...string) (c *Cluster, tokens map[string]h
 
 	c.Start(t, func(cfg *hsmstore.Config) {
 		cfg.Backup = c.DB
-		cfg.BackupToken = func(name string) (hsmstore.MemberConfig, error) {
+		cfg.BackupToken = func(name string) (hsmstore.HSMConfig, error) {
 			if m, ok := tokens[name]; ok {
 				return m, nil
 			}
-			return hsmstore.MemberConfig{}, fmt.Errorf("%w: hsm.backups has no %s", hsmstore.ErrUnavailable, name)
+			return hsmstore.HSMConfig{}, fmt.Errorf("%w: hsm.backups has no %s", hsmstore.ErrUnavailable, name)
 		}
 
 		cfg.Backups = func(id hsmstore.KeyID) (out []string) {
@@ -44,7 +44,7 @@ func WithBackups(t *testing.T, names ...string) (c *Cluster, tokens map[string]h
 }
 
 // Designate makes a token a backup recipient.
-func (c *Cluster) Designate(t *testing.T, m hsmstore.MemberConfig) hsmstore.RecipientRecord {
+func (c *Cluster) Designate(t *testing.T, m hsmstore.HSMConfig) hsmstore.RecipientRecord {
 	t.Helper()
 	cand, err := c.Store.Backups.InspectRecipient(t.Context(), m)
 	if err != nil {

@@ -26,12 +26,12 @@ func RemoveTemplate() { _ = os.RemoveAll(templateDir) }
 
 // Cluster is a store with two SoftHSM tokens, an audit log and the keys of a small CA.
 type Cluster struct {
-	Dir     string
-	Members []hsmstore.MemberConfig
-	DB      *Memory
-	Ledger  *audit.Ledger
-	Store   *hsmstore.Store
-	Log     *LogBuffer
+	Dir    string
+	HSMs   []hsmstore.HSMConfig
+	DB     *Memory
+	Ledger *audit.Ledger
+	Store  *hsmstore.Store
+	Log    *LogBuffer
 }
 
 // Empty returns a cluster without HSMs or entries.
@@ -75,7 +75,7 @@ var template = sync.OnceValues(func() (*Cluster, error) {
 		if err := softhsm.InitToken(ctx, m, m.TokenLabel); err != nil {
 			return nil, err
 		}
-		c.Members = append(c.Members, m)
+		c.HSMs = append(c.HSMs, m)
 	}
 
 	stop, err := c.Open(ctx)
@@ -108,7 +108,7 @@ func (c *Cluster) Open(ctx context.Context, change ...func(*hsmstore.Config)) (s
 	run, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = c.Ledger.Run(run) }()
-	cfg := hsmstore.Config{Members: c.Members, Ledger: c.Ledger, Keys: c.DB.Keys(), Enrolled: c.DB.Members(), Log: log}
+	cfg := hsmstore.Config{HSMs: c.HSMs, Ledger: c.Ledger, Keys: c.DB.Keys(), Enrolled: c.DB.HSMs(), Log: log}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -149,7 +149,7 @@ func Copy(t testing.TB) *Cluster {
 	}
 
 	c := Empty(t.TempDir())
-	for _, m := range from.Members {
+	for _, m := range from.HSMs {
 		to := filepath.Join(c.Dir, "hsm", m.Name)
 		if err := os.CopyFS(to, os.DirFS(filepath.Join(from.Dir, "hsm", m.Name))); err != nil {
 			t.Fatal(err)
@@ -170,20 +170,20 @@ func Copy(t testing.TB) *Cluster {
 			}
 		}
 
-		c.Members = append(c.Members, Layout(c.Dir, m.Name))
+		c.HSMs = append(c.HSMs, Layout(c.Dir, m.Name))
 	}
 
 	from.DB.Mu.Lock()
 	c.DB.StoredHead = from.DB.StoredHead
 	c.DB.StoredLeaves = append([][]byte(nil), from.DB.StoredLeaves...)
-	c.DB.Applied = append([]audit.Projection(nil), from.DB.Applied...)
+	c.DB.Applied = append([]audit.RowChange(nil), from.DB.Applied...)
 	from.DB.Mu.Unlock()
 	return c
 }
 
 // Layout returns the configuration of an HSM that is laid out already.
-func Layout(dir, member string) hsmstore.MemberConfig {
-	m, err := softhsm.WriteConfig(dir, member)
+func Layout(dir, hsm string) hsmstore.HSMConfig {
+	m, err := softhsm.WriteConfig(dir, hsm)
 	must(err)
 	return m
 }
@@ -199,7 +199,7 @@ func (c *Cluster) Key(t testing.TB, name string) *hsmstore.Key {
 }
 
 // NewToken makes an HSM with an empty token.
-func (c *Cluster) NewToken(t testing.TB, name string) hsmstore.MemberConfig {
+func (c *Cluster) NewToken(t testing.TB, name string) hsmstore.HSMConfig {
 	t.Helper()
 	m := Layout(c.Dir, name)
 	if err := softhsm.InitToken(context.Background(), m, m.TokenLabel); err != nil {

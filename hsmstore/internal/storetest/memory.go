@@ -19,11 +19,11 @@ type Memory struct {
 	Mu               sync.Mutex // guards all fields
 	StoredHead       audit.Head
 	StoredLeaves     [][]byte
-	Applied          []audit.Projection
-	ForgedRecipients []hsmstore.RecipientRecord   // if not nil: what the database was made to say
-	Lose             bool                         // the next Update is committed and reported as failed
-	Refuse           func(audit.Projection) error // if not nil: asked about each row change
-	TilesErr         error                        // if not nil: why no tile can be read, as when the archive is unavailable
+	Applied          []audit.RowChange
+	ForgedRecipients []hsmstore.RecipientRecord  // if not nil: what the database was made to say
+	Lose             bool                        // the next Update is committed and reported as failed
+	Refuse           func(audit.RowChange) error // if not nil: asked about each row change
+	TilesErr         error                       // if not nil: why no tile can be read, as when the archive is unavailable
 
 	open   map[uint64]audit.StoredLeaf
 	closed map[uint64]audit.Kind
@@ -83,8 +83,8 @@ func (m *Memory) PutCheckpoint(context.Context, uint64, string, string) error { 
 // LastCheckpoint implements [audit.Storage].
 func (m *Memory) LastCheckpoint(context.Context) (string, error) { return "", audit.ErrNotFound }
 
-// RosterRows implements [audit.Storage].
-func (m *Memory) RosterRows(context.Context) ([]audit.RosterRow, error) { return nil, nil }
+// UserListRows implements [audit.Storage].
+func (m *Memory) UserListRows(context.Context) ([]audit.UserListRow, error) { return nil, nil }
 
 // Recoveries implements [audit.Storage].
 func (m *Memory) Recoveries(context.Context) ([]uint64, error) { return nil, nil }
@@ -152,7 +152,7 @@ type memoryTx struct {
 	m       *Memory
 	head    audit.Head
 	leaves  []audit.StoredLeaf
-	applied []audit.Projection
+	applied []audit.RowChange
 }
 
 func (t *memoryTx) Head() (audit.Head, error) { return t.head, nil }
@@ -168,19 +168,19 @@ func (t *memoryTx) Item(fn func() error) error {
 	return err
 }
 
-// Members returns the HSM records as a database would hold them.
-func (m *Memory) Members() (out []hsmstore.MemberRecord) {
+// HSMs returns the HSM records as a database would hold them.
+func (m *Memory) HSMs() (out []hsmstore.HSMRecord) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 
 	for _, p := range m.Applied {
 		switch p := p.(type) {
-		case record.PutMember:
-			out = slices.DeleteFunc(out, func(r hsmstore.MemberRecord) bool { return r.Name == p.Name })
-			out = append(out, p.MemberRecord)
+		case record.PutHSM:
+			out = slices.DeleteFunc(out, func(r hsmstore.HSMRecord) bool { return r.Name == p.Name })
+			out = append(out, p.HSMRecord)
 		case record.SetStanding:
 			for i := range out {
-				if out[i].Name == p.Member {
+				if out[i].Name == p.HSM {
 					out[i].Standing = p.To
 				}
 			}
@@ -193,16 +193,16 @@ func (m *Memory) Members() (out []hsmstore.MemberRecord) {
 // Conflict is a row change that never fits.
 type Conflict struct{}
 
-// Projection implements [audit.Projection].
-func (Conflict) Projection() {}
+// RowChange implements [audit.RowChange].
+func (Conflict) RowChange() {}
 
 // Note is a row change of a caller.
 type Note struct{ Text string }
 
-// Projection implements [audit.Projection].
-func (Note) Projection() {}
+// RowChange implements [audit.RowChange].
+func (Note) RowChange() {}
 
-func (t *memoryTx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
+func (t *memoryTx) Apply(p audit.RowChange, at *audit.StoredLeaf) error {
 	if k, ok := p.(record.PutKey); ok {
 		k.CreationEntry = at.Index
 		p = k

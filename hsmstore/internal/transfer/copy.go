@@ -41,7 +41,7 @@ type Source struct {
 }
 
 // OpenSource starts the sending side on an HSM; End must be called.
-func OpenSource(ctx context.Context, from process.Launcher, serial string, auth protocol.Mandate) (*Source, error) {
+func OpenSource(ctx context.Context, from process.Launcher, serial string, auth protocol.Approval) (*Source, error) {
 	proc, err := process.StartCeremony(ctx, from, serial, auth, true)
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (p *Copier) cacheWay(key string, w int) {
 }
 
 // Copy copies keys from a source that is ready to the token with that serial number, and reports each copy.
-func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher, serial string, auth protocol.Mandate,
+func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher, serial string, auth protocol.Approval,
 	keys []protocol.KeyObject,
 	report func(key protocol.KeyObject, mechanism string, made protocol.CreatedKey) error,
 ) error {
@@ -247,6 +247,6 @@ func (p *Copier) chooseWay(ctx context.Context, src, dst *process.Ceremony, targ
 		p.cacheWay(pair, v.Way)
 	}
 
-	p.log.Info("wrapping method selected using a throwaway key", "from", src.Member, "to", dst.Member, "way", protocol.Ways[v.Way].Name)
+	p.log.Info("wrapping method selected using a throwaway key", "from", src.HSM, "to", dst.HSM, "way", protocol.Ways[v.Way].Name)
 	return v.Way, nil
 }

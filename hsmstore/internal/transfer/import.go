@@ -17,12 +17,12 @@ import (
 // ImportPair is the public side of the one-time wrapping key of an import.
 type ImportPair struct {
 	protocol.ImportPair
-	member  string
+	hsm     string
 	modulus int // bytes
 }
 
 // NewImportPair has the ceremony process of an HSM generate the wrapping key.
-func NewImportPair(ctx context.Context, proc *process.Ceremony, member string) (ImportPair, error) {
+func NewImportPair(ctx context.Context, proc *process.Ceremony, hsm string) (ImportPair, error) {
 	var pair protocol.ImportPair
 	if err := proc.Do(ctx, protocol.CmdImportPair, struct{}{}, &pair); err != nil {
 		return ImportPair{}, err
@@ -30,22 +30,22 @@ func NewImportPair(ctx context.Context, proc *process.Ceremony, member string) (
 
 	pub, err := x509.ParsePKIXPublicKey(pair.SPKI)
 	if err != nil {
-		return ImportPair{}, fmt.Errorf("wrapping key of HSM %s: %w", member, err)
+		return ImportPair{}, fmt.Errorf("wrapping key of HSM %s: %w", hsm, err)
 	}
 
 	key, ok := pub.(*rsa.PublicKey)
 	if !ok || key.N.BitLen() < protocol.ImportBits {
-		return ImportPair{}, fmt.Errorf("wrapping key of HSM %s is not an RSA key of %d bits", member, protocol.ImportBits)
+		return ImportPair{}, fmt.Errorf("wrapping key of HSM %s is not an RSA key of %d bits", hsm, protocol.ImportBits)
 	}
 
-	return ImportPair{ImportPair: pair, member: member, modulus: key.Size()}, nil
+	return ImportPair{ImportPair: pair, hsm: hsm, modulus: key.Size()}, nil
 }
 
 // CheckBlob refuses a mechanism that the HSM lacks or that does not suit the key, and a blob of the wrong length.
 func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mechanism string, blob []byte) error {
 	if !slices.Contains(p.Mechanisms, mechanism) {
 		return fmt.Errorf("key %q: mechanism %q cannot be unwrapped on HSM %s; allowed: %s",
-			key, mechanism, p.member, strings.Join(p.Mechanisms, ", "))
+			key, mechanism, p.hsm, strings.Join(p.Mechanisms, ", "))
 	}
 
 	_, isRSA := pub.(*rsa.PublicKey)

@@ -81,7 +81,7 @@ var parsers = map[base.Purpose]func(*Binding, []byte) (Parsed, error){
 	base.PurposeSecret:     parseSecret,
 	base.PurposeOpenPGP:    parseOpenPGP,
 	base.PurposeDigest:     parseDigest,
-	base.PurposeSealing:    parseSeal,
+	base.PurposeEncryption: parseSeal,
 	base.PurposeDecrypt:    parseDecrypt,
 	base.PurposeEnvelope:   parseEnvelope,
 	base.PurposeSSHUser:    parseSSH(ssh.UserCert),

@@ -58,7 +58,7 @@ func isSealContext(b []byte) bool {
 // nonce, which are a time and keep the index of uses in order, and 12 bytes of the hash, which tell apart the ciphertexts of that second.
 func Subject(purpose base.Purpose, message []byte) []byte {
 	sum := sha256.Sum256(message)
-	if at := len(sealHead) + 1; purpose == base.PurposeSealing && len(message) >= at+4 {
+	if at := len(sealHead) + 1; purpose == base.PurposeEncryption && len(message) >= at+4 {
 		return slices.Concat(message[at:at+4], sum[:12])
 	}
 	return sum[:]

@@ -56,7 +56,7 @@ func TestSecretKeyDerivesOnlyLabelledSecrets(t *testing.T) {
 
 func TestEncryptionKeyDerivesOnlyMessageKeys(t *testing.T) {
 	const reason = "the input of a key derivation is expected"
-	checkParts(t, audit.PurposeSealing, concat, []string{sealHead, "\x01", strings.Repeat("n", 20), sealTail}, map[string]replacement{
+	checkParts(t, audit.PurposeEncryption, concat, []string{sealHead, "\x01", strings.Repeat("n", 20), sealTail}, map[string]replacement{
 		"no label":     {0, "", reason},
 		"other domain": {1, "\x03", reason},
 		"short nonce":  {2, "n", reason},

@@ -93,7 +93,7 @@ func parse(b []byte) (r Record, ok bool) {
 func (r Record) Clean() bool { return r.Rejected == 0 && r.Unanswered == 0 }
 
 // Withheld returns why the PIN must not be tried, or nil. count is what the token reports now. The error wraps [protocol.ErrPIN].
-func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.PINCount) error {
+func (r Record) Withheld(hsm string, pin protocol.PINSource, count protocol.PINCount) error {
 	rewritten := !pin.Written.IsZero() && !pin.Written.Equal(r.Written)
 
 	// After a rejection, the PIN gets another try only if its file has changed. After an interrupted login, the token's own flag
@@ -109,7 +109,7 @@ func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.P
 	}
 
 	return protocol.Faultf(protocol.ExitPIN, "%w: %w; once the PIN is right, store it under a new name, or run chancery hsm retry-pin %s",
-		protocol.ErrPIN, why, member)
+		protocol.ErrPIN, why, hsm)
 }
 
 // Try calls login, and records its outcome. A failure that wraps [protocol.ErrPIN] counts as a rejection.

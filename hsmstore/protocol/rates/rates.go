@@ -42,16 +42,16 @@ type Counts struct {
 	records map[[sha256.Size]byte]record
 }
 
-func path(folder protocol.SignerFolder, member string) string {
-	return filepath.Join(folder.Journals(), "rates-"+member)
+func path(folder protocol.SignerFolder, hsm string) string {
+	return filepath.Join(folder.Journals(), "rates-"+hsm)
 }
 
 // Open opens the counts of an HSM, and creates their file if it is missing.
-func Open(folder protocol.SignerFolder, member string) (*Counts, error) {
-	if err := protocol.Share(path(folder, member)); err != nil {
+func Open(folder protocol.SignerFolder, hsm string) (*Counts, error) {
+	if err := protocol.Share(path(folder, hsm)); err != nil {
 		return nil, fmt.Errorf("creating the counts of the signing limits: %w", err)
 	}
-	file, err := os.OpenFile(path(folder, member), os.O_RDWR, 0)
+	file, err := os.OpenFile(path(folder, hsm), os.O_RDWR, 0)
 	if err != nil {
 		return nil, fmt.Errorf("opening the counts of the signing limits: %w", err)
 	}
@@ -127,8 +127,8 @@ type Snapshot struct {
 }
 
 // Read returns the counts of an HSM. They are all 0 if the file cannot be read, as before the HSM's first use.
-func Read(folder protocol.SignerFolder, member string) Snapshot {
-	data, _ := os.ReadFile(path(folder, member))
+func Read(folder protocol.SignerFolder, hsm string) Snapshot {
+	data, _ := os.ReadFile(path(folder, hsm))
 	return Snapshot{parse(data)}
 }
 

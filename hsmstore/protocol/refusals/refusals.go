@@ -34,7 +34,7 @@ type Record struct {
 // Refusal is one request that the signer did not carry out.
 type Refusal struct {
 	Time   time.Time `json:"time"`
-	Member string    `json:"member,omitempty"`
+	HSM    string    `json:"member,omitempty"`
 	Reason string    `json:"reason"`
 }
 
@@ -85,14 +85,14 @@ func readListed(folder protocol.SignerFolder) (r Record, err error) {
 
 // Report records a refusal, and writes it to standard error, which is the signer's log. A refusal that is only counted is logged at every
 // power of two, so that a flood cannot push the other messages out of the log.
-func Report(folder protocol.SignerFolder, member, reason string) {
-	one := Refusal{Time: time.Now().UTC(), Member: plaintext.Normalize(member, 64), Reason: plaintext.Normalize(reason, maxReason)}
+func Report(folder protocol.SignerFolder, hsm, reason string) {
+	one := Refusal{Time: time.Now().UTC(), HSM: plaintext.Normalize(hsm, 64), Reason: plaintext.Normalize(reason, maxReason)}
 	count, listed, err := add(folder, one)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "ALARM: a refusal could not be recorded: %v\n", errors.Join(err, os.Truncate(lostMark(folder), 1)))
 	}
 	if powerOfTwo := count&(count-1) == 0; listed || powerOfTwo {
-		fmt.Fprintf(os.Stderr, "ALARM: the signer refused the server: hsm=%q reason=%q count=%d\n", one.Member, one.Reason, count)
+		fmt.Fprintf(os.Stderr, "ALARM: the signer refused the server: hsm=%q reason=%q count=%d\n", one.HSM, one.Reason, count)
 	}
 }
 
@@ -110,7 +110,7 @@ func add(folder protocol.SignerFolder, one Refusal) (count uint64, listed bool, 
 
 	r.Count++
 	r.Last = one.Time
-	repeated := slices.ContainsFunc(r.Listed, func(old Refusal) bool { return old.Member == one.Member && old.Reason == one.Reason })
+	repeated := slices.ContainsFunc(r.Listed, func(old Refusal) bool { return old.HSM == one.HSM && old.Reason == one.Reason })
 	listed = !repeated && len(r.Listed) < maxListed
 	if listed {
 		r.Listed = append(r.Listed, one)

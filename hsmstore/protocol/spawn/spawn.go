@@ -24,7 +24,7 @@ import (
 // Order says which process to start.
 type Order struct {
 	Command string // protocol.WorkerCommand, CeremonyCommand or DoctorCommand
-	Member  hsmconfig.Member
+	HSM     hsmconfig.HSM
 	PINs    protocol.PINs
 	Keeper  *Child          // lends the user PIN of an offline HSM; may be nil
 	Guard   *protocol.Guard // nil unless the process is for the server of an installation with a signer
@@ -33,8 +33,8 @@ type Order struct {
 
 // Child is a running process.
 type Child struct {
-	cmd    *exec.Cmd
-	member hsmconfig.Member
+	cmd *exec.Cmd
+	hsm hsmconfig.HSM
 
 	lendingMu sync.Mutex    // a keeper lends its PIN to one process at a time
 	lending   *net.UnixConn // nil unless it is a ceremony
@@ -57,7 +57,7 @@ func Start(o Order) (_ *Child, peer *os.File, err error) {
 	}
 	defer theirs.Close()
 
-	c := &Child{member: o.Member}
+	c := &Child{hsm: o.HSM}
 	var lending *os.File
 	if o.Command == protocol.CeremonyCommand {
 		if c.lending, lending, err = lendingPair(); err != nil {
@@ -68,11 +68,11 @@ func Start(o Order) (_ *Child, peer *os.File, err error) {
 	}
 
 	// Finding the program runs it. An operator's command must not do that as the server's user, whom an intruder could trace.
-	_ = o.Member.Signer.AsItsUser(func() error {
-		c.cmd = command(program(), o.Command, o.Member.Name)
+	_ = o.HSM.Signer.AsItsUser(func() error {
+		c.cmd = command(program(), o.Command, o.HSM.Name)
 		return nil
 	})
-	c.cmd.Env = append(childEnv(), o.Member.Env...)
+	c.cmd.Env = append(childEnv(), o.HSM.Env...)
 	c.cmd.ExtraFiles[protocol.ChildSocket-firstExtraFile] = theirs
 	c.cmd.ExtraFiles[protocol.ChildSecrets-firstExtraFile] = secrets
 	c.cmd.ExtraFiles[protocol.ChildLending-firstExtraFile] = lending
@@ -83,7 +83,7 @@ func Start(o Order) (_ *Child, peer *os.File, err error) {
 		c.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	}
 
-	if err := o.Member.Signer.AsItsUser(c.cmd.Start); err != nil {
+	if err := o.HSM.Signer.AsItsUser(c.cmd.Start); err != nil {
 		ours.Close()
 		c.closeLending()
 		return nil, nil, fmt.Errorf("starting %s: %w", o.Command, err)
@@ -105,10 +105,10 @@ func secretsPipe(o Order) (*os.File, error) {
 	}
 	text, err := json.Marshal(setup)
 	if err != nil {
-		return nil, fmt.Errorf("encoding the configuration of HSM %s: %w", o.Member.Name, err)
+		return nil, fmt.Errorf("encoding the configuration of HSM %s: %w", o.HSM.Name, err)
 	}
 	if len(text) > maxSetup {
-		return nil, fmt.Errorf("the configuration and the profile of HSM %s have more than %d bytes", o.Member.Name, maxSetup)
+		return nil, fmt.Errorf("the configuration and the profile of HSM %s have more than %d bytes", o.HSM.Name, maxSetup)
 	}
 	if longest := max(len(soPIN), len(userPIN)); longest > maxPIN {
 		return nil, fmt.Errorf("%w: a PIN of %d bytes", protocol.ErrPIN, longest)
@@ -141,17 +141,17 @@ func secretsPipe(o Order) (*os.File, error) {
 
 // prepare returns the setup of a new process, and reads the PINs that it is to get.
 func prepare(o Order) (setup protocol.Setup, soPIN, userPIN string, err error) {
-	setup = o.Member.Setup()
+	setup = o.HSM.Setup()
 	setup.Guard = o.Guard
 
 	if o.PINs.SO {
-		if soPIN, setup.SOPIN, err = o.Member.ReadPIN(protocol.PINOfSO); err != nil {
-			return setup, "", "", fmt.Errorf("getting the SO PIN of HSM %s: %w", o.Member.Name, err)
+		if soPIN, setup.SOPIN, err = o.HSM.ReadPIN(protocol.PINOfSO); err != nil {
+			return setup, "", "", fmt.Errorf("getting the SO PIN of HSM %s: %w", o.HSM.Name, err)
 		}
 	}
 	if o.PINs.User && o.Keeper == nil {
-		if userPIN, setup.UserPIN, err = o.Member.ReadPIN(protocol.PINOfUser); err != nil {
-			return setup, "", "", fmt.Errorf("getting the PIN of HSM %s: %w", o.Member.Name, err)
+		if userPIN, setup.UserPIN, err = o.HSM.ReadPIN(protocol.PINOfUser); err != nil {
+			return setup, "", "", fmt.Errorf("getting the PIN of HSM %s: %w", o.HSM.Name, err)
 		}
 	}
 	return setup, soPIN, userPIN, nil
@@ -220,7 +220,7 @@ func (c *Child) closeLending() {
 func (c *Child) Pid() int { return c.cmd.Process.Pid }
 
 // Kill kills the process, unless it has exited. It can still exist for a moment when this returns.
-func (c *Child) Kill() { _ = c.member.Signer.AsItsUser(c.cmd.Process.Kill) }
+func (c *Child) Kill() { _ = c.hsm.Signer.AsItsUser(c.cmd.Process.Kill) }
 
 // Terminate asks a guarded process to end, as if its socket had closed.
 func (c *Child) Terminate() { _ = c.cmd.Process.Signal(syscall.SIGTERM) }

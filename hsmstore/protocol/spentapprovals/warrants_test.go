@@ -69,18 +69,18 @@ func TestOwnKeysAreRemembered(t *testing.T) {
 	expect.Equal(t, "whether another key is known", known, false)
 }
 
-func FuzzSignWarranted(f *testing.F) {
+func FuzzSignApproved(f *testing.F) {
 	f.Add([]byte("{}"), []byte("message"))
-	f.Fuzz(func(t *testing.T, warrant, message []byte) {
-		protocol.ParseSignWarranted(message)
+	f.Fuzz(func(t *testing.T, signedApproval, message []byte) {
+		protocol.ParseSignApproved(message)
 
-		sent := protocol.SignWarrantedFrame(1, warrant, protocol.SignFrame(1, protocol.KeyID{}, 5, message))
+		sent := protocol.SignApprovedFrame(1, signedApproval, protocol.SignFrame(1, protocol.KeyID{}, 5, message))
 		frame, err := protocol.ReadFrame(bufio.NewReader(bytes.NewReader(sent)))
 		expect.Outcome(t, "ReadFrame", err, "")
 
-		gotWarrant, request := protocol.ParseSignWarranted(frame.Payload)
+		gotSignedApproval, request := protocol.ParseSignApproved(frame.Payload)
 		_, _, gotMessage, _ := protocol.ParseSignRequest(request)
-		expect.Equal(t, "the warrant", string(gotWarrant), string(warrant))
+		expect.Equal(t, "the warrant", string(gotSignedApproval), string(signedApproval))
 		expect.Equal(t, "the message", string(gotMessage), string(message))
 	})
 }

@@ -42,25 +42,25 @@ import (
 // Account is the state that a token's state log had when it was read. [Account.Append] does not update it.
 type Account struct {
 	path         string
-	Roster       string                       // hex digest of the newest user list that the state log knows
+	UserList     string                       // hex digest of the newest user list that the state log knows
 	Tenure       quorum.Tenure                // that user list, with the earlier user lists whose requests still count
-	rosters      [][32]byte                   // all user lists that the state log knows, oldest first
+	userLists    [][32]byte                   // all user lists that the state log knows, oldest first
 	Sealed       bool                         // genesis is over
 	Retired      bool                         // the officers have retired the cluster
 	Split        map[protocol.PINOf]ShareSets // the sets of shares of each PIN
 	Active       bool                         // officers have activated the offline HSM, and the end is not recorded
-	spent        map[string]warrantUse        // by the signed approval's nonce
+	spent        map[string]signedApprovalUse // by the signed approval's nonce
 	Random       map[string]bool              // SHA-256 of what the token's random source gave at each start
 	LastRecovery Recovery
 	Recoveries   map[string]bool   // nonces of all recoveries
 	Role         string            // the role that the token is bound to, or ""
 	Bound        map[string]string // the digest of each key's binding, by SHA-256 of its SPKI
 
-	Ledger      string          // in a signer's state log: the ID of its audit log, in hex
-	HasCeilings bool            // in a signer's state log: the signer has been given signing limits, even if their file is lost
-	resolved    map[string]bool // by the resolution's nonce
-	approved    map[string]bool
-	used        map[string]bool
+	Ledger           string          // in a signer's state log: the ID of its audit log, in hex
+	HasSigningLimits bool            // in a signer's state log: the signer has been given signing limits, even if their file is lost
+	resolved         map[string]bool // by the resolution's nonce
+	approved         map[string]bool
+	used             map[string]bool
 
 	recovered []Recovery // all of them, oldest first
 }
@@ -71,7 +71,7 @@ type ShareSets struct {
 	Drawn   []string // the sets generated after it; after a crash, one of them may be in force instead
 }
 
-type warrantUse struct {
+type signedApprovalUse struct {
 	session string
 	at      time.Time
 }
@@ -80,7 +80,7 @@ type warrantUse struct {
 func Read(path string) (*Account, error) {
 	a := &Account{
 		path:       path,
-		spent:      map[string]warrantUse{},
+		spent:      map[string]signedApprovalUse{},
 		Random:     map[string]bool{},
 		Recoveries: map[string]bool{},
 		Bound:      map[string]string{},
@@ -117,11 +117,11 @@ func (a *Account) applyRecord(f []string) bool {
 	is := func(keyword string, fields int) bool { return len(f) == fields && f[0] == keyword }
 	switch {
 	case is("roster", 2), is("roster", 3):
-		a.applyRoster(f[1], f[len(f)-1])
+		a.applyUserList(f[1], f[len(f)-1])
 	case is("ledger", 2):
 		a.Ledger = f[1]
 	case is("ceilings", 1):
-		a.HasCeilings = true
+		a.HasSigningLimits = true
 	case is("resolved", 2):
 		a.resolved[f[1]] = true
 	case is("approved", 2):
@@ -154,7 +154,7 @@ func (a *Account) applyRecord(f []string) bool {
 		if _, err := fmt.Sscan(f[3], &unix); err != nil {
 			return false
 		}
-		a.spent[f[1]] = warrantUse{f[2], time.Unix(unix, 0)}
+		a.spent[f[1]] = signedApprovalUse{f[2], time.Unix(unix, 0)}
 	default:
 		return false
 	}

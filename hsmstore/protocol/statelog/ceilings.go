@@ -19,35 +19,35 @@ import (
 	"chancery/internal/safefile"
 )
 
-// ceilingsFile has the signing limits of a signer's node, beside its state log. It is replaced as a whole, so a reader sees all of a change
-// or none of it. Its name begins like the names of all files that belong to one audit log, which a restore sets aside.
-const ceilingsFile = "hsm-signer.ceilings"
+// signingLimitsFile has the signing limits of a signer's node, beside its state log. It is replaced as a whole, so a reader sees all of a
+// change or none of it. Its name begins like the names of all files that belong to one audit log, which a restore sets aside.
+const signingLimitsFile = "hsm-signer.ceilings"
 
-// recordCeilings records the signing limits in the terms of a verified resolution.
-func (a *Account) recordCeilings(action string, parameters []byte) error {
+// recordSigningLimits records the signing limits in the terms of a verified resolution.
+func (a *Account) recordSigningLimits(action string, parameters []byte) error {
 	t, err := terms.Of(action, parameters)
 	if err != nil {
 		return fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
 	}
-	return a.changeCeilings(t.Ceilings)
+	return a.changeSigningLimits(t.SigningLimits)
 }
 
-// recordFirstCeilings records the signing limits of a delivery, if it has any. Entry 0 must name them.
-func (a *Account) recordFirstCeilings(d protocol.Delivery) error {
-	if len(d.FirstCeilings) > 0 && !slices.Contains(d.Genesis, quorum.FirstCeilingsAct(d.FirstCeilings.Digest())) {
+// recordFirstSigningLimits records the signing limits of a delivery, if it has any. Entry 0 must name them.
+func (a *Account) recordFirstSigningLimits(d protocol.Delivery) error {
+	if len(d.FirstSigningLimits) > 0 && !slices.Contains(d.Genesis, quorum.FirstSigningLimitsAct(d.FirstSigningLimits.Digest())) {
 		return fmt.Errorf("%w: entry 0 does not name these signing limits", quorum.ErrNotGranted)
 	}
-	return a.changeCeilings(d.FirstCeilings)
+	return a.changeSigningLimits(d.FirstSigningLimits)
 }
 
-// changeCeilings passes over entries that are not newer than the signer's own. So repeating it changes nothing, and neither does an old
-// resolution.
-func (a *Account) changeCeilings(change signlimit.Entries) error {
+// changeSigningLimits passes over entries that are not newer than the signer's own. So repeating it changes nothing, and neither does an
+// old resolution.
+func (a *Account) changeSigningLimits(change signlimit.Entries) error {
 	if len(change) == 0 {
 		return nil
 	}
 
-	c := &Ceilings{path: filepath.Join(filepath.Dir(a.path), ceilingsFile)}
+	c := &SigningLimits{path: filepath.Join(filepath.Dir(a.path), signingLimitsFile)}
 	defer c.Close()
 	now, _, err := c.Current()
 	if err != nil {
@@ -55,7 +55,7 @@ func (a *Account) changeCeilings(change signlimit.Entries) error {
 	}
 
 	// A new file would have the first signing limits or this change, and none of the changes between them.
-	if now == signlimit.Nothing && a.HasCeilings {
+	if now == signlimit.Nothing && a.HasSigningLimits {
 		return fmt.Errorf("%w: %s is lost; stop the signer, move only %s away, and run chancery hsm trust",
 			protocol.ErrSigner, c.path, a.path)
 	}
@@ -68,15 +68,15 @@ func (a *Account) changeCeilings(change signlimit.Entries) error {
 		return fmt.Errorf("writing the signing limits: %w", err)
 	}
 
-	if a.HasCeilings {
+	if a.HasSigningLimits {
 		return nil
 	}
-	a.HasCeilings = true
+	a.HasSigningLimits = true
 	return a.Append("ceilings")
 }
 
-// Ceilings follows the signing limits of a signer. It is safe for concurrent use.
-type Ceilings struct {
+// SigningLimits follows the signing limits of a signer. It is safe for concurrent use.
+type SigningLimits struct {
 	path string
 
 	mu sync.Mutex
@@ -86,13 +86,13 @@ type Ceilings struct {
 	set  *signlimit.Set
 }
 
-// CeilingsOf returns the signing limits in a signer's folder.
-func CeilingsOf(folder protocol.SignerFolder) *Ceilings {
-	return &Ceilings{path: filepath.Join(folder.Journals(), ceilingsFile)}
+// SigningLimitsOf returns the signing limits in a signer's folder.
+func SigningLimitsOf(folder protocol.SignerFolder) *SigningLimits {
+	return &SigningLimits{path: filepath.Join(folder.Journals(), signingLimitsFile)}
 }
 
 // Current returns the signing limits that are in force at this moment, and since when. Until there are any, nothing is allowed.
-func (c *Ceilings) Current() (set *signlimit.Set, since time.Time, err error) {
+func (c *SigningLimits) Current() (set *signlimit.Set, since time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -109,7 +109,7 @@ func (c *Ceilings) Current() (set *signlimit.Set, since time.Time, err error) {
 	return c.set, c.info.ModTime(), nil
 }
 
-func (c *Ceilings) read() error {
+func (c *SigningLimits) read() error {
 	file, err := os.Open(c.path)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (c *Ceilings) read() error {
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}
-	set, err := readCeilings(file)
+	set, err := readSigningLimits(file)
 	if err != nil {
 		return errors.Join(fmt.Errorf("%s: %w", c.path, err), file.Close())
 	}
@@ -131,7 +131,7 @@ func (c *Ceilings) read() error {
 	return nil
 }
 
-func readCeilings(r io.Reader) (*signlimit.Set, error) {
+func readSigningLimits(r io.Reader) (*signlimit.Set, error) {
 	var entries signlimit.Entries
 	if err := json.UnmarshalRead(r, &entries, json.RejectUnknownMembers(true)); err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func readCeilings(r io.Reader) (*signlimit.Set, error) {
 }
 
 // Close releases the file.
-func (c *Ceilings) Close() {
+func (c *SigningLimits) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.file.Close()

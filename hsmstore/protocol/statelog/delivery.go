@@ -44,15 +44,15 @@ func (a *Account) Found(d protocol.Delivery) error {
 		if err := a.Receive(d); err != nil {
 			return err
 		}
-		return a.recordFirstCeilings(d)
+		return a.recordFirstSigningLimits(d)
 	}
 
 	// The operator's ceremonies may have taught the state log a later user list than the first, and it must not go back.
-	learn, err := a.NewRosters(d.RosterChain)
+	learn, err := a.NewUserLists(d.UserListChain)
 	if err != nil {
 		return err
 	}
-	all, err := new(Account).NewRosters(d.RosterChain)
+	all, err := new(Account).NewUserLists(d.UserListChain)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (a *Account) Found(d protocol.Delivery) error {
 	if err := a.recordActs(d.Genesis); err != nil {
 		return err
 	}
-	if err := a.recordFirstCeilings(d); err != nil {
+	if err := a.recordFirstSigningLimits(d); err != nil {
 		return err
 	}
 	for _, tenure := range whole(all) {
@@ -68,7 +68,7 @@ func (a *Account) Found(d protocol.Delivery) error {
 			return err
 		}
 	}
-	if err := a.RecordRosters(learn); err != nil {
+	if err := a.RecordUserLists(learn); err != nil {
 		return err
 	}
 
@@ -82,7 +82,7 @@ func (a *Account) Receive(d protocol.Delivery) error {
 	if err := a.CheckLedger(d.Ledger); err != nil {
 		return err
 	}
-	learn, err := a.NewRosters(d.RosterChain)
+	learn, err := a.NewUserLists(d.UserListChain)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (a *Account) Receive(d protocol.Delivery) error {
 				return err
 			}
 		}
-		if err := a.RecordRosters([]quorum.Tenure{next}); err != nil {
+		if err := a.RecordUserLists([]quorum.Tenure{next}); err != nil {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func whole(tenures []quorum.Tenure) (ends []quorum.Tenure) {
 
 // Unknown returns the resolutions of a delivery that [Account.Receive] would record. So the server sends no more than is news.
 func (a *Account) Unknown(d protocol.Delivery) ([]quorum.Resolution, error) {
-	learn, err := a.NewRosters(d.RosterChain)
+	learn, err := a.NewUserLists(d.UserListChain)
 	if err != nil {
 		return nil, err
 	}
@@ -129,8 +129,8 @@ func (a *Account) Unknown(d protocol.Delivery) ([]quorum.Resolution, error) {
 // unknownOf returns the resolutions that the officers of one tenure have made, and that are not recorded yet.
 func (a *Account) unknownOf(d protocol.Delivery, tenure quorum.Tenure) []quorum.Resolution {
 	return slices.DeleteFunc(slices.Clone(d.Resolutions), func(r quorum.Resolution) bool {
-		p, _ := quorum.DecodeProposal(r.Warrant.Proposal) // a proposal that cannot be read belongs to no user list
-		return !tenure.Includes(p.Roster) || a.resolved[hex.EncodeToString(p.Nonce[:])]
+		p, _ := quorum.DecodeProposal(r.SignedApproval.Proposal) // a proposal that cannot be read belongs to no user list
+		return !tenure.Includes(p.UserList) || a.resolved[hex.EncodeToString(p.Nonce[:])]
 	})
 }
 
@@ -153,7 +153,7 @@ func (a *Account) recordResolutions(d protocol.Delivery, tenure quorum.Tenure) e
 	}
 
 	for _, r := range a.unknownOf(d, tenure) {
-		p, err := r.Check(base.LedgerID(ledger), tenure.Trusted(&r.Warrant))
+		p, err := r.Check(base.LedgerID(ledger), tenure.Trusted(&r.SignedApproval))
 		if err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func (a *Account) recordResolutions(d protocol.Delivery, tenure quorum.Tenure) e
 		if err := a.recordActs(p.Acts); err != nil {
 			return err
 		}
-		if err := a.recordCeilings(p.Action, r.Parameters); err != nil {
+		if err := a.recordSigningLimits(p.Action, r.Parameters); err != nil {
 			return err
 		}
 		if err := a.Append("resolved %s", nonce); err != nil {

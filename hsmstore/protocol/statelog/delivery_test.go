@@ -21,10 +21,10 @@ func adopts(t *testing.T, by *officertest.Officers, nonce byte, name string) quo
 	t.Helper()
 
 	parameters := []byte(`{}`)
-	p, err := quorum.DecodeProposal(by.Warrant(t, nonce, adoptionOf(name)).Proposal)
+	p, err := quorum.DecodeProposal(by.SignedApproval(t, nonce, adoptionOf(name)).Proposal)
 	check(t, err)
 	p.Parameters = quorum.ParametersDigest(parameters)
-	return quorum.Resolution{Warrant: *by.Signed(t, p), Parameters: parameters}
+	return quorum.Resolution{SignedApproval: *by.Signed(t, p), Parameters: parameters}
 }
 
 // node is the folder of a signer in a test.
@@ -50,7 +50,7 @@ func (n node) hasAdopted(name string) bool {
 
 func TestOnlyAnOperatorFoundsASigner(t *testing.T) {
 	first := officertest.New(t)
-	d := protocol.Delivery{RosterChain: protocol.NewRosterChain(first.Ledger, first.Roster.Digest(), nil)}
+	d := protocol.Delivery{UserListChain: protocol.NewUserListChain(first.Ledger, first.UserList.Digest(), nil)}
 	d.Genesis = []string{adoptionOf("at-genesis")}
 
 	n := newNode(t)
@@ -62,18 +62,18 @@ func TestOnlyAnOperatorFoundsASigner(t *testing.T) {
 	expect.ErrorIs(t, "the founding again", n.found(d), nil)
 	expect.Equal(t, "whether a second genesis counts", n.hasAdopted("later"), false)
 
-	other := protocol.Delivery{RosterChain: protocol.NewRosterChain([32]byte{9}, first.Roster.Digest(), nil)}
+	other := protocol.Delivery{UserListChain: protocol.NewUserListChain([32]byte{9}, first.UserList.Digest(), nil)}
 	expect.Error(t, "the founding with another ledger", n.found(other), "the signer serves audit log")
 }
 
-func TestFirstCeilingsAreThoseOfEntryZero(t *testing.T) {
+func TestFirstSigningLimitsAreThoseOfEntryZero(t *testing.T) {
 	encryptsWith := func(key string) signlimit.Entries {
 		allowance := signlimit.Allowance{Keys: []string{key}, PerHour: 10, Use: signlimit.Encryption}
 		return signlimit.Entries{"encryption " + key: {Version: 1, Allowances: []signlimit.Allowance{allowance}}}
 	}
 	n := newNode(t)
 	inForce := func() *signlimit.Set {
-		c := CeilingsOf(n.folder)
+		c := SigningLimitsOf(n.folder)
 		defer c.Close()
 		set, _, err := c.Current()
 		check(t, err)
@@ -81,69 +81,70 @@ func TestFirstCeilingsAreThoseOfEntryZero(t *testing.T) {
 	}
 
 	first := officertest.New(t)
-	d := protocol.Delivery{RosterChain: protocol.NewRosterChain(first.Ledger, first.Roster.Digest(), nil)}
-	d.Genesis = []string{quorum.FirstCeilingsAct(encryptsWith("orders").Digest())}
+	d := protocol.Delivery{UserListChain: protocol.NewUserListChain(first.Ledger, first.UserList.Digest(), nil)}
+	d.Genesis = []string{quorum.FirstSigningLimitsAct(encryptsWith("orders").Digest())}
 	check(t, n.found(d))
 	expect.Equal(t, "whether nothing is allowed at first", inForce() == signlimit.Nothing, true)
 
-	d.FirstCeilings = encryptsWith("other")
+	d.FirstSigningLimits = encryptsWith("other")
 	expect.ErrorIs(t, "other ceilings", n.found(d), quorum.ErrNotGranted)
 
-	d.FirstCeilings = encryptsWith("orders")
+	d.FirstSigningLimits = encryptsWith("orders")
 	check(t, n.receive(d))
 	expect.Equal(t, "whether those of the server are passed over", inForce() == signlimit.Nothing, true)
 
 	check(t, n.found(d))
-	expect.Equal(t, "the ceilings", inForce().Entries(), d.FirstCeilings)
+	expect.Equal(t, "the ceilings", inForce().Entries(), d.FirstSigningLimits)
 
-	check(t, os.Remove(filepath.Join(n.folder.Journals(), ceilingsFile)))
+	check(t, os.Remove(filepath.Join(n.folder.Journals(), signingLimitsFile)))
 	expect.Error(t, "the first ceilings after the loss of all", n.found(d), "is lost")
 }
 
-func TestResolutionsCountUnderTheRosterInForce(t *testing.T) {
+func TestResolutionsCountUnderTheUserListInForce(t *testing.T) {
 	first := officertest.New(t)
 	change, second := first.Succeed(t, 1, officertest.Without("ada"))
-	before := protocol.NewRosterChain(first.Ledger, first.Roster.Digest(), nil)
-	after := protocol.NewRosterChain(first.Ledger, first.Roster.Digest(), []quorum.RosterChange{change})
+	before := protocol.NewUserListChain(first.Ledger, first.UserList.Digest(), nil)
+	after := protocol.NewUserListChain(first.Ledger, first.UserList.Digest(), []quorum.UserListChange{change})
 	both := []quorum.Resolution{adopts(t, first, 2, "by-first"), adopts(t, second, 3, "by-second")}
 
 	t.Run("a node that was off catches up", func(t *testing.T) {
 		n := newNode(t)
-		check(t, n.found(protocol.Delivery{RosterChain: before}))
-		check(t, n.receive(protocol.Delivery{RosterChain: after, Resolutions: both}))
+		check(t, n.found(protocol.Delivery{UserListChain: before}))
+		check(t, n.receive(protocol.Delivery{UserListChain: after, Resolutions: both}))
 		expect.Equal(t, "the adoptions", []bool{n.hasAdopted("by-first"), n.hasAdopted("by-second")}, []bool{true, true})
 	})
 
 	t.Run("a new node learns all", func(t *testing.T) {
 		n := newNode(t)
-		check(t, n.found(protocol.Delivery{RosterChain: after, Resolutions: both}))
+		check(t, n.found(protocol.Delivery{UserListChain: after, Resolutions: both}))
 		expect.Equal(t, "the adoptions", []bool{n.hasAdopted("by-first"), n.hasAdopted("by-second")}, []bool{true, true})
 	})
 
 	t.Run("former officers decide nothing more", func(t *testing.T) {
 		n := newNode(t)
-		check(t, n.found(protocol.Delivery{RosterChain: after}))
-		check(t, n.receive(protocol.Delivery{RosterChain: after, Resolutions: both}))
+		check(t, n.found(protocol.Delivery{UserListChain: after}))
+		check(t, n.receive(protocol.Delivery{UserListChain: after, Resolutions: both}))
 		expect.Equal(t, "the adoptions", []bool{n.hasAdopted("by-first"), n.hasAdopted("by-second")}, []bool{false, true})
 
-		expect.ErrorIs(t, "their roster again", n.receive(protocol.Delivery{RosterChain: before, Resolutions: both}), quorum.ErrNotGranted)
+		expect.ErrorIs(t, "their roster again", n.receive(protocol.Delivery{UserListChain: before, Resolutions: both}),
+			quorum.ErrNotGranted)
 	})
 }
 
 func TestForgedResolutionsAreRefused(t *testing.T) {
 	officers := officertest.New(t)
-	chain := protocol.NewRosterChain(officers.Ledger, officers.Roster.Digest(), nil)
+	chain := protocol.NewUserListChain(officers.Ledger, officers.UserList.Digest(), nil)
 	n := newNode(t)
-	check(t, n.found(protocol.Delivery{RosterChain: chain}))
+	check(t, n.found(protocol.Delivery{UserListChain: chain}))
 
 	for what, forge := range map[string]func(*quorum.Resolution){
-		"one vote":         func(r *quorum.Resolution) { r.Warrant.Votes = r.Warrant.Votes[:1] },
+		"one vote":         func(r *quorum.Resolution) { r.SignedApproval.Votes = r.SignedApproval.Votes[:1] },
 		"other parameters": func(r *quorum.Resolution) { r.Parameters = []byte(`{"a":1}`) },
-		"another roster":   func(r *quorum.Resolution) { r.Warrant.Roster = officertest.New(t).Roster },
+		"another roster":   func(r *quorum.Resolution) { r.SignedApproval.UserList = officertest.New(t).UserList },
 	} {
 		r := adopts(t, officers, 1, "forged")
 		forge(&r)
-		err := n.receive(protocol.Delivery{RosterChain: chain, Resolutions: []quorum.Resolution{r}})
+		err := n.receive(protocol.Delivery{UserListChain: chain, Resolutions: []quorum.Resolution{r}})
 		expect.ErrorIs(t, "a resolution with "+what, err, quorum.ErrNotGranted)
 	}
 	expect.Equal(t, "whether the key is adopted", n.hasAdopted("forged"), false)

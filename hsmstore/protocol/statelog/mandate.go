@@ -13,30 +13,30 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// warrantLifetime is how long after its first use a signed approval opens further ceremonies of the same operation: one operation takes
-// several processes, some of which wait for officers' shares.
-const warrantLifetime = 2 * time.Hour
+// signedApprovalLifetime is how long after its first use a signed approval opens further ceremonies of the same operation: one operation
+// takes several processes, some of which wait for officers' shares.
+const signedApprovalLifetime = 2 * time.Hour
 
 // Accept checks a Mandate against the state logs of a process, and records its signed approval as spent. It returns what the process may
 // rely on. A Mandate without acts allows nothing, so its approval is not verified, and is left out of the result.
 //
-// A spent approval is accepted again in the same session, for warrantLifetime.
-func Accept(s protocol.Setup, m protocol.Mandate, now time.Time) (protocol.Mandate, error) {
+// A spent approval is accepted again in the same session, for signedApprovalLifetime.
+func Accept(s protocol.Setup, m protocol.Approval, now time.Time) (protocol.Approval, error) {
 	// The user lists of an intruder are not even looked at. A signer learns of user lists with the resolutions, and so in their order.
 	if s.Guarded() {
-		m.RosterChain = protocol.RosterChain{Ledger: m.Ledger}
+		m.UserListChain = protocol.UserListChain{Ledger: m.Ledger}
 	}
 	if len(m.Acts) == 0 {
-		return protocol.Mandate{RosterChain: m.RosterChain}, nil
+		return protocol.Approval{UserListChain: m.UserListChain}, nil
 	}
 
 	if err := accept(s, m, now); err != nil {
-		return protocol.Mandate{}, err
+		return protocol.Approval{}, err
 	}
 	return m, nil
 }
 
-func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
+func accept(s protocol.Setup, m protocol.Approval, now time.Time) error {
 	// Without a separate signer, these two are the same file.
 	token, err := Read(s.Account())
 	if err != nil {
@@ -56,33 +56,33 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 		}
 	}
 
-	learn, err := a.NewRosters(m.RosterChain)
+	learn, err := a.NewUserLists(m.UserListChain)
 	if err != nil {
 		return err
 	}
 
 	// The officers' changes are recorded even if the signed approval is then refused, so that a replaced user list never counts again. An
 	// empty state log waits until the Mandate is accepted, because it cannot verify its first user list.
-	if a.Roster != "" {
-		if err := a.RecordRosters(learn); err != nil {
+	if a.UserList != "" {
+		if err := a.RecordUserLists(learn); err != nil {
 			return err
 		}
 		learn = nil
 	}
 
 	// Genesis needs no signed approval, because there are no officers in an audit log yet. Behind a signer it is the operator's alone.
-	if m.Warrant == nil {
+	if m.SignedApproval == nil {
 		if token.Sealed || s.Guarded() {
 			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' signed approval", quorum.ErrNotGranted)
 		}
-		return a.RecordRosters(learn)
+		return a.RecordUserLists(learn)
 	}
 
-	nonce, err := checkWarrant(m, a, learn, now)
+	nonce, err := checkSignedApproval(m, a, learn, now)
 	if err != nil {
 		return err
 	}
-	if err := a.RecordRosters(learn); err != nil {
+	if err := a.RecordUserLists(learn); err != nil {
 		return err
 	}
 
@@ -93,7 +93,7 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 		}
 	}
 
-	// checkWarrant lets a spent approval pass only for another process of the same session.
+	// checkSignedApproval lets a spent approval pass only for another process of the same session.
 	if _, used := a.spent[nonce]; used {
 		return nil
 	}
@@ -102,7 +102,7 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 
 // UseOnce records in a token's state log that an act of a signed approval is carried out there, and refuses a second time. The caller keeps
 // other processes from doing the same meanwhile.
-func (a *Account) UseOnce(w *quorum.Warrant, act string) error {
+func (a *Account) UseOnce(w *quorum.SignedApproval, act string) error {
 	use := hashOf(quorum.HexHash(quorum.ProposalHash(w.Proposal)) + " " + act)
 	if a.used[use] {
 		return fmt.Errorf("%w: %q was already carried out under this signed approval", quorum.ErrNotGranted, act)
@@ -110,8 +110,9 @@ func (a *Account) UseOnce(w *quorum.Warrant, act string) error {
 	return a.Append("used %s", use)
 }
 
-// checkWarrant verifies the signed approval's signatures, user list, validity and acts, refuses a replay, and returns the approval's nonce.
-func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, now time.Time) (string, error) {
+// checkSignedApproval verifies the signed approval's signatures, user list, validity and acts, refuses a replay, and returns the approval's
+// nonce.
+func checkSignedApproval(m protocol.Approval, a *Account, unrecorded []quorum.Tenure, now time.Time) (string, error) {
 	// The server's word for the user lists counts only if the state log knows no user list.
 	tenure := a.Tenure
 	if n := len(unrecorded); n > 0 {
@@ -129,13 +130,13 @@ func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, no
 
 	// An operation may outlast its proposal. So the later processes of a session check the validity at the time of its first process.
 	begun := now
-	if p, err := quorum.DecodeProposal(m.Warrant.Proposal); err == nil {
+	if p, err := quorum.DecodeProposal(m.SignedApproval.Proposal); err == nil {
 		if old, used := a.spent[hex.EncodeToString(p.Nonce[:])]; used && old.session == m.Session {
 			begun = old.at
 		}
 	}
 
-	acts, n, err := m.Warrant.Check(base.LedgerID(ledger), tenure.Trusted(m.Warrant), begun)
+	acts, n, err := m.SignedApproval.Check(base.LedgerID(ledger), tenure.Trusted(m.SignedApproval), begun)
 	if err != nil {
 		return "", err
 	}
@@ -147,7 +148,7 @@ func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, no
 		case old.session != m.Session:
 			return "", fmt.Errorf("%w: this signed approval was already used on %s",
 				quorum.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
-		case now.Sub(old.at) > warrantLifetime:
+		case now.Sub(old.at) > signedApprovalLifetime:
 			return "", fmt.Errorf("%w: this signed approval was first used on %s, too long ago",
 				quorum.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
 		}

@@ -23,51 +23,57 @@ import (
 //
 // Threat HSM-11 (HSMs and officers): Forged, replayed or own approval; old list of users. Defence: M signatures over the exact request,
 // checked again in the ceremony. See also TestHSM11*, TestAttack_HSM_11*.
-func TestAttack_HSM_11_CeremonyChecksTheWarrant(t *testing.T) {
+func TestAttack_HSM_11_CeremonyChecksTheSignedApproval(t *testing.T) {
 	c := officertest.New(t)
-	digest := c.Roster.Digest()
+	digest := c.UserList.Digest()
 	act, other := quorum.RotateSOPINAct("m1", 2), quorum.RotateSOPINAct("m2", 2)
 	account := filepath.Join(t.TempDir(), "m1.mandates")
-	base := protocol.Mandate{
-		Acts: []string{act}, Session: "one", RosterChain: protocol.NewRosterChain(c.Ledger, digest, nil),
+	base := protocol.Approval{
+		Acts: []string{act}, Session: "one", UserListChain: protocol.NewUserListChain(c.Ledger, digest, nil),
 	}
-	with := func(change func(*protocol.Mandate)) protocol.Mandate {
+	with := func(change func(*protocol.Approval)) protocol.Approval {
 		m := base
-		m.Warrant = c.Warrant(t, 1, act)
+		m.SignedApproval = c.SignedApproval(t, 1, act)
 		change(&m)
 		return m
 	}
-	accept := func(what string, m protocol.Mandate, at time.Time, ok bool) {
+	accept := func(what string, m protocol.Approval, at time.Time, ok bool) {
 		t.Helper()
 		expect.ErrorIs(t, "Accept of "+what, acceptOn(account, m, at), refusalUnless(ok))
 	}
 	accept("genesis", base, c.Now, true)
 	accept("genesis continues", base, c.Now, true)
-	accept("only looking", protocol.Mandate{}, c.Now, true)
-	accept("an act that nobody signed", with(func(m *protocol.Mandate) { m.Acts = []string{act, other} }), c.Now, false)
-	accept("another ledger", with(func(m *protocol.Mandate) { m.Ledger = hex.EncodeToString(make([]byte, 32)) }), c.Now, false)
+	accept("only looking", protocol.Approval{}, c.Now, true)
+	accept("an act that nobody signed", with(func(m *protocol.Approval) { m.Acts = []string{act, other} }), c.Now, false)
+	accept("another ledger", with(func(m *protocol.Approval) { m.Ledger = hex.EncodeToString(make([]byte, 32)) }), c.Now, false)
 	accept("another roster in the database",
-		with(func(m *protocol.Mandate) { m.Roster = hex.EncodeToString(make([]byte, 32)) }), c.Now, false)
-	accept("another roster altogether", with(func(m *protocol.Mandate) {
+		with(func(m *protocol.Approval) { m.UserList = hex.EncodeToString(make([]byte, 32)) }), c.Now, false)
+	accept("another roster altogether", with(func(m *protocol.Approval) {
 		d := officertest.New(t)
-		m.Warrant = d.Warrant(t, 1, act)
-		h := d.Roster.Digest()
-		m.Roster = hex.EncodeToString(h[:])
+		m.SignedApproval = d.SignedApproval(t, 1, act)
+		h := d.UserList.Digest()
+		m.UserList = hex.EncodeToString(h[:])
 	}), c.Now, false)
-	accept("one vote", with(func(m *protocol.Mandate) { m.Warrant.Votes = m.Warrant.Votes[:1] }), c.Now, false)
+	accept("one vote", with(func(m *protocol.Approval) { m.SignedApproval.Votes = m.SignedApproval.Votes[:1] }), c.Now, false)
 	accept("the quorum lowered",
-		with(func(m *protocol.Mandate) { m.Warrant.Votes, m.Warrant.Roster.Quorum = m.Warrant.Votes[:1], 1 }), c.Now, false)
-	accept("a vote altered", with(func(m *protocol.Mandate) { m.Warrant.Votes[0].Signature[9] ^= 1 }), c.Now, false)
-	accept("the proposal altered", with(func(m *protocol.Mandate) { m.Warrant.Proposal[len(m.Warrant.Proposal)-1] ^= 1 }), c.Now, false)
-	accept("too late", with(func(m *protocol.Mandate) {}), c.Now.Add(2*time.Hour), false)
+		with(func(m *protocol.Approval) {
+			m.SignedApproval.Votes, m.SignedApproval.UserList.Quorum = m.SignedApproval.Votes[:1], 1
+		}), c.Now, false)
+	accept("a vote altered", with(func(m *protocol.Approval) { m.SignedApproval.Votes[0].Signature[9] ^= 1 }), c.Now, false)
+	accept("the proposal altered", with(func(m *protocol.Approval) {
+		m.SignedApproval.Proposal[len(m.SignedApproval.Proposal)-1] ^= 1
+	}), c.Now, false)
+	accept("too late", with(func(m *protocol.Approval) {}), c.Now.Add(2*time.Hour), false)
 	accept("genesis still open", base, c.Now, true)
 
-	good := with(func(*protocol.Mandate) {})
+	good := with(func(*protocol.Approval) {})
 	accept("the warrant", good, c.Now, true)
 	accept("the same act, its next process", good, c.Now.Add(time.Minute), true)
-	accept("the same act, much later", good, c.Now.Add(warrantLifetime+time.Minute), false)
-	accept("used a second time", with(func(m *protocol.Mandate) { m.Session = "two" }), c.Now, false)
-	accept("another warrant", with(func(m *protocol.Mandate) { m.Session, m.Warrant = "two", c.Warrant(t, 2, act) }), c.Now, true)
+	accept("the same act, much later", good, c.Now.Add(signedApprovalLifetime+time.Minute), false)
+	accept("used a second time", with(func(m *protocol.Approval) { m.Session = "two" }), c.Now, false)
+	accept("another warrant", with(func(m *protocol.Approval) {
+		m.Session, m.SignedApproval = "two", c.SignedApproval(t, 2, act)
+	}), c.Now, true)
 	accept("genesis after a warrant", base, c.Now, false)
 
 	if err := os.WriteFile(account, []byte("rosster x\n"), 0o600); err != nil {
@@ -86,18 +92,18 @@ func refusalUnless(ok bool) error {
 
 // The account of a token follows the roster, by the officers' decisions alone: an officer who left has no vote there any
 // more, whatever the server says, and no old decision counts again.
-func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
+func TestAttack_HSM_11_UserListOfTheToken(t *testing.T) {
 	c := officertest.New(t)
 	act := quorum.RotateSOPINAct("m1", 2)
-	first := c.Roster.Digest()
+	first := c.UserList.Digest()
 	account := filepath.Join(t.TempDir(), "m1.mandates")
-	of := func(c *officertest.Officers, nonce byte, changes ...quorum.RosterChange) protocol.Mandate {
-		return protocol.Mandate{
-			Acts: []string{act}, Session: fmt.Sprint(nonce), Warrant: c.Warrant(t, nonce, act),
-			RosterChain: protocol.NewRosterChain(c.Ledger, first, changes),
+	of := func(c *officertest.Officers, nonce byte, changes ...quorum.UserListChange) protocol.Approval {
+		return protocol.Approval{
+			Acts: []string{act}, Session: fmt.Sprint(nonce), SignedApproval: c.SignedApproval(t, nonce, act),
+			UserListChain: protocol.NewUserListChain(c.Ledger, first, changes),
 		}
 	}
-	accept := func(what string, m protocol.Mandate, ok bool) {
+	accept := func(what string, m protocol.Approval, ok bool) {
 		t.Helper()
 		expect.ErrorIs(t, "Accept of "+what, acceptOn(account, m, c.Now), refusalUnless(ok))
 	}
@@ -108,42 +114,44 @@ func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
 	check(t, err)
 	o, err := mallory.Officer()
 	check(t, err)
-	change := c.Successor(t, 10, func(n *quorum.Roster) { n.Officers[2].Name, n.Officers[2].SPKI = "mallory", o.SPKI })
-	after := &officertest.Officers{Keys: []*admin.OfficerKey{c.Keys[0], mallory}, Roster: change.Roster, Ledger: c.Ledger, Now: c.Now}
-	afterEve := &officertest.Officers{Keys: []*admin.OfficerKey{c.Keys[1], c.Keys[2]}, Roster: c.Roster, Ledger: c.Ledger, Now: c.Now}
-	warp := func(edit func(*quorum.RosterChange)) quorum.RosterChange {
+	change := c.Successor(t, 10, func(n *quorum.UserList) { n.Officers[2].Name, n.Officers[2].SPKI = "mallory", o.SPKI })
+	after := &officertest.Officers{Keys: []*admin.OfficerKey{c.Keys[0], mallory}, UserList: change.UserList, Ledger: c.Ledger, Now: c.Now}
+	afterEve := &officertest.Officers{Keys: []*admin.OfficerKey{c.Keys[1], c.Keys[2]}, UserList: c.UserList, Ledger: c.Ledger, Now: c.Now}
+	warp := func(edit func(*quorum.UserListChange)) quorum.UserListChange {
 		bad := change
-		bad.Warrant.Votes = slices.Clone(change.Warrant.Votes)
+		bad.SignedApproval.Votes = slices.Clone(change.SignedApproval.Votes)
 		edit(&bad)
 		return bad
 	}
 	stranger := officertest.New(t)
 	accept("a roster without a decision", of(after, 2), false)
-	accept("one vote", of(after, 2, warp(func(b *quorum.RosterChange) { b.Warrant.Votes = b.Warrant.Votes[:1] })), false)
-	accept("a forged vote", of(after, 2, warp(func(b *quorum.RosterChange) {
-		b.Warrant.Votes[0].Signature = slices.Clone(b.Warrant.Votes[0].Signature)
-		b.Warrant.Votes[0].Signature[9] ^= 1
+	accept("one vote", of(after, 2, warp(func(b *quorum.UserListChange) { b.SignedApproval.Votes = b.SignedApproval.Votes[:1] })), false)
+	accept("a forged vote", of(after, 2, warp(func(b *quorum.UserListChange) {
+		b.SignedApproval.Votes[0].Signature = slices.Clone(b.SignedApproval.Votes[0].Signature)
+		b.SignedApproval.Votes[0].Signature[9] ^= 1
 	})), false)
-	accept("another roster than was decided", of(stranger, 2, warp(func(b *quorum.RosterChange) { b.Roster = stranger.Roster })), false)
+	accept("another roster than was decided", of(stranger, 2, warp(func(b *quorum.UserListChange) {
+		b.UserList = stranger.UserList
+	})), false)
 	otherLedger := *c
 	otherLedger.Ledger = audit.LedgerID{9}
 	accept("a decision for another ledger", of(after, 2,
-		otherLedger.Successor(t, 10, func(n *quorum.Roster) { n.Officers[2].Name, n.Officers[2].SPKI = "mallory", o.SPKI })), false)
-	if a, err := Read(account); err != nil || a.Roster != hex.EncodeToString(first[:]) {
-		t.Fatalf("the account knows %s, %v", a.Roster, err)
+		otherLedger.Successor(t, 10, func(n *quorum.UserList) { n.Officers[2].Name, n.Officers[2].SPKI = "mallory", o.SPKI })), false)
+	if a, err := Read(account); err != nil || a.UserList != hex.EncodeToString(first[:]) {
+		t.Fatalf("the account knows %s, %v", a.UserList, err)
 	}
 	accept("decided", of(after, 2, change), true)
 	accept("who left votes on the old roster", of(afterEve, 3), false)
 	accept("who left votes on the old roster, with the change", of(afterEve, 3, change), false)
 
 	// And back again: the change does not count a second time.
-	back := after.Successor(t, 11, func(n *quorum.Roster) { n.Officers = slices.Clone(c.Roster.Successor().Officers) })
-	again := &officertest.Officers{Keys: c.Keys, Roster: back.Roster, Ledger: c.Ledger, Now: c.Now}
+	back := after.Successor(t, 11, func(n *quorum.UserList) { n.Officers = slices.Clone(c.UserList.Successor().Officers) })
+	again := &officertest.Officers{Keys: c.Keys, UserList: back.UserList, Ledger: c.Ledger, Now: c.Now}
 	a, err := Read(account)
 	check(t, err)
-	learn, err := a.NewRosters(protocol.NewRosterChain(c.Ledger, first, []quorum.RosterChange{change, back}))
+	learn, err := a.NewUserLists(protocol.NewUserListChain(c.Ledger, first, []quorum.UserListChange{change, back}))
 	check(t, err)
-	check(t, a.RecordRosters(learn))
+	check(t, a.RecordUserLists(learn))
 	accept("the previous roster, again", of(again, 4, change, back), true)
 	accept("the first change replayed", of(after, 5, change), false)
 	accept("a hole", of(after, 5, back), false)
@@ -168,26 +176,26 @@ func TestAccountWithATornLine(t *testing.T) {
 }
 
 // acceptOn is Accept for a process of an installation with one user, whose token has this account.
-func acceptOn(account string, m protocol.Mandate, now time.Time) error {
+func acceptOn(account string, m protocol.Approval, now time.Time) error {
 	_, err := Accept(protocol.Setup{Journal: strings.TrimSuffix(account, protocol.AccountSuffix)}, m, now)
 	return err
 }
 
 func TestAcceptRefusesRetiredTokenOrNode(t *testing.T) {
 	c := officertest.New(t)
-	mandate := protocol.Mandate{
+	approval := protocol.Approval{
 		Acts: []string{quorum.RotateSOPINAct("m1", 2)}, Session: "one",
-		RosterChain: protocol.NewRosterChain(c.Ledger, c.Roster.Digest(), nil),
+		UserListChain: protocol.NewUserListChain(c.Ledger, c.UserList.Digest(), nil),
 	}
 
 	for name, accountOf := range map[string]func(protocol.Setup) string{"token": protocol.Setup.Account, "node": protocol.Setup.Authority} {
 		setup := protocol.Setup{Journal: filepath.Join(t.TempDir(), "m1"), Folder: protocol.SignerFolder(t.TempDir())}
 		check(t, os.MkdirAll(filepath.Dir(setup.Authority()), 0o700))
-		_, err := Accept(setup, mandate, c.Now)
+		_, err := Accept(setup, approval, c.Now)
 		expect.ErrorIs(t, "Accept before retirement", err, nil)
 
 		check(t, os.WriteFile(accountOf(setup), []byte("retired\n"), 0o600))
-		_, err = Accept(setup, mandate, c.Now)
+		_, err = Accept(setup, approval, c.Now)
 		expect.ErrorIs(t, "Accept on a retired "+name, err, protocol.ErrRetired)
 	}
 }

@@ -14,34 +14,34 @@ import (
 // each with the decision of the previous officers, and the state log continues from the user list that it knows. A user list that was
 // replaced has no authority, whatever the database says, unless users were only added to it; see [quorum.Tenure].
 
-// NewRosters returns the user lists that the state log does not know yet, oldest first, each with its tenure. It verifies that the officers
-// of each user list approved the next user list, in this audit log. It refuses a chain that lacks the user list which the state log knows,
-// because such a chain is older or unrelated. It records nothing.
-func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err error) {
-	if c.Roster == "" {
+// NewUserLists returns the user lists that the state log does not know yet, oldest first, each with its tenure. It verifies that the
+// officers of each user list approved the next user list, in this audit log. It refuses a chain that lacks the user list which the state
+// log knows, because such a chain is older or unrelated. It records nothing.
+func (a *Account) NewUserLists(c protocol.UserListChain) (learn []quorum.Tenure, err error) {
+	if c.UserList == "" {
 		return nil, nil
 	}
 
-	first, err := parseDigest(c.Roster)
+	first, err := parseDigest(c.UserList)
 	if err != nil {
 		return nil, err
 	}
 
 	// An empty state log takes the first user list on trust.
-	known := a.Roster
+	known := a.UserList
 	if known == "" {
-		known = c.Roster
+		known = c.UserList
 		learn = append(learn, quorum.TenureOf(first))
 	}
 
 	// at becomes the index of the first change that follows the known user list.
 	at := -1
-	if known == c.Roster {
+	if known == c.UserList {
 		at = 0
 	}
 
 	for i, change := range c.Changes {
-		if d := change.Roster.Digest(); hex.EncodeToString(d[:]) == known {
+		if d := change.UserList.Digest(); hex.EncodeToString(d[:]) == known {
 			at = i + 1
 		}
 	}
@@ -69,11 +69,11 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err
 		}
 
 		// The same officers may serve another CA, whose decisions do not count here.
-		p, err := quorum.DecodeProposal(change.Warrant.Proposal)
+		p, err := quorum.DecodeProposal(change.SignedApproval.Proposal)
 		inThisLedger := err == nil && p.Ledger == base.LedgerID(ledger)
 		if !inThisLedger {
 			return nil, fmt.Errorf("%w: version %d of the list of users was approved in another audit log",
-				quorum.ErrNotGranted, change.Roster.Version)
+				quorum.ErrNotGranted, change.UserList.Version)
 		}
 
 		tenure = tenure.Then(change)
@@ -85,11 +85,11 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err
 
 // retrace finds the tenure at the end of the part of a chain that the state log knows. The state log has only digests, so it takes the
 // users from the chain. A tenure does not reach back over a step that the state log has not recorded.
-func (a *Account) retrace(first [32]byte, changes []quorum.RosterChange) quorum.Tenure {
+func (a *Account) retrace(first [32]byte, changes []quorum.UserListChange) quorum.Tenure {
 	tenure := quorum.TenureOf(first)
 	for _, change := range changes {
-		at := slices.Index(a.rosters, change.Roster.Digest())
-		isRecorded := at > 0 && a.rosters[at-1] == tenure.InForce()
+		at := slices.Index(a.userLists, change.UserList.Digest())
+		isRecorded := at > 0 && a.userLists[at-1] == tenure.InForce()
 		if !isRecorded {
 			tenure = quorum.Tenure{}
 		}
@@ -98,10 +98,10 @@ func (a *Account) retrace(first [32]byte, changes []quorum.RosterChange) quorum.
 	return tenure
 }
 
-// RecordRosters appends the result of [Account.NewRosters] in order. A crash leaves a prefix of the chain, from which the next
+// RecordUserLists appends the result of [Account.NewUserLists] in order. A crash leaves a prefix of the chain, from which the next
 // process continues.
-func (a *Account) RecordRosters(rosters []quorum.Tenure) error {
-	for _, tenure := range rosters {
+func (a *Account) RecordUserLists(userLists []quorum.Tenure) error {
+	for _, tenure := range userLists {
 		inForce := quorum.HexHash(tenure.InForce())
 		first := quorum.HexHash(tenure.First())
 
@@ -112,23 +112,23 @@ func (a *Account) RecordRosters(rosters []quorum.Tenure) error {
 		if err := a.Append("%s", record); err != nil {
 			return err
 		}
-		a.applyRoster(inForce, first)
+		a.applyUserList(inForce, first)
 	}
 	return nil
 }
 
-// applyRoster puts a user list into force, in the tenure that began with first.
-func (a *Account) applyRoster(roster, first string) {
-	digest, _ := quorum.ParseHash(roster) // no proposal matches the zeros of a damaged one
-	a.Roster = roster
-	a.rosters = append(a.rosters, digest)
+// applyUserList puts a user list into force, in the tenure that began with first.
+func (a *Account) applyUserList(userList, first string) {
+	digest, _ := quorum.ParseHash(userList) // no proposal matches the zeros of a damaged one
+	a.UserList = userList
+	a.userLists = append(a.userLists, digest)
 
 	began, _ := quorum.ParseHash(first)
-	since := slices.Index(a.rosters, began)
-	if first == roster || since < 0 {
-		since = len(a.rosters) - 1
+	since := slices.Index(a.userLists, began)
+	if first == userList || since < 0 {
+		since = len(a.userLists) - 1
 	}
-	a.Tenure = quorum.TenureOf(slices.Clone(a.rosters[since:])...)
+	a.Tenure = quorum.TenureOf(slices.Clone(a.userLists[since:])...)
 }
 
 func parseDigest(text string) (d [32]byte, err error) {

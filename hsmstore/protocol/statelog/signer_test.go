@@ -11,10 +11,10 @@ import (
 )
 
 // foundedNode returns a signer that knows the officers.
-func foundedNode(t *testing.T, officers *officertest.Officers) (node, protocol.RosterChain) {
-	chain := protocol.NewRosterChain(officers.Ledger, officers.Roster.Digest(), nil)
+func foundedNode(t *testing.T, officers *officertest.Officers) (node, protocol.UserListChain) {
+	chain := protocol.NewUserListChain(officers.Ledger, officers.UserList.Digest(), nil)
 	n := newNode(t)
-	check(t, n.found(protocol.Delivery{RosterChain: chain}))
+	check(t, n.found(protocol.Delivery{UserListChain: chain}))
 	return n, chain
 }
 
@@ -22,28 +22,28 @@ func TestSignerAcceptsOnlyApprovalsForItsOwnLog(t *testing.T) {
 	officers := officertest.New(t)
 	n, chain := foundedNode(t, officers)
 	setup := protocol.Setup{Journal: filepath.Join(n.folder.Journals(), "m1"), Folder: n.folder, Guard: &protocol.Guard{}}
-	m := protocol.Mandate{Acts: []string{"act"}, Session: "one", RosterChain: chain}
+	m := protocol.Approval{Acts: []string{"act"}, Session: "one", UserListChain: chain}
 
 	_, err := Accept(setup, m, officers.Now)
 	expect.Error(t, "no approval", err, "needs the officers' signed approval")
 
-	m.Warrant = officers.Warrant(t, 1, "act")
+	m.SignedApproval = officers.SignedApproval(t, 1, "act")
 	_, err = Accept(setup, m, officers.Now)
 	expect.Outcome(t, "its own log", err, "")
 
 	officers.Ledger[0]++
 	m.Ledger = quorum.HexHash(officers.Ledger)
-	m.Warrant = officers.Warrant(t, 2, "act")
+	m.SignedApproval = officers.SignedApproval(t, 2, "act")
 	_, err = Accept(setup, m, officers.Now)
 	expect.Error(t, "another log with the same officers", err, "the signer serves audit log")
 }
 
 func TestApprovedActIsCarriedOutOnce(t *testing.T) {
-	path := rosterAccount(t)
+	path := userListAccount(t)
 	use := func(proposal, act string) error {
 		a, err := Read(path)
 		check(t, err)
-		return a.UseOnce(&quorum.Warrant{Proposal: []byte(proposal)}, act)
+		return a.UseOnce(&quorum.SignedApproval{Proposal: []byte(proposal)}, act)
 	}
 
 	expect.Outcome(t, "the first use", use("one", "a"), "")
@@ -56,11 +56,11 @@ func TestSignerRefusesTermsThatItCannotRead(t *testing.T) {
 	officers := officertest.New(t)
 	for parameters, reason := range map[string]string{`{}`: "", `{"terms":{"unknown":1}}`: "cannot read them"} {
 		n, chain := foundedNode(t, officers)
-		p, err := quorum.DecodeProposal(officers.Warrant(t, 1, "act").Proposal)
+		p, err := quorum.DecodeProposal(officers.SignedApproval(t, 1, "act").Proposal)
 		check(t, err)
 		p.Parameters = quorum.ParametersDigest([]byte(parameters))
 
-		r := quorum.Resolution{Warrant: *officers.Signed(t, p), Parameters: []byte(parameters)}
-		expect.Outcome(t, parameters, n.receive(protocol.Delivery{RosterChain: chain, Resolutions: []quorum.Resolution{r}}), reason)
+		r := quorum.Resolution{SignedApproval: *officers.Signed(t, p), Parameters: []byte(parameters)}
+		expect.Outcome(t, parameters, n.receive(protocol.Delivery{UserListChain: chain, Resolutions: []quorum.Resolution{r}}), reason)
 	}
 }

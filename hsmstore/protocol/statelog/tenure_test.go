@@ -12,7 +12,7 @@ import (
 )
 
 // adding returns the change of a roster that adds a new officer.
-func adding(t *testing.T, name string) func(*quorum.Roster) {
+func adding(t *testing.T, name string) func(*quorum.UserList) {
 	t.Helper()
 
 	key, err := admin.NewOfficerKey(name)
@@ -20,16 +20,16 @@ func adding(t *testing.T, name string) func(*quorum.Roster) {
 	officer, err := key.Officer()
 	check(t, err)
 	officer.Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer}}
-	return func(r *quorum.Roster) { r.Officers = append(r.Officers, officer) }
+	return func(r *quorum.UserList) { r.Officers = append(r.Officers, officer) }
 }
 
 // merged returns an approved change as it comes into force after people were added.
-func merged(t *testing.T, approved quorum.RosterChange, inForce quorum.Roster) quorum.RosterChange {
+func merged(t *testing.T, approved quorum.UserListChange, inForce quorum.UserList) quorum.UserListChange {
 	t.Helper()
 
-	roster, err := quorum.Merge(approved.Warrant.Roster, approved.Roster, inForce)
+	userList, err := quorum.Merge(approved.SignedApproval.UserList, approved.UserList, inForce)
 	check(t, err)
-	return quorum.RosterChange{Roster: roster, Warrant: approved.Warrant}
+	return quorum.UserListChange{UserList: userList, SignedApproval: approved.SignedApproval}
 }
 
 func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
@@ -39,10 +39,10 @@ func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
 	removesDan, withoutDan := withDan.Succeed(t, 3, officertest.Without("dan"))
 	byFirst := []quorum.Resolution{adopts(t, first, 4, "by-first")}
 
-	chain := func(changes ...quorum.RosterChange) protocol.Delivery {
-		return protocol.Delivery{RosterChain: protocol.NewRosterChain(first.Ledger, first.Roster.Digest(), changes)}
+	chain := func(changes ...quorum.UserListChange) protocol.Delivery {
+		return protocol.Delivery{UserListChain: protocol.NewUserListChain(first.Ledger, first.UserList.Digest(), changes)}
 	}
-	knowing := func(t *testing.T, changes ...quorum.RosterChange) node {
+	knowing := func(t *testing.T, changes ...quorum.UserListChange) node {
 		n := newNode(t)
 		check(t, n.found(chain(changes...)))
 		return n
@@ -65,32 +65,32 @@ func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
 	})
 
 	t.Run("a second addition is merged with the first", func(t *testing.T) {
-		both := merged(t, addsFay, withDan.Roster)
+		both := merged(t, addsFay, withDan.UserList)
 		for _, n := range []node{knowing(t), knowing(t, addsDan)} {
 			check(t, n.receive(chain(addsDan, both)))
 
 			a, err := Read(n.folder.Authority())
 			check(t, err)
-			expect.Equal(t, "the roster in force", a.Tenure.InForce(), both.Roster.Digest())
-			expect.Equal(t, "the first of its tenure", a.Tenure.First(), first.Roster.Digest())
+			expect.Equal(t, "the roster in force", a.Tenure.InForce(), both.UserList.Digest())
+			expect.Equal(t, "the first of its tenure", a.Tenure.First(), first.UserList.Digest())
 		}
 	})
 
 	t.Run("an addition is not replayed after the removal", func(t *testing.T) {
-		again := merged(t, addsDan, withoutDan.Roster)
+		again := merged(t, addsDan, withoutDan.UserList)
 		expect.ErrorIs(t, "the delivery", knowing(t).receive(chain(addsDan, removesDan, again)), quorum.ErrNotGranted)
 	})
 
 	t.Run("a group that came with an addition is not dated back", func(t *testing.T) {
 		groups := []quorum.Group{{Name: "security", Quorum: 1, Members: []string{"ada"}}}
-		addsGroup, withGroup := first.Succeed(t, 6, func(r *quorum.Roster) {
+		addsGroup, withGroup := first.Succeed(t, 6, func(r *quorum.UserList) {
 			adding(t, "dan")(r)
 			r.Groups = groups
 		})
 		addsGus, _ := withGroup.Succeed(t, 7, adding(t, "gus"))
 		n := knowing(t, addsGroup)
 
-		addsGroup.Warrant.Roster.Groups = groups
+		addsGroup.SignedApproval.UserList.Groups = groups
 		d := chain(addsGroup, addsGus)
 		d.Resolutions = byFirst
 		check(t, n.receive(d))
@@ -98,7 +98,7 @@ func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
 	})
 
 	t.Run("an addition is not replayed with a made-up past", func(t *testing.T) {
-		addsThree, withThree := withoutDan.Succeed(t, 5, func(r *quorum.Roster) {
+		addsThree, withThree := withoutDan.Succeed(t, 5, func(r *quorum.UserList) {
 			for _, name := range []string{"gus", "hal", "ivy"} {
 				adding(t, name)(r)
 			}
@@ -106,15 +106,15 @@ func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
 		n := knowing(t, addsDan, removesDan, addsThree)
 
 		// In this past, the three came one by one.
-		var past []quorum.RosterChange
+		var past []quorum.UserListChange
 		for version := range 3 {
-			roster := withThree.Roster
-			roster.Version = uint64(version + 1)
-			roster.Officers = roster.Officers[:4+version]
-			past = append(past, quorum.RosterChange{Roster: roster, Warrant: addsDan.Warrant})
+			userList := withThree.UserList
+			userList.Version = uint64(version + 1)
+			userList.Officers = userList.Officers[:4+version]
+			past = append(past, quorum.UserListChange{UserList: userList, SignedApproval: addsDan.SignedApproval})
 		}
 
-		again := merged(t, addsDan, withThree.Roster)
+		again := merged(t, addsDan, withThree.UserList)
 		expect.ErrorIs(t, "the delivery", n.receive(chain(append(past, again)...)), quorum.ErrNotGranted)
 	})
 }

@@ -23,7 +23,7 @@ import (
 // AttackBackup tries what an attacker could with a recipient's token, its user PIN, and the whole backup. Each attack must
 // fail: the keys come out as strong as they went in, or not at all. The KEKs were made by another process, so that their
 // templates came from the token.
-func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord, keys []hsmstore.BackupKey) {
+func AttackBackup(t *testing.T, cfg hsmconfig.HSM, rec record.RecipientRecord, keys []hsmstore.BackupKey) {
 	t.Helper()
 	k, v, _ := strings.Cut(cfg.Env[0], "=")
 	t.Setenv(k, v)
@@ -161,7 +161,7 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 }
 
 // ExchangeKEK replaces a KEK, with the user PIN alone: same label and CKA_ID, and a twin that decrypts.
-func ExchangeKEK(t *testing.T, cfg hsmconfig.Member, serial string, kek protocol.BackupKEK) {
+func ExchangeKEK(t *testing.T, cfg hsmconfig.HSM, serial string, kek protocol.BackupKEK) {
 	t.Helper()
 
 	k, v, _ := strings.Cut(cfg.Env[0], "=")

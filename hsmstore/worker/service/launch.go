@@ -38,7 +38,7 @@ func (s *service) launch(ctx context.Context, conn *net.UnixConn, q protocol.Ser
 		return err
 	}
 
-	r := &running{child: child, journal: order.Member.JournalPath, ended: make(chan struct{})}
+	r := &running{child: child, journal: order.HSM.JournalPath, ended: make(chan struct{})}
 	s.mu.Lock()
 	s.running[child.Pid()] = r
 	s.mu.Unlock()
@@ -55,7 +55,7 @@ func (s *service) launch(ctx context.Context, conn *net.UnixConn, q protocol.Ser
 	s.mu.Unlock()
 
 	if exit.Code != protocol.ExitOK {
-		s.log.Warn("a process has exited", "hsm", q.Member, "kind", q.Command, "how", exit.How)
+		s.log.Warn("a process has exited", "hsm", q.HSM, "kind", q.Command, "how", exit.How)
 	}
 	_ = conn.SetWriteDeadline(time.Now().Add(requestTimeout))
 	return protocol.WriteJSON(conn, 2, protocol.StatusOK, exit)
@@ -80,7 +80,7 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 	}
 
 	settings := s.current()
-	m, err := settings.token(q.Member, q.Backup)
+	m, err := settings.token(q.HSM, q.Backup)
 	if err != nil {
 		return order, nil, err
 	}
@@ -90,7 +90,7 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 
 	// What a module prints may contain a PIN, so it goes to the signer's own log.
 	guard := &protocol.Guard{Secret: s.secret, Identity: s.identity, ExportCAKeys: settings.exportCAKeys}
-	order = spawn.Order{Command: q.Command, Member: m, PINs: q.PINs, Guard: guard, Stderr: os.Stderr}
+	order = spawn.Order{Command: q.Command, HSM: m, PINs: q.PINs, Guard: guard, Stderr: os.Stderr}
 
 	// Without a keeper, the worker of an offline HSM would try an empty PIN.
 	if q.Keeper == 0 && isWorker && m.PIN == nil {

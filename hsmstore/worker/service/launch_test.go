@@ -51,10 +51,10 @@ func TestServerCanStartOnlyRestrictedProcesses(t *testing.T) {
 		"other command":      {func(q *request) { q.Command = "doctor" }, "cannot start"},
 		"SO PIN":             {func(q *request) { q.PINs.SO = true }, "only its user PIN"},
 		"backup HSM":         {func(q *request) { q.Backup = true }, "a worker serves one HSM"},
-		"offline HSM":        {func(q *request) { q.Member = "safe" }, "needs the keeper of its PIN"},
+		"offline HSM":        {func(q *request) { q.HSM = "safe" }, "needs the keeper of its PIN"},
 		"PIN of another HSM": {func(q *request) { q.Keeper = 7 }, "not running for this HSM"},
 	} {
-		q := request{Command: protocol.WorkerCommand, Member: "alpha", PINs: protocol.PINs{User: true}}
+		q := request{Command: protocol.WorkerCommand, HSM: "alpha", PINs: protocol.PINs{User: true}}
 		c.change(&q)
 		_, _, err := s.orderFor(q)
 		expect.Outcome(t, name, err, c.reason)
@@ -63,7 +63,7 @@ func TestServerCanStartOnlyRestrictedProcesses(t *testing.T) {
 
 func TestServerCanDeleteOnlyClosedJournalParts(t *testing.T) {
 	s := newService(t)
-	_, err := s.dropPart(protocol.ServiceRequest{Member: "alpha", Part: filepath.Base(s.folder.Authority())})
+	_, err := s.dropPart(protocol.ServiceRequest{HSM: "alpha", Part: filepath.Base(s.folder.Authority())})
 	expect.Error(t, "dropPart of the signer's account", err, "not a closed part")
 
 	_, err = os.Stat(s.folder.Authority())

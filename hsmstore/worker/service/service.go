@@ -165,7 +165,7 @@ func (s *service) handle(ctx context.Context, conn *net.UnixConn) {
 	}
 	if errors.Is(err, quorum.ErrNotGranted) || fault.Code == protocol.ExitProtocol {
 		fault.Code = protocol.ExitGrant
-		refusals.Report(s.folder, q.Member, err.Error())
+		refusals.Report(s.folder, q.HSM, err.Error())
 	}
 	_, _ = conn.Write(protocol.FatalFrame(fault.Code, err))
 }
@@ -204,21 +204,21 @@ func (s *service) answer(conn *net.UnixConn, op byte, q protocol.ServiceRequest)
 
 // namePIN tells the server that a PIN is there, and whether it is the same as before.
 func (s *service) namePIN(q protocol.ServiceRequest) (string, error) {
-	m, err := s.current().token(q.Member, q.Backup)
+	m, err := s.current().token(q.HSM, q.Backup)
 	if err != nil {
 		return "", err
 	}
 
 	of := protocol.PINOfUser
-	cure := "it reads a new credential only at its start"
+	remedy := "it reads a new credential only at its start"
 	if q.PINs.SO {
 		of = protocol.PINOfSO
-		cure = "supply the file with install -o chancery-hsm -m 600, and do not restart the signer"
+		remedy = "supply the file with install -o chancery-hsm -m 600, and do not restart the signer"
 	}
 
 	_, source, err := m.ReadPIN(of)
 	if err != nil {
-		return "", protocol.Faultf(protocol.ExitUnread, "%w; %s", err, cure)
+		return "", protocol.Faultf(protocol.ExitUnread, "%w; %s", err, remedy)
 	}
 	return source.Value, nil
 }
@@ -227,7 +227,7 @@ func (s *service) namePIN(q protocol.ServiceRequest) (string, error) {
 // an intruder from erasing the record of what they have signed.
 func (s *service) dropPart(q protocol.ServiceRequest) (dropped bool, err error) {
 	settings := s.current()
-	m, err := settings.token(q.Member, false)
+	m, err := settings.token(q.HSM, false)
 	if err != nil {
 		return false, err
 	}

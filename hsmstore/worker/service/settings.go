@@ -96,7 +96,7 @@ func (s *Settings) Check() error {
 }
 
 // token returns an HSM or a backup HSM by its name.
-func (s *Settings) token(name string, backup bool) (hsmconfig.Member, error) {
+func (s *Settings) token(name string, backup bool) (hsmconfig.HSM, error) {
 	list := s.listed.HSM.Members
 	if backup {
 		list = s.listed.HSM.Backups
@@ -104,19 +104,19 @@ func (s *Settings) token(name string, backup bool) (hsmconfig.Member, error) {
 
 	at := slices.IndexFunc(list, func(token hsmconfig.Settings) bool { return token.Name == name })
 	if at < 0 {
-		return hsmconfig.Member{}, unavailable("its configuration file, %s, has no HSM %.64q", s.file, name)
+		return hsmconfig.HSM{}, unavailable("its configuration file, %s, has no HSM %.64q", s.file, name)
 	}
 	return s.typed(list[at], backup)
 }
 
-func (s *Settings) typed(token hsmconfig.Settings, backup bool) (hsmconfig.Member, error) {
+func (s *Settings) typed(token hsmconfig.Settings, backup bool) (hsmconfig.HSM, error) {
 	if token.Profile != "" {
 		if err := protocol.CheckProtected(token.Profile); err != nil {
-			return hsmconfig.Member{}, fmt.Errorf("HSM %s: profile: %w", token.Name, err)
+			return hsmconfig.HSM{}, fmt.Errorf("HSM %s: profile: %w", token.Name, err)
 		}
 	}
 
-	m, err := token.Member(hsmconfig.SignerCredentials)
+	m, err := token.HSM(hsmconfig.SignerCredentials)
 	if err != nil {
 		return m, fmt.Errorf("HSM %s: %w", token.Name, err)
 	}

@@ -12,9 +12,9 @@ const answerTime = 70 * time.Second
 
 var errNoAnswer = errors.New("it does not answer; a mount may hang")
 
-// impatient is a [Place] whose calls end in time. A call to a hung NFS mount cannot be interrupted. It would silently hold up the
+// withTimeout is a [Place] whose calls end in time. A call to a hung NFS mount cannot be interrupted. It would silently hold up the
 // backups to all destinations, and the server's shutdown.
-type impatient struct {
+type withTimeout struct {
 	place Place
 	limit time.Duration
 
@@ -22,7 +22,7 @@ type impatient struct {
 }
 
 // inTime returns the result of a call, or abandons the call.
-func inTime[T any](ctx context.Context, p *impatient, call func() (T, error)) (T, error) {
+func inTime[T any](ctx context.Context, p *withTimeout, call func() (T, error)) (T, error) {
 	var none T
 	if p.abandoned.Load() > 0 {
 		return none, errNoAnswer
@@ -55,22 +55,22 @@ func inTime[T any](ctx context.Context, p *impatient, call func() (T, error)) (T
 }
 
 // do is [inTime] for a call without a result.
-func (p *impatient) do(ctx context.Context, call func() error) error {
+func (p *withTimeout) do(ctx context.Context, call func() error) error {
 	_, err := inTime(ctx, p, func() (struct{}, error) { return struct{}{}, call() })
 	return err
 }
 
 // Put implements [Place]. data must not be changed after an error.
-func (p *impatient) Put(ctx context.Context, name string, data []byte) error {
+func (p *withTimeout) Put(ctx context.Context, name string, data []byte) error {
 	return p.do(ctx, func() error { return p.place.Put(ctx, name, data) })
 }
 
 // Get implements [Place].
-func (p *impatient) Get(ctx context.Context, name string) ([]byte, error) {
+func (p *withTimeout) Get(ctx context.Context, name string) ([]byte, error) {
 	return inTime(ctx, p, func() ([]byte, error) { return p.place.Get(ctx, name) })
 }
 
 // List implements [Place].
-func (p *impatient) List(ctx context.Context, folder string) ([]string, error) {
+func (p *withTimeout) List(ctx context.Context, folder string) ([]string, error) {
 	return inTime(ctx, p, func() ([]string, error) { return p.place.List(ctx, folder) })
 }

@@ -331,7 +331,7 @@ func TestHungFolderIsAFailure(t *testing.T) {
 	mount := hung{until: make(chan struct{})}
 	defer close(mount.until)
 
-	place := &impatient{place: mount, limit: time.Millisecond}
+	place := &withTimeout{place: mount, limit: time.Millisecond}
 	for range 2 {
 		_, err := place.List(t.Context(), "")
 		expect.ErrorIs(t, "List", err, errNoAnswer)

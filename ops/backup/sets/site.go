@@ -62,7 +62,7 @@ type site struct {
 	place Place // the destination's, with a limit on the time
 
 	// removing has a limit of its own, so that updates continue while a large folder is slowly pruned.
-	removing impatient
+	removing withTimeout
 
 	sending sync.Mutex // is held while the progress changes
 
@@ -73,7 +73,7 @@ type site struct {
 
 // openSite reads the progress of a destination. If that is missing, damaged or about another place, a new set is due.
 func openSite(d Destination, stateDir, node string) *site {
-	s := &site{Destination: d, node: node, place: &impatient{place: d.Place, limit: answerTime}}
+	s := &site{Destination: d, node: node, place: &withTimeout{place: d.Place, limit: answerTime}}
 	s.removing.limit = answerTime
 	s.file = filepath.Join(stateDir, "backup-"+d.Name+".json")
 	text, err := os.ReadFile(s.file)

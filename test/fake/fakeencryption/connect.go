@@ -14,17 +14,17 @@ import (
 // Planner grants every wish that has a name, on a server without keys and policies.
 type Planner struct{}
 
-func (Planner) Plan(_ context.Context, requester string, w connect.Wish) (connect.Parameters, error) {
+func (Planner) Plan(_ context.Context, requester string, w connect.Options) (connect.Parameters, error) {
 	if w.Name == "" {
 		return connect.Parameters{}, refusal.New(refusal.BadProposal, "name", "the name is missing")
 	}
 	w.Key = cmp.Or(w.Key, w.Name)
-	return connect.Parameters{Wish: w, Owner: requester}, nil
+	return connect.Parameters{Options: w, Owner: requester}, nil
 }
 
 func (Planner) HasBackupToken(context.Context) (bool, error) { return false, nil }
 
-func (Planner) Collect(context.Context, connect.Site, connect.Parameters, connect.Result) ([]connect.Recipe, error) {
+func (Planner) Collect(context.Context, connect.Site, connect.Parameters, connect.Result) ([]connect.Snippet, error) {
 	return nil, nil
 }
 

@@ -27,8 +27,8 @@ var (
 // ID is that of a ciphertext.
 const ID = "6b2e0c1d445566778899aabbccddeeff"
 
-// Seal succeeds.
-func (Service) Seal(context.Context, kms.Caller, string, []byte, blob.Binding) (kms.Result, error) {
+// Encrypt succeeds.
+func (Service) Encrypt(context.Context, kms.Caller, string, []byte, blob.Binding) (kms.Result, error) {
 	return result, nil
 }
 
@@ -38,15 +38,15 @@ func (Service) DataKey(context.Context, kms.Caller, string, kms.Generator, bool,
 }
 
 // Open refuses an empty ciphertext.
-func (Service) Open(_ context.Context, _ kms.Caller, in kms.Sealed) (kms.Result, error) {
+func (Service) Open(_ context.Context, _ kms.Caller, in kms.Ciphertext) (kms.Result, error) {
 	if len(in.Blob) == 0 {
 		return kms.Result{}, kms.Refuse(refusal.BadCiphertext, "this is not a ciphertext")
 	}
 	return result, nil
 }
 
-// Reseal succeeds.
-func (Service) Reseal(context.Context, kms.Caller, kms.Sealed, string, blob.Binding) (kms.Result, error) {
+// Reencrypt succeeds.
+func (Service) Reencrypt(context.Context, kms.Caller, kms.Ciphertext, string, blob.Binding) (kms.Result, error) {
 	return result, nil
 }
 
@@ -133,7 +133,7 @@ func (Service) Plan(_ context.Context, _ admin.Principal, changes []policy.Chang
 
 // Stores has one key store.
 func (Service) Stores(context.Context) ([]*kms.Store, error) {
-	return []*kms.Store{{Name: "aws", Keys: []string{"orders"}, Machines: []string{"aws-1", "aws-2"}}}, nil
+	return []*kms.Store{{Name: "aws", Keys: []string{"orders"}, ServiceAccounts: []string{"aws-1", "aws-2"}}}, nil
 }
 
 // Pepper succeeds.

@@ -15,8 +15,8 @@ import (
 	"chancery/test/fake/stub"
 )
 
-// Life describes some keys, none of which has a schedule. The same two programs use them all.
-func Life(list func() []hsmstore.KeyInfo) keys.Service {
+// KeyService describes some keys, none of which has a schedule. The same two programs use them all.
+func KeyService(list func() []hsmstore.KeyInfo) keys.Service {
 	standings := func(ctx context.Context) (map[string]feature.Standing, error) {
 		all, err := Service{}.List(ctx, admin.Principal{Kind: admin.ByAdminToken})
 		return kms.Descriptions(all).Standings(), err

@@ -15,9 +15,9 @@ import (
 )
 
 // New returns the real service on an empty store.
-func New(rosters func(context.Context) (admin.History, error), now func() time.Time) *logins.Service {
+func New(userLists func(context.Context) (admin.History, error), now func() time.Time) *logins.Service {
 	s := &store{}
-	return &logins.Service{Ledger: s, Storage: s, Users: stub.Rosters(rosters), Now: now}
+	return &logins.Service{Ledger: s, Storage: s, Users: stub.UserLists(userLists), Now: now}
 }
 
 // Fill adds a login that waits with the code BCDF-GHJK, and one with the given ID that a user of single sign-on confirmed.
@@ -42,11 +42,11 @@ type store struct {
 	rows []logins.Login
 }
 
-func (s *store) Append(ctx context.Context, _ audit.Entry, p ...audit.Projection) (audit.Appended, error) {
+func (s *store) Append(ctx context.Context, _ audit.Entry, p ...audit.RowChange) (audit.Appended, error) {
 	return audit.Appended{}, s.Write(ctx, p...)
 }
 
-func (s *store) Write(_ context.Context, all ...audit.Projection) error {
+func (s *store) Write(_ context.Context, all ...audit.RowChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 

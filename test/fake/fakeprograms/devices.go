@@ -53,7 +53,7 @@ func invitation(id string, entry uint64, names ...string) devices.Invitation {
 }
 
 // Invite checks the role, the lifetime and the form of the names.
-func (d Devices) Invite(_ context.Context, by admin.Principal, w devices.Wish) (devices.Invited, error) {
+func (d Devices) Invite(_ context.Context, by admin.Principal, w devices.Options) (devices.Invited, error) {
 	if !by.May(rbac.IssueCertificates, resource) {
 		return devices.Invited{}, refusal.New(refusal.NotAllowed, "", "%s lacks the role", by.Requester())
 	}

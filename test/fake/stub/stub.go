@@ -14,10 +14,10 @@ type Policies func(ctx context.Context) (*policy.Set, error)
 
 func (f Policies) InForce(ctx context.Context) (*policy.Set, error) { return f(ctx) }
 
-// Rosters implements [admin.RosterSource].
-type Rosters func(ctx context.Context) (admin.History, error)
+// UserLists implements [admin.UserListSource].
+type UserLists func(ctx context.Context) (admin.History, error)
 
-func (f Rosters) Rosters(ctx context.Context) (admin.History, error) { return f(ctx) }
+func (f UserLists) UserLists(ctx context.Context) (admin.History, error) { return f(ctx) }
 
 // Nodes implements [admin.Nodes].
 type Nodes func(ctx context.Context) (int, error)
@@ -31,10 +31,10 @@ func (f Creators) Creator(ctx context.Context, c admin.Creator) (admin.Principal
 	return f(ctx, c)
 }
 
-// LiveMachines implements [admin.LiveMachines].
-type LiveMachines func(ctx context.Context, at time.Time) ([]admin.Machine, error)
+// LiveServiceAccounts implements [admin.LiveServiceAccounts].
+type LiveServiceAccounts func(ctx context.Context, at time.Time) ([]admin.ServiceAccount, error)
 
-func (f LiveMachines) LiveMachines(ctx context.Context, at time.Time) ([]admin.Machine, error) {
+func (f LiveServiceAccounts) LiveServiceAccounts(ctx context.Context, at time.Time) ([]admin.ServiceAccount, error) {
 	return f(ctx, at)
 }
 

@@ -22,8 +22,8 @@ func (c *Clients) encryptAndDecrypt(key string) (decrypt func() error, err error
 	plaintext := c.newName("secret")
 	object := "ciphertext of " + plaintext
 
-	var sealed kmsapi.Sealed
-	encrypt := c.asApp("seal", kmsapi.SealRequest{Key: key, Plaintext: []byte(plaintext)})
+	var sealed kmsapi.Result
+	encrypt := c.asApp("seal", kmsapi.Request{Key: key, Plaintext: []byte(plaintext)})
 	call := model.Call{Kind: "encryption: encrypt", Object: object, Op: model.Store, Value: plaintext}
 	if err := c.ask(call, encrypt, &sealed); err != nil {
 		return nil, err
@@ -31,8 +31,8 @@ func (c *Clients) encryptAndDecrypt(key string) (decrypt func() error, err error
 
 	decrypt = func() error {
 		return c.do(model.Call{Kind: "encryption: decrypt", Object: object, Op: model.Load}, func(n *node, call *model.Call) error {
-			var opened kmsapi.Sealed
-			err := n.send(c.asApp("open", kmsapi.SealRequest{Key: key, Ciphertext: sealed.Ciphertext}), &opened)
+			var opened kmsapi.Result
+			err := n.send(c.asApp("open", kmsapi.Request{Key: key, Ciphertext: sealed.Ciphertext}), &opened)
 			if statusOf(err) == http.StatusBadRequest { // the server denies that the ciphertext is its own
 				return loaded(call, model.Missing, nil)
 			}
@@ -58,7 +58,7 @@ func (c *Clients) tenantKey() (revisit func() error, err error) {
 
 	object := "key " + name
 	use := func(int) error {
-		encrypt := c.asApp("seal", kmsapi.SealRequest{Key: name, Plaintext: []byte("x")})
+		encrypt := c.asApp("seal", kmsapi.Request{Key: name, Plaintext: []byte("x")})
 		return c.ask(model.Call{Kind: "tenant key: encrypt", Object: object, Op: model.Use}, encrypt, nil)
 	}
 	disable := c.asAdmin("/api/v1/sealing/tenant-keys/disable", kms.TenantRequest{Key: name, Reason: "a test"})

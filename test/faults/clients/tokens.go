@@ -12,8 +12,8 @@ import (
 func (c *Clients) tokens() (revisit func() error, err error) {
 	const year = 365 * 86400
 	name := c.newName("program")
-	var account adminapi.Machine
-	create := c.asAdmin("/api/v1/machines", adminapi.MachineRequest{Name: name, Roles: []string{"encrypt"}, Lifetime: year})
+	var account adminapi.ServiceAccount
+	create := c.asAdmin("/api/v1/machines", adminapi.ServiceAccountRequest{Name: name, Roles: []string{"encrypt"}, Lifetime: year})
 	if err := c.ask(model.Call{Kind: "service account: create"}, create, &account); err != nil {
 		return nil, err
 	}
@@ -24,7 +24,7 @@ func (c *Clients) tokens() (revisit func() error, err error) {
 		}
 	}
 	for i := range logins {
-		login := request{path: "/v1/auth/approle/login", body: members{"role_id": name, "secret_id": account.Token}}
+		login := request{path: "/v1/auth/approle/login", body: hsms{"role_id": name, "secret_id": account.Token}}
 		if err := c.ask(model.Call{Kind: "Vault: log in"}, login, &logins[i]); err != nil {
 			return nil, err
 		}
@@ -35,7 +35,7 @@ func (c *Clients) tokens() (revisit func() error, err error) {
 	object := "service account " + name
 	tokens := []string{account.Token, logins[1].Auth.Token}
 	use := func(contender int) error { return c.encryptByVault(object, tokens[contender%len(tokens)]) }
-	revoke := c.asAdmin("/api/v1/machines/"+account.ID+"/revoke", adminapi.MachineRevocation{Reason: "a test"})
+	revoke := c.asAdmin("/api/v1/machines/"+account.ID+"/revoke", adminapi.ServiceAccountRevocation{Reason: "a test"})
 	revisitAccount, accountErr := useAndStop(use, func() error {
 		return c.ask(model.Call{Kind: "service account: revoke", Object: object, Op: model.Stop}, revoke, nil)
 	})
@@ -44,7 +44,7 @@ func (c *Clients) tokens() (revisit func() error, err error) {
 }
 
 func (c *Clients) revokeToken(object, token string) (revisit func() error, err error) {
-	revoke := request{path: "/v1/auth/token/revoke-self", token: token, body: members{}}
+	revoke := request{path: "/v1/auth/token/revoke-self", token: token, body: hsms{}}
 	return useAndStop(
 		func(int) error { return c.encryptByVault(object, token) },
 		func() error {
@@ -53,6 +53,6 @@ func (c *Clients) revokeToken(object, token string) (revisit func() error, err e
 }
 
 func (c *Clients) encryptByVault(object, token string) error {
-	encrypt := request{path: "/v1/transit/encrypt/data", token: token, body: members{"plaintext": []byte("x")}}
+	encrypt := request{path: "/v1/transit/encrypt/data", token: token, body: hsms{"plaintext": []byte("x")}}
 	return c.ask(model.Call{Kind: "Vault: encrypt", Object: object, Op: model.Use}, encrypt, nil)
 }

@@ -43,7 +43,7 @@ type CA struct {
 	DB        *Faulty
 	Ledger    *audit.Ledger
 	HSM       *hsmstore.Store
-	Members   []hsmstore.MemberConfig
+	HSMs      []hsmstore.HSMConfig
 	Grant     *admin.Grant
 	Authority *Node
 	Adoptions *adopt.Service
@@ -177,7 +177,7 @@ func build(ctx context.Context) (h *CA, err error) {
 		if err := softhsm.InitToken(ctx, m, m.TokenLabel); err != nil {
 			return nil, err
 		}
-		h.Members = append(h.Members, m)
+		h.HSMs = append(h.HSMs, m)
 	}
 
 	db, err := tables.Open(ctx, "sqlite:"+filepath.Join(h.Dir, "chancery.db"))
@@ -203,7 +203,7 @@ func build(ctx context.Context) (h *CA, err error) {
 	}
 
 	undo = append(undo, Background(h.Ledger.Run))
-	if h.HSM, err = hsmstore.Open(ctx, hsmstore.Config{Members: h.Members, Ledger: h.Ledger, Log: log}); err != nil {
+	if h.HSM, err = hsmstore.Open(ctx, hsmstore.Config{HSMs: h.HSMs, Ledger: h.Ledger, Log: log}); err != nil {
 		return nil, err
 	}
 
@@ -269,7 +269,7 @@ func (h *CA) MakeIssuer(ctx context.Context, spec ca.IssuerSpec) error {
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", spec.Name, err)
 	}
-	_, err = h.Authority.Issue(ctx, p, ca.Projections{})
+	_, err = h.Authority.Issue(ctx, p, ca.RowChanges{})
 	return err
 }
 
@@ -297,7 +297,7 @@ func (h *CA) Advance(d time.Duration) { h.offset.Add(int64(d)) }
 func (h *CA) Signatures(t testing.TB) (n int) {
 	t.Helper()
 
-	for _, m := range h.Members {
+	for _, m := range h.HSMs {
 		recs, err := journal.Read(m.JournalPath)
 		if err != nil {
 			t.Fatal(err)
@@ -368,7 +368,7 @@ func (h *CA) Issue(t testing.TB, a *Node, csr []byte) *ca.Certificate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := a.Issue(t.Context(), p, ca.Projections{})
+	c, err := a.Issue(t.Context(), p, ca.RowChanges{})
 	if err != nil {
 		t.Fatal(err)
 	}

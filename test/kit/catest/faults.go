@@ -15,7 +15,7 @@ import (
 // instead of it.
 type Faulty struct {
 	*tables.Store
-	Fail atomic.Pointer[func(audit.Projection) error]
+	Fail atomic.Pointer[func(audit.RowChange) error]
 }
 
 type faultyTx struct {
@@ -28,7 +28,7 @@ func (f *Faulty) Update(ctx context.Context, fn func(audit.Tx) error) error {
 	return f.Store.Update(ctx, func(tx audit.Tx) error { return fn(faultyTx{tx, f}) })
 }
 
-func (t faultyTx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
+func (t faultyTx) Apply(p audit.RowChange, at *audit.StoredLeaf) error {
 	if fail := t.f.Fail.Load(); fail != nil {
 		if err := (*fail)(p); err != nil {
 			return err
@@ -38,8 +38,8 @@ func (t faultyTx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 }
 
 // BreakOn makes projections of one kind fail with err until the test ends or repair is called.
-func BreakOn[P audit.Projection](t testing.TB, h *CA, err error) (repair func()) {
-	fail := func(p audit.Projection) error {
+func BreakOn[P audit.RowChange](t testing.TB, h *CA, err error) (repair func()) {
+	fail := func(p audit.RowChange) error {
 		if _, ok := p.(P); ok {
 			return err
 		}

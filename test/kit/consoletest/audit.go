@@ -12,7 +12,7 @@ type fakeRecorder struct{ f *Fixture }
 
 func (r fakeRecorder) Head() audit.Head { return r.f.Ledger.Head() }
 
-func (r fakeRecorder) Append(ctx context.Context, _ audit.Entry, rows ...audit.Projection) (audit.Appended, error) {
+func (r fakeRecorder) Append(ctx context.Context, _ audit.Entry, rows ...audit.RowChange) (audit.Appended, error) {
 	if r.f.LedgerErr != nil {
 		return audit.Appended{}, r.f.LedgerErr
 	}
@@ -36,7 +36,7 @@ func (r fakeRecorder) Refused(refused audit.Refusal) {
 
 func (*fakeLedger) Replacement(context.Context) ([]byte, error) { return nil, nil }
 
-func (*fakeBoard) ProposalOfGrant(context.Context, [32]byte) (string, error) {
+func (*fakeApprovals) ProposalOfGrant(context.Context, [32]byte) (string, error) {
 	return "", audit.ErrNotFound
 }
 

@@ -30,14 +30,14 @@ type fakeCluster struct {
 	mu    sync.Mutex
 	did   []string
 	drift *hsmstore.Drift
-	stats map[string]hsmstore.MemberStats
+	stats map[string]hsmstore.HSMStats
 }
 
 func (c *fakeCluster) Stats() (out hsmstore.Stats) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, m := range c.f.Members {
-		out.Members = append(out.Members, hsmstore.MemberSnapshot{MemberStatus: m, MemberStats: c.stats[m.Name]})
+	for _, m := range c.f.HSMs {
+		out.HSMs = append(out.HSMs, hsmstore.HSMSnapshot{HSMStatus: m, HSMStats: c.stats[m.Name]})
 	}
 	return out
 }
@@ -68,8 +68,8 @@ func (c *fakeCluster) Verify(context.Context) (hsmstore.Drift, error) {
 	c.drift = &hsmstore.Drift{
 		At: c.f.Clock(), Asked: []string{"hsm-a", "hsm-b"}, Unasked: []string{"hsm-c"}, Findings: []hsmstore.Finding{
 			{
-				Kind: drift.Absent, Key: "release-signing", Member: "hsm-b", Detail: "the token does not hold it",
-				Cure: "repair the key on this HSM",
+				Kind: drift.Absent, Key: "release-signing", HSM: "hsm-b", Detail: "the token does not hold it",
+				Remedy: "repair the key on this HSM",
 			},
 		},
 	}
@@ -81,17 +81,17 @@ func (c *fakeCluster) act(what, name, reason string, to hsmstore.State) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	for i, m := range c.f.Members {
+	for i, m := range c.f.HSMs {
 		if m.Name == name {
 			c.did = append(c.did, what+" "+name+" "+reason)
-			members := append([]hsmstore.MemberStatus{}, c.f.Members...)
+			members := append([]hsmstore.HSMStatus{}, c.f.HSMs...)
 			members[i].State, members[i].Since = to, c.f.Clock()
-			c.f.Members = members
+			c.f.HSMs = members
 			return nil
 		}
 	}
 
-	return fmt.Errorf("%w: %s", hsmstore.ErrNoMember, name)
+	return fmt.Errorf("%w: %s", hsmstore.ErrNoHSM, name)
 }
 
 func (c *fakeCluster) Drain(_ context.Context, name, reason string, force bool) error {
@@ -120,18 +120,18 @@ func (c *fakeCluster) Activate(_ context.Context, name, reason string, _ time.Du
 func (c *fakeCluster) Collecting() []hsmstore.Collection {
 	return []hsmstore.Collection{
 		{
-			ID: "c1", Member: "vault", Sets: []hsmstore.ShareSet{{Threshold: 2}}, Have: []string{"ada"},
+			ID: "c1", HSM: "vault", Sets: []hsmstore.ShareSet{{Threshold: 2}}, Have: []string{"ada"},
 			Expires: c.f.Clock().Add(10 * time.Minute), Minutes: 30, Reason: "new root",
-		}, {ID: "c2", Member: "desk", Device: true, Expires: c.f.Clock().Add(time.Minute)},
+		}, {ID: "c2", HSM: "desk", Device: true, Expires: c.f.Clock().Add(time.Minute)},
 	}
 }
 
-func (c *fakeCluster) Attributes(_ context.Context, key string) (out []hsmstore.MemberAttributes, _ error) {
+func (c *fakeCluster) Attributes(_ context.Context, key string) (out []hsmstore.HSMAttributes, _ error) {
 	for _, k := range c.f.Keys {
 		if k.Name == key {
 			for _, m := range k.Members {
-				out = append(out, hsmstore.MemberAttributes{
-					Member: m, GivenUp: []string{"SIGN_RECOVER", "SUBJECT"}, Objects: []hsmstore.TokenObject{
+				out = append(out, hsmstore.HSMAttributes{
+					HSM: m, GivenUp: []string{"SIGN_RECOVER", "SUBJECT"}, Objects: []hsmstore.TokenObject{
 						{Label: "chancery:" + key, Attributes: []string{"SENSITIVE=true", "EXTRACTABLE=true"}},
 					},
 				})
@@ -147,7 +147,7 @@ func (c *fakeCluster) InspectKey(_ context.Context, member string, _ []byte, lab
 		return hsmstore.AdoptReport{}, fmt.Errorf("%w: the token has no such key", hsmstore.ErrNoKey)
 	}
 	return hsmstore.AdoptReport{
-		Member: member, Object: hsmstore.TokenObject{KeyType: "RSA", SPKI: []byte("old")}, Algorithms: []string{"RSA-3072"},
+		HSM: member, Object: hsmstore.TokenObject{KeyType: "RSA", SPKI: []byte("old")}, Algorithms: []string{"RSA-3072"},
 		Weak: []string{"DECRYPT=true"},
 	}, nil
 }
@@ -195,11 +195,11 @@ type fakeTokens struct{ f *Fixture }
 
 func (fakeTokens) Candidates(context.Context) ([]string, error) { return []string{"hsm-d"}, nil }
 
-func (fakeTokens) Candidate(_ context.Context, name string) (admin.MemberParameters, error) {
+func (fakeTokens) Candidate(_ context.Context, name string) (admin.HSMParameters, error) {
 	if name != "hsm-d" {
-		return admin.MemberParameters{}, fmt.Errorf("%w: member %s is in the cluster already", hsmstore.ErrStanding, name)
+		return admin.HSMParameters{}, fmt.Errorf("%w: member %s is in the cluster already", hsmstore.ErrStanding, name)
 	}
-	return admin.MemberParameters{
+	return admin.HSMParameters{
 		Name: name, Serial: "1d44", Label: "chancery-d", Manufacturer: "Vendor", Model: "Net 3", Firmware: "3.12", ProbeKey: "probe-hsm-d",
 		Module: "/usr/lib/vendor.so", Replication: "wrap",
 	}, nil
@@ -207,7 +207,7 @@ func (fakeTokens) Candidate(_ context.Context, name string) (admin.MemberParamet
 
 func (fakeTokens) Doctor(_ context.Context, name string) (doctor.Diagnosis, error) {
 	d := doctor.Diagnosis{
-		Member: name, OK: name != "hsm-c", Steps: []protocol.Step{
+		HSM: name, OK: name != "hsm-c", Steps: []protocol.Step{
 			{Name: "module", OK: true, Detail: "/usr/lib/vendor.so"}, {Name: "login", OK: true, Call: "C_Login"},
 			{Name: "keys", Skipped: true, Detail: "none yet"},
 		},

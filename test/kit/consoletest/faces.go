@@ -40,21 +40,21 @@ import (
 type Backend struct {
 	Certificates services.Inventory
 	Drills       *FakeDrills
-	Board        services.Board
+	Approvals    services.Approvals
 	Enrolments   services.Enrolments
 	Sessions     interface {
 		kit.SessionStore
 		services.SavedViews
 	}
-	Machines     services.Machines
-	Devices      fakeprograms.Devices
-	SSH          fakeprograms.SSH
-	Provider     signin.Provider
-	RequestIndex services.RequestIndex
-	Recorder     services.Recorder
-	Entries      services.Entries
-	AuditLog     services.AuditLog
-	Now          func() time.Time
+	ServiceAccounts services.ServiceAccounts
+	Devices         fakeprograms.Devices
+	SSH             fakeprograms.SSH
+	Provider        signin.Provider
+	RequestIndex    services.RequestIndex
+	Recorder        services.Recorder
+	Entries         services.Entries
+	AuditLog        services.AuditLog
+	Now             func() time.Time
 
 	Secret        []byte
 	ACMEDirectory string
@@ -68,7 +68,7 @@ type Backend struct {
 	Features      feature.Set
 }
 
-func (c *fakeCluster) Members() []hsmstore.MemberStatus { return c.f.Members }
+func (c *fakeCluster) HSMs() []hsmstore.HSMStatus { return c.f.HSMs }
 
 func (c *fakeCluster) Keys() []hsmstore.KeyInfo { return c.f.Keys }
 
@@ -78,7 +78,7 @@ func (f *Fixture) Services(b Backend) *wiring.Services {
 	core := &services.Core{
 		RA: &ra.Service{
 			Registry: fakeHierarchy{}, Authority: fakeAuthority{f: f}, Inventory: f.CA, Revoker: f.CA, Lists: b.Drills,
-			Archive: b.Drills, Recalls: fakeprograms.Recalls{}, Board: b.Board, RevokeAlone: b.RevokeAlone,
+			Archive: b.Drills, Compromises: fakeprograms.Compromises{}, Approvals: b.Approvals, RevokeAlone: b.RevokeAlone,
 		},
 		Authority: f.CA, Registry: fakeHierarchy{}, Inventory: b.Certificates, Catalog: catalog, SavedViews: b.Sessions,
 		CRLs: fakeHierarchy{}, Rotations: fakeHierarchy{}, Reports: b.Drills, Drills: b.Drills, Renewals: f.Office,
@@ -89,18 +89,18 @@ func (f *Fixture) Services(b Backend) *wiring.Services {
 		},
 
 		Cluster: f.Cluster, Membership: f.Cluster, Custody: f.Cluster, Drift: f.Cluster, Tokens: fakeTokens{f},
-		Keys: f.keyLife(), Lifecycle: f.Cluster, Imports: f.Cluster, OpenPGP: f.Signer, Usage: fakeUsage{},
+		Keys: f.keyService(), Lifecycle: f.Cluster, Imports: f.Cluster, OpenPGP: f.Signer, Usage: fakeUsage{},
 		Backups: fakeBackups{f}, KeyBackups: fakeBackups{f}, Manifests: fakeBackups{f},
 
-		Board: b.Board, Acts: fakeActs{}, RequestIndex: b.RequestIndex, ReleaseReviews: fakeReleases{}, Describer: f.describer(b),
+		Approvals: b.Approvals, Acts: fakeActs{}, RequestIndex: b.RequestIndex, ReleaseReviews: fakeReleases{}, Describer: f.describer(b),
 		Policies: f.Policies, PolicyPlanner: fakeencryption.Service{}, Connections: fakeencryption.Planner{},
-		Enrolments: b.Enrolments, Logins: f.Logins, Machines: b.Machines,
+		Enrolments: b.Enrolments, Logins: f.Logins, ServiceAccounts: b.ServiceAccounts,
 
 		Recorder: b.Recorder, Entries: b.Entries, Intents: f.Ledger, AuditLog: b.AuditLog, AuditTasks: faketasks.Queue{},
 		Health: fakeHealth{f}, Node: f.Service,
 
 		Features: features.All(), On: b.Features, ACMEDirectory: b.ACMEDirectory,
-		NoticeTargets: []notifications.TargetSummary{
+		NotificationTargets: []notifications.TargetSummary{
 			{Name: "ops", To: "hooks.corp.example", Events: event.Subscribable[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		},
@@ -108,38 +108,40 @@ func (f *Fixture) Services(b Backend) *wiring.Services {
 	return &wiring.Services{Core: core, Signer: refusingSigner{f.Signer}, Cipher: fakeencryption.Service{}, Encryption: fakeEncryption{}}
 }
 
-// Faces returns the parts that every CA has, sign-in, and the pages of all features.
-func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
+// Handlers returns the parts that every CA has, sign-in, and the pages of all features.
+func (f *Fixture) Handlers(b Backend, open *kit.Sessions) []console.Handlers {
 	s := f.Services(b)
 	invitations := fakeprograms.DevicesAndHost{Devices: b.Devices}
 	programs := fakeprograms.Programs{}
 
 	return append(s.Parts(),
-		&acmepages.Pages{Core: s.Core, Records: f.Office, Office: f.Office},
-		&signing.Pages{Core: s.Core, Signer: f.Signer, Examine: examined, FileName: noName, Releases: fakeReleases{}, Ledger: s.Reader()},
-		sealingPages(s.Core),
-		&auth.Pages{Workloads: programs, Mounts: programs.Mounts},
-		&devices.Pages{Core: s.Core, Devices: invitations, Refusals: programs.Refusals, Drafts: s.Drafts()},
-		&ssh.Pages{Core: s.Core, SSH: b.SSH, Invitations: invitations, Refusals: programs.Refusals, Drafts: s.Drafts()},
-		&signin.Pages{Core: s.Core, Sessions: open, Provider: b.Provider, Secret: b.Secret, Now: b.Now},
+		&acmepages.Handlers{Core: s.Core, Records: f.Office, Office: f.Office},
+		&signing.Handlers{
+			Core: s.Core, Signer: f.Signer, Examine: examined, FileName: noName, Releases: fakeReleases{}, Ledger: s.Reader(),
+		},
+		encryptionPages(s.Core),
+		&auth.Handlers{Workloads: programs, Mounts: programs.Mounts},
+		&devices.Handlers{Core: s.Core, Devices: invitations, Refusals: programs.Refusals, Drafts: s.Drafts()},
+		&ssh.Handlers{Core: s.Core, SSH: b.SSH, Invitations: invitations, Refusals: programs.Refusals, Drafts: s.Drafts()},
+		&signin.Handlers{Core: s.Core, Sessions: open, Provider: b.Provider, Secret: b.Secret, Now: b.Now},
 	)
 }
 
 // Challenge is one that the fixture's console would accept for a purpose.
 func (f *Fixture) Challenge(purpose string) []byte {
-	return (&signin.Pages{Secret: f.Backend.Secret, Now: f.Backend.Now}).NewChallenge(purpose)
+	return (&signin.Handlers{Secret: f.Backend.Secret, Now: f.Backend.Now}).NewChallenge(purpose)
 }
 
-func sealingPages(core *services.Core) *encryption.Pages {
-	return &encryption.Pages{
+func encryptionPages(core *services.Core) *encryption.Handlers {
+	return &encryption.Handlers{
 		Core:    core,
 		Service: fakeencryption.Service{Text: "<b>\u202e"},
 		Tenants: fakeencryption.Tenants{Text: "<b>\u202e"},
 		Proof: func(_ context.Context, done uint64, use int) ([]byte, error) {
 			return fmt.Appendf(nil, "[%d, %d]", done, use), nil
 		},
-		NewToken: func(context.Context, admin.Principal, string, []rbac.Assignment, time.Duration) (string, admin.Machine, error) {
-			return "chy_0000000000000000_" + strings.Repeat("0", 64), admin.Machine{}, nil
+		NewToken: func(context.Context, admin.Principal, string, []rbac.Assignment, time.Duration) (string, admin.ServiceAccount, error) {
+			return "chy_0000000000000000_" + strings.Repeat("0", 64), admin.ServiceAccount{}, nil
 		},
 	}
 }
@@ -161,9 +163,9 @@ func (fakeRequestSource) ReleaseFiles(ctx context.Context, _ string) (*release.L
 func (f *Fixture) describer(b Backend) *requests.Describer {
 	return requests.NewDescriber(requests.Sources{
 		Features: features.All(), OfFeatures: filesigning.Assessors(fakeRequestSource{f.Signer}),
-		Keys: f.keyLife(), Plan: fakeencryption.Service{}.Plan, Certificate: b.Certificates.Certificate, Report: b.Drills.Report,
-		Accounts: b.Machines.List, Rosters: f.Board.Rosters, Requests: f.Board.List,
-		Issuers: fakeHierarchy{}.Issuers, Members: f.Cluster.Members,
+		Keys: f.keyService(), Plan: fakeencryption.Service{}.Plan, Certificate: b.Certificates.Certificate, Report: b.Drills.Report,
+		Accounts: b.ServiceAccounts.List, UserLists: f.Approvals.UserLists, Requests: f.Approvals.List,
+		Issuers: fakeHierarchy{}.Issuers, HSMs: f.Cluster.HSMs,
 		InUse:      func(context.Context, string) (int, error) { return CertificatesInUse, nil },
 		Recipients: func(context.Context) ([]hsmstore.RecipientRecord, error) { return nil, nil },
 		Log:        slog.New(slog.NewTextHandler(f.Logged, nil)),

@@ -348,28 +348,28 @@ func (l *fakeLedger) CosignedProof(ctx context.Context, index uint64) ([]byte, e
 // Fixture is a console on fakes, with a clock of its own.
 type Fixture struct {
 	*console.Console
-	CA      *FakeCA
-	Ledger  *fakeLedger
-	Members []hsmstore.MemberStatus
-	Keys    []hsmstore.KeyInfo
-	Logged  *syncBuffer
+	CA     *FakeCA
+	Ledger *fakeLedger
+	HSMs   []hsmstore.HSMStatus
+	Keys   []hsmstore.KeyInfo
+	Logged *syncBuffer
 
-	mu         sync.Mutex
-	Now        time.Time
-	Board      *fakeBoard
-	Sessions   *FakeSessions
-	Enrolments *fakeEnrolments
-	Machines   *fakeMachines
-	Logins     *logins.Service
-	Office     *fakeOffice
-	Cluster    *fakeCluster
-	Recorded   []audit.Session
-	LedgerErr  error // of the ledger
-	Counting   bool  // the count of algorithms is not done
-	Refused    []audit.Refusal
-	HTTP       http.Handler
-	Backend    Backend
-	drawn      atomic.Int64
+	mu              sync.Mutex
+	Now             time.Time
+	Approvals       *fakeApprovals
+	Sessions        *FakeSessions
+	Enrolments      *fakeEnrolments
+	ServiceAccounts *fakeServiceAccounts
+	Logins          *logins.Service
+	Office          *fakeOffice
+	Cluster         *fakeCluster
+	Recorded        []audit.Session
+	LedgerErr       error // of the ledger
+	Counting        bool  // the count of algorithms is not done
+	Refused         []audit.Refusal
+	HTTP            http.Handler
+	Backend         Backend
+	drawn           atomic.Int64
 
 	Policies     *fakePolicies
 	Signer       *fakeSigning
@@ -378,7 +378,7 @@ type Fixture struct {
 	BackupChecks []hsmstore.BackupCheck
 	BackupFault  error                 // of whatever opens a backup token
 	Findings     []healthcheck.Finding // besides what follows from Members and Keys
-	written      []audit.Projection    // through the catalog
+	written      []audit.RowChange     // through the catalog
 }
 
 type syncBuffer struct {
@@ -408,29 +408,30 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	t.Helper()
 
 	f := &Fixture{
-		CA: &FakeCA{}, Ledger: &fakeLedger{}, Logged: &syncBuffer{}, Now: Start, Board: newFakeBoard(), Sessions: &FakeSessions{
+		CA: &FakeCA{}, Ledger: &fakeLedger{}, Logged: &syncBuffer{}, Now: Start, Approvals: newFakeApprovals(), Sessions: &FakeSessions{
 			Rows: map[sessions.ID]sessions.Session{}, spent: map[[32]byte]bool{},
-		}, Enrolments: &fakeEnrolments{}, Machines: &fakeMachines{}, Office: &fakeOffice{},
+		}, Enrolments: &fakeEnrolments{}, ServiceAccounts: &fakeServiceAccounts{}, Office: &fakeOffice{},
 	}
-	f.Logins = fakelogins.New(f.Board.Rosters, f.Clock)
-	f.Cluster = &fakeCluster{f: f, stats: map[string]hsmstore.MemberStats{}}
+	f.Logins = fakelogins.New(f.Approvals.UserLists, f.Clock)
+	f.Cluster = &fakeCluster{f: f, stats: map[string]hsmstore.HSMStats{}}
 
 	cfg := Backend{
-		Drills:        &FakeDrills{},
-		Certificates:  f.CA,
-		Recorder:      fakeRecorder{f},
-		Entries:       f.Ledger,
-		AuditLog:      f.Ledger,
-		Board:         f.Board,
-		RequestIndex:  f.Board,
-		Enrolments:    f.Enrolments,
-		Machines:      f.Machines,
-		Sessions:      f.Sessions,
-		Secret:        []byte("0123456789abcdef0123456789abcdef"),
-		ACMEDirectory: "https://ca.example:8443/acme/directory",
-		CertbotLine:   "certbot certonly --standalone --http-01-port 5002 --server https://ca.example:8443/acme/directory -d app.localhost",
-		PublicURL:     "https://ca.example:8443",
-		Now:           f.Clock,
+		Drills:          &FakeDrills{},
+		Certificates:    f.CA,
+		Recorder:        fakeRecorder{f},
+		Entries:         f.Ledger,
+		AuditLog:        f.Ledger,
+		Approvals:       f.Approvals,
+		RequestIndex:    f.Approvals,
+		Enrolments:      f.Enrolments,
+		ServiceAccounts: f.ServiceAccounts,
+		Sessions:        f.Sessions,
+		Secret:          []byte("0123456789abcdef0123456789abcdef"),
+		ACMEDirectory:   "https://ca.example:8443/acme/directory",
+		CertbotLine: "certbot certonly --standalone --http-01-port 5002 " +
+			"--server https://ca.example:8443/acme/directory -d app.localhost",
+		PublicURL: "https://ca.example:8443",
+		Now:       f.Clock,
 	}
 
 	f.daily(&cfg)
@@ -438,13 +439,13 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 		e(f, &cfg)
 	}
 
-	open := &kit.Sessions{Store: cfg.Sessions, Rosters: cfg.Board.Rosters, Provider: cfg.Provider}
+	open := &kit.Sessions{Store: cfg.Sessions, UserLists: cfg.Approvals.UserLists, Provider: cfg.Provider}
 	log := slog.New(slog.NewTextHandler(f.Logged, nil))
 	shell := kit.Shell{HTTPURL: cfg.PublicHTTPURL, RootSHA256: cfg.RootSHA256, CertbotLine: cfg.CertbotLine, HTTP01Port: cfg.HTTP01Port}
 	c, err := console.New(console.Config{
 		Sessions: open, Shell: shell, PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: log, Now: cfg.Now,
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Features: cfg.Features, Describer: f.describer(cfg),
-	}, f.Faces(cfg, open)...)
+	}, f.Handlers(cfg, open)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -569,7 +570,7 @@ func (f *Fixture) spki(key string) []byte {
 // fill makes a CA as it may look after some weeks.
 func (f *Fixture) fill() {
 	now := f.Now
-	f.Members = []hsmstore.MemberStatus{
+	f.HSMs = []hsmstore.HSMStatus{
 		{
 			Name: "hsm-a", State: hsmstore.Up, Since: now.Add(-73 * time.Hour), Serial: "4e1c0a7d93b25f68", Label: "chancery-a", Starts: 1,
 			Pid: 41223, Calls: 184220, Outstanding: 2, JournalSeq: 184218, JournalHead: [32]byte(Hash([]byte("a"))),
@@ -602,7 +603,7 @@ func (f *Fixture) fill() {
 		name    string
 		purpose audit.Purpose
 		alg     string
-		members []string
+		hsms    []string
 		ready   []string
 	}{
 		{"checkpoint", audit.PurposeCheckpoint, "P-256", all, ab}, {"issuing", audit.PurposeIssuer, "P-256", all, ab},
@@ -616,14 +617,14 @@ func (f *Fixture) fill() {
 			Closes: audit.NoIndex, Fields: []audit.Field{
 				{Tag: audit.TagKey, Value: Hash(spki)}, {
 					Tag: audit.TagPurpose, Value: []byte{byte(k.purpose)},
-				}, {Tag: audit.TagKeyName, Value: []byte(k.name)}, {Tag: audit.TagMember, Value: []byte("hsm-a")}, {Tag: audit.TagSPKI,
+				}, {Tag: audit.TagKeyName, Value: []byte(k.name)}, {Tag: audit.TagHSM, Value: []byte("hsm-a")}, {Tag: audit.TagSPKI,
 					Value: spki}, {Tag: audit.TagAttributes, Value: EncodeList([]byte("SENSITIVE"), []byte("PRIVATE"), []byte("TOKEN"))}},
 		})
 
 		f.Keys = append(f.Keys, hsmstore.KeyInfo{
 			KeyRecord: hsmstore.KeyRecord{
-				ID: hsmstore.KeyID{byte(i)}, Name: k.name, Purpose: k.purpose, Algorithm: k.alg, SPKI: spki, Origin: k.members[0],
-				Members: k.members, CreationEntry: birth, State: hsmstore.KeyUsable,
+				ID: hsmstore.KeyID{byte(i)}, Name: k.name, Purpose: k.purpose, Algorithm: k.alg, SPKI: spki, Origin: k.hsms[0],
+				Members: k.hsms, CreationEntry: birth, State: hsmstore.KeyUsable,
 			}, Ready: k.ready,
 		})
 	}
@@ -722,15 +723,15 @@ func (f *Fixture) SignedIn(t testing.TB) *Visitor { return f.As(t, "ada") }
 func (f *Fixture) As(t testing.TB, officer string) *Visitor {
 	t.Helper()
 	v := f.NewVisitor()
-	v.Cookies[kit.CookieName] = f.Session(t, f.Backend.Board, f.Backend.Sessions, officer)
+	v.Cookies[kit.CookieName] = f.Session(t, f.Backend.Approvals, f.Backend.Sessions, officer)
 	return v
 }
 
 // Session opens a session and returns what the browser has of it.
-func (f *Fixture) Session(t testing.TB, board services.Board, into kit.SessionStore, officer string) string {
+func (f *Fixture) Session(t testing.TB, approvals services.Approvals, into kit.SessionStore, officer string) string {
 	t.Helper()
 
-	h, err := board.Rosters(t.Context())
+	h, err := approvals.UserLists(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -848,11 +849,11 @@ func (f *Fixture) FillPath(path string) string {
 	id := "00112233445566aa"
 	switch {
 	case strings.Contains(path, "/approvals/"):
-		id = f.Board.Proposals[0].ID
+		id = f.Approvals.Proposals[0].ID
 	case strings.Contains(path, "/acme/"):
 		id = ACMEID
 	case strings.Contains(path, "/machines/"):
-		id = f.Machines.Items[0].ID
+		id = f.ServiceAccounts.Items[0].ID
 	case strings.Contains(path, "/endpoints/"):
 		id = hex.EncodeToString(Hash([]byte("api.corp.example:443"))[:8])
 	}
@@ -884,10 +885,10 @@ func (f *Fixture) FillPath(path string) string {
 func Busy(t *testing.T, edit ...func(*Fixture, *Backend)) *Fixture {
 	f := Filled(t, edit...)
 	fakelogins.Fill(f.Logins, "4f2a9c07d1e35b68")
-	f.Board.Put("officer:ada", admin.GenerateKey,
+	f.Approvals.Put("officer:ada", admin.GenerateKey,
 		`{"name":"release","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("release", "code", "P-256", nil))
 	_, _, _ = f.Enrolments.Open(t.Context(), "fay", nil, "officer:ada", 0)
-	_, _, _ = f.Machines.NewToken(t.Context(), admin.Principal{Kind: admin.ByOfficer, Name: "ada"},
+	_, _, _ = f.ServiceAccounts.NewToken(t.Context(), admin.Principal{Kind: admin.ByOfficer, Name: "ada"},
 		"builder", []rbac.Assignment{{Role: rbac.Signer}}, 24*3600e9)
 	return f
 }

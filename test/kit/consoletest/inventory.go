@@ -35,7 +35,7 @@ func (f *Fixture) catalog() *catalog.Catalog {
 			}
 			return out
 		},
-		Write: func(_ context.Context, p ...audit.Projection) error {
+		Write: func(_ context.Context, p ...audit.RowChange) error {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.written = append(f.written, p...)
@@ -45,7 +45,7 @@ func (f *Fixture) catalog() *catalog.Catalog {
 }
 
 // Written lists the projections of one type that went through the catalog.
-func Written[P audit.Projection](f *Fixture) (out []P) {
+func Written[P audit.RowChange](f *Fixture) (out []P) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, p := range f.written {
@@ -163,9 +163,9 @@ func (a fakeAuthority) IssueOnce(context.Context, ca.Request, ca.Once) (*ca.Cert
 	return a.f.CA.Certs[1], nil
 }
 
-func (*fakeBoard) Check(context.Context, admin.Ask) error { return nil }
+func (*fakeApprovals) Check(context.Context, admin.Ask) error { return nil }
 
-func (*fakeBoard) Room(context.Context, string) error { return nil }
+func (*fakeApprovals) Room(context.Context, string) error { return nil }
 
 func (f *fakeOffice) ACMERefusals(ctx context.Context, account, _ string, limit int) ([]acme.Incident, error) {
 	return f.ACMEIncidents(ctx, account, "", limit)
@@ -188,6 +188,6 @@ func (a fakeAlgorithms) Report(ctx context.Context, who admin.Principal) (*algor
 	if f.Counting {
 		return nil, algorithms.ErrCounting
 	}
-	s := algorithms.Service{Certificates: fakeCatalog{f}, Issuers: fakeHierarchy{}.Issuers, Keys: f.keyLife().List, Now: f.Clock}
+	s := algorithms.Service{Certificates: fakeCatalog{f}, Issuers: fakeHierarchy{}.Issuers, Keys: f.keyService().List, Now: f.Clock}
 	return s.Report(ctx, who)
 }

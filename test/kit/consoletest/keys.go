@@ -10,12 +10,12 @@ import (
 	"chancery/test/fake/fakeencryption"
 )
 
-func (f *Fixture) keyLife() keys.Service {
-	life := fakeencryption.Life(f.Cluster.Keys)
-	life.Policies = f.Policies
-	life.Now = f.Clock
-	life.IfDisabled = func(ctx context.Context, key string) []string { return fakeHealth{f}.Report(ctx).StopsWith(key) }
-	return life
+func (f *Fixture) keyService() keys.Service {
+	keyService := fakeencryption.KeyService(f.Cluster.Keys)
+	keyService.Policies = f.Policies
+	keyService.Now = f.Clock
+	keyService.IfDisabled = func(ctx context.Context, key string) []string { return fakeHealth{f}.Report(ctx).StopsWith(key) }
+	return keyService
 }
 
 type fakeUsage struct{}
@@ -50,7 +50,7 @@ func (f *Fixture) addPlainKeys() {
 		k.SPKI = []byte(name)
 		k.Purpose = audit.PurposeDocument
 		if name != "contracts" {
-			k.Purpose = audit.PurposeSealing
+			k.Purpose = audit.PurposeEncryption
 			k.Algorithm = "HMAC-256"
 		}
 		f.Keys = append(f.Keys, k)

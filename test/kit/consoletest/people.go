@@ -138,8 +138,8 @@ var Passkeys = sync.OnceValue(func() map[string]*Authenticator {
 	return out
 })
 
-// fakeBoard has a roster and a proposal in memory.
-type fakeBoard struct {
+// fakeApprovals has a roster and a proposal in memory.
+type fakeApprovals struct {
 	mu        sync.Mutex
 	h         admin.History
 	Proposals []*admin.Approval
@@ -157,7 +157,7 @@ func AllRoles(but ...rbac.Role) (out []rbac.Assignment) {
 	return out
 }
 
-func newFakeBoard() *fakeBoard {
+func newFakeApprovals() *fakeApprovals {
 	officer := func(name string, roles ...rbac.Assignment) quorum.Officer {
 		return quorum.Officer{Name: name, Roles: roles, Passkeys: []quorum.Passkey{Passkeys()[name].Passkey}}
 	}
@@ -166,9 +166,9 @@ func newFakeBoard() *fakeBoard {
 
 	bob := officer("bob", rbac.Assignment{Role: rbac.CryptoOfficer})
 	bob.SPKI = Passkeys()["eve"].SPKI
-	return &fakeBoard{
+	return &fakeApprovals{
 		h: admin.History{
-			Base: quorum.Roster{
+			Base: quorum.UserList{
 				Version: 1, Quorum: 2, RPID: rpID, Origins: []string{rpOrigin},
 				Groups: []quorum.Group{{Name: "night", Quorum: 1, Members: []string{"bob"}}}, Officers: []quorum.Officer{
 					ada, bob, officer("cyd", rbac.Assignment{Role: rbac.Auditor}), officer("dan", rbac.Assignment{
@@ -179,33 +179,33 @@ func newFakeBoard() *fakeBoard {
 	}
 }
 
-// ChangeRoster puts an edited roster into force.
-func (b *fakeBoard) ChangeRoster(edit func(*quorum.Roster)) {
+// ChangeUserList puts an edited roster into force.
+func (b *fakeApprovals) ChangeUserList(edit func(*quorum.UserList)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	next := b.h.Current().Successor()
 	edit(&next)
-	b.h.Changes = append(slices.Clone(b.h.Changes), quorum.RosterChange{Roster: next, Leaf: 3})
+	b.h.Changes = append(slices.Clone(b.h.Changes), quorum.UserListChange{UserList: next, Leaf: 3})
 }
 
-func (b *fakeBoard) Rosters(context.Context) (admin.History, error) {
+func (b *fakeApprovals) UserLists(context.Context) (admin.History, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.h, b.err
 }
 
-func (b *fakeBoard) Terms(ctx context.Context) (admin.Terms, error) {
-	h, err := b.Rosters(ctx)
+func (b *fakeApprovals) Terms(ctx context.Context) (admin.Terms, error) {
+	h, err := b.UserLists(ctx)
 	r := h.Current()
-	return admin.Terms{Ledger: fakeLedgerID, Roster: r, RosterDigest: r.Digest(), PolicyDigest: r.PolicyDigest()}, err
+	return admin.Terms{Ledger: fakeLedgerID, UserList: r, UserListDigest: r.Digest(), PolicyDigest: r.PolicyDigest()}, err
 }
 
 // List has the newest 200, as the board has.
-func (b *fakeBoard) WithTerms(_ context.Context, _ string, parameters []byte) ([]byte, error) {
+func (b *fakeApprovals) WithTerms(_ context.Context, _ string, parameters []byte) ([]byte, error) {
 	return parameters, nil
 }
 
-func (b *fakeBoard) List(_ context.Context, state admin.State) (out []*admin.Approval, err error) {
+func (b *fakeApprovals) List(_ context.Context, state admin.State) (out []*admin.Approval, err error) {
 	for _, a := range slices.Backward(b.Proposals) {
 		if (state == "" || a.State == state) && len(out) < 200 {
 			out = append(out, a)
@@ -214,7 +214,7 @@ func (b *fakeBoard) List(_ context.Context, state admin.State) (out []*admin.App
 	return out, b.err
 }
 
-func (b *fakeBoard) Show(_ context.Context, id string) (*admin.Approval, error) {
+func (b *fakeApprovals) Show(_ context.Context, id string) (*admin.Approval, error) {
 	for _, a := range b.Proposals {
 		if a.ID == id {
 			return a, nil
@@ -223,24 +223,24 @@ func (b *fakeBoard) Show(_ context.Context, id string) (*admin.Approval, error) 
 	return nil, &refusal.Error{Code: refusal.NoSuchItem, Detail: "there is no proposal with this id"}
 }
 
-func (b *fakeBoard) Propose(_ context.Context, a admin.Ask) (*admin.Approval, error) {
+func (b *fakeApprovals) Propose(_ context.Context, a admin.Ask) (*admin.Approval, error) {
 	if a.Action == admin.RevokeMany {
 		return b.Put(a.Requester+a.Officer, a.Action, string(a.Parameters), "revoke-certificates"), nil
 	}
 	return nil, &refusal.Error{Code: refusal.BadProposal, Detail: "not here"}
 }
 
-func (b *fakeBoard) Vote(_ context.Context, id string, v admin.Ballot) (*admin.Approval, error) {
+func (b *fakeApprovals) Vote(_ context.Context, id string, v admin.Ballot) (*admin.Approval, error) {
 	return nil, &refusal.Error{Code: refusal.VoteRefused, Detail: "not here"}
 }
 
-func (b *fakeBoard) Cancel(ctx context.Context, id string) (*admin.Approval, error) {
+func (b *fakeApprovals) Cancel(ctx context.Context, id string) (*admin.Approval, error) {
 	b.Cancelled = append(b.Cancelled, id)
 	return b.Show(ctx, id)
 }
 
 // Put adds a pending proposal.
-func (b *fakeBoard) Put(requester, action, parameters string, acts ...string) *admin.Approval {
+func (b *fakeApprovals) Put(requester, action, parameters string, acts ...string) *admin.Approval {
 	terms, _ := b.Terms(context.Background())
 	canonical, err := quorum.CanonicalParameters([]byte(parameters))
 	if err != nil {
@@ -339,45 +339,49 @@ func (e *fakeEnrolments) Parameters(context.Context, admin.Enrolment) ([]byte, e
 	return nil, &refusal.Error{Code: refusal.Closed, Detail: "not here"}
 }
 
-// fakeMachines keeps machines in memory.
-type fakeMachines struct {
-	Items []admin.Machine
+// fakeServiceAccounts keeps machines in memory.
+type fakeServiceAccounts struct {
+	Items []admin.ServiceAccount
 }
 
-func (m *fakeMachines) List(context.Context) ([]admin.Machine, error) { return m.Items, nil }
+func (m *fakeServiceAccounts) List(context.Context) ([]admin.ServiceAccount, error) {
+	return m.Items, nil
+}
 
-func (m *fakeMachines) NewToken(
+func (m *fakeServiceAccounts) NewToken(
 	_ context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime time.Duration,
-) (string, admin.Machine, error) {
+) (string, admin.ServiceAccount, error) {
 	if name == "" || len(roles) == 0 {
-		return "", admin.Machine{}, &refusal.Error{Code: refusal.BadProposal, Detail: "name 1 to 16 roles"}
+		return "", admin.ServiceAccount{}, &refusal.Error{Code: refusal.BadProposal, Detail: "name 1 to 16 roles"}
 	}
-	one := admin.Machine{
-		ID: hex.EncodeToString([]byte("machine")) + "00", Name: name, Kind: admin.MachineToken, Roles: roles, Owner: by.Requester(),
+	one := admin.ServiceAccount{
+		ID: hex.EncodeToString([]byte("machine")) + "00", Name: name, Kind: admin.ServiceAccountToken, Roles: roles, Owner: by.Requester(),
 		Created: Start, Expires: Start.Add(lifetime),
 	}
 	m.Items = append(m.Items, one)
 	return "chy_" + one.ID + "_secret", one, nil
 }
 
-func (m *fakeMachines) NewRenewableToken(
+func (m *fakeServiceAccounts) NewRenewableToken(
 	ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, _ time.Duration,
-) (string, admin.Machine, error) {
+) (string, admin.ServiceAccount, error) {
 	return m.NewToken(ctx, by, name, roles, lifetime)
 }
 
-func (m *fakeMachines) RotateToken(_ context.Context, _ admin.Principal, _ string, how admin.Rotation) (string, admin.Machine, error) {
+func (m *fakeServiceAccounts) RotateToken(
+	_ context.Context, _ admin.Principal, _ string, how admin.Rotation,
+) (string, admin.ServiceAccount, error) {
 	if err := how.Check(); err != nil {
-		return "", admin.Machine{}, err
+		return "", admin.ServiceAccount{}, err
 	}
 	return "chy_next_secret", m.Items[0], nil
 }
 
-func (m *fakeMachines) EndOverlap(context.Context, admin.Principal, string, string) error {
+func (m *fakeServiceAccounts) EndOverlap(context.Context, admin.Principal, string, string) error {
 	return &refusal.Error{Code: refusal.Closed, Detail: "it has no replaced credential"}
 }
 
-func (m *fakeMachines) Revoke(_ context.Context, by admin.Principal, id, reason string) error {
+func (m *fakeServiceAccounts) Revoke(_ context.Context, by admin.Principal, id, reason string) error {
 	for i := range m.Items {
 		if m.Items[i].ID == id {
 			if !m.Items[i].RevocableBy(by) {
@@ -409,7 +413,7 @@ func (s *FakeSessions) Session(_ context.Context, id sessions.ID) (sessions.Sess
 	return one, s.Err
 }
 
-func (s *FakeSessions) Write(_ context.Context, ps ...audit.Projection) error {
+func (s *FakeSessions) Write(_ context.Context, ps ...audit.RowChange) error {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 
@@ -466,7 +470,7 @@ func (s *FakeSessions) Holds(text string) bool {
 	return false
 }
 
-func (b *fakeBoard) ProposalsExpiring(ctx context.Context, _, _ time.Time, _ uint64, limit int) (ids []string, err error) {
+func (b *fakeApprovals) ProposalsExpiring(ctx context.Context, _, _ time.Time, _ uint64, limit int) (ids []string, err error) {
 	all, err := b.List(ctx, "")
 	for _, a := range all[:min(len(all), limit-1)] {
 		ids = append(ids, a.ID)

@@ -98,7 +98,7 @@ func (s *FakeSessions) Views(_ context.Context, kind, subject string) ([]session
 }
 
 // view keeps or drops a view; the lock is held.
-func (s *FakeSessions) view(p audit.Projection) {
+func (s *FakeSessions) view(p audit.RowChange) {
 	if s.SavedViews == nil {
 		s.SavedViews = map[string][]sessions.View{}
 	}
@@ -213,7 +213,7 @@ func (s *fakeService) Settings() api.Settings {
 	}
 }
 
-func (s *fakeService) TestNotice(_ context.Context, target string) (bool, error) {
+func (s *fakeService) TestNotification(_ context.Context, target string) (bool, error) {
 	s.Tried = append(s.Tried, target)
 	if target == "away" {
 		return true, errors.New("connection refused" + s.Evil)
@@ -277,7 +277,7 @@ func (f *Fixture) daily(c *Backend) {
 
 // AskToSign asks the officers for a signature.
 func (f *Fixture) AskToSign(requester string) *admin.Approval {
-	return f.Board.Put(requester, admin.SignFile, fmt.Sprintf(
+	return f.Approvals.Put(requester, admin.SignFile, fmt.Sprintf(
 		`{"key":"release-signing","requester":%q,"statement":{"format":"pe","hash":"sha256","digest":%[2]q,"artefact":%[2]q,`+
 			`"size":123456,"fields":{"description":"setup"}}}`, requester, strings.Repeat("A", 43)+"="), "sign-file x")
 }
@@ -286,7 +286,7 @@ func (f *Fixture) AskToSign(requester string) *admin.Approval {
 type fakeHealth struct{ f *Fixture }
 
 func (h fakeHealth) Report(context.Context) *health.Report {
-	facts := &health.Facts{Now: Start, Live: health.Live{HSMsReady: true, Members: h.f.Members, Keys: h.f.Keys}}
+	facts := &health.Facts{Now: Start, Live: health.Live{HSMsReady: true, HSMs: h.f.HSMs, Keys: h.f.Keys}}
 	facts.Issuers = []health.Issuer{{
 		IssuerInfo: ca.IssuerInfo{Name: "issuing", Key: "issuing"}, NotAfter: Start.AddDate(5, 0, 0),
 		CRLs: []ca.CRLRecord{{Number: 1, ThisUpdate: Start, NextUpdate: Start.AddDate(0, 0, 1)}},
@@ -295,7 +295,7 @@ func (h fakeHealth) Report(context.Context) *health.Report {
 	facts.Recipients = []health.Recipient{h.f.Backup}
 	facts.LeftOut = map[string]string{"probe-hsm-a": "it lives and goes with its member"}
 
-	r := health.Judge(facts)
+	r := health.Evaluate(facts)
 	r.Findings = append(r.Findings, h.f.Findings...)
 	return r
 }

@@ -58,25 +58,25 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 
 	g.SetPolicies(policies...)
 	tokens, err := workload.New(workload.Config{
-		Ledger: g.ledger, Storage: g.db.Logins(), Machines: machines{}, Policies: stub.Policies(g.inForce), Now: time.Now,
+		Ledger: g.ledger, Storage: g.db.Logins(), ServiceAccounts: serviceAccounts{}, Policies: stub.Policies(g.inForce), Now: time.Now,
 		Secret:     func(context.Context) (workload.Secret, error) { return workload.Secret{Key: make([]byte, 32)}, nil },
 		AdminToken: func(string) bool { return false },
 	})
 	check(t, err)
 
 	g.Backend = &gateway.Backend{
-		Tokens:  tokens,
-		Bodies:  bodies.New(bodies.DefaultLimits(1 << 30)),
-		Mounts:  mounts.New(mounts.Config{Policies: stub.Policies(g.inForce)}),
-		Sealing: g.Service,
+		Tokens:     tokens,
+		Bodies:     bodies.New(bodies.DefaultLimits(1 << 30)),
+		Mounts:     mounts.New(mounts.Config{Policies: stub.Policies(g.inForce)}),
+		Encryption: g.Service,
 		Signer: signing.New(signing.Config{
 			Keys: g.HSM, Ledger: g.ledger, Storage: g.db.Signing(), Policy: g.signingPolicy, Schedules: g.inForce,
 		}),
-		Machines: machines{},
-		Refused:  func(r audit.Refusal) { g.Refusals = append(g.Refusals, r.Kind) },
-		Ready:    func(context.Context) error { return g.NotReady },
-		Timeout:  await.Patience,
-		Log:      discard,
+		ServiceAccounts: serviceAccounts{},
+		Refused:         func(r audit.Refusal) { g.Refusals = append(g.Refusals, r.Kind) },
+		Ready:           func(context.Context) error { return g.NotReady },
+		Timeout:         await.Patience,
+		Log:             discard,
 	}
 
 	return g
@@ -91,10 +91,10 @@ func (g *Gateway) signingPolicy(context.Context, string) (*signing.Policy, error
 
 const secret = "secret"
 
-type machines struct{ workload.Machines }
+type serviceAccounts struct{ workload.ServiceAccounts }
 
-func (machines) ByToken(_ context.Context, name string) (admin.Principal, error) {
-	p := admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: []rbac.Assignment{{Role: rbac.Sealer}}}
+func (serviceAccounts) ByToken(_ context.Context, name string) (admin.Principal, error) {
+	p := admin.Principal{Kind: admin.ByServiceAccount, Name: name, Assignments: []rbac.Assignment{{Role: rbac.Encrypter}}}
 	p.Credential = name
 	p.Created = time.Now()
 	p.Expires = p.Created.Add(time.Hour)
@@ -103,28 +103,28 @@ func (machines) ByToken(_ context.Context, name string) (admin.Principal, error)
 	case "writer":
 		return p, nil
 	case "app":
-		p.Assignments = append(p.Assignments, rbac.Assignment{Role: rbac.Opener}, rbac.Assignment{Role: rbac.Signer})
+		p.Assignments = append(p.Assignments, rbac.Assignment{Role: rbac.Decrypter}, rbac.Assignment{Role: rbac.Signer})
 		return p, nil
 	}
 
-	return admin.Principal{}, admin.ErrUnknownMachine
+	return admin.Principal{}, admin.ErrUnknownServiceAccount
 }
 
-func (m machines) ByID(ctx context.Context, id string) (admin.Principal, error) {
+func (m serviceAccounts) ByID(ctx context.Context, id string) (admin.Principal, error) {
 	return m.ByToken(ctx, id)
 }
 
-func (m machines) ByAccessKey(ctx context.Context, id string, _ []byte, signed func(string) bool) (admin.Principal, error) {
+func (m serviceAccounts) ByAccessKey(ctx context.Context, id string, _ []byte, signed func(string) bool) (admin.Principal, error) {
 	if !signed(secret) {
-		return admin.Principal{}, admin.ErrUnknownMachine
+		return admin.Principal{}, admin.ErrUnknownServiceAccount
 	}
 	return m.ByToken(ctx, id)
 }
 
 // SignV4 signs a request as a machine, for the region eu-west-1.
-func SignV4(t testing.TB, r *http.Request, body, machine, service string) {
+func SignV4(t testing.TB, r *http.Request, body, serviceAccount, service string) {
 	t.Helper()
-	credentials := aws.Credentials{AccessKeyID: machine, SecretAccessKey: secret}
+	credentials := aws.Credentials{AccessKeyID: serviceAccount, SecretAccessKey: secret}
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(body)))
 	check(t, v4.NewSigner().SignHTTP(t.Context(), credentials, r, sum, service, "eu-west-1", time.Now()))
 }

@@ -38,9 +38,9 @@ type Fixture struct {
 	policies atomic.Pointer[policy.Set]
 }
 
-// SealingKey describes a key that encrypts.
-func SealingKey(name string) hsmstore.KeySpec {
-	return hsmstore.KeySpec{Name: name, Purpose: audit.PurposeSealing, Algorithm: "HMAC-256"}
+// EncryptionKey describes a key that encrypts.
+func EncryptionKey(name string) hsmstore.KeySpec {
+	return hsmstore.KeySpec{Name: name, Purpose: audit.PurposeEncryption, Algorithm: "HMAC-256"}
 }
 
 // DecryptionKey describes an RSA key that decrypts.
@@ -85,7 +85,7 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 		}
 	})
 	f.HSM, err = hsmstore.Open(ctx,
-		hsmstore.Config{Members: []hsmstore.MemberConfig{member}, Ledger: f.ledger, Log: discard, SignTimeout: await.Patience})
+		hsmstore.Config{HSMs: []hsmstore.HSMConfig{member}, Ledger: f.ledger, Log: discard, SignTimeout: await.Patience})
 	check(t, err)
 	_, err = f.HSM.Reconcile(ctx)
 	check(t, err)
@@ -124,7 +124,7 @@ func (f *Fixture) WithKeyRecords(t testing.TB, edit func(*hsmstore.KeyRecord)) *
 	check(t, err)
 	check(t, softhsm.InitToken(t.Context(), token, token.TokenLabel))
 	hsm, err := hsmstore.Open(t.Context(),
-		hsmstore.Config{Members: []hsmstore.MemberConfig{token}, Keys: records, Ledger: f.ledger, Log: discard})
+		hsmstore.Config{HSMs: []hsmstore.HSMConfig{token}, Keys: records, Ledger: f.ledger, Log: discard})
 	check(t, err)
 	t.Cleanup(func() { check(t, hsm.Close()) })
 
@@ -134,7 +134,7 @@ func (f *Fixture) WithKeyRecords(t testing.TB, edit func(*hsmstore.KeyRecord)) *
 }
 
 // recordKeyStates makes each change of a key's state a decision record, as a server does.
-func recordKeyStates(leaf *audit.Leaf, _ []audit.Projection) ([]byte, error) {
+func recordKeyStates(leaf *audit.Leaf, _ []audit.RowChange) ([]byte, error) {
 	if leaf == nil || leaf.Op != audit.OpKeyState {
 		return nil, nil
 	}
@@ -165,8 +165,8 @@ func Exec(t testing.TB, f *Fixture, statements ...string) {
 	}
 }
 
-// SealIntents counts the intents to use a sealing key in the ledger.
-func (f *Fixture) SealIntents(t testing.TB) (n int) {
+// EncryptIntents counts the intents to use a sealing key in the ledger.
+func (f *Fixture) EncryptIntents(t testing.TB) (n int) {
 	t.Helper()
 	for i := range f.ledger.Head().Size {
 		entry, err := f.ledger.Leaf(t.Context(), i)

@@ -35,23 +35,25 @@ type Fixture struct {
 // Accounts are service accounts by their tokens, which are also their IDs.
 type Accounts map[string]admin.Principal
 
-// ByToken implements [workload.Machines].
+// ByToken implements [workload.ServiceAccounts].
 func (a Accounts) ByToken(_ context.Context, token string) (admin.Principal, error) {
 	who, ok := a[token]
 	if !ok {
-		return who, admin.ErrUnknownMachine
+		return who, admin.ErrUnknownServiceAccount
 	}
 	who.Credential = token
 	return who, nil
 }
 
-// ByID implements [workload.Machines].
+// ByID implements [workload.ServiceAccounts].
 func (a Accounts) ByID(ctx context.Context, id string) (admin.Principal, error) {
 	return a.ByToken(ctx, id)
 }
 
 // List is not supported.
-func (Accounts) List(context.Context) ([]admin.Machine, error) { return nil, errors.ErrUnsupported }
+func (Accounts) List(context.Context) ([]admin.ServiceAccount, error) {
+	return nil, errors.ErrUnsupported
+}
 
 // Creator is not supported.
 func (Accounts) Creator(context.Context, admin.Creator) (admin.Principal, error) {
@@ -85,7 +87,7 @@ func New(t testing.TB, builds ...workload.Build) *Fixture {
 	f := &Fixture{Accounts: Accounts{}, Secret: workload.Secret{Key: make([]byte, 32), InDatabase: true}, policies: policy.NewSet()}
 	start := time.Now()
 	f.Config = workload.Config{
-		Ledger: ledger, Storage: db.Logins(), Machines: f.Accounts, Builds: builds, Audiences: []string{Audience},
+		Ledger: ledger, Storage: db.Logins(), ServiceAccounts: f.Accounts, Builds: builds, Audiences: []string{Audience},
 		Policies: stub.Policies(func(context.Context) (*policy.Set, error) { return f.policies, nil }),
 		Secret:   func(context.Context) (workload.Secret, error) { return f.Secret, nil },
 		Now:      func() time.Time { return start.Add(f.Ahead) },

@@ -43,8 +43,8 @@ func (d Device) Program(t testing.TB, name string) string {
 	return path
 }
 
-// Member returns the device's entry of hsm.members.
-func (d Device) Member(name string) string {
+// HSM returns the device's entry of hsm.members.
+func (d Device) HSM(name string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "    - name: %s\n      module: %s\n      token: %s\n      pin: file:%s\n%s", name, d.Module, d.Token, d.Pin, d.More)
 	if d.Reserved != "" {
@@ -114,7 +114,7 @@ func NewOnDevices(t *testing.T) *OnDevices {
 	}}
 }
 
-func (p *OnDevices) Reconfigure() { p.ConfigureMembers(p.Hsm.Member("one") + p.Others) }
+func (p *OnDevices) Reconfigure() { p.ConfigureHSMs(p.Hsm.HSM("one") + p.Others) }
 
 // Start starts the server and gets a certificate.
 func (p *OnDevices) Start() {
@@ -274,7 +274,7 @@ func SecretFile(t testing.TB, dir, name, text string) string {
 // Counted is a CA whose tokens keep an account of their own.
 type Counted struct {
 	*Site
-	members  []string
+	hsms     []string
 	Controls map[string]*hsmfault.Control
 }
 
@@ -282,10 +282,10 @@ type Counted struct {
 func NewCounted(t testing.TB, more string, perMember func(member string) string) *Counted {
 	t.Helper()
 
-	c := &Counted{Site: New(t), members: []string{"alpha", "beta"}, Controls: map[string]*hsmfault.Control{}}
+	c := &Counted{Site: New(t), hsms: []string{"alpha", "beta"}, Controls: map[string]*hsmfault.Control{}}
 	module, dir := hsmfault.Build(t), t.TempDir()
 	text := more + "hsm:\n  members:\n"
-	for _, m := range c.members {
+	for _, m := range c.hsms {
 		c.Controls[m] = hsmfault.New(t, filepath.Join(dir, m+".control"))
 		home := filepath.Join(c.Dir, "hsm", m)
 		text += fmt.Sprintf(

@@ -48,8 +48,8 @@ func (p *Production) Write(name, text string) string {
 	return path
 }
 
-// ConfigureMembers writes the configuration with these entries of hsm.members.
-func (p *Production) ConfigureMembers(members string) {
+// ConfigureHSMs writes the configuration with these entries of hsm.members.
+func (p *Production) ConfigureHSMs(members string) {
 	_, port, _ := net.SplitHostPort(p.HTTPS)
 	_, hport, _ := net.SplitHostPort(p.HTTP)
 	text := fmt.Sprintf(

@@ -24,7 +24,7 @@ type WithSigner struct {
 	SignerLog  *program.Output
 
 	// The entries of hsm.members and hsm.backups, and further lines of the configuration, for [WithSigner.Reconfigure].
-	Members, Backups, More string
+	HSMs, Backups, More string
 
 	service *SignerService
 }
@@ -50,7 +50,7 @@ func NewWithSigner(t *testing.T) *WithSigner {
 	p.install("-d", "-m", "700", "-o", ServerUser, filepath.Join(p.Dir, "database"), filepath.Join(p.Dir, "journal"))
 	p.install("-d", "-m", "750", "-o", SignerUser, "-g", fmt.Sprint(p.User.Gid), string(p.Folder), filepath.Dir(p.Socket))
 
-	p.Members = p.NewToken("alpha") + p.NewToken("beta")
+	p.HSMs = p.NewToken("alpha") + p.NewToken("beta")
 	p.Backups = p.NewToken("far")
 	p.Reconfigure()
 
@@ -96,7 +96,7 @@ func (p *WithSigner) NewToken(name string) string {
 		More: "      so_pin: file:" + p.TokenFile(name, "so-pin") + "\n",
 		Env:  []string{"SOFTHSM2_CONF=" + p.TokenFile(name, "softhsm2.conf")},
 	}
-	return d.Member(name)
+	return d.HSM(name)
 }
 
 // Reconfigure writes the configuration, which belongs to root.
@@ -104,7 +104,7 @@ func (p *WithSigner) Reconfigure() {
 	p.T.Helper()
 
 	signer := fmt.Sprintf("  signer: %s\n  signer_folder: %s\n", p.Socket, p.Folder)
-	p.ConfigureMembers(p.Members + "  backups:\n" + p.Backups + signer + p.More)
+	p.ConfigureHSMs(p.HSMs + "  backups:\n" + p.Backups + signer + p.More)
 	if err := os.Chmod(p.Config, 0o644); err != nil {
 		p.T.Fatal(err)
 	}

@@ -20,11 +20,11 @@ type Webhook struct {
 	*httptest.Server
 	Key  []byte
 	Down atomic.Bool
-	Got  chan notifications.Notice
+	Got  chan notifications.Notification
 }
 
 func NewWebhook(t testing.TB) *Webhook {
-	h := &Webhook{Key: bytes.Repeat([]byte{7}, 32), Got: make(chan notifications.Notice, 100)}
+	h := &Webhook{Key: bytes.Repeat([]byte{7}, 32), Got: make(chan notifications.Notification, 100)}
 	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h.Down.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -42,7 +42,7 @@ func NewWebhook(t testing.TB) *Webhook {
 			t.Errorf("signature %q, want %q", r.Header.Get("webhook-signature"), want)
 		}
 
-		var n notifications.Notice
+		var n notifications.Notification
 		if err := json.Unmarshal(body, &n); err != nil {
 			t.Errorf("%v in %s", err, body)
 		}

@@ -17,64 +17,64 @@ import (
 	"chancery/test/fake/fakeprograms"
 )
 
-// FakeMachines knows tokens that are named like roles, "role:signer,key=release", with a
+// FakeServiceAccounts knows tokens that are named like roles, "role:signer,key=release", with a
 // plus between several, and "expired".
-type FakeMachines struct{ fail *error }
+type FakeServiceAccounts struct{ fail *error }
 
-func (m FakeMachines) ByToken(_ context.Context, token string) (admin.Principal, error) {
+func (m FakeServiceAccounts) ByToken(_ context.Context, token string) (admin.Principal, error) {
 	roles, ok := strings.CutPrefix(token, "role:")
 	if !ok {
-		return admin.Principal{}, admin.ErrUnknownMachine
+		return admin.Principal{}, admin.ErrUnknownServiceAccount
 	}
-	p := admin.Principal{Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada"}
+	p := admin.Principal{Kind: admin.ByServiceAccount, Name: "robot", Owner: "officer:ada"}
 	for _, r := range strings.Split(roles, "+") {
 		p.Assignments = append(p.Assignments, Must(rbac.ParseAssignment(r)))
 	}
 	return p, nil
 }
 
-func (m FakeMachines) ByCertificate(context.Context, [32]byte, [32]byte) (admin.Principal, error) {
-	return admin.Principal{}, admin.ErrUnknownMachine
+func (m FakeServiceAccounts) ByCertificate(context.Context, [32]byte, [32]byte) (admin.Principal, error) {
+	return admin.Principal{}, admin.ErrUnknownServiceAccount
 }
 
-func (m FakeMachines) ByMACKey(_ context.Context, made func(key []byte) bool) (admin.Principal, error) {
+func (m FakeServiceAccounts) ByMACKey(_ context.Context, made func(key []byte) bool) (admin.Principal, error) {
 	if !made([]byte("good")) {
-		return admin.Principal{}, admin.ErrUnknownMachine
+		return admin.Principal{}, admin.ErrUnknownServiceAccount
 	}
 	return admin.Principal{
-		Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada", Assignments: []rbac.Assignment{{Role: rbac.RegistrationOfficer}},
+		Kind: admin.ByServiceAccount, Name: "robot", Owner: "officer:ada", Assignments: []rbac.Assignment{{Role: rbac.RegistrationOfficer}},
 	}, *m.fail
 }
 
-func fakeMachine() admin.Machine {
+func fakeServiceAccount() admin.ServiceAccount {
 	at := time.Unix(1790000000, 0).UTC()
-	return admin.Machine{
-		ID: ApprovalID, Name: "ci", Kind: admin.MachineToken, Roles: []rbac.Assignment{{Role: rbac.Signer, Key: "release"}},
+	return admin.ServiceAccount{
+		ID: ApprovalID, Name: "ci", Kind: admin.ServiceAccountToken, Roles: []rbac.Assignment{{Role: rbac.Signer, Key: "release"}},
 		Owner: "officer:ada", Created: at, Expires: at.Add(time.Hour), LastUsed: at,
 	}
 }
 
-func (m FakeMachines) List(context.Context) ([]admin.Machine, error) {
-	return []admin.Machine{fakeMachine()}, *m.fail
+func (m FakeServiceAccounts) List(context.Context) ([]admin.ServiceAccount, error) {
+	return []admin.ServiceAccount{fakeServiceAccount()}, *m.fail
 }
 
-func (m FakeMachines) NewRenewableToken(
+func (m FakeServiceAccounts) NewRenewableToken(
 	_ context.Context, _ admin.Principal, name string, roles []rbac.Assignment, _, _ time.Duration,
-) (string, admin.Machine, error) {
-	one := fakeMachine()
+) (string, admin.ServiceAccount, error) {
+	one := fakeServiceAccount()
 	one.Name, one.Roles = name, roles
 	return "chy_" + ApprovalID + "_00", one, *m.fail
 }
 
-func (m FakeMachines) AddCertificate(
+func (m FakeServiceAccounts) AddCertificate(
 	_ context.Context, _ admin.Principal, name string, _, _ [32]byte, roles []rbac.Assignment, _ time.Duration,
-) (admin.Machine, error) {
-	one := fakeMachine()
-	one.Name, one.Kind, one.Roles = name, admin.MachineCertificate, roles
+) (admin.ServiceAccount, error) {
+	one := fakeServiceAccount()
+	one.Name, one.Kind, one.Roles = name, admin.ServiceAccountCertificate, roles
 	return one, *m.fail
 }
 
-func (m FakeMachines) Revoke(_ context.Context, _ admin.Principal, id, _ string) error {
+func (m FakeServiceAccounts) Revoke(_ context.Context, _ admin.Principal, id, _ string) error {
 	if *m.fail == nil && id != ApprovalID {
 		return &refusal.Error{Code: refusal.NoSuchItem, Field: "id", Detail: "there is no service account with this id"}
 	}
@@ -122,22 +122,24 @@ func (f *Fixture) BodyOf(path string) string {
 	return "{}"
 }
 
-func (m FakeMachines) EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error {
+func (m FakeServiceAccounts) EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error {
 	return m.Revoke(ctx, by, id, reason)
 }
 
-func (m FakeMachines) RotateToken(ctx context.Context, by admin.Principal, id string, _ admin.Rotation) (string, admin.Machine, error) {
-	return "chy_next", fakeMachine(), m.Revoke(ctx, by, id, "")
+func (m FakeServiceAccounts) RotateToken(
+	ctx context.Context, by admin.Principal, id string, _ admin.Rotation,
+) (string, admin.ServiceAccount, error) {
+	return "chy_next", fakeServiceAccount(), m.Revoke(ctx, by, id, "")
 }
 
-func (m FakeMachines) RotateCertificate(
+func (m FakeServiceAccounts) RotateCertificate(
 	ctx context.Context, by admin.Principal, id string, _, _ [32]byte, _ admin.Rotation,
-) (admin.Machine, error) {
-	return fakeMachine(), m.Revoke(ctx, by, id, "")
+) (admin.ServiceAccount, error) {
+	return fakeServiceAccount(), m.Revoke(ctx, by, id, "")
 }
 
-func (m FakeMachines) RenewOwnToken(context.Context, string, time.Duration) (string, admin.Machine, error) {
-	return "chy_next", fakeMachine(), *m.fail
+func (m FakeServiceAccounts) RenewOwnToken(context.Context, string, time.Duration) (string, admin.ServiceAccount, error) {
+	return "chy_next", fakeServiceAccount(), *m.fail
 }
 
 // fakeLineage finds a service account and a certificate for the one person that it knows.

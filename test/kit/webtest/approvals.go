@@ -20,8 +20,8 @@ import (
 // ApprovalID is the proposal that the fake board knows.
 var ApprovalID = quorum.ProposalID(FakeProposal().Hash)
 
-// FakeBoard knows one proposal and one officer.
-type FakeBoard struct {
+// FakeApprovals knows one proposal and one officer.
+type FakeApprovals struct {
 	Full  bool   // too many proposals wait
 	fail  *error // of the next calls, if set
 	Asked admin.Ask
@@ -42,7 +42,7 @@ func FakeProposal() *admin.Approval {
 		Votes: []quorum.VoteRecord{{Officer: "ada", Decision: quorum.Approve, Signature: []byte{0x30, 0}, Leaf: 4}}}
 }
 
-func (b *FakeBoard) one(id string) (*admin.Approval, error) {
+func (b *FakeApprovals) one(id string) (*admin.Approval, error) {
 	if *b.fail != nil {
 		return nil, *b.fail
 	}
@@ -52,31 +52,35 @@ func (b *FakeBoard) one(id string) (*admin.Approval, error) {
 	return FakeProposal(), nil
 }
 
-func (b *FakeBoard) Terms(context.Context) (admin.Terms, error) {
-	return admin.Terms{Roster: fakeRosters().Base}, nil
+func (b *FakeApprovals) Terms(context.Context) (admin.Terms, error) {
+	return admin.Terms{UserList: fakeUserLists().Base}, nil
 }
 
-func (b *FakeBoard) WithTerms(_ context.Context, _ string, parameters []byte) ([]byte, error) {
+func (b *FakeApprovals) WithTerms(_ context.Context, _ string, parameters []byte) ([]byte, error) {
 	return parameters, *b.fail
 }
 
 // fakeLimits are those of a CA with one key.
 type fakeLimits struct{}
 
-func (fakeLimits) Report(context.Context) (adminapi.Ceilings, error) {
+func (fakeLimits) Report(context.Context) (adminapi.SigningLimits, error) {
 	allowance := signlimit.Allowance{Keys: []string{"orders"}, PerHour: signlimit.BulkRate, Use: signlimit.Encryption}
 	entries := signlimit.Entries{"encryption orders": {Version: 1, Allowances: []signlimit.Allowance{allowance}}}
-	return adminapi.Ceilings{Digest: entries.Digest(), Enforced: entries.Digest(), Approved: entries}, nil
+	return adminapi.SigningLimits{Digest: entries.Digest(), Enforced: entries.Digest(), Approved: entries}, nil
 }
 
-func (b *FakeBoard) Rosters(context.Context) (admin.History, error) { return fakeRosters(), *b.fail }
+func (b *FakeApprovals) UserLists(context.Context) (admin.History, error) {
+	return fakeUserLists(), *b.fail
+}
 
 // CLIKey is the CLI key of the officer cyd.
 var CLIKey = sync.OnceValue(func() *admin.OfficerKey { return Must(admin.NewOfficerKey("cyd")) })
 
-func fakeRosters() admin.History {
+func fakeUserLists() admin.History {
 	return admin.History{
-		Base: quorum.Roster{Officers: []quorum.Officer{{Name: "ada", SPKI: []byte{1}}, {Name: "bob"}, Must(CLIKey().Officer())}, Quorum: 2},
+		Base: quorum.UserList{
+			Officers: []quorum.Officer{{Name: "ada", SPKI: []byte{1}}, {Name: "bob"}, Must(CLIKey().Officer())}, Quorum: 2,
+		},
 	}
 }
 
@@ -116,14 +120,14 @@ func (o fakeOfficers) Parameters(context.Context, admin.Enrolment) ([]byte, erro
 	return []byte(`{"before":"00"}`), *o.fail
 }
 
-func (b *FakeBoard) Room(context.Context, string) error {
+func (b *FakeApprovals) Room(context.Context, string) error {
 	if b.Full {
 		return &refusal.Error{Code: refusal.Closed, Detail: "10 requests wait already"}
 	}
 	return nil
 }
 
-func (b *FakeBoard) Propose(_ context.Context, a admin.Ask) (*admin.Approval, error) {
+func (b *FakeApprovals) Propose(_ context.Context, a admin.Ask) (*admin.Approval, error) {
 	b.Asked = a
 	if a.Action == admin.GenerateKey && strings.Contains(string(a.Parameters), "issuer") {
 		return nil, &refusal.Error{Code: refusal.BadProposal, Field: "parameters", Detail: "no issuer keys here"}
@@ -150,7 +154,7 @@ func fakeRequest() *admin.Approval {
 	return a
 }
 
-func (b *FakeBoard) Vote(_ context.Context, id string, v admin.Ballot) (*admin.Approval, error) {
+func (b *FakeApprovals) Vote(_ context.Context, id string, v admin.Ballot) (*admin.Approval, error) {
 	b.Voted = v.Signature
 	if v.Officer != "ada" {
 		return nil, &refusal.Error{Code: refusal.VoteRefused, Field: "officer", Detail: "no officer of this CA"}
@@ -158,9 +162,11 @@ func (b *FakeBoard) Vote(_ context.Context, id string, v admin.Ballot) (*admin.A
 	return b.one(id)
 }
 
-func (b *FakeBoard) Cancel(_ context.Context, id string) (*admin.Approval, error) { return b.one(id) }
+func (b *FakeApprovals) Cancel(_ context.Context, id string) (*admin.Approval, error) {
+	return b.one(id)
+}
 
-func (b *FakeBoard) Show(ctx context.Context, id string) (*admin.Approval, error) {
+func (b *FakeApprovals) Show(ctx context.Context, id string) (*admin.Approval, error) {
 	if id == RequestID && *b.fail == nil {
 		return fakeRequest(), nil
 	}
@@ -175,7 +181,7 @@ func (b *FakeBoard) Show(ctx context.Context, id string) (*admin.Approval, error
 	return b.one(id)
 }
 
-func (b *FakeBoard) List(_ context.Context, s admin.State) ([]*admin.Approval, error) {
+func (b *FakeApprovals) List(_ context.Context, s admin.State) ([]*admin.Approval, error) {
 	if s == "wild" {
 		return nil, &refusal.Error{Code: refusal.BadProposal, Field: "state", Detail: "there is no such state"}
 	}

@@ -127,7 +127,7 @@ func (f *FakeCA) IssuerFor(_ context.Context, profile, issuer string) string {
 	return cmp.Or(issuer, "issuing")
 }
 
-func (f *FakeCA) Issue(ctx context.Context, _ *ca.Prepared, _ ca.Projections) (*ca.Certificate, error) {
+func (f *FakeCA) Issue(ctx context.Context, _ *ca.Prepared, _ ca.RowChanges) (*ca.Certificate, error) {
 	if f.OnIssue != nil {
 		f.OnIssue(ctx)
 	}
@@ -150,7 +150,7 @@ func (f *FakeCA) IssueOnce(ctx context.Context, r ca.Request, o ca.Once) (*ca.Ce
 		return nil, err
 	}
 	f.once = o
-	return f.Issue(ctx, p, ca.Projections{})
+	return f.Issue(ctx, p, ca.RowChanges{})
 }
 
 func (f *FakeCA) Revoke(_ context.Context, r revocation.Request) error {
@@ -537,20 +537,20 @@ func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 		AuditLog: FakeAuditLog{ca: f.CA},
 		Tokens:   fakeTokens{fail: &f.CA.Fail},
 		Files:    FakeFiles{f.CA}, TSA: fakeTSA{f.CA}, TSARate: 5,
-		Office:     &FakeOffice{fail: &f.CA.Fail},
-		Approvals:  &FakeBoard{fail: &f.CA.Fail},
-		HSM:        fakeHSM{&f.CA.Fail, f.CA},
-		Drills:     fakeDrills{fail: &f.CA.Fail},
-		Policies:   fakePolicies{fail: &f.CA.Fail},
-		Backup:     fakeBackup{fail: &f.CA.Fail},
-		Ready:      func(context.Context) error { return nil },
-		AdminToken: func(s string) bool { return s == Token },
-		TokenOver:  func(context.Context) (bool, error) { return false, nil },
-		Machines:   FakeMachines{fail: &f.CA.Fail},
-		Workloads:  fakeWorkloads{},
-		Officers:   fakeOfficers{fail: &f.CA.Fail},
-		Refused:    f.CA.note,
-		PublicURL:  PublicURL, PublicHTTPURL: PublicHTTP,
+		Office:          &FakeOffice{fail: &f.CA.Fail},
+		Approvals:       &FakeApprovals{fail: &f.CA.Fail},
+		HSM:             fakeHSM{&f.CA.Fail, f.CA},
+		Drills:          fakeDrills{fail: &f.CA.Fail},
+		Policies:        fakePolicies{fail: &f.CA.Fail},
+		Backup:          fakeBackup{fail: &f.CA.Fail},
+		Ready:           func(context.Context) error { return nil },
+		AdminToken:      func(s string) bool { return s == Token },
+		TokenOver:       func(context.Context) (bool, error) { return false, nil },
+		ServiceAccounts: FakeServiceAccounts{fail: &f.CA.Fail},
+		Workloads:       fakeWorkloads{},
+		Officers:        fakeOfficers{fail: &f.CA.Fail},
+		Refused:         f.CA.note,
+		PublicURL:       PublicURL, PublicHTTPURL: PublicHTTP,
 		Landing: landing.Page{
 			Name: "Example CA", RootFingerprint: "AB:CD", CertbotLine: "certbot certonly --server " + PublicURL + "/acme/directory",
 			Issuers: []string{"issuing"},
@@ -828,8 +828,8 @@ func (h fakeHSM) because(reason string) error {
 	return *h.fail
 }
 
-func (h fakeHSM) Members() []hsmstore.MemberStatus {
-	return []hsmstore.MemberStatus{
+func (h fakeHSM) HSMs() []hsmstore.HSMStatus {
+	return []hsmstore.HSMStatus{
 		{
 			Name: "alpha", State: hsmstore.Down, Since: time.Unix(1, 0), Err: hsmstore.ErrToken, Serial: "5e71a1",
 			Replication: hsmstore.ReplicateWrap,
@@ -840,8 +840,8 @@ func (h fakeHSM) Members() []hsmstore.MemberStatus {
 
 func (h fakeHSM) Stats() hsmstore.Stats {
 	return hsmstore.Stats{
-		Members: []hsmstore.MemberSnapshot{
-			{MemberStatus: h.Members()[0], MemberStats: hsmstore.MemberStats{Latency: [15]uint64{3: 10}, Failures: 1}},
+		HSMs: []hsmstore.HSMSnapshot{
+			{HSMStatus: h.HSMs()[0], HSMStats: hsmstore.HSMStats{Latency: [15]uint64{3: 10}, Failures: 1}},
 		},
 	}
 }
@@ -867,7 +867,7 @@ func (h fakeHSM) Fence(_ context.Context, _, reason string) error { return h.bec
 func (h fakeHSM) Deactivate(context.Context, string, string) error { return *h.fail }
 
 func (h fakeHSM) Activate(context.Context, string, string, time.Duration) (hsmstore.Collection, error) {
-	return hsmstore.Collection{ID: "x", Member: "vault", Key: []byte{0}, Sets: []hsmstore.ShareSet{}, Have: []string{}}, *h.fail
+	return hsmstore.Collection{ID: "x", HSM: "vault", Key: []byte{0}, Sets: []hsmstore.ShareSet{}, Have: []string{}}, *h.fail
 }
 
 func (h fakeHSM) Admit(context.Context, string, string) error { return *h.fail }
@@ -886,20 +886,20 @@ func (h fakeHSM) Verify(context.Context) (hsmstore.Drift, error) {
 	return hsmstore.Drift{Findings: []hsmstore.Finding{}, Asked: []string{"alpha"}}, *h.fail
 }
 
-func (h fakeHSM) Attributes(context.Context, string) ([]hsmstore.MemberAttributes, error) {
-	return []hsmstore.MemberAttributes{{Member: "alpha"}}, *h.fail
+func (h fakeHSM) Attributes(context.Context, string) ([]hsmstore.HSMAttributes, error) {
+	return []hsmstore.HSMAttributes{{HSM: "alpha"}}, *h.fail
 }
 
 func (h fakeHSM) OpenImport(_ context.Context, member string) (hsmstore.ImportTerms, error) {
 	return hsmstore.ImportTerms{
-		Session: "S", Member: member, WrappingKey: []byte{0x30}, Hash: "SHA-1", Mechanisms: []string{"RSA-AES"},
+		Session: "S", HSM: member, WrappingKey: []byte{0x30}, Hash: "SHA-1", Mechanisms: []string{"RSA-AES"},
 	}, *h.fail
 }
 
 func (h fakeHSM) CloseImport() error { return *h.fail }
 
 func (h fakeHSM) InspectKey(_ context.Context, member string, _ []byte, _ string) (hsmstore.AdoptReport, error) {
-	return hsmstore.AdoptReport{Member: member, Algorithms: []string{"P-256"}}, *h.fail
+	return hsmstore.AdoptReport{HSM: member, Algorithms: []string{"P-256"}}, *h.fail
 }
 
 // fakeTokens has one candidate.
@@ -908,14 +908,14 @@ type fakeTokens struct{ fail *error }
 func (t fakeTokens) Candidates(context.Context) ([]string, error) { return []string{"gamma"}, *t.fail }
 
 func (t fakeTokens) Doctor(_ context.Context, name string) (doctor.Diagnosis, error) {
-	return doctor.Diagnosis{Member: name, OK: true, Steps: []protocol.Step{{Name: "login", OK: true, Call: "C_Login"}}}, *t.fail
+	return doctor.Diagnosis{HSM: name, OK: true, Steps: []protocol.Step{{Name: "login", OK: true, Call: "C_Login"}}}, *t.fail
 }
 
-func (t fakeTokens) Candidate(_ context.Context, name string) (admin.MemberParameters, error) {
+func (t fakeTokens) Candidate(_ context.Context, name string) (admin.HSMParameters, error) {
 	if *t.fail != nil {
-		return admin.MemberParameters{}, *t.fail
+		return admin.HSMParameters{}, *t.fail
 	}
-	return admin.MemberParameters{
+	return admin.HSMParameters{
 		Name: name, Serial: "5e71a1", ProbeKey: "probe-" + name, Module: "/usr/lib/vendor.so", Replication: "wrap",
 	}, nil
 }

@@ -15,7 +15,7 @@ type fakeNode struct{}
 
 func (fakeNode) Status(context.Context) api.Status {
 	now := time.Unix(1790000000, 0)
-	return health.Judge(&health.Facts{Now: now, Node: "n", Live: health.Live{HTTPS: &x509.Certificate{NotAfter: now}}}).Status()
+	return health.Evaluate(&health.Facts{Now: now, Node: "n", Live: health.Live{HTTPS: &x509.Certificate{NotAfter: now}}}).Status()
 }
 
 func (fakeNode) Settings() api.Settings {
@@ -25,7 +25,7 @@ func (fakeNode) Settings() api.Settings {
 	}
 }
 
-func (fakeNode) TestNotice(_ context.Context, target string) (bool, error) {
+func (fakeNode) TestNotification(_ context.Context, target string) (bool, error) {
 	if target == "away" {
 		return true, errors.New("no route to host")
 	}

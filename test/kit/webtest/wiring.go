@@ -43,48 +43,48 @@ import (
 
 // Parts are the fakes behind the edge and all its faces. A test replaces one before the edge is built.
 type Parts struct {
-	CA             any // see [role]
-	ACME           http.Handler
-	Office         any // see [role]
-	Console        http.Handler
-	AuditLog       FakeAuditLog
-	Files          any // see [role]
-	TSA            signingrest.TSA
-	TSARate        int
-	Approvals      Approvals
-	Drills         Drills
-	Policies       rest.Policies
-	Officers       rest.Enrolments
-	HSM            any // see [role]
-	Backup         rest.Backups
-	Tokens         rest.Tokens
-	Ready          func(ctx context.Context) error
-	Findings       func(ctx context.Context) []api.Finding
-	AdminToken     func(token string) bool
-	TokenOver      func(ctx context.Context) (bool, error)
-	Machines       Machines
-	Workloads      Workloads
-	Refused        func(audit.Refusal)
-	RevokeAlone    int
-	CfsslAuth      bool
-	PublicURL      string
-	PublicHTTPURL  string
-	Dev            bool
-	Landing        landing.Page
-	Log            *slog.Logger
-	GetCertificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
+	CA              any // see [role]
+	ACME            http.Handler
+	Office          any // see [role]
+	Console         http.Handler
+	AuditLog        FakeAuditLog
+	Files           any // see [role]
+	TSA             signingrest.TSA
+	TSARate         int
+	Approvals       Approvals
+	Drills          Drills
+	Policies        rest.Policies
+	Officers        rest.Enrolments
+	HSM             any // see [role]
+	Backup          rest.Backups
+	Tokens          rest.Tokens
+	Ready           func(ctx context.Context) error
+	Findings        func(ctx context.Context) []api.Finding
+	AdminToken      func(token string) bool
+	TokenOver       func(ctx context.Context) (bool, error)
+	ServiceAccounts ServiceAccounts
+	Workloads       Workloads
+	Refused         func(audit.Refusal)
+	RevokeAlone     int
+	CfsslAuth       bool
+	PublicURL       string
+	PublicHTTPURL   string
+	Dev             bool
+	Landing         landing.Page
+	Log             *slog.Logger
+	GetCertificate  func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 }
 
 // One fake serves several faces.
 type (
 	Approvals interface {
-		ra.Board
-		signingrest.Board
-		rest.Board
+		ra.Approvals
+		signingrest.Approvals
+		rest.Approvals
 	}
-	Machines interface {
-		rest.Machines
-		web.Machines
+	ServiceAccounts interface {
+		rest.ServiceAccounts
+		web.ServiceAccounts
 	}
 	Drills interface {
 		ra.Lists
@@ -111,13 +111,13 @@ var Budget = bodies.Limits{
 
 // NewServer wires the parts as the real server does.
 func (p Parts) NewServer() (*web.Server, error) {
-	terminals := fakelogins.New(func(ctx context.Context) (admin.History, error) { return p.Approvals.Rosters(ctx) }, time.Now)
+	terminals := fakelogins.New(func(ctx context.Context) (admin.History, error) { return p.Approvals.UserLists(ctx) }, time.Now)
 	fakelogins.Fill(terminals, ApprovalID)
 	credentials := &credential.Checker{Inventory: role[credential.Inventory](p.CA), Now: time.Now}
 	cfg := web.Config{
 		Registry:    role[web.Registry](p.CA),
 		Credentials: credentials,
-		Board:       p.Approvals, Machines: p.Machines, Workloads: p.Workloads, Logins: terminals,
+		Approvals:   p.Approvals, ServiceAccounts: p.ServiceAccounts, Workloads: p.Workloads, Logins: terminals,
 		Bodies:     bodies.New(Budget),
 		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Findings: p.Findings, Refused: p.Refused,
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
@@ -127,48 +127,49 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&web.Mount{Prefix: "/acme/", Handler: p.ACME},
 		&web.Mount{Prefix: "/console/", Handler: p.Console, Pages: true},
 		p.restAPI(credentials, terminals),
-		&acmerest.Face{Records: role[acmerest.Records](p.Office), Office: role[acmerest.Office](p.Office)},
+		&acmerest.Handlers{Records: role[acmerest.Records](p.Office), Office: role[acmerest.Office](p.Office)},
 		&signingrest.Signing{
-			Board:    p.Approvals,
-			Keys:     role[signingrest.Keys](p.Files),
-			Signer:   role[signingrest.Signer](p.Files),
-			Releases: role[signingrest.Releases](p.Files),
-			Requests: signing.Requests{Board: p.Approvals, Signatures: role[signing.SignatureFinder](p.Files)},
-			Refused:  p.Refused,
+			Approvals: p.Approvals,
+			Keys:      role[signingrest.Keys](p.Files),
+			Signer:    role[signingrest.Signer](p.Files),
+			Releases:  role[signingrest.Releases](p.Files),
+			Requests:  signing.Requests{Approvals: p.Approvals, Signatures: role[signing.SignatureFinder](p.Files)},
+			Refused:   p.Refused,
 		},
 		&signingrest.Verification{
 			Spool:    role[signingrest.Spool](p.Files),
 			Examiner: &examine.Examiner{CA: role[examine.Authority](p.CA), Signatures: role[examine.Signatures](p.Files), Log: p.Log},
 		},
 		&signingrest.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
-		&encryptionrest.Face{
+		&encryptionrest.Handlers{
 			Service: fakeencryption.Service{}, Tenants: fakeencryption.Tenants{}, Objects: fakeencryption.Objects{},
 			Media: fakeencryption.Service{},
 		},
 		&gateway.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
-		&auth.Face{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
-		&restdevices.Face{Devices: fakeprograms.Devices{}},
-		&ssh.Face{Issuer: fakeprograms.SSH{}, Inventory: fakeprograms.SSH{}, CAs: fakeprograms.SSH{}},
+		&auth.Handlers{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
+		&restdevices.Handlers{Devices: fakeprograms.Devices{}},
+		&ssh.Handlers{Issuer: fakeprograms.SSH{}, Inventory: fakeprograms.SSH{}, CAs: fakeprograms.SSH{}},
 		&web.Mount{Prefix: devices.ESTPrefix, Handler: p.ACME}, &web.Mount{Prefix: devices.SCEPPrefix, Handler: p.ACME, Plain: true},
-		&repository.Face{
+		&repository.Handlers{
 			Registry:  role[repository.Registry](p.CA),
 			Publisher: role[repository.Publisher](p.CA),
 			Responder: role[repository.Responder](p.CA),
 		},
-		&landing.Face{Landing: p.Landing},
-		&manual.Face{},
+		&landing.Handlers{Landing: p.Landing},
+		&manual.Handlers{},
 	)
 }
 
 func (p Parts) restAPI(credentials *credential.Checker, terminals *logins.Service) *rest.API {
 	registry := role[rest.Registry](p.CA)
 	cluster := role[rest.Cluster](p.HSM)
-	orders := hsmstore.KeyRecord{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: "HMAC-256", State: hsmstore.KeyUsable}
-	keys := fakeencryption.Life(func() []hsmstore.KeyInfo { return append(cluster.Keys(), hsmstore.KeyInfo{KeyRecord: orders}) })
+	orders := hsmstore.KeyRecord{Name: "orders", Purpose: audit.PurposeEncryption, Algorithm: "HMAC-256", State: hsmstore.KeyUsable}
+	keys := fakeencryption.KeyService(func() []hsmstore.KeyInfo { return append(cluster.Keys(), hsmstore.KeyInfo{KeyRecord: orders}) })
 	issuers := func(ctx context.Context) ([]ca.IssuerInfo, error) { return registry.Issuers(ctx) }
 	authority := &ra.Service{
 		Registry: role[ra.Registry](p.CA), Authority: role[ra.Authority](p.CA), Inventory: role[ra.Inventory](p.CA),
-		Revoker: role[ra.Revoker](p.CA), Lists: p.Drills, Archive: p.Drills, Recalls: fakeprograms.Recalls{}, Board: p.Approvals,
+		Revoker: role[ra.Revoker](p.CA), Lists: p.Drills, Archive: p.Drills, Compromises: fakeprograms.Compromises{},
+		Approvals:   p.Approvals,
 		Credentials: credentials, RevokeAlone: p.RevokeAlone,
 	}
 
@@ -183,9 +184,11 @@ func (p Parts) restAPI(credentials *credential.Checker, terminals *logins.Servic
 		Tokens: p.Tokens, Keys: keys, Lifecycle: role[rest.Lifecycle](p.HSM), Imports: role[rest.Imports](p.HSM),
 		Backups: p.Backup, BackupSets: fakeBackup{},
 
-		Board: p.Approvals, Describer: fakeDescriber{}, Limits: fakeLimits{}, Policies: p.Policies, PolicyPlanner: fakeencryption.Service{},
-		Connections: fakeencryption.Planner{}, Enrolments: p.Officers, Logins: terminals, Machines: p.Machines, Workloads: p.Workloads,
-		Lineage: fakeLineage{},
+		Approvals: p.Approvals, Describer: fakeDescriber{}, Limits: fakeLimits{}, Policies: p.Policies,
+		PolicyPlanner: fakeencryption.Service{},
+		Connections:   fakeencryption.Planner{}, Enrolments: p.Officers, Logins: terminals, ServiceAccounts: p.ServiceAccounts,
+		Workloads: p.Workloads,
+		Lineage:   fakeLineage{},
 
 		AuditLog: p.AuditLog, AuditTasks: faketasks.Queue{}, Why: noRecords{}, Node: fakeNode{}, Health: fakeNode{},
 

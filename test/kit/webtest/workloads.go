@@ -25,9 +25,9 @@ type fakeWorkloads struct{}
 func (fakeWorkloads) Exchange(_ context.Context, token, _ string) (*workload.Token, error) {
 	switch token {
 	case "good":
-		return &workload.Token{Text: "chw_x", TTL: workload.BuildLife}, nil
+		return &workload.Token{Text: "chw_x", TTL: workload.BuildLifetime}, nil
 	case "away":
-		return nil, oidc.ErrAway
+		return nil, oidc.ErrUnavailable
 	}
 	return nil, &oidc.TokenError{Claim: "ref", Detail: "ref is wrong"}
 }

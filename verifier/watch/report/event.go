@@ -45,7 +45,7 @@ type Event struct {
 type Data struct {
 	Subject     string       `json:"subject"` // a name, a key or the log
 	Text        string       `json:"text"`
-	Cure        string       `json:"cure,omitempty"`
+	Remedy      string       `json:"cure,omitempty"`
 	Over        bool         `json:"over"`
 	Ledger      string       `json:"ledger"`
 	Entry       *uint64      `json:"entry,omitzero"`
@@ -94,8 +94,8 @@ func (e Event) Line() string {
 	if e.Data.Entry != nil {
 		text = fmt.Sprintf("entry %d: %s", *e.Data.Entry, text)
 	}
-	if e.Data.Cure != "" {
-		text += ". " + e.Data.Cure
+	if e.Data.Remedy != "" {
+		text += ". " + e.Data.Remedy
 	}
 	return fmt.Sprintf("%s  %-19s %s\n", e.Time.Format("2006-01-02 15:04:05 MST"), e.Type, Printable(text))
 }

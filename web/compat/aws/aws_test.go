@@ -26,8 +26,8 @@ func TestMain(m *testing.M) {
 
 type client struct {
 	*kmstest.Gateway
-	t       *testing.T
-	machine string
+	t              *testing.T
+	serviceAccount string
 }
 
 func newClient(t *testing.T, keys ...hsmstore.KeySpec) *client {
@@ -40,7 +40,7 @@ func (c *client) call(operation, format string, args ...any) kmstest.Answer {
 	body := fmt.Sprintf(format, args...)
 	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))
 	r.Header.Set("X-Amz-Target", "TrentService."+operation)
-	kmstest.SignV4(c.t, r, body, c.machine, "kms")
+	kmstest.SignV4(c.t, r, body, c.serviceAccount, "kms")
 	return kmstest.Serve(c.t, aws.Handler(c.Backend), r)
 }
 
@@ -52,7 +52,7 @@ func arn(key string) string {
 
 func TestEncryptDecryptAndReEncrypt(t *testing.T) {
 	tier.Real(t)
-	c := newClient(t, kmstest.SealingKey("orders"), kmstest.SealingKey("archive"))
+	c := newClient(t, kmstest.EncryptionKey("orders"), kmstest.EncryptionKey("archive"))
 	sealed := c.call("Encrypt", `{"KeyId": "alias/orders", "Plaintext": "aGk=", "EncryptionContext": {"a": "b"}, "Newer": 1}`).
 		Is(200, `{"KeyId": %q, "CiphertextBlob": "*", "EncryptionAlgorithm": "SYMMETRIC_DEFAULT"}`, arn("orders")).Text("CiphertextBlob")
 	const opened = `{"KeyId": %q, "KeyMaterialId": "*", "Plaintext": "aGk=", "EncryptionAlgorithm": "SYMMETRIC_DEFAULT"}`
@@ -74,7 +74,7 @@ func TestEncryptDecryptAndReEncrypt(t *testing.T) {
 }
 
 func TestDataKeysHaveAPlaintextOnlyOnRequest(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	const sealed = `"KeyId": "*", "KeyMaterialId": "*", "CiphertextBlob": "*"`
 	key := c.call("GenerateDataKey", `{"KeyId": "orders", "KeySpec": "AES_128"}`).Is(200, `{`+sealed+`, "Plaintext": "*"}`)
 	opened := c.call("Decrypt", `{"CiphertextBlob": %q}`, key.Text("CiphertextBlob"))
@@ -167,7 +167,7 @@ func TestRefusalsOfASigningPolicy(t *testing.T) {
 }
 
 func TestDescribeAndList(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("archive"), kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("archive"), kmstest.EncryptionKey("orders"))
 	const metadata = `{"KeyMetadata": {"KeyId": %q, "Arn": %q, "AWSAccountId": "000000000000", "CreationDate": "*", "Enabled": %t,
 		"KeyState": %q, "Description": "", "Origin": "AWS_KMS", "KeyManager": "CUSTOMER", "MultiRegion": false,
 		"KeySpec": "SYMMETRIC_DEFAULT", "CustomerMasterKeySpec": "SYMMETRIC_DEFAULT", "KeyUsage": "ENCRYPT_DECRYPT",
@@ -202,44 +202,44 @@ func TestEveryOperationRefusesARecipient(t *testing.T) {
 }
 
 func TestDryRunsUseNoKey(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	sealed := c.call("Encrypt", `{"KeyId": "orders", "Plaintext": "aGk="}`).Text("CiphertextBlob")
 	for operation := range strings.FieldsSeq(`Encrypt Decrypt ReEncrypt GenerateDataKey GenerateDataKeyWithoutPlaintext GenerateDataKeyPair
 		GenerateDataKeyPairWithoutPlaintext`) {
 		c.call(operation, `{"DryRun": true, "KeyId": "orders", "DestinationKeyId": "orders", "Plaintext": "aGk=", "CiphertextBlob": %q,
 			"KeySpec": "AES_256", "KeyPairSpec": "ECC_NIST_P256"}`, sealed).Is(400, failure, "DryRunOperation")
 	}
-	if n := c.SealIntents(t); n != 1 || c.Refusals != nil {
+	if n := c.EncryptIntents(t); n != 1 || c.Refusals != nil {
 		t.Errorf("the ledger has %d intents, want 1, and counts the refusals %q", n, c.Refusals)
 	}
 }
 
 func TestADryRunCanIgnoreTheCiphertext(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"), kmstest.SealingKey("archive"), kmstest.DecryptionKey("inbox"))
+	c := newClient(t, kmstest.EncryptionKey("orders"), kmstest.EncryptionKey("archive"), kmstest.DecryptionKey("inbox"))
 	const ignore = `"DryRunModifiers": ["IGNORE_CIPHERTEXT"]`
 	for members, operation := range map[string]string{
 		`"KeyId": "orders"`: "Decrypt",
 		`"KeyId": "inbox", "EncryptionAlgorithm": "RSAES_OAEP_SHA_256", "CiphertextBlob": "aGk="`: "Decrypt",
 		`"SourceKeyId": "orders", "DestinationKeyId": "archive"`:                                  "ReEncrypt",
 	} {
-		c.machine = "app"
+		c.serviceAccount = "app"
 		c.call(operation, `{"DryRun": true, %s, %s}`, ignore, members).Is(400, failure, "DryRunOperation")
-		c.machine = "writer"
+		c.serviceAccount = "writer"
 		c.call(operation, `{"DryRun": true, %s, %s}`, ignore, members).Is(400, failure, "AccessDenied")
 	}
 
-	c.machine = "app"
+	c.serviceAccount = "app"
 	c.call("Decrypt", `{"DryRun": true, %s}`, ignore).Is(400, failure, "Validation")
 	c.call("Decrypt", `{"KeyId": "orders", %s}`, ignore).Is(400, failure, "Validation")
 	c.call("Decrypt", `{"KeyId": "orders", "DryRun": true, "DryRunModifiers": ["OTHER"]}`).Is(400, failure, "Validation")
-	if n := c.SealIntents(t); n != 0 {
+	if n := c.EncryptIntents(t); n != 0 {
 		t.Errorf("the ledger has %d intents", n)
 	}
 }
 
 func TestRefusals(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
-	for _, row := range []struct{ machine, operation, body, exception, counted string }{
+	c := newClient(t, kmstest.EncryptionKey("orders"))
+	for _, row := range []struct{ serviceAccount, operation, body, exception, counted string }{
 		{"stranger", "ListKeys", `{}`, "InvalidSignature", "kms:unauthenticated"},
 		{"app", "CreateKey", `{}`, "AccessDenied", "kms:denied"},
 		{"app", "TagResource", `{"KeyId": "orders"}`, "AccessDenied", "kms:denied"},
@@ -268,7 +268,7 @@ func TestRefusals(t *testing.T) {
 		{"app", "ListKeys", `{"Limit": 0}`, "Validation", "kms:invalid"},
 		{"app", "ListKeys", `{"Limit": 1001}`, "Validation", "kms:invalid"},
 	} {
-		c.machine = row.machine
+		c.serviceAccount = row.serviceAccount
 		c.Refusals = nil
 		c.call(row.operation, "%s", row.body).Is(400, failure, row.exception)
 		if counted := strings.Join(c.Refusals, " "); counted != row.counted {

@@ -62,7 +62,7 @@ func (c *call) generateKey(ctx context.Context, in dataKeyRequest, reveal bool) 
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.DataKey(ctx, c.caller, k.Reference(), kms.RandomKey(size), reveal, blob.Binding{Context: in.Context})
+	r, err := c.Encryption.DataKey(ctx, c.caller, k.Reference(), kms.RandomKey(size), reveal, blob.Binding{Context: in.Context})
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (c *call) generatePair(ctx context.Context, in keyPairRequest, reveal bool)
 		return x509.MarshalPKCS8PrivateKey(pair)
 	}
 
-	r, err := c.Sealing.DataKey(ctx, c.caller, k.Reference(), generate, reveal, blob.Binding{Context: in.Context})
+	r, err := c.Encryption.DataKey(ctx, c.caller, k.Reference(), generate, reveal, blob.Binding{Context: in.Context})
 	if err != nil {
 		return nil, err
 	}

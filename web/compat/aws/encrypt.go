@@ -57,7 +57,7 @@ func (c *call) encrypt(ctx context.Context, in encryptRequest) (*encryptAnswer, 
 		return nil, err
 	}
 
-	r, err := c.Sealing.Seal(ctx, c.caller, k.Reference(), in.Plaintext, blob.Binding{Context: in.Context})
+	r, err := c.Encryption.Encrypt(ctx, c.caller, k.Reference(), in.Plaintext, blob.Binding{Context: in.Context})
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func (c *call) decrypt(ctx context.Context, in decryptRequest) (*decryptAnswer, 
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.Open(ctx, c.caller, sealed)
+	r, err := c.Encryption.Open(ctx, c.caller, sealed)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Ha
 		in.Ciphertext = new(big.Int).Rsh(public.N, 1).Bytes()
 	}
 
-	r, err := c.Sealing.Decrypt(ctx, c.caller, k.Name, in.Ciphertext, &rsa.OAEPOptions{Hash: hash})
+	r, err := c.Encryption.Decrypt(ctx, c.caller, k.Name, in.Ciphertext, &rsa.OAEPOptions{Hash: hash})
 	if err != nil {
 		return nil, err
 	}
@@ -160,12 +160,12 @@ func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Ha
 }
 
 // toOpen checks the ciphertext of an encryption key, and finds that key if the request names it.
-func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error) {
-	sealed := kms.Sealed{Blob: in.Ciphertext, Binding: blob.Binding{Context: in.Context}}
+func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Ciphertext, error) {
+	sealed := kms.Ciphertext{Blob: in.Ciphertext, Binding: blob.Binding{Context: in.Context}}
 	if in.Key != "" || c.ignoresCiphertext {
 		k, err := c.symmetricKey(ctx, in.Key)
 		if err != nil {
-			return kms.Sealed{}, err
+			return kms.Ciphertext{}, err
 		}
 		sealed.Key = k.Reference()
 
@@ -179,10 +179,10 @@ func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error
 	}
 
 	if err := checkLength("CiphertextBlob", sealed.Blob, maxCiphertext); err != nil {
-		return kms.Sealed{}, err
+		return kms.Ciphertext{}, err
 	}
 	if err := checkSymmetric(in.Algorithm); err != nil {
-		return kms.Sealed{}, err
+		return kms.Ciphertext{}, err
 	}
 
 	return sealed, nil
@@ -224,7 +224,7 @@ func (c *call) reEncrypt(ctx context.Context, in reEncryptRequest) (*reEncryptAn
 		return nil, err
 	}
 
-	r, err := c.Sealing.Reseal(ctx, c.caller, sealed, to.Reference(), blob.Binding{Context: in.DestinationContext})
+	r, err := c.Encryption.Reencrypt(ctx, c.caller, sealed, to.Reference(), blob.Binding{Context: in.DestinationContext})
 	if err != nil {
 		return nil, err
 	}

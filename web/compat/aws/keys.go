@@ -38,12 +38,12 @@ func (c *call) key(ctx context.Context, reference string) (*kms.Key, error) {
 		return c.keyByID(ctx, blob.KeyID(id))
 	}
 
-	return c.Sealing.Key(ctx, c.caller.Principal, strings.TrimPrefix(resource, "alias/"))
+	return c.Encryption.Key(ctx, c.caller.Principal, strings.TrimPrefix(resource, "alias/"))
 }
 
 // keyByID does not find a destroyed tenant key, as AWS does not.
 func (c *call) keyByID(ctx context.Context, id blob.KeyID) (*kms.Key, error) {
-	k, err := c.Sealing.KeyByID(ctx, c.caller.Principal, id)
+	k, err := c.Encryption.KeyByID(ctx, c.caller.Principal, id)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (c *call) describe(ctx context.Context, reference string, k *kms.Key) (*des
 	}
 
 	first := k.Versions()[0]
-	created, err := c.Sealing.Created(ctx, first)
+	created, err := c.Encryption.Created(ctx, first)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func (c *call) describe(ctx context.Context, reference string, k *kms.Key) (*des
 			metadata.State = pendingDeletion
 			metadata.Deletion = t.DestroyAt.Unix()
 		}
-	} else if k.Purpose == audit.PurposeSealing {
+	} else if k.Purpose == audit.PurposeEncryption {
 		latest, err := c.Latest(ctx, k)
 		if err != nil {
 			return nil, err
@@ -211,7 +211,7 @@ func (c *call) publicKey(ctx context.Context, in keyRequest) (*publicKeyAnswer, 
 	if err != nil {
 		return nil, err
 	}
-	if k.Purpose == audit.PurposeSealing {
+	if k.Purpose == audit.PurposeEncryption {
 		return nil, kms.Refuse(gateway.Unsupported, "key %s is symmetric", k.Name)
 	}
 	if !k.Enabled() {
@@ -269,7 +269,7 @@ func (c *call) listed(ctx context.Context, in listRequest, page kms.KeyPage) ([]
 	page.Limit = limit + 1
 
 	if in.Marker != "" {
-		page.From, err = c.Sealing.Key(ctx, c.caller.Principal, in.Marker)
+		page.From, err = c.Encryption.Key(ctx, c.caller.Principal, in.Marker)
 		if refusal.As(err) != nil {
 			return nil, errMarker
 		}
@@ -278,7 +278,7 @@ func (c *call) listed(ctx context.Context, in listRequest, page kms.KeyPage) ([]
 		}
 	}
 
-	return c.Sealing.Tenants.WithOfficersKeys(ctx, c.caller.Principal, page)
+	return c.Encryption.Tenants.WithOfficersKeys(ctx, c.caller.Principal, page)
 }
 
 // page returns the part of a list that a request asks for. An item's marker is unique.

@@ -49,7 +49,7 @@ func (c *call) generateMAC(ctx context.Context, in macRequest) (*macAnswer, erro
 	if err != nil {
 		return nil, err
 	}
-	if out.MAC, _, err = c.Sealing.MACs.Generate(ctx, c.caller, request); err != nil {
+	if out.MAC, _, err = c.Encryption.MACs.Generate(ctx, c.caller, request); err != nil {
 		return nil, err
 	}
 	return out, nil
@@ -60,7 +60,7 @@ func (c *call) verifyMAC(ctx context.Context, in macRequest) (*macAnswer, error)
 	if err != nil {
 		return nil, err
 	}
-	if out.Valid, err = c.Sealing.MACs.Verify(ctx, c.caller, request, in.MAC); err != nil {
+	if out.Valid, err = c.Encryption.MACs.Verify(ctx, c.caller, request, in.MAC); err != nil {
 		return nil, err
 	}
 	if !out.Valid {

@@ -73,7 +73,7 @@ func (c *call) createKey(ctx context.Context, in createKeyRequest) (*describeKey
 	key.Description = in.Description
 	setTags(&key.Settings, in.Tags)
 	key.Family = key.Tags[familyTag]
-	k, err := c.Sealing.Tenants.Create(ctx, c.caller, key)
+	k, err := c.Encryption.Tenants.Create(ctx, c.caller, key)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func configuring(edit func(changeRequest, *tenant.Settings)) operation {
 		if err != nil {
 			return nil, err
 		}
-		return done(c.Sealing.Tenants.Configure(ctx, c.caller, k.Reference(), func(s *tenant.Settings, _ *int) { edit(in, s) }))
+		return done(c.Encryption.Tenants.Configure(ctx, c.caller, k.Reference(), func(s *tenant.Settings, _ *int) { edit(in, s) }))
 	})
 }
 
@@ -130,7 +130,7 @@ func (c *call) disableKey(ctx context.Context, in changeRequest) (*nothing, erro
 	if err != nil {
 		return nil, err
 	}
-	return done(c.Sealing.Tenants.Disable(ctx, c.caller, k.Reference(), ""))
+	return done(c.Encryption.Tenants.Disable(ctx, c.caller, k.Reference(), ""))
 }
 
 func (c *call) enableKey(ctx context.Context, in changeRequest) (*nothing, error) {
@@ -138,7 +138,7 @@ func (c *call) enableKey(ctx context.Context, in changeRequest) (*nothing, error
 	if err != nil {
 		return nil, err
 	}
-	return done(c.Sealing.Tenants.Enable(ctx, c.caller, k.Reference(), "", false))
+	return done(c.Encryption.Tenants.Enable(ctx, c.caller, k.Reference(), "", false))
 }
 
 type keyIDAnswer struct {
@@ -150,7 +150,7 @@ func (c *call) rotateKey(ctx context.Context, in changeRequest) (*keyIDAnswer, e
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.Sealing.Tenants.Rotate(ctx, c.caller, k.Reference()); err != nil {
+	if _, err := c.Encryption.Tenants.Rotate(ctx, c.caller, k.Reference()); err != nil {
 		return nil, err
 	}
 	return &keyIDAnswer{Key: c.arn(in.Key, k.ID)}, nil
@@ -174,7 +174,7 @@ func (c *call) scheduleDeletion(ctx context.Context, in changeRequest) (*deletio
 	if err != nil {
 		return nil, err
 	}
-	k, err = c.Sealing.Tenants.Destroy(ctx, c.caller, k.Reference(), kms.Destruction{WaitDays: days})
+	k, err = c.Encryption.Tenants.Destroy(ctx, c.caller, k.Reference(), kms.Destruction{WaitDays: days})
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +190,7 @@ func (c *call) cancelDeletion(ctx context.Context, in changeRequest) (*keyIDAnsw
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.Sealing.Tenants.CancelDestruction(ctx, c.caller, k.Reference()); err != nil {
+	if _, err := c.Encryption.Tenants.CancelDestruction(ctx, c.caller, k.Reference()); err != nil {
 		return nil, err
 	}
 	return &keyIDAnswer{Key: c.arn(in.Key, k.ID)}, nil
@@ -232,7 +232,7 @@ func (c *call) createAlias(ctx context.Context, in aliasRequest) (*nothing, erro
 	if err != nil {
 		return nil, err
 	}
-	return done(nil, c.Sealing.Tenants.AddName(ctx, c.caller, target, name))
+	return done(nil, c.Encryption.Tenants.AddName(ctx, c.caller, target, name))
 }
 
 func (c *call) updateAlias(ctx context.Context, in aliasRequest) (*nothing, error) {
@@ -240,7 +240,7 @@ func (c *call) updateAlias(ctx context.Context, in aliasRequest) (*nothing, erro
 	if err != nil {
 		return nil, err
 	}
-	return done(nil, c.Sealing.Tenants.MoveName(ctx, c.caller, name, target))
+	return done(nil, c.Encryption.Tenants.MoveName(ctx, c.caller, name, target))
 }
 
 func (c *call) deleteAlias(ctx context.Context, in aliasRequest) (*nothing, error) {
@@ -248,5 +248,5 @@ func (c *call) deleteAlias(ctx context.Context, in aliasRequest) (*nothing, erro
 	if err != nil {
 		return nil, err
 	}
-	return done(nil, c.Sealing.Tenants.RemoveName(ctx, c.caller, name))
+	return done(nil, c.Encryption.Tenants.RemoveName(ctx, c.caller, name))
 }

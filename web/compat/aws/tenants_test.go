@@ -13,7 +13,7 @@ import (
 )
 
 func newFamily(t *testing.T) *client {
-	c := newClient(t, kmstest.SealingKey("customers"))
+	c := newClient(t, kmstest.EncryptionKey("customers"))
 	c.SetPolicies(kmstest.Policy("customers", `{"vendor_backup": true, "openers": ["machine:*"], "wait_days": 10, "aliases": ["prod/All"],
 		"family": {"names": ["prod/*"], "creators": ["machine:app"]}}`))
 	return c

@@ -35,21 +35,21 @@ import (
 	"chancery/web/problem"
 )
 
-// Machines authenticates programs. Errors: admin.ErrUnknownMachine, or the errors of the storage.
-type Machines interface {
+// ServiceAccounts authenticates programs. Errors: admin.ErrUnknownServiceAccount, or the errors of the storage.
+type ServiceAccounts interface {
 	ByAccessKey(ctx context.Context, id string, pepper []byte, signed func(secret string) bool) (admin.Principal, error)
 }
 
 // Backend holds the services that the handlers use.
 type Backend struct {
-	Features feature.Set // one protocol may lead to several of them
-	Sealing  *kms.Service
-	Signer   *signing.Signer
-	Machines Machines
-	Tokens   *workload.Service
-	Mounts   *mounts.Service
-	SSH      *sshca.Service
-	Bodies   *bodies.Budget
+	Features        feature.Set // one protocol may lead to several of them
+	Encryption      *kms.Service
+	Signer          *signing.Signer
+	ServiceAccounts ServiceAccounts
+	Tokens          *workload.Service
+	Mounts          *mounts.Service
+	SSH             *sshca.Service
+	Bodies          *bodies.Budget
 	// ByCertificate returns the service account of a request's client certificate, or a *workload.Denial.
 	ByCertificate func(*http.Request) (admin.Principal, *x509.Certificate, error)
 	Refused       func(audit.Refusal)
@@ -152,7 +152,7 @@ func (b *Backend) WithBody(serve func(r *http.Request, body []byte) (any, error)
 }
 
 // explain returns what the client is told, sets Retry-After, and reports to the log and the audit log.
-func (b *Backend) explain(w http.ResponseWriter, r *http.Request, face string, err error) (code refusal.Code, message string) {
+func (b *Backend) explain(w http.ResponseWriter, r *http.Request, handlers string, err error) (code refusal.Code, message string) {
 	id := RequestID(w)
 	refused := refusal.As(err)
 	if refused == nil {
@@ -174,7 +174,7 @@ func (b *Backend) explain(w http.ResponseWriter, r *http.Request, face string, e
 		answer.Unavailable.SetRetryAfter(w.Header())
 	}
 	if code != refusal.DryRun && code != Unsupported {
-		b.Refused(audit.Refusal{Kind: "kms:" + string(code), Detail: face, Client: address(r)})
+		b.Refused(audit.Refusal{Kind: "kms:" + string(code), Detail: handlers, Client: address(r)})
 	}
 	if code == refusal.BadCiphertext { // many clients show only the name of the error
 		b.Log.Info("not opened", "id", id, "why", refused.Detail)
@@ -210,13 +210,13 @@ func (b *Backend) BySignature(
 		return c, sig.Region, err
 	}
 
-	pepper, err := b.Sealing.Pepper(r.Context())
+	pepper, err := b.Encryption.Pepper(r.Context())
 	if err != nil {
 		return c, "", err
 	}
 
-	p, err := b.Machines.ByAccessKey(r.Context(), sig.KeyID, pepper, sig.MadeWith)
-	if errors.Is(err, admin.ErrUnknownMachine) {
+	p, err := b.ServiceAccounts.ByAccessKey(r.Context(), sig.KeyID, pepper, sig.MadeWith)
+	if errors.Is(err, admin.ErrUnknownServiceAccount) {
 		return c, "", ErrCredentials
 	}
 	if err != nil {
@@ -268,10 +268,10 @@ func Decode(body []byte, into any) error {
 
 // Latest returns the version that a key's description names: the version that encrypts, or the newest if none does.
 func (b *Backend) Latest(ctx context.Context, k *kms.Key) (kms.Version, error) {
-	if k.Purpose != audit.PurposeSealing {
+	if k.Purpose != audit.PurposeEncryption {
 		return k.Newest(), nil
 	}
-	current, err := b.Sealing.Current(ctx, k)
+	current, err := b.Encryption.Current(ctx, k)
 	if refusal.Is(err, refusal.WrongState) {
 		return k.Newest(), nil
 	}
@@ -341,7 +341,7 @@ func signingError(k *kms.Key, err error) error {
 // Root is the handler set that serves POST /, because some AWS clients take a host but no path.
 type Root struct{ Handler http.Handler }
 
-// Routes implements [web.Face].
+// Routes implements [web.Handlers].
 func (f *Root) Routes(web.Site) []web.Route {
 	return []web.Route{web.Post("/", api.Public, func(c web.Context) error {
 		f.Handler.ServeHTTP(c.Response(), c.Request())

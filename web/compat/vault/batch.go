@@ -45,9 +45,9 @@ type layout struct {
 }
 
 var (
-	sealingLayout = layout{decisive: []string{"context", "associated_data", "bits", "nonce", "padding_scheme", "encrypt_padding_scheme"}}
-	encryptLayout = layout{decisive: sealingLayout.decisive, failsLoudly: true}
-	hmacLayout    = layout{shared: []string{"algorithm", "key_version"}}
+	encryptionLayout = layout{decisive: []string{"context", "associated_data", "bits", "nonce", "padding_scheme", "encrypt_padding_scheme"}}
+	encryptLayout    = layout{decisive: encryptionLayout.decisive, failsLoudly: true}
+	hmacLayout       = layout{shared: []string{"algorithm", "key_version"}}
 	// what Vault's clients have encrypted with a misplaced context must stay readable
 	openingLayout = layout{failsLoudly: true}
 	rewrapLayout  = layout{decisive: []string{"nonce", "encrypt_padding_scheme"}} // it keeps the binding that exists

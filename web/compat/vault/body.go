@@ -27,7 +27,7 @@ const (
 )
 
 // keyPermissions are the permissions of which a caller needs at least one to do anything with a key of the transit engine.
-var keyPermissions = []rbac.Permission{rbac.SealData, rbac.OpenData, rbac.SignDocuments, rbac.ReadKeys}
+var keyPermissions = []rbac.Permission{rbac.EncryptData, rbac.DecryptData, rbac.SignDocuments, rbac.ReadKeys}
 
 // readBody returns the body of a request as JSON.
 func (r route) readBody(request *http.Request, in *bodies.Body, caller admin.Principal) ([]byte, error) {

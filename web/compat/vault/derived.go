@@ -20,7 +20,7 @@ type mountOptions struct {
 
 // tune describes the key-value engine of a key.
 func (c *call) tune(ctx context.Context) (any, error) {
-	if _, err := c.Sealing.Key(ctx, c.caller.Principal, c.key); err != nil {
+	if _, err := c.Encryption.Key(ctx, c.caller.Principal, c.key); err != nil {
 		if m, _, _ := c.mountOf(ctx, c.key); m != nil {
 			return describeMount(m).Config, nil
 		}
@@ -44,7 +44,7 @@ func (c *call) derivedKey(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, kms.Refuse(refusal.Invalid, "version must be a number")
 	}
-	r, err := c.Sealing.DeriveKey(ctx, c.caller, c.key, int(version), c.detail)
+	r, err := c.Encryption.DeriveKey(ctx, c.caller, c.key, int(version), c.detail)
 	if err != nil {
 		return nil, err
 	}

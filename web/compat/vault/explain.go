@@ -31,9 +31,9 @@ func (c *call) explain(id, path string, err error) error {
 		r.Told = denied.Told
 		r.Cause = denied.Cause
 		r.Requester = denied.Requester
-	case errors.Is(err, oidc.ErrAway):
+	case errors.Is(err, oidc.ErrUnavailable):
 		code = gateway.Unavailable
-		r.Told = oidc.ErrAway.Error()
+		r.Told = oidc.ErrUnavailable.Error()
 		r.Cause = err.Error()
 	case refused != nil && (c.mount != nil || refused.Code == gateway.Unsupported && c.token != nil):
 		code = refused.Code

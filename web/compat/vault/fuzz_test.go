@@ -21,7 +21,7 @@ func FuzzBody(f *testing.F) {
 
 	answer := each(func(*call, context.Context, encryptRequest, encryptRequest) (*ciphertextAnswer, error) {
 		return &ciphertextAnswer{}, nil
-	}, sealingLayout)
+	}, encryptionLayout)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if object, err := formAsJSON(body); err == nil && formStart.Match(body) {
 			body = object

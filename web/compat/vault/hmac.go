@@ -57,7 +57,7 @@ func (c *call) hmac(ctx context.Context, all, in hmacRequest) (*hmacAnswer, erro
 	if err != nil {
 		return nil, err
 	}
-	mac, version, err := c.Sealing.MACs.Generate(ctx, c.caller, request)
+	mac, version, err := c.Encryption.MACs.Generate(ctx, c.caller, request)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func verifyHMAC(ctx context.Context, c *call, all, in verifyRequest) (*verifyAns
 	if err != nil {
 		return nil, err
 	}
-	valid, err := c.Sealing.MACs.Verify(ctx, c.caller, request, mac)
+	valid, err := c.Encryption.MACs.Verify(ctx, c.caller, request, mac)
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func (c *call) list(ctx context.Context) (any, error) {
 	}
 
 	page := kms.NamePage{After: c.query.Get("after"), Limit: max(0, limit), Wanted: fitsPath}
-	names, err := c.Sealing.Tenants.Names(ctx, c.caller.Principal, page)
+	names, err := c.Encryption.Tenants.Names(ctx, c.caller.Principal, page)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func typeNames(k *kms.Key) (keyType, algorithm string) {
 
 // describe leaves out versions that wait for their backup: clients take the latest for the version that encrypts.
 func (c *call) describe(ctx context.Context) (any, error) {
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
+	k, err := c.Encryption.Key(ctx, c.caller.Principal, c.key)
 	if err != nil {
 		return nil, err
 	}
@@ -111,14 +111,14 @@ func (c *call) describe(ctx context.Context) (any, error) {
 	}
 
 	keyType, algorithm := typeNames(k)
-	seals := k.Purpose == audit.PurposeSealing
+	seals := k.Purpose == audit.PurposeEncryption
 	versions := map[int]any{}
 	for _, v := range k.Versions() {
 		if v.Number > latest.Number {
 			break
 		}
 
-		created, err := c.Sealing.Created(ctx, v)
+		created, err := c.Encryption.Created(ctx, v)
 		if err != nil {
 			return nil, err
 		}
@@ -182,12 +182,12 @@ func (c *call) ensure(ctx context.Context) (any, error) {
 		return nil, errExportable
 	}
 
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
+	k, err := c.Encryption.Key(ctx, c.caller.Principal, c.key)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		if err := createTenant(ctx, c, in); err != nil {
 			return nil, err
 		}
-		k, err = c.Sealing.Key(ctx, c.caller.Principal, c.key)
+		k, err = c.Encryption.Key(ctx, c.caller.Principal, c.key)
 	}
 	if err != nil {
 		return nil, err

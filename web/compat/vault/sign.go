@@ -75,7 +75,7 @@ type signing struct {
 
 // prepare checks a request against its key. A hash in the path overrides the hash in the body.
 func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, error) {
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
+	k, err := c.Encryption.Key(ctx, c.caller.Principal, c.key)
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func TestSSHKeysAreSignedOnlyForEnrollers(t *testing.T) {
 }
 
 func TestEncryptionKeysAndMountsKeepThePathOfAnSSHSigner(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("ssh"))
+	c := newClient(t, kmstest.EncryptionKey("ssh"))
 	c.setSSHCAs(sshCA)
 	c.read("ssh/data/1").Has(200, "data.metadata.version", 1.0)
 	c.read("sys/mounts/ssh/tune").Has(200, "options.version", "2")

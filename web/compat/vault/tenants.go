@@ -64,9 +64,9 @@ func createTenant(ctx context.Context, c *call, in createRequest) error {
 		return kms.Refuse(refusal.Invalid, "key_size is for keys of the type hmac, and must be 32")
 	}
 
-	_, err := c.Sealing.Tenants.Create(ctx, c.caller, key)
+	_, err := c.Encryption.Tenants.Create(ctx, c.caller, key)
 	if refusal.Is(err, refusal.NameTaken) {
-		if _, hidden := c.Sealing.Key(ctx, c.caller.Principal, c.key); hidden == nil {
+		if _, hidden := c.Encryption.Key(ctx, c.caller.Principal, c.key); hidden == nil {
 			return nil
 		}
 	}
@@ -110,7 +110,7 @@ func describeTenant(k *kms.Key) *keyAnswer {
 	keyType, _ := typeNames(k)
 	out := &keyAnswer{
 		Name: k.Name, Type: keyType, LatestVersion: t.Latest(), MinDecryptionVersion: max(1, t.Oldest),
-		MinEncryptionVersion: t.OldestSealing, AutoRotatePeriod: int(t.RotateAfter), Derived: t.NeedsContext,
+		MinEncryptionVersion: t.OldestEncryption, AutoRotatePeriod: int(t.RotateAfter), Derived: t.NeedsContext,
 		DeletionAllowed: t.DeletionAllowed, SupportsDerivation: !t.MACOnly, SupportsEncryption: !t.MACOnly, SupportsDecryption: !t.MACOnly,
 	}
 	if t.NeedsContext {
@@ -131,7 +131,7 @@ func describeTenant(k *kms.Key) *keyAnswer {
 }
 
 func (c *call) rotate(ctx context.Context) (any, error) {
-	if _, err := c.Sealing.Tenants.Rotate(ctx, c.caller, c.key); err != nil {
+	if _, err := c.Encryption.Tenants.Rotate(ctx, c.caller, c.key); err != nil {
 		return nil, err
 	}
 	return c.describe(ctx)
@@ -153,7 +153,7 @@ func (in configRequest) apply(s *tenant.Settings, oldest *int) {
 		*oldest = int(*in.MinDecryption)
 	}
 	if in.MinEncryption != nil {
-		s.OldestSealing = int(*in.MinEncryption)
+		s.OldestEncryption = int(*in.MinEncryption)
 	}
 	if in.DeletionAllowed != nil {
 		s.DeletionAllowed = bool(*in.DeletionAllowed)
@@ -173,7 +173,7 @@ func (c *call) configure(ctx context.Context) (any, error) {
 	if in.Exportable || in.PlaintextBackup {
 		return nil, errExportable
 	}
-	if _, err := c.Sealing.Tenants.Configure(ctx, c.caller, c.key, in.apply); err != nil {
+	if _, err := c.Encryption.Tenants.Configure(ctx, c.caller, c.key, in.apply); err != nil {
 		return nil, err
 	}
 
@@ -182,7 +182,7 @@ func (c *call) configure(ctx context.Context) (any, error) {
 
 // destroy stops a key and frees its name, so that it is gone as in Vault. The family's waiting time begins.
 func (c *call) destroy(ctx context.Context) (any, error) {
-	if _, err := c.Sealing.Tenants.Destroy(ctx, c.caller, c.key, kms.Destruction{AsVault: true}); err != nil {
+	if _, err := c.Encryption.Tenants.Destroy(ctx, c.caller, c.key, kms.Destruction{AsVault: true}); err != nil {
 		return nil, err
 	}
 	return noContent, nil

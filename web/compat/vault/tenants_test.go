@@ -12,7 +12,7 @@ import (
 )
 
 func TestATenantKeyIsCreatedOnFirstUseAndGoneWhenDeleted(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("customers"))
+	c := newClient(t, kmstest.EncryptionKey("customers"))
 	c.SetPolicies(kmstest.Policy("customers", `{"vendor_backup": true, "openers": ["machine:*"], "aliases": ["All", "prod/All"],
 		"family": {"names": ["t-*"], "creators": ["machine:app"]}}`))
 	sealed := c.write("encrypt/t-1", `{"batch_input": [{"plaintext": "aGk="}]}`).Text("data.batch_results.0.ciphertext")
@@ -41,7 +41,7 @@ func TestATenantKeyIsCreatedOnFirstUseAndGoneWhenDeleted(t *testing.T) {
 }
 
 func TestABatchFailsInPart(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	const (
 		items   = `"batch_input": [{"plaintext": "?", "reference": "bad"}, {"plaintext": "aGk="}]`
 		results = `{"data": {"batch_results": [{"error": "*", "reference": "bad"},

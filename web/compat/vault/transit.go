@@ -17,14 +17,14 @@ type bindingMembers struct {
 
 func (m bindingMembers) binding() blob.Binding { return blob.VaultBinding(m.Context, m.AssociatedData) }
 
-// sealingMembers are the members of every request that encrypts.
-type sealingMembers struct {
+// encryptionMembers are the members of every request that encrypts.
+type encryptionMembers struct {
 	Version number `json:"key_version"`
 	Nonce   text   `json:"nonce"`
 }
 
 // sealer returns the caller of a request that encrypts. Its key_version may name only the current version.
-func (c *call) sealer(in sealingMembers, padding text) (kms.Caller, error) {
+func (c *call) sealer(in encryptionMembers, padding text) (kms.Caller, error) {
 	if in.Nonce != "" {
 		return kms.Caller{}, kms.Refuse(refusal.Invalid, "a nonce is not allowed; the server chooses it")
 	}
@@ -50,7 +50,7 @@ var (
 
 type encryptRequest struct {
 	bindingMembers
-	sealingMembers
+	encryptionMembers
 	Plaintext  encoded  `json:"plaintext"`
 	Padding    text     `json:"padding_scheme"`
 	Convergent flag     `json:"convergent_encryption"`
@@ -76,11 +76,11 @@ func (c *call) encrypt(ctx context.Context, all, in encryptRequest) (*ciphertext
 		return nil, kms.Refuse(refusal.Invalid, "give plaintext in base64")
 	}
 
-	caller, err := c.sealer(in.sealingMembers, in.Padding)
+	caller, err := c.sealer(in.encryptionMembers, in.Padding)
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.Seal(ctx, caller, c.key, in.Plaintext, in.binding())
+	r, err := c.Encryption.Encrypt(ctx, caller, c.key, in.Plaintext, in.binding())
 	if err != nil {
 		return nil, err
 	}
@@ -94,12 +94,12 @@ type openingMembers struct {
 	Ciphertext text `json:"ciphertext"`
 }
 
-func (in openingMembers) toOpen(key string) kms.Sealed {
+func (in openingMembers) toOpen(key string) kms.Ciphertext {
 	sealed, ok := blob.FromText(lineBreaks.Replace(string(in.Ciphertext)))
 	if !ok {
 		sealed = nil // package kms words the refusal
 	}
-	return kms.Sealed{Key: key, Blob: sealed, Binding: in.binding()}
+	return kms.Ciphertext{Key: key, Blob: sealed, Binding: in.binding()}
 }
 
 type decryptRequest struct {
@@ -116,7 +116,7 @@ func (c *call) decrypt(ctx context.Context, _, in decryptRequest) (*decryptAnswe
 	if in.Padding != "" {
 		return nil, errPadding
 	}
-	r, err := c.Sealing.Open(ctx, c.caller, in.toOpen(c.key))
+	r, err := c.Encryption.Open(ctx, c.caller, in.toOpen(c.key))
 	if err != nil {
 		return nil, err
 	}
@@ -125,17 +125,17 @@ func (c *call) decrypt(ctx context.Context, _, in decryptRequest) (*decryptAnswe
 
 type rewrapRequest struct {
 	openingMembers
-	sealingMembers
+	encryptionMembers
 	OldPadding text `json:"decrypt_padding_scheme"`
 	NewPadding text `json:"encrypt_padding_scheme"`
 }
 
 func (c *call) rewrap(ctx context.Context, _, in rewrapRequest) (*ciphertextAnswer, error) {
-	caller, err := c.sealer(in.sealingMembers, cmp.Or(in.OldPadding, in.NewPadding))
+	caller, err := c.sealer(in.encryptionMembers, cmp.Or(in.OldPadding, in.NewPadding))
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.Reseal(ctx, caller, in.toOpen(c.key), c.key, in.binding())
+	r, err := c.Encryption.Reencrypt(ctx, caller, in.toOpen(c.key), c.key, in.binding())
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ func (c *call) rewrap(ctx context.Context, _, in rewrapRequest) (*ciphertextAnsw
 
 type dataKeyRequest struct {
 	bindingMembers
-	sealingMembers
+	encryptionMembers
 	Bits    *number `json:"bits"`
 	Padding text    `json:"padding_scheme"`
 }
@@ -163,12 +163,12 @@ func (c *call) dataKey(ctx context.Context, in dataKeyRequest, reveal bool) (kms
 		return kms.Result{}, kms.Refuse(refusal.Invalid, "bits must be 128, 256 or 512")
 	}
 
-	caller, err := c.sealer(in.sealingMembers, in.Padding)
+	caller, err := c.sealer(in.encryptionMembers, in.Padding)
 	if err != nil {
 		return kms.Result{}, err
 	}
 
-	return c.Sealing.DataKey(ctx, caller, c.key, kms.RandomKey(bits/8), reveal, in.binding())
+	return c.Encryption.DataKey(ctx, caller, c.key, kms.RandomKey(bits/8), reveal, in.binding())
 }
 
 func (c *call) plaintextDataKey(ctx context.Context, _, in dataKeyRequest) (*dataKeyAnswer, error) {

@@ -66,7 +66,7 @@ const (
 
 func TestEncryptDecryptAndRewrap(t *testing.T) {
 	tier.Real(t)
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	const binding = `"context": "YQ==", "associated_data": "Yg=="`
 	for _, plaintext := range []string{"aGk=", ""} {
 		sealed := c.write("encrypt/orders", `{"plaintext": %q, `+binding+`}`, plaintext).Is(200, ciphertext).Text("data.ciphertext")
@@ -77,7 +77,7 @@ func TestEncryptDecryptAndRewrap(t *testing.T) {
 }
 
 func TestDataKeysHaveAPlaintextOnlyOnRequest(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	c.write("datakey/wrapped/orders", "").Is(200, ciphertext)
 	key := c.write("datakey/plaintext/orders", `{"bits": "512"}`).
 		Is(200, `{"data": {"ciphertext": "*", "key_version": 1, "plaintext": "*"}}`)
@@ -89,7 +89,7 @@ func TestDataKeysHaveAPlaintextOnlyOnRequest(t *testing.T) {
 }
 
 func TestBatches(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk=", "reference": "first"}, {"plaintext": ""}]}`).
 		Is(200, `{"data": {"batch_results": [{"ciphertext": "*", "key_version": 1, "reference": "first"},
 			{"ciphertext": "*", "key_version": 1, "reference": ""}]}}`)
@@ -102,7 +102,7 @@ func TestBatches(t *testing.T) {
 }
 
 func TestABatchRefusesMisplacedMembersThatChangeTheResult(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"), kmstest.DigestKey("tokens"))
+	c := newClient(t, kmstest.EncryptionKey("orders"), kmstest.DigestKey("tokens"))
 	for name, value := range map[string]string{
 		"prehashed": `true`, "hash_algorithm": `"sha2-512"`, "signature_algorithm": `"pkcs1v15"`, "marshaling_algorithm": `"jws"`,
 		"salt_length": `20`,
@@ -127,13 +127,13 @@ func TestABatchRefusesMisplacedMembersThatChangeTheResult(t *testing.T) {
 	}
 
 	c.write("datakey/wrapped/orders", `{"bits": 512, "batch_input": [{}]}`).Is(400, failure)
-	if n := c.SealIntents(t); n != 0 {
+	if n := c.EncryptIntents(t); n != 0 {
 		t.Errorf("the ledger has %d intents", n)
 	}
 }
 
 func TestABatchWarnsOfTheMembersThatItIgnores(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	sealed := c.write("encrypt/orders", `{"plaintext": "aGk="}`).Text("data.ciphertext")
 	for _, row := range []struct{ path, beside, item, warning string }{
 		{"encrypt", `"context": ""`, `"plaintext": "", "contxt": "YQ=="`, "unrecognized parameters in batch_input: [contxt]"},
@@ -150,7 +150,7 @@ func TestABatchWarnsOfTheMembersThatItIgnores(t *testing.T) {
 }
 
 func TestAWrongKeyVersionUsesNeitherKeyNorQuota(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	c.SetPolicies(kmstest.Policy("orders", `{"vendor_backup": true, "per_hour": 2}`))
 	sealed := c.write("encrypt/orders", `{"plaintext": "aGk=", "key_version": 0}`).Is(200, ciphertext).Text("data.ciphertext")
 	for _, path := range []string{"encrypt", "rewrap", "datakey/plaintext", "datakey/wrapped"} {
@@ -160,7 +160,7 @@ func TestAWrongKeyVersionUsesNeitherKeyNorQuota(t *testing.T) {
 		}
 	}
 
-	if n := c.SealIntents(t); n != 1 {
+	if n := c.EncryptIntents(t); n != 1 {
 		t.Errorf("the ledger has %d intents, want 1", n)
 	}
 	c.write("encrypt/orders", `{"plaintext": "aGk=", "key_version": "1"}`).Is(200, ciphertext)
@@ -180,7 +180,7 @@ func TestSignAndVerify(t *testing.T) {
 }
 
 func TestDescribeAndList(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"), kmstest.DigestKey("tokens"))
+	c := newClient(t, kmstest.EncryptionKey("orders"), kmstest.DigestKey("tokens"))
 	const same = `"latest_version": 1, "min_decryption_version": 1, "min_encryption_version": 0, "derived": false, "exportable": false,
 		"deletion_allowed": false, "min_available_version": 0, "auto_rotate_period": 0, "allow_plaintext_backup": false`
 	c.read("transit/keys").Is(200, `{"data": {"keys": ["orders", "tokens"]}}`)
@@ -194,7 +194,7 @@ func TestDescribeAndList(t *testing.T) {
 }
 
 func TestDerivedKeys(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	c.read("sys/mounts/orders/tune").Is(200, `{"options": {"version": "2"}, "data": {"options": {"version": "2"}}}`)
 	const secret = `{"data": {"data": {"data": %q}, "metadata": {"version": 1}}}`
 	first := c.read("orders/data/1").Is(200, secret, "*").Text("data.data.data")
@@ -207,7 +207,7 @@ func TestDerivedKeys(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	for _, row := range []struct {
 		token, method, path, body string
 		status                    int
@@ -232,7 +232,7 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestAVersionThatWaitsForItsBackupIsNotTheLatest(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"), kmstest.SealingKey("orders.v2"))
+	c := newClient(t, kmstest.EncryptionKey("orders"), kmstest.EncryptionKey("orders.v2"))
 	c.read("transit/keys/orders").Has(200, "data.latest_version", 2.0)
 	c.read("orders/data/1?version=1").Text("data.data.data") // a version that was used counts as backed up
 	c.SetPolicies()
@@ -275,7 +275,7 @@ func TestAJWSSignatureIsTwoHalves(t *testing.T) {
 }
 
 func TestWhatIsNotDoneIsRefusedBeforeTheKeyIsUsed(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	c.write("encrypt/orders", `{"plaintext": "aGk=", "convergent_encryption": "1"}`).Is(400, failure)
 	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk="}], "convergent_encryption": true}`).
 		Has(400, "data.batch_results.0.ciphertext", nil)
@@ -286,13 +286,13 @@ func TestWhatIsNotDoneIsRefusedBeforeTheKeyIsUsed(t *testing.T) {
 		c.write("datakey/plaintext/orders", "").Is(400, failure)
 	}
 
-	if n := c.SealIntents(t); n != 0 {
+	if n := c.EncryptIntents(t); n != 0 {
 		t.Errorf("the ledger has %d intents", n)
 	}
 }
 
 func TestTheLargestBatchThatEncryptsAlsoDecrypts(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	const items, limit = 256, 8 << 20
 	batch := func(item string) string { return `{"batch_input":[` + strings.Repeat(item+",", items-1) + item + `]}` }
 	plaintext := strings.Repeat("A", limit/items-20)
@@ -332,7 +332,7 @@ func TestLookUpGivesTheTokenAndItsEnd(t *testing.T) {
 }
 
 func TestLargeBodiesHoldTheirCallersShareUntilTheirRequestsEnd(t *testing.T) {
-	c := newClient(t, kmstest.SealingKey("orders"))
+	c := newClient(t, kmstest.EncryptionKey("orders"))
 	c.Backend.Bodies = bodies.New(bodies.Limits{WithRole: bodies.Size{Memory: 4 << 20}})
 	handler := vault.Handler(c.Backend)
 	const small = `{"plaintext": "aGk="}`

@@ -20,7 +20,7 @@ func FuzzBody(f *testing.F) {
 	f.Add(`{` + caller + `"ciphertext": "aGk=", "authenticationTag": "AAAAAAAAAAAAAAAAAAAAAA==", "initializationVector": "AAAAAAAAAAAAAAAA",
 		"ciphertextMetadata": "AQABAAAAAAAAAAA="}`)
 
-	g := kmstest.NewGateway(f, kmstest.SealingKey("orders"))
+	g := kmstest.NewGateway(f, kmstest.EncryptionKey("orders"))
 	g.SetPolicies(kmstest.Policy("orders", `{"vendor_backup": true}`),
 		policy.Document{Kind: kms.StoreKind, Name: "aws", JSON: []byte(`{"keys": ["orders"], "machines": ["app"]}`)})
 	handler := xks.Handler(g.Backend, members)

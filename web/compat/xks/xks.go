@@ -79,11 +79,11 @@ type errorAnswer struct {
 
 type proxy struct {
 	*gateway.Backend
-	members func() []hsmstore.MemberStatus
+	members func() []hsmstore.HSMStatus
 }
 
 // Handler serves all key stores.
-func Handler(b *gateway.Backend, members func() []hsmstore.MemberStatus) http.Handler {
+func Handler(b *gateway.Backend, members func() []hsmstore.HSMStatus) http.Handler {
 	return b.Handler(gateway.Protocol{
 		Name: "xks", ContentType: "application/json", Failures: failures, Answer: b.WithBody(proxy{b, members}.answer),
 		ErrorBody: func(name, message string) any {
@@ -101,14 +101,14 @@ func (p proxy) authenticate(r *http.Request, body []byte, name string) (kms.Call
 		return caller, nil, err
 	}
 
-	stores, err := p.Sealing.Stores(r.Context())
+	stores, err := p.Encryption.Stores(r.Context())
 	if err != nil {
 		return caller, nil, err
 	}
 
 	err = gateway.ErrCredentials
 	for _, s := range stores {
-		if !slices.Contains(s.Machines, caller.Name) {
+		if !slices.Contains(s.ServiceAccounts, caller.Name) {
 			continue
 		}
 		if s.Name == name {
@@ -187,14 +187,14 @@ var errNoKey = kms.Refuse(refusal.NoSuchItem, "the key store has no such key, or
 
 // storeKey finds an encryption key of a store.
 func (p proxy) storeKey(ctx context.Context, c kms.Caller, store *kms.Store, name string) (*kms.Key, error) {
-	k, err := p.Sealing.Key(ctx, c.Principal, name)
+	k, err := p.Encryption.Key(ctx, c.Principal, name)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		return nil, errNoKey
 	}
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(store.Keys, name) || k.Purpose != audit.PurposeSealing || k.Tenant != nil {
+	if !slices.Contains(store.Keys, name) || k.Purpose != audit.PurposeEncryption || k.Tenant != nil {
 		return nil, errNoKey
 	}
 
@@ -216,10 +216,10 @@ func describe(k *kms.Key, usage []string) metadataAnswer {
 }
 
 func usageOf(k *kms.Key, c kms.Caller) (usage []string) {
-	if k.Allows(c.Principal, rbac.SealData) {
+	if k.Allows(c.Principal, rbac.EncryptData) {
 		usage = append(usage, "ENCRYPT")
 	}
-	if k.Allows(c.Principal, rbac.OpenData) {
+	if k.Allows(c.Principal, rbac.DecryptData) {
 		usage = append(usage, "DECRYPT")
 	}
 	return usage
@@ -272,7 +272,7 @@ func (p proxy) encrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *reques
 		return nil, kms.Refuse(refusal.Invalid, "plaintext is required, and the only ciphertextDataIntegrityValueAlgorithm is SHA_256")
 	}
 
-	r, err := p.Sealing.Seal(ctx, c, k.Name, in.Plaintext, blob.Binding{AAD: in.AAD}) // which also opens it once
+	r, err := p.Encryption.Encrypt(ctx, c, k.Name, in.Plaintext, blob.Binding{AAD: in.AAD}) // which also opens it once
 	if err != nil {
 		return nil, err
 	}
@@ -309,8 +309,8 @@ func (p proxy) decrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *reques
 
 	h := blob.Header{Key: k.ID, Version: binary.BigEndian.Uint16(in.Metadata[1:]), Nonce: [20]byte(slices.Concat(in.Metadata[3:], in.IV))}
 	p.logUse(in, h)
-	r, err := p.Sealing.Open(ctx, c,
-		kms.Sealed{Blob: slices.Concat(h.Bytes(), in.Ciphertext, in.Tag), Binding: blob.Binding{AAD: in.AAD}})
+	r, err := p.Encryption.Open(ctx, c,
+		kms.Ciphertext{Blob: slices.Concat(h.Bytes(), in.Ciphertext, in.Tag), Binding: blob.Binding{AAD: in.AAD}})
 	if err != nil {
 		return nil, err
 	}

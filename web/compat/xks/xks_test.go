@@ -29,20 +29,20 @@ func TestMain(m *testing.M) {
 // client is AWS in front of the key store "aws", which has the key "orders" but not "other".
 type client struct {
 	*kmstest.Gateway
-	t                         *testing.T
-	machine, store, principal string
+	t                                *testing.T
+	serviceAccount, store, principal string
 }
 
 func newClient(t *testing.T) *client {
 	t.Parallel()
-	g := kmstest.NewGateway(t, kmstest.SealingKey("orders"), kmstest.SealingKey("other"))
+	g := kmstest.NewGateway(t, kmstest.EncryptionKey("orders"), kmstest.EncryptionKey("other"))
 	g.SetPolicies(kmstest.Policy("orders", `{"vendor_backup": true}`), policy.Document{Kind: kms.StoreKind, Name: "aws",
 		JSON: []byte(`{"keys": ["orders"], "machines": ["app", "writer"], "principals": ["arn:allowed"]}`)})
 	return &client{g, t, "app", "aws", "arn:allowed"}
 }
 
-func members() []hsmstore.MemberStatus {
-	return []hsmstore.MemberStatus{
+func members() []hsmstore.HSMStatus {
+	return []hsmstore.HSMStatus{
 		{Name: "a", Role: hsmstore.RoleAll, State: hsmstore.Up, Model: "SoftHSM"}, {Name: "b", Role: hsmstore.RoleAll},
 		{Name: "c", Role: hsmstore.RoleOffline},
 	}
@@ -54,7 +54,7 @@ func (c *client) post(path, format string, args ...any) kmstest.Answer {
 	body := fmt.Sprintf(`{"requestMetadata": {"kmsRequestId": "1", "kmsOperation": "Test", "awsPrincipalArn": %q, "kmsKeyArn": "arn:key"},
 		"encryptionAlgorithm": "AES_GCM"%s}`, c.principal, fmt.Sprintf(format, args...))
 	r := httptest.NewRequest(http.MethodPost, kms.StorePath(c.store)+path, strings.NewReader(body))
-	kmstest.SignV4(c.t, r, body, c.machine, "kms-xks-proxy")
+	kmstest.SignV4(c.t, r, body, c.serviceAccount, "kms-xks-proxy")
 	return kmstest.Serve(c.t, xks.Handler(c.Backend, members), r)
 }
 
@@ -78,7 +78,7 @@ func TestEncryptAndDecrypt(t *testing.T) {
 	sealed := c.post("/keys/orders/encrypt", `, "plaintext": "aGk=", "additionalAuthenticatedData": "YQ=="`).Is(200, `{`+pieces+`}`)
 	c.decrypt(sealed, "YQ==").Is(200, `{"plaintext": "aGk="}`)
 	c.decrypt(sealed, "Yg==").Is(400, failure, "InvalidCiphertext")
-	c.machine = "writer"
+	c.serviceAccount = "writer"
 	c.decrypt(sealed, "YQ==").Is(400, failure, "InvalidKeyUsage")
 }
 
@@ -103,7 +103,7 @@ func TestHealthAndMetadata(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c.machine = "writer"
+	c.serviceAccount = "writer"
 	c.post("/keys/orders/metadata", "").Is(200, `{"keySpec": "AES_256", "keyUsage": ["ENCRYPT"], "keyStatus": "DISABLED"}`)
 	c.post("/keys/orders/encrypt", `, "plaintext": "aGk="`).Is(400, failure, "InvalidState")
 }
@@ -132,9 +132,9 @@ func TestADenialSaysWhoWasRefusedAndWhy(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	g := newClient(t).Gateway
 	for _, row := range []struct {
-		name, machine, store, principal, path string
-		status                                int
-		exception                             string
+		name, serviceAccount, store, principal, path string
+		status                                       int
+		exception                                    string
 	}{
 		{"an unknown machine", "stranger", "aws", "arn:allowed", "/health", 401, "AuthenticationFailed"},
 		{"another store", "app", "gcp", "arn:allowed", "/health", 404, "InvalidUriPath"},
@@ -147,7 +147,7 @@ func TestRefusals(t *testing.T) {
 		{"no ciphertext", "app", "aws", "arn:allowed", "/keys/orders/decrypt", 400, "Validation"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			(&client{g, t, row.machine, row.store, row.principal}).post(row.path, "").Is(row.status, failure, row.exception)
+			(&client{g, t, row.serviceAccount, row.store, row.principal}).post(row.path, "").Is(row.status, failure, row.exception)
 		})
 	}
 }

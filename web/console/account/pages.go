@@ -21,14 +21,14 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Drafts *approvals.Drafts
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
@@ -41,13 +41,13 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{
 				Path: "/console/account/passkey", Permission: kit.SignedIn, StepUp: true,
-				Get: onRoster(addPage), Post: onRoster(pg.add), Fields: []string{"begin"},
+				Get: onUserList(addPage), Post: onUserList(pg.add), Fields: []string{"begin"},
 			},
-			{Path: "/console/account/draft", Permission: kit.SignedIn, Post: onRoster(pg.draft), Fields: []string{"change"}},
+			{Path: "/console/account/draft", Permission: kit.SignedIn, Post: onUserList(pg.draft), Fields: []string{"change"}},
 			{
 				Path:       "/console/account/ask",
 				Permission: kit.SignedIn,
-				Post:       onRoster(pg.submit),
+				Post:       onUserList(pg.submit),
 				Fields:     approvals.SubmitFields,
 				MaxForm:    kit.LongForm,
 			},
@@ -56,8 +56,8 @@ func (pg *Pages) Table() kit.Table {
 	}
 }
 
-// onRoster hides a handler from users of single sign-on, who have no passkeys here.
-func onRoster(h kit.Handler) kit.Handler {
+// onUserList hides a handler from users of single sign-on, who have no passkeys here.
+func onUserList(h kit.Handler) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		if r.Session.Principal.Kind != admin.ByOfficer {
 			return kit.ErrNotFound
@@ -81,7 +81,7 @@ type pageData struct {
 }
 
 // page is GET /console/account.
-func (pg *Pages) page(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) page(w http.ResponseWriter, r *kit.Request) error {
 	v, me := r.View("account", "me.title", nil), r.Session.Officer
 	d := pageData{MayRemove: len(me.Passkeys) > 1}
 	if ck, err := r.Cookie(kit.ZoneCookie); err == nil && kit.LoadZone(ck.Value) != nil {
@@ -106,7 +106,7 @@ func (pg *Pages) page(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	pending, err := pg.Board.List(r.Context(), admin.Pending)
+	pending, err := pg.Approvals.List(r.Context(), admin.Pending)
 	if err != nil {
 		return err
 	}

@@ -13,12 +13,12 @@ import (
 	"chancery/web/console/urls"
 )
 
-// linkLife is short because the link is followed at once.
-const linkLife = 15 * time.Minute
+// linkLifetime is short because the link is followed at once.
+const linkLifetime = 15 * time.Minute
 
 // ownEnrolments lists the unused enrolments in a state that the user opened for their own passkeys. They change no role.
-func (pg *Pages) ownEnrolments(r *kit.Request, state string) (out []admin.Enrolment, err error) {
-	h, err := pg.Board.Rosters(r.Context())
+func (pg *Handlers) ownEnrolments(r *kit.Request, state string) (out []admin.Enrolment, err error) {
+	h, err := pg.Approvals.UserLists(r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func addPage(w http.ResponseWriter, r *kit.Request) error {
 
 // add is POST of the same path: it leads to a new enrolment. Earlier enrolments are revoked, so that one user cannot take up all the links
 // that may be open.
-func (pg *Pages) add(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Fields.Has("begin") {
 		return kit.ErrBadForm
 	}
@@ -60,7 +60,7 @@ func (pg *Pages) add(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	secret, _, err := pg.Enrolments.Open(ctx, r.Session.Officer.Name, nil, r.Session.Principal.Requester(), linkLife)
+	secret, _, err := pg.Enrolments.Open(ctx, r.Session.Officer.Name, nil, r.Session.Principal.Requester(), linkLifetime)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (pg *Pages) add(w http.ResponseWriter, r *kit.Request) error {
 
 // allowedChanges returns the canonical parameters of each user list change that the user may request here: adding the passkeys of an
 // enrolment, by its ID, and removing a passkey that is not the last, by its hash.
-func (pg *Pages) allowedChanges(r *kit.Request) (map[string][]byte, error) {
+func (pg *Handlers) allowedChanges(r *kit.Request) (map[string][]byte, error) {
 	own, err := pg.ownEnrolments(r, admin.EnrolmentDone)
 	if err != nil {
 		return nil, err
@@ -88,10 +88,10 @@ func (pg *Pages) allowedChanges(r *kit.Request) (map[string][]byte, error) {
 	}
 
 	for i, row := range officers.PasskeyRows(me.Passkeys) {
-		next := r.Session.Roster.Successor()
+		next := r.Session.UserList.Successor()
 		at := slices.IndexFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == me.Name })
 		next.Officers[at].Passkeys = slices.Delete(slices.Clone(me.Passkeys), i, i+1)
-		if out[row.SPKI], err = admin.ChangeParameters(r.Session.Roster, next); err != nil {
+		if out[row.SPKI], err = admin.ChangeParameters(r.Session.UserList, next); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +102,7 @@ func (pg *Pages) allowedChanges(r *kit.Request) (map[string][]byte, error) {
 var errNotOwn = kit.Failure{Status: http.StatusConflict, Text: "error.ownPasskey"}
 
 // draft is POST /console/account/draft.
-func (pg *Pages) draft(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) draft(w http.ResponseWriter, r *kit.Request) error {
 	allowed, err := pg.allowedChanges(r)
 	if err != nil {
 		return err
@@ -113,23 +113,23 @@ func (pg *Pages) draft(w http.ResponseWriter, r *kit.Request) error {
 		return errNotOwn
 	}
 
-	acts, err := admin.RosterActs(parameters)
+	acts, err := admin.UserListActs(parameters)
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
 
-	return pg.Drafts.SubmittedTo(urls.Account.Submit()).ShowEncoded(w, r, "account", quorum.ChangeRoster, acts, parameters)
+	return pg.Drafts.SubmittedTo(urls.Account.Submit()).ShowEncoded(w, r, "account", quorum.ChangeUserList, acts, parameters)
 }
 
 // submit is POST /console/account/ask.
-func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 	allowed, err := pg.allowedChanges(r)
 	if err != nil {
 		return err
 	}
 
 	for _, parameters := range allowed {
-		if r.Fields.Get("action") == quorum.ChangeRoster && r.Fields.Get("parameters") == hex.EncodeToString(parameters) {
+		if r.Fields.Get("action") == quorum.ChangeUserList && r.Fields.Get("parameters") == hex.EncodeToString(parameters) {
 			if _, err := pg.Drafts.SubmittedTo(urls.Account.Submit()).Submit(r); err != nil {
 				return err
 			}

@@ -43,14 +43,14 @@ func newAccountRow(v *kit.View, a acme.Account) accountRow {
 }
 
 // accounts is GET /console/acme/accounts.
-func (pg *Pages) accounts(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) accounts(w http.ResponseWriter, r *kit.Request) error {
 	return showList(w, r, "accounts", pg.Records.ACMEAccounts, newAccountRow, func(a acme.Account) acme.Cursor {
 		return acme.Cursor{Created: a.Created, ID: a.ID}
 	})
 }
 
 // account is GET /console/acme/accounts/{id}.
-func (pg *Pages) account(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) account(w http.ResponseWriter, r *kit.Request) error {
 	a, err := pg.Records.ACMEAccount(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (pg *Pages) account(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "account", v)
 }
 
-func (pg *Pages) deactivateForm() kit.Form {
+func (pg *Handlers) deactivateForm() kit.Form {
 	return kit.Form{
 		Path: "/console/acme/accounts/{id}/deactivate", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true, EvenIfOff: true,
 		Page:  "acme",
@@ -78,7 +78,7 @@ func (pg *Pages) deactivateForm() kit.Form {
 	}
 }
 
-func (pg *Pages) prepareDeactivate(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
+func (pg *Handlers) prepareDeactivate(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
 	a, err := pg.Records.ACMEAccount(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (pg *Pages) prepareDeactivate(r *kit.Request, _ *kit.View, page *kit.FormPa
 	return nil
 }
 
-func (pg *Pages) deactivate(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) deactivate(w http.ResponseWriter, r *kit.Request) error {
 	return pg.endAccess(w, r, pg.Office.Deactivate, urls.ACME.Account(r.PathValue("id")))
 }
 

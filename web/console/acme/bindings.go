@@ -36,7 +36,7 @@ type listedBinding struct {
 	orphaned bool
 }
 
-func (pg *Pages) listBindings(ctx context.Context, after acme.Cursor, limit int) (list []listedBinding, err error) {
+func (pg *Handlers) listBindings(ctx context.Context, after acme.Cursor, limit int) (list []listedBinding, err error) {
 	found, err := pg.Records.ACMEBindings(ctx, after, limit)
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func newBindingRow(v *kit.View, b listedBinding) bindingRow {
 }
 
 // bindings is GET /console/acme/bindings.
-func (pg *Pages) bindings(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) bindings(w http.ResponseWriter, r *kit.Request) error {
 	return showList(w, r, "bindings", pg.listBindings, newBindingRow, func(b listedBinding) acme.Cursor {
 		return acme.Cursor{Created: b.Created, ID: b.ID}
 	})
@@ -98,7 +98,7 @@ type newBindingData struct {
 }
 
 // newBindingPage is GET /console/acme/bindings/new.
-func (pg *Pages) newBindingPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) newBindingPage(w http.ResponseWriter, r *kit.Request) error {
 	choices, err := pg.provisioners(r, cmp.Or(r.URL.Query().Get("provisioner"), acme.DefaultProvisioner))
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (pg *Pages) newBindingPage(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "newbinding", r.View("acme", "newbinding.title", newBindingData{Provisioners: choices, Days: "7"}))
 }
 
-func (pg *Pages) provisioners(r *kit.Request, chosen string) ([]kit.Choice, error) {
+func (pg *Handlers) provisioners(r *kit.Request, chosen string) ([]kit.Choice, error) {
 	set, err := pg.Policies.InForce(r.Context())
 	if err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func (pg *Pages) provisioners(r *kit.Request, chosen string) ([]kit.Choice, erro
 }
 
 // newBinding is POST of the same path. The key is shown only in this response.
-func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -142,7 +142,7 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	status, most := http.StatusOK, int(acme.MaxBindingLife/(24*time.Hour))
+	status, most := http.StatusOK, int(acme.MaxBindingLifetime/(24*time.Hour))
 	if days, err := strconv.Atoi(d.Days); err != nil || days < 1 || days > most {
 		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(v.Lang.Text("newmachine.days.wrong", most))
 	} else {
@@ -177,7 +177,7 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, status, "newbinding", v)
 }
 
-func (pg *Pages) revokeBindingForm() kit.Form {
+func (pg *Handlers) revokeBindingForm() kit.Form {
 	return kit.Form{
 		Path: "/console/acme/bindings/{id}/revoke", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true, EvenIfOff: true,
 		Page: "acme", Parent: urls.ACME.Bindings(),
@@ -186,6 +186,6 @@ func (pg *Pages) revokeBindingForm() kit.Form {
 	}
 }
 
-func (pg *Pages) revokeBinding(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) revokeBinding(w http.ResponseWriter, r *kit.Request) error {
 	return pg.endAccess(w, r, pg.Office.RevokeBinding, urls.ACME.Bindings())
 }

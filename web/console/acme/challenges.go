@@ -55,7 +55,7 @@ type testData struct {
 }
 
 // testChallenge is POST /console/acme/challenges/{id}/test.
-func (pg *Pages) testChallenge(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) testChallenge(w http.ResponseWriter, r *kit.Request) error {
 	report, err := pg.Office.Try(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err

@@ -11,7 +11,9 @@ import (
 )
 
 // endAccess deactivates or revokes what the path names.
-func (pg *Pages) endAccess(w http.ResponseWriter, r *kit.Request, act func(ctx context.Context, id, by string) error, to urls.Path) error {
+func (pg *Handlers) endAccess(
+	w http.ResponseWriter, r *kit.Request, act func(ctx context.Context, id, by string) error, to urls.Path,
+) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 	if err := ending(act)(ctx, r, r.PathValue("id")); err != nil {
@@ -32,7 +34,7 @@ func ending(act func(ctx context.Context, id, by string) error) func(context.Con
 }
 
 // deactivateMany is GET and POST /console/acme/accounts/deactivate.
-func (pg *Pages) deactivateMany(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) deactivateMany(w http.ResponseWriter, r *kit.Request) error {
 	return kit.BulkAct{
 		Page: "acme", Act: "deactivate-many", To: urls.ACME.DeactivateMany(), Back: urls.ACME.Accounts(), Do: ending(pg.Office.Deactivate),
 		Label: func(ctx context.Context, id string) (string, error) {
@@ -43,7 +45,7 @@ func (pg *Pages) deactivateMany(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // revokeBindings is GET and POST /console/acme/bindings/revoke.
-func (pg *Pages) revokeBindings(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) revokeBindings(w http.ResponseWriter, r *kit.Request) error {
 	return kit.BulkAct{
 		Page: "acme", Act: "revoke-bindings", To: urls.ACME.RevokeBindings(), Back: urls.ACME.Bindings(),
 		Do: ending(pg.Office.RevokeBinding),

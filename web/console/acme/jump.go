@@ -12,7 +12,7 @@ import (
 )
 
 // findByID finds an order, an account or a rejected request for Ctrl-K.
-func (pg *Pages) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
+func (pg *Handlers) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	if !acme.IsID(q) || !v.MayOn(rbac.ReadCertificates, rbac.Resource{}) {
 		return nil, nil
 	}

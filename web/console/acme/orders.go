@@ -79,7 +79,7 @@ type ordersData struct {
 }
 
 // orders is GET /console/acme/orders: keyset pages, newest first.
-func (pg *Pages) orders(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) orders(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	v := r.View("acme", "orders.title", nil)
 	d := ordersData{
@@ -149,7 +149,7 @@ type orderData struct {
 }
 
 // order is GET /console/acme/orders/{id}: its history, and how to fix a failure.
-func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) order(w http.ResponseWriter, r *kit.Request) error {
 	t, err := pg.Office.Inspect(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err

@@ -45,15 +45,15 @@ type Office interface {
 	Deactivate(ctx context.Context, account, by string) error
 }
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Records Records
 	Office  Office
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Feature:             feature.ACME,
 		Bundle:              Bundle,

@@ -104,7 +104,7 @@ func refusedRows(v *kit.View, list []acme.Incident) (out []refusedRow) {
 
 // problem is GET /console/acme/problems/{id}, the instance URL of a problem document, which most clients print. Many problems
 // are not recorded.
-func (pg *Pages) problem(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) problem(w http.ResponseWriter, r *kit.Request) error {
 	i, err := pg.Records.ACMEIncident(r.Context(), r.PathValue("id"))
 	v, status := r.View("acme", "problem.title", nil), http.StatusOK
 	switch {

@@ -19,13 +19,13 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
@@ -46,7 +46,7 @@ type pageData struct {
 func (pageData) Number(n int) string { return kit.Thousands(uint64(n)) }
 
 // show is GET /console/algorithms.
-func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request) error {
 	report, err := pg.Algorithms.Report(r.Context(), r.Session.Principal)
 	if err != nil && !errors.Is(err, algorithms.ErrCounting) {
 		return err
@@ -70,7 +70,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // cbom is GET /console/algorithms/cbom.json.
-func (pg *Pages) cbom(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) cbom(w http.ResponseWriter, r *kit.Request) error {
 	report, err := pg.Algorithms.Report(r.Context(), r.Session.Principal)
 	if errors.Is(err, algorithms.ErrCounting) {
 		return kit.Redirect(w, urls.Algorithms.Page())

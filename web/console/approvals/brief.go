@@ -67,7 +67,7 @@ func (d *proposalData) describe(ctx context.Context, v *kit.View, action string,
 	if err := d.describeTerms(v, action, parameters); err != nil {
 		return err
 	}
-	if action != quorum.ChangeRoster { // the table of its changes takes their place
+	if action != quorum.ChangeUserList { // the table of its changes takes their place
 		d.Parameters = d.sortParameters(readParameters(v, action, parameters))
 	}
 	return nil
@@ -97,10 +97,10 @@ func (d *proposalData) describeTerms(v *kit.View, action string, parameters []by
 	}
 
 	lines := t.Words()
-	d.addTerms(v.Lang.Text("proposal.warrant"), terms.OfWarrant, lines)
-	d.addTerms(v.Lang.Text("proposal.terms"), terms.OfCeiling, lines)
+	d.addTerms(v.Lang.Text("proposal.warrant"), terms.OfSignedApproval, lines)
+	d.addTerms(v.Lang.Text("proposal.terms"), terms.OfSigningLimit, lines)
 
-	if action == admin.SetCeilings { // it has nothing else, so they come before the buttons
+	if action == admin.SetSigningLimits { // it has nothing else, so they come before the buttons
 		d.Words = append(d.Words, d.Terms...)
 		d.Terms = nil
 	}

@@ -18,8 +18,8 @@ import (
 
 // Drafts is how any handler set lets the user review, sign and submit a request to the officers.
 type Drafts struct {
-	Board services.Proposer
-	Acts  services.Acts
+	Approvals services.Proposer
+	Acts      services.Acts
 
 	to      urls.Path // see SubmittedTo
 	vouched bool
@@ -28,7 +28,7 @@ type Drafts struct {
 // SubmittedTo returns drafts that are sent to a handler set's own route, for users who lack the general permission to submit requests. That
 // route must check the parameters itself, and so vouches for them. Each user has a limited number of such requests.
 func (dr *Drafts) SubmittedTo(to urls.Path) *Drafts {
-	return &Drafts{Board: dr.Board, Acts: dr.Acts, to: to, vouched: true}
+	return &Drafts{Approvals: dr.Approvals, Acts: dr.Acts, to: to, vouched: true}
 }
 
 // SubmitFields are the form fields that [Drafts.Submit] reads.
@@ -44,12 +44,12 @@ type askData struct {
 // ShowEncoded is Show for a caller that already has the acts and the canonical parameters.
 func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, action string, acts []string, parameters []byte) error {
 	ctx := r.Context()
-	terms, err := dr.Board.Terms(ctx)
+	terms, err := dr.Approvals.Terms(ctx)
 	if err != nil {
 		return err
 	}
 
-	h, err := dr.Board.Rosters(ctx)
+	h, err := dr.Approvals.UserLists(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,13 +57,13 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 		return kit.InvalidRequest(err)
 	}
 
-	err = dr.Board.Check(ctx,
+	err = dr.Approvals.Check(ctx,
 		admin.Ask{Action: action, Parameters: parameters, Requester: r.Session.Principal.Requester(), Vouched: dr.vouched})
 	if err != nil {
 		return err
 	}
 
-	if parameters, err = dr.Board.WithTerms(ctx, action, parameters); err != nil {
+	if parameters, err = dr.Approvals.WithTerms(ctx, action, parameters); err != nil {
 		return err
 	}
 
@@ -83,7 +83,7 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 }
 
 // submit is POST /console/approvals/ask: a draft, signed by the requester.
-func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 	a, err := pg.Drafts.Submit(r)
 	if err != nil {
 		return err
@@ -111,12 +111,12 @@ func (dr *Drafts) Submit(r *kit.Request) (*admin.Approval, error) {
 	}
 
 	if dr.vouched {
-		if err := dr.Board.Room(ctx, r.Session.Principal.Requester()); err != nil {
+		if err := dr.Approvals.Room(ctx, r.Session.Principal.Requester()); err != nil {
 			return nil, err
 		}
 	}
 
-	a, err := dr.Board.Propose(ctx, admin.Ask{
+	a, err := dr.Approvals.Propose(ctx, admin.Ask{
 		Vouched:    dr.vouched,
 		Action:     r.Fields.Get("action"),
 		Parameters: parameters,

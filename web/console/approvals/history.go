@@ -56,7 +56,7 @@ func recentQuarters(v *kit.View, chosen period) (out []quarter) {
 // decisionEntry is the audit log entry that approved or closed a request; 0 while it is pending.
 func decisionEntry(a *admin.Approval) uint64 { return cmp.Or(a.GrantLeaf, a.EndLeaf) }
 
-func (pg *Pages) decisionTime(ctx context.Context, a *admin.Approval) (time.Time, error) {
+func (pg *Handlers) decisionTime(ctx context.Context, a *admin.Approval) (time.Time, error) {
 	if decisionEntry(a) == 0 {
 		return time.Time{}, nil
 	}
@@ -75,7 +75,7 @@ func voters(a *admin.Approval, d quorum.Decision) kit.Untrusted {
 }
 
 // eachRequest visits the requests below an audit log entry that were open at any time in a period, newest first, until visit returns false.
-func (pg *Pages) eachRequest(ctx context.Context, p period, below uint64, visit func(a *admin.Approval, decided time.Time) bool) error {
+func (pg *Handlers) eachRequest(ctx context.Context, p period, below uint64, visit func(a *admin.Approval, decided time.Time) bool) error {
 	const batch = 100
 	for {
 		ids, err := pg.RequestIndex.ProposalsExpiring(ctx, p.since, p.until.Add(quorum.MaxLifetime), below, batch)
@@ -84,7 +84,7 @@ func (pg *Pages) eachRequest(ctx context.Context, p period, below uint64, visit 
 		}
 
 		for _, id := range ids {
-			a, err := pg.Board.Show(ctx, id)
+			a, err := pg.Approvals.Show(ctx, id)
 			if err != nil {
 				return err
 			}
@@ -106,7 +106,7 @@ func (pg *Pages) eachRequest(ctx context.Context, p period, below uint64, visit 
 }
 
 // fillHistory reads one page of the history tab.
-func (pg *Pages) fillHistory(r *kit.Request, v *kit.View, d *approvalsData) (err error) {
+func (pg *Handlers) fillHistory(r *kit.Request, v *kit.View, d *approvalsData) (err error) {
 	if d.Period, err = readPeriod(r, v); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (pg *Pages) fillHistory(r *kit.Request, v *kit.View, d *approvalsData) (err
 }
 
 // export is GET /console/approvals/export: one row for each vote, and one for each request without any.
-func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("approvals", "approvals.report", nil)
 	p, err := readPeriod(r, v)
 	if err != nil {
@@ -158,7 +158,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	})
 }
 
-func (pg *Pages) exportVotes(ctx context.Context, v *kit.View, a *admin.Approval, add func(...string) bool) (more bool, err error) {
+func (pg *Handlers) exportVotes(ctx context.Context, v *kit.View, a *admin.Approval, add func(...string) bool) (more bool, err error) {
 	var why admin.Why
 	if err := json.Unmarshal(a.Parameters, &why); err != nil {
 		return false, fmt.Errorf("reading the parameters of request %s: %w", a.ID, err)

@@ -54,23 +54,23 @@ type Row struct {
 }
 
 // inbox is GET /console/approvals.
-func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) inbox(w http.ResponseWriter, r *kit.Request) error {
 	d := approvalsData{Tab: r.URL.Query().Get("tab")}
 	if !slices.Contains(tabs, d.Tab) {
 		d.Tab = tabWaiting
 		isApprover := slices.Contains(r.Session.Officer.Roles, rbac.Assignment{Role: rbac.Approver})
-		if !r.Session.Roster.Votes(r.Session.Officer) && !isApprover { // nothing ever awaits an auditor
+		if !r.Session.UserList.Votes(r.Session.Officer) && !isApprover { // nothing ever awaits an auditor
 			d.Tab = tabHistory
 		}
 	}
 
-	all, err := pg.Board.List(r.Context(), admin.Pending)
+	all, err := pg.Approvals.List(r.Context(), admin.Pending)
 	if err != nil {
 		return err
 	}
 
 	if d.Tab == tabMine { // pending requests stay in the list, however many closed ones are newer
-		newest, err := pg.Board.List(r.Context(), "")
+		newest, err := pg.Approvals.List(r.Context(), "")
 		if err != nil {
 			return err
 		}
@@ -117,12 +117,12 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 
 // isRequester reports whether the user, or one of the user's service accounts, submitted a request.
 func isRequester(s *kit.Session, a *admin.Approval) bool {
-	return s.Roster.Asked(a.Asked.Requester, s.Officer.Name)
+	return s.UserList.Asked(a.Asked.Requester, s.Officer.Name)
 }
 
 // AwaitsVote reports whether the user can vote on a request now.
 func AwaitsVote(s *kit.Session, a *admin.Approval, now time.Time) bool {
-	deciding, stillCounts := a.Voters(s.Roster)
+	deciding, stillCounts := a.Voters(s.UserList)
 	isOpen := a.State == admin.Pending && now.Before(a.Expires) && stillCounts
 	user, decides := deciding.Officer(s.Officer.Name)
 	mayVote := s.Principal.MaySome(rbac.Vote) && decides && deciding.Votes(user) && !isRequester(s, a)
@@ -131,11 +131,11 @@ func AwaitsVote(s *kit.Session, a *admin.Approval, now time.Time) bool {
 }
 
 // countWaiting counts the requests that await the user's vote.
-func (pg *Pages) countWaiting(ctx context.Context, v *kit.View) (n int, err error) {
+func (pg *Handlers) countWaiting(ctx context.Context, v *kit.View) (n int, err error) {
 	if !v.Session.Principal.MaySome(rbac.Vote) {
 		return 0, nil
 	}
-	all, err := pg.Board.List(ctx, admin.Pending)
+	all, err := pg.Approvals.List(ctx, admin.Pending)
 	for _, a := range all {
 		if AwaitsVote(v.Session, a, v.Now) {
 			n++
@@ -156,7 +156,7 @@ var stateTones = map[admin.State]string{
 
 // HeldUp reports whether a request has all its votes, and waits for something else, such as an SO PIN.
 func HeldUp(v *kit.View, a *admin.Approval) bool {
-	deciding, stillCounts := a.Voters(v.Session.Roster)
+	deciding, stillCounts := a.Voters(v.Session.UserList)
 	if a.State != admin.Pending || a.WaitsFor == "" || !stillCounts {
 		return false
 	}
@@ -200,14 +200,14 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 }
 
 // findByID finds a request for Ctrl-K.
-func (pg *Pages) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
+func (pg *Handlers) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	id := strings.ToLower(q)
 	if !urls.IsID(id) || !v.MayOn(rbac.ReadApprovals, rbac.Resource{}) {
 		return nil, nil
 	}
 
 	var none *refusal.Error
-	if _, err := pg.Board.Show(ctx, id); errors.As(err, &none) {
+	if _, err := pg.Approvals.Show(ctx, id); errors.As(err, &none) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err

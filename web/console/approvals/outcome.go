@@ -20,7 +20,7 @@ import (
 type topic struct {
 	Name      string   `json:"name"`
 	Key       string   `json:"key"`
-	Member    string   `json:"member"`
+	HSM       string   `json:"member"`
 	Recipient string   `json:"recipient"`
 	Of        string   `json:"of"`
 	Serial    string   `json:"serial"`
@@ -50,7 +50,7 @@ func (t topic) thing() string {
 		others = append(others, kit.Thousands(t.Number))
 	}
 	list := strings.Join(append(others, t.Asked...), ", ")
-	return kit.Sanitize(cmp.Or(t.Name, t.Key, t.Member, t.Recipient, t.Of, list), 120)
+	return kit.Sanitize(cmp.Or(t.Name, t.Key, t.HSM, t.Recipient, t.Of, list), 120)
 }
 
 // outcome says what a request that is done has made, and leads there.
@@ -79,18 +79,18 @@ func outcome(ctx context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, 
 	switch a.Asked.Action {
 	case admin.GenerateKey, admin.ImportKey, admin.AdoptKey, admin.RepairKey, admin.DestroyKey, admin.SignFile:
 		link(rbac.ReadKeys, t.thing(), urls.Keys.Show(t.thing()))
-	case admin.AddMember, admin.SplitSOPIN:
-		link(rbac.ReadHSM, t.thing(), urls.Members.Show(t.thing()))
-	case admin.RemoveMember:
-		link(rbac.ReadHSM, v.Lang.Text("nav.hsm"), urls.Members.List())
+	case admin.AddHSM, admin.SplitSOPIN:
+		link(rbac.ReadHSM, t.thing(), urls.HSMs.Show(t.thing()))
+	case admin.RemoveHSM:
+		link(rbac.ReadHSM, v.Lang.Text("nav.hsm"), urls.HSMs.List())
 	case admin.BackupRecipient, admin.RemoveRecipient, admin.Backup:
 		link(rbac.ReadBackups, v.Lang.Text("nav.backups"), urls.Backups.List())
 	case admin.MakeIssuer, admin.RotateIssuer, admin.CrossSign, admin.SignSubordinate, admin.RevokeIssuer, admin.AdoptIssuer:
 		link(rbac.ReadCertificates, v.Lang.Text("nav.cas"), urls.CAs.List())
-	case quorum.ChangeRoster:
+	case quorum.ChangeUserList:
 		link(rbac.ReadOfficers, v.Lang.Text("nav.officers"), urls.Officers.List())
-	case admin.RenewMachines, admin.AdoptAccount, admin.RotateAccount:
-		link(rbac.ReadMachines, v.Lang.Text("nav.machines"), urls.Machines.List())
+	case admin.RenewServiceAccounts, admin.AdoptAccount, admin.RotateAccount:
+		link(rbac.ReadServiceAccounts, v.Lang.Text("nav.machines"), urls.ServiceAccounts.List())
 	case admin.IssueCertificate:
 		link(rbac.ReadCertificates, t.thing(), urls.Certificates.Show(result.Serial))
 	case admin.RevokeMany:

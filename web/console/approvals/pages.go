@@ -22,16 +22,16 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Drafts *Drafts
 	Ledger *auditlog.Reader
 }
 
 // find returns the request in the path, if the user may see it.
-func (pg *Pages) find(ctx context.Context, r *kit.Request) (*admin.Approval, error) {
-	a, err := pg.Board.Show(ctx, r.PathValue("id"))
+func (pg *Handlers) find(ctx context.Context, r *kit.Request) (*admin.Approval, error) {
+	a, err := pg.Approvals.Show(ctx, r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (pg *Pages) find(ctx context.Context, r *kit.Request) (*admin.Approval, err
 }
 
 // lacksCheck reports whether a person must still check the files of a request before approving it.
-func (pg *Pages) lacksCheck(ctx context.Context, a *admin.Approval, person string) (bool, error) {
+func (pg *Handlers) lacksCheck(ctx context.Context, a *admin.Approval, person string) (bool, error) {
 	if !a.NeedsCheck {
 		return false, nil
 	}
@@ -51,7 +51,7 @@ func (pg *Pages) lacksCheck(ctx context.Context, a *admin.Approval, person strin
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{

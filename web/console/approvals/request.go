@@ -108,12 +108,12 @@ func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, para
 		d.Acts = append(d.Acts, kit.Verbatim(a))
 	}
 
-	if p.Action == quorum.ChangeRoster {
-		d.Changes = rosterChanges(v, h, parameters)
+	if p.Action == quorum.ChangeUserList {
+		d.Changes = userListChanges(v, h, parameters)
 	}
 
 	s := v.Session
-	d.RP = s.Roster.RPID
+	d.RP = s.UserList.RPID
 	var ids []string
 	for _, k := range s.Officer.Passkeys {
 		ids = append(ids, hex.EncodeToString(k.ID))
@@ -123,24 +123,24 @@ func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, para
 	return d
 }
 
-// differenceWords are the prefixes that quorum.Roster.Differences puts before a name.
+// differenceWords are the prefixes that quorum.UserList.Differences puts before a name.
 var differenceWords = []string{"roles of officer ", "CLI key of officer ", "passkey of officer ", "officer ", "group "}
 
-// rosterChanges lists the differences between a proposed user list and its predecessor.
-func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []kit.Change) {
-	var p admin.RosterParameters
+// userListChanges lists the differences between a proposed user list and its predecessor.
+func userListChanges(v *kit.View, h admin.History, parameters []byte) (out []kit.Change) {
+	var p admin.UserListParameters
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil
 	}
 
 	before := h.Base
-	for _, r := range append([]quorum.RosterChange{{Roster: h.Base}}, h.Changes...) {
-		if digest := r.Roster.Digest(); hex.EncodeToString(digest[:]) == p.Before {
-			before = r.Roster
+	for _, r := range append([]quorum.UserListChange{{UserList: h.Base}}, h.Changes...) {
+		if digest := r.UserList.Digest(); hex.EncodeToString(digest[:]) == p.Before {
+			before = r.UserList
 		}
 	}
 
-	for _, d := range admin.Differences(before, p.Roster) {
+	for _, d := range admin.Differences(before, p.UserList) {
 		what := v.Label("difference.", strings.ReplaceAll(d.What, " ", "-"))
 		for _, word := range differenceWords {
 			if name, ok := strings.CutPrefix(d.What, word); ok {
@@ -165,13 +165,13 @@ func presence(v *kit.View, stated string) string {
 }
 
 // proposal is GET /console/approvals/{id}.
-func (pg *Pages) proposal(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) proposal(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showProposal(w, r, http.StatusOK, "")
 }
 
 // proposalLive is GET /console/approvals/{id}/live: the votes so far. The rest of the page, with what the user is typing, is loaded
 // again only when the request has changed its state.
-func (pg *Pages) proposalLive(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) proposalLive(w http.ResponseWriter, r *kit.Request) error {
 	a, err := pg.find(r.Context(), r)
 	if err != nil {
 		return err
@@ -188,7 +188,7 @@ func (pg *Pages) proposalLive(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.ShowBlock(w, http.StatusOK, "proposal", "progress", v)
 }
 
-func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int, problem string) error {
+func (pg *Handlers) showProposal(w http.ResponseWriter, r *kit.Request, status int, problem string) error {
 	ctx := r.Context()
 	a, err := pg.find(ctx, r)
 	if err != nil {
@@ -249,8 +249,8 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 }
 
 // describeProgress describes a request with its votes, and what the user can do about it.
-func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.Approval) (proposalData, error) {
-	h, err := pg.Board.Rosters(ctx)
+func (pg *Handlers) describeProgress(ctx context.Context, v *kit.View, a *admin.Approval) (proposalData, error) {
+	h, err := pg.Approvals.UserLists(ctx)
 	if err != nil {
 		return proposalData{}, err
 	}
@@ -276,9 +276,9 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 	deciding, stillCounts := a.Voters(now)
 	d.Outdated = d.Pending && !stillCounts
 
-	roster, known := h.WithDigest(a.Asked.Roster)
+	userList, known := h.WithDigest(a.Asked.UserList)
 	if known {
-		d.Needs = requirementRows(v, roster.Deciding(a.Panel), a.Votes)
+		d.Needs = requirementRows(v, userList.Deciding(a.Panel), a.Votes)
 	}
 
 	if d.Pending && !d.Outdated {
@@ -293,17 +293,17 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 		}
 	}
 
-	d.Votes, err = pg.voteRows(ctx, v, roster, a)
+	d.Votes, err = pg.voteRows(ctx, v, userList, a)
 	return d, err
 }
 
 // byCLI reports whether a vote is by an officer's CLI key.
-func byCLI(r quorum.Roster, v quorum.VoteRecord) bool {
+func byCLI(r quorum.UserList, v quorum.VoteRecord) bool {
 	o, ok := r.Officer(v.Officer)
 	return ok && o.SPKI != nil && bytes.Equal(o.SPKI, v.SPKI)
 }
 
-func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster quorum.Roster, a *admin.Approval) (out []voteRow, err error) {
+func (pg *Handlers) voteRows(ctx context.Context, v *kit.View, userList quorum.UserList, a *admin.Approval) (out []voteRow, err error) {
 	for _, vote := range a.Votes {
 		row := voteRow{
 			Officer:  kit.Untrusted(vote.Officer),
@@ -316,11 +316,11 @@ func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster quorum.Roster
 		if vote.Decision != quorum.Approve {
 			row.Decision = v.Badge("bad", "vote.reject")
 		}
-		if byCLI(roster, vote) {
+		if byCLI(userList, vote) {
 			row.Key = v.Lang.Text("key.cli")
 		}
 
-		o, _ := roster.Officer(vote.Officer)
+		o, _ := userList.Officer(vote.Officer)
 		for _, k := range o.Passkeys {
 			if bytes.Equal(k.SPKI, vote.SPKI) {
 				row.Label = kit.Untrusted(k.Label)
@@ -339,7 +339,7 @@ func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster quorum.Roster
 }
 
 // requirementRows are the quorum rules of a user list, with the votes so far.
-func requirementRows(v *kit.View, r quorum.Roster, votes []quorum.VoteRecord) (out []requirementRow) {
+func requirementRows(v *kit.View, r quorum.UserList, votes []quorum.VoteRecord) (out []requirementRow) {
 	var names []string
 	cli := 0
 	for _, vote := range votes {
@@ -378,7 +378,7 @@ func requirementRows(v *kit.View, r quorum.Roster, votes []quorum.VoteRecord) (o
 }
 
 // proposalBytes is GET /console/approvals/{id}/proposal.bin.
-func (pg *Pages) proposalBytes(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) proposalBytes(w http.ResponseWriter, r *kit.Request) error {
 	a, err := pg.find(r.Context(), r)
 	if err != nil {
 		return err
@@ -387,7 +387,7 @@ func (pg *Pages) proposalBytes(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // proposalParameters is GET /console/approvals/{id}/parameters.json.
-func (pg *Pages) proposalParameters(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) proposalParameters(w http.ResponseWriter, r *kit.Request) error {
 	a, err := pg.find(r.Context(), r)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 
 // vote is POST /console/approvals/{id}/vote. The form carries the digest of the bytes and decision that the page showed,
 // computed by script. The server checks it against its own.
-func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) vote(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -50,7 +50,7 @@ func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
 		Officer: r.Session.Officer.Name, Passkey: credential, Decision: decision, Signature: assertion.Encode(),
 		Reason: strings.TrimSpace(r.Fields.Get("reason")), Checked: a.NeedsCheck && !unchecked,
 	}
-	if _, err := pg.Board.Vote(ctx, a.ID, ballot); err != nil {
+	if _, err := pg.Approvals.Vote(ctx, a.ID, ballot); err != nil {
 		return err
 	}
 
@@ -65,8 +65,8 @@ func sameDigest(r *kit.Request, d quorum.Decision, proposal []byte) bool {
 }
 
 // ownRequest finds a request that the user asked for.
-func (pg *Pages) ownRequest(ctx context.Context, r *kit.Request) (*admin.Approval, error) {
-	a, err := pg.Board.Show(ctx, r.PathValue("id"))
+func (pg *Handlers) ownRequest(ctx context.Context, r *kit.Request) (*admin.Approval, error) {
+	a, err := pg.Approvals.Show(ctx, r.PathValue("id"))
 	if err == nil && !isRequester(r.Session, a) {
 		return nil, kit.Failure{Status: http.StatusForbidden, Text: "error.notOwnRequest"}
 	}
@@ -74,7 +74,7 @@ func (pg *Pages) ownRequest(ctx context.Context, r *kit.Request) (*admin.Approva
 }
 
 // cancelPage is GET /console/approvals/{id}/cancel.
-func (pg *Pages) cancelPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) cancelPage(w http.ResponseWriter, r *kit.Request) error {
 	a, err := pg.ownRequest(r.Context(), r)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (pg *Pages) cancelPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // cancel is POST /console/approvals/{id}/cancel.
-func (pg *Pages) cancel(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) cancel(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -93,7 +93,7 @@ func (pg *Pages) cancel(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, err := pg.Board.Cancel(ctx, a.ID); err != nil {
+	if _, err := pg.Approvals.Cancel(ctx, a.ID); err != nil {
 		return err
 	}
 

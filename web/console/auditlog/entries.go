@@ -27,7 +27,7 @@ type ledgerData struct {
 }
 
 // list is GET /console/ledger: events or raw entries, newest first, or one entry that is asked for.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ledger", "ledger.title", nil)
 	q := r.URL.Query()
 	size := pg.Recorder.Head().Size
@@ -79,7 +79,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // entryRows reads the page of entries below an index, newest first. next is where the following page begins, or 0.
-func (pg *Pages) entryRows(ctx context.Context, v *kit.View, before uint64) (rows []foundRow, next uint64, err error) {
+func (pg *Handlers) entryRows(ctx context.Context, v *kit.View, before uint64) (rows []foundRow, next uint64, err error) {
 	from := before - min(before, kit.PerPage)
 	leaves := make([][]byte, 0, kit.PerPage)
 	if from < before {
@@ -121,7 +121,7 @@ type entryData struct {
 	Bundle  string     // name of its proof bundle
 }
 
-func (pg *Pages) pathIndex(r *kit.Request) (uint64, error) {
+func (pg *Handlers) pathIndex(r *kit.Request) (uint64, error) {
 	index, err := strconv.ParseUint(r.PathValue("index"), 10, 63)
 	if err != nil || strconv.FormatUint(index, 10) != r.PathValue("index") || index >= pg.Recorder.Head().Size {
 		return 0, kit.Failure{Status: http.StatusNotFound, Text: "error.noEntry"}
@@ -130,7 +130,7 @@ func (pg *Pages) pathIndex(r *kit.Request) (uint64, error) {
 }
 
 // entry is GET /console/ledger/{index}.
-func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 	index, err := pg.pathIndex(r)
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // proof is GET /console/ledger/{index}/proof (C2SP tlog-proof).
-func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) proof(w http.ResponseWriter, r *kit.Request) error {
 	index, err := pg.pathIndex(r)
 	if err != nil {
 		return err
@@ -208,7 +208,7 @@ func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // checkpoint is GET /console/ledger/checkpoint.
-func (pg *Pages) checkpoint(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) checkpoint(w http.ResponseWriter, r *kit.Request) error {
 	text, err := pg.AuditLog.Checkpoint(r.Context())
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
@@ -220,8 +220,8 @@ func (pg *Pages) checkpoint(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // findByID finds an entry for Ctrl-K: #12.
-func (pg *Pages) findByID(_ context.Context, v *kit.View, q string) ([]kit.Hit, error) {
-	if text, ok := strings.CutPrefix(q, "#"); ok && v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
+func (pg *Handlers) findByID(_ context.Context, v *kit.View, q string) ([]kit.Hit, error) {
+	if text, ok := strings.CutPrefix(q, "#"); ok && v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		if n, err := strconv.ParseUint(text, 10, 63); err == nil && n < pg.Recorder.Head().Size {
 			return []kit.Hit{v.Hit("entry.title", q, urls.Ledger.Entry(n))}, nil
 		}

@@ -14,7 +14,7 @@ import (
 const eventsTime = time.Second
 
 // events reads a page of events below an index, newest first. next is where the following page begins, or 0.
-func (pg *Pages) events(ctx context.Context, v *kit.View, below uint64) (rows []foundRow, next uint64, err error) {
+func (pg *Handlers) events(ctx context.Context, v *kit.View, below uint64) (rows []foundRow, next uint64, err error) {
 	n := pg.Ledger.namesWithCertificates(ctx, v)
 	for begin := time.Now(); below > 0 && len(rows) < kit.PerPage && time.Since(begin) < eventsTime; {
 		page, err := pg.Ledger.operations(ctx, below, audit.Filter{}, kit.PerPage-len(rows))

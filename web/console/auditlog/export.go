@@ -16,7 +16,7 @@ import (
 )
 
 // export is GET /console/ledger/export: everything that a search finds.
-func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
 	v, f := r.View("ledger", "find.report", nil), readFilter(r)
 	keys, err := pg.Keys.List(r.Context())
 	if err != nil {
@@ -32,7 +32,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 		URL:  urls.Ledger.Export(f),
 		File: "ledger",
 		Filter: []string{
-			"find.op", v.Label("op.", f.Op), "proposal.result", v.Label("kind.", f.Outcome), "col.key", f.Key, "col.member", f.Member,
+			"find.op", v.Label("op.", f.Op), "proposal.result", v.Label("kind.", f.Outcome), "col.key", f.Key, "col.member", f.HSM,
 			"find.serial", f.Certificate, "find.actor", f.Actor, "period.from", f.From, "period.to", f.To, "period.zone", v.Zone.String(),
 		},
 		// Programs read the first six columns by their position, so new columns go at the end.

@@ -20,15 +20,15 @@ import (
 // findData is what the audit log search shows.
 type findData struct {
 	urls.LedgerFilter
-	Ops, Outcomes, Keys, Members []kit.Choice
-	Problem                      string // why the filter is invalid
-	Rows                         []foundRow
-	Looked                       string
-	Matches                      string    // how many there are in all; "": not known
-	AllShown                     bool      // the count has found no older match
-	Counting                     *counting // nil: the count is complete, or not wanted
-	Next                         uint64    // the search continues below it; 0: everything was searched
-	Newest                       urls.Path // "": this is the first page
+	Ops, Outcomes, Keys, HSMs []kit.Choice
+	Problem                   string // why the filter is invalid
+	Rows                      []foundRow
+	Looked                    string
+	Matches                   string    // how many there are in all; "": not known
+	AllShown                  bool      // the count has found no older match
+	Counting                  *counting // nil: the count is complete, or not wanted
+	Next                      uint64    // the search continues below it; 0: everything was searched
+	Newest                    urls.Path // "": this is the first page
 }
 
 // counting is where a count of matches continues.
@@ -56,7 +56,7 @@ const partTime = time.Second / 2
 
 // search is GET /console/ledger/find. Each request searches only briefly. While nothing is found, script requests the next
 // part automatically.
-func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) search(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	v := r.View("ledger", "find.title", nil)
 	d := findData{LedgerFilter: readFilter(r)}
@@ -125,7 +125,7 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // count adds the matches below an entry to those counted so far, for as long as one part may take.
-func (pg *Pages) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d findData, filter audit.Filter, below uint64) error {
+func (pg *Handlers) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d findData, filter audit.Filter, below uint64) error {
 	counted, err := strconv.ParseUint(r.URL.Query().Get("counted"), 10, 63)
 	if err != nil {
 		return kit.ErrBadCursor
@@ -167,7 +167,7 @@ func newFoundRow(v *kit.View, n names, one audit.Found) foundRow {
 }
 
 // fillChoices fills the lists of the form.
-func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
+func (pg *Handlers) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 	for o := range audit.Op(256) {
 		if name := o.String(); !strings.HasPrefix(name, "op(") {
 			d.Ops = append(d.Ops, kit.Choice{Value: name, Text: v.Label("op.", name), Chosen: name == d.Op})
@@ -185,9 +185,9 @@ func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 		d.Keys = append(d.Keys, kit.Choice{Value: name, Text: name, Chosen: name == d.Key})
 	}
 
-	for _, m := range pg.Cluster.Members() {
+	for _, m := range pg.Cluster.HSMs() {
 		name := kit.Sanitize(m.Name, 64)
-		d.Members = append(d.Members, kit.Choice{Value: name, Text: name, Chosen: name == d.Member})
+		d.HSMs = append(d.HSMs, kit.Choice{Value: name, Text: name, Chosen: name == d.HSM})
 	}
 }
 
@@ -198,7 +198,7 @@ var outcomes = []audit.Kind{audit.KindDone, audit.KindFailed, audit.KindOrphan}
 
 // parseFilter converts the form to a filter. If it is invalid, problem is the key of a text.
 func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keys.Key) (out audit.Filter, problem string) {
-	out.Member, out.Actor = f.Member, f.Actor
+	out.HSM, out.Actor = f.HSM, f.Actor
 	if out.Events = f.Op == allEvents; f.Op != "" && !out.Events {
 		if out.Op = audit.ParseOp(f.Op); out.Op == 0 {
 			return out, "find.badOp"

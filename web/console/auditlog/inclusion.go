@@ -48,7 +48,7 @@ const (
 )
 
 // drawInclusion draws the proof of an entry; nil: no checkpoint covers it yet.
-func (pg *Pages) drawInclusion(ctx context.Context, v *kit.View, index uint64) (*inclusion, error) {
+func (pg *Handlers) drawInclusion(ctx context.Context, v *kit.View, index uint64) (*inclusion, error) {
 	text, err := pg.AuditLog.CosignedProof(ctx, index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil
@@ -110,7 +110,7 @@ func (pg *Pages) drawInclusion(ctx context.Context, v *kit.View, index uint64) (
 }
 
 // bundle is GET /console/ledger/{index}/proof.json: the proof with what chancery-verify needs.
-func (pg *Pages) bundle(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) bundle(w http.ResponseWriter, r *kit.Request) error {
 	index, err := pg.pathIndex(r)
 	if err != nil {
 		return err

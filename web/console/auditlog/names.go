@@ -44,7 +44,7 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 	}
 
 	n.officers = sync.OnceValue(func() map[[32]byte]string {
-		h, err := rd.Board.Rosters(ctx)
+		h, err := rd.Approvals.UserLists(ctx)
 		warn(err)
 		return h.KeyOwners()
 	})
@@ -60,7 +60,7 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 	})
 
 	n.accounts = sync.OnceValue(func() map[[32]byte]string {
-		all, err := rd.Machines.List(ctx)
+		all, err := rd.ServiceAccounts.List(ctx)
 		warn(err)
 		out := map[[32]byte]string{}
 		for _, account := range all {
@@ -85,7 +85,7 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 			id, err = rd.RequestIndex.ProposalOfGrant(ctx, hash)
 		}
 		if err == nil {
-			a, err = rd.Board.Show(ctx, id)
+			a, err = rd.Approvals.Show(ctx, id)
 		}
 
 		warn(err)
@@ -131,7 +131,7 @@ func (n names) approvers(l audit.Leaf) string {
 
 // accountFacts names the service account that an entry changes, while the database still has that credential.
 func (n names) accountFacts(v *kit.View, l audit.Leaf) []kit.Fact {
-	if l.Op != audit.OpMachine {
+	if l.Op != audit.OpServiceAccount {
 		return nil
 	}
 

@@ -17,30 +17,30 @@ var files embed.FS
 // Bundle has the templates and texts of this folder, some of which other handlers use.
 var Bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Ledger *Reader
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/ledger", Permission: rbac.ReadLedger, Get: pg.list},
-			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.checkpoint},
-			{Path: "/console/ledger/{index}", Permission: rbac.ReadLedger, Get: pg.entry},
-			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.proof},
-			{Path: "/console/ledger/export", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.export},
-			{Path: "/console/ledger/find", Permission: rbac.ReadLedger, PartsPolled: true, Get: pg.search},
-			{Path: "/console/ledger/{index}/proof.json", Permission: rbac.ReadLedger, Get: pg.bundle},
+			{Path: "/console/ledger", Permission: rbac.ReadAuditLog, Get: pg.list},
+			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.checkpoint},
+			{Path: "/console/ledger/{index}", Permission: rbac.ReadAuditLog, Get: pg.entry},
+			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.proof},
+			{Path: "/console/ledger/export", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.export},
+			{Path: "/console/ledger/find", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: pg.search},
+			{Path: "/console/ledger/{index}/proof.json", Permission: rbac.ReadAuditLog, Get: pg.bundle},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "ledger", Text: "nav.ledger", Icon: "ledger", Shortcut: "l",
-			AnyOf: []rbac.Permission{rbac.ReadLedger}, To: urls.Ledger.List(),
+			AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Ledger.List(),
 		}},
-		Topics:   []kit.Topic{{Name: "ledger", Permission: rbac.ReadLedger, State: pg.Ledger.State}},
+		Topics:   []kit.Topic{{Name: "ledger", Permission: rbac.ReadAuditLog, State: pg.Ledger.State}},
 		FindByID: pg.findByID,
 	}
 }

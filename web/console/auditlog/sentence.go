@@ -31,7 +31,7 @@ func sentence(v *kit.View, n names, index uint64, l audit.Leaf) (text string, ab
 		text = v.Lang.Text("said.granted", n.approvers(l))
 	case audit.OpGrantResult, audit.OpProposalEnd:
 		text = v.Lang.Text("said.closed", v.Label("proposal.", field(audit.TagOutcome)))
-	case audit.OpRoster:
+	case audit.OpUserList:
 		version, _ := l.Uint(audit.TagVersion)
 		text = v.Lang.Text("said.roster", version)
 	case audit.OpReport:

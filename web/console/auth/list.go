@@ -42,7 +42,7 @@ func newRow(v *kit.View, kind, name string, entry uint64) (out row) {
 }
 
 // list is GET /console/auth.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	logins, err := pg.Workloads.Logins(r.Context())
 	if err != nil {
 		return err
@@ -112,14 +112,14 @@ func actsOnRole(v *kit.View, scope string) (acts []kit.ActionLink) {
 	if who.MaySome(rbac.ReadCertificates) {
 		acts = append(acts, kit.ActionLink{Text: v.Lang.Text("nav.certificates"), To: urls.Auth.Certificates(scope)})
 	}
-	if who.MaySome(rbac.ManageMachines) {
+	if who.MaySome(rbac.ManageServiceAccounts) {
 		acts = append(acts, kit.ActionLink{Text: v.Lang.Text("revoketokens.title") + "…", To: urls.Auth.Revoke(scope), Danger: true})
 	}
 	return acts
 }
 
 // paths is GET /console/auth/paths.
-func (pg *Pages) paths(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) paths(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.Mounts(r.Context())
 	if err != nil {
 		return err

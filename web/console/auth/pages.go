@@ -31,23 +31,23 @@ type Workloads interface {
 	RevokeScope(ctx context.Context, by admin.Principal, scope, reason string) error
 }
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	Workloads Workloads
 	Mounts    func(ctx context.Context) ([]*mounts.Mount, error)
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Logins,
 		Bundle:  bundle,
 		Routes: []kit.Route{
 			{Path: "/console/auth", Permission: rbac.ReadPolicies, Get: pg.list},
 			{Path: "/console/auth/paths", Permission: rbac.ReadPolicies, Get: pg.paths, Feature: feature.Vault},
-			{Path: "/console/auth/refusals", Permission: rbac.ReadMachines, Get: pg.refusals, EvenIfOff: true},
+			{Path: "/console/auth/refusals", Permission: rbac.ReadServiceAccounts, Get: pg.refusals, EvenIfOff: true},
 			{
-				Path: "/console/auth/revoke", Permission: rbac.ManageMachines, StepUp: true,
+				Path: "/console/auth/revoke", Permission: rbac.ManageServiceAccounts, StepUp: true,
 				EvenIfOff: true,
 				Get:       pg.revokePage, Post: pg.revoke, Fields: []string{"scope", "reason"},
 			},
@@ -57,7 +57,7 @@ func (pg *Pages) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Auth.List(),
 			OwnTabs: []urls.Path{urls.Auth.Paths(), urls.Auth.Refusals()},
 		}},
-		Unlisted: []kit.MenuItem{{Text: "refusals.programs", AnyOf: []rbac.Permission{rbac.ReadMachines}, To: urls.Auth.Refusals()}},
+		Unlisted: []kit.MenuItem{{Text: "refusals.programs", AnyOf: []rbac.Permission{rbac.ReadServiceAccounts}, To: urls.Auth.Refusals()}},
 		PolicyHomes: map[string]kit.PolicyHome{
 			workload.PolicyKind: {Page: "auth", Text: "nav.auth", Permission: rbac.ReadPolicies, To: urls.Auth.List()},
 			mounts.PolicyKind:   {Page: "auth", Text: "auth.mounts", Permission: rbac.ReadPolicies, To: urls.Auth.Paths()},
@@ -83,7 +83,7 @@ func show(w http.ResponseWriter, v *kit.View, tab string, content any) error {
 	d.Tabs = v.Tabs(tab,
 		kit.Tab{Name: "logins", Text: "auth.logins", To: urls.Auth.List()}.If(who.MaySome(rbac.ReadPolicies)),
 		kit.Tab{Name: "paths", Text: "auth.mounts", To: urls.Auth.Paths()}.If(who.MaySome(rbac.ReadPolicies) && hasMounts),
-		kit.Tab{Name: "refusals", Text: "refusals.title", To: urls.Auth.Refusals()}.If(who.MaySome(rbac.ReadMachines)))
+		kit.Tab{Name: "refusals", Text: "refusals.title", To: urls.Auth.Refusals()}.If(who.MaySome(rbac.ReadServiceAccounts)))
 
 	if who.MaySome(rbac.Propose) {
 		d.Acts = append(d.Acts, kit.ActionLink{ID: "connect", Text: "connect.title", To: urls.Connect.New("", "")})
@@ -100,7 +100,7 @@ func show(w http.ResponseWriter, v *kit.View, tab string, content any) error {
 }
 
 // refusals is GET /console/auth/refusals.
-func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.Workloads.Refusals(r.Context())
 	if err != nil {
 		return err

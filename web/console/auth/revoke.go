@@ -17,11 +17,11 @@ type revokeData struct {
 }
 
 // revokePage is GET /console/auth/revoke.
-func (pg *Pages) revokePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) revokePage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showRevoke(w, r, http.StatusOK, r.View("auth", "revoketokens.title", nil), r.URL.Query().Get("scope"))
 }
 
-func (pg *Pages) showRevoke(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, scope string) error {
+func (pg *Handlers) showRevoke(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, scope string) error {
 	logins, err := pg.Workloads.Logins(r.Context())
 	if err != nil {
 		return err
@@ -38,7 +38,7 @@ func (pg *Pages) showRevoke(w http.ResponseWriter, r *kit.Request, status int, v
 }
 
 // revoke is POST /console/auth/revoke.
-func (pg *Pages) revoke(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) revoke(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 

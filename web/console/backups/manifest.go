@@ -11,7 +11,7 @@ import (
 )
 
 // downloadManifest is POST /console/backups/{name}/manifest: it makes a manifest, and sends it with its proof in one file.
-func (pg *Pages) downloadManifest(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) downloadManifest(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 

@@ -37,7 +37,7 @@ type recipientRow struct {
 }
 
 // findingRow is something that would go wrong in a restore.
-type findingRow struct{ Text, Cure kit.Untrusted }
+type findingRow struct{ Text, Remedy kit.Untrusted }
 
 type backupsData struct {
 	Answer     kit.Badge // to: could we restore today?
@@ -51,11 +51,11 @@ type backupsData struct {
 }
 
 // list is GET /console/backups.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	return pg.show(w, r, http.StatusOK, nil)
 }
 
-func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused *refusal) error {
+func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refused *refusal) error {
 	ctx, cancel := r.Detach() // a token that does not answer may have used up the request's time
 	defer cancel()
 
@@ -70,7 +70,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 	d := backupsData{Answer: answer(v, facts), Refused: refused}
 	for _, f := range report.Shown() {
 		if f.Kind.Job == healthcheck.Restore {
-			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(rbac.ManageBackups, f.Cure))})
+			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(rbac.ManageBackups, f.Remedy))})
 		}
 	}
 
@@ -96,7 +96,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 
 	if len(facts.Recipients) == 0 && len(d.Candidates) > 0 { // the remedy is to configure a backup HSM; the button does the rest
 		for i := range d.Findings {
-			d.Findings[i].Cure = ""
+			d.Findings[i].Remedy = ""
 		}
 	}
 
@@ -134,7 +134,7 @@ func answer(v *kit.View, facts *health.Facts) kit.Badge {
 	return v.Badge("ok", "backups.yes", name)
 }
 
-func (pg *Pages) recipientRow(ctx context.Context, v *kit.View, rec health.Recipient) (recipientRow, error) {
+func (pg *Handlers) recipientRow(ctx context.Context, v *kit.View, rec health.Recipient) (recipientRow, error) {
 	id, err := pg.Ledger.ID(ctx)
 	if err != nil {
 		return recipientRow{}, err
@@ -200,7 +200,7 @@ type checksData struct {
 }
 
 // verifyBackup is POST /console/backups/{name}/verify.
-func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 

@@ -12,11 +12,11 @@ import (
 type refusal struct {
 	Name   kit.Untrusted // the name of the backup HSM
 	Detail kit.Untrusted
-	Cure   string // the key of a text; "" if the detail has the remedy
+	Remedy string // the key of a text; "" if the detail has the remedy
 }
 
 // refuse shows the page again, with what the user can mend. It returns any other error.
-func (pg *Pages) refuse(w http.ResponseWriter, r *kit.Request, shown, cause error) error {
+func (pg *Handlers) refuse(w http.ResponseWriter, r *kit.Request, shown, cause error) error {
 	f := kit.AsFailure(shown)
 	if f.Detail == "" || f.Status != http.StatusConflict && f.Status != http.StatusUnprocessableEntity {
 		return shown
@@ -25,11 +25,11 @@ func (pg *Pages) refuse(w http.ResponseWriter, r *kit.Request, shown, cause erro
 	why := refusal{Name: kit.Untrusted(r.PathValue("name")), Detail: f.Detail}
 	switch {
 	case errors.Is(cause, hsmstore.ErrToken):
-		why.Cure = "backup.cure.token"
+		why.Remedy = "backup.cure.token"
 	case errors.Is(cause, hsmstore.ErrPIN):
-		why.Cure = "backup.cure.pin"
+		why.Remedy = "backup.cure.pin"
 	case errors.Is(cause, hsmstore.ErrModule):
-		why.Cure = "backup.cure.module"
+		why.Remedy = "backup.cure.module"
 	}
 
 	r.Partial = false
@@ -37,12 +37,12 @@ func (pg *Pages) refuse(w http.ResponseWriter, r *kit.Request, shown, cause erro
 }
 
 // tokenFailed is refuse for an error of the HSM cluster or of a backup HSM.
-func (pg *Pages) tokenFailed(w http.ResponseWriter, r *kit.Request, err error) error {
+func (pg *Handlers) tokenFailed(w http.ResponseWriter, r *kit.Request, err error) error {
 	return pg.refuse(w, r, kit.ClusterFailure(err), err)
 }
 
 // draft shows a request for signing, or the page with the reason why it cannot be made.
-func (pg *Pages) draft(w http.ResponseWriter, r *kit.Request, action string, parameters any) error {
+func (pg *Handlers) draft(w http.ResponseWriter, r *kit.Request, action string, parameters any) error {
 	if err := pg.Drafts.Show(w, r, "backups", action, parameters); err != nil {
 		return pg.refuse(w, r, err, err)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // designate is POST /console/backups/{name}/designate: it examines a configured token, and drafts the request to use it.
-func (pg *Pages) designate(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) designate(w http.ResponseWriter, r *kit.Request) error {
 	p, err := pg.Tokens.BackupCandidate(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return pg.tokenFailed(w, r, err)
@@ -18,7 +18,7 @@ func (pg *Pages) designate(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // askBackup is POST /console/backups/{name}/ask: it drafts the request to wrap what is missing.
-func (pg *Pages) askBackup(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) askBackup(w http.ResponseWriter, r *kit.Request) error {
 	rec, err := pg.recipient(r)
 	if err != nil {
 		return err
@@ -27,7 +27,7 @@ func (pg *Pages) askBackup(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // askRemoval is POST /console/backups/{name}/remove: it drafts the request to send the token no more keys.
-func (pg *Pages) askRemoval(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) askRemoval(w http.ResponseWriter, r *kit.Request) error {
 	rec, err := pg.recipient(r)
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (pg *Pages) askRemoval(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // recipient finds the token in use that the path names.
-func (pg *Pages) recipient(r *kit.Request) (hsmstore.RecipientStatus, error) {
+func (pg *Handlers) recipient(r *kit.Request) (hsmstore.RecipientStatus, error) {
 	all, err := pg.Backups.RecipientStatuses(r.Context())
 	if err != nil {
 		return hsmstore.RecipientStatus{}, kit.ClusterFailure(err)

@@ -38,7 +38,7 @@ type wavesRow struct {
 }
 
 // permittedIssuer finds the issuer that the path names, if the user has a permission on it.
-func (pg *Pages) permittedIssuer(r *kit.Request, p rbac.Permission) (ca.IssuerInfo, error) {
+func (pg *Handlers) permittedIssuer(r *kit.Request, p rbac.Permission) (ca.IssuerInfo, error) {
 	i, _, err := pg.findIssuer(r)
 	if err == nil && !r.Session.Principal.May(p, rbac.Resource{Issuer: i.Name}) {
 		err = r.Forbidden(p)
@@ -46,7 +46,7 @@ func (pg *Pages) permittedIssuer(r *kit.Request, p rbac.Permission) (ca.IssuerIn
 	return i, err
 }
 
-func (pg *Pages) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error) {
+func (pg *Handlers) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error) {
 	i, err := pg.permittedIssuer(r, rbac.ReadCertificates)
 	if err != nil {
 		return d, err
@@ -89,16 +89,16 @@ func (pg *Pages) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error)
 }
 
 // drillPage is GET /console/cas/{name}/drill.
-func (pg *Pages) drillPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) drillPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showDrill(w, r, "")
 }
 
 // drillLive is GET /console/cas/{name}/drill/live: the part that refreshes automatically.
-func (pg *Pages) drillLive(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) drillLive(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showDrill(w, r, "live")
 }
 
-func (pg *Pages) showDrill(w http.ResponseWriter, r *kit.Request, block string) (err error) {
+func (pg *Handlers) showDrill(w http.ResponseWriter, r *kit.Request, block string) (err error) {
 	v := r.View("cas", "drill.title", nil)
 	d, err := pg.loadDrill(r, v)
 	if err != nil {
@@ -110,7 +110,7 @@ func (pg *Pages) showDrill(w http.ResponseWriter, r *kit.Request, block string) 
 }
 
 // beginDrill is POST /console/cas/{name}/drill/begin. It signs nothing.
-func (pg *Pages) beginDrill(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) beginDrill(w http.ResponseWriter, r *kit.Request) error {
 	i, err := pg.permittedIssuer(r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func (pg *Pages) beginDrill(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // askReplacement is POST /console/cas/{name}/drill/ask: it drafts the request of the next step.
-func (pg *Pages) askReplacement(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) askReplacement(w http.ResponseWriter, r *kit.Request) error {
 	i, _, err := pg.findIssuer(r)
 	if err != nil {
 		return err

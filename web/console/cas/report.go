@@ -58,7 +58,7 @@ type entryRow struct {
 const casesShown = 200
 
 // findReport finds the report of the path, if the user may read about its issuer.
-func (pg *Pages) findReport(r *kit.Request) (*ca.ReportRecord, error) {
+func (pg *Handlers) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 	entry, err := strconv.ParseUint(r.PathValue("entry"), 10, 62)
 	if err != nil {
 		return nil, kit.ErrNotFound
@@ -76,7 +76,7 @@ func (pg *Pages) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 }
 
 // reportFile is GET /console/reports/{entry}/report.json: the bytes whose hash the audit log has.
-func (pg *Pages) reportFile(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) reportFile(w http.ResponseWriter, r *kit.Request) error {
 	kept, err := pg.findReport(r)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func operationText(v *kit.View, what string) kit.Untrusted {
 }
 
 // reportPage is GET /console/reports/{entry}.
-func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) reportPage(w http.ResponseWriter, r *kit.Request) error {
 	kept, err := pg.findReport(r)
 	if err != nil {
 		return err

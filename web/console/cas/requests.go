@@ -17,7 +17,7 @@ import (
 )
 
 // findIssuer finds the CA that the path names.
-func (pg *Pages) findIssuer(r *kit.Request) (ca.IssuerInfo, []ca.IssuerInfo, error) {
+func (pg *Handlers) findIssuer(r *kit.Request) (ca.IssuerInfo, []ca.IssuerInfo, error) {
 	all, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return ca.IssuerInfo{}, nil, err
@@ -49,7 +49,7 @@ func newRotationRow(v *kit.View, s cas.RotationStep) rotationRow {
 }
 
 // revocationOf returns what revokes the CA that the path names: for a CA whose key is elsewhere, all its certificates in force.
-func (pg *Pages) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, error) {
+func (pg *Handlers) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, error) {
 	p := admin.RevokeIssuerParameters{Name: r.PathValue("name")}
 	all, err := pg.findSubordinate(r)
 	if err != nil {
@@ -69,7 +69,7 @@ func (pg *Pages) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, err
 	return p, err
 }
 
-func (pg *Pages) revokeForm() kit.Form {
+func (pg *Handlers) revokeForm() kit.Form {
 	cause := kit.Input{Name: "cause", Label: "revoke.reason", Type: kit.Selection, Required: true, Prompt: "revoke.choose"}
 	return kit.Form{
 		Path: "/console/cas/{name}/revoke", Permission: rbac.Propose, Page: "cas", Parent: urls.CAs.List(),
@@ -78,7 +78,7 @@ func (pg *Pages) revokeForm() kit.Form {
 	}
 }
 
-func (pg *Pages) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	p, err := pg.revocationOf(r)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (pg *Pages) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) 
 }
 
 // revokeCA is POST /console/cas/{name}/revoke: it drafts the proposal.
-func (pg *Pages) revokeCA(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) revokeCA(w http.ResponseWriter, r *kit.Request) error {
 	p, err := pg.revocationOf(r)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (pg *Pages) revokeCA(w http.ResponseWriter, r *kit.Request) error {
 	return pg.Drafts.Show(w, r, "cas", admin.RevokeIssuer, p)
 }
 
-func (pg *Pages) crossSignForm() kit.Form {
+func (pg *Handlers) crossSignForm() kit.Form {
 	return kit.Form{
 		Path: "/console/cas/{name}/cross-sign", Permission: rbac.Propose, Page: "cas", Parent: urls.CAs.List(),
 		Title: "cross.title", Explanation: "cross.means", Button: "ask.draft", ButtonID: "draft",
@@ -121,7 +121,7 @@ func (pg *Pages) crossSignForm() kit.Form {
 	}
 }
 
-func (pg *Pages) prepareCrossSign(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
+func (pg *Handlers) prepareCrossSign(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
 	i, all, err := pg.findIssuer(r)
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (pg *Pages) prepareCrossSign(r *kit.Request, _ *kit.View, page *kit.FormPag
 }
 
 // crossSign is POST /console/cas/{name}/cross-sign: it drafts the proposal.
-func (pg *Pages) crossSign(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) crossSign(w http.ResponseWriter, r *kit.Request) error {
 	i, _, err := pg.findIssuer(r)
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func (pg *Pages) crossSign(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // rotatePage is GET /console/cas/{name}/rotate: the progress of the rotation.
-func (pg *Pages) rotatePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) rotatePage(w http.ResponseWriter, r *kit.Request) error {
 	i, _, err := pg.findIssuer(r)
 	if err != nil {
 		return err
@@ -182,7 +182,7 @@ func (pg *Pages) rotatePage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // rotateCA is POST /console/cas/{name}/rotate: it drafts the request of the next step.
-func (pg *Pages) rotateCA(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) rotateCA(w http.ResponseWriter, r *kit.Request) error {
 	i, _, err := pg.findIssuer(r)
 	if err != nil {
 		return err

@@ -68,7 +68,7 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 }
 
 // findSubordinate returns the certificates of the CA, whose key is elsewhere, that the path names: ordered by expiry, earliest first.
-func (pg *Pages) findSubordinate(r *kit.Request) ([]ca.Subordinate, error) {
+func (pg *Handlers) findSubordinate(r *kit.Request) ([]ca.Subordinate, error) {
 	issuers, err := pg.Registry.Issuers(r.Context())
 	return ca.SubordinatesNamed(issuers, r.PathValue("name")), err
 }
@@ -76,12 +76,12 @@ func (pg *Pages) findSubordinate(r *kit.Request) ([]ca.Subordinate, error) {
 var signFields = []string{"name", "parent", "profile", "csr", "path_len", "validity", "permit", "deny", "reason"}
 
 // signPage is GET /console/cas/sign.
-func (pg *Pages) signPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) signPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showSign(w, r, map[string]string{"path_len": "0"}, nil)
 }
 
 // renewPage is GET /console/cas/{name}/renew: the same form, with the limits that the CA has.
-func (pg *Pages) renewPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) renewPage(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.findSubordinate(r)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (pg *Pages) renewPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // sign is POST /console/cas/sign: it drafts the proposal.
-func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 	values := map[string]string{}
 	for _, name := range signFields {
 		values[name] = strings.TrimSpace(r.Fields.Get(name))
@@ -127,7 +127,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	return err
 }
 
-func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, values map[string]string, problem error) error {
+func (pg *Handlers) showSign(w http.ResponseWriter, r *kit.Request, values map[string]string, problem error) error {
 	issuers, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err

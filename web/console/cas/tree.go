@@ -53,7 +53,7 @@ type caRow struct {
 }
 
 // tree is GET /console/cas: the tree of all CAs.
-func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) tree(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "cas", v)
 }
 
-func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKeys []hsmstore.KeyInfo) (row caRow, err error) {
+func (pg *Handlers) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKeys []hsmstore.KeyInfo) (row caRow, err error) {
 	cert, err := certfile.Parse(i.DER)
 	if err != nil {
 		return row, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
@@ -200,7 +200,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 }
 
 // certificate is GET /console/cas/{name}/certificate.pem.
-func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ type wavesData struct {
 }
 
 // wavesPage is GET /console/cas/{name}/waves. The newest report says how many waves the HSMs can do.
-func (pg *Pages) wavesPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) wavesPage(w http.ResponseWriter, r *kit.Request) error {
 	d, _, err := pg.loadWaves(r)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (pg *Pages) wavesPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "waves", v)
 }
 
-func (pg *Pages) loadWaves(r *kit.Request) (d wavesData, i ca.IssuerInfo, err error) {
+func (pg *Handlers) loadWaves(r *kit.Request) (d wavesData, i ca.IssuerInfo, err error) {
 	if i, err = pg.permittedIssuer(r, rbac.RevokeCertificates); err != nil {
 		return d, i, err
 	}
@@ -60,7 +60,7 @@ func (pg *Pages) loadWaves(r *kit.Request) (d wavesData, i ca.IssuerInfo, err er
 }
 
 // scheduleWaves is POST of the same path.
-func (pg *Pages) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
 	d, i, err := pg.loadWaves(r)
 	if err != nil {
 		return err

@@ -30,12 +30,12 @@ type wizardData struct {
 }
 
 // wizardPage is GET /console/cas/new.
-func (pg *Pages) wizardPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) wizardPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showWizard(w, r, "identity", nil)
 }
 
 // wizardStep is POST of the same path. The field step says where the user wants to go; the answers before it are checked first.
-func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	p := admin.IssuerParameters{
 		Name: field("name"), Parent: field("parent"), Profile: field("profile"), Algorithm: field("algorithm"),
@@ -72,7 +72,7 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	return err
 }
 
-func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, problem error) error {
+func (pg *Handlers) showWizard(w http.ResponseWriter, r *kit.Request, step string, problem error) error {
 	issuers, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, 
 	d.Parents = parentChoices(issuers, d.Values["parent"])
 	profiles = slices.DeleteFunc(slices.Clone(profiles), func(p *certprofile.Profile) bool { return p.Name == ca.SubordinateProfile })
 	d.Profiles = profileChoices(v, profiles, cmp.Or(d.Values["profile"], "issuing"))
-	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(pg.Cluster.Members(), audit.PurposeIssuer)...)
+	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(pg.Cluster.HSMs(), audit.PurposeIssuer)...)
 	d.Algorithms = kit.Choices(algorithms, d.Values["algorithm"])
 	if problem != nil {
 		d.Problem, status = kit.Verbatim(problem.Error()), http.StatusUnprocessableEntity

@@ -83,7 +83,7 @@ func notRevoked(err error) kit.Failure {
 }
 
 // countRevocable counts the search results that the user may revoke, up to a limit.
-func (pg *Pages) countRevocable(v *kit.View, r *kit.Request, q string, limit int) (bulkData, error) {
+func (pg *Handlers) countRevocable(v *kit.View, r *kit.Request, q string, limit int) (bulkData, error) {
 	d := bulkData{Query: q, Line: v.Site.Shell.Command("cert revoke --search " + kit.ShellQuote(q) + " --cause superseded")}
 	for _, why := range allowedReasons {
 		d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
@@ -110,7 +110,7 @@ func (pg *Pages) countRevocable(v *kit.View, r *kit.Request, q string, limit int
 }
 
 // revokeFoundPage is GET /console/certificates/revoke: it changes nothing.
-func (pg *Pages) revokeFoundPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) revokeFoundPage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "bulk.title", nil)
 	d, err := pg.countRevocable(v, r, strings.TrimSpace(r.URL.Query().Get("q")), bulkCountLimit)
 	if err != nil {
@@ -121,7 +121,7 @@ func (pg *Pages) revokeFoundPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // revokeFound is POST of the same path. Once begun, it continues when the browser disconnects; it may be repeated.
-func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "bulk.title", nil)
 	// the usual time limit applies to the search
 	d, err := pg.countRevocable(v, r, strings.TrimSpace(r.Fields.Get("q")), bulkLimit)
@@ -207,7 +207,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 
 // askRevocation is POST /console/certificates/revoke/ask. Anyone who may revoke can submit this one kind of request without
 // the general permission to submit requests.
-func (pg *Pages) askRevocation(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) askRevocation(w http.ResponseWriter, r *kit.Request) error {
 	if r.Fields.Get("action") != admin.RevokeMany {
 		return kit.ErrBadForm
 	}
@@ -230,7 +230,7 @@ func (pg *Pages) askRevocation(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // showRequested says that officers were asked: not everybody who may revoke may look at requests.
-func (pg *Pages) showRequested(w http.ResponseWriter, r *kit.Request, a *admin.Approval) error {
+func (pg *Handlers) showRequested(w http.ResponseWriter, r *kit.Request, a *admin.Approval) error {
 	if r.Session.Principal.MaySome(rbac.ReadApprovals) {
 		return kit.Redirect(w, urls.Approvals.Show(a.ID))
 	}

@@ -69,7 +69,7 @@ type name struct {
 }
 
 // load finds the certificate that the path names, if the user has a permission on it.
-func (pg *Pages) load(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
+func (pg *Handlers) load(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
 	serial := r.PathValue("serial")
 	if !urls.IsSerial(serial) {
 		return nil, kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
@@ -82,7 +82,7 @@ func (pg *Pages) load(ctx context.Context, r *kit.Request, may rbac.Permission) 
 }
 
 // loadWithDER is load for callers that need the certificate's bytes.
-func (pg *Pages) loadWithDER(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
+func (pg *Handlers) loadWithDER(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
 	found, err := pg.load(ctx, r, may)
 	if err == nil && len(found.DER) == 0 {
 		err = kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
@@ -92,7 +92,7 @@ func (pg *Pages) loadWithDER(ctx context.Context, r *kit.Request, may rbac.Permi
 
 // loadByPEM finds a certificate by its PEM, if the user may revoke it. A certificate that the CA signed can be revoked even if
 // the database has lost it.
-func (pg *Pages) loadByPEM(ctx context.Context, r *kit.Request, text string) (*ca.Certificate, error) {
+func (pg *Handlers) loadByPEM(ctx context.Context, r *kit.Request, text string) (*ca.Certificate, error) {
 	none := kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	if !strings.Contains(text, "-----BEGIN ") {
 		return nil, none
@@ -168,7 +168,7 @@ func reasonText(v *kit.View, r ca.Reason) string {
 }
 
 // certificate is GET /console/certificates/{serial}.
-func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 	found, err := pg.load(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err

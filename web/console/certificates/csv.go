@@ -12,7 +12,7 @@ import (
 
 // certificatesCSV is GET /console/certificates/certificates.csv: all results of a search. On an error the connection is
 // aborted, so that a partial file does not look complete.
-func (pg *Pages) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 	now := r.Site.Now()
 	terms, err := certsearch.Parse(strings.TrimSpace(r.URL.Query().Get("q")), now)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // certificatePEM is GET /console/certificates/{serial}/certificate.pem.
-func (pg *Pages) certificatePEM(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) certificatePEM(w http.ResponseWriter, r *kit.Request) error {
 	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
@@ -20,7 +20,7 @@ func (pg *Pages) certificatePEM(w http.ResponseWriter, r *kit.Request) error {
 
 // chainPEM is GET /console/certificates/{serial}/chain.pem: the certificate and what
 // is above it without the root, as servers want it (RFC 8446 §4.4.2).
-func (pg *Pages) chainPEM(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) chainPEM(w http.ResponseWriter, r *kit.Request) error {
 	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
@@ -30,7 +30,7 @@ func (pg *Pages) chainPEM(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // certificateDER is GET /console/certificates/{serial}/certificate.cer (RFC 5280 §4.2.1.13).
-func (pg *Pages) certificateDER(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) certificateDER(w http.ResponseWriter, r *kit.Request) error {
 	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (pg *Pages) certificateDER(w http.ResponseWriter, r *kit.Request) error {
 
 // certificatePKCS7 is GET /console/certificates/{serial}/certificate.p7c: the same as one
 // file for Windows and Java (RFC 8551 §3.8).
-func (pg *Pages) certificatePKCS7(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) certificatePKCS7(w http.ResponseWriter, r *kit.Request) error {
 	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err

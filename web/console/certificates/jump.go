@@ -11,7 +11,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
+func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
 	terms, err := certsearch.Parse(q, v.Now)
 	if err != nil || !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil // not a valid certificate search

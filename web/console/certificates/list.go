@@ -127,7 +127,7 @@ type expiryRow struct {
 }
 
 // list is GET /console/certificates: keyset pages.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	q := strings.TrimSpace(r.URL.Query().Get("q"))
 	d := certificatesData{Query: kit.Sanitize(q, certsearch.MaxLength)}
 	if b := r.URL.Query().Get("before"); b != "" {
@@ -195,7 +195,7 @@ func SearchError(v *kit.View, e *certsearch.Error) string {
 }
 
 // expiryRows counts the certificates visible to the user that expire in the coming weeks.
-func (pg *Pages) expiryRows(ctx context.Context, v *kit.View) (out []expiryRow, err error) {
+func (pg *Handlers) expiryRows(ctx context.Context, v *kit.View) (out []expiryRow, err error) {
 	const week = 7 * 24 * time.Hour
 	today := v.Now.UTC().Truncate(24 * time.Hour)
 	counts, err := pg.Inventory.Expiry(ctx, today, today.Add(expiryWeeks*week), ca.Readable(v.Session.Principal))

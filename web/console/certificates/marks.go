@@ -64,7 +64,7 @@ type markData struct {
 }
 
 // markPage is GET /console/certificates/dismiss and owner.
-func (pg *Pages) markPage(m mark) kit.Handler {
+func (pg *Handlers) markPage(m mark) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		v := r.View("certificates", m.name+".title", nil)
 		d := markData{Act: m.name, Query: r.URL.Query().Get("q"), At: v.Now.UnixMilli()}
@@ -86,7 +86,7 @@ func (pg *Pages) markPage(m mark) kit.Handler {
 
 // applyMark is POST of the same paths. It searches as of the time of the page, so that what has expired since is not dismissed
 // unseen. It writes in small batches, between which issuance continues.
-func (pg *Pages) applyMark(m mark) kit.Handler {
+func (pg *Handlers) applyMark(m mark) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		ctx, cancel := r.DetachSlow(w)
 		defer cancel()
@@ -108,7 +108,7 @@ func (pg *Pages) applyMark(m mark) kit.Handler {
 			return err
 		}
 
-		var batch []audit.Projection
+		var batch []audit.RowChange
 		err = pg.eachResult(ctx, v, q, func(c *ca.Certificate) (_ bool, err error) {
 			switch {
 			case !m.allows(v, c):
@@ -142,7 +142,7 @@ func (pg *Pages) applyMark(m mark) kit.Handler {
 }
 
 // saveNote is POST /console/certificates/{serial}/note.
-func (pg *Pages) saveNote(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) saveNote(w http.ResponseWriter, r *kit.Request) error {
 	c, err := pg.load(r.Context(), r, ownership.permission)
 	if err != nil {
 		return err
@@ -161,7 +161,7 @@ func (pg *Pages) saveNote(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // dismissOne is POST /console/certificates/{serial}/dismiss.
-func (pg *Pages) dismissOne(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) dismissOne(w http.ResponseWriter, r *kit.Request) error {
 	c, err := pg.load(r.Context(), r, dismissal.permission)
 	if err != nil {
 		return err
@@ -191,7 +191,7 @@ type careData struct {
 	Itself, OfKey        string // searches
 }
 
-func (pg *Pages) addCare(ctx context.Context, v *kit.View, d *certificateData, c *ca.Certificate) error {
+func (pg *Handlers) addCare(ctx context.Context, v *kit.View, d *certificateData, c *ca.Certificate) error {
 	notes, err := pg.Catalog.Notes(ctx, ca.Readable(v.Session.Principal), c)
 	if err != nil {
 		return err

@@ -45,7 +45,7 @@ type evidenceRow struct {
 }
 
 // evidenceRows returns the evidence for an issuance and the lint notices. known is false if nothing was recorded.
-func (pg *Pages) evidenceRows(
+func (pg *Handlers) evidenceRows(
 	ctx context.Context, v *kit.View, found *ca.Certificate,
 ) (why []evidenceRow, lints []kit.Untrusted, known bool, err error) {
 	facts, err := pg.Inventory.Evidence(ctx, found)
@@ -82,8 +82,8 @@ func (pg *Pages) evidenceRows(
 }
 
 // signedBy says which HSMs signed, as the closing entry has it; "" if that cannot be said.
-func (pg *Pages) signedBy(ctx context.Context, v *kit.View, done uint64) (out kit.Untrusted) {
-	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
+func (pg *Handlers) signedBy(ctx context.Context, v *kit.View, done uint64) (out kit.Untrusted) {
+	if !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		return ""
 	}
 
@@ -106,7 +106,7 @@ func (pg *Pages) signedBy(ctx context.Context, v *kit.View, done uint64) (out ki
 const chainSteps = 4
 
 // renewals are the certificates with the same names and profile around one, oldest first.
-func (pg *Pages) renewals(ctx context.Context, v *kit.View, found *ca.Certificate) ([]Row, error) {
+func (pg *Handlers) renewals(ctx context.Context, v *kit.View, found *ca.Certificate) ([]Row, error) {
 	out := []Row{newRow(v, found)}
 	for _, back := range []bool{true, false} {
 		at := found

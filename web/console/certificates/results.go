@@ -20,7 +20,7 @@ import (
 const newestFirst = "newest"
 
 // findSorted finds a page in the order that the URL asks for, or else in the order that suits the search.
-func (pg *Pages) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q ca.Query) (page ca.Page, err error) {
+func (pg *Handlers) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q ca.Query) (page ca.Page, err error) {
 	order := catalog.Order(r.URL.Query().Get("sort"))
 	if order == "" && q.Before == 0 { // a link to a later page names its order, unless that is newest first
 		order = catalog.NaturalOrder(q.Terms)
@@ -47,7 +47,7 @@ func (pg *Pages) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q 
 type columns struct{ Revocation, Renewed, Owner, Issuer, Profile, Requester, Serial bool }
 
 // chooseColumns shows what helps with this search, and leaves out what it already says.
-func (pg *Pages) chooseColumns(
+func (pg *Handlers) chooseColumns(
 	ctx context.Context, v *kit.View, d *certificatesData, terms []certsearch.Term, found []*ca.Certificate,
 ) error {
 	notes, err := pg.Catalog.Notes(ctx, ca.Readable(v.Session.Principal), found...)
@@ -91,7 +91,7 @@ func searchFailure(v *kit.View, err error) error {
 }
 
 // eachResult visits what a search finds until visit returns false.
-func (pg *Pages) eachResult(ctx context.Context, v *kit.View, q ca.Query, visit func(*ca.Certificate) (bool, error)) error {
+func (pg *Handlers) eachResult(ctx context.Context, v *kit.View, q ca.Query, visit func(*ca.Certificate) (bool, error)) error {
 	for {
 		page, err := pg.Inventory.Certificates(ctx, q)
 		if err != nil {
@@ -111,7 +111,7 @@ func (pg *Pages) eachResult(ctx context.Context, v *kit.View, q ca.Query, visit 
 }
 
 // count is GET /console/certificates/count. A list of several pages asks for it once it is shown.
-func (pg *Pages) count(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) count(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "certificates.title", nil)
 	q, err := readableQuery(v, r.URL.Query().Get("q"))
 	if err != nil {
@@ -136,7 +136,7 @@ func CountText(n catalog.Count) string {
 func serialSearch(serials ...string) string { return "serial:0x" + strings.Join(serials, ",") }
 
 // selected is GET /console/certificates/selected: it leads to an operation on the ticked certificates, or without ticks on all results.
-func (pg *Pages) selected(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) selected(w http.ResponseWriter, r *kit.Request) error {
 	form := r.URL.Query()
 	q, serials := form.Get("q"), form["serial"]
 	if len(serials) > kit.PerPage || slices.ContainsFunc(serials, func(s string) bool { return !urls.IsSerial(s) }) {
@@ -154,7 +154,7 @@ func (pg *Pages) selected(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // exportEvidence is GET /console/certificates/export: why each result of a search was issued, one fact a row.
-func (pg *Pages) exportEvidence(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) exportEvidence(w http.ResponseWriter, r *kit.Request) error {
 	v, text := r.View("certificates", "certificate.grounds", nil), r.URL.Query().Get("q")
 	q, err := readableQuery(v, text)
 	if err != nil {
@@ -179,7 +179,7 @@ func (pg *Pages) exportEvidence(w http.ResponseWriter, r *kit.Request) error {
 	})
 }
 
-func (pg *Pages) evidenceFacts(ctx context.Context, v *kit.View, c *ca.Certificate) ([]kit.Row, error) {
+func (pg *Handlers) evidenceFacts(ctx context.Context, v *kit.View, c *ca.Certificate) ([]kit.Row, error) {
 	var e kit.Explanation
 	if c.Predecessor {
 		v.AddRows(&e, "certificate.grounds", v.Lang.Text("certificate.foreign"))

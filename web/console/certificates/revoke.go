@@ -89,7 +89,7 @@ var allowedReasons = []ca.Reason{
 
 // changePage is GET /console/certificates/{serial}/revoke, hold and release: it changes nothing,
 // but shows what would be changed.
-func (pg *Pages) changePage(x change) kit.Handler {
+func (pg *Handlers) changePage(x change) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		found, err := pg.loadForChange(r.Context(), r, x, r.URL.Query().Get("q"))
 		if err != nil {
@@ -100,7 +100,7 @@ func (pg *Pages) changePage(x change) kit.Handler {
 }
 
 // loadForChange finds the certificate that the path names, or the pasted one if the database has lost it.
-func (pg *Pages) loadForChange(ctx context.Context, r *kit.Request, x change, text string) (*ca.Certificate, error) {
+func (pg *Handlers) loadForChange(ctx context.Context, r *kit.Request, x change, text string) (*ca.Certificate, error) {
 	found, err := pg.loadWithDER(ctx, r, rbac.RevokeCertificates)
 	if err == nil || x != revoke || text == "" {
 		return found, err
@@ -115,7 +115,7 @@ func (pg *Pages) loadForChange(ctx context.Context, r *kit.Request, x change, te
 func (d certificateData) WithSameKey() int { return len(d.SameKey) + 1 }
 
 // revokedWithKey lists the revoked certificates of a key that would still be valid, if there are several.
-func (pg *Pages) revokedWithKey(ctx context.Context, v *kit.View, spki string) ([]Row, error) {
+func (pg *Handlers) revokedWithKey(ctx context.Context, v *kit.View, spki string) ([]Row, error) {
 	q, err := readableQuery(v, "key:"+spki+" state:revoked")
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func (pg *Pages) revokedWithKey(ctx context.Context, v *kit.View, spki string) (
 	return Rows(v, found), nil
 }
 
-func (pg *Pages) showChange(w http.ResponseWriter, r *kit.Request, status int, x change, found *ca.Certificate, form changeForm) error {
+func (pg *Handlers) showChange(w http.ResponseWriter, r *kit.Request, status int, x change, found *ca.Certificate, form changeForm) error {
 	if !x.appliesTo(found) {
 		return kit.Redirect(w, urls.Certificates.Show(found.Serial))
 	}
@@ -178,7 +178,7 @@ type versionRow struct {
 
 // otherVersions lists the other versions of a certificate's key that have signed, for a user who may read the audit log. A failure is only
 // logged, since it must not keep a stolen key valid.
-func (pg *Pages) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) (rows []versionRow) {
+func (pg *Handlers) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) (rows []versionRow) {
 	cert, err := certfile.Parse(of.DER)
 	if err != nil {
 		return nil
@@ -200,7 +200,7 @@ func (pg *Pages) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) 
 // applyChange is POST of the same paths. The form says which certificate the user saw, by serial and by digest; both must be the
 // certificate that the path names, so that a page cannot show one certificate and revoke another. Once begun, it continues when the browser
 // disconnects.
-func (pg *Pages) applyChange(x change) kit.Handler {
+func (pg *Handlers) applyChange(x change) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		ctx, cancel := r.Detach()
 		defer cancel()

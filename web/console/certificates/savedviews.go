@@ -55,7 +55,7 @@ var shippedViews = []struct{ text, query string }{
 }
 
 // savedViews lists the built-in searches and the user's own. name is the name of the user's search for q, if such a search exists.
-func (pg *Pages) savedViews(ctx context.Context, v *kit.View, q string) (out []viewLink, name string, err error) {
+func (pg *Handlers) savedViews(ctx context.Context, v *kit.View, q string) (out []viewLink, name string, err error) {
 	for _, s := range shippedViews {
 		out = append(out, viewLink{kit.Untrusted(v.Lang.Text(s.text)), s.query, s.query == q})
 	}
@@ -78,7 +78,7 @@ const (
 )
 
 // saveView is POST /console/certificates/views: it saves or deletes a named search.
-func (pg *Pages) saveView(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) saveView(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -89,7 +89,7 @@ func (pg *Pages) saveView(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.view"}
 	}
 
-	var change audit.Projection = sessions.PutView{
+	var change audit.RowChange = sessions.PutView{
 		Kind:    r.Session.Kind,
 		Subject: r.Session.Subject,
 		View:    sessions.View{Name: name, Query: q},

@@ -17,7 +17,7 @@ type arrivalData struct {
 	Progress         connect.Progress
 	At               kit.Timestamp
 	Requester, Names kit.Untrusted
-	Reason, Cure     kit.Untrusted
+	Reason, Remedy   kit.Untrusted
 	Serial, Request  string
 }
 
@@ -25,7 +25,7 @@ type arrivalData struct {
 func (d arrivalData) Open() bool { return d.Progress != connect.Arrived }
 
 // describeArrival returns nil if there is nothing to say.
-func (pg *Pages) describeArrival(ctx context.Context, v *kit.View, id string, c setup.Connection) (*arrivalData, error) {
+func (pg *Handlers) describeArrival(ctx context.Context, v *kit.View, id string, c setup.Connection) (*arrivalData, error) {
 	found, err := pg.Connections.Arrival(ctx, c)
 	if err != nil || found == nil {
 		return nil, err
@@ -34,17 +34,17 @@ func (pg *Pages) describeArrival(ctx context.Context, v *kit.View, id string, c 
 	return &arrivalData{
 		ID: id, Progress: found.Progress, At: v.Timestamp(found.At), Serial: found.Serial, Request: found.Request,
 		Requester: v.Requester(found.Requester), Names: kit.Untrusted(strings.Join(found.Names, ", ")),
-		Reason: kit.Untrusted(found.Reason), Cure: kit.Untrusted(found.Cure),
+		Reason: kit.Untrusted(found.Reason), Remedy: kit.Untrusted(found.Remedy),
 	}, nil
 }
 
 // arrival is GET /console/connect/{id}/arrival: the part that waits for the first request.
-func (pg *Pages) arrival(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
+func (pg *Handlers) arrival(w http.ResponseWriter, r *kit.Request) error {
+	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	c, err := setup.Read(pg.Features.Offers(), a, r.Session.Principal.Requester())
+	c, err := setup.Read(pg.Features.Templates(), a, r.Session.Principal.Requester())
 	if err != nil || !r.Partial {
 		return kit.RedirectPage(w, r, urls.Connect.Show(a.ID))
 	}

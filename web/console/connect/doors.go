@@ -10,27 +10,27 @@ import (
 	"chancery/web/console/urls"
 )
 
-// door is a tile that leads to the form of a use.
-type door struct {
+// tileLink is a tile that leads to the form of a use.
+type tileLink struct {
 	Use string
 	To  urls.Path
 }
 
-type doorsData struct{ Certificates, Keys []door }
+type tilesData struct{ Certificates, Keys []tileLink }
 
 // offered returns the templates that have a form of their own. The templates of disabled features have none.
-func (pg *Pages) offered() connect.Offers {
-	return slices.DeleteFunc(pg.Features.Offers(), func(o connect.Offer) bool {
+func (pg *Handlers) offered() connect.Templates {
+	return slices.DeleteFunc(pg.Features.Templates(), func(o connect.Template) bool {
 		isOff := !pg.On.Has(pg.Features.Offering(o.Use))
 		return o.VariantOf != "" || isOff
 	})
 }
 
-// showDoors lists all that can be connected.
-func (pg *Pages) showDoors(w http.ResponseWriter, r *kit.Request) error {
-	var d doorsData
+// showTiles lists all that can be connected.
+func (pg *Handlers) showTiles(w http.ResponseWriter, r *kit.Request) error {
+	var d tilesData
 	for _, o := range pg.offered() {
-		tile := door{Use: string(o.Use), To: urls.Connect.New(string(o.Use), "")}
+		tile := tileLink{Use: string(o.Use), To: urls.Connect.New(string(o.Use), "")}
 		if o.IsForKey() {
 			d.Keys = append(d.Keys, tile)
 		} else {
@@ -41,7 +41,7 @@ func (pg *Pages) showDoors(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // actions lets Ctrl-K find each tile.
-func (pg *Pages) actions() (items []kit.MenuItem) {
+func (pg *Handlers) actions() (items []kit.MenuItem) {
 	for _, o := range pg.offered() {
 		use := string(o.Use)
 		items = append(items, kit.MenuItem{

@@ -35,17 +35,17 @@ func approverFields() (names []string) {
 	return names
 }
 
-func chosenApprovers(r *kit.Request) (people []string) {
+func chosenApprovers(r *kit.Request) (users []string) {
 	for _, field := range approverFields() {
 		if name := r.Fields.Get(field); name != "" {
-			people = append(people, name)
+			users = append(users, name)
 		}
 	}
-	return people
+	return users
 }
 
 type formData struct {
-	Offer     connect.Offer
+	Template  connect.Template
 	Key       string
 	Keys      []string     // the keys that exist and suit the use
 	Uses      []kit.Choice // if the form has several
@@ -60,20 +60,20 @@ type formData struct {
 // DescribeCluster is the command whose output the form for a namespace takes.
 func (formData) DescribeCluster() kit.Snippet { return connect.DescribeCluster }
 
-// firstOffer returns the template of the first tile. If there is no tile, it returns a disabled template, and the page is disabled too.
-func (pg *Pages) firstOffer() connect.Offer {
-	first, _ := append(pg.offered(), pg.Features.Offers()...).Find("")
+// firstTemplate returns the template of the first tile. If there is no tile, it returns a disabled template, and the page is disabled too.
+func (pg *Handlers) firstTemplate() connect.Template {
+	first, _ := append(pg.offered(), pg.Features.Templates()...).Find("")
 	return first
 }
 
-// offer returns the template of a use. An unknown use gets the zero value, and is refused when it is planned.
-func (pg *Pages) offer(use connect.Use) connect.Offer {
-	offer, _ := pg.Features.Offers().Find(use)
-	return offer
+// template returns the template of a use. An unknown use gets the zero value, and is refused when it is planned.
+func (pg *Handlers) template(use connect.Use) connect.Template {
+	template, _ := pg.Features.Templates().Find(use)
+	return template
 }
 
 // formPage is GET /console/connect.
-func (pg *Pages) formPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) formPage(w http.ResponseWriter, r *kit.Request) error {
 	query := r.URL.Query()
 	use := connect.Use(query.Get("use"))
 	if err := pg.On.Require(pg.Features.Offering(use)); err != nil {
@@ -83,31 +83,31 @@ func (pg *Pages) formPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, own.Form)
 	}
 
-	current, err := pg.offered().Find(cmp.Or(pg.offer(use).VariantOf, use))
+	current, err := pg.offered().Find(cmp.Or(pg.template(use).VariantOf, use))
 	isChosen := use != "" || query.Get("key") != "" && current.IsForKey()
 	if err != nil || !isChosen || current.Gives == connect.NoCredential {
-		return pg.showDoors(w, r)
+		return pg.showTiles(w, r)
 	}
 	return pg.showForm(w, r, http.StatusOK, pg.formView(r, use), use, query.Get("key"))
 }
 
 // formOf returns the template whose form has a use.
-func (pg *Pages) formOf(use connect.Use) connect.Offer {
-	if offer, err := pg.offered().Find(cmp.Or(pg.offer(use).VariantOf, use)); err == nil {
-		return offer
+func (pg *Handlers) formOf(use connect.Use) connect.Template {
+	if template, err := pg.offered().Find(cmp.Or(pg.template(use).VariantOf, use)); err == nil {
+		return template
 	}
-	return pg.firstOffer()
+	return pg.firstTemplate()
 }
 
-func (pg *Pages) formView(r *kit.Request, use connect.Use) *kit.View {
+func (pg *Handlers) formView(r *kit.Request, use connect.Use) *kit.View {
 	return r.View("connect", "connect.door."+string(pg.formOf(use).Use), nil)
 }
 
 // approverChoices lists the officers who can vote on a release. Where approval is proposed, so are all of them but the user.
 func approverChoices(r *kit.Request, proposed bool) (choices []kit.Choice) {
-	roster := r.Session.Roster
-	for _, person := range roster.Officers {
-		if admin.PrincipalOf(roster, person).MaySome(rbac.Vote) {
+	userList := r.Session.UserList
+	for _, person := range userList.Officers {
+		if admin.PrincipalOf(userList, person).MaySome(rbac.Vote) {
 			chosen := proposed && person.Name != r.Session.Officer.Name || slices.Contains(chosenApprovers(r), person.Name)
 			choices = append(choices, kit.Choice{Value: person.Name, Text: kit.Sanitize(person.Name, 64), Chosen: chosen})
 		}
@@ -115,9 +115,9 @@ func approverChoices(r *kit.Request, proposed bool) (choices []kit.Choice) {
 	return choices
 }
 
-func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use connect.Use, key string) error {
+func (pg *Handlers) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use connect.Use, key string) error {
 	current := pg.formOf(use)
-	d := formData{Offer: current, Key: key, AskAWS: !v.Site.Dev && pg.On.Has(feature.Encryption) && current.GivesToken()}
+	d := formData{Template: current, Key: key, AskAWS: !v.Site.Dev && pg.On.Has(feature.Encryption) && current.GivesToken()}
 
 	// Approval is proposed for the jobs of a CI system, which anyone who can push may start. It would also hold up all who use an
 	// existing key, so it is not proposed for one.
@@ -126,7 +126,7 @@ func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *
 
 	d.Approvers = approverChoices(r, proposed)
 
-	for _, o := range pg.Features.Offers() {
+	for _, o := range pg.Features.Templates() {
 		if name := string(o.Use); cmp.Or(o.VariantOf, o.Use) == current.Use {
 			d.Uses = append(d.Uses, kit.Choice{Value: name, Text: v.Lang.Text("connect.use." + name), Chosen: o.Use == use})
 		}
@@ -157,9 +157,9 @@ func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *
 }
 
 // review is POST /console/connect: it drafts the request, and leaves the program's token with the browser.
-func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
-	wish := connect.Wish{
+	options := connect.Options{
 		Name: field("name"), Use: connect.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
 		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: connect.Domains(field("domains")),
 		Approval: field("approval") != "", Approvers: chosenApprovers(r),
@@ -169,12 +169,12 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 			Tags: connect.Items(field("tags")), Branches: connect.Items(field("branches")),
 		},
 	}
-	if !wish.Approval { // the officers stay ticked when the box above them is cleared
-		wish.Approvers = nil
+	if !options.Approval { // the officers stay ticked when the box above them is cleared
+		options.Approvers = nil
 	}
 
-	offer := pg.offer(wish.Use)
-	if offer.Gives == connect.NoCredential { // these are not programs, and have forms of their own
+	template := pg.template(options.Use)
+	if template.Gives == connect.NoCredential { // these are not programs, and have forms of their own
 		return kit.ErrBadForm
 	}
 
@@ -183,26 +183,28 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 		if err != nil || n == 0 {
 			n = -1 // which the plan refuses with the range
 		}
-		wish.Days = n
+		options.Days = n
 	}
 
 	token := admin.PlanToken()
-	if offer.Gives == connect.Token {
-		wish.TokenDigest = admin.TokenDigest(token)
-		wish.AWS = wish.AWS || slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == connect.AWSKey })
+	if template.Gives == connect.Token {
+		options.TokenDigest = admin.TokenDigest(token)
+		options.AWS = options.AWS || slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool {
+			return k.Name == connect.AWSKey
+		})
 	}
 
-	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), wish)
+	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil && slices.Contains(formFields, refused.Field) && refused.Field != "use" {
-		v := pg.formView(r, wish.Use)
+		v := pg.formView(r, options.Use)
 		v.Reject(refused.Field, v.Lang.Refusal(refused))
-		return pg.showForm(w, r, http.StatusUnprocessableEntity, v, wish.Use, wish.Key)
+		return pg.showForm(w, r, http.StatusUnprocessableEntity, v, options.Use, options.Key)
 	}
 	if err != nil {
 		return err
 	}
 
-	if offer.Gives == connect.Token {
+	if template.Gives == connect.Token {
 		kit.KeepToken(w, token)
 	}
 
@@ -210,7 +212,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // submit is POST /console/connect/ask: the draft, signed by the requester.
-func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 	parameters, err := hex.DecodeString(r.Fields.Get("parameters"))
 	if err != nil {
 		return kit.ErrBadForm
@@ -220,12 +222,12 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	offer := pg.offer(p.Use)
-	if r.Fields.Get("action") != admin.ConnectProgram || offer.Gives == connect.NoCredential { // this route vouches for what it submits
+	template := pg.template(p.Use)
+	if r.Fields.Get("action") != admin.ConnectProgram || template.Gives == connect.NoCredential { // this route vouches for what it submits
 		return kit.ErrBadForm
 	}
 
-	if offer.Gives == connect.Token {
+	if template.Gives == connect.Token {
 		token := r.KeptToken(p.TokenDigest)
 		if token == "" {
 			return kit.Failure{Status: http.StatusConflict, Text: "error.tokenGone"}

@@ -18,19 +18,19 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Drafts *approvals.Drafts
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{
-				Path: "/console/connect", Permission: rbac.Propose, Feature: pg.Features.Offering(pg.firstOffer().Use),
+				Path: "/console/connect", Permission: rbac.Propose, Feature: pg.Features.Offering(pg.firstTemplate().Use),
 				Get: pg.formPage, Post: pg.review, MaxForm: kit.LongForm, Fields: formFields,
 			},
 			{

@@ -35,13 +35,13 @@ func (d setupData) UseName() string { return string(d.Use) }
 func (d setupData) Open() bool { return d.State == admin.Pending || d.State == admin.Approved }
 
 // setup is GET /console/connect/{id}. Others than the requester are led to the request.
-func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
+func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
+	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 
-	p, err := setup.Read(pg.Features.Offers(), a, r.Session.Principal.Requester())
+	p, err := setup.Read(pg.Features.Templates(), a, r.Session.Principal.Requester())
 	if refusal.Is(err, refusal.NoSuchItem) {
 		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
 	}
@@ -73,11 +73,11 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	site := r.Site.Shell.Site()
 	site.ForBrowser = true
 	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {
-		d.Panes = v.Panes(pg.Features.Offers().Lines(site, p.Wish, connect.Credential{Token: d.Token}))
+		d.Panes = v.Panes(pg.Features.Templates().Lines(site, p.Options, connect.Credential{Token: d.Token}))
 	}
 
-	if p.Offer.Lines != nil && !p.Offer.GivesToken() && (d.Open() || d.State == admin.Done) {
-		d.Panes = v.Panes(pg.Features.Offers().Lines(site, p.Wish, connect.Credential{}))
+	if p.Template.Lines != nil && !p.Template.GivesToken() && (d.Open() || d.State == admin.Done) {
+		d.Panes = v.Panes(pg.Features.Templates().Lines(site, p.Options, connect.Credential{}))
 	}
 
 	withSecret, err := pg.Connections.Collect(r.Context(), site, p.Parameters, p.Result)
@@ -100,12 +100,12 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // saved is POST /console/connect/{id}/saved: the browser forgets the token.
-func (pg *Pages) saved(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
+func (pg *Handlers) saved(w http.ResponseWriter, r *kit.Request) error {
+	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	p, err := setup.Read(pg.Features.Offers(), a, r.Session.Principal.Requester())
+	p, err := setup.Read(pg.Features.Templates(), a, r.Session.Principal.Requester())
 	if err != nil {
 		return err
 	}

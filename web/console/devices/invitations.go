@@ -31,7 +31,7 @@ type Invitations struct {
 	}
 }
 
-func (pg *Pages) invitations() Invitations {
+func (pg *Handlers) invitations() Invitations {
 	return Invitations{Book: pg.Devices, Page: "devices", URLs: urls.Devices}
 }
 
@@ -105,7 +105,7 @@ func (in Invitations) newRow(v *kit.View, i devices.Invitation) invitationRow {
 }
 
 // invitationsTab is GET /console/devices/invitations.
-func (pg *Pages) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("devices", "nav.devices", nil)
 	list, err := pg.invitations().List(r, v)
 	if err != nil {

@@ -29,11 +29,11 @@ func inviting(all []*devices.Provisioner) (names []string) {
 }
 
 // invitePage is GET /console/devices/invite.
-func (pg *Pages) invitePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) invitePage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showInvite(w, r, http.StatusOK, r.View("devices", "devices.invite", nil))
 }
 
-func (pg *Pages) showInvite(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
+func (pg *Handlers) showInvite(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
 	all, err := pg.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ type invitedData struct {
 }
 
 // invite is POST /console/devices/invite. Only its response has the password.
-func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("devices", "devices.invite", nil)
 	days, err := strconv.Atoi(strings.TrimSpace(v.Sent("days")))
 	if err != nil || days < 1 || days > maxDays {
@@ -60,8 +60,10 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: namerules.Split(v.Sent("names")), Lifetime: time.Duration(days) * day}
-	i, err := pg.Devices.Invite(ctx, r.Session.Principal, wish)
+	options := devices.Options{
+		Provisioner: v.Sent("provisioner"), Names: namerules.Split(v.Sent("names")), Lifetime: time.Duration(days) * day,
+	}
+	i, err := pg.Devices.Invite(ctx, r.Session.Principal, options)
 	if refused := refusal.As(err); refused != nil {
 		field := "names"
 		if refused.Field == "provisioner" || refused.Field == "" {

@@ -36,7 +36,7 @@ var filters = []struct{ text, query string }{
 }
 
 // list is GET /console/devices.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	// The invitations were once listed here.
 	olderInvitations, err := r.Before()
 	if err != nil {
@@ -80,7 +80,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	return pg.show(w, r, v, "devices", d)
 }
 
-func (pg *Pages) search(r *kit.Request, v *kit.View, d listData, provisioners []*devices.Provisioner) (ca.Page, error) {
+func (pg *Handlers) search(r *kit.Request, v *kit.View, d listData, provisioners []*devices.Provisioner) (ca.Page, error) {
 	terms, err := certsearch.Parse(d.Query, v.Now)
 	if err != nil {
 		return ca.Page{}, err

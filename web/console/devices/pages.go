@@ -33,12 +33,12 @@ var Bundle = kit.NewBundle(files, refusals.Bundle)
 type Devices interface {
 	Provisioners(ctx context.Context) ([]*devices.Provisioner, error)
 	URL(p *devices.Provisioner, protocol devices.Protocol) string
-	Invite(ctx context.Context, by admin.Principal, w devices.Wish) (devices.Invited, error)
+	Invite(ctx context.Context, by admin.Principal, w devices.Options) (devices.Invited, error)
 	InvitationBook
 }
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Devices  Devices
 	Refusals refusals.Source
@@ -46,7 +46,7 @@ type Pages struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	invitations := pg.invitations()
 	return kit.Table{
 		Feature: feature.Devices,
@@ -90,7 +90,7 @@ type frame struct {
 }
 
 // show renders the template of a tab, which has the tab's name, inside the frame.
-func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
+func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
 	provisioners, err := pg.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab st
 }
 
 // refusals is GET /console/devices/refusals. They belong to no issuer or profile, so a limited role does not see them.
-func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
 	who := r.Session.Principal
 	if !who.May(rbac.ReadCertificates, rbac.Resource{}) {
 		return kit.ErrNotFound

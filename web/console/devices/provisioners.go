@@ -23,7 +23,7 @@ type provisionerCard struct {
 }
 
 // provisioners is GET /console/devices/provisioners.
-func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	return pg.show(w, r, v, "provisioners", cards)
 }
 
-func (pg *Pages) newCard(v *kit.View, p *devices.Provisioner) provisionerCard {
+func (pg *Handlers) newCard(v *kit.View, p *devices.Provisioner) provisionerCard {
 	card := provisionerCard{
 		Name: p.Name, BuiltIn: p.Entry == 0, Broken: p.Broken != nil, Profile: kit.Untrusted(p.Profile),
 		Names:  kit.EachUntrusted(p.Names...),

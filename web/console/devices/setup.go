@@ -31,7 +31,7 @@ func showSetup(w http.ResponseWriter, status int, v *kit.View) error {
 }
 
 // setup is POST of the same path: it drafts the one request for a provisioner and its key.
-func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	reject := func(field, english string) error {
 		v := r.View("devices", "devices.setup", nil)
@@ -47,12 +47,12 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	wish := connect.Wish{Name: field("name"), Use: devices.Use, Provisioner: document}
+	options := connect.Options{Name: field("name"), Use: devices.Use, Provisioner: document}
 	if field("software_key") != "" {
-		wish.Purpose = audit.PurposeSecret.String()
+		options.Purpose = audit.PurposeSecret.String()
 	}
 
-	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), wish)
+	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil {
 		return reject(setupFieldOf(refused), refused.Detail)
 	}

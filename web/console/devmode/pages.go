@@ -10,14 +10,14 @@ import (
 	"chancery/web/console/kit"
 )
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	// Approve votes with the officers' keys in the server's folder.
 	Approve func(ctx context.Context, request string) error
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Routes: []kit.Route{
 			{Path: "/console/approvals/{id}/approve-in-development", Permission: rbac.Vote, Post: pg.approve, Fields: []string{"to"}},
@@ -26,7 +26,7 @@ func (pg *Pages) Table() kit.Table {
 }
 
 // approve is POST /console/approvals/{id}/approve-in-development. It leads back to the page that has the button.
-func (pg *Pages) approve(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) approve(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 	if err := pg.Approve(ctx, r.PathValue("id")); err != nil {

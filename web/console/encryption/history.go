@@ -65,31 +65,31 @@ func number(r *kit.Request, name string) uint64 {
 }
 
 // history is GET /console/ciphertexts/{id}.
-func (pg *Pages) history(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) history(w http.ResponseWriter, r *kit.Request) error {
 	d := &eventsData{ID: r.PathValue("id")}
 	v := r.View("sealing", "trace.history", d)
 	page, err := pg.Service.History(r.Context(), d.ID, number(r, "before"))
 	if err == nil {
 		d.Copies, err = pg.Service.Copies(r.Context(), d.ID, page)
 	}
-	d.fill(v, page, urls.Sealing.History(d.ID, page.Before))
+	d.fill(v, page, urls.Encryption.History(d.ID, page.Before))
 	v.SetEquivalent("sealing trace "+d.ID, kmsapi.ShowHistory.For(d.ID).Path)
 	return show(w, "uses", v, err)
 }
 
 // pending is GET /console/sealing/{name}/pending.
-func (pg *Pages) pending(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) pending(w http.ResponseWriter, r *kit.Request) error {
 	d := &eventsData{Key: r.PathValue("name"), Version: int(max(1, number(r, "version")))}
 	v := r.View("sealing", "sealing.pending", d)
 	page, err := pg.Service.Pending(r.Context(), r.Session.Principal, d.Key, d.Version, number(r, "before"))
 	d.UnknownBefore = v.Timestamp(page.UnknownBefore)
-	d.fill(v, page, urls.Sealing.Pending(d.Key, d.Version, page.Before))
+	d.fill(v, page, urls.Encryption.Pending(d.Key, d.Version, page.Before))
 	v.SetEquivalent(fmt.Sprintf("sealing pending %s --version %d", d.Key, d.Version), "")
 	return show(w, "uses", v, err)
 }
 
 // proof is GET /console/uses/{index}/proof.json.
-func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) proof(w http.ResponseWriter, r *kit.Request) error {
 	done, err := strconv.ParseUint(r.PathValue("index"), 10, 63)
 	if err != nil {
 		return kit.ErrNotFound
@@ -112,7 +112,7 @@ type traceData struct {
 }
 
 // tracePage is GET /console/ciphertexts.
-func (pg *Pages) tracePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) tracePage(w http.ResponseWriter, r *kit.Request) error {
 	return show(w, "trace", r.View("sealing", "trace.title", traceData{}), nil)
 }
 
@@ -120,7 +120,7 @@ func (pg *Pages) tracePage(w http.ResponseWriter, r *kit.Request) error {
 const maxUpload = 64 << 20
 
 // trace is POST /console/ciphertexts: a form (RFC 7578) with its token, a text and a file.
-func (pg *Pages) trace(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) trace(w http.ResponseWriter, r *kit.Request) error {
 	r.Body = http.MaxBytesReader(w, r.Content, maxUpload)
 	form, err := r.MultipartReader()
 	if err != nil {
@@ -147,7 +147,7 @@ func (pg *Pages) trace(w http.ResponseWriter, r *kit.Request) error {
 
 	r.Content.Discard(maxUpload)
 	if len(d.IDs) == 1 {
-		return kit.Redirect(w, urls.Sealing.History(d.IDs[0], 0))
+		return kit.Redirect(w, urls.Encryption.History(d.IDs[0], 0))
 	}
 
 	return show(w, "trace", r.View("sealing", "trace.title", d), nil)

@@ -23,7 +23,7 @@ func badge(v *kit.View, state string) kit.Badge {
 }
 
 // list is GET /console/sealing.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	var d struct {
 		Keys   []keys.Row
 		Stores []*kms.Store
@@ -44,7 +44,7 @@ func key(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Redirect(w, urls.Keys.Show(r.PathValue("name")))
 }
 
-func (pg *Pages) findStore(r *kit.Request) (*kms.Store, error) {
+func (pg *Handlers) findStore(r *kit.Request) (*kms.Store, error) {
 	stores, err := pg.Service.Stores(r.Context())
 	for _, s := range stores {
 		if s.Name == r.PathValue("name") {
@@ -60,18 +60,18 @@ type storeData struct {
 }
 
 // storePage is GET /console/key-stores/{name}.
-func (pg *Pages) storePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) storePage(w http.ResponseWriter, r *kit.Request) error {
 	store, err := pg.findStore(r)
 	return show(w, "keystore", r.View("sealing", "keystore.title", storeData{Store: store}), err)
 }
 
 // credential is POST /console/key-stores/{name}. It creates one of the store's service accounts, whose secret is only in this response.
-func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) credential(w http.ResponseWriter, r *kit.Request) error {
 	store, err := pg.findStore(r)
 	if err != nil {
 		return err
 	}
-	if !slices.Contains(store.Machines, r.Fields.Get("machine")) {
+	if !slices.Contains(store.ServiceAccounts, r.Fields.Get("machine")) {
 		return kit.ErrBadForm
 	}
 
@@ -83,13 +83,13 @@ func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
 
 	var roles []rbac.Assignment
 	for _, key := range store.Keys {
-		roles = append(roles, rbac.Assignment{Role: rbac.Sealer, Key: key}, rbac.Assignment{Role: rbac.Opener, Key: key})
+		roles = append(roles, rbac.Assignment{Role: rbac.Encrypter, Key: key}, rbac.Assignment{Role: rbac.Decrypter, Key: key})
 	}
 
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	token, _, err := pg.NewToken(ctx, r.Session.Principal, r.Fields.Get("machine"), roles, admin.MaxMachineLife)
+	token, _, err := pg.NewToken(ctx, r.Session.Principal, r.Fields.Get("machine"), roles, admin.MaxServiceAccountLifetime)
 	if err != nil {
 		return err
 	}

@@ -34,32 +34,33 @@ type Service interface {
 	Stores(ctx context.Context) ([]*kms.Store, error)
 }
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Service  Service
 	Tenants  Tenants
 	Proof    func(ctx context.Context, done uint64, position int) ([]byte, error)
-	NewToken func(context.Context, admin.Principal, string, []rbac.Assignment, time.Duration) (string, admin.Machine, error)
+	NewToken func(context.Context, admin.Principal, string, []rbac.Assignment, time.Duration) (string, admin.ServiceAccount, error)
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Encryption,
 		Bundle:  bundle,
 		Routes: []kit.Route{
 			{Path: "/console/sealing", Permission: rbac.ReadKeys, Get: pg.list},
 			{Path: "/console/sealing/{name}", Permission: rbac.ReadKeys, Get: key},
-			{Path: "/console/sealing/{name}/pending", Permission: rbac.ReadLedger, Get: pg.pending},
+			{Path: "/console/sealing/{name}/pending", Permission: rbac.ReadAuditLog, Get: pg.pending},
 			{Path: "/console/tenant-keys", Permission: rbac.ReadKeys, Get: pg.tenantList},
 			{Path: "/console/tenant-keys/{id}", Permission: rbac.ReadKeys, Get: pg.tenantPage},
 			{Path: "/console/tenant-keys/{id}/switch", Permission: rbac.ManageKeys, StepUp: true, Get: pg.tenantPage,
 				Post: pg.switchTenant, Fields: []string{"act", "reason"}},
-			{Path: "/console/ciphertexts", Permission: rbac.ReadLedger, Get: pg.tracePage, Post: pg.trace, Upload: true},
-			{Path: "/console/ciphertexts/{id}", Permission: rbac.ReadLedger, Get: pg.history},
-			{Path: "/console/uses/{index}/proof.json", Permission: rbac.ReadLedger, Get: pg.proof},
-			{Path: "/console/key-stores/{name}", Permission: rbac.ManageMachines, StepUp: true, Get: pg.storePage, Post: pg.credential,
+			{Path: "/console/ciphertexts", Permission: rbac.ReadAuditLog, Get: pg.tracePage, Post: pg.trace, Upload: true},
+			{Path: "/console/ciphertexts/{id}", Permission: rbac.ReadAuditLog, Get: pg.history},
+			{Path: "/console/uses/{index}/proof.json", Permission: rbac.ReadAuditLog, Get: pg.proof},
+			{Path: "/console/key-stores/{name}", Permission: rbac.ManageServiceAccounts, StepUp: true, Get: pg.storePage,
+				Post:   pg.credential,
 				Fields: []string{"machine"}},
 		},
 		Menu: []kit.MenuItem{{
@@ -68,14 +69,14 @@ func (pg *Pages) Table() kit.Table {
 			Icon:     "lock",
 			Shortcut: "y",
 			AnyOf:    []rbac.Permission{rbac.ReadKeys},
-			To:       urls.Sealing.List(),
+			To:       urls.Encryption.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "trace.title", AnyOf: []rbac.Permission{rbac.ReadLedger}, To: urls.Sealing.Trace()},
-			{Text: "tenant.list", AnyOf: []rbac.Permission{rbac.ReadKeys}, To: urls.Sealing.Tenants()},
+			{Text: "trace.title", AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Encryption.Trace()},
+			{Text: "tenant.list", AnyOf: []rbac.Permission{rbac.ReadKeys}, To: urls.Encryption.Tenants()},
 		},
 		PolicyHomes: map[string]kit.PolicyHome{
-			kms.StoreKind: {Page: "sealing", Text: "nav.sealing", Permission: rbac.ReadKeys, To: urls.Sealing.List()},
+			kms.StoreKind: {Page: "sealing", Text: "nav.sealing", Permission: rbac.ReadKeys, To: urls.Encryption.List()},
 		},
 	}
 }

@@ -50,7 +50,7 @@ func newTenantRow(v *kit.View, k kms.TenantDescription) tenantRow {
 }
 
 // tenantList is GET /console/tenant-keys.
-func (pg *Pages) tenantList(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) tenantList(w http.ResponseWriter, r *kit.Request) error {
 	var d struct {
 		Rows []tenantRow
 		Text string
@@ -65,7 +65,7 @@ func (pg *Pages) tenantList(w http.ResponseWriter, r *kit.Request) error {
 		d.Rows = append(d.Rows, newTenantRow(v, k))
 	}
 	if more {
-		d.Next = urls.Sealing.TenantsAfter(d.Text, keys[len(keys)-1].ID)
+		d.Next = urls.Encryption.TenantsAfter(d.Text, keys[len(keys)-1].ID)
 	}
 
 	v.SetEquivalent("encryption tenant list", kmsapi.ListTenantKeys.Path)
@@ -93,7 +93,7 @@ type tenantData struct {
 }
 
 // tenantPage is GET /console/tenant-keys/{id}, and of the path of its form, where a confirmation with the passkey returns.
-func (pg *Pages) tenantPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 	d := &tenantData{Period: r.URL.Query().Get("period"), Periods: activity.Presets}
 	v := r.View("sealing", "tenant.title", d)
 	period, err := activity.ParsePeriod(d.Period, "", "", v.Now)
@@ -124,7 +124,7 @@ func (pg *Pages) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // switchTenant is POST /console/tenant-keys/{id}/switch.
-func (pg *Pages) switchTenant(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) switchTenant(w http.ResponseWriter, r *kit.Request) error {
 	act := kms.TenantAct(r.Fields.Get("act"))
 	if act != kms.DisableAct && act != kms.EnableAct {
 		return kit.ErrBadForm
@@ -143,5 +143,5 @@ func (pg *Pages) switchTenant(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	return kit.Redirect(w, urls.Sealing.Tenant(k.ID))
+	return kit.Redirect(w, urls.Encryption.Tenant(k.ID))
 }

@@ -21,7 +21,7 @@ func addPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // add is POST of the same path.
-func (pg *Pages) add(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
 	list, err := pg.listed(r.Context())
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func idOf(e endpoint.Endpoint) string {
 }
 
 // find returns the list, and the place in it of the endpoint that the path names.
-func (pg *Pages) find(r *kit.Request) (list []endpoint.Endpoint, at int, err error) {
+func (pg *Handlers) find(r *kit.Request) (list []endpoint.Endpoint, at int, err error) {
 	list, err = pg.listed(r.Context())
 	if err != nil {
 		return nil, 0, err
@@ -93,7 +93,7 @@ func (pg *Pages) find(r *kit.Request) (list []endpoint.Endpoint, at int, err err
 	return list, at, nil
 }
 
-func (pg *Pages) removeForm() kit.Form {
+func (pg *Handlers) removeForm() kit.Form {
 	return kit.Form{
 		Path: "/console/endpoints/{id}/remove", Permission: rbac.WritePolicies, StepUp: true,
 		Page: "endpoints", Parent: urls.Endpoints.List(), ParentName: "endpoints.title",
@@ -102,7 +102,7 @@ func (pg *Pages) removeForm() kit.Form {
 	}
 }
 
-func (pg *Pages) prepareRemove(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
+func (pg *Handlers) prepareRemove(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
 	list, at, err := pg.find(r)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (pg *Pages) prepareRemove(r *kit.Request, _ *kit.View, page *kit.FormPage) 
 	return nil
 }
 
-func (pg *Pages) remove(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) remove(w http.ResponseWriter, r *kit.Request) error {
 	list, at, err := pg.find(r)
 	if err != nil {
 		return err

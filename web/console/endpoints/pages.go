@@ -23,13 +23,13 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
@@ -66,7 +66,7 @@ type listData struct {
 }
 
 // list is GET /console/endpoints.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("endpoints", "endpoints.title", nil)
 	found, err := pg.Watcher.Findings(r.Context(), v.Now)
 	if err != nil {
@@ -110,7 +110,7 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 }
 
 // editPage is GET /console/endpoints/edit.
-func (pg *Pages) editPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) editPage(w http.ResponseWriter, r *kit.Request) error {
 	list, err := pg.listed(r.Context())
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (pg *Pages) editPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // listed returns the endpoints that are watched.
-func (pg *Pages) listed(ctx context.Context) (list []endpoint.Endpoint, err error) {
+func (pg *Handlers) listed(ctx context.Context) (list []endpoint.Endpoint, err error) {
 	results, err := pg.Watcher.Results(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading the endpoints: %w", err)
@@ -141,7 +141,7 @@ func asText(list []endpoint.Endpoint) string {
 }
 
 // edit is POST of the same path: it replaces the list and checks it.
-func (pg *Pages) edit(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) edit(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Fields.Has("list") {
 		return kit.ErrBadForm
 	}
@@ -157,7 +157,7 @@ func (pg *Pages) edit(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // replace records a new list, and checks it.
-func (pg *Pages) replace(w http.ResponseWriter, r *kit.Request, list []endpoint.Endpoint) error {
+func (pg *Handlers) replace(w http.ResponseWriter, r *kit.Request, list []endpoint.Endpoint) error {
 	entry, put := endpoint.Replace(list, r.Session.Principal.Requester(), r.Site.Now())
 	if _, err := pg.Recorder.Append(r.Context(), entry, put); err != nil { // recorded before the first connection
 		return err
@@ -167,7 +167,7 @@ func (pg *Pages) replace(w http.ResponseWriter, r *kit.Request, list []endpoint.
 }
 
 // check is POST /console/endpoints/check. If a check is running already, the list shows its results soon.
-func (pg *Pages) check(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) check(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 	r.Site.Log.Info("checking endpoints", "id", r.ID, "by", r.Session.Principal.Requester())

@@ -23,29 +23,29 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{
-				Path: "/console/evidence", Permission: rbac.ReadLedger, Get: pg.form, Post: pg.start,
+				Path: "/console/evidence", Permission: rbac.ReadAuditLog, Get: pg.form, Post: pg.start,
 				Fields: []string{"from", "to", "seed", "personal"},
 			},
-			{Path: "/console/evidence/{id}", Permission: rbac.ReadLedger, PartsPolled: true, Get: pg.show},
-			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadLedger, NoReturn: true, Get: pg.download},
+			{Path: "/console/evidence/{id}", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: pg.show},
+			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.download},
 		},
-		Unlisted: []kit.MenuItem{{Text: "pack.title", AnyOf: []rbac.Permission{rbac.ReadLedger}, To: urls.Evidence.New("", "")}},
+		Unlisted: []kit.MenuItem{{Text: "pack.title", AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Evidence.New("", "")}},
 	}
 }
 
 // form is GET /console/evidence. Unless a link names the days, it proposes the last month.
-func (pg *Pages) form(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) form(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ledger", "pack.title", nil)
 	query := r.URL.Query()
 
@@ -74,7 +74,7 @@ type formData struct {
 }
 
 // start is POST /console/evidence.
-func (pg *Pages) start(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) start(w http.ResponseWriter, r *kit.Request) error {
 	order := api.AuditOrder{
 		Kind:         api.AuditEvidence,
 		From:         r.Fields.Get("from"),
@@ -124,7 +124,7 @@ type keyRow struct {
 func (taskData) Number(n uint64) string { return kit.Thousands(n) }
 
 // show is GET /console/evidence/{id}. While the task runs, the page asks for its progress every second.
-func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request) error {
 	id := r.PathValue("id")
 	task, err := pg.AuditTasks.Task(r.Session.Principal.Requester(), id)
 	known := err == nil && task.Order.Kind == api.AuditEvidence
@@ -177,7 +177,7 @@ func gapText(v *kit.View, gap api.EvidenceGap) string {
 }
 
 // download is GET /console/evidence/{id}/file.
-func (pg *Pages) download(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) download(w http.ResponseWriter, r *kit.Request) error {
 	id := r.PathValue("id")
 	task, file, err := pg.AuditTasks.File(r.Session.Principal.Requester(), id)
 	if err != nil { // The task's page says why.

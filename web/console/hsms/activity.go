@@ -12,14 +12,14 @@ import (
 // Activity keeps a few minutes of the HSMs' counters, for rates, latencies and charts. It is in memory only; longer history is in the
 // metrics. The zero value is ready to use.
 type Activity struct {
-	mu      sync.Mutex
-	members map[string][]sample // oldest first
+	mu   sync.Mutex
+	hsms map[string][]sample // oldest first
 }
 
 // sample is what an HSM had counted at a time.
 type sample struct {
 	at time.Time
-	hsmstore.MemberStats
+	hsmstore.HSMStats
 }
 
 const (
@@ -37,8 +37,8 @@ func (p *Activity) record(now time.Time, s hsmstore.Stats) {
 	defer p.mu.Unlock()
 
 	next := map[string][]sample{}
-	for _, m := range s.Members {
-		had := p.members[m.Name]
+	for _, m := range s.HSMs {
+		had := p.hsms[m.Name]
 		if n := len(had); n > 0 && (had[n-1].Count() > m.Count() || had[n-1].Failures > m.Failures || now.Before(had[n-1].at)) {
 			had = nil
 		}
@@ -48,16 +48,16 @@ func (p *Activity) record(now time.Time, s hsmstore.Stats) {
 		}
 
 		m.Signatures = nil
-		next[m.Name] = append(had[max(0, len(had)-chartSamples+1):len(had):len(had)], sample{now, m.MemberStats})
+		next[m.Name] = append(had[max(0, len(had)-chartSamples+1):len(had):len(had)], sample{now, m.HSMStats})
 	}
 
-	p.members = next
+	p.hsms = next
 }
 
-func (p *Activity) samples(member string) []sample {
+func (p *Activity) samples(hsm string) []sample {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.members[member]
+	return p.hsms[hsm]
 }
 
 // figures are the statistics of one HSM.
@@ -70,8 +70,8 @@ type figures struct {
 }
 
 // between is what an HSM did from one sample to another.
-func between(a, b sample) (rate float64, did hsmstore.MemberStats) {
-	did = b.After(&a.MemberStats)
+func between(a, b sample) (rate float64, did hsmstore.HSMStats) {
+	did = b.After(&a.HSMStats)
 	if d := b.at.Sub(a.at).Seconds(); d > 0 {
 		rate = float64(did.Count()) / d
 	}

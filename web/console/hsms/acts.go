@@ -13,13 +13,13 @@ import (
 	"chancery/web/console/urls"
 )
 
-// memberAct is an operation on an HSM. Its name appears in the URL.
-type memberAct string
+// hsmAct is an operation on an HSM. Its name appears in the URL.
+type hsmAct string
 
-func (a memberAct) dangerous() bool { return a == "drain" || a == "fence" || a == "remove" }
+func (a hsmAct) dangerous() bool { return a == "drain" || a == "fence" || a == "remove" }
 
 // The operations on HSMs, each with the states in which it makes sense.
-var memberActs = map[memberAct][]hsmstore.State{
+var hsmActs = map[hsmAct][]hsmstore.State{
 	"drain":      {hsmstore.Up, hsmstore.Starting, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive},
 	"fence":      {hsmstore.Up, hsmstore.Starting, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive},
 	"admit":      {hsmstore.Out, hsmstore.Fenced},
@@ -28,39 +28,39 @@ var memberActs = map[memberAct][]hsmstore.State{
 	"remove":     {hsmstore.Out, hsmstore.Fenced, hsmstore.Absent},
 }
 
-// memberActOrder is the order of the buttons.
-var memberActOrder = []memberAct{"drain", "admit", "activate", "deactivate", "fence", "remove"}
+// hsmActOrder is the order of the buttons.
+var hsmActOrder = []hsmAct{"drain", "admit", "activate", "deactivate", "fence", "remove"}
 
 // availableActs are the operations that make sense for an HSM now.
-func availableActs(m hsmstore.MemberStatus) (out []memberAct) {
-	for _, a := range memberActOrder {
+func availableActs(m hsmstore.HSMStatus) (out []hsmAct) {
+	for _, a := range hsmActOrder {
 		if a == "deactivate" && m.Role != hsmstore.RoleOffline {
 			continue
 		}
-		if slices.Contains(memberActs[a], m.State) {
+		if slices.Contains(hsmActs[a], m.State) {
 			out = append(out, a)
 		}
 	}
 	return out
 }
 
-// findMember finds the HSM that the path names.
-func (pg *Pages) findMember(r *kit.Request) (hsmstore.MemberStatus, error) {
-	for _, m := range pg.Cluster.Members() {
+// findHSM finds the HSM that the path names.
+func (pg *Handlers) findHSM(r *kit.Request) (hsmstore.HSMStatus, error) {
+	for _, m := range pg.Cluster.HSMs() {
 		if m.Name == r.PathValue("name") {
 			return m, nil
 		}
 	}
-	return hsmstore.MemberStatus{}, kit.Failure{Status: http.StatusNotFound, Text: "error.noMember"}
+	return hsmstore.HSMStatus{}, kit.Failure{Status: http.StatusNotFound, Text: "error.noMember"}
 }
 
-// memberActForm is the page that confirms an operation. Removing an HSM drafts a request; the other operations take effect at once.
-func (pg *Pages) memberActForm(act memberAct) kit.Form {
+// hsmActForm is the page that confirms an operation. Removing an HSM drafts a request; the other operations take effect at once.
+func (pg *Handlers) hsmActForm(act hsmAct) kit.Form {
 	reason := kit.Input{Name: "reason", Label: "revoke.reason", Required: true, MaxLength: 400}
 	form := kit.Form{
 		Path: "/console/hsm/{name}/" + string(act), Permission: rbac.ManageHSM, StepUp: true, Page: "hsm",
 		Title: string(act) + "-member.title", Explanation: string(act) + "-member.means", Danger: act.dangerous(),
-		Inputs: []kit.Input{reason}, Submit: pg.memberAct(act),
+		Inputs: []kit.Input{reason}, Submit: pg.hsmAct(act),
 	}
 
 	switch act {
@@ -73,16 +73,16 @@ func (pg *Pages) memberActForm(act memberAct) kit.Form {
 	case "remove":
 		form.Permission = rbac.Propose
 		form.StepUp = false
-		form.Submit = pg.removeMember
+		form.Submit = pg.removeHSM
 	}
 
 	form.Prepare = func(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-		m, err := pg.findMember(r)
+		m, err := pg.findHSM(r)
 		if err != nil {
 			return err
 		}
 
-		page.Parent = urls.Members.Show(m.Name)
+		page.Parent = urls.HSMs.Show(m.Name)
 		if !slices.Contains(availableActs(m), act) {
 			page.Redirect = page.Parent
 			return nil
@@ -96,10 +96,10 @@ func (pg *Pages) memberActForm(act memberAct) kit.Form {
 	return form
 }
 
-// memberAct is POST /console/hsm/{name}/{act}.
-func (pg *Pages) memberAct(act memberAct) kit.Handler {
+// hsmAct is POST /console/hsm/{name}/{act}.
+func (pg *Handlers) hsmAct(act hsmAct) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		m, err := pg.findMember(r)
+		m, err := pg.findHSM(r)
 		if err != nil {
 			return err
 		}
@@ -136,26 +136,26 @@ func (pg *Pages) memberAct(act memberAct) kit.Handler {
 		r.Site.Refresh() // open pages need not wait for the next poll
 		r.Site.Log.Info("HSM member changed at the console",
 			"id", r.ID, "member", m.Name, "act", act, "by", r.Session.Principal.Requester(), "remote", r.Addr())
-		return kit.Redirect(w, urls.Members.Show(m.Name))
+		return kit.Redirect(w, urls.HSMs.Show(m.Name))
 	}
 }
 
-// removeMember is POST /console/hsm/{name}/remove: it drafts the proposal.
-func (pg *Pages) removeMember(w http.ResponseWriter, r *kit.Request) error {
-	m, err := pg.findMember(r)
+// removeHSM is POST /console/hsm/{name}/remove: it drafts the proposal.
+func (pg *Handlers) removeHSM(w http.ResponseWriter, r *kit.Request) error {
+	m, err := pg.findHSM(r)
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "hsm", admin.RemoveMember, admin.RemoveParameters{Name: m.Name, Serial: m.Serial})
+	return pg.Drafts.Show(w, r, "hsm", admin.RemoveHSM, admin.RemoveParameters{Name: m.Name, Serial: m.Serial})
 }
 
 // verifyKeys is POST /console/hsm/verify: every key is checked on every HSM.
-func (pg *Pages) verifyKeys(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) verifyKeys(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 	if _, err := pg.Drift.Verify(ctx); err != nil {
 		return kit.ClusterFailure(err)
 	}
 	r.Site.Refresh()
-	return kit.Redirect(w, urls.Members.List())
+	return kit.Redirect(w, urls.HSMs.List())
 }

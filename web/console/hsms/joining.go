@@ -34,17 +34,17 @@ type diagnosisData struct {
 	Join      urls.Path
 }
 
-func (pg *Pages) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagnosisData {
+func (pg *Handlers) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagnosisData {
 	out := diagnosisData{
 		Name:  kit.Untrusted(name),
 		State: v.Badge("ok", "doctor.well"),
-		Again: urls.Members.Doctor(name),
-		Join:  urls.Members.Join(name),
+		Again: urls.HSMs.Doctor(name),
+		Join:  urls.HSMs.Join(name),
 	}
 	if !d.OK {
 		out.State = v.Badge("bad", "doctor.trouble")
 	}
-	out.Candidate = !slices.ContainsFunc(pg.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == name })
+	out.Candidate = !slices.ContainsFunc(pg.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == name })
 
 	for _, s := range d.Steps {
 		row := stepRow{
@@ -83,7 +83,7 @@ func stepName(v *kit.View, name string) string {
 }
 
 // candidates is GET /console/hsm/add: the tokens that could join.
-func (pg *Pages) candidates(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) candidates(w http.ResponseWriter, r *kit.Request) error {
 	names, err := pg.Tokens.Candidates(r.Context())
 	if err != nil {
 		return kit.ClusterFailure(err)
@@ -101,14 +101,14 @@ type joinData struct {
 }
 
 // joinPage is GET /console/hsm/{name}/join.
-func (pg *Pages) joinPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) joinPage(w http.ResponseWriter, r *kit.Request) error {
 	p, err := pg.Tokens.Candidate(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
 
 	v := r.View("hsm", "join.title", nil)
-	d := joinData{Name: kit.Untrusted(p.Name), To: urls.Members.Join(p.Name)}
+	d := joinData{Name: kit.Untrusted(p.Name), To: urls.HSMs.Join(p.Name)}
 	for _, f := range []struct{ label, text string }{
 		{"parameter.serial", p.Serial}, {"hsm.token", p.Label}, {"hsm.model", p.Manufacturer + " " + p.Model + ", " + p.Firmware},
 		{"join.module", p.Module}, {"join.replication", p.Replication}, {"hsm.role", p.Role},
@@ -124,16 +124,16 @@ func (pg *Pages) joinPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // join is POST /console/hsm/{name}/join: it drafts the request, about the token that is there now.
-func (pg *Pages) join(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) join(w http.ResponseWriter, r *kit.Request) error {
 	p, err := pg.Tokens.Candidate(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
-	return pg.Drafts.Show(w, r, "hsm", admin.AddMember, p)
+	return pg.Drafts.Show(w, r, "hsm", admin.AddHSM, p)
 }
 
 // doctor is POST /console/hsm/{name}/doctor.
-func (pg *Pages) doctor(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) doctor(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 	name := r.PathValue("name")

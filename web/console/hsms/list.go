@@ -16,8 +16,8 @@ import (
 	"chancery/web/console/urls"
 )
 
-// memberCard is an HSM with what it does.
-type memberCard struct {
+// hsmCard is an HSM with what it does.
+type hsmCard struct {
 	Row
 	To       urls.Path
 	Standing string
@@ -30,26 +30,26 @@ type memberCard struct {
 	figures
 }
 
-// memberCards are all HSMs, and whether their tokens hold the same keys.
-func (pg *Pages) memberCards(v *kit.View) []memberCard {
-	members, keys := pg.Cluster.Members(), pg.Cluster.Keys()
+// hsmCards are all HSMs, and whether their tokens hold the same keys.
+func (pg *Handlers) hsmCards(v *kit.View) []hsmCard {
+	hsms, keys := pg.Cluster.HSMs(), pg.Cluster.Keys()
 	drift, checked := pg.Drift.LastDrift()
 	sets, usual := map[string][32]byte{}, [32]byte{}
 	count := map[[32]byte]int{}
-	for _, m := range members {
+	for _, m := range hsms {
 		_, sets[m.Name] = m.KeySet(keys)
 		if count[sets[m.Name]]++; count[sets[m.Name]] > count[usual] {
 			usual = sets[m.Name]
 		}
 	}
 
-	var out []memberCard
-	for i, row := range Rows(v, members, keys) {
-		m := members[i]
+	var out []hsmCard
+	for i, row := range Rows(v, hsms, keys) {
+		m := hsms[i]
 		set := sets[m.Name]
-		card := memberCard{
+		card := hsmCard{
 			Row:      row,
-			To:       urls.Members.Show(m.Name),
+			To:       urls.HSMs.Show(m.Name),
 			Standing: v.Label("standing.", cmp.Or(string(m.Standing), string(hsmstore.StandingActive))),
 			Model:    kit.Untrusted(m.Model),
 			Sessions: m.Sessions,
@@ -65,7 +65,7 @@ func (pg *Pages) memberCards(v *kit.View) []memberCard {
 
 		findings := 0
 		for _, f := range drift.Findings {
-			if f.Member == m.Name {
+			if f.HSM == m.Name {
 				findings++
 			}
 		}
@@ -97,9 +97,9 @@ type driftData struct {
 	Findings []findingRow
 }
 
-type findingRow struct{ Kind, Key, Member, Detail, Cure kit.Untrusted }
+type findingRow struct{ Kind, Key, HSM, Detail, Remedy kit.Untrusted }
 
-func (pg *Pages) driftData(v *kit.View) driftData {
+func (pg *Handlers) driftData(v *kit.View) driftData {
 	d, ok := pg.Drift.LastDrift()
 	if !ok {
 		return driftData{State: v.Badge("idle", "set.unchecked")}
@@ -115,7 +115,7 @@ func (pg *Pages) driftData(v *kit.View) driftData {
 	}
 	for _, f := range d.Findings {
 		out.Findings = append(out.Findings, findingRow{kit.Untrusted(v.Label("drift.", string(f.Kind))), kit.Untrusted(f.Key),
-			kit.Untrusted(f.Member), kit.Untrusted(f.Detail), kit.Untrusted(v.Advice(rbac.ManageHSM, f.Cure))})
+			kit.Untrusted(f.HSM), kit.Untrusted(f.Detail), kit.Untrusted(v.Advice(rbac.ManageHSM, f.Remedy))})
 	}
 
 	return out
@@ -123,17 +123,17 @@ func (pg *Pages) driftData(v *kit.View) driftData {
 
 // waitingRow is a ceremony that is waiting for a quorum.
 type waitingRow struct {
-	Member  kit.Untrusted
+	HSM     kit.Untrusted
 	Reason  kit.Untrusted
 	Expires kit.Timestamp
 	Text    string
 	Lines   []kit.Snippet // for each officer whose share is missing
 }
 
-func (pg *Pages) waitingCeremonies(v *kit.View) (out []waitingRow) {
+func (pg *Handlers) waitingCeremonies(v *kit.View) (out []waitingRow) {
 	for _, one := range pg.Custody.Collecting() {
 		row := waitingRow{
-			Member:  kit.Untrusted(one.Member),
+			HSM:     kit.Untrusted(one.HSM),
 			Reason:  kit.Untrusted(one.Reason),
 			Expires: v.Timestamp(one.Expires),
 			Text:    v.Lang.Text("ceremony.device"),
@@ -146,9 +146,9 @@ func (pg *Pages) waitingCeremonies(v *kit.View) (out []waitingRow) {
 			}
 
 			row.Text = v.Lang.Text("ceremony.shares", len(one.Have), needed)
-			for _, o := range v.Session.Roster.ShareHolders() {
+			for _, o := range v.Session.UserList.ShareHolders() {
 				if !slices.Contains(one.Have, o.Name) {
-					row.Lines = append(row.Lines, v.Site.Shell.AsOfficer("hsm share "+kit.ShellQuote(one.Member), o.Name))
+					row.Lines = append(row.Lines, v.Site.Shell.AsOfficer("hsm share "+kit.ShellQuote(one.HSM), o.Name))
 				}
 			}
 		}
@@ -161,22 +161,22 @@ func (pg *Pages) waitingCeremonies(v *kit.View) (out []waitingRow) {
 
 // clusterData is what the page of all HSMs shows.
 type clusterData struct {
-	Members []memberCard
+	HSMs    []hsmCard
 	Drift   driftData
 	Waiting []waitingRow
 }
 
 // list is GET /console/hsm.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error { return pg.showMembers(w, r, "") }
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error { return pg.showHSMs(w, r, "") }
 
 // listLive is GET /console/hsm/live, which the page asks for automatically.
-func (pg *Pages) listLive(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showMembers(w, r, "live")
+func (pg *Handlers) listLive(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showHSMs(w, r, "live")
 }
 
-func (pg *Pages) showMembers(w http.ResponseWriter, r *kit.Request, block string) error {
+func (pg *Handlers) showHSMs(w http.ResponseWriter, r *kit.Request, block string) error {
 	v := r.View("hsm", "hsm.title", nil)
-	v.Data = clusterData{pg.memberCards(v), pg.driftData(v), pg.waitingCeremonies(v)}
+	v.Data = clusterData{pg.hsmCards(v), pg.driftData(v), pg.waitingCeremonies(v)}
 	return Bundle.ShowBlock(w, http.StatusOK, "hsm", block, v)
 }
 
@@ -186,7 +186,7 @@ type Row struct {
 	State       kit.Badge
 	Since       kit.Timestamp
 	Err         kit.Untrusted
-	Cure        kit.Verbatim
+	Remedy      kit.Verbatim
 	Label       kit.Untrusted
 	Serial      kit.Untrusted
 	Starts      string
@@ -199,8 +199,8 @@ type Row struct {
 	Held        int // the keys that the HSM holds
 }
 
-// memberTones says how an HSM's state looks; what is not known looks bad.
-var memberTones = map[hsmstore.State]string{
+// hsmTones says how an HSM's state looks; what is not known looks bad.
+var hsmTones = map[hsmstore.State]string{
 	hsmstore.Up:       "ok",
 	hsmstore.Starting: "idle",
 	hsmstore.Suspect:  "warn",
@@ -213,14 +213,14 @@ var memberTones = map[hsmstore.State]string{
 }
 
 // Rows describes HSMs, with the number of keys that each holds.
-func Rows(v *kit.View, members []hsmstore.MemberStatus, keys []hsmstore.KeyInfo) []Row {
+func Rows(v *kit.View, hsms []hsmstore.HSMStatus, keys []hsmstore.KeyInfo) []Row {
 	var out []Row
-	for _, m := range members {
+	for _, m := range hsms {
 		row := Row{
 			Name:        kit.Untrusted(m.Name),
-			State:       memberState(v, m.State),
+			State:       hsmState(v, m.State),
 			Since:       v.Timestamp(m.Since),
-			Cure:        v.Advice(rbac.ManageHSM, m.Cure),
+			Remedy:      v.Advice(rbac.ManageHSM, m.Remedy),
 			Label:       kit.Untrusted(m.Label),
 			Serial:      kit.Untrusted(m.Serial),
 			Starts:      kit.Thousands(m.Starts),
@@ -250,8 +250,8 @@ func Rows(v *kit.View, members []hsmstore.MemberStatus, keys []hsmstore.KeyInfo)
 	return out
 }
 
-func memberState(v *kit.View, s hsmstore.State) kit.Badge {
-	tone, ok := memberTones[s]
+func hsmState(v *kit.View, s hsmstore.State) kit.Badge {
+	tone, ok := hsmTones[s]
 	if !ok {
 		return kit.Badge{Tone: "bad", Icon: "bad", Text: kit.Sanitize(string(s), 20)}
 	}
@@ -260,10 +260,10 @@ func memberState(v *kit.View, s hsmstore.State) kit.Badge {
 
 // pollCluster samples the HSMs' counters and returns the state of the topic: the state of each HSM, and the time as long as there is
 // anything on a chart.
-func (pg *Pages) pollCluster(now time.Time) string {
+func (pg *Handlers) pollCluster(now time.Time) string {
 	pg.Activity.record(now, pg.Cluster.Stats())
 	var b strings.Builder
-	for _, m := range pg.Cluster.Members() {
+	for _, m := range pg.Cluster.HSMs() {
 		fmt.Fprintln(&b, m.Name, m.State, m.Standing, m.Since.UnixNano(), m.Starts, m.Err, m.Sessions, len(m.Bad), m.Until)
 		if all := pg.Activity.samples(m.Name); len(all) > 0 &&
 			all[0].Count()+all[0].Failures != all[len(all)-1].Count()+all[len(all)-1].Failures {
@@ -279,13 +279,13 @@ func (pg *Pages) pollCluster(now time.Time) string {
 }
 
 // findByName finds HSMs for Ctrl-K.
-func (pg *Pages) findByName(_ context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+func (pg *Handlers) findByName(_ context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.MayOn(rbac.ReadHSM, rbac.Resource{}) {
 		return nil, nil
 	}
-	for _, m := range pg.Cluster.Members() {
+	for _, m := range pg.Cluster.HSMs() {
 		if kit.Matches(m.Name, q) {
-			out = append(out, v.Hit("col.member", m.Name, urls.Members.Show(m.Name)))
+			out = append(out, v.Hit("col.member", m.Name, urls.HSMs.Show(m.Name)))
 		}
 	}
 	return out, nil

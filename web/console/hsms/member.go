@@ -11,8 +11,8 @@ import (
 	"chancery/web/console/urls"
 )
 
-// memberKey is a key as one HSM has it.
-type memberKey struct {
+// hsmKey is a key as one HSM has it.
+type hsmKey struct {
 	Name    kit.Untrusted
 	To      urls.Path
 	Purpose string
@@ -20,39 +20,39 @@ type memberKey struct {
 	Why     kit.Untrusted
 }
 
-// memberData is what the page of one HSM shows.
-type memberData struct {
-	memberCard
+// hsmData is what the page of one HSM shows.
+type hsmData struct {
+	hsmCard
 	ID      string // its name, for URLs
 	Acts    []kit.ActionLink
 	Device  []kit.Untrusted // its profile, a fact a line
-	Holds   []memberKey
+	Holds   []hsmKey
 	History []auditlog.Row
 	More    urls.Path // all entries about it
 }
 
-// memberPage is GET /console/hsm/{name}.
-func (pg *Pages) memberPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showMember(w, r, "")
+// hsmPage is GET /console/hsm/{name}.
+func (pg *Handlers) hsmPage(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showHSM(w, r, "")
 }
 
-// memberLive is GET /console/hsm/{name}/live.
-func (pg *Pages) memberLive(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showMember(w, r, "live")
+// hsmLive is GET /console/hsm/{name}/live.
+func (pg *Handlers) hsmLive(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showHSM(w, r, "live")
 }
 
-func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string) error {
-	m, err := pg.findMember(r)
+func (pg *Handlers) showHSM(w http.ResponseWriter, r *kit.Request, block string) error {
+	m, err := pg.findHSM(r)
 	if err != nil {
 		return err
 	}
 
 	v := r.View("hsm", "member.title", nil)
 	v.Title = kit.Sanitize(m.Name, 64)
-	d := memberData{ID: m.Name, More: urls.Ledger.Find(urls.LedgerFilter{Member: m.Name})}
-	for _, card := range pg.memberCards(v) {
+	d := hsmData{ID: m.Name, More: urls.Ledger.Find(urls.LedgerFilter{HSM: m.Name})}
+	for _, card := range pg.hsmCards(v) {
 		if string(card.Name) == m.Name {
-			d.memberCard = card
+			d.hsmCard = card
 		}
 	}
 
@@ -72,7 +72,7 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 		if v.MayOn(may, rbac.Resource{}) {
 			d.Acts = append(d.Acts, kit.ActionLink{
 				Text:   v.Lang.Text(string(a) + "-member.button"),
-				To:     urls.Members.Act(string(a), m.Name),
+				To:     urls.HSMs.Act(string(a), m.Name),
 				Danger: a.dangerous(),
 			})
 		}
@@ -80,7 +80,7 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 
 	for _, k := range pg.Cluster.Keys() {
 		if slices.Contains(k.Members, m.Name) && v.MayOn(rbac.ReadKeys, rbac.Resource{Key: k.Name}) {
-			row := memberKey{
+			row := hsmKey{
 				Name:    kit.Untrusted(k.Name),
 				To:      urls.Keys.Show(k.Name),
 				Purpose: v.Label("purpose.", k.Purpose.String()),
@@ -97,8 +97,8 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 		}
 	}
 
-	if v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
-		if d.History, err = pg.Ledger.History(r.Context(), v, audit.Filter{Member: m.Name}); err != nil {
+	if v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
+		if d.History, err = pg.Ledger.History(r.Context(), v, audit.Filter{HSM: m.Name}); err != nil {
 			return err
 		}
 	}

@@ -20,8 +20,8 @@ var files embed.FS
 // Bundle has the templates and texts of this folder, some of which other handlers use.
 var Bundle = kit.NewBundle(files, auditlog.Bundle)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Activity *Activity // recorded here
 	Ledger   *auditlog.Reader
@@ -29,7 +29,7 @@ type Pages struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
@@ -37,23 +37,23 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/hsm/live", Permission: rbac.ReadHSM, Polled: true, Get: pg.listLive},
 			{Path: "/console/hsm/verify", Permission: rbac.ManageHSM, Post: pg.verifyKeys},
 			{Path: "/console/hsm/add", Permission: rbac.ManageHSM, Get: pg.candidates},
-			{Path: "/console/hsm/{name}", Permission: rbac.ReadHSM, Get: pg.memberPage},
-			{Path: "/console/hsm/{name}/live", Permission: rbac.ReadHSM, Polled: true, Get: pg.memberLive},
+			{Path: "/console/hsm/{name}", Permission: rbac.ReadHSM, Get: pg.hsmPage},
+			{Path: "/console/hsm/{name}/live", Permission: rbac.ReadHSM, Polled: true, Get: pg.hsmLive},
 			{Path: "/console/hsm/{name}/doctor", Permission: rbac.ManageHSM, Post: pg.doctor},
 			{
 				Path: "/console/hsm/{name}/join", Permission: rbac.ManageHSM,
 				Get: kit.AlsoRequire(rbac.Propose, pg.joinPage), Post: kit.AlsoRequire(rbac.Propose, pg.join), Fields: []string{"reason"},
 			},
-			pg.memberActForm("remove").Route(),
-			pg.memberActForm("drain").Route(),
-			pg.memberActForm("fence").Route(),
-			pg.memberActForm("admit").Route(),
-			pg.memberActForm("activate").Route(),
-			pg.memberActForm("deactivate").Route(),
+			pg.hsmActForm("remove").Route(),
+			pg.hsmActForm("drain").Route(),
+			pg.hsmActForm("fence").Route(),
+			pg.hsmActForm("admit").Route(),
+			pg.hsmActForm("activate").Route(),
+			pg.hsmActForm("deactivate").Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page: "hsm", Text: "nav.hsm", Icon: "hsm", Shortcut: "m",
-			AnyOf: []rbac.Permission{rbac.ReadHSM}, To: urls.Members.List(),
+			AnyOf: []rbac.Permission{rbac.ReadHSM}, To: urls.HSMs.List(),
 		}},
 		Topics:     []kit.Topic{{Name: "hsm", Permission: rbac.ReadHSM, State: pg.pollCluster}},
 		FindByName: pg.findByName,

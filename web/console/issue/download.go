@@ -47,7 +47,7 @@ type downloadData struct {
 }
 
 // downloadPage is GET /console/certificates/{serial}/download.
-func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 	c, x, err := pg.pathCertificate(r)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // keySaved is POST /console/certificates/new/saved: script reports that the user has the key in a file.
-func (pg *Pages) keySaved(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) keySaved(w http.ResponseWriter, r *kit.Request) error {
 	key, err := hex.DecodeString(r.Fields.Get("key"))
 	if err != nil {
 		return kit.ErrBadForm
@@ -105,7 +105,7 @@ type requestData struct {
 
 // requestPage is GET /console/certificate-requests/{id}, for the requester, who need not be allowed to read approvals. It leads
 // to the download once the certificate is issued.
-func (pg *Pages) requestPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) requestPage(w http.ResponseWriter, r *kit.Request) error {
 	if !urls.IsID(r.PathValue("id")) {
 		return kit.ErrNotFound
 	}

@@ -60,9 +60,9 @@ type fixture struct {
 	ra.Inventory      // only Certificate is called
 	ra.Revoker        // only Revoke is called
 
-	t       *testing.T
-	handler http.Handler
-	roster  quorum.Roster
+	t        *testing.T
+	handler  http.Handler
+	userList quorum.UserList
 
 	request   *admin.Approval
 	revokeErr error
@@ -76,20 +76,20 @@ func newFixture(t *testing.T) *fixture {
 	t.Parallel()
 
 	roles := []rbac.Assignment{{Role: rbac.RegistrationOfficer, Issuer: "issuing"}}
-	f := &fixture{t: t, roster: quorum.Roster{Version: 1, Officers: []quorum.Officer{{Name: "dan", Roles: roles}}}}
-	rosters := func(context.Context) (admin.History, error) { return admin.History{Base: f.roster}, nil }
-	pages := &issue.Pages{
+	f := &fixture{t: t, userList: quorum.UserList{Version: 1, Officers: []quorum.Officer{{Name: "dan", Roles: roles}}}}
+	userLists := func(context.Context) (admin.History, error) { return admin.History{Base: f.userList}, nil }
+	pages := &issue.Handlers{
 		RA: &ra.Service{
-			Registry: f, Authority: f, Inventory: f, Revoker: f, Board: f,
-			Lists: struct{ ra.Lists }{}, Archive: struct{ ra.Archive }{}, Recalls: fakeprograms.Recalls{},
+			Registry: f, Authority: f, Inventory: f, Revoker: f, Approvals: f,
+			Lists: struct{ ra.Lists }{}, Archive: struct{ ra.Archive }{}, Compromises: fakeprograms.Compromises{},
 		},
 		Registry: f,
 		Catalog:  &catalog.Catalog{Storage: f, Describe: func([]ca.StoredCertificate) []*ca.Certificate { return nil }, Write: f.Write},
-		Drafts:   &approvals.Drafts{Board: f, Acts: f},
+		Drafts:   &approvals.Drafts{Approvals: f, Acts: f},
 	}
 
 	config := console.Config{
-		Sessions: &kit.Sessions{Store: f, Rosters: rosters}, PublicURL: "https://ca.example", Log: slog.New(slog.DiscardHandler),
+		Sessions: &kit.Sessions{Store: f, UserLists: userLists}, PublicURL: "https://ca.example", Log: slog.New(slog.DiscardHandler),
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Describer: requests.NewDescriber(requests.Sources{}),
 	}
 	f.handler = must(console.New(config, pages)).Handler()
@@ -97,15 +97,15 @@ func newFixture(t *testing.T) *fixture {
 }
 
 func (f *fixture) Session(context.Context, sessions.ID) (sessions.Session, error) {
-	entry, err := sessions.EntryDigest(f.roster, f.roster.Officers[0])
+	entry, err := sessions.EntryDigest(f.userList, f.userList.Officers[0])
 	now := time.Now()
 	return sessions.Session{
 		Kind: sessions.Officer, Subject: "dan", Entry: entry, Created: now, Seen: now, Authenticated: now, Form: "token",
 	}, err
 }
 
-func (f *fixture) Write(_ context.Context, projections ...audit.Projection) error {
-	for _, p := range projections {
+func (f *fixture) Write(_ context.Context, rowChanges ...audit.RowChange) error {
+	for _, p := range rowChanges {
 		f.keys = append(f.keys, p.(catalog.PutBrowserKey))
 	}
 	return nil

@@ -169,7 +169,7 @@ type formData struct {
 }
 
 // newForm fills the form; earlier is nil for a new certificate.
-func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues, earlier *ca.Certificate) (formData, error) {
+func (pg *Handlers) newForm(r *kit.Request, v *kit.View, m mode, values formValues, earlier *ca.Certificate) (formData, error) {
 	d := formData{formValues: values, Mode: m, To: urls.Issue.New(), Once: rand.Text()}
 	if earlier != nil {
 		d.To = urls.Certificates.Change(string(m), earlier.Serial)
@@ -241,7 +241,7 @@ func mayRevoke(r *kit.Request, c *ca.Certificate) bool {
 }
 
 // formPage is GET /console/certificates/new, and renew and reissue of a certificate.
-func (pg *Pages) formPage(m mode) kit.Handler {
+func (pg *Handlers) formPage(m mode) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		if m == modeNew {
 			return pg.showForm(w, r, m, formValues{Profile: "tls-server"}, nil, "")
@@ -261,7 +261,7 @@ func (pg *Pages) formPage(m mode) kit.Handler {
 
 // chosenLifetime returns the lifetime of a certificate that is shorter than its profile's, so that a renewal does not lengthen it
 // unnoticed. For any other it returns "".
-func (pg *Pages) chosenLifetime(ctx context.Context, c *ca.Certificate) (string, error) {
+func (pg *Handlers) chosenLifetime(ctx context.Context, c *ca.Certificate) (string, error) {
 	profiles, err := pg.Registry.Profiles(ctx)
 	if err != nil {
 		return "", err
@@ -285,7 +285,7 @@ func (pg *Pages) chosenLifetime(ctx context.Context, c *ca.Certificate) (string,
 	return period.Duration(min(lifetime, profiles[at].Validity.Std())).String(), nil
 }
 
-func (pg *Pages) showForm(
+func (pg *Handlers) showForm(
 	w http.ResponseWriter, r *kit.Request, m mode, values formValues, earlier *ca.Certificate, problem string,
 ) error {
 	if strings.Contains(values.CSR, "PRIVATE KEY") { // pasted by mistake, and not to be sent back

@@ -27,7 +27,7 @@ import (
 
 // requestInfo is POST /console/certificates/new/info: the bytes that the browser's new key must sign. If the names are wrong
 // there are none; script then submits the form, whose answer says why.
-func (pg *Pages) requestInfo(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) requestInfo(w http.ResponseWriter, r *kit.Request) error {
 	spki, err := base64.StdEncoding.DecodeString(r.Fields.Get("spki"))
 	if err != nil {
 		return kit.ErrBadForm
@@ -70,7 +70,7 @@ func readRequest(r *kit.Request, values formValues) ([]byte, error) {
 }
 
 // issue is POST of the form's paths. A refusal shows the form again, as it was filled in.
-func (pg *Pages) issue(m mode) kit.Handler {
+func (pg *Handlers) issue(m mode) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) (err error) {
 		var earlier *ca.Certificate
 		if m != modeNew {
@@ -94,7 +94,7 @@ func (pg *Pages) issue(m mode) kit.Handler {
 }
 
 // issueOrAsk issues the certificate, or shows the request to the officers if its profile needs their approval.
-func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formValues, earlier *ca.Certificate) error {
+func (pg *Handlers) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formValues, earlier *ca.Certificate) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -148,7 +148,7 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 }
 
 // newOrder refuses what the user may not ask for. If officers must approve, it also returns the draft of the request to them.
-func (pg *Pages) newOrder(ctx context.Context, r *kit.Request, asked ca.Request) (*ra.Order, *admin.IssueParameters, error) {
+func (pg *Handlers) newOrder(ctx context.Context, r *kit.Request, asked ca.Request) (*ra.Order, *admin.IssueParameters, error) {
 	order, err := pg.RA.NewOrder(ctx, r.Caller(), asked.Profile, asked.Issuer)
 	if err != nil {
 		return nil, nil, err
@@ -173,17 +173,17 @@ func keyOfRequest(der []byte) [32]byte {
 }
 
 // noteKey records that a browser has generated a key, or that its user has saved it.
-func (pg *Pages) noteKey(ctx context.Context, r *kit.Request, key [32]byte, saved bool) error {
+func (pg *Handlers) noteKey(ctx context.Context, r *kit.Request, key [32]byte, saved bool) error {
 	by := catalog.Author{By: r.Session.Principal.Requester(), At: r.Site.Now()}
 	return pg.Catalog.Write(ctx, catalog.PutBrowserKey{SPKI: key, Author: by, Settled: saved})
 }
 
-func (pg *Pages) drafts() *approvals.Drafts {
+func (pg *Handlers) drafts() *approvals.Drafts {
 	return pg.Drafts.SubmittedTo(urls.Approvals.Submit(admin.IssueCertificate))
 }
 
 // submit is POST /console/certificates/new/ask. The parameters come back from the browser, so they are checked again.
-func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 	if r.Fields.Get("action") != admin.IssueCertificate {
 		return kit.ErrBadForm
 	}

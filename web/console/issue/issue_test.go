@@ -36,7 +36,7 @@ func TestFormOffersOnlyWhatTheUserMayIssue(t *testing.T) {
 
 func TestFormOffersRootsThatWereTakenOver(t *testing.T) {
 	f := newFixture(t)
-	f.roster.Officers[0].Roles = []rbac.Assignment{{Role: rbac.RegistrationOfficer}}
+	f.userList.Officers[0].Roles = []rbac.Assignment{{Role: rbac.RegistrationOfficer}}
 	for _, path := range []string{newPath, renewPath} {
 		f.get(path).has(200, `value="old"`, `data-issuers="issuing old"`, `id="issue"`).lacks(`value="root"`)
 	}

@@ -28,8 +28,8 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, certificates.Bundle)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	Registry services.Registry
 	RA       *ra.Service
 	Catalog  *catalog.Catalog
@@ -37,7 +37,7 @@ type Pages struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	const may = rbac.IssueCertificates
 	fields := []string{
 		"once", "profile", "issuer", "names", "subject", "key_type", "csr", "generated", "spki", "revoke", "reason",
@@ -82,7 +82,7 @@ func (pg *Pages) Table() kit.Table {
 }
 
 // pathCertificate finds the end-entity certificate that the path names, if the user may issue another with its issuer and profile.
-func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certificate, error) {
+func (pg *Handlers) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certificate, error) {
 	none := kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	if !urls.IsSerial(r.PathValue("serial")) {
 		return nil, nil, none

@@ -47,7 +47,7 @@ type rules struct {
 	encryption kms.Policy
 }
 
-func (pg *Pages) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
+func (pg *Handlers) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
 	set, err := pg.Keys.Policies.InForce(ctx)
 	if err != nil {
 		return r, err
@@ -70,7 +70,7 @@ func (pg *Pages) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
 }
 
 // signLines returns the command that signs with a key, if it signs files.
-func (pg *Pages) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]kit.Snippet, error) {
+func (pg *Handlers) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]kit.Snippet, error) {
 	if !signsFiles(k) || k.Is(audit.PurposeDigest) || k.State != keys.Usable {
 		return nil, nil
 	}
@@ -91,7 +91,7 @@ func (pg *Pages) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]kit.
 	return []kit.Snippet{v.Site.Shell.SignClient(line)}, nil
 }
 
-func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
+func (pg *Handlers) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	d := accessData{head: h}
 	if !signsFiles(k) && !k.Encrypts() {
 		d.Indirect = v.Lang.Text("access.server")
@@ -132,7 +132,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	for _, p := range principals {
 		row := holderRow{Name: v.Requester(p.Requester()), Kind: v.Lang.Text("access.person"), Ends: v.Timestamp(p.Expires)}
 		switch p.Kind {
-		case admin.ByMachine:
+		case admin.ByServiceAccount:
 			row.Kind = v.Lang.Text("access.account")
 		case admin.ByLogin:
 			row.Kind = v.Lang.Text("access.login")
@@ -146,10 +146,10 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 }
 
 // principals returns the users, the working service accounts and the roles of logins that the user may see.
-func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Principal, partial bool, err error) {
-	people, accounts := v.MayOn(rbac.ReadOfficers, rbac.Resource{}), v.MayOn(rbac.ReadMachines, rbac.Resource{})
-	if people {
-		history, err := pg.Board.Rosters(ctx)
+func (pg *Handlers) principals(ctx context.Context, v *kit.View) (all []admin.Principal, partial bool, err error) {
+	users, accounts := v.MayOn(rbac.ReadOfficers, rbac.Resource{}), v.MayOn(rbac.ReadServiceAccounts, rbac.Resource{})
+	if users {
+		history, err := pg.Approvals.UserLists(ctx)
 		if err != nil {
 			return nil, false, err
 		}
@@ -159,15 +159,15 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 	}
 
 	if accounts {
-		machines, err := pg.Machines.List(ctx)
+		serviceAccounts, err := pg.ServiceAccounts.List(ctx)
 		if err != nil {
 			return nil, false, err
 		}
 
-		for _, m := range machines {
+		for _, m := range serviceAccounts {
 			if m.IsCurrent(v.Now) {
 				all = append(all, admin.Principal{
-					Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner, Assignments: m.Roles, Expires: m.Expires,
+					Kind: admin.ByServiceAccount, Name: m.Name, Owner: m.Owner, Assignments: m.Roles, Expires: m.Expires,
 				})
 			}
 		}
@@ -182,7 +182,7 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 		all = append(all, loginRoles(set)...)
 	}
 
-	return all, !people || !accounts || !logins, nil
+	return all, !users || !accounts || !logins, nil
 }
 
 // loginRoles returns one principal for each role of a login, with * in place of the pod or job.
@@ -209,8 +209,8 @@ func (r rules) uses(v *kit.View, k keys.Key, p admin.Principal) (out []kit.Badge
 	}
 
 	add(signsFiles(k), rbac.SignDocuments, "sign", r.signing.AdmitsSome(p.Requester()))
-	add(k.Is(audit.PurposeSealing), rbac.SealData, "encrypt", r.encryption.Lists(p.Requester(), kms.ActionSeal, v.Site.Dev))
-	add(k.Encrypts(), rbac.OpenData, "decrypt", r.encryption.Lists(p.Requester(), kms.ActionOpen, v.Site.Dev))
+	add(k.Is(audit.PurposeEncryption), rbac.EncryptData, "encrypt", r.encryption.Lists(p.Requester(), kms.ActionEncrypt, v.Site.Dev))
+	add(k.Encrypts(), rbac.DecryptData, "decrypt", r.encryption.Lists(p.Requester(), kms.ActionOpen, v.Site.Dev))
 	return out
 }
 

@@ -81,7 +81,7 @@ func exportURL(k keys.Key, p activity.Period) urls.Path {
 	return urls.Keys.Act("activity-report", k.Name).With("from", p.From.String(), "to", p.To.String())
 }
 
-func (pg *Pages) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
+func (pg *Handlers) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	presets := []string{"today", "7d", "30d", "this-month", "last-month", "12m", "all"}
 	d := activityData{head: h, Periods: periodLinks(v, k, presets...)}
 	period, err := readPeriod(r, k)
@@ -153,7 +153,7 @@ func bars(v *kit.View, r activity.Report) (out []kit.Bar) {
 }
 
 // activityReport is GET /console/keys/{name}/activity-report: the table as CSV, or to print.
-func (pg *Pages) activityReport(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) activityReport(w http.ResponseWriter, r *kit.Request) error {
 	k, _, err := pg.findKey(r, rbac.ReadKeys)
 	if err != nil {
 		return err

@@ -14,10 +14,10 @@ import (
 
 // adoptData is the page that drafts a request to adopt a key.
 type adoptData struct {
-	Members       []kit.Choice
+	HSMs          []kit.Choice
 	Label, CKAID  kit.Untrusted
 	Looked        bool
-	Member        kit.Untrusted
+	HSM           kit.Untrusted
 	SPKI          string
 	KeyType       kit.Untrusted
 	Algorithms    []string
@@ -27,15 +27,15 @@ type adoptData struct {
 }
 
 // adoptPage is GET /console/keys/adopt.
-func (pg *Pages) adoptPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) adoptPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showAdopt(w, r, adoptData{})
 }
 
-func (pg *Pages) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData) error {
+func (pg *Handlers) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData) error {
 	v := r.View("keys", "adopt.title", nil)
-	for _, m := range pg.Cluster.Members() {
+	for _, m := range pg.Cluster.HSMs() {
 		name := kit.Sanitize(m.Name, 64) // a valid name is unchanged
-		d.Members = append(d.Members, kit.Choice{Value: name, Text: name, Chosen: name == string(d.Member)})
+		d.HSMs = append(d.HSMs, kit.Choice{Value: name, Text: name, Chosen: name == string(d.HSM)})
 	}
 	for _, name := range pg.Keys.Purposes.On(v.Site.Features).Listed() {
 		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name)})
@@ -45,14 +45,14 @@ func (pg *Pages) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData) e
 }
 
 // adopt is POST /console/keys/adopt: without a name it looks at the key, with one it drafts the proposal.
-func (pg *Pages) adopt(w http.ResponseWriter, r *kit.Request) error {
-	member, label, name := r.Fields.Get("member"), r.Fields.Get("label"), strings.TrimSpace(r.Fields.Get("name"))
+func (pg *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
+	hsm, label, name := r.Fields.Get("member"), r.Fields.Get("label"), strings.TrimSpace(r.Fields.Get("name"))
 	id, err := hex.DecodeString(strings.TrimSpace(r.Fields.Get("cka_id")))
 	if err != nil || len(id) == 0 && label == "" {
 		return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.whichKey"}
 	}
 
-	report, err := pg.Lifecycle.InspectKey(r.Context(), member, id, label)
+	report, err := pg.Lifecycle.InspectKey(r.Context(), hsm, id, label)
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
@@ -63,7 +63,7 @@ func (pg *Pages) adopt(w http.ResponseWriter, r *kit.Request) error {
 			Name:       name,
 			Purpose:    r.Fields.Get("purpose"),
 			Algorithm:  r.Fields.Get("algorithm"),
-			Member:     member,
+			HSM:        hsm,
 			CKAID:      hex.EncodeToString(id),
 			Label:      label,
 			SPKI:       hex.EncodeToString(hash[:]),
@@ -73,7 +73,7 @@ func (pg *Pages) adopt(w http.ResponseWriter, r *kit.Request) error {
 
 	d := adoptData{
 		Looked:     true,
-		Member:     kit.Untrusted(member),
+		HSM:        kit.Untrusted(hsm),
 		Label:      kit.Untrusted(label),
 		CKAID:      kit.Untrusted(hex.EncodeToString(id)),
 		SPKI:       hex.EncodeToString(hash[:]),

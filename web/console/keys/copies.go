@@ -20,7 +20,7 @@ import (
 
 // copyRow is the copy of a version on one HSM, as its token shows it now.
 type copyRow struct {
-	Member     kit.Untrusted
+	HSM        kit.Untrusted
 	To         urls.Path
 	State      kit.Badge
 	Why        kit.Untrusted
@@ -45,7 +45,7 @@ type copiesData struct {
 	Exports   []auditlog.Row
 }
 
-func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
+func (pg *Handlers) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	number, _ := strconv.Atoi(r.URL.Query().Get("version")) // without one, the current version
 	shown, ok := k.Version(number)
 	if !ok {
@@ -92,7 +92,7 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 }
 
 // backupsOf names the backup HSMs that have a version, if the user may know.
-func (pg *Pages) backupsOf(ctx context.Context, v *kit.View, version keys.Version) (names []kit.Untrusted, err error) {
+func (pg *Handlers) backupsOf(ctx context.Context, v *kit.View, version keys.Version) (names []kit.Untrusted, err error) {
 	if !v.MayOn(rbac.ReadBackups, rbac.Resource{}) {
 		return nil, nil
 	}
@@ -104,7 +104,7 @@ func (pg *Pages) backupsOf(ctx context.Context, v *kit.View, version keys.Versio
 }
 
 // copyRows asks the tokens what they show of a key.
-func (pg *Pages) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) (out []copyRow, err error) {
+func (pg *Handlers) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) (out []copyRow, err error) {
 	if k.State == hsmstore.KeyDestroyed {
 		return nil, nil
 	}
@@ -118,13 +118,13 @@ func (pg *Pages) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) 
 	}
 
 	bad := map[string]string{}
-	for _, m := range pg.Cluster.Members() {
+	for _, m := range pg.Cluster.HSMs() {
 		bad[m.Name] = m.Bad[k.ID]
 	}
 
 	for _, m := range k.Members {
-		row := copyRow{Member: kit.Untrusted(m), To: urls.Members.Show(m), State: v.Badge("warn", "copy.away"), Why: kit.Untrusted(bad[m])}
-		if at := slices.IndexFunc(shows, func(s hsmstore.MemberAttributes) bool { return s.Member == m }); at >= 0 {
+		row := copyRow{HSM: kit.Untrusted(m), To: urls.HSMs.Show(m), State: v.Badge("warn", "copy.away"), Why: kit.Untrusted(bad[m])}
+		if at := slices.IndexFunc(shows, func(s hsmstore.HSMAttributes) bool { return s.HSM == m }); at >= 0 {
 			row.show(v, shows[at])
 		}
 
@@ -144,7 +144,7 @@ func (pg *Pages) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) 
 	return out, nil
 }
 
-func (row *copyRow) show(v *kit.View, s hsmstore.MemberAttributes) {
+func (row *copyRow) show(v *kit.View, s hsmstore.HSMAttributes) {
 	if row.Why == "" {
 		row.Why = kit.Untrusted(s.Err)
 	}
@@ -171,6 +171,6 @@ func (row *copyRow) show(v *kit.View, s hsmstore.MemberAttributes) {
 }
 
 // repairKey is POST /console/keys/{name}/repair: it drafts the request.
-func (pg *Pages) repairKey(w http.ResponseWriter, r *kit.Request) error {
-	return pg.Drafts.Show(w, r, "keys", admin.RepairKey, admin.RepairParameters{Name: r.PathValue("name"), Member: r.Fields.Get("member")})
+func (pg *Handlers) repairKey(w http.ResponseWriter, r *kit.Request) error {
+	return pg.Drafts.Show(w, r, "keys", admin.RepairKey, admin.RepairParameters{Name: r.PathValue("name"), HSM: r.Fields.Get("member")})
 }

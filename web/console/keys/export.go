@@ -20,7 +20,7 @@ import (
 )
 
 // exportObstacle says why a version cannot be exported, or returns "".
-func (pg *Pages) exportObstacle(v *kit.View, k keys.Key, version keys.Version) string {
+func (pg *Handlers) exportObstacle(v *kit.View, k keys.Key, version keys.Version) string {
 	ofCA := protocol.IsCAPurpose(version.Info.Purpose)
 	switch {
 	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == connect.AWSKey || pg.Usage.KeyInUse(version.ClusterKey) != ""):
@@ -44,7 +44,7 @@ type exportData struct {
 }
 
 // exportPage is GET /console/keys/{name}/export.
-func (pg *Pages) exportPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) exportPage(w http.ResponseWriter, r *kit.Request) error {
 	k, version, err := pg.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (pg *Pages) exportPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showExport(w, r.View("keys", "export-key.title", nil), http.StatusOK, k, version)
 }
 
-func (pg *Pages) showExport(w http.ResponseWriter, v *kit.View, status int, k keys.Key, version keys.Version) error {
+func (pg *Handlers) showExport(w http.ResponseWriter, v *kit.View, status int, k keys.Key, version keys.Version) error {
 	d := exportData{
 		Name: kit.Untrusted(version.ClusterKey), To: urls.Keys.Act("export", version.ClusterKey), Back: urls.Keys.Show(k.Name),
 		Obstacle: pg.exportObstacle(v, k, version),
@@ -65,7 +65,7 @@ func (pg *Pages) showExport(w http.ResponseWriter, v *kit.View, status int, k ke
 }
 
 // exportKey is POST /console/keys/{name}/export: it drafts the request.
-func (pg *Pages) exportKey(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) exportKey(w http.ResponseWriter, r *kit.Request) error {
 	k, version, err := pg.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
@@ -97,8 +97,8 @@ func publicKeyIn(text string) []byte {
 }
 
 // exportsOf returns the entries by which some versions were exported, if the user may know.
-func (pg *Pages) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byte) ([]auditlog.Row, error) {
-	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
+func (pg *Handlers) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byte) ([]auditlog.Row, error) {
+	if !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		return nil, nil
 	}
 	return pg.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyExport, Keys: versions, Events: true})
@@ -120,8 +120,8 @@ func reportExport(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcom
 }
 
 // wrappedKey is GET /console/exported-keys/{id}. Only the holder of the recipient's private key can open it.
-func (pg *Pages) wrappedKey(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
+func (pg *Handlers) wrappedKey(w http.ResponseWriter, r *kit.Request) error {
+	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

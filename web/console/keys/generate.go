@@ -17,12 +17,12 @@ import (
 )
 
 // offered returns the purposes for which the forms make keys.
-func (pg *Pages) offered(v *kit.View) feature.Purposes {
+func (pg *Handlers) offered(v *kit.View) feature.Purposes {
 	return pg.Keys.Purposes.On(v.Site.Features).InForm()
 }
 
 // offeredOrFirst returns the purpose of a name if it is offered, or else the first that is.
-func (pg *Pages) offeredOrFirst(v *kit.View, name string) feature.Purpose {
+func (pg *Handlers) offeredOrFirst(v *kit.View, name string) feature.Purpose {
 	offered := pg.offered(v)
 	return offered[max(0, slices.IndexFunc(offered, func(p feature.Purpose) bool { return p.ID.String() == name }))]
 }
@@ -35,7 +35,7 @@ type newKeyData struct {
 }
 
 // newKeyPage is GET /console/keys/new. When the purpose changes, script asks for the list of algorithms.
-func (pg *Pages) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
 	v, block := r.View("keys", "newkey.title", nil), ""
 	if r.Partial {
 		block = "algorithms"
@@ -44,8 +44,8 @@ func (pg *Pages) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.ShowBlock(w, http.StatusOK, "newkey", block, v)
 }
 
-func (pg *Pages) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
-	others := slices.Concat(chosen.Algorithms[1:], keys.PostQuantum(pg.Cluster.Members(), chosen.ID))
+func (pg *Handlers) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
+	others := slices.Concat(chosen.Algorithms[1:], keys.PostQuantum(pg.Cluster.HSMs(), chosen.ID))
 	d := newKeyData{Default: chosen.Algorithms[0], Algorithms: kit.Choices(others, v.Sent("algorithm"))}
 	for _, p := range pg.offered(v) {
 		name := p.ID.String()
@@ -55,7 +55,7 @@ func (pg *Pages) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
 }
 
 // newName reads the name of a new key from a form, and rejects the field if no key can get it.
-func (pg *Pages) newName(v *kit.View) string {
+func (pg *Handlers) newName(v *kit.View) string {
 	name := strings.TrimSpace(v.Sent("name"))
 	switch {
 	case hsmconfig.CheckName("", name) != nil:
@@ -69,7 +69,7 @@ func (pg *Pages) newName(v *kit.View) string {
 }
 
 // newKey is POST /console/keys/new: it drafts the request.
-func (pg *Pages) newKey(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) newKey(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("keys", "newkey.title", nil)
 	chosen := pg.offeredOrFirst(v, v.Sent("purpose"))
 	p := admin.KeyParameters{Name: pg.newName(v), Purpose: v.Sent("purpose"), Algorithm: cmp.Or(v.Sent("algorithm"), chosen.Algorithms[0])}
@@ -82,7 +82,7 @@ func (pg *Pages) newKey(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusUnprocessableEntity, "newkey", v)
 }
 
-func (pg *Pages) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyParameters) error {
+func (pg *Handlers) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyParameters) error {
 	j, err := json.Marshal(p, json.Deterministic(true))
 	if err != nil {
 		return kit.InvalidRequest(err)

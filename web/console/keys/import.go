@@ -17,7 +17,7 @@ import (
 
 // importData is the page that imports a key. Without a session it offers to begin a session.
 type importData struct {
-	Members  []kit.Choice
+	HSMs     []kit.Choice
 	Purposes []kit.Choice
 	Purpose  kit.Choice
 	Run      string // which files the script reads
@@ -29,7 +29,7 @@ type importData struct {
 }
 
 // importPurposes are the purposes of the keys that can be created here, and the purpose of a CA.
-func (pg *Pages) importPurposes(v *kit.View) (out []audit.Purpose) {
+func (pg *Handlers) importPurposes(v *kit.View) (out []audit.Purpose) {
 	for _, p := range pg.offered(v) {
 		out = append(out, p.ID)
 	}
@@ -37,7 +37,7 @@ func (pg *Pages) importPurposes(v *kit.View) (out []audit.Purpose) {
 }
 
 // sentPurpose returns the purpose that the form has chosen, or else code signing if it is offered.
-func (pg *Pages) sentPurpose(v *kit.View) audit.Purpose {
+func (pg *Handlers) sentPurpose(v *kit.View) audit.Purpose {
 	for _, p := range pg.importPurposes(v) {
 		if p.String() == v.Sent("purpose") {
 			return p
@@ -47,15 +47,15 @@ func (pg *Pages) sentPurpose(v *kit.View) audit.Purpose {
 }
 
 // importPage is GET /console/keys/import.
-func (pg *Pages) importPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) importPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showImport(w, r.View("keys", "import.title", nil), http.StatusOK, hsmstore.ImportTerms{})
 }
 
-func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, terms hsmstore.ImportTerms) error {
+func (pg *Handlers) showImport(w http.ResponseWriter, v *kit.View, status int, terms hsmstore.ImportTerms) error {
 	d := importData{Session: kit.Untrusted(terms.Session), Hash: kit.Untrusted(terms.Hash)}
-	for _, m := range pg.Cluster.Members() {
+	for _, m := range pg.Cluster.HSMs() {
 		if m.State == hsmstore.Up && m.Role == "" {
-			d.Members = append(d.Members, kit.Choices([]string{m.Name}, v.Sent("member"))...)
+			d.HSMs = append(d.HSMs, kit.Choices([]string{m.Name}, v.Sent("member"))...)
 		}
 	}
 
@@ -77,7 +77,7 @@ func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, term
 }
 
 // importKey is POST /console/keys/import: without a session it begins one, and with one it drafts the request.
-func (pg *Pages) importKey(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) importKey(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("keys", "import.title", nil)
 	if v.Sent("session") == "" {
 		return pg.beginImport(w, r, v)
@@ -104,8 +104,8 @@ func (pg *Pages) importKey(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showImport(w, v, http.StatusUnprocessableEntity, terms)
 }
 
-func (pg *Pages) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View) error {
-	if !slices.ContainsFunc(pg.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == v.Sent("member") }) {
+func (pg *Handlers) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View) error {
+	if !slices.ContainsFunc(pg.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == v.Sent("member") }) {
 		return kit.ErrBadForm
 	}
 

@@ -22,7 +22,7 @@ import (
 var errNoKey = kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
 
 // findKey finds the key that the path names, and the version of that name, if the user has one of the given permissions on the key.
-func (pg *Pages) findKey(r *kit.Request, anyOf ...rbac.Permission) (keys.Key, keys.Version, error) {
+func (pg *Handlers) findKey(r *kit.Request, anyOf ...rbac.Permission) (keys.Key, keys.Version, error) {
 	name := r.PathValue("name")
 	k, err := pg.Keys.FindWith(r.Context(), r.Session.Principal, name, anyOf...)
 	if refusal.Is(err, refusal.NoSuchItem) {
@@ -61,7 +61,7 @@ var tabs = []struct {
 type tabContent func(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error)
 
 // tab is GET /console/keys/{name} and the tabs below it. The name of a later version leads to its key.
-func (pg *Pages) tab(name string, content tabContent) kit.Handler {
+func (pg *Handlers) tab(name string, content tabContent) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, _, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 		if err != nil {
@@ -107,7 +107,7 @@ func signsFiles(k keys.Key) bool {
 }
 
 // headActs returns the buttons at the top of the page. The first is the main one.
-func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []kit.ActionLink, err error) {
+func (pg *Handlers) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []kit.ActionLink, err error) {
 	add := func(id, text string, to urls.Path) {
 		if v.Site.Serves(to) {
 			acts = append(acts, kit.ActionLink{ID: id, Text: v.Lang.Text(text), To: to, Main: len(acts) == 0})
@@ -122,7 +122,7 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP) && may(v, rbac.SignDocuments, k) {
 		add("sign-file", "sign.title", urls.Use.Sign(k.Name))
 	}
-	if usable && k.Is(audit.PurposeSealing) && may(v, rbac.SealData, k) {
+	if usable && k.Is(audit.PurposeEncryption) && may(v, rbac.EncryptData, k) {
 		add("try-key", "encrypt.title", urls.Use.Encrypt(k.Name))
 	}
 
@@ -133,7 +133,7 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 		return acts, nil
 	}
 
-	if usable && k.Is(audit.PurposeSealing) {
+	if usable && k.Is(audit.PurposeEncryption) {
 		add("connect", "connect.title", urls.Connect.New("", k.Name))
 	}
 	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeDigest, audit.PurposeOpenPGP) {
@@ -156,7 +156,7 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 }
 
 // issuersOf returns the CAs that sign with a key, or whose OCSP responder does.
-func (pg *Pages) issuersOf(ctx context.Context, k keys.Key) ([]ca.IssuerInfo, error) {
+func (pg *Handlers) issuersOf(ctx context.Context, k keys.Key) ([]ca.IssuerInfo, error) {
 	if !k.Is(audit.PurposeIssuer, audit.PurposeOCSP) {
 		return nil, nil
 	}
@@ -195,13 +195,13 @@ type overviewData struct {
 	More    urls.Path
 }
 
-func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
+func (pg *Handlers) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	ctx, current := r.Context(), k.InUse()
 	d := &overviewData{
 		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: algorithmOf(k), MayDescribe: may(v, rbac.ManageKeys, k),
 		Description: kit.Verbatim(k.Versions[0].Info.Description), More: urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
 	}
-	if k.Is(audit.PurposeSealing) {
+	if k.Is(audit.PurposeEncryption) {
 		d.DerivedFrom = kit.Untrusted(k.Algorithm)
 	}
 	if w := current.Info.Witnesses; w != nil {
@@ -249,9 +249,9 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 	return d, nil
 }
 
-func hasPublicKey(k keys.Key) bool { return !k.Is(audit.PurposeSealing, audit.PurposeSecret) }
+func hasPublicKey(k keys.Key) bool { return !k.Is(audit.PurposeEncryption, audit.PurposeSecret) }
 
-func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+func (pg *Handlers) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	const shownUsers = 3
 	today := activity.DayOf(k.At)
 	report, err := pg.Keys.Activity.Report(ctx, k.Hashes(), activity.Period{From: today - 29, To: today})
@@ -268,7 +268,7 @@ func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overvi
 	return err
 }
 
-func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+func (pg *Handlers) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	issuers, err := pg.issuersOf(ctx, k)
 	if err != nil {
 		return err
@@ -291,7 +291,7 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *o
 	if d.Exports, err = pg.exportsOf(ctx, v, k.Hashes()...); err != nil {
 		return err
 	}
-	if v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
+	if v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		d.History, err = pg.Ledger.History(ctx, v, audit.Filter{Keys: k.Hashes(), Events: true})
 	}
 
@@ -299,7 +299,7 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *o
 }
 
 // publicKey is GET /console/keys/{name}/public.pem: the public key of the version with this name in the cluster.
-func (pg *Pages) publicKey(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) publicKey(w http.ResponseWriter, r *kit.Request) error {
 	k, version, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 	if err != nil {
 		return err
@@ -312,7 +312,7 @@ func (pg *Pages) publicKey(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // openPGPKey is GET /console/keys/{name}/openpgp.asc.
-func (pg *Pages) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
 	k, _, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 	if err != nil {
 		return err
@@ -339,7 +339,7 @@ func Badge(v *kit.View, k keys.Key) kit.Badge {
 
 // algorithmOf returns the algorithm with which a key does its work.
 func algorithmOf(k keys.Key) kit.Untrusted {
-	if k.Is(audit.PurposeSealing) {
+	if k.Is(audit.PurposeEncryption) {
 		return "AES-256-GCM"
 	}
 	return kit.Untrusted(k.Algorithm)

@@ -27,8 +27,8 @@ type Row struct {
 }
 
 // Rows lists the wanted keys that the user may read: {{template "keyRows" (.With .Data.Rows)}}.
-func Rows(ctx context.Context, v *kit.View, life keys.Service, wanted func(keys.Key) bool) (rows []Row, err error) {
-	all, err := life.List(ctx)
+func Rows(ctx context.Context, v *kit.View, keyService keys.Service, wanted func(keys.Key) bool) (rows []Row, err error) {
+	all, err := keyService.List(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func Rows(ctx context.Context, v *kit.View, life keys.Service, wanted func(keys.
 		hashes = append(hashes, k.Hashes()...)
 	}
 
-	last, err := life.Activity.LastUses(ctx, hashes)
+	last, err := keyService.Activity.LastUses(ctx, hashes)
 	if err != nil {
 		return nil, err
 	}
@@ -69,14 +69,14 @@ func (d listData) Search() string { return string(d.Query) }
 func (d listData) Other() bool { return !d.Internal }
 
 // list is GET /console/keys.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error { return pg.showKeys(w, r, "") }
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error { return pg.showKeys(w, r, "") }
 
 // listLive is GET /console/keys/live, which the page asks for automatically.
-func (pg *Pages) listLive(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) listLive(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showKeys(w, r, "live")
 }
 
-func (pg *Pages) showKeys(w http.ResponseWriter, r *kit.Request, block string) (err error) {
+func (pg *Handlers) showKeys(w http.ResponseWriter, r *kit.Request, block string) (err error) {
 	v := r.View("keys", "keys.title", nil)
 	query, internal := kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), r.URL.Query().Get("internal")
 	d := listData{Query: kit.Untrusted(query), Internal: internal == "yes"}
@@ -115,7 +115,7 @@ func matches(v *kit.View, k keys.Key, query string) bool {
 	return true
 }
 
-func (pg *Pages) keysState(time.Time) string {
+func (pg *Handlers) keysState(time.Time) string {
 	var b strings.Builder
 	for _, k := range pg.Cluster.Keys() {
 		fmt.Fprintln(&b, k.Name, k.State, k.Members, k.Ready, k.Description)
@@ -124,7 +124,7 @@ func (pg *Pages) keysState(time.Time) string {
 }
 
 // findByName finds keys for Ctrl-K.
-func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
+func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
 	all, err := pg.Keys.List(ctx)
 	for _, k := range all {
 		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && may(v, rbac.ReadKeys, k) {

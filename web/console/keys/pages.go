@@ -25,8 +25,8 @@ var files embed.FS
 // Bundle has the templates and texts of this folder, some of which other handlers use.
 var Bundle = kit.NewBundle(files, auditlog.Bundle)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Encryption Encryption
 	Ledger     *auditlog.Reader
@@ -34,7 +34,7 @@ type Pages struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	reason := []string{"reason"}
 	return kit.Table{
 		Bundle: Bundle,

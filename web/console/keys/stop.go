@@ -25,7 +25,7 @@ func offers(act keys.Stop, k keys.Key, version keys.Version) bool {
 		return slices.ContainsFunc(k.Versions, func(one keys.Version) bool {
 			meant := one.Number == version.Number || version.Number == k.Versions[0].Number
 			return meant && one.Info.State == state && one.State != keys.Retired &&
-				(one.State != keys.Lost || k.Is(audit.PurposeSealing))
+				(one.State != keys.Lost || k.Is(audit.PurposeEncryption))
 		})
 	}
 
@@ -47,7 +47,7 @@ type ending struct {
 	Acts        []kit.ActionLink
 }
 
-func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+func (pg *Handlers) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	if k.Internal() || k.State == keys.Destroyed {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overvi
 }
 
 // destroyObstacle says why a version cannot be destroyed now, or returns "".
-func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, version keys.Version) (string, error) {
+func (pg *Handlers) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, version keys.Version) (string, error) {
 	if k.Internal() {
 		return v.Lang.Text("destroy-key.internal"), nil
 	}
@@ -129,7 +129,7 @@ type stopData struct {
 const shownUsers = 10
 
 // stopPage is GET /console/keys/{name}/disable, enable, retire and destroy.
-func (pg *Pages) stopPage(act keys.Stop, needs rbac.Permission) kit.Handler {
+func (pg *Handlers) stopPage(act keys.Stop, needs rbac.Permission) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, version, err := pg.findKey(r, needs)
 		if err != nil {
@@ -142,7 +142,7 @@ func (pg *Pages) stopPage(act keys.Stop, needs rbac.Permission) kit.Handler {
 	}
 }
 
-func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, act keys.Stop, k keys.Key, one keys.Version) error {
+func (pg *Handlers) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, act keys.Stop, k keys.Key, one keys.Version) error {
 	d := stopData{
 		Act: string(act) + "-key", Name: kit.Untrusted(k.Name), To: urls.Keys.Act(string(act), r.PathValue("name")),
 		Back: urls.Keys.Show(k.Name), Asks: act == keys.Retire || act == keys.Destroy,
@@ -174,7 +174,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 		}
 		d.Obstacle = kit.Untrusted(obstacle)
 		if obstacle != "" && k.State == keys.Disabled && one.Info.State == hsmstore.KeyUsable && one.State != keys.Retired &&
-			!k.Is(audit.PurposeSealing) && may(v, rbac.ManageKeys, k) {
+			!k.Is(audit.PurposeEncryption) && may(v, rbac.ManageKeys, k) {
 			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("destroy-key.start"), To: urls.Keys.Act("disable", one.ClusterKey)}}
 		}
 
@@ -197,7 +197,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 }
 
 // switchKey is POST /console/keys/{name}/disable and enable.
-func (pg *Pages) switchKey(act keys.Stop, do func(keys.Manager, context.Context, admin.Principal, string, string) error) kit.Handler {
+func (pg *Handlers) switchKey(act keys.Stop, do func(keys.Manager, context.Context, admin.Principal, string, string) error) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, version, err := pg.findKey(r, rbac.ManageKeys)
 		if err != nil {
@@ -222,7 +222,7 @@ func (pg *Pages) switchKey(act keys.Stop, do func(keys.Manager, context.Context,
 }
 
 // askToStop is POST /console/keys/{name}/retire and destroy: it drafts the request.
-func (pg *Pages) askToStop(act keys.Stop) kit.Handler {
+func (pg *Handlers) askToStop(act keys.Stop) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, version, err := pg.findKey(r, rbac.Propose)
 		if err != nil {
@@ -243,7 +243,7 @@ func (pg *Pages) askToStop(act keys.Stop) kit.Handler {
 	}
 }
 
-func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.Key, version keys.Version) error {
+func (pg *Handlers) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.Key, version keys.Version) error {
 	set, err := pg.Keys.Policies.InForce(r.Context())
 	if err != nil {
 		return err
@@ -257,7 +257,7 @@ func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.K
 }
 
 // describeKey is POST /console/keys/{name}/describe. The description is informational only.
-func (pg *Pages) describeKey(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) describeKey(w http.ResponseWriter, r *kit.Request) error {
 	k, _, err := pg.findKey(r, rbac.ManageKeys)
 	if err != nil {
 		return err
@@ -269,4 +269,4 @@ func (pg *Pages) describeKey(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Redirect(w, urls.Keys.Show(k.Name))
 }
 
-func (pg *Pages) manager() keys.Manager { return keys.Manager{Keys: pg.Keys, Switch: pg.Lifecycle} }
+func (pg *Handlers) manager() keys.Manager { return keys.Manager{Keys: pg.Keys, Switch: pg.Lifecycle} }

@@ -55,7 +55,7 @@ func scheduleText(v *kit.View, k keys.Key) string {
 	return v.Lang.Text("rotation.every", k.Schedule.EveryDays, v.Timestamp(due).Day, prepared)
 }
 
-func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
+func (pg *Handlers) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	d := versionsData{head: h, Rotation: scheduleText(v, k)}
 	if err := k.MayRotate(pg.Keys.Purposes); err != nil {
 		d.Rotation = v.Lang.Refusal(refusal.As(err))
@@ -83,7 +83,7 @@ func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 	return d, nil
 }
 
-func (pg *Pages) versionLinks(v *kit.View, k keys.Key, one keys.Version) (links []kit.ActionLink) {
+func (pg *Handlers) versionLinks(v *kit.View, k keys.Key, one keys.Version) (links []kit.ActionLink) {
 	add := func(offered bool, text string, to urls.Path) {
 		if offered {
 			links = append(links, kit.ActionLink{Text: v.Lang.Text(text), To: to})
@@ -92,8 +92,8 @@ func (pg *Pages) versionLinks(v *kit.View, k keys.Key, one keys.Version) (links 
 
 	asks, several := may(v, rbac.Propose, k), len(k.Versions) > 1
 	add(hasPublicKey(k), "version.public", urls.Keys.Act("public.pem", one.ClusterKey))
-	add(k.Is(audit.PurposeSealing) && one.Number < k.Current && v.MayOn(rbac.ReadLedger, rbac.Resource{}),
-		"version.pending", urls.Sealing.Pending(k.Name, one.Number, 0))
+	add(k.Is(audit.PurposeEncryption) && one.Number < k.Current && v.MayOn(rbac.ReadAuditLog, rbac.Resource{}),
+		"version.pending", urls.Encryption.Pending(k.Name, one.Number, 0))
 	add(asks && several && pg.exportObstacle(v, k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
 	add(asks && offers(keys.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
 
@@ -116,7 +116,7 @@ type rotateData struct {
 }
 
 // rotatePage is GET /console/keys/{name}/rotate and schedule.
-func (pg *Pages) rotatePage(page string) kit.Handler {
+func (pg *Handlers) rotatePage(page string) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, _, err := pg.findKey(r, rbac.Propose)
 		if err != nil {
@@ -126,8 +126,8 @@ func (pg *Pages) rotatePage(page string) kit.Handler {
 	}
 }
 
-func (pg *Pages) showRotate(w http.ResponseWriter, v *kit.View, page string, k keys.Key, status int) error {
-	plan, err := k.Plan(pg.Keys.Purposes, keys.Wish{Now: true})
+func (pg *Handlers) showRotate(w http.ResponseWriter, v *kit.View, page string, k keys.Key, status int) error {
+	plan, err := k.Plan(pg.Keys.Purposes, keys.Options{Now: true})
 	if err != nil { // that tab says how the key is replaced
 		return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
 	}
@@ -138,7 +138,7 @@ func (pg *Pages) showRotate(w http.ResponseWriter, v *kit.View, page string, k k
 		d.Means = append(d.Means, kit.Untrusted(v.Lang.Message(line)))
 	}
 
-	d.Confined = kit.Untrusted(strings.Join(plan.Members, ", "))
+	d.Confined = kit.Untrusted(strings.Join(plan.HSMs, ", "))
 	d.Ahead = strconv.Itoa(max(prepared, keys.DefaultAhead))
 	d.Every = "90"
 	if k.Schedule.EveryDays > 0 {
@@ -155,7 +155,7 @@ func (pg *Pages) showRotate(w http.ResponseWriter, v *kit.View, page string, k k
 }
 
 // rotate is POST /console/keys/{name}/rotate and schedule: it drafts the request.
-func (pg *Pages) rotate(page string) kit.Handler {
+func (pg *Handlers) rotate(page string) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, _, err := pg.findKey(r, rbac.Propose)
 		if err != nil {
@@ -163,17 +163,17 @@ func (pg *Pages) rotate(page string) kit.Handler {
 		}
 
 		v := r.View("keys", page+"-key.title", nil)
-		wish, field := keys.Wish{Now: true}, "reason"
+		options, field := keys.Options{Now: true}, "reason"
 		if page == "schedule" {
 			field = "every"
-			wish = readSchedule(v)
+			options = readSchedule(v)
 			if v.FieldError("every") != nil || v.FieldError("ahead") != nil {
 				return pg.showRotate(w, v, page, k, http.StatusUnprocessableEntity)
 			}
 		}
 
-		wish.AllHSMs = v.Sent("all_hsms") == "yes"
-		plan, err := k.Plan(pg.Keys.Purposes, wish)
+		options.AllHSMs = v.Sent("all_hsms") == "yes"
+		plan, err := k.Plan(pg.Keys.Purposes, options)
 		if err == nil {
 			err = pg.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
 		}
@@ -186,7 +186,7 @@ func (pg *Pages) rotate(page string) kit.Handler {
 }
 
 // readSchedule reads the form of a schedule. Without a period, it ends the schedule and prepares nothing.
-func readSchedule(v *kit.View) keys.Wish {
+func readSchedule(v *kit.View) keys.Options {
 	number := func(field string, most int) *int {
 		text := strings.TrimSpace(width.Narrow.String(v.Sent(field)))
 		n, err := strconv.Atoi(text)
@@ -196,12 +196,12 @@ func readSchedule(v *kit.View) keys.Wish {
 		return &n
 	}
 
-	wish := keys.Wish{EveryDays: number("every", versions.MaxDays), Now: v.Sent("now") == "yes"}
-	if ahead := number("ahead", keys.MaxAhead); *wish.EveryDays > 0 {
-		wish.Ahead = ahead
+	options := keys.Options{EveryDays: number("every", versions.MaxDays), Now: v.Sent("now") == "yes"}
+	if ahead := number("ahead", keys.MaxAhead); *options.EveryDays > 0 {
+		options.Ahead = ahead
 	}
 
-	return wish
+	return options
 }
 
 // reportRotation describes a rotation that is done.

@@ -39,7 +39,9 @@ const (
 echo '-----BEGIN ` + checkBlock + `-----'; head -c 16 "$d/check" | openssl base64; echo '-----END ` + checkBlock + `-----'`
 )
 
-func isSymmetric(p audit.Purpose) bool { return p == audit.PurposeSealing || p == audit.PurposeSecret }
+func isSymmetric(p audit.Purpose) bool {
+	return p == audit.PurposeEncryption || p == audit.PurposeSecret
+}
 
 func sourceOf(purpose audit.Purpose) source {
 	switch {

@@ -154,7 +154,7 @@ func ClusterFailure(err error) error {
 	}
 
 	status := http.StatusConflict
-	if errors.Is(err, hsmstore.ErrNoMember) {
+	if errors.Is(err, hsmstore.ErrNoHSM) {
 		status = http.StatusNotFound
 	}
 	return Failure{Status: status, Text: "error.cluster", Detail: Untrusted(err.Error())}

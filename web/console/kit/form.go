@@ -13,7 +13,7 @@ import (
 // parent page and its entry in Ctrl-K all follow from the declaration. Texts are given by their keys.
 //
 //	kit.Form{
-//		Path: "/console/machines/renew", Permission: rbac.Propose, Page: "machines", Parent: urls.Machines.List(), LinkID: "renew",
+//		Path: "/console/machines/renew", Permission: rbac.Propose, Page: "machines", Parent: urls.ServiceAccounts.List(), LinkID: "renew",
 //		Title: "renew.title", Explanation: "renew.means", Inputs: []kit.Input{kit.RequestReason}, Submit: pg.renew,
 //	}.Route()
 type Form struct {

@@ -9,7 +9,10 @@ import (
 
 // Header is the top of every page: the title, one sentence of purpose, and the actions at the top right.
 //
-//	{{template "header" (.Header .Title "machines.lead" (.Action "new-machine" "machines.manage" "newmachine.title" url.Machines.New))}}
+//	{{template "header" (.Header .Title "machines.lead" (.Action "new-machine" "machines.manage" "newmachine.title"
+//
+// url.ServiceAccounts.New))}}
+//
 //	{{template "header" (.Header .Data.Name "" .Data.State .Data.Acts)}}
 type Header struct {
 	Title   any // a string, [Untrusted] or [Verbatim]

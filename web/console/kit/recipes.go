@@ -38,8 +38,8 @@ func (v *View) ACMEInstructions() string {
 }
 
 // Panes returns snippets as a page shows them, each with the text recipe.CLIENT if there is one.
-func (v *View) Panes(recipes []connect.Recipe) (out []Pane) {
-	for _, r := range recipes {
+func (v *View) Panes(snippets []connect.Snippet) (out []Pane) {
+	for _, r := range snippets {
 		part := PanePart{Code: Snippet(r.Lines)}
 		if key := "recipe." + r.Client; v.Lang.Has(key) {
 			part.Text = v.Lang.Text(key)

@@ -46,9 +46,9 @@ func RolesWith(p rbac.Permission) (out []rbac.Role) {
 }
 
 // Advice returns what to do about a problem if the user has the permission to do it, and otherwise whom to tell.
-func (v *View) Advice(p rbac.Permission, cure string) Verbatim {
-	if cure == "" || v.Session.Principal.MaySome(p) {
-		return Verbatim(cure)
+func (v *View) Advice(p rbac.Permission, remedy string) Verbatim {
+	if remedy == "" || v.Session.Principal.MaySome(p) {
+		return Verbatim(remedy)
 	}
 	var roles []string
 	for _, role := range RolesWith(p) {

@@ -21,13 +21,13 @@ type SessionStore interface {
 	// Session finds a session, ended or not, or returns audit.ErrNotFound.
 	Session(ctx context.Context, id sessions.ID) (sessions.Session, error)
 	// Write makes the row changes of package sessions durable, all or none, before it returns nil.
-	Write(ctx context.Context, p ...audit.Projection) error
+	Write(ctx context.Context, p ...audit.RowChange) error
 }
 
 // Sessions opens, finds and closes the sessions of browsers.
 type Sessions struct {
-	Store   SessionStore
-	Rosters func(ctx context.Context) (admin.History, error)
+	Store     SessionStore
+	UserLists func(ctx context.Context) (admin.History, error)
 	// Provider is the OpenID provider, if there is one. Sessions that were opened under another fingerprint have ended.
 	Provider interface{ Fingerprint() [32]byte } `optional:"true"`
 	// Lineage extends roles to the successors of issuers.
@@ -51,7 +51,7 @@ type Session struct {
 	ID        sessions.ID
 	Principal admin.Principal
 	Officer   quorum.Officer
-	Roster    quorum.Roster
+	UserList  quorum.UserList
 }
 
 // randomHex is 256 random bits in hex.
@@ -113,18 +113,18 @@ func (m *Sessions) identify(ctx context.Context, s *Session) (bool, error) {
 		return false, nil
 	}
 
-	h, err := m.Rosters(ctx)
+	h, err := m.UserLists(ctx)
 	if err != nil {
 		return false, err
 	}
-	s.Roster = h.Current()
+	s.UserList = h.Current()
 	var ok bool
-	if s.Officer, ok = s.Roster.Officer(s.Subject); !ok {
+	if s.Officer, ok = s.UserList.Officer(s.Subject); !ok {
 		return false, nil
 	}
 
-	digest, err := sessions.EntryDigest(s.Roster, s.Officer)
-	s.Principal = admin.PrincipalOf(s.Roster, s.Officer).Following(m.Lineage)
+	digest, err := sessions.EntryDigest(s.UserList, s.Officer)
+	s.Principal = admin.PrincipalOf(s.UserList, s.Officer).Following(m.Lineage)
 	return digest == s.Entry, err
 }
 
@@ -133,9 +133,9 @@ func (s *Session) IsFresh(now time.Time) bool { return now.Sub(s.Authenticated) 
 
 // OpenForOfficer makes a session for an officer who signed in with a passkey, in place of the session that the browser had.
 func (m *Sessions) OpenForOfficer(
-	ctx context.Context, w http.ResponseWriter, r *Request, roster quorum.Roster, o quorum.Officer, credential []byte, op audit.OpID,
+	ctx context.Context, w http.ResponseWriter, r *Request, userList quorum.UserList, o quorum.Officer, credential []byte, op audit.OpID,
 ) error {
-	entry, err := sessions.EntryDigest(roster, o)
+	entry, err := sessions.EntryDigest(userList, o)
 	if err != nil {
 		return err
 	}

@@ -21,15 +21,15 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 
 	guesses ratelimit.Budget
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
@@ -61,7 +61,7 @@ type reviewData struct {
 }
 
 // decide is POST /console/cli: it shows what a code asks for, and then confirms or denies the login that was shown.
-func (pg *Pages) decide(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) decide(w http.ResponseWriter, r *kit.Request) error {
 	if !pg.guesses.Take(r.Addr(), time.Now(), guessRate) {
 		return kit.Failure{Status: http.StatusTooManyRequests, Text: "error.busy", RetryAfter: 1}
 	}
@@ -99,7 +99,7 @@ func (pg *Pages) decide(w http.ResponseWriter, r *kit.Request) error {
 func review(r *kit.Request, v *kit.View, one logins.Login) reviewData {
 	d := reviewData{
 		Code: one.Code, ID: one.ID, Device: kit.Untrusted(one.Device), Address: kit.Untrusted(one.Address),
-		Elsewhere: one.Address != r.ClientAddr(), Asked: v.Timestamp(one.Created), Hours: int(logins.Life / time.Hour),
+		Elsewhere: one.Address != r.ClientAddr(), Asked: v.Timestamp(one.Created), Hours: int(logins.Lifetime / time.Hour),
 	}
 	for _, a := range r.Session.Principal.Assignments {
 		d.Roles = append(d.Roles, v.RoleText(a))
@@ -115,7 +115,7 @@ type row struct {
 }
 
 // list is GET /console/logins.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.Logins.List(r.Context(), r.Session.Principal)
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // revoke is POST /console/logins.
-func (pg *Pages) revoke(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) revoke(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 	if err := pg.Logins.Revoke(ctx, r.Session.Principal, r.Fields.Get("id")); err != nil {

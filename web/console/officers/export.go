@@ -14,8 +14,8 @@ import (
 )
 
 // export is GET /console/officers/export: every officer of every user list version, newest first.
-func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
-	h, err := pg.Board.Rosters(r.Context())
+func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
+	h, err := pg.Approvals.UserLists(r.Context())
 	if err != nil {
 		return err
 	}
@@ -28,22 +28,22 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 			"tag.125", "officers.since", "officers.approvers", "need.quorum", "col.name", "officer.roles", "officer.votes", "officer.keys",
 		},
 		Rows: func(ctx context.Context, add func(...string) bool) error {
-			for _, c := range slices.Backward(append([]quorum.RosterChange{{Roster: h.Base}}, h.Changes...)) {
+			for _, c := range slices.Backward(append([]quorum.UserListChange{{UserList: h.Base}}, h.Changes...)) {
 				since, err := pg.Ledger.Time(ctx, c.Leaf) // user lists of an earlier audit log count from this log's first entry
 				if err != nil {
 					return err
 				}
 
 				var approvers []string
-				for _, vote := range c.Warrant.Votes {
+				for _, vote := range c.SignedApproval.Votes {
 					approvers = append(approvers, vote.Officer)
 				}
 
 				version := []string{
-					fmt.Sprint(c.Roster.Version), kit.SheetTime(since), strings.Join(approvers, ", "), fmt.Sprint(c.Roster.Quorum),
+					fmt.Sprint(c.UserList.Version), kit.SheetTime(since), strings.Join(approvers, ", "), fmt.Sprint(c.UserList.Quorum),
 				}
-				for _, o := range c.Roster.Officers {
-					if !add(slices.Concat(version, officerCells(v, c.Roster, o))...) {
+				for _, o := range c.UserList.Officers {
+					if !add(slices.Concat(version, officerCells(v, c.UserList, o))...) {
 						return nil
 					}
 				}
@@ -53,14 +53,14 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	})
 }
 
-func officerCells(v *kit.View, roster quorum.Roster, o quorum.Officer) []string {
+func officerCells(v *kit.View, userList quorum.UserList, o quorum.Officer) []string {
 	var roles []string
-	for _, a := range admin.PrincipalOf(roster, o).Assignments {
+	for _, a := range admin.PrincipalOf(userList, o).Assignments {
 		roles = append(roles, string(v.RoleText(a)))
 	}
 
 	votes, keys := "no", v.Lang.Text("officer.passkeys", len(o.Passkeys))
-	if roster.Votes(o) {
+	if userList.Votes(o) {
 		votes = "yes"
 	}
 	if o.SPKI != nil {

@@ -23,7 +23,7 @@ type inviteData struct {
 }
 
 // invitePage is GET /console/officers/invite.
-func (pg *Pages) invitePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) invitePage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("officers", "invite.title", nil)
 	form, err := NewRolesForm(r.Context(), pg.Core, v, nil)
 	if err != nil {
@@ -33,7 +33,7 @@ func (pg *Pages) invitePage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // invite is POST /console/officers/invite. The link is shown only in this response.
-func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -81,7 +81,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "invite", v)
 }
 
-func (pg *Pages) withdrawForm() kit.Form {
+func (pg *Handlers) withdrawForm() kit.Form {
 	return kit.Form{
 		Path: "/console/officers/enrolments/{id}/withdraw", Permission: rbac.ManageOfficers, StepUp: true,
 		Page: "officers", Parent: urls.Officers.List(),
@@ -90,7 +90,7 @@ func (pg *Pages) withdrawForm() kit.Form {
 	}
 }
 
-func (pg *Pages) prepareWithdraw(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+func (pg *Handlers) prepareWithdraw(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	e, err := pg.Enrolments.Named(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (pg *Pages) prepareWithdraw(r *kit.Request, v *kit.View, page *kit.FormPage
 }
 
 // withdraw is POST /console/officers/enrolments/{id}/withdraw.
-func (pg *Pages) withdraw(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) withdraw(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 	if err := pg.Enrolments.Withdraw(ctx, r.PathValue("id"), r.Session.Principal.Requester()); err != nil {
@@ -111,7 +111,7 @@ func (pg *Pages) withdraw(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // acceptEnrolment is POST /console/officers/accept: it drafts the user list with the passkeys of an enrolment.
-func (pg *Pages) acceptEnrolment(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) acceptEnrolment(w http.ResponseWriter, r *kit.Request) error {
 	e, err := pg.Enrolments.Named(r.Context(), r.Fields.Get("id"))
 	if err != nil {
 		return err
@@ -125,5 +125,5 @@ func (pg *Pages) acceptEnrolment(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	return pg.draftRoster(w, r, parameters)
+	return pg.draftUserList(w, r, parameters)
 }

@@ -45,28 +45,28 @@ func newGroupForm(v *kit.View, place int, g quorum.Group, voters []string) group
 }
 
 // quorumPage is GET /console/officers/quorum.
-func (pg *Pages) quorumPage(w http.ResponseWriter, r *kit.Request) error {
-	roster := r.Session.Roster
+func (pg *Handlers) quorumPage(w http.ResponseWriter, r *kit.Request) error {
+	userList := r.Session.UserList
 	var voters []string
-	for _, o := range roster.Officers {
-		if roster.Votes(o) {
+	for _, o := range userList.Officers {
+		if userList.Votes(o) {
 			voters = append(voters, o.Name)
 		}
 	}
 
 	v := r.View("officers", "quorum.title", nil)
-	d := quorumData{Quorum: roster.Quorum, CLI: roster.CLI, Voters: len(voters)}
-	for place, g := range roster.Groups {
+	d := quorumData{Quorum: userList.Quorum, CLI: userList.CLI, Voters: len(voters)}
+	for place, g := range userList.Groups {
 		d.Groups = append(d.Groups, newGroupForm(v, place, g, voters))
 	}
-	d.New = newGroupForm(v, len(roster.Groups), quorum.Group{Quorum: 1}, voters)
+	d.New = newGroupForm(v, len(userList.Groups), quorum.Group{Quorum: 1}, voters)
 
 	return Bundle.Show(w, http.StatusOK, "quorum", v.With(d))
 }
 
 // changeQuorum is POST /console/officers/quorum.
-func (pg *Pages) changeQuorum(w http.ResponseWriter, r *kit.Request) error {
-	return pg.draftChange(w, r, func(next *quorum.Roster) error {
+func (pg *Handlers) changeQuorum(w http.ResponseWriter, r *kit.Request) error {
+	return pg.draftChange(w, r, func(next *quorum.UserList) error {
 		votes, badVotes := strconv.Atoi(strings.TrimSpace(r.Fields.Get("quorum")))
 		cliVotes, badCLIVotes := strconv.Atoi(strings.TrimSpace(r.Fields.Get("cli")))
 		if badVotes != nil || badCLIVotes != nil {

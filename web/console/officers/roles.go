@@ -26,8 +26,8 @@ var usualLimits = map[rbac.Role][]limit{
 	rbac.RegistrationOfficer: {byIssuer, byProfile},
 	rbac.Enroller:            {byIssuer, byProfile},
 	rbac.Signer:              {byKey},
-	rbac.Sealer:              {byKey},
-	rbac.Opener:              {byKey},
+	rbac.Encrypter:           {byKey},
+	rbac.Decrypter:           {byKey},
 }
 
 func roleField(role rbac.Role) string { return "role-" + string(role) }

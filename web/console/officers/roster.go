@@ -67,9 +67,9 @@ type matrixRow struct {
 	Allowed    []bool
 }
 
-// rosterPage is GET /console/officers.
-func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
-	h, err := pg.Board.Rosters(r.Context())
+// userListPage is GET /console/officers.
+func (pg *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
+	h, err := pg.Approvals.UserLists(r.Context())
 	if err != nil {
 		return err
 	}
@@ -80,30 +80,30 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("officers", "officers.title", nil)
-	roster := h.Current()
+	userList := h.Current()
 	d := officersData{
-		Version: roster.Version,
-		Digest:  hex.EncodeToString(digestOf(roster)),
-		Quorum:  roster.Quorum,
-		CLI:     roster.CLI,
-		RPID:    kit.Untrusted(roster.RPID),
+		Version: userList.Version,
+		Digest:  hex.EncodeToString(digestOf(userList)),
+		Quorum:  userList.Quorum,
+		CLI:     userList.CLI,
+		RPID:    kit.Untrusted(userList.RPID),
 		MayAsk:  r.Session.Principal.MaySome(rbac.Propose),
 	}
 	if n := len(h.Changes); n > 0 {
 		d.Entry = h.Changes[n-1].Leaf
 	}
 
-	for _, o := range roster.Officers {
+	for _, o := range userList.Officers {
 		row := officerRow{
 			Raw:      o.Name,
 			Name:     kit.Untrusted(o.Name),
-			Votes:    roster.Votes(o),
+			Votes:    userList.Votes(o),
 			CLI:      o.SPKI != nil,
 			Passkeys: PasskeyRows(o.Passkeys),
 			Few:      len(o.Passkeys) < 2,
 			Me:       o.Name == r.Session.Officer.Name,
 		}
-		for _, a := range admin.PrincipalOf(roster, o).Assignments {
+		for _, a := range admin.PrincipalOf(userList, o).Assignments {
 			row.Roles = append(row.Roles, v.RoleText(a))
 		}
 
@@ -113,7 +113,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Officers = append(d.Officers, row)
 	}
 
-	for _, g := range roster.Groups {
+	for _, g := range userList.Groups {
 		row := groupRow{Name: kit.Untrusted(g.Name), Quorum: g.Quorum}
 		for _, m := range g.Members {
 			row.Members = append(row.Members, kit.Untrusted(m))
@@ -131,7 +131,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 	votes := matrixRow{Text: v.Lang.Text("officers.decide")}
 	for _, role := range rbac.Roles {
 		d.Roles = append(d.Roles, v.Lang.Text("role."+string(role)))
-		votes.Allowed = append(votes.Allowed, quorum.Roster{Version: 1}.Votes(quorum.Officer{Roles: []rbac.Assignment{{Role: role}}}))
+		votes.Allowed = append(votes.Allowed, quorum.UserList{Version: 1}.Votes(quorum.Officer{Roles: []rbac.Assignment{{Role: role}}}))
 	}
 
 	d.Matrix = append(d.Matrix, votes)
@@ -149,7 +149,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "officers", v)
 }
 
-func digestOf(r quorum.Roster) []byte { d := r.Digest(); return d[:] }
+func digestOf(r quorum.UserList) []byte { d := r.Digest(); return d[:] }
 
 // newEnrolmentRow is an enrolment that still matters: open, or done and not yet used.
 func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolmentRow, bool) {
@@ -168,7 +168,7 @@ func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolment
 	case e.State == admin.EnrolmentOpen && e.Expires.After(v.Now):
 		row.Open, row.State = true, v.Badge("warn", "enrolment.open")
 		return row, true
-	case AwaitsRoster(e, h, v.Now):
+	case AwaitsUserList(e, h, v.Now):
 		row.Done, row.State = true, v.Badge("event", "enrolment.done")
 		return row, true
 	}
@@ -176,8 +176,8 @@ func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolment
 	return row, false
 }
 
-// AwaitsRoster reports whether somebody has recently registered passkeys that are not on the user list yet.
-func AwaitsRoster(e admin.Enrolment, h admin.History, now time.Time) bool {
+// AwaitsUserList reports whether somebody has recently registered passkeys that are not on the user list yet.
+func AwaitsUserList(e admin.Enrolment, h admin.History, now time.Time) bool {
 	return e.State == admin.EnrolmentDone && now.Sub(e.Created) < 30*24*time.Hour && !e.Used(h)
 }
 
@@ -197,12 +197,12 @@ func PasskeyRows(ks []quorum.Passkey) (out []PasskeyRow) {
 }
 
 // findByName finds officers for Ctrl-K.
-func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
 		return nil, nil
 	}
 
-	h, err := pg.Board.Rosters(ctx)
+	h, err := pg.Approvals.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func keyNames(keys []hsmstore.KeyInfo) (n scopeNames) {
 		switch k.Purpose {
 		case audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP, audit.PurposeDigest:
 			n.signingKeys = append(n.signingKeys, name)
-		case audit.PurposeSealing, audit.PurposeDecrypt:
+		case audit.PurposeEncryption, audit.PurposeDecrypt:
 			n.encryptionKeys = append(n.encryptionKeys, name)
 		case audit.PurposeSSHUser, audit.PurposeSSHHost: // the key is the issuer of an SSH certificate
 			n.issuers = append(n.issuers, name)

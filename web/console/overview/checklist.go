@@ -26,7 +26,7 @@ type firstStep struct {
 const checklistCookie = kit.CookieName + "-no-checklist"
 
 // checklist returns the first steps that the user may take, until all are done.
-func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
+func (pg *Handlers) checklist(r *kit.Request) (steps []firstStep, err error) {
 	if len(r.CookiesNamed(checklistCookie)) > 0 {
 		return nil, nil
 	}
@@ -70,14 +70,14 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 }
 
 // canTryEncrypting reports whether there is a key with which the user may encrypt.
-func (pg *Pages) canTryEncrypting(r *kit.Request) bool {
+func (pg *Handlers) canTryEncrypting(r *kit.Request) bool {
 	return slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool {
-		return k.Purpose == audit.PurposeSealing && r.Session.Principal.May(rbac.SealData, rbac.Resource{Key: k.Name})
+		return k.Purpose == audit.PurposeEncryption && r.Session.Principal.May(rbac.EncryptData, rbac.Resource{Key: k.Name})
 	})
 }
 
 // hasIssued reports whether anybody has asked for a certificate. The server's own are few.
-func (pg *Pages) hasIssued(ctx context.Context) (bool, error) {
+func (pg *Handlers) hasIssued(ctx context.Context) (bool, error) {
 	found, err := pg.Inventory.Certificates(ctx, ca.Query{Limit: 20})
 	if err != nil {
 		return false, err
@@ -94,7 +94,7 @@ func (pg *Pages) hasIssued(ctx context.Context) (bool, error) {
 }
 
 // dismissChecklist is POST /console/checklist/dismiss.
-func (pg *Pages) dismissChecklist(w http.ResponseWriter, _ *kit.Request) error {
+func (pg *Handlers) dismissChecklist(w http.ResponseWriter, _ *kit.Request) error {
 	http.SetCookie(w, &http.Cookie{
 		Name: checklistCookie, Value: "1", Path: "/", MaxAge: 400 * 24 * 60 * 60,
 		Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,

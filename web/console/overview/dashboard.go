@@ -31,7 +31,7 @@ type dashboardData struct {
 }
 
 // dashboard is GET /console/.
-func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) dashboard(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("dashboard", "dashboard.title", nil)
 	if onlySigns(v) {
 		return kit.Redirect(w, urls.Use.Sign(""))
@@ -72,7 +72,7 @@ func onlySigns(v *kit.View) bool {
 }
 
 // dashboardLive is GET /console/live: the part that refreshes automatically.
-func (pg *Pages) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("dashboard", "dashboard.title", nil)
 	d, err := pg.dashboardData(r.Context(), v, pg.Health.Recent(r.Context()))
 	if err != nil {
@@ -82,11 +82,11 @@ func (pg *Pages) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.ShowBlock(w, http.StatusOK, "dashboard", "live", v)
 }
 
-func (pg *Pages) dashboardData(ctx context.Context, v *kit.View, report *health.Report) (d dashboardData, err error) {
+func (pg *Handlers) dashboardData(ctx context.Context, v *kit.View, report *health.Report) (d dashboardData, err error) {
 	var pending []*admin.Approval
 	readsAll := v.Session.Principal.MaySome(rbac.ReadApprovals)
 	if readsAll || v.Session.Principal.MaySome(rbac.Vote) {
-		if pending, err = pg.Board.List(ctx, admin.Pending); err != nil {
+		if pending, err = pg.Approvals.List(ctx, admin.Pending); err != nil {
 			return d, err
 		}
 	}

@@ -14,7 +14,7 @@ import (
 const weeksAhead = 13
 
 // expiryChart shows the coming weeks, for the certificates that the user may see. Those overdue for renewal are coloured.
-func (pg *Pages) expiryChart(ctx context.Context, v *kit.View) (kit.Chart, error) {
+func (pg *Handlers) expiryChart(ctx context.Context, v *kit.View) (kit.Chart, error) {
 	const week = 7 * 24 * time.Hour
 	today := v.Now.UTC().Truncate(24 * time.Hour)
 	counts, err := pg.Inventory.Expiry(ctx, today, today.Add(weeksAhead*week), ca.Readable(v.Session.Principal))

@@ -23,7 +23,7 @@ type figure struct {
 }
 
 // figures are the figures that the user may see.
-func (pg *Pages) figures(ctx context.Context, v *kit.View, report *health.Report, pending int) (out []figure, err error) {
+func (pg *Handlers) figures(ctx context.Context, v *kit.View, report *health.Report, pending int) (out []figure, err error) {
 	who := v.Session.Principal
 	if who.MaySome(rbac.ReadCertificates) {
 		valid, err := pg.certificateFigure(ctx, v, "valid", "state:valid", v.Now.AddDate(100, 0, 0))
@@ -49,7 +49,7 @@ func (pg *Pages) figures(ctx context.Context, v *kit.View, report *health.Report
 
 // certificateFigure counts a search for the valid certificates that end before until. Beyond what a search counts, it adds up the
 // daily totals, which include all of today.
-func (pg *Pages) certificateFigure(ctx context.Context, v *kit.View, name, search string, until time.Time) (figure, error) {
+func (pg *Handlers) certificateFigure(ctx context.Context, v *kit.View, name, search string, until time.Time) (figure, error) {
 	terms, err := certsearch.Parse(search, v.Now)
 	if err != nil {
 		return figure{}, err

@@ -68,22 +68,22 @@ func troubles(v *kit.View, report *health.Report) (sentences []string) {
 		sentences = append(sentences, v.Lang.Text("status.broken", strings.Join(broken, "; ")))
 	}
 
-	var away []string
+	var unavailable []string
 	for _, f := range report.Findings {
 		if f.Kind == health.HSMDown {
-			away = append(away, kit.Sanitize(f.Subject, 64))
+			unavailable = append(unavailable, kit.Sanitize(f.Subject, 64))
 		}
 	}
-	if away != nil {
-		members := report.Facts.Members
-		sentences = append(sentences, v.Lang.Text("status.hsms", countUp(members), len(members), strings.Join(away, ", ")))
+	if unavailable != nil {
+		hsms := report.Facts.HSMs
+		sentences = append(sentences, v.Lang.Text("status.hsms", countUp(hsms), len(hsms), strings.Join(unavailable, ", ")))
 	}
 
 	return sentences
 }
 
-func countUp(members []hsmstore.MemberStatus) (n int) {
-	for _, m := range members {
+func countUp(hsms []hsmstore.HSMStatus) (n int) {
+	for _, m := range hsms {
 		if m.State == hsmstore.Up {
 			n++
 		}

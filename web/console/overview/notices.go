@@ -22,12 +22,12 @@ type notice struct {
 	Button  string    // key of its text; "": a general one
 	Detail  kit.Untrusted
 	Affects kit.Untrusted
-	Cure    kit.Untrusted
+	Remedy  kit.Untrusted
 	Manual  urls.Path // "": there is no link
 }
 
 // toDo lists what waits for the user while the CA works. The user's own tasks come before the problems of clients.
-func (pg *Pages) toDo(ctx context.Context, v *kit.View, report *health.Report, pending []*admin.Approval) ([]notice, error) {
+func (pg *Handlers) toDo(ctx context.Context, v *kit.View, report *health.Report, pending []*admin.Approval) ([]notice, error) {
 	all := requestNotices(v, pending)
 	for _, find := range []func(context.Context, *kit.View) ([]notice, error){
 		pg.unsavedKeyNotices, pg.enrolmentNotices, pg.lapsedNotices, pg.overdueNotices, pg.failedOrderNotices,
@@ -70,8 +70,8 @@ func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 	for _, a := range pending {
 		if approvals.HeldUp(v, a) {
 			out = append(out, notice{
-				State: v.Badge("warn", "notice.heldUp", v.ListedTitle(a)),
-				Cure:  kit.Untrusted(a.WaitsFor), To: urls.Approvals.Show(a.ID),
+				State:  v.Badge("warn", "notice.heldUp", v.ListedTitle(a)),
+				Remedy: kit.Untrusted(a.WaitsFor), To: urls.Approvals.Show(a.ID),
 			})
 		}
 		if approvals.AwaitsVote(v.Session, a, v.Now) {
@@ -112,7 +112,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 			State:   kit.Badge{Tone: tone, Icon: tone, Text: kit.Sanitize(v.Lang.Message(f.Text), kit.MaxRunes)},
 			To:      placeOf(v.Site, f),
 			Affects: kit.Untrusted(strings.Join(f.Affects, ", ")),
-			Cure:    kit.Untrusted(v.Advice(rbac.Propose, f.Cure)),
+			Remedy:  kit.Untrusted(v.Advice(rbac.Propose, f.Remedy)),
 			Manual:  urls.Manual(doclink.Check(f.Kind.Name)),
 		})
 	}
@@ -123,7 +123,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 
 // placeOf returns the page on which a finding is dealt with.
 func placeOf(site *kit.Site, f healthcheck.Finding) urls.Path {
-	if rest, disabled := strings.CutPrefix(f.Cure, "chancery key enable "); disabled { // whatever that key stops
+	if rest, disabled := strings.CutPrefix(f.Remedy, "chancery key enable "); disabled { // whatever that key stops
 		key, _, _ := strings.Cut(rest, " ")
 		return urls.Keys.Show(key)
 	}
@@ -136,15 +136,15 @@ func placeOf(site *kit.Site, f healthcheck.Finding) urls.Path {
 
 	switch f.Kind {
 	case health.HSMDown, health.HSMBusy, health.HSMIdle, health.NoHSM, health.KeyDrift:
-		return urls.Members.List()
+		return urls.HSMs.List()
 	case health.LedgerAlarm, health.LedgerClosed:
 		return urls.Ledger.List()
 	case health.RouteBroken, health.DeviceRootEnds:
 		return urls.Policies.Profiles()
-	case healthcheck.KeyStopped, health.KeyAway, health.QuotaSpent:
+	case healthcheck.KeyStopped, health.KeyUnavailable, health.QuotaSpent:
 		return urls.Keys.Show(f.Subject)
 	case health.CredentialEnds, health.Ownerless, health.AccountKey, health.Superseded:
-		return urls.Machines.List()
+		return urls.ServiceAccounts.List()
 	}
 	switch f.Kind.Job {
 	case healthcheck.Certificates, healthcheck.Revocation:

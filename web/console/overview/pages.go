@@ -17,15 +17,15 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, certificates.Bundle)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 
 	taken sync.Map // the first steps that are known to be done, by name
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{

@@ -21,7 +21,7 @@ import (
 const lapsedShown = 3
 
 // lapsedNotices counts the certificates that expired without a successor, until somebody dismisses them, and names the most recent.
-func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, error) {
+func (pg *Handlers) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, error) {
 	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
@@ -67,7 +67,7 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, erro
 }
 
 // unsavedKeyNotices names the user's certificates whose key was never downloaded.
-func (pg *Pages) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
+func (pg *Handlers) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
 	if !v.Session.Principal.MaySome(rbac.IssueCertificates) {
 		return nil, nil
 	}
@@ -81,19 +81,19 @@ func (pg *Pages) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []noti
 }
 
 // enrolmentNotices names the users whose passkeys are not on the user list yet.
-func (pg *Pages) enrolmentNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
+func (pg *Handlers) enrolmentNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
 	if !v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
 		return nil, nil
 	}
 
-	h, err := pg.Board.Rosters(ctx)
+	h, err := pg.Approvals.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	all, err := pg.Enrolments.List(ctx)
 	for _, e := range all {
-		if officers.AwaitsRoster(e, h, v.Now) {
+		if officers.AwaitsUserList(e, h, v.Now) {
 			out = append(out, notice{State: v.Badge("warn", "notice.enrolled", kit.Untrusted(e.Name)), To: urls.Officers.List()})
 		}
 	}
@@ -112,14 +112,14 @@ func cappedCount(n int, more bool) string {
 }
 
 // overdue finds the first certificates that are overdue for renewal.
-func (pg *Pages) overdue(ctx context.Context, v *kit.View) (ca.Page, error) {
+func (pg *Handlers) overdue(ctx context.Context, v *kit.View) (ca.Page, error) {
 	terms := []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Overdue)}}
 	q := ca.Query{Limit: maxCounted + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)}
 	return ca.FillPage(ctx, pg.Inventory.Certificates, q)
 }
 
 // overdueNotices counts the certificates that are overdue for renewal.
-func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, error) {
+func (pg *Handlers) overdueNotices(ctx context.Context, v *kit.View) ([]notice, error) {
 	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
@@ -141,7 +141,7 @@ func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, err
 }
 
 // failedOrderNotices counts the ACME orders that failed in the last day.
-func (pg *Pages) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice, error) {
+func (pg *Handlers) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice, error) {
 	if !v.Site.Features.Has(feature.ACME) || !v.MayOn(rbac.ReadCertificates, rbac.Resource{}) {
 		return nil, nil
 	}

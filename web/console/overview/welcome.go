@@ -53,7 +53,7 @@ providers:
 )
 
 // clients are the clients that the page shows.
-func (pg *Pages) clients(v *kit.View) []kit.Pane {
+func (pg *Handlers) clients(v *kit.View) []kit.Pane {
 	shell, host := v.Site.Shell, "www.example.internal"
 	caddy, traefik, caddyDir, traefikDir := caddyFile, traefikFile, "/etc/caddy/", "/etc/traefik/"
 	if shell.DevDir != "" { // an ordinary user, in any folder
@@ -109,7 +109,7 @@ type welcomeStep struct {
 }
 
 // welcome is GET /console/welcome: where an enrolment leads.
-func (pg *Pages) welcome(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) welcome(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("welcome", "welcome.title", nil)
 	d := welcomeData{Directory: pg.ACMEDirectory, Clients: pg.clients(v)}
 	if shell := r.Site.Shell; shell.DevDir == "" {
@@ -125,7 +125,7 @@ func (pg *Pages) welcome(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if v.MayOn(rbac.ManageOfficers, rbac.Resource{}) {
-		h, err := pg.Board.Rosters(r.Context())
+		h, err := pg.Approvals.UserLists(r.Context())
 		if err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (pg *Pages) welcome(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if v.MayOn(rbac.ManageHSM, rbac.Resource{}) {
-		step(len(pg.Cluster.Members()) >= 2, "welcome.step.members", urls.Members.List())
+		step(len(pg.Cluster.HSMs()) >= 2, "welcome.step.members", urls.HSMs.List())
 	}
 
 	v.Data = d

@@ -60,7 +60,7 @@ type previewData struct {
 }
 
 // editable returns a kind of which documents can be written here. It refuses the kind of a feature that is off.
-func (pg *Pages) editable(r *kit.Request, name string) (feature.PolicyKind, error) {
+func (pg *Handlers) editable(r *kit.Request, name string) (feature.PolicyKind, error) {
 	kind := pg.kind(name)
 	if kind.Example == "" {
 		return kind, kit.ErrNotFound
@@ -70,7 +70,7 @@ func (pg *Pages) editable(r *kit.Request, name string) (feature.PolicyKind, erro
 
 // editPolicyPage is GET /console/policies/{kind}/{name}/edit: it begins with the version that is named, else with what is in force, else as
 // a new policy.
-func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
 	declared, err := pg.editable(r, kind)
 	if err != nil {
@@ -118,7 +118,7 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // retiring returns the policy of a key as it is in force, with another oldest_version.
-func (pg *Pages) retiring(ctx context.Context, kind, key string, oldest int) (string, error) {
+func (pg *Handlers) retiring(ctx context.Context, kind, key string, oldest int) (string, error) {
 	active, err := pg.activeText(ctx, kind, key)
 	if err != nil {
 		return "", err
@@ -129,7 +129,7 @@ func (pg *Pages) retiring(ctx context.Context, kind, key string, oldest int) (st
 	return objectText(object), nil
 }
 
-func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d editData) error {
+func (pg *Handlers) showEditor(w http.ResponseWriter, r *kit.Request, status int, d editData) error {
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
 	v := pg.policyView(r, d.Kind, d.Name)
 	d.Home, d.Profile = pg.homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
@@ -170,7 +170,7 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 }
 
 // readEditor reads the editor's form.
-func (pg *Pages) readEditor(r *kit.Request) editData {
+func (pg *Handlers) readEditor(r *kit.Request) editData {
 	d := editData{
 		Text:   strings.ReplaceAll(r.Fields.Get("document"), "\r\n", "\n"),
 		Test:   r.Fields.Get("test"),
@@ -184,7 +184,7 @@ func (pg *Pages) readEditor(r *kit.Request) editData {
 }
 
 // canonical checks a policy in JSON or YAML, and returns its canonical JSON.
-func (pg *Pages) canonical(kind, name, document string) ([]byte, error) {
+func (pg *Handlers) canonical(kind, name, document string) ([]byte, error) {
 	b, err := asJSON(document)
 	if err != nil {
 		return nil, err
@@ -194,7 +194,7 @@ func (pg *Pages) canonical(kind, name, document string) ([]byte, error) {
 
 // previewPolicy is POST /console/policies/{kind}/{name}/preview: it keeps nothing. Script asks for the part
 // of the page while somebody types.
-func (pg *Pages) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
 	if _, err := pg.editable(r, r.PathValue("kind")); err != nil {
 		return err
 	}
@@ -219,7 +219,7 @@ func (pg *Pages) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // editPolicy is POST /console/policies/{kind}/{name}/edit: it keeps a draft, or asks the officers at once.
-func (pg *Pages) editPolicy(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
 	if _, err := pg.editable(r, kind); err != nil {
 		return err
@@ -263,7 +263,7 @@ func (pg *Pages) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // preview checks the text of a policy and, for a profile, shows the certificate that the test request would get.
-func (pg *Pages) preview(ctx context.Context, v *kit.View, d editData) (*previewData, error) {
+func (pg *Handlers) preview(ctx context.Context, v *kit.View, d editData) (*previewData, error) {
 	text, err := pg.canonical(d.Kind, d.Name, d.Text)
 	if problem := refusalText(err); problem != "" {
 		return &previewData{Problem: problem}, nil
@@ -288,7 +288,7 @@ func (pg *Pages) preview(ctx context.Context, v *kit.View, d editData) (*preview
 	return out, nil
 }
 
-func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, text []byte) (*previewData, error) {
+func (pg *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData, text []byte) (*previewData, error) {
 	if spec, err := certprofile.Read(d.Name, text); err != nil || !spec.For(certprofile.Requests) {
 		return &previewData{Fine: true}, nil // its certificates are for keys of the cluster
 	}
@@ -332,7 +332,7 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 }
 
 // previewPlan shows why a request for changes would be refused, or whom they affect.
-func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy.Change) (*previewData, error) {
+func (pg *Handlers) previewPlan(ctx context.Context, v *kit.View, changes ...policy.Change) (*previewData, error) {
 	warnings, err := pg.PolicyPlanner.Plan(ctx, v.Session.Principal, changes)
 	if problem := string(refusalText(err)); problem != "" {
 		problem = strings.TrimPrefix(problem, string(refusal.BadProposal)+": ")

@@ -40,7 +40,7 @@ func offers(choices []kit.Choice, value string) bool {
 }
 
 // existing lists what the form of a document can offer.
-func (pg *Pages) existing(ctx context.Context, v *kit.View, kind feature.PolicyKind, name, document string) (*existing, error) {
+func (pg *Handlers) existing(ctx context.Context, v *kit.View, kind feature.PolicyKind, name, document string) (*existing, error) {
 	e := &existing{choices: map[feature.Source][]kit.Choice{}}
 	if kind.Requesters != nil { // the example has lists even if the document cannot be read
 		e.lists = slices.Concat(kind.Requesters(name, []byte(document)), kind.Requesters("example", []byte(kind.Example)))
@@ -62,7 +62,7 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View, kind feature.PolicyK
 	}
 
 	e.addKeys(v, pg.Cluster.Keys())
-	e.addPeople(v)
+	e.addUsers(v)
 	if err := pg.addPrograms(ctx, v, e); err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View, kind feature.PolicyK
 }
 
 // profilesForRequests lists the active profiles that certify the keys of clients.
-func (pg *Pages) profilesForRequests(ctx context.Context) ([]kit.Choice, error) {
+func (pg *Handlers) profilesForRequests(ctx context.Context) ([]kit.Choice, error) {
 	all, err := pg.inForce(ctx)
 	if err != nil {
 		return nil, err
@@ -102,10 +102,10 @@ func (e *existing) addKeys(v *kit.View, keys []hsmstore.KeyInfo) {
 		switch k.Purpose {
 		case audit.PurposeOCSP:
 			e.addName(feature.OCSPKeys, k.Name)
-		case audit.PurposeSealing:
+		case audit.PurposeEncryption:
 			e.addName(feature.EncryptionKeys, name)
-			grant(rbac.Sealer, name)
-			grant(rbac.Opener, name)
+			grant(rbac.Encrypter, name)
+			grant(rbac.Decrypter, name)
 		case audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP, audit.PurposeDigest:
 			grant(rbac.Signer, name)
 		}
@@ -116,15 +116,15 @@ func (e *existing) addRequester(v *kit.View, pattern string) {
 	e.add(feature.RequesterNames, pattern, v.Requester(pattern))
 }
 
-func (e *existing) addPeople(v *kit.View) {
+func (e *existing) addUsers(v *kit.View) {
 	e.addRequester(v, "officer:*")
 	if !v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
 		return
 	}
 
-	roster := v.Session.Roster
-	for _, o := range roster.Officers {
-		person := admin.PrincipalOf(roster, o)
+	userList := v.Session.UserList
+	for _, o := range userList.Officers {
+		person := admin.PrincipalOf(userList, o)
 		e.addRequester(v, person.Requester())
 		if person.MaySome(rbac.Vote) {
 			e.addName(feature.ApproverNames, o.Name)
@@ -133,18 +133,18 @@ func (e *existing) addPeople(v *kit.View) {
 }
 
 // addPrograms adds the service accounts, the roles of logins, and the clients of ACME.
-func (pg *Pages) addPrograms(ctx context.Context, v *kit.View, e *existing) error {
+func (pg *Handlers) addPrograms(ctx context.Context, v *kit.View, e *existing) error {
 	e.addRequester(v, "machine:*")
-	if v.MayOn(rbac.ReadMachines, rbac.Resource{}) {
-		machines, err := pg.Machines.List(ctx)
+	if v.MayOn(rbac.ReadServiceAccounts, rbac.Resource{}) {
+		serviceAccounts, err := pg.ServiceAccounts.List(ctx)
 		if err != nil {
 			return err
 		}
 
-		for _, m := range machines {
+		for _, m := range serviceAccounts {
 			if m.IsCurrent(v.Now) {
 				e.addName(feature.AccountNames, m.Name)
-				e.addRequester(v, admin.Principal{Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner}.Requester())
+				e.addRequester(v, admin.Principal{Kind: admin.ByServiceAccount, Name: m.Name, Owner: m.Owner}.Requester())
 			}
 		}
 	}
@@ -174,9 +174,9 @@ func (e *existing) choicesFor(m member) (choices []kit.Choice, names bool) {
 		matches, _ := path.Match(m.declared, l.Member) // a declared path is a good pattern
 		return matches
 	})
-	listsRequesters := m.Offers == feature.RequesterNames || at >= 0 && m.Control == feature.Lines
+	listsRequesters := m.Templates == feature.RequesterNames || at >= 0 && m.Control == feature.Lines
 	if !listsRequesters {
-		return slices.Clone(e.choices[m.Offers]), m.Offers != feature.Typed
+		return slices.Clone(e.choices[m.Templates]), m.Templates != feature.Typed
 	}
 
 	callers := usualCallers

@@ -123,7 +123,7 @@ func settings(v *kit.View, kind feature.PolicyKind, document []byte) (out []kit.
 			return
 		case m.Control == feature.Flag:
 			value = v.Lang.Text("yes")
-		case m.Offers == feature.RequesterNames:
+		case m.Templates == feature.RequesterNames:
 			value = v.RequesterList(current)
 		}
 		out = append(out, kit.Row{Name: label, Value: kit.Verbatim(value)})

@@ -18,7 +18,7 @@ import (
 
 var allKinds = requests.PolicyKinds(features.All())
 
-func kindNamed(name string) feature.PolicyKind { return (&Pages{Kinds: allKinds}).kind(name) }
+func kindNamed(name string) feature.PolicyKind { return (&Handlers{Kinds: allKinds}).kind(name) }
 
 // untouched is what a browser sends for a form that nobody changed.
 func untouched(kind feature.PolicyKind, document string) url.Values {

@@ -8,7 +8,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
+func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
 	if !v.MayOn(rbac.ReadPolicies, rbac.Resource{}) {
 		return nil, nil
 	}

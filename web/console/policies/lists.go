@@ -32,7 +32,7 @@ type listed struct {
 }
 
 // listOf returns the policies of a kind that are in force or drafted.
-func (pg *Pages) listOf(ctx context.Context, v *kit.View, kind string) (rows []listed, err error) {
+func (pg *Handlers) listOf(ctx context.Context, v *kit.View, kind string) (rows []listed, err error) {
 	all, err := pg.inForce(ctx)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (pg *Pages) listOf(ctx context.Context, v *kit.View, kind string) (rows []l
 }
 
 // profiles is GET /console/profiles.
-func (pg *Pages) profiles(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) profiles(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("policies", "nav.policies", nil)
 	rows, err := pg.listOf(r.Context(), v, ca.ProfilePolicy)
 	if err != nil {
@@ -94,7 +94,7 @@ func actsOnProfile(v *kit.View, row listed) []kit.ActionLink {
 }
 
 // provisioners is GET /console/acme/provisioners.
-func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("acme", "provisioners.title", nil)
 	rows, err := pg.listOf(r.Context(), v, feature.ProvisionerPolicy)
 	if err != nil {
@@ -126,7 +126,7 @@ type home struct {
 	Crumbs []kit.ActionLink
 }
 
-func (pg *Pages) homeOf(v *kit.View, kind, name string) home {
+func (pg *Handlers) homeOf(v *kit.View, kind, name string) home {
 	at, declared := v.Site.PolicyHome(kind)
 	ofKey := pg.kind(kind).OfKey
 	switch {

@@ -24,7 +24,7 @@ type newPolicyData struct {
 }
 
 // newPolicyPage is GET /console/policies/new. Its form is submitted to the same URL, which then redirects to the editor.
-func (pg *Pages) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	kind, name, from := cmp.Or(q.Get("kind"), ca.ProfilePolicy), strings.TrimSpace(q.Get("name")), q.Get("from")
 	if _, err := pg.editable(r, kind); err != nil {
@@ -63,7 +63,7 @@ func (pg *Pages) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "newpolicy", v.With(d))
 }
 
-func (pg *Pages) profilesToCopy(ctx context.Context, v *kit.View, chosen string) (choices []kit.Choice, err error) {
+func (pg *Handlers) profilesToCopy(ctx context.Context, v *kit.View, chosen string) (choices []kit.Choice, err error) {
 	all, err := pg.inForce(ctx)
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (pg *Pages) profilesToCopy(ctx context.Context, v *kit.View, chosen string)
 }
 
 // firstText returns what a new policy begins with: for a profile the active profile that from names, and otherwise its kind's example.
-func (pg *Pages) firstText(ctx context.Context, kind feature.PolicyKind, from string) ([]byte, error) {
+func (pg *Handlers) firstText(ctx context.Context, kind feature.PolicyKind, from string) ([]byte, error) {
 	if kind.Name != ca.ProfilePolicy {
 		return []byte(kind.Example), nil
 	}

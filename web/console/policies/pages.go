@@ -19,8 +19,8 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Kinds    feature.PolicyKinds
 	Withheld map[string]error // the built-in profiles of the features that are off
@@ -28,7 +28,7 @@ type Pages struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	policyFields, policyLists := editorFields(pg.Kinds)
 	return kit.Table{
 		Bundle: bundle,

@@ -24,7 +24,7 @@ import (
 )
 
 // askPolicy is POST /console/policies/{kind}/{name}/ask: it drafts the request to activate a version or retire the policy.
-func (pg *Pages) askPolicy(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) askPolicy(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
 	found, err := pg.versions(r.Context(), kind, name)
 	if err != nil {
@@ -51,7 +51,7 @@ func (pg *Pages) askPolicy(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // draftPolicy shows the request to the officers.
-func (pg *Pages) draftPolicy(w http.ResponseWriter, r *kit.Request, change policy.Change) error {
+func (pg *Handlers) draftPolicy(w http.ResponseWriter, r *kit.Request, change policy.Change) error {
 	j, err := jsonv1.Marshal(policy.Parameters{Changes: []policy.Change{change}}) // v2 would leave a document that is {} out
 	if err != nil {
 		return fmt.Errorf("encoding a change of policies: %w", err)
@@ -74,7 +74,7 @@ func refusalText(err error) kit.Untrusted {
 }
 
 // compare shows officers how changes differ from the policies that are active, or were when their request was decided.
-func (pg *Pages) compare(ctx context.Context, v *kit.View, changes []policy.Change) (out []kit.Explanation, _ error) {
+func (pg *Handlers) compare(ctx context.Context, v *kit.View, changes []policy.Change) (out []kit.Explanation, _ error) {
 	for _, change := range changes {
 		e := kit.Explanation{Title: heading(v, change.Kind, change.Name)}
 		before, err := pg.textBefore(ctx, change, v.DecidedAt)
@@ -103,7 +103,7 @@ func (pg *Pages) compare(ctx context.Context, v *kit.View, changes []policy.Chan
 }
 
 // retirement returns the title of a change that does nothing but retire versions of an encryption key.
-func (pg *Pages) retirement(change policy.Change, before []byte) phrase.Phrase {
+func (pg *Handlers) retirement(change policy.Change, before []byte) phrase.Phrase {
 	if !pg.kind(change.Kind).RetiresVersions {
 		return phrase.Phrase{}
 	}
@@ -121,7 +121,7 @@ func (pg *Pages) retirement(change policy.Change, before []byte) phrase.Phrase {
 }
 
 // textBefore returns the text that a change replaced at an audit log entry, or with 0 the text that it would replace now.
-func (pg *Pages) textBefore(ctx context.Context, change policy.Change, entry uint64) ([]byte, error) {
+func (pg *Handlers) textBefore(ctx context.Context, change policy.Change, entry uint64) ([]byte, error) {
 	if entry == 0 {
 		return pg.activeText(ctx, change.Kind, change.Name)
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // kind returns the declaration of a kind, or the zero value if there is none.
-func (pg *Pages) kind(name string) feature.PolicyKind {
+func (pg *Handlers) kind(name string) feature.PolicyKind {
 	kind, _ := pg.Kinds.Find(name)
 	return kind
 }
@@ -26,7 +26,7 @@ func (pg *Pages) kind(name string) feature.PolicyKind {
 func policyKind(v *kit.View, kind string) string { return v.Label("policy.", kind) }
 
 // inForce lists all active policies, including the built-in ones.
-func (pg *Pages) inForce(ctx context.Context) ([]policy.Document, error) {
+func (pg *Handlers) inForce(ctx context.Context) ([]policy.Document, error) {
 	set, err := pg.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (pg *Pages) inForce(ctx context.Context) ([]policy.Document, error) {
 }
 
 // activeText is the text of a policy that is in force, nil if none is.
-func (pg *Pages) activeText(ctx context.Context, kind, name string) ([]byte, error) {
+func (pg *Handlers) activeText(ctx context.Context, kind, name string) ([]byte, error) {
 	all, err := pg.inForce(ctx)
 	for _, d := range all {
 		if d.Kind == kind && d.Name == name {
@@ -86,7 +86,7 @@ func newPolicyRow(v *kit.View, d policy.Document) policyRow {
 }
 
 // versions are the versions of one policy, newest first, with the built-in version.
-func (pg *Pages) versions(ctx context.Context, kind, name string) ([]policy.Document, error) {
+func (pg *Handlers) versions(ctx context.Context, kind, name string) ([]policy.Document, error) {
 	if pg.kind(kind).Example == "" || !urls.IsName(name) {
 		return nil, kit.ErrNotFound
 	}
@@ -135,7 +135,7 @@ type policyData struct {
 }
 
 // policyPage is GET /console/policies/{kind}/{name}: its versions, one version in full, and what it would change.
-func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	ctx, kind, name := r.Context(), r.PathValue("kind"), r.PathValue("name")
 	found, err := pg.versions(ctx, kind, name)
 	if err != nil {
@@ -226,7 +226,7 @@ func isImplied(kind feature.PolicyKind, name string) bool {
 }
 
 // policyView starts a page about one policy.
-func (pg *Pages) policyView(r *kit.Request, kind, name string) *kit.View {
+func (pg *Handlers) policyView(r *kit.Request, kind, name string) *kit.View {
 	v := r.View("", "policy.title", nil)
 	v.Page, v.Title = pg.homeOf(v, kind, name).Page, heading(v, kind, name)
 	return v

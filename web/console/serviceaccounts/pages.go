@@ -18,40 +18,40 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files, officers.Bundle)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Drafts *approvals.Drafts
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/machines", Permission: rbac.ReadMachines, Get: pg.list},
+			{Path: "/console/machines", Permission: rbac.ReadServiceAccounts, Get: pg.list},
 			{
-				Path: "/console/machines/new", Permission: rbac.ManageMachines, StepUp: true,
-				Get: pg.newMachinePage, Post: pg.newMachine, Fields: officers.RoleFields("name", "days", "token_days"),
+				Path: "/console/machines/new", Permission: rbac.ManageServiceAccounts, StepUp: true,
+				Get: pg.newServiceAccountPage, Post: pg.newServiceAccount, Fields: officers.RoleFields("name", "days", "token_days"),
 				Lists: officers.RoleLists(),
 			},
 			{
-				Path: "/console/machines/{id}/rotate", Permission: rbac.ManageMachines, StepUp: true,
+				Path: "/console/machines/{id}/rotate", Permission: rbac.ManageServiceAccounts, StepUp: true,
 				Get: pg.rotatePage, Post: pg.rotate, Fields: []string{"overlap", "token_days", "token_digest", "reason"},
 			},
 			pg.adoptForm().Route(),
 			pg.revokeForm().Route(),
 			{
-				Path: "/console/machines/revoke", Permission: rbac.ManageMachines, Keeps: urls.KeepTicked, StepUp: true,
+				Path: "/console/machines/revoke", Permission: rbac.ManageServiceAccounts, Keeps: urls.KeepTicked, StepUp: true,
 				Get: pg.revokeMany, Post: pg.revokeMany, Fields: []string{"reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "machines", Text: "nav.machines", Icon: "machine", Shortcut: "r",
-			AnyOf: []rbac.Permission{rbac.ReadMachines}, To: urls.Machines.List(),
+			AnyOf: []rbac.Permission{rbac.ReadServiceAccounts}, To: urls.ServiceAccounts.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "newmachine.title", AnyOf: []rbac.Permission{rbac.ManageMachines}, To: urls.Machines.New()},
+			{Text: "newmachine.title", AnyOf: []rbac.Permission{rbac.ManageServiceAccounts}, To: urls.ServiceAccounts.New()},
 		},
 		FindByName: pg.findByName,
 	}

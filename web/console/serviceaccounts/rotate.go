@@ -15,7 +15,7 @@ import (
 
 // rotateData is the page that replaces the token of an account.
 type rotateData struct {
-	Machine            machineRow
+	ServiceAccount     serviceAccountRow
 	Overlap, TokenDays string
 	Problem            kit.Untrusted
 	Token              string // once the token is created
@@ -23,35 +23,35 @@ type rotateData struct {
 }
 
 // rotatePage is GET /console/machines/{id}/rotate.
-func (pg *Pages) rotatePage(w http.ResponseWriter, r *kit.Request) error {
-	m, err := pg.findMachine(r.Context(), r)
+func (pg *Handlers) rotatePage(w http.ResponseWriter, r *kit.Request) error {
+	m, err := pg.findServiceAccount(r.Context(), r)
 	if err != nil {
 		return err
 	}
 	v := r.View("machines", "rotatemachine.title", nil)
-	v.Data = rotateData{Machine: newMachineRow(v, m), Overlap: strconv.Itoa(int(admin.DefaultOverlap / time.Hour))}
+	v.Data = rotateData{ServiceAccount: newServiceAccountRow(v, m), Overlap: strconv.Itoa(int(admin.DefaultOverlap / time.Hour))}
 	return bundle.Show(w, http.StatusOK, "rotatemachine", v)
 }
 
 // rotate is POST /console/machines/{id}/rotate. For an account of the organisation it shows a token first, and drafts the request
 // when the form comes back with that token's digest.
-func (pg *Pages) rotate(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) rotate(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	m, err := pg.findMachine(ctx, r)
+	m, err := pg.findServiceAccount(ctx, r)
 	if err != nil {
 		return err
 	}
 
 	v := r.View("machines", "rotatemachine.title", nil)
-	d := rotateData{Machine: newMachineRow(v, m), Overlap: r.Fields.Get("overlap"), TokenDays: r.Fields.Get("token_days")}
-	how := admin.Rotation{Overlap: duration(d.Overlap, time.Hour), TokenLife: duration(d.TokenDays, 24*time.Hour)}
+	d := rotateData{ServiceAccount: newServiceAccountRow(v, m), Overlap: r.Fields.Get("overlap"), TokenDays: r.Fields.Get("token_days")}
+	how := admin.Rotation{Overlap: duration(d.Overlap, time.Hour), TokenLifetime: duration(d.TokenDays, 24*time.Hour)}
 	switch digest := r.Fields.Get("token_digest"); {
 	case digest != "":
-		return pg.Drafts.Show(w, r, "machines", admin.RotateAccount, admin.RotateMachineParameters{
-			RenewedMachine: m.Renewed(), TokenDigest: digest,
-			Overlap: int32(how.Overlap / time.Second), TokenLife: int32(how.TokenLife / time.Second),
+		return pg.Drafts.Show(w, r, "machines", admin.RotateAccount, admin.RotateServiceAccountParameters{
+			RenewedServiceAccount: m.Renewed(), TokenDigest: digest,
+			Overlap: int32(how.Overlap / time.Second), TokenLifetime: int32(how.TokenLifetime / time.Second),
 		})
 	case m.OfOrganisation():
 		if err = how.Check(); err == nil {
@@ -59,7 +59,7 @@ func (pg *Pages) rotate(w http.ResponseWriter, r *kit.Request) error {
 			d.Digest = admin.TokenDigest(d.Token)
 		}
 	default:
-		d.Token, _, err = pg.Machines.RotateToken(ctx, r.Session.Principal, m.AccountID(), how)
+		d.Token, _, err = pg.ServiceAccounts.RotateToken(ctx, r.Session.Principal, m.AccountID(), how)
 	}
 
 	status := http.StatusOK
@@ -86,31 +86,31 @@ func duration(field string, unit time.Duration) time.Duration {
 	return time.Duration(n) * unit
 }
 
-func (pg *Pages) adoptForm() kit.Form {
+func (pg *Handlers) adoptForm() kit.Form {
 	return kit.Form{
-		Path: "/console/machines/{id}/adopt", Permission: rbac.Propose, Page: "machines", Parent: urls.Machines.List(),
+		Path: "/console/machines/{id}/adopt", Permission: rbac.Propose, Page: "machines", Parent: urls.ServiceAccounts.List(),
 		Title: "adoptmachine.title", Explanation: "adoptmachine.means", Button: "machine.review", ButtonID: "do-ask",
 		Inputs:  []kit.Input{{Name: "reason", Label: "revoke.reason", MaxLength: 256}},
 		Prepare: pg.prepareAdopt, Submit: pg.adopt,
 	}
 }
 
-func (pg *Pages) prepareAdopt(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	m, err := pg.findMachine(r.Context(), r)
+func (pg *Handlers) prepareAdopt(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	m, err := pg.findServiceAccount(r.Context(), r)
 	if err != nil {
 		return err
 	}
 
-	row := newMachineRow(v, m)
+	row := newServiceAccountRow(v, m)
 	page.Details = []kit.Detail{{Label: "col.name", Text: row.Name}, {Label: "machine.owner", Text: row.Owner}}
 	return nil
 }
 
 // adopt is POST /console/machines/{id}/adopt: it drafts the request.
-func (pg *Pages) adopt(w http.ResponseWriter, r *kit.Request) error {
-	m, err := pg.findMachine(r.Context(), r)
+func (pg *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
+	m, err := pg.findServiceAccount(r.Context(), r)
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "machines", admin.AdoptAccount, admin.AdoptMachineParameters{RenewedMachine: m.Renewed()})
+	return pg.Drafts.Show(w, r, "machines", admin.AdoptAccount, admin.AdoptServiceAccountParameters{RenewedServiceAccount: m.Renewed()})
 }

@@ -21,7 +21,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-type machineRow struct {
+type serviceAccountRow struct {
 	ID        string
 	Name      kit.Untrusted
 	Kind      string
@@ -40,8 +40,8 @@ type machineRow struct {
 	Acts     []kit.ActionLink
 }
 
-func newMachineRow(v *kit.View, m admin.Machine) machineRow {
-	row := machineRow{
+func newServiceAccountRow(v *kit.View, m admin.ServiceAccount) serviceAccountRow {
+	row := serviceAccountRow{
 		ID:       m.ID,
 		Name:     kit.Untrusted(m.Name),
 		Kind:     v.Label("machine.", string(m.Kind)),
@@ -84,31 +84,37 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 		row.MayRevoke = m.RevocableBy(who)
 
 		if m.RotatableBy(who) || m.OfOrganisation() && mayAsk {
-			row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("rotatemachine.button"), To: urls.Machines.Rotate(row.Account)})
+			row.Acts = append(row.Acts, kit.ActionLink{
+				Text: v.Lang.Text("rotatemachine.button"), To: urls.ServiceAccounts.Rotate(row.Account),
+			})
 		}
 		if !m.OfOrganisation() && mayAsk {
-			row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("adoptmachine.button"), To: urls.Machines.Adopt(row.Account)})
+			row.Acts = append(row.Acts, kit.ActionLink{
+				Text: v.Lang.Text("adoptmachine.button"), To: urls.ServiceAccounts.Adopt(row.Account),
+			})
 		}
 	}
 
 	if row.MayRevoke {
-		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("revoke.button"), To: urls.Machines.Revoke(row.Account), Danger: true})
+		row.Acts = append(row.Acts, kit.ActionLink{
+			Text: v.Lang.Text("revoke.button"), To: urls.ServiceAccounts.Revoke(row.Account), Danger: true,
+		})
 	}
 
 	return row
 }
 
 // list is GET /console/machines.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Machines.List(r.Context())
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+	all, err := pg.ServiceAccounts.List(r.Context())
 	if err != nil {
 		return err
 	}
 
 	v := r.View("machines", "machines.title", nil)
-	var rows []machineRow
+	var rows []serviceAccountRow
 	for _, m := range all {
-		rows = append(rows, newMachineRow(v, m))
+		rows = append(rows, newServiceAccountRow(v, m))
 	}
 
 	v.SetEquivalent("service-account list", adminapi.ListServiceAccounts.Path)
@@ -116,40 +122,40 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "machines", v)
 }
 
-// newMachineData is the page that creates a token.
-type newMachineData struct {
-	Name      string
-	Days      string
-	TokenDays string
-	Roles     officers.RolesForm
-	Problem   kit.Untrusted
-	Token     string // once the token is created
-	Machine   machineRow
-	Panes     []kit.Pane
+// newServiceAccountData is the page that creates a token.
+type newServiceAccountData struct {
+	Name           string
+	Days           string
+	TokenDays      string
+	Roles          officers.RolesForm
+	Problem        kit.Untrusted
+	Token          string // once the token is created
+	ServiceAccount serviceAccountRow
+	Panes          []kit.Pane
 }
 
-// newMachinePage is GET /console/machines/new.
-func (pg *Pages) newMachinePage(w http.ResponseWriter, r *kit.Request) error {
+// newServiceAccountPage is GET /console/machines/new.
+func (pg *Handlers) newServiceAccountPage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("machines", "newmachine.title", nil)
 	form, err := officers.NewRolesForm(r.Context(), pg.Core, v, nil)
 	if err != nil {
 		return err
 	}
-	return bundle.Show(w, http.StatusOK, "newmachine", v.With(newMachineData{Days: "90", Roles: form}))
+	return bundle.Show(w, http.StatusOK, "newmachine", v.With(newServiceAccountData{Days: "90", Roles: form}))
 }
 
-// newMachine is POST /console/machines/new. The token is shown only in this response.
-func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
+// newServiceAccount is POST /console/machines/new. The token is shown only in this response.
+func (pg *Handlers) newServiceAccount(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
 	v := r.View("machines", "newmachine.title", nil)
-	d := newMachineData{Name: strings.TrimSpace(r.Fields.Get("name")), Days: strings.TrimSpace(r.Fields.Get("days"))}
+	d := newServiceAccountData{Name: strings.TrimSpace(r.Fields.Get("name")), Days: strings.TrimSpace(r.Fields.Get("days"))}
 	d.TokenDays = r.Fields.Get("token_days")
 	roles, err := officers.ParseRoles(r)
 	days, err2 := strconv.Atoi(d.Days)
-	if err2 != nil || days < 1 || days > int(admin.MaxMachineLife/(24*time.Hour)) {
-		err = errors.Join(err, errors.New(v.Lang.Text("newmachine.days.wrong", int(admin.MaxMachineLife/(24*time.Hour)))))
+	if err2 != nil || days < 1 || days > int(admin.MaxServiceAccountLifetime/(24*time.Hour)) {
+		err = errors.Join(err, errors.New(v.Lang.Text("newmachine.days.wrong", int(admin.MaxServiceAccountLifetime/(24*time.Hour)))))
 	}
 
 	for _, role := range roles {
@@ -159,8 +165,8 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 	if err == nil {
-		var m admin.Machine
-		d.Token, m, err = pg.Machines.NewRenewableToken(ctx, r.Session.Principal, d.Name, roles,
+		var m admin.ServiceAccount
+		d.Token, m, err = pg.ServiceAccounts.NewRenewableToken(ctx, r.Session.Principal, d.Name, roles,
 			time.Duration(days)*24*time.Hour, duration(d.TokenDays, 24*time.Hour))
 		var denial *refusal.Error
 		if err != nil && !errors.As(err, &denial) {
@@ -171,7 +177,7 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 			err = errors.New(denial.Detail)
 		}
 
-		d.Machine = newMachineRow(v, m)
+		d.ServiceAccount = newServiceAccountRow(v, m)
 		d.Panes = v.Panes(pg.lines(v, m, d.Token))
 	}
 
@@ -188,7 +194,7 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // key finds any version of a key.
-func (pg *Pages) key(name string) (hsmstore.KeyInfo, bool) {
+func (pg *Handlers) key(name string) (hsmstore.KeyInfo, bool) {
 	for _, k := range pg.Cluster.Keys() {
 		if setup.KeyName(k.Name) == name && k.State != hsmstore.KeyDestroyed {
 			return k, true
@@ -198,9 +204,9 @@ func (pg *Pages) key(name string) (hsmstore.KeyInfo, bool) {
 }
 
 // lines returns what connects a new service account: for the key that its roles are about, or else to log in.
-func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []connect.Recipe {
+func (pg *Handlers) lines(v *kit.View, m admin.ServiceAccount, token string) []connect.Snippet {
 	_, hasAWS := pg.key(connect.AWSKey)
-	wish := connect.Wish{Name: m.Name, AWS: hasAWS}
+	options := connect.Options{Name: m.Name, AWS: hasAWS}
 
 	for _, role := range m.Roles {
 		key, ok := pg.key(role.Key)
@@ -209,106 +215,106 @@ func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []connect.Rec
 		}
 
 		lacks := func(a rbac.Assignment) bool { return !slices.Contains(m.Roles, a) }
-		at := slices.IndexFunc(pg.Features.Offers(), func(o connect.Offer) bool {
+		at := slices.IndexFunc(pg.Features.Templates(), func(o connect.Template) bool {
 			return slices.Contains(o.Purposes, key.Purpose.String()) && !slices.ContainsFunc(o.Assignments(role.Key), lacks)
 		})
 		if at >= 0 {
-			wish.Use, wish.Key, wish.Purpose = pg.Features.Offers()[at].Use, role.Key, key.Purpose.String()
+			options.Use, options.Key, options.Purpose = pg.Features.Templates()[at].Use, role.Key, key.Purpose.String()
 			break
 		}
 	}
-	return pg.Features.Offers().Lines(v.Site.Shell.Site(), wish, connect.Credential{Token: token})
+	return pg.Features.Templates().Lines(v.Site.Shell.Site(), options, connect.Credential{Token: token})
 }
 
-// findMachine finds the current credential of the account in the path.
-func (pg *Pages) findMachine(ctx context.Context, r *kit.Request) (admin.Machine, error) {
-	all, err := pg.Machines.List(ctx)
+// findServiceAccount finds the current credential of the account in the path.
+func (pg *Handlers) findServiceAccount(ctx context.Context, r *kit.Request) (admin.ServiceAccount, error) {
+	all, err := pg.ServiceAccounts.List(ctx)
 	if err != nil {
-		return admin.Machine{}, err
+		return admin.ServiceAccount{}, err
 	}
-	i := slices.IndexFunc(all, func(m admin.Machine) bool { return m.AccountID() == r.PathValue("id") })
+	i := slices.IndexFunc(all, func(m admin.ServiceAccount) bool { return m.AccountID() == r.PathValue("id") })
 	if i < 0 {
-		return admin.Machine{}, kit.ErrNotFound
+		return admin.ServiceAccount{}, kit.ErrNotFound
 	}
 	return all[i], nil
 }
 
-func (pg *Pages) revokeForm() kit.Form {
+func (pg *Handlers) revokeForm() kit.Form {
 	return kit.Form{
-		Path: "/console/machines/{id}/revoke", Permission: rbac.ManageMachines, StepUp: true,
-		Page: "machines", Parent: urls.Machines.List(),
+		Path: "/console/machines/{id}/revoke", Permission: rbac.ManageServiceAccounts, StepUp: true,
+		Page: "machines", Parent: urls.ServiceAccounts.List(),
 		Title: "revokemachine.title", Explanation: "revokemachine.means", Button: "revokemachine.do", ButtonID: "do-revoke", Danger: true,
 		Inputs:  []kit.Input{kit.ActionReason, {Name: "replaced", Label: "revokemachine.replaced", Type: kit.Checkbox}},
-		Prepare: pg.prepareRevoke, Submit: pg.revokeMachine,
+		Prepare: pg.prepareRevoke, Submit: pg.revokeServiceAccount,
 	}
 }
 
-func (pg *Pages) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	m, err := pg.findMachine(r.Context(), r)
+func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	m, err := pg.findServiceAccount(r.Context(), r)
 	if err != nil {
 		return err
 	}
 
-	all, err := pg.Machines.List(r.Context())
+	all, err := pg.ServiceAccounts.List(r.Context())
 	if err != nil {
 		return err
 	}
 
-	overlaps := slices.ContainsFunc(all, func(o admin.Machine) bool {
+	overlaps := slices.ContainsFunc(all, func(o admin.ServiceAccount) bool {
 		return o.AccountID() == m.AccountID() && o.ID != m.ID && o.Revoked.IsZero()
 	})
 	page.Input("replaced").Omitted = !overlaps
 
-	row := newMachineRow(v, m)
-	page.To = urls.Machines.Revoke(row.Account)
+	row := newServiceAccountRow(v, m)
+	page.To = urls.ServiceAccounts.Revoke(row.Account)
 	page.Details = []kit.Detail{{Label: "col.name", Text: row.Name, Code: kit.Untrusted(row.ID)}, {Label: "machine.owner", Text: row.Owner}}
 	return nil
 }
 
-// revokeMachine is POST /console/machines/{id}/revoke.
-func (pg *Pages) revokeMachine(w http.ResponseWriter, r *kit.Request) error {
+// revokeServiceAccount is POST /console/machines/{id}/revoke.
+func (pg *Handlers) revokeServiceAccount(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	revoke := pg.Machines.Revoke
+	revoke := pg.ServiceAccounts.Revoke
 	if r.Fields.Get("replaced") != "" {
-		revoke = pg.Machines.EndOverlap
+		revoke = pg.ServiceAccounts.EndOverlap
 	}
 	if err := revoke(ctx, r.Session.Principal, r.PathValue("id"), strings.TrimSpace(r.Fields.Get("reason"))); err != nil {
 		return err
 	}
-	return kit.Redirect(w, urls.Machines.List())
+	return kit.Redirect(w, urls.ServiceAccounts.List())
 }
 
 // revokeMany is GET and POST /console/machines/revoke.
-func (pg *Pages) revokeMany(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Machines.List(r.Context())
+func (pg *Handlers) revokeMany(w http.ResponseWriter, r *kit.Request) error {
+	all, err := pg.ServiceAccounts.List(r.Context())
 	if err != nil {
 		return err
 	}
 
 	return kit.BulkAct{
-		Page: "machines", Act: "revokemachines", To: urls.Machines.RevokeMany(), Back: urls.Machines.List(), Reason: true,
+		Page: "machines", Act: "revokemachines", To: urls.ServiceAccounts.RevokeMany(), Back: urls.ServiceAccounts.List(), Reason: true,
 		Label: func(_ context.Context, id string) (string, error) {
-			if i := slices.IndexFunc(all, func(m admin.Machine) bool { return m.AccountID() == id }); i >= 0 {
+			if i := slices.IndexFunc(all, func(m admin.ServiceAccount) bool { return m.AccountID() == id }); i >= 0 {
 				return all[i].Name, nil
 			}
 			return "", kit.ErrNotFound
 		},
 		Do: func(ctx context.Context, r *kit.Request, id string) error {
-			return pg.Machines.Revoke(ctx, r.Session.Principal, id, strings.TrimSpace(r.Fields.Get("reason")))
+			return pg.ServiceAccounts.Revoke(ctx, r.Session.Principal, id, strings.TrimSpace(r.Fields.Get("reason")))
 		},
 	}.Serve(w, r)
 }
 
 // findByName finds service accounts for Ctrl-K.
-func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
-	if !v.MayOn(rbac.ReadMachines, rbac.Resource{}) {
+func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+	if !v.MayOn(rbac.ReadServiceAccounts, rbac.Resource{}) {
 		return nil, nil
 	}
-	all, err := pg.Machines.List(ctx)
+	all, err := pg.ServiceAccounts.List(ctx)
 	for _, m := range all {
 		if len(out) < 2*kit.MaxHits && m.Replaced.IsZero() && kit.Matches(m.Name, q) {
-			out = append(out, v.Hit("nav.machines", m.Name, urls.Machines.List()))
+			out = append(out, v.Hit("nav.machines", m.Name, urls.ServiceAccounts.List()))
 		}
 	}
 	return out, err

@@ -13,7 +13,7 @@ import (
 // Proposer takes requests to the officers.
 type Proposer interface {
 	Terms(ctx context.Context) (admin.Terms, error)
-	Rosters(ctx context.Context) (admin.History, error)
+	UserLists(ctx context.Context) (admin.History, error)
 	// Check refuses what Propose would, before anyone signs.
 	Check(ctx context.Context, a admin.Ask) error
 	// WithTerms adds to the parameters what a signer must know.
@@ -24,8 +24,8 @@ type Proposer interface {
 	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
 }
 
-// Board holds the requests for approval, and the users who decide them.
-type Board interface {
+// Approvals holds the requests for approval, and the users who decide them.
+type Approvals interface {
 	Proposer
 	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 	Show(ctx context.Context, id string) (*admin.Approval, error)
@@ -81,7 +81,7 @@ type Enrolments interface {
 	Withdraw(ctx context.Context, id, by string) error
 	// RP is the relying party of passkeys, even before the user list has one.
 	RP(ctx context.Context) (rpID string, origins []string, err error)
-	// Parameters returns the parameters of quorum.ChangeRoster for an enrolment that is done.
+	// Parameters returns the parameters of quorum.ChangeUserList for an enrolment that is done.
 	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
 
 	// Find is the open enrolment of a secret.
@@ -91,14 +91,14 @@ type Enrolments interface {
 	Finish(ctx context.Context, secret string, seen int) (admin.Enrolment, *admin.Approval, error)
 }
 
-// Machines manages service accounts.
-type Machines interface {
-	List(ctx context.Context) ([]admin.Machine, error)
+// ServiceAccounts manages service accounts.
+type ServiceAccounts interface {
+	List(ctx context.Context) ([]admin.ServiceAccount, error)
 	// NewRenewableToken and RotateToken make a token, which is shown only once.
 	NewRenewableToken(
-		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
-	) (token string, m admin.Machine, err error)
-	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
+		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLifetime time.Duration,
+	) (token string, m admin.ServiceAccount, err error)
+	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.ServiceAccount, err error)
 	// Revoke ends an account's access at once, and EndOverlap the access of its replaced credential.
 	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
 	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error

@@ -13,7 +13,7 @@ import (
 type Recorder interface {
 	// Head returns the last committed head.
 	Head() audit.Head
-	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
+	Append(ctx context.Context, e audit.Entry, p ...audit.RowChange) (audit.Appended, error)
 	// Session records a sign-in or sign-out. Nobody is signed in before it returns nil.
 	Session(ctx context.Context, s audit.Session) error
 	// Refused counts a refused attempt. It neither waits nor fails.
@@ -60,6 +60,6 @@ type Health interface {
 // Node is the running server.
 type Node interface {
 	Settings() api.Settings
-	// TestNotice sends a test notification to a target, if there is a target of that name.
-	TestNotice(ctx context.Context, target string) (known bool, err error)
+	// TestNotification sends a test notification to a target, if there is a target of that name.
+	TestNotification(ctx context.Context, target string) (known bool, err error)
 }

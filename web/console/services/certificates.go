@@ -44,7 +44,7 @@ type SavedViews interface {
 	// Views lists the searches that a person has named.
 	Views(ctx context.Context, kind, subject string) ([]sessions.View, error)
 	// Write makes the row changes of package sessions durable, all or none, before it returns nil.
-	Write(ctx context.Context, p ...audit.Projection) error
+	Write(ctx context.Context, p ...audit.RowChange) error
 }
 
 // Authority previews certificates.

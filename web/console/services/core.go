@@ -50,17 +50,17 @@ type Core struct {
 	Manifests  Manifests
 
 	// Approvals, policies and accounts.
-	Board          Board
-	Acts           Acts
-	RequestIndex   RequestIndex
-	ReleaseReviews ReleaseReviews
-	Describer      *requests.Describer
-	Policies       Policies
-	PolicyPlanner  PolicyPlanner
-	Connections    setup.Planner
-	Enrolments     Enrolments
-	Logins         *logins.Service
-	Machines       Machines
+	Approvals       Approvals
+	Acts            Acts
+	RequestIndex    RequestIndex
+	ReleaseReviews  ReleaseReviews
+	Describer       *requests.Describer
+	Policies        Policies
+	PolicyPlanner   PolicyPlanner
+	Connections     setup.Planner
+	Enrolments      Enrolments
+	Logins          *logins.Service
+	ServiceAccounts ServiceAccounts
 
 	// The audit log and the node.
 	Recorder   Recorder
@@ -71,9 +71,9 @@ type Core struct {
 	Health     Health
 	Node       Node
 
-	Features      feature.List // all that are declared, whether on or off
-	On            feature.Set
-	ACMEDirectory string // URL
-	NoticeTargets []notifications.TargetSummary
-	ExportCAKeys  bool // the setting hsm.export_ca_keys
+	Features            feature.List // all that are declared, whether on or off
+	On                  feature.Set
+	ACMEDirectory       string // URL
+	NotificationTargets []notifications.TargetSummary
+	ExportCAKeys        bool // the setting hsm.export_ca_keys
 }

@@ -13,7 +13,7 @@ import (
 
 // Cluster is the state of the HSMs and their keys.
 type Cluster interface {
-	Members() []hsmstore.MemberStatus
+	HSMs() []hsmstore.HSMStatus
 	Keys() []hsmstore.KeyInfo
 	Stats() hsmstore.Stats
 }
@@ -43,8 +43,8 @@ type DriftChecker interface {
 type Tokens interface {
 	// Candidates are the HSMs that the configuration names and the cluster does not have.
 	Candidates(ctx context.Context) ([]string, error)
-	// Candidate inspects a candidate's token and returns the parameters of admin.AddMember.
-	Candidate(ctx context.Context, name string) (admin.MemberParameters, error)
+	// Candidate inspects a candidate's token and returns the parameters of admin.AddHSM.
+	Candidate(ctx context.Context, name string) (admin.HSMParameters, error)
 	// Doctor looks for what is wrong with an HSM, call by call.
 	Doctor(ctx context.Context, name string) (doctor.Diagnosis, error)
 	// BackupNames lists the tokens of hsm.backups, and BackupCandidate examines one.
@@ -55,14 +55,14 @@ type Tokens interface {
 // Lifecycle inspects, disables and enables keys.
 type Lifecycle interface {
 	// InspectKey examines a key that was generated elsewhere, before it is adopted.
-	InspectKey(ctx context.Context, member string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
-	Attributes(ctx context.Context, key string) ([]hsmstore.MemberAttributes, error)
+	InspectKey(ctx context.Context, hsm string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
+	Attributes(ctx context.Context, key string) ([]hsmstore.HSMAttributes, error)
 	keys.Switch
 }
 
 // Imports prepares an HSM to receive a wrapped key.
 type Imports interface {
-	OpenImport(ctx context.Context, member string) (hsmstore.ImportTerms, error)
+	OpenImport(ctx context.Context, hsm string) (hsmstore.ImportTerms, error)
 	CloseImport() error
 }
 

@@ -16,18 +16,18 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{Path: "/console/settings", Permission: rbac.ReadSettings, Get: pg.settings},
-			{Path: "/console/settings/notices/{target}/test", Permission: rbac.TestNotices, Post: pg.testNotice},
+			{Path: "/console/settings/notices/{target}/test", Permission: rbac.TestNotifications, Post: pg.testNotification},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "settings", Text: "nav.settings", Icon: "settings", Shortcut: "t",

@@ -14,7 +14,7 @@ type settingsData struct {
 	Version, Node kit.Untrusted
 	Started       kit.Timestamp
 	Values        []settingRow
-	Notices       []notifications.TargetSummary
+	Notifications []notifications.TargetSummary
 	Tested        kit.Untrusted // name of a target that got a test notification just now
 	Refused       kit.Untrusted // why the target did not get it
 }
@@ -25,16 +25,16 @@ type settingRow struct {
 }
 
 // settings is GET /console/settings.
-func (pg *Pages) settings(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) settings(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showSettings(w, r, settingsData{})
 }
 
-func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsData) error {
+func (pg *Handlers) showSettings(w http.ResponseWriter, r *kit.Request, d settingsData) error {
 	v := r.View("settings", "settings.title", nil)
 	s := pg.Node.Settings()
 	d.Version, d.Node = kit.Untrusted(s.Version), kit.Untrusted(s.Node)
 	d.Started = v.Timestamp(s.Started)
-	d.Notices = pg.NoticeTargets
+	d.Notifications = pg.NotificationTargets
 
 	for _, one := range s.Values {
 		d.Values = append(d.Values,
@@ -46,8 +46,8 @@ func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsD
 	return bundle.Show(w, http.StatusOK, "settings", v)
 }
 
-// testNotice is POST /console/settings/notices/{target}/test.
-func (pg *Pages) testNotice(w http.ResponseWriter, r *kit.Request) error {
+// testNotification is POST /console/settings/notices/{target}/test.
+func (pg *Handlers) testNotification(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Session.Principal.May(rbac.ReadSettings, rbac.Resource{}) {
 		return r.Forbidden(rbac.ReadSettings)
 	}
@@ -56,7 +56,7 @@ func (pg *Pages) testNotice(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 
 	target := r.PathValue("target")
-	known, err := pg.Node.TestNotice(ctx, target)
+	known, err := pg.Node.TestNotification(ctx, target)
 	if !known {
 		return kit.ErrNotFound
 	}

@@ -30,14 +30,14 @@ const (
 // NewChallenge returns 16 random bytes, the expiry in Unix seconds (u64), and an HMAC-SHA-256 over both and the purpose. Any
 // node can check it without having stored it, and issuing challenges costs the database nothing. It is longer than the digest
 // that passkeys sign to vote, so a signature for one never counts for the other.
-func (pg *Pages) NewChallenge(purpose string) []byte {
+func (pg *Handlers) NewChallenge(purpose string) []byte {
 	b := make([]byte, 16, 56)
 	rand.Read(b)
 	b = binary.BigEndian.AppendUint64(b, uint64(pg.Now().Add(ChallengeTime).Unix()))
 	return append(b, pg.challengeMAC(purpose, b)...)
 }
 
-func (pg *Pages) challengeMAC(purpose string, b []byte) []byte {
+func (pg *Handlers) challengeMAC(purpose string, b []byte) []byte {
 	m := hmac.New(sha256.New, pg.Secret)
 	fmt.Fprintf(m, "chancery/challenge/v1\n%s\n", purpose)
 	m.Write(b)
@@ -47,7 +47,7 @@ func (pg *Pages) challengeMAC(purpose string, b []byte) []byte {
 var errChallenge = errors.New("the challenge is not ours, for something else, too old, or was answered before")
 
 // checkChallenge checks that a response is about a challenge of ours that can still be answered.
-func (pg *Pages) checkChallenge(purpose string, response []byte) ([]byte, error) {
+func (pg *Handlers) checkChallenge(purpose string, response []byte) ([]byte, error) {
 	b, err := passkey.Challenge(response)
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func expiryOf(challenge []byte) time.Time {
 }
 
 // spendChallenge marks a correctly answered challenge as used, on all nodes.
-func (pg *Pages) spendChallenge(ctx context.Context, challenge []byte) error {
+func (pg *Handlers) spendChallenge(ctx context.Context, challenge []byte) error {
 	err := pg.Sessions.Store.Write(ctx, sessions.Spend{Challenge: sha256.Sum256(challenge), Expires: expiryOf(challenge), At: pg.Now()})
 	if errors.Is(err, audit.ErrExists) {
 		return errChallenge
@@ -76,7 +76,9 @@ type refusedPasskey struct{ error }
 
 // verifyAssertion verifies an assertion over a challenge for a purpose and spends the challenge. A
 // *refusedPasskey is the visitor's fault.
-func (pg *Pages) verifyAssertion(ctx context.Context, purpose, response string, roster quorum.Roster) (quorum.Officer, []byte, error) {
+func (pg *Handlers) verifyAssertion(
+	ctx context.Context, purpose, response string, userList quorum.UserList,
+) (quorum.Officer, []byte, error) {
 	challenge, err := pg.checkChallenge(purpose, []byte(response))
 	if err != nil {
 		return quorum.Officer{}, nil, &refusedPasskey{err}
@@ -87,16 +89,16 @@ func (pg *Pages) verifyAssertion(ctx context.Context, purpose, response string, 
 		return quorum.Officer{}, nil, err
 	}
 
-	rp := passkey.RP{ID: roster.RPID, Origins: roster.Origins}
+	rp := passkey.RP{ID: userList.RPID, Origins: userList.Origins}
 	id, err := rp.VerifyAssertion(challenge, []byte(response), func(credential []byte) (passkey.User, quorum.Passkey, bool) {
-		o, k, ok := roster.ByPasskey(credential)
+		o, k, ok := userList.ByPasskey(credential)
 		return user(o.Name), k, ok
 	})
 	if err != nil {
 		return quorum.Officer{}, nil, &refusedPasskey{err}
 	}
 
-	o, _, ok := roster.ByPasskey(id)
+	o, _, ok := userList.ByPasskey(id)
 	if !ok {
 		return o, nil, &refusedPasskey{errors.New("the passkey is nobody's")}
 	}
@@ -112,8 +114,8 @@ func (pg *Pages) verifyAssertion(ctx context.Context, purpose, response string, 
 
 // userMaker returns a function from a name to its WebAuthn user. The handle reveals nothing about the person, and differs
 // between CAs, because authenticators keep one passkey per handle.
-func (pg *Pages) userMaker(ctx context.Context) (func(name string) passkey.User, error) {
-	terms, err := pg.Board.Terms(ctx)
+func (pg *Handlers) userMaker(ctx context.Context) (func(name string) passkey.User, error) {
+	terms, err := pg.Approvals.Terms(ctx)
 	return func(name string) passkey.User {
 		handle := audit.Digest("user", append(terms.Ledger[:], name...))
 		return passkey.User{Handle: handle[:], Name: name}

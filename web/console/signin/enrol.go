@@ -30,20 +30,20 @@ type enrolData struct {
 	Detail   kit.Untrusted
 	Minutes  int
 	Own      bool // a signed-in user is adding a passkey
-	AtOnce   bool // a passkey is enough to sign in; see [Pages.Admit]
+	AtOnce   bool // a passkey is enough to sign in; see [Handlers.Admit]
 }
 
 // enrolPage is GET /console/enrol.
-func (pg *Pages) enrolPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) enrolPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showEnrol(w, r, http.StatusOK, enrolData{})
 }
 
-func (pg *Pages) showEnrol(w http.ResponseWriter, r *kit.Request, status int, d enrolData) error {
+func (pg *Handlers) showEnrol(w http.ResponseWriter, r *kit.Request, status int, d enrolData) error {
 	return bundle.Show(w, status, "enrol", r.View("", "enrol.title", d))
 }
 
 // findEnrolment finds the enrolment of the secret that a form has. Guesses are limited.
-func (pg *Pages) findEnrolment(ctx context.Context, w http.ResponseWriter, r *kit.Request) (admin.Enrolment, enrolData, error) {
+func (pg *Handlers) findEnrolment(ctx context.Context, w http.ResponseWriter, r *kit.Request) (admin.Enrolment, enrolData, error) {
 	if wait, ok := pg.allowAttempt(w, r, "enrol"); !ok {
 		return admin.Enrolment{}, enrolData{Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1}, nil
 	}
@@ -66,7 +66,7 @@ func (pg *Pages) findEnrolment(ctx context.Context, w http.ResponseWriter, r *ki
 	return e, d, err
 }
 
-func (pg *Pages) newEnrolData(r *kit.Request, secret string, e admin.Enrolment) enrolData {
+func (pg *Handlers) newEnrolData(r *kit.Request, secret string, e admin.Enrolment) enrolData {
 	v := r.View("", "enrol.title", nil)
 	d := enrolData{Secret: secret, Name: kit.Untrusted(e.Name), By: kit.Untrusted(e.By), Expires: v.Timestamp(e.Expires)}
 	for _, a := range e.Roles {
@@ -93,7 +93,7 @@ func (d enrolData) status() int {
 }
 
 // enrolShow is POST /console/enrol: it shows the invitation and changes nothing.
-func (pg *Pages) enrolShow(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) enrolShow(w http.ResponseWriter, r *kit.Request) error {
 	_, d, err := pg.findEnrolment(r.Context(), w, r)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (pg *Pages) enrolShow(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // enrolOptions is POST /console/enrol/options: what script needs to make a passkey.
-func (pg *Pages) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
 	ctx := r.Context()
 	e, d, err := pg.findEnrolment(ctx, w, r)
 	if err != nil {
@@ -135,8 +135,8 @@ func (pg *Pages) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // existingCredentials are the credentials that the user of an enrolment has already.
-func (pg *Pages) existingCredentials(ctx context.Context, e admin.Enrolment) (have [][]byte, err error) {
-	h, err := pg.Board.Rosters(ctx)
+func (pg *Handlers) existingCredentials(ctx context.Context, e admin.Enrolment) (have [][]byte, err error) {
+	h, err := pg.Approvals.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (pg *Pages) existingCredentials(ctx context.Context, e admin.Enrolment) (ha
 }
 
 // enrolPasskey is POST /console/enrol/passkey: a passkey was made.
-func (pg *Pages) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -164,7 +164,7 @@ func (pg *Pages) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // addPasskey stores the passkey of the form, or sets the problem of the page.
-func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolment, d enrolData) (enrolData, error) {
+func (pg *Handlers) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolment, d enrolData) (enrolData, error) {
 	k, err := pg.verifyCreation(ctx, e, r.Fields.Get("assertion"))
 	var refused *refusedPasskey
 	var denial *refusal.Error
@@ -189,7 +189,7 @@ func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolme
 }
 
 // verifyCreation verifies a passkey that was made for an enrolment, and spends the challenge.
-func (pg *Pages) verifyCreation(ctx context.Context, e admin.Enrolment, response string) (quorum.Passkey, error) {
+func (pg *Handlers) verifyCreation(ctx context.Context, e admin.Enrolment, response string) (quorum.Passkey, error) {
 	challenge, err := pg.checkChallenge(toEnrol+e.ID, []byte(response))
 	if err != nil {
 		return quorum.Passkey{}, &refusedPasskey{err}
@@ -220,7 +220,7 @@ func (pg *Pages) verifyCreation(ctx context.Context, e admin.Enrolment, response
 
 // enrolFinish is POST /console/enrol/finish: it closes the link. The form says how many passkeys the page showed. Passkeys are
 // never removed, so one added since then changes the number.
-func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -261,11 +261,11 @@ func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // admitsAtOnce reports whether a link is for the first user on a development server.
-func (pg *Pages) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, error) {
+func (pg *Handlers) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, error) {
 	if pg.Admit == nil || e.By != quorum.AdminToken || len(e.Passkeys) > 0 {
 		return false, nil
 	}
-	h, err := pg.Board.Rosters(ctx)
+	h, err := pg.Approvals.UserLists(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -274,7 +274,7 @@ func (pg *Pages) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, err
 
 // enrolAndEnter is POST /console/enrol/enter: it takes a new passkey, has it approved and signs its owner in. Creating the passkey
 // has verified the user as a sign-in does.
-func (pg *Pages) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -305,7 +305,7 @@ func (pg *Pages) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(e.ID)))
 	}
 
-	h, err := pg.Board.Rosters(ctx)
+	h, err := pg.Approvals.UserLists(ctx)
 	if err != nil {
 		return err
 	}

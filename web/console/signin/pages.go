@@ -19,8 +19,8 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Sessions *kit.Sessions
 	Provider Provider `optional:"true"` // nil: passkeys only; must be the provider of Sessions
@@ -33,7 +33,7 @@ type Pages struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
@@ -62,7 +62,7 @@ func (pg *Pages) Table() kit.Table {
 }
 
 // Validate refuses a secret that is too short.
-func (pg *Pages) Validate() error {
+func (pg *Handlers) Validate() error {
 	if len(pg.Secret) < 32 {
 		return errors.New("console: Secret must be at least 32 bytes")
 	}

@@ -25,7 +25,7 @@ type signInData struct {
 }
 
 // signInPage is GET /console/sign-in.
-func (pg *Pages) signInPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) signInPage(w http.ResponseWriter, r *kit.Request) error {
 	to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 	if r.Session != nil {
 		return kit.Redirect(w, to.Path())
@@ -33,8 +33,8 @@ func (pg *Pages) signInPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showSignIn(w, r, http.StatusOK, signInData{To: to})
 }
 
-func (pg *Pages) showSignIn(w http.ResponseWriter, r *kit.Request, status int, d signInData) error {
-	h, err := pg.Board.Rosters(r.Context())
+func (pg *Handlers) showSignIn(w http.ResponseWriter, r *kit.Request, status int, d signInData) error {
+	h, err := pg.Approvals.UserLists(r.Context())
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (pg *Pages) showSignIn(w http.ResponseWriter, r *kit.Request, status int, d
 
 // signInOptions is GET /console/sign-in/options: what script needs to ask for a passkey.
 // It names no credential, so it says the same to everybody.
-func (pg *Pages) signInOptions(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) signInOptions(w http.ResponseWriter, r *kit.Request) error {
 	rp, err := pg.relyingParty(r.Context())
 	if err != nil {
 		return err
@@ -56,14 +56,14 @@ func (pg *Pages) signInOptions(w http.ResponseWriter, r *kit.Request) error {
 	return kit.SendJSON(w, b)
 }
 
-func (pg *Pages) relyingParty(ctx context.Context) (passkey.RP, error) {
+func (pg *Handlers) relyingParty(ctx context.Context) (passkey.RP, error) {
 	id, origins, err := pg.Enrolments.RP(ctx)
 	return passkey.RP{ID: id, Origins: origins}, err
 }
 
 // allowAttempt counts an attempt before it is made; when there were too many, it tells how long to
 // wait.
-func (pg *Pages) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string) (time.Duration, bool) {
+func (pg *Handlers) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string) (time.Duration, bool) {
 	wait, ok := pg.attempts.allow(kind, r.Addr(), pg.Now())
 	if !ok {
 		w.Header().Set("Retry-After", strconv.Itoa(int(wait/time.Second)+1))
@@ -75,7 +75,7 @@ func (pg *Pages) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string
 
 // signIn is POST /console/sign-in. Every passkey that is refused gets the same answer, whether it is known or not; only the proven holder
 // of a passkey that waits for approval learns more. The session is always new, whatever cookie came with the request (session fixation).
-func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) signIn(w http.ResponseWriter, r *kit.Request) error {
 	to := r.Site.Returns.Parse(r.Fields.Get("to"))
 	if wait, ok := pg.allowAttempt(w, r, "sign-in"); !ok {
 		return pg.showSignIn(w, r, http.StatusTooManyRequests,
@@ -85,13 +85,13 @@ func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	h, err := pg.Board.Rosters(ctx)
+	h, err := pg.Approvals.UserLists(ctx)
 	if err != nil {
 		return err
 	}
 
-	roster := h.Current()
-	o, credential, err := pg.verifyAssertion(ctx, toSignIn, r.Fields.Get("assertion"), roster)
+	userList := h.Current()
+	o, credential, err := pg.verifyAssertion(ctx, toSignIn, r.Fields.Get("assertion"), userList)
 	var refused *refusedPasskey
 	if errors.As(err, &refused) {
 		waiting, err := pg.waitingEnrolment(ctx, h, r.Fields.Get("assertion"))
@@ -113,19 +113,20 @@ func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	return pg.enter(ctx, w, r, roster, o, credential, to)
+	return pg.enter(ctx, w, r, userList, o, credential, to)
 }
 
 // enter records a sign-in and opens its session.
-func (pg *Pages) enter(
-	ctx context.Context, w http.ResponseWriter, r *kit.Request, roster quorum.Roster, o quorum.Officer, credential []byte, to urls.Return,
+func (pg *Handlers) enter(
+	ctx context.Context, w http.ResponseWriter, r *kit.Request, userList quorum.UserList, o quorum.Officer, credential []byte,
+	to urls.Return,
 ) error {
 	op := audit.NewOpID()
 	entry := audit.Session{ID: op, Requester: quorum.OfficerRequester(o.Name), Client: r.ClientAddr()}
 	if err := pg.Recorder.Session(ctx, entry); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)
 	}
-	if err := pg.Sessions.OpenForOfficer(ctx, w, r, roster, o, credential, op); err != nil {
+	if err := pg.Sessions.OpenForOfficer(ctx, w, r, userList, o, credential, op); err != nil {
 		return err
 	}
 	r.Site.Log.Info("signed in", "id", r.ID, "officer", o.Name, "remote", r.Addr())
@@ -134,7 +135,7 @@ func (pg *Pages) enter(
 
 // signedInCheck is GET /console/signed-in: where a sign-in leads, to see whether the
 // browser kept the cookie. It does not over plain HTTP to another host than localhost.
-func (pg *Pages) signedInCheck(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) signedInCheck(w http.ResponseWriter, r *kit.Request) error {
 	to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 	if r.Session == nil {
 		return pg.showSignIn(w, r, http.StatusBadRequest, signInData{To: to, Problem: "signin.noCookie"})
@@ -143,7 +144,7 @@ func (pg *Pages) signedInCheck(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // signOut is POST /console/sign-out. The user is signed out even if the audit log cannot record it.
-func (pg *Pages) signOut(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) signOut(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 	if err := pg.Sessions.Close(ctx, w, r); err != nil {

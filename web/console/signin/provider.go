@@ -45,7 +45,7 @@ func newFlowCookie(value string, age int) *http.Cookie {
 
 // providerStart is GET /console/oidc/start: it redirects to the provider. A user who is already signed in must authenticate
 // again there.
-func (pg *Pages) providerStart(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) providerStart(w http.ResponseWriter, r *kit.Request) error {
 	if pg.Provider == nil {
 		return kit.ErrNotFound
 	}
@@ -71,7 +71,7 @@ func (pg *Pages) providerStart(w http.ResponseWriter, r *kit.Request) error {
 
 // providerCallback is GET /console/oidc/callback. The answer is a page and not a redirect:
 // the browser comes from another site, and would not send our strict cookie along.
-func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 	if pg.Provider == nil {
 		return kit.ErrNotFound
 	}
@@ -133,7 +133,7 @@ func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // finishFlow returns the user of a callback, the return address, and the browser's previous session.
-func (pg *Pages) finishFlow(ctx context.Context, r *kit.Request) (who oidc.Person, to urls.Return, had sessions.ID, err error) {
+func (pg *Handlers) finishFlow(ctx context.Context, r *kit.Request) (who oidc.Person, to urls.Return, had sessions.ID, err error) {
 	cookies := r.CookiesNamed(flowCookie)
 	if len(cookies) != 1 {
 		return who, to, had, fmt.Errorf("%w: there is no sign-in in progress in this browser", oidc.ErrRefused)

@@ -22,7 +22,7 @@ type stepUpData struct {
 }
 
 // stepUpPage is GET /console/step-up.
-func (pg *Pages) stepUpPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) stepUpPage(w http.ResponseWriter, r *kit.Request) error {
 	if r.Session.Kind == sessions.OIDC { // these users have no passkey here
 		to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 		return kit.Redirect(w, urls.SignIn.ProviderStart(to))
@@ -30,18 +30,18 @@ func (pg *Pages) stepUpPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showStepUp(w, r, http.StatusOK, stepUpData{To: r.Site.Returns.Parse(r.URL.Query().Get("to"))})
 }
 
-func (pg *Pages) showStepUp(w http.ResponseWriter, r *kit.Request, status int, d stepUpData) error {
+func (pg *Handlers) showStepUp(w http.ResponseWriter, r *kit.Request, status int, d stepUpData) error {
 	return bundle.Show(w, status, "stepup", r.View("", "stepup.title", d))
 }
 
 func stepUpPurpose(s *kit.Session) string { return toStepUp + hex.EncodeToString(s.ID[:]) }
 
 // stepUpOptions is GET /console/step-up/options.
-func (pg *Pages) stepUpOptions(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) stepUpOptions(w http.ResponseWriter, r *kit.Request) error {
 	if r.Session.Kind != sessions.Officer {
 		return kit.ErrNotFound
 	}
-	rp := passkey.RP{ID: r.Session.Roster.RPID, Origins: r.Session.Roster.Origins}
+	rp := passkey.RP{ID: r.Session.UserList.RPID, Origins: r.Session.UserList.Origins}
 	b, err := rp.RequestOptions(pg.NewChallenge(stepUpPurpose(r.Session)), credentials(r.Session.Officer))
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func credentials(o quorum.Officer) (out [][]byte) {
 
 // stepUp is POST /console/step-up: the same person shows a passkey again, and the session
 // gets a new id.
-func (pg *Pages) stepUp(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) stepUp(w http.ResponseWriter, r *kit.Request) error {
 	if r.Session.Kind != sessions.Officer {
 		return kit.ErrNotFound
 	}
@@ -72,7 +72,7 @@ func (pg *Pages) stepUp(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	o, _, err := pg.verifyAssertion(ctx, stepUpPurpose(r.Session), r.Fields.Get("assertion"), r.Session.Roster)
+	o, _, err := pg.verifyAssertion(ctx, stepUpPurpose(r.Session), r.Fields.Get("assertion"), r.Session.UserList)
 	if err == nil && o.Name != r.Session.Officer.Name {
 		err = &refusedPasskey{errors.New("the passkey is another officer's")}
 	}

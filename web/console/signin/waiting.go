@@ -33,12 +33,12 @@ type pendingRequest struct {
 }
 
 // ticket lets its holder see how an enrolment stands, and nothing else.
-func (pg *Pages) ticket(enrolment string) string {
+func (pg *Handlers) ticket(enrolment string) string {
 	return enrolment + "-" + hex.EncodeToString(pg.challengeMAC("waiting", []byte(enrolment))[:16])
 }
 
 // waitingPage is GET /console/enrol/waiting. It polls itself until the officers have decided.
-func (pg *Pages) waitingPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) waitingPage(w http.ResponseWriter, r *kit.Request) error {
 	ticket := r.URL.Query().Get("ticket")
 	id, _, _ := strings.Cut(ticket, "-")
 	if !hmac.Equal([]byte(ticket), []byte(pg.ticket(id))) {
@@ -58,8 +58,8 @@ func (pg *Pages) waitingPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showWaiting(w, r, all[at])
 }
 
-func (pg *Pages) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enrolment) error {
-	h, err := pg.Board.Rosters(r.Context())
+func (pg *Handlers) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enrolment) error {
+	h, err := pg.Approvals.UserLists(r.Context())
 	if err != nil {
 		return err
 	}
@@ -81,18 +81,18 @@ func (pg *Pages) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enro
 }
 
 // requestFor finds the open request that would put an enrolment's passkeys on the user list, or returns nil.
-func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster quorum.Roster, e admin.Enrolment) (*pendingRequest, error) {
-	pending, err := pg.Board.List(ctx, admin.Pending)
+func (pg *Handlers) requestFor(ctx context.Context, shell kit.Shell, userList quorum.UserList, e admin.Enrolment) (*pendingRequest, error) {
+	pending, err := pg.Approvals.List(ctx, admin.Pending)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, a := range pending {
-		var p admin.RosterParameters
-		if a.Asked.Action != quorum.ChangeRoster || json.Unmarshal(a.Parameters, &p) != nil {
+		var p admin.UserListParameters
+		if a.Asked.Action != quorum.ChangeUserList || json.Unmarshal(a.Parameters, &p) != nil {
 			continue
 		}
-		if _, _, ok := p.Roster.ByPasskey(e.Passkeys[0].ID); !ok {
+		if _, _, ok := p.UserList.ByPasskey(e.Passkeys[0].ID); !ok {
 			continue
 		}
 
@@ -103,10 +103,10 @@ func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster quorum.
 			}
 		}
 
-		deciding, _ := a.Voters(roster)
+		deciding, _ := a.Voters(userList)
 		for _, o := range deciding.ShareHolders() {
 			voted := slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == o.Name })
-			if !voted && !roster.Asked(a.Asked.Requester, o.Name) {
+			if !voted && !userList.Asked(a.Asked.Requester, o.Name) {
 				out.Lines = append(out.Lines, shell.AsOfficer("approve sign "+a.ID, o.Name))
 			}
 		}
@@ -118,13 +118,13 @@ func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster quorum.
 }
 
 // waitingEnrolment returns the ID of the enrolment whose passkey, which is not on the user list yet, signed an assertion; or "".
-func (pg *Pages) waitingEnrolment(ctx context.Context, h admin.History, response string) (string, error) {
+func (pg *Handlers) waitingEnrolment(ctx context.Context, h admin.History, response string) (string, error) {
 	all, err := pg.Enrolments.List(ctx)
 	if err != nil {
 		return "", err
 	}
-	all = slices.DeleteFunc(slices.Clone(all), func(e admin.Enrolment) bool { return !officers.AwaitsRoster(e, h, pg.Now()) })
-	var waiting quorum.Roster
+	all = slices.DeleteFunc(slices.Clone(all), func(e admin.Enrolment) bool { return !officers.AwaitsUserList(e, h, pg.Now()) })
+	var waiting quorum.UserList
 	if waiting.RPID, waiting.Origins, err = pg.Enrolments.RP(ctx); err != nil {
 		return "", err
 	}

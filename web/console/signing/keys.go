@@ -35,7 +35,7 @@ func canSeeKey(v *kit.View, name string) bool {
 	return v.MayOn(rbac.ReadKeys, on) || v.MayOn(rbac.SignDocuments, on)
 }
 
-func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signingKeyRow, err error) {
+func (pg *Handlers) signingKeyRows(ctx context.Context, v *kit.View) (out []signingKeyRow, err error) {
 	all, err := pg.Signer.List(ctx)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 			Purpose:   v.Label("purpose.", k.Purpose.String()),
 			Algorithm: kit.Untrusted(k.Algorithm),
 		}
-		if at := slices.IndexFunc(lives, func(life opskeys.Key) bool { return life.Name == k.Name }); at >= 0 {
+		if at := slices.IndexFunc(lives, func(lifetime opskeys.Key) bool { return lifetime.Name == k.Name }); at >= 0 {
 			row.State = keys.Badge(v, lives[at])
 		}
 
@@ -98,7 +98,7 @@ type signingData struct {
 }
 
 // list is GET /console/signing.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	ctx := r.Context()
 	v := r.View("signing", "signing.title", nil)
 	var d signingData
@@ -130,7 +130,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 
-		if v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
+		if v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 			name, err := pg.FileName(ctx, m.Done)
 			if err != nil {
 				return err
@@ -147,8 +147,8 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // signingRequests lists signing requests, pending and closed: all for users who may read approvals, otherwise the user's own.
-func (pg *Pages) signingRequests(ctx context.Context, v *kit.View) (out []approvals.Row, err error) {
-	all, err := pg.Board.List(ctx, "")
+func (pg *Handlers) signingRequests(ctx context.Context, v *kit.View) (out []approvals.Row, err error) {
+	all, err := pg.Approvals.List(ctx, "")
 	for _, a := range all {
 		signs := a.Asked.Action == admin.SignFile || a.Asked.Action == admin.SignRelease
 		visible := v.Session.Principal.MayReview(a) || a.Asked.Requester == v.Session.Principal.Requester()
@@ -165,8 +165,8 @@ func signingKey(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // requester returns who asked for the signature that an entry closes, if the user may read the audit log.
-func (pg *Pages) requester(ctx context.Context, v *kit.View, done uint64) (kit.Untrusted, error) {
-	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
+func (pg *Handlers) requester(ctx context.Context, v *kit.View, done uint64) (kit.Untrusted, error) {
+	if !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		return "", nil
 	}
 	return pg.Ledger.Requester(ctx, v, done)

@@ -30,8 +30,8 @@ type Signer interface {
 	Newest(ctx context.Context, before uint64, limit int, may func(key string) bool) (out []signing.Made, next uint64, err error)
 }
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Signer  Signer
 	Examine Examine
@@ -42,7 +42,7 @@ type Pages struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Signing,
 		Bundle:  bundle,

@@ -69,8 +69,8 @@ type openRelease struct {
 }
 
 // findRelease reads the request in the path, if the user may see it.
-func (pg *Pages) findRelease(r *kit.Request) (o openRelease, err error) {
-	if o.request, err = pg.Board.Show(r.Context(), r.PathValue("id")); err != nil {
+func (pg *Handlers) findRelease(r *kit.Request) (o openRelease, err error) {
+	if o.request, err = pg.Approvals.Show(r.Context(), r.PathValue("id")); err != nil {
 		return o, err
 	}
 	if !r.Session.Principal.MayReview(o.request) {
@@ -82,7 +82,7 @@ func (pg *Pages) findRelease(r *kit.Request) (o openRelease, err error) {
 }
 
 // releasePage is GET /console/releases/{id}.
-func (pg *Pages) releasePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) releasePage(w http.ResponseWriter, r *kit.Request) error {
 	o, err := pg.findRelease(r)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (pg *Pages) releasePage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showRelease(r.Context(), w, r, o, releaseData{})
 }
 
-func (pg *Pages) showRelease(ctx context.Context, w http.ResponseWriter, r *kit.Request, o openRelease, d releaseData) error {
+func (pg *Handlers) showRelease(ctx context.Context, w http.ResponseWriter, r *kit.Request, o openRelease, d releaseData) error {
 	reviewed, err := pg.Releases.Reviewed(ctx, o.list, r.Session.Officer.Name)
 	if err != nil {
 		return err
@@ -161,7 +161,7 @@ func fileRow(v *kit.View, f release.File, state kit.Badge) releaseRow {
 }
 
 // checkRelease is POST /console/releases/{id}: the server derives the digests from the copies that the approver has chosen.
-func (pg *Pages) checkRelease(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
 	o, err := pg.findRelease(r)
 	if err != nil {
 		return err

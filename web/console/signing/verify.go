@@ -49,11 +49,11 @@ type verdictRow struct {
 }
 
 // verifyPage is GET /console/verify.
-func (pg *Pages) verifyPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) verifyPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showVerify(w, r, http.StatusOK, verifyData{})
 }
 
-func (pg *Pages) showVerify(w http.ResponseWriter, r *kit.Request, status int, d verifyData) error {
+func (pg *Handlers) showVerify(w http.ResponseWriter, r *kit.Request, status int, d verifyData) error {
 	v := r.View("signing", "verify.title", nil)
 	if d.Report != nil {
 		for _, s := range d.Report.Signatures {
@@ -110,7 +110,7 @@ func plainName(subject string) kit.Untrusted {
 }
 
 // addRecord adds what the audit log knows of a signature. Not every format has a time of its own.
-func (pg *Pages) addRecord(ctx context.Context, v *kit.View, row *verdictRow) error {
+func (pg *Handlers) addRecord(ctx context.Context, v *kit.View, row *verdictRow) error {
 	at, err := pg.Ledger.Time(ctx, row.Entry)
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func (pg *Pages) addRecord(ctx context.Context, v *kit.View, row *verdictRow) er
 const maxDetached = 4 << 20
 
 // verify is POST /console/verify.
-func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) verify(w http.ResponseWriter, r *kit.Request) error {
 	form, err := kit.ReadUpload(w, r, maxDetached, "signature")
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ type revocation struct {
 }
 
 // load returns the certificate that the path names, if the user has a permission on it.
-func (pg *Pages) load(ctx context.Context, r *kit.Request, needs rbac.Permission) (sshca.Certificate, error) {
+func (pg *Handlers) load(ctx context.Context, r *kit.Request, needs rbac.Permission) (sshca.Certificate, error) {
 	serial, err := sshca.ParseSerial(r.PathValue("serial"))
 	if err != nil {
 		return sshca.Certificate{}, kit.ErrNotFound
@@ -46,7 +46,7 @@ func (pg *Pages) load(ctx context.Context, r *kit.Request, needs rbac.Permission
 }
 
 // certificate is GET /console/ssh/certificates/{serial}.
-func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 	c, err := pg.load(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func isOfInvitedHost(c sshca.Certificate) bool {
 
 var reasonInputs = []kit.Input{{Name: "reason", Label: "revoke.reason", Required: true, MaxLength: 400}}
 
-func (pg *Pages) revokeForm() kit.Form {
+func (pg *Handlers) revokeForm() kit.Form {
 	return kit.Form{
 		Path: "/console/ssh/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true, EvenIfOff: true,
 		Page: "ssh", Title: "ssh.revoke", Explanation: "ssh.revoke.means", Danger: true,
@@ -122,7 +122,7 @@ func (pg *Pages) revokeForm() kit.Form {
 	}
 }
 
-func (pg *Pages) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (pg *Pages) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) 
 	return nil
 }
 
-func (pg *Pages) revokeKeyForm() kit.Form {
+func (pg *Handlers) revokeKeyForm() kit.Form {
 	return kit.Form{
 		Path: "/console/ssh/certificates/{serial}/revoke-key", Permission: rbac.RevokeCertificates, Unscoped: true,
 		StepUp: true, EvenIfOff: true,
@@ -149,7 +149,7 @@ func (pg *Pages) revokeKeyForm() kit.Form {
 	}
 }
 
-func (pg *Pages) prepareRevokeKey(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+func (pg *Handlers) prepareRevokeKey(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
@@ -178,7 +178,7 @@ func identify(page *kit.FormPage, c sshca.Certificate) {
 }
 
 // revoking answers the POST of either page.
-func (pg *Pages) revoking(revoke func(context.Context, admin.Principal, sshca.Certificate, string) error) kit.Handler {
+func (pg *Handlers) revoking(revoke func(context.Context, admin.Principal, sshca.Certificate, string) error) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		reason := strings.TrimSpace(r.Fields.Get("reason"))
 		if reason == "" {
@@ -200,12 +200,12 @@ func (pg *Pages) revoking(revoke func(context.Context, admin.Principal, sshca.Ce
 	}
 }
 
-func (pg *Pages) revokeSerial(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
+func (pg *Handlers) revokeSerial(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
 	_, err := pg.SSH.RevokeSerial(ctx, by, sshca.Serial(c.Serial), reason)
 	return err
 }
 
-func (pg *Pages) revokeKey(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
+func (pg *Handlers) revokeKey(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
 	_, err := pg.SSH.RevokeKey(ctx, by, ssh.FingerprintSHA256(c.Key), reason)
 	return err
 }

@@ -40,11 +40,11 @@ func hostRoles(v *kit.View, all []*sshca.CA) (choices []kit.Choice) {
 }
 
 // invitePage is GET /console/ssh/invite.
-func (pg *Pages) invitePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) invitePage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showInvite(w, r, http.StatusOK, r.View("ssh", "ssh.invite", nil))
 }
 
-func (pg *Pages) showInvite(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
+func (pg *Handlers) showInvite(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
 	all, err := pg.SSH.CAs(r.Context())
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ type invitedData struct {
 }
 
 // invite is POST /console/ssh/invite. Only its response has the password.
-func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ssh", "ssh.invite", nil)
 	days, err := strconv.Atoi(strings.TrimSpace(v.Sent("days")))
 	if err != nil || days < 1 || days > maxDays {
@@ -91,7 +91,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "invitedhost", v.With(d))
 }
 
-func (pg *Pages) createInvitation(ctx context.Context, r *kit.Request, lifetime time.Duration) (devices.Invited, error) {
+func (pg *Handlers) createInvitation(ctx context.Context, r *kit.Request, lifetime time.Duration) (devices.Invited, error) {
 	ca, role, _ := strings.Cut(r.Fields.Get("role"), "/")
 	signer, err := pg.SSH.Signer(ctx, ca, sshca.Host)
 	if err != nil {

@@ -105,7 +105,7 @@ func chips(v *kit.View, f urls.SSHFilter) (out []kit.Tab) {
 }
 
 // list is GET /console/ssh.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	f, err := readFilter(r.URL.Query())
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func setEquivalent(v *kit.View, f urls.SSHFilter) {
 }
 
 // find answers Ctrl-K. It reads a whole page, as the service then drops what the user's roles do not cover.
-func (pg *Pages) find(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+func (pg *Handlers) find(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}

@@ -39,8 +39,8 @@ type Service interface {
 	RevokeKey(ctx context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error)
 }
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	SSH         Service
 	Invitations devicespages.InvitationBook
@@ -49,7 +49,7 @@ type Pages struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	invitations := pg.invitations()
 	return kit.Table{
 		Feature: feature.SSH,

@@ -36,7 +36,7 @@ type setupData struct {
 func showSetup(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
 	people := []string{quorum.OfficerRequester("*")}
 	if v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
-		for _, o := range r.Session.Roster.Officers {
+		for _, o := range r.Session.UserList.Officers {
 			people = append(people, quorum.OfficerRequester(o.Name))
 		}
 	}
@@ -55,7 +55,7 @@ func showSetup(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) e
 }
 
 // setup is POST of the same path: it drafts the one request for a CA and its keys.
-func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	reject := func(field, message string) error {
 		v := r.View("ssh", "ssh.setup", nil)
@@ -73,8 +73,8 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	wish := connect.Wish{Name: field("name"), Use: sshca.Use, Provisioner: document, Algorithm: field("algorithm")}
-	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), wish)
+	options := connect.Options{Name: field("name"), Use: sshca.Use, Provisioner: document, Algorithm: field("algorithm")}
+	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil {
 		return reject(setupFieldOf(refused), r.Lang.Refusal(refused))
 	}

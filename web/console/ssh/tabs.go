@@ -23,7 +23,7 @@ type frame struct {
 }
 
 // show renders the template of a tab, which has the tab's name, inside the frame.
-func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
+func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
 	cas, err := pg.SSH.CAs(r.Context())
 	if err != nil {
 		return err
@@ -48,12 +48,12 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab st
 	return bundle.Show(w, http.StatusOK, tab, v.With(d))
 }
 
-func (pg *Pages) invitations() devicespages.Invitations {
+func (pg *Handlers) invitations() devicespages.Invitations {
 	return devicespages.Invitations{Book: pg.Invitations, ForSSH: true, Page: "ssh", URLs: urls.SSH}
 }
 
 // invitationsTab is GET /console/ssh/invitations.
-func (pg *Pages) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ssh", "nav.ssh", nil)
 	list, err := pg.invitations().List(r, v)
 	if err != nil {
@@ -63,7 +63,7 @@ func (pg *Pages) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // refusals is GET /console/ssh/refusals.
-func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.Refusals(r.Context())
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ type roleRow struct {
 }
 
 // cas is GET /console/ssh/cas.
-func (pg *Pages) cas(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) cas(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.SSH.CAs(r.Context())
 	if err != nil {
 		return err

@@ -2,7 +2,7 @@ package urls
 
 // LedgerFilter is an audit log search as it appears in the form and the URL.
 type LedgerFilter struct {
-	Op, Outcome, Key, Member, Certificate, Actor, From, To string
+	Op, Outcome, Key, HSM, Certificate, Actor, From, To string
 }
 
 // Fields returns the filter's fields by their names in the URL.
@@ -11,7 +11,7 @@ func (f *LedgerFilter) Fields() map[string]*string {
 		"op":          &f.Op,
 		"outcome":     &f.Outcome,
 		"key":         &f.Key,
-		"member":      &f.Member,
+		"member":      &f.HSM,
 		"certificate": &f.Certificate,
 		"actor":       &f.Actor,
 		"from":        &f.From,

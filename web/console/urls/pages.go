@@ -8,66 +8,66 @@ import (
 
 // The URLs of each part of the console.
 var (
-	Overview     overviewURLs
-	Console      consoleURLs
-	SignIn       signInURLs
-	Members      membersURLs
-	Keys         keysURLs
-	Backups      backupsURLs
-	Connect      connectURLs
-	Use          useURLs
-	CAs          caURLs
-	Certificates certificatesURLs
-	Officers     officersURLs
-	Machines     machinesURLs
-	Sealing      sealingURLs
-	Ledger       ledgerURLs
-	Signing      signingURLs
-	Policies     policiesURLs
-	Settings     settingsURLs
-	Approvals    approvalsURLs
-	ACME         acmeURLs
-	Issue        issueURLs
-	Endpoints    endpointsURLs
-	Algorithms   algorithmsURLs
-	Evidence     evidenceURLs
-	Account      accountURLs
-	Logins       loginsURLs
-	Auth         authURLs
-	Devices      devicesURLs
-	SSH          sshURLs
+	Overview        overviewURLs
+	Console         consoleURLs
+	SignIn          signInURLs
+	HSMs            hsmsURLs
+	Keys            keysURLs
+	Backups         backupsURLs
+	Connect         connectURLs
+	Use             useURLs
+	CAs             caURLs
+	Certificates    certificatesURLs
+	Officers        officersURLs
+	ServiceAccounts serviceAccountsURLs
+	Encryption      encryptionURLs
+	Ledger          ledgerURLs
+	Signing         signingURLs
+	Policies        policiesURLs
+	Settings        settingsURLs
+	Approvals       approvalsURLs
+	ACME            acmeURLs
+	Issue           issueURLs
+	Endpoints       endpointsURLs
+	Algorithms      algorithmsURLs
+	Evidence        evidenceURLs
+	Account         accountURLs
+	Logins          loginsURLs
+	Auth            authURLs
+	Devices         devicesURLs
+	SSH             sshURLs
 )
 
 // All is how templates reach them: {{url.Keys.Show .Name}}.
 type All struct {
-	Overview     overviewURLs
-	Console      consoleURLs
-	SignIn       signInURLs
-	Members      membersURLs
-	Keys         keysURLs
-	Backups      backupsURLs
-	Connect      connectURLs
-	Use          useURLs
-	CAs          caURLs
-	Certificates certificatesURLs
-	Officers     officersURLs
-	Machines     machinesURLs
-	Sealing      sealingURLs
-	Ledger       ledgerURLs
-	Signing      signingURLs
-	Policies     policiesURLs
-	Settings     settingsURLs
-	Approvals    approvalsURLs
-	ACME         acmeURLs
-	Issue        issueURLs
-	Endpoints    endpointsURLs
-	Algorithms   algorithmsURLs
-	Evidence     evidenceURLs
-	Account      accountURLs
-	Logins       loginsURLs
-	Auth         authURLs
-	Devices      devicesURLs
-	SSH          sshURLs
+	Overview        overviewURLs
+	Console         consoleURLs
+	SignIn          signInURLs
+	HSMs            hsmsURLs
+	Keys            keysURLs
+	Backups         backupsURLs
+	Connect         connectURLs
+	Use             useURLs
+	CAs             caURLs
+	Certificates    certificatesURLs
+	Officers        officersURLs
+	ServiceAccounts serviceAccountsURLs
+	Encryption      encryptionURLs
+	Ledger          ledgerURLs
+	Signing         signingURLs
+	Policies        policiesURLs
+	Settings        settingsURLs
+	Approvals       approvalsURLs
+	ACME            acmeURLs
+	Issue           issueURLs
+	Endpoints       endpointsURLs
+	Algorithms      algorithmsURLs
+	Evidence        evidenceURLs
+	Account         accountURLs
+	Logins          loginsURLs
+	Auth            authURLs
+	Devices         devicesURLs
+	SSH             sshURLs
 }
 
 type overviewURLs struct{}
@@ -103,17 +103,17 @@ func (signInURLs) EnrolAndEnter() Path          { return join("enrol", "enter") 
 func (signInURLs) Waiting(ticket string) Path   { return join("enrol", "waiting").With("ticket", ticket) }
 func (signInURLs) SignOut() Path                { return join("sign-out") }
 
-type membersURLs struct{}
+type hsmsURLs struct{}
 
-func (membersURLs) Show(name string) Path     { return joinNamed("hsm", name) }
-func (membersURLs) Live(name string) Path     { return joinNamed("hsm", name, "live") }
-func (membersURLs) Act(act, name string) Path { return joinNamed("hsm", name, act) }
-func (membersURLs) Doctor(name string) Path   { return joinNamed("hsm", name, "doctor") }
-func (membersURLs) Join(name string) Path     { return joinNamed("hsm", name, "join") }
-func (membersURLs) Add() Path                 { return join("hsm", "add") }
-func (membersURLs) VerifyKeys() Path          { return join("hsm", "verify") }
-func (membersURLs) List() Path                { return join("hsm") }
-func (membersURLs) ListLive() Path            { return join("hsm", "live") }
+func (hsmsURLs) Show(name string) Path     { return joinNamed("hsm", name) }
+func (hsmsURLs) Live(name string) Path     { return joinNamed("hsm", name, "live") }
+func (hsmsURLs) Act(act, name string) Path { return joinNamed("hsm", name, act) }
+func (hsmsURLs) Doctor(name string) Path   { return joinNamed("hsm", name, "doctor") }
+func (hsmsURLs) Join(name string) Path     { return joinNamed("hsm", name, "join") }
+func (hsmsURLs) Add() Path                 { return join("hsm", "add") }
+func (hsmsURLs) VerifyKeys() Path          { return join("hsm", "verify") }
+func (hsmsURLs) List() Path                { return join("hsm") }
+func (hsmsURLs) ListLive() Path            { return join("hsm", "live") }
 
 type keysURLs struct{}
 
@@ -267,13 +267,13 @@ func (officersURLs) Roles(officer string) Path {
 }
 func (officersURLs) Withdraw(id string) Path { return join("officers", "enrolments", id, "withdraw") }
 
-type machinesURLs struct{}
+type serviceAccountsURLs struct{}
 
-func (machinesURLs) List() Path            { return join("machines") }
-func (machinesURLs) New() Path             { return join("machines", "new") }
-func (machinesURLs) Revoke(id string) Path { return join("machines", id, "revoke") }
-func (machinesURLs) Rotate(id string) Path { return join("machines", id, "rotate") }
-func (machinesURLs) Adopt(id string) Path  { return join("machines", id, "adopt") }
+func (serviceAccountsURLs) List() Path            { return join("machines") }
+func (serviceAccountsURLs) New() Path             { return join("machines", "new") }
+func (serviceAccountsURLs) Revoke(id string) Path { return join("machines", id, "revoke") }
+func (serviceAccountsURLs) Rotate(id string) Path { return join("machines", id, "rotate") }
+func (serviceAccountsURLs) Adopt(id string) Path  { return join("machines", id, "adopt") }
 
 type ledgerURLs struct{}
 
@@ -353,7 +353,7 @@ func (policiesURLs) Governed(kind, name string) Path {
 	case "signing", "sealing":
 		return Keys.Show(name)
 	case "xks":
-		return Sealing.List()
+		return Encryption.List()
 	case "issuer", "server":
 		return CAs.List()
 	}
@@ -371,7 +371,7 @@ func (policiesURLs) EditVersion(kind, name string, version uint64) Path {
 type settingsURLs struct{}
 
 func (settingsURLs) Page() Path { return join("settings") }
-func (settingsURLs) TestNotice(target string) Path {
+func (settingsURLs) TestNotification(target string) Path {
 	return join("settings", "notices", target, "test")
 }
 

@@ -52,11 +52,11 @@ func readContext(v *kit.View) (b blob.Binding, ok bool) {
 }
 
 // encryptPage is GET /console/encrypt.
-func (pg *Pages) encryptPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) encryptPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showEncrypt(w, r, r.View("sealing", "encrypt.title", nil), r.URL.Query().Get("key"), cipherData{})
 }
 
-func (pg *Pages) showEncrypt(w http.ResponseWriter, r *kit.Request, v *kit.View, chosen string, d cipherData) error {
+func (pg *Handlers) showEncrypt(w http.ResponseWriter, r *kit.Request, v *kit.View, chosen string, d cipherData) error {
 	all, err := pg.Cipher.List(r.Context(), r.Session.Principal)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (pg *Pages) showEncrypt(w http.ResponseWriter, r *kit.Request, v *kit.View,
 
 	var names []string
 	for _, k := range all {
-		if k.Purpose == audit.PurposeSealing.String() && v.MayOn(rbac.SealData, rbac.Resource{Key: k.Name}) {
+		if k.Purpose == audit.PurposeEncryption.String() && v.MayOn(rbac.EncryptData, rbac.Resource{Key: k.Name}) {
 			names = append(names, k.Name)
 		}
 	}
@@ -82,7 +82,7 @@ func statusOf(r *kit.Request, d cipherData) int {
 }
 
 // encrypt is POST /console/encrypt.
-func (pg *Pages) encrypt(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) encrypt(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -93,7 +93,7 @@ func (pg *Pages) encrypt(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	text := strings.ReplaceAll(r.Fields.Get("text"), "\r\n", "\n") // browsers send every line break as CRLF
-	result, err := pg.Cipher.Seal(ctx, caller(r), key, []byte(text), binding)
+	result, err := pg.Cipher.Encrypt(ctx, caller(r), key, []byte(text), binding)
 	if refused := refusal.As(err); refused != nil {
 		v.Reject("key", v.Lang.Refusal(refused))
 		return pg.showEncrypt(w, r, v, key, cipherData{})
@@ -107,19 +107,19 @@ func (pg *Pages) encrypt(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // decryptPage is GET /console/decrypt.
-func (pg *Pages) decryptPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) decryptPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "decrypt", r.View("sealing", "decrypt.title", cipherData{}))
 }
 
 // decrypt is POST /console/decrypt.
-func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) decrypt(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
 	d := &cipherData{Ciphertext: r.Fields.Get("ciphertext")}
 	v := r.View("sealing", "decrypt.title", d)
 	show := func() error { return bundle.Show(w, statusOf(r, *d), "decrypt", v) }
-	sealed, ok := blob.FromText(strings.Trim(strings.Join(strings.Fields(d.Ciphertext), ""), `"'`))
+	encrypted, ok := blob.FromText(strings.Trim(strings.Join(strings.Fields(d.Ciphertext), ""), `"'`))
 	if !ok {
 		v.Reject("ciphertext", v.Lang.Text("decrypt.notOurs"))
 		return show()
@@ -130,7 +130,7 @@ func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
 		return show()
 	}
 
-	result, err := pg.Cipher.Open(ctx, caller(r), kms.Sealed{Blob: sealed, Binding: binding})
+	result, err := pg.Cipher.Open(ctx, caller(r), kms.Ciphertext{Blob: encrypted, Binding: binding})
 	if refusal.Is(err, refusal.BadCiphertext) {
 		v.Reject("context", v.Lang.Text("decrypt.mismatch"))
 		return show()
@@ -143,7 +143,7 @@ func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	header, _ := blob.Parse(sealed)
+	header, _ := blob.Parse(encrypted)
 	d.Result, d.Trace, d.Plaintext = &result, header.ID(), kit.Snippet(result.Plaintext)
 	if d.Binary = !utf8.Valid(result.Plaintext) || d.Plaintext.String() != string(result.Plaintext); d.Binary {
 		d.Plaintext = kit.Snippet(base64.StdEncoding.EncodeToString(result.Plaintext))

@@ -32,19 +32,19 @@ type Signer interface {
 // Cipher encrypts and decrypts; *kms.Service implements it.
 type Cipher interface {
 	List(ctx context.Context, p admin.Principal) ([]kms.Description, error)
-	Seal(ctx context.Context, c kms.Caller, key string, plaintext []byte, b blob.Binding) (kms.Result, error)
-	Open(ctx context.Context, c kms.Caller, in kms.Sealed) (kms.Result, error)
+	Encrypt(ctx context.Context, c kms.Caller, key string, plaintext []byte, b blob.Binding) (kms.Result, error)
+	Open(ctx context.Context, c kms.Caller, in kms.Ciphertext) (kms.Result, error)
 }
 
-// Pages holds the console handlers of this package.
-type Pages struct {
+// Handlers holds the console handlers of this package.
+type Handlers struct {
 	*services.Core
 	Signer Signer
 	Cipher Cipher
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Pages) Table() kit.Table {
+func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
@@ -53,20 +53,20 @@ func (pg *Pages) Table() kit.Table {
 				Feature: feature.Signing,
 			},
 			{
-				Path: "/console/encrypt", Permission: rbac.SealData, MaxForm: kit.LongForm,
+				Path: "/console/encrypt", Permission: rbac.EncryptData, MaxForm: kit.LongForm,
 				Feature: feature.Encryption,
 				Get:     pg.encryptPage, Post: pg.encrypt, Fields: []string{"key", "text", "context"},
 			},
 			{ // a disclosure cannot be revoked
-				Path: "/console/decrypt", Permission: rbac.OpenData, StepUp: true, MaxForm: kit.LongForm,
+				Path: "/console/decrypt", Permission: rbac.DecryptData, StepUp: true, MaxForm: kit.LongForm,
 				Feature: feature.Encryption,
 				Get:     pg.decryptPage, Post: pg.decrypt, Fields: []string{"ciphertext", "context"},
 			},
 		},
 		Unlisted: []kit.MenuItem{
 			{Text: "sign.title", AnyOf: []rbac.Permission{rbac.SignDocuments}, To: urls.Use.Sign("")},
-			{Text: "encrypt.title", AnyOf: []rbac.Permission{rbac.SealData}, To: urls.Use.Encrypt("")},
-			{Text: "decrypt.title", AnyOf: []rbac.Permission{rbac.OpenData}, To: urls.Use.Decrypt()},
+			{Text: "encrypt.title", AnyOf: []rbac.Permission{rbac.EncryptData}, To: urls.Use.Encrypt("")},
+			{Text: "decrypt.title", AnyOf: []rbac.Permission{rbac.DecryptData}, To: urls.Use.Decrypt()},
 		},
 	}
 }

@@ -41,11 +41,11 @@ var (
 const maxBeforeFile = pdf.MaxFont + pdf.MaxPicture + 8<<10
 
 // signPage is GET /console/sign.
-func (pg *Pages) signPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) signPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showSign(w, r, http.StatusOK, r.View("signing", "sign.title", nil), r.URL.Query().Get("key"))
 }
 
-func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, chosen string) error {
+func (pg *Handlers) showSign(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, chosen string) error {
 	all, err := pg.Signer.List(r.Context())
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 }
 
 // sign is POST /console/sign. It answers with the signed file, or with the signature if that is a file of its own.
-func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 	form, err := kit.ReadUpload(w, r, maxBeforeFile, slices.Concat([]string{"key", "timestamp", "detached"}, pdfFields, pdfAttachments)...)
 	if err != nil {
 		return err

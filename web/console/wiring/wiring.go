@@ -38,37 +38,41 @@ type Services struct {
 }
 
 // Drafts returns the service with which pages draft requests to the officers.
-func (s *Services) Drafts() *approvals.Drafts { return &approvals.Drafts{Board: s.Board, Acts: s.Acts} }
+func (s *Services) Drafts() *approvals.Drafts {
+	return &approvals.Drafts{Approvals: s.Approvals, Acts: s.Acts}
+}
 
 // Reader returns the service with which pages show entries of the audit log.
 func (s *Services) Reader() *auditlog.Reader { return &auditlog.Reader{Core: s.Core} }
 
 // Parts returns the parts that belong to no feature, except sign-in, which has settings of its own.
 // Ctrl-K lists its results in this order.
-func (s *Services) Parts() []console.Face {
+func (s *Services) Parts() []console.Handlers {
 	drafts := s.Drafts()
 	reader := s.Reader()
 
-	return []console.Face{
-		&overview.Pages{Core: s.Core},
-		&certificates.Pages{Core: s.Core, Drafts: drafts},
-		&issue.Pages{RA: s.RA, Registry: s.Registry, Catalog: s.Catalog, Drafts: drafts},
-		&endpoints.Pages{Core: s.Core},
-		&algorithms.Pages{Core: s.Core},
-		&hsms.Pages{Core: s.Core, Ledger: reader, Drafts: drafts, Activity: &hsms.Activity{}},
-		&keys.Pages{Core: s.Core, Ledger: reader, Drafts: drafts, Encryption: s.Encryption},
-		&cas.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
-		&backups.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
-		&policies.Pages{Core: s.Core, Drafts: drafts, Kinds: requests.PolicyKinds(s.Features), Withheld: s.Features.WithheldProfiles(s.On)},
-		&auditlog.Pages{Core: s.Core, Ledger: reader},
-		&evidence.Pages{Core: s.Core},
-		&approvals.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
-		&officers.Pages{Core: s.Core, Ledger: reader, Drafts: drafts},
-		&serviceaccounts.Pages{Core: s.Core, Drafts: drafts},
-		&connect.Pages{Core: s.Core, Drafts: drafts},
-		&use.Pages{Core: s.Core, Signer: s.Signer, Cipher: s.Cipher},
-		&settings.Pages{Core: s.Core},
-		&logins.Pages{Core: s.Core},
-		&account.Pages{Core: s.Core, Drafts: drafts},
+	return []console.Handlers{
+		&overview.Handlers{Core: s.Core},
+		&certificates.Handlers{Core: s.Core, Drafts: drafts},
+		&issue.Handlers{RA: s.RA, Registry: s.Registry, Catalog: s.Catalog, Drafts: drafts},
+		&endpoints.Handlers{Core: s.Core},
+		&algorithms.Handlers{Core: s.Core},
+		&hsms.Handlers{Core: s.Core, Ledger: reader, Drafts: drafts, Activity: &hsms.Activity{}},
+		&keys.Handlers{Core: s.Core, Ledger: reader, Drafts: drafts, Encryption: s.Encryption},
+		&cas.Handlers{Core: s.Core, Ledger: reader, Drafts: drafts},
+		&backups.Handlers{Core: s.Core, Ledger: reader, Drafts: drafts},
+		&policies.Handlers{
+			Core: s.Core, Drafts: drafts, Kinds: requests.PolicyKinds(s.Features), Withheld: s.Features.WithheldProfiles(s.On),
+		},
+		&auditlog.Handlers{Core: s.Core, Ledger: reader},
+		&evidence.Handlers{Core: s.Core},
+		&approvals.Handlers{Core: s.Core, Ledger: reader, Drafts: drafts},
+		&officers.Handlers{Core: s.Core, Ledger: reader, Drafts: drafts},
+		&serviceaccounts.Handlers{Core: s.Core, Drafts: drafts},
+		&connect.Handlers{Core: s.Core, Drafts: drafts},
+		&use.Handlers{Core: s.Core, Signer: s.Signer, Cipher: s.Cipher},
+		&settings.Handlers{Core: s.Core},
+		&logins.Handlers{Core: s.Core},
+		&account.Handlers{Core: s.Core, Drafts: drafts},
 	}
 }

@@ -16,16 +16,16 @@ import (
 	"chancery/web/problem"
 )
 
-// Face holds what these routes need.
-type Face struct {
+// Handlers holds what these routes need.
+type Handlers struct {
 	Records Records
 	Office  Office
 
 	site web.Site
 }
 
-// Routes implements [web.Face].
-func (s *Face) Routes(site web.Site) []web.Route {
+// Routes implements [web.Handlers].
+func (s *Handlers) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
 		web.Query(acmeapi.ListOrders, s.acmeOrders),
@@ -163,7 +163,7 @@ func readList(c web.Context, allowed ...string) (l list, err error) {
 }
 
 // nextLink returns the URL of the page after a cursor, if the page of n that ends there is full.
-func (s *Face) nextLink(c web.Context, l list, n int, last acme.Cursor) string {
+func (s *Handlers) nextLink(c web.Context, l list, n int, last acme.Cursor) string {
 	if n < l.limit {
 		return ""
 	}
@@ -174,7 +174,7 @@ func (s *Face) nextLink(c web.Context, l list, n int, last acme.Cursor) string {
 }
 
 // acmeOrders handles [acmeapi.ListOrders]: keyset pages, newest first.
-func (s *Face) acmeOrders(ctx context.Context, c web.Context) (none acmeapi.OrderList, _ error) {
+func (s *Handlers) acmeOrders(ctx context.Context, c web.Context) (none acmeapi.OrderList, _ error) {
 	l, err := readList(c, "status", "account", "name")
 	if err != nil {
 		return none, err
@@ -210,7 +210,7 @@ func (s *Face) acmeOrders(ctx context.Context, c web.Context) (none acmeapi.Orde
 }
 
 // acmeOrder handles [acmeapi.ShowOrder]: what became of an order, and what to do.
-func (s *Face) acmeOrder(ctx context.Context, c web.Context) (acmeapi.Timeline, error) {
+func (s *Handlers) acmeOrder(ctx context.Context, c web.Context) (acmeapi.Timeline, error) {
 	t, err := s.Office.Inspect(ctx, c.Param("id"))
 	if err != nil {
 		return acmeapi.Timeline{}, err
@@ -231,7 +231,7 @@ func (s *Face) acmeOrder(ctx context.Context, c web.Context) (acmeapi.Timeline, 
 }
 
 // testChallenge handles [acmeapi.TestChallenge]. It changes nothing.
-func (s *Face) testChallenge(ctx context.Context, c web.Context, _ api.Empty) (acmeapi.ChallengeTest, error) {
+func (s *Handlers) testChallenge(ctx context.Context, c web.Context, _ api.Empty) (acmeapi.ChallengeTest, error) {
 	r, err := s.Office.Try(ctx, c.Param("id"))
 	if err != nil {
 		return acmeapi.ChallengeTest{}, err
@@ -249,7 +249,7 @@ func (s *Face) testChallenge(ctx context.Context, c web.Context, _ api.Empty) (a
 	return out, nil
 }
 
-func (s *Face) acmeAccounts(ctx context.Context, c web.Context) (acmeapi.AccountList, error) {
+func (s *Handlers) acmeAccounts(ctx context.Context, c web.Context) (acmeapi.AccountList, error) {
 	l, err := readList(c)
 	if err != nil {
 		return acmeapi.AccountList{}, err
@@ -270,7 +270,7 @@ func (s *Face) acmeAccounts(ctx context.Context, c web.Context) (acmeapi.Account
 	return out, nil
 }
 
-func (s *Face) acmeAccount(ctx context.Context, c web.Context) (acmeapi.AccountDetail, error) {
+func (s *Handlers) acmeAccount(ctx context.Context, c web.Context) (acmeapi.AccountDetail, error) {
 	a, err := s.Records.ACMEAccount(ctx, c.Param("id"))
 	if err != nil {
 		return acmeapi.AccountDetail{}, err
@@ -282,16 +282,16 @@ func (s *Face) acmeAccount(ctx context.Context, c web.Context) (acmeapi.AccountD
 	return acmeapi.AccountDetail{Account: acmeAccountOf(a), Refused: incidentsOf(refused)}, nil
 }
 
-func (s *Face) deactivate(ctx context.Context, c web.Context, _ api.Empty) error {
+func (s *Handlers) deactivate(ctx context.Context, c web.Context, _ api.Empty) error {
 	return s.Office.Deactivate(ctx, c.Param("id"), web.Requester(c))
 }
 
-func (s *Face) revokeBinding(ctx context.Context, c web.Context, _ api.Empty) error {
+func (s *Handlers) revokeBinding(ctx context.Context, c web.Context, _ api.Empty) error {
 	return s.Office.RevokeBinding(ctx, c.Param("id"), web.Requester(c))
 }
 
 // acmeProblem handles [acmeapi.ShowProblem]: where the instance of a problem document leads.
-func (s *Face) acmeProblem(ctx context.Context, c web.Context) (acmeapi.Incident, error) {
+func (s *Handlers) acmeProblem(ctx context.Context, c web.Context) (acmeapi.Incident, error) {
 	i, err := s.Records.ACMEIncident(ctx, c.Param("id"))
 	if err != nil {
 		return acmeapi.Incident{}, err
@@ -299,7 +299,7 @@ func (s *Face) acmeProblem(ctx context.Context, c web.Context) (acmeapi.Incident
 	return incidentOf(i), nil
 }
 
-func (s *Face) bindingOf(b acme.Binding) acmeapi.Binding {
+func (s *Handlers) bindingOf(b acme.Binding) acmeapi.Binding {
 	out := acmeapi.Binding{
 		KID:         b.ID,
 		Provisioner: b.Provisioner,
@@ -321,7 +321,7 @@ func (s *Face) bindingOf(b acme.Binding) acmeapi.Binding {
 	return out
 }
 
-func (s *Face) bindings(ctx context.Context, c web.Context) (none acmeapi.BindingList, _ error) {
+func (s *Handlers) bindings(ctx context.Context, c web.Context) (none acmeapi.BindingList, _ error) {
 	l, err := readList(c)
 	if err != nil {
 		return none, err
@@ -347,10 +347,10 @@ func (s *Face) bindings(ctx context.Context, c web.Context) (none acmeapi.Bindin
 }
 
 // makeBinding handles [acmeapi.CreateBinding]. The key is only in this response.
-func (s *Face) makeBinding(ctx context.Context, c web.Context, body acmeapi.BindingRequest) (acmeapi.Binding, error) {
-	if body.Lifetime < 60 || body.Lifetime > int64(acme.MaxBindingLife/time.Second) {
+func (s *Handlers) makeBinding(ctx context.Context, c web.Context, body acmeapi.BindingRequest) (acmeapi.Binding, error) {
+	if body.Lifetime < 60 || body.Lifetime > int64(acme.MaxBindingLifetime/time.Second) {
 		return acmeapi.Binding{}, problem.New(problem.BadParameter, "lifetime is in seconds, 60 to %d",
-			int64(acme.MaxBindingLife/time.Second)).
+			int64(acme.MaxBindingLifetime/time.Second)).
 			At("/lifetime", "")
 	}
 

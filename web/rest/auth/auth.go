@@ -23,14 +23,14 @@ type Workloads interface {
 	RevokeScope(ctx context.Context, by admin.Principal, scope, reason string) error
 }
 
-// Face holds what these routes need.
-type Face struct {
+// Handlers holds what these routes need.
+type Handlers struct {
 	Workloads Workloads
 	Mounts    func(ctx context.Context) ([]*mounts.Mount, error)
 }
 
-// Routes implements [web.Face].
-func (s *Face) Routes(web.Site) []web.Route {
+// Routes implements [web.Handlers].
+func (s *Handlers) Routes(web.Site) []web.Route {
 	return []web.Route{
 		web.Query(adminapi.ListAuth, s.list).Of(feature.Logins),
 		web.Query(adminapi.ListRefusals, s.refusals).EvenIfOff(),
@@ -39,7 +39,7 @@ func (s *Face) Routes(web.Site) []web.Route {
 	}
 }
 
-func (s *Face) list(ctx context.Context, _ web.Context) (adminapi.Auth, error) {
+func (s *Handlers) list(ctx context.Context, _ web.Context) (adminapi.Auth, error) {
 	logins, err := s.Workloads.Logins(ctx)
 	if err != nil {
 		return adminapi.Auth{}, err
@@ -67,7 +67,7 @@ func (s *Face) list(ctx context.Context, _ web.Context) (adminapi.Auth, error) {
 	return out, nil
 }
 
-func (s *Face) refusals(ctx context.Context, _ web.Context) (adminapi.RefusalList, error) {
+func (s *Handlers) refusals(ctx context.Context, _ web.Context) (adminapi.RefusalList, error) {
 	all, err := s.Workloads.Refusals(ctx)
 	if err != nil {
 		return adminapi.RefusalList{}, err
@@ -75,7 +75,7 @@ func (s *Face) refusals(ctx context.Context, _ web.Context) (adminapi.RefusalLis
 	return adminapi.RefusalList{Refusals: all}, nil
 }
 
-func (s *Face) refusalsOfDevices(ctx context.Context, c web.Context) (adminapi.RefusalList, error) {
+func (s *Handlers) refusalsOfDevices(ctx context.Context, c web.Context) (adminapi.RefusalList, error) {
 	all, err := s.Workloads.Refusals(ctx)
 	if err != nil {
 		return adminapi.RefusalList{}, err
@@ -83,6 +83,6 @@ func (s *Face) refusalsOfDevices(ctx context.Context, c web.Context) (adminapi.R
 	return adminapi.RefusalList{Refusals: devices.RefusalsFor(web.Principal(c), all)}, nil
 }
 
-func (s *Face) revoke(ctx context.Context, c web.Context, body adminapi.RevokeTokens) error {
+func (s *Handlers) revoke(ctx context.Context, c web.Context, body adminapi.RevokeTokens) error {
 	return s.Workloads.RevokeScope(ctx, web.Principal(c), body.Scope, body.Reason)
 }

@@ -18,20 +18,20 @@ type Devices interface {
 	Provisioners(ctx context.Context) ([]*devices.Provisioner, error)
 	Issuer(ctx context.Context, p *devices.Provisioner) string
 	URL(p *devices.Provisioner, protocol devices.Protocol) string
-	Invite(ctx context.Context, by admin.Principal, w devices.Wish) (devices.Invited, error)
+	Invite(ctx context.Context, by admin.Principal, w devices.Options) (devices.Invited, error)
 	Invitations(ctx context.Context, by admin.Principal, before uint64, limit int) (list []devices.Invitation, next uint64, err error)
 	Revoke(ctx context.Context, by admin.Principal, id string) error
 }
 
-// Face holds what these routes need.
-type Face struct {
+// Handlers holds what these routes need.
+type Handlers struct {
 	Devices Devices
 
 	base string
 }
 
-// Routes implements [web.Face].
-func (s *Face) Routes(site web.Site) []web.Route {
+// Routes implements [web.Handlers].
+func (s *Handlers) Routes(site web.Site) []web.Route {
 	s.base = site.Base
 	return []web.Route{
 		web.Query(api.ListDeviceProvisioners, s.provisioners),
@@ -41,7 +41,7 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	}
 }
 
-func (s *Face) provisioners(ctx context.Context, _ web.Context) (api.DeviceProvisionerList, error) {
+func (s *Handlers) provisioners(ctx context.Context, _ web.Context) (api.DeviceProvisionerList, error) {
 	all, err := s.Devices.Provisioners(ctx)
 	if err != nil {
 		return api.DeviceProvisionerList{}, err
@@ -65,7 +65,7 @@ func shown(i devices.Invitation) api.Invitation {
 	}
 }
 
-func (s *Face) list(ctx context.Context, c web.Context) (none api.InvitationList, _ error) {
+func (s *Handlers) list(ctx context.Context, c web.Context) (none api.InvitationList, _ error) {
 	query, err := web.ReadQuery(c, "before", "limit")
 	if err != nil {
 		return none, err
@@ -97,10 +97,10 @@ func (s *Face) list(ctx context.Context, c web.Context) (none api.InvitationList
 	return out, nil
 }
 
-func (s *Face) invite(ctx context.Context, c web.Context, body api.InvitationRequest) (api.Invitation, error) {
+func (s *Handlers) invite(ctx context.Context, c web.Context, body api.InvitationRequest) (api.Invitation, error) {
 	seconds := min(max(body.Lifetime, -1), int64(devices.MaxLifetime/time.Second)+1) // it must not overflow into what is allowed
-	wish := devices.Wish{Provisioner: body.Provisioner, Names: body.Names, Lifetime: time.Duration(seconds) * time.Second}
-	invited, err := s.Devices.Invite(ctx, web.Principal(c), wish)
+	options := devices.Options{Provisioner: body.Provisioner, Names: body.Names, Lifetime: time.Duration(seconds) * time.Second}
+	invited, err := s.Devices.Invite(ctx, web.Principal(c), options)
 	if err != nil {
 		return api.Invitation{}, err
 	}
@@ -112,6 +112,6 @@ func (s *Face) invite(ctx context.Context, c web.Context, body api.InvitationReq
 	return out, nil
 }
 
-func (s *Face) revoke(ctx context.Context, c web.Context, _ api.Empty) error {
+func (s *Handlers) revoke(ctx context.Context, c web.Context, _ api.Empty) error {
 	return s.Devices.Revoke(ctx, web.Principal(c), c.Param("id"))
 }

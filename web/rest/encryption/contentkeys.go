@@ -22,7 +22,7 @@ type Media interface {
 const spekeHeader = "X-Speke-Version"
 
 // contentKeys answers a CPIX document.
-func (s *Face) contentKeys(c web.Context) error {
+func (s *Handlers) contentKeys(c web.Context) error {
 	h := c.Response().Header()
 	h.Set("Cache-Control", "no-store")
 	speke := c.Request().Header.Get(spekeHeader)

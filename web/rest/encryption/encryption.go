@@ -24,10 +24,10 @@ import (
 
 // Service is what the routes need of *kms.Service, which checks the permissions on each key.
 type Service interface {
-	Seal(ctx context.Context, c kms.Caller, key string, plaintext []byte, b blob.Binding) (kms.Result, error)
+	Encrypt(ctx context.Context, c kms.Caller, key string, plaintext []byte, b blob.Binding) (kms.Result, error)
 	DataKey(ctx context.Context, c kms.Caller, key string, g kms.Generator, reveal bool, b blob.Binding) (kms.Result, error)
-	Open(ctx context.Context, c kms.Caller, in kms.Sealed) (kms.Result, error)
-	Reseal(ctx context.Context, c kms.Caller, in kms.Sealed, key string, b blob.Binding) (kms.Result, error)
+	Open(ctx context.Context, c kms.Caller, in kms.Ciphertext) (kms.Result, error)
+	Reencrypt(ctx context.Context, c kms.Caller, in kms.Ciphertext, key string, b blob.Binding) (kms.Result, error)
 	Decrypt(ctx context.Context, c kms.Caller, key string, ciphertext []byte, oaep *rsa.OAEPOptions) (kms.Result, error)
 	AccessKey(ctx context.Context, token string) (kms.AccessKey, error)
 	List(ctx context.Context, p admin.Principal) ([]kms.Description, error)
@@ -36,20 +36,20 @@ type Service interface {
 	Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (kms.Page, error)
 }
 
-// Face holds what these routes need.
-type Face struct {
+// Handlers holds what these routes need.
+type Handlers struct {
 	Service Service
 	Tenants Tenants
 	Objects Objects
 	Media   Media
 }
 
-// Routes implements [web.Face].
-func (s *Face) Routes(web.Site) []web.Route {
+// Routes implements [web.Handlers].
+func (s *Handlers) Routes(web.Site) []web.Route {
 	return slices.Concat([]web.Route{
-		keyRoute(kmsapi.Encrypt, s.seal),
+		keyRoute(kmsapi.Encrypt, s.encrypt),
 		keyRoute(kmsapi.GenerateDataKey, s.dataKey),
-		keyRoute(kmsapi.Reencrypt, s.reseal),
+		keyRoute(kmsapi.Reencrypt, s.reencrypt),
 		keyRoute(kmsapi.Decrypt, s.open),
 		keyRoute(kmsapi.DecryptRSA, s.decrypt),
 		web.Query(kmsapi.ShowAccessKey, s.accessKey),
@@ -67,9 +67,9 @@ type keyRequest interface{ KeyName() string }
 // keyRoute returns the route of an operation that uses a key. A caller without the permission on the named key is refused, whatever
 // else is wrong with the request; the service's own refusals say more, so they are kept.
 func keyRoute[Body keyRequest](
-	op api.Action[Body, kmsapi.Sealed], use func(context.Context, kms.Caller, Body) (kms.Result, error),
+	op api.Action[Body, kmsapi.Result], use func(context.Context, kms.Caller, Body) (kms.Result, error),
 ) web.Route {
-	return web.Action(op, func(ctx context.Context, c web.Context, body Body) (none kmsapi.Sealed, _ error) {
+	return web.Action(op, func(ctx context.Context, c web.Context, body Body) (none kmsapi.Result, _ error) {
 		r, err := use(ctx, callerOf(c), body)
 		if err != nil {
 			saysMore := refusal.Is(err, refusal.NoSuchItem, refusal.Denied, refusal.KeyDisabled, refusal.WrongState, refusal.WrongUsage)
@@ -79,7 +79,7 @@ func keyRoute[Body keyRequest](
 			return none, cmp.Or(web.Require(c, op.Permission, rbac.Resource{Key: body.KeyName()}), err)
 		}
 
-		return kmsapi.Sealed{
+		return kmsapi.Result{
 			Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Generated,
 			Entry: r.Done, Use: r.Position,
 		}, nil
@@ -90,32 +90,32 @@ func callerOf(c web.Context) kms.Caller {
 	return kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}
 }
 
-func binding(q kmsapi.SealRequest) blob.Binding { return blob.Binding{Context: q.Context, AAD: q.AAD} }
+func binding(q kmsapi.Request) blob.Binding { return blob.Binding{Context: q.Context, AAD: q.AAD} }
 
-func (s *Face) seal(ctx context.Context, c kms.Caller, q kmsapi.SealRequest) (kms.Result, error) {
+func (s *Handlers) encrypt(ctx context.Context, c kms.Caller, q kmsapi.Request) (kms.Result, error) {
 	if q.Plaintext == nil {
 		return kms.Result{}, problem.New(problem.BadParameter, "plaintext is missing; send it in base64").At("/plaintext", "")
 	}
-	return s.Service.Seal(ctx, c, q.Key, q.Plaintext, binding(q))
+	return s.Service.Encrypt(ctx, c, q.Key, q.Plaintext, binding(q))
 }
 
-func (s *Face) dataKey(ctx context.Context, c kms.Caller, q kmsapi.SealRequest) (kms.Result, error) {
+func (s *Handlers) dataKey(ctx context.Context, c kms.Caller, q kmsapi.Request) (kms.Result, error) {
 	return s.Service.DataKey(ctx, c, q.Key, kms.RandomKey(cmp.Or(q.Bytes, 32)), true, binding(q))
 }
 
-func (s *Face) open(ctx context.Context, c kms.Caller, q kmsapi.SealRequest) (kms.Result, error) {
-	return s.Service.Open(ctx, c, kms.Sealed{Key: q.Key, Blob: q.Ciphertext, Binding: binding(q)})
+func (s *Handlers) open(ctx context.Context, c kms.Caller, q kmsapi.Request) (kms.Result, error) {
+	return s.Service.Open(ctx, c, kms.Ciphertext{Key: q.Key, Blob: q.Ciphertext, Binding: binding(q)})
 }
 
-func (s *Face) reseal(ctx context.Context, c kms.Caller, q kmsapi.SealRequest) (kms.Result, error) {
-	return s.Service.Reseal(ctx, c, kms.Sealed{Blob: q.Ciphertext, Binding: binding(q)}, q.Key, binding(q))
+func (s *Handlers) reencrypt(ctx context.Context, c kms.Caller, q kmsapi.Request) (kms.Result, error) {
+	return s.Service.Reencrypt(ctx, c, kms.Ciphertext{Blob: q.Ciphertext, Binding: binding(q)}, q.Key, binding(q))
 }
 
 var hashes = map[string]crypto.Hash{
 	"SHA-1": crypto.SHA1, "SHA-224": crypto.SHA224, "SHA-256": crypto.SHA256, "SHA-384": crypto.SHA384, "SHA-512": crypto.SHA512,
 }
 
-func (s *Face) decrypt(ctx context.Context, c kms.Caller, q kmsapi.DecryptRequest) (kms.Result, error) {
+func (s *Handlers) decrypt(ctx context.Context, c kms.Caller, q kmsapi.DecryptRequest) (kms.Result, error) {
 	oaep := &rsa.OAEPOptions{Hash: hashes[q.Hash], MGFHash: hashes[cmp.Or(q.MGFHash, q.Hash)], Label: q.Label}
 	if q.Padding == "pkcs1" {
 		oaep = nil
@@ -126,7 +126,7 @@ func (s *Face) decrypt(ctx context.Context, c kms.Caller, q kmsapi.DecryptReques
 	return s.Service.Decrypt(ctx, c, q.Key, q.Ciphertext, oaep)
 }
 
-func (s *Face) accessKey(ctx context.Context, c web.Context) (kms.AccessKey, error) {
+func (s *Handlers) accessKey(ctx context.Context, c web.Context) (kms.AccessKey, error) {
 	_, token, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
 	key, err := s.Service.AccessKey(ctx, strings.TrimSpace(token))
 	if err != nil {
@@ -136,15 +136,15 @@ func (s *Face) accessKey(ctx context.Context, c web.Context) (kms.AccessKey, err
 	return key, nil
 }
 
-func (s *Face) list(ctx context.Context, c web.Context) (kmsapi.SealingKeys, error) {
+func (s *Handlers) list(ctx context.Context, c web.Context) (kmsapi.EncryptionKeys, error) {
 	keys, err := s.Service.List(ctx, web.Principal(c))
 	if err != nil {
-		return kmsapi.SealingKeys{}, err
+		return kmsapi.EncryptionKeys{}, err
 	}
-	return kmsapi.SealingKeys{Keys: keys}, nil
+	return kmsapi.EncryptionKeys{Keys: keys}, nil
 }
 
-func (s *Face) show(ctx context.Context, c web.Context) (kms.Description, error) {
+func (s *Handlers) show(ctx context.Context, c web.Context) (kms.Description, error) {
 	name := c.Param("name")
 	if err := web.Require(c, rbac.ReadKeys, rbac.Resource{Key: name}); err != nil {
 		return kms.Description{}, err
@@ -169,7 +169,7 @@ func readNumbers(c web.Context, names ...string) ([]uint64, error) {
 	return out, nil
 }
 
-func (s *Face) history(ctx context.Context, c web.Context) (kms.Page, error) {
+func (s *Handlers) history(ctx context.Context, c web.Context) (kms.Page, error) {
 	n, err := readNumbers(c, "before")
 	if err != nil {
 		return kms.Page{}, err
@@ -177,7 +177,7 @@ func (s *Face) history(ctx context.Context, c web.Context) (kms.Page, error) {
 	return s.Service.History(ctx, c.Param("id"), n[0])
 }
 
-func (s *Face) pending(ctx context.Context, c web.Context) (kms.Page, error) {
+func (s *Handlers) pending(ctx context.Context, c web.Context) (kms.Page, error) {
 	n, err := readNumbers(c, "version", "before")
 	if err != nil {
 		return kms.Page{}, err

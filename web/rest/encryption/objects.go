@@ -18,7 +18,7 @@ type Objects interface {
 	Use(ctx context.Context, c kms.Caller, in p11object.Use) (p11object.Result, error)
 }
 
-func (s *Face) objectRoutes() []web.Route {
+func (s *Handlers) objectRoutes() []web.Route {
 	return []web.Route{
 		web.Query(kmsapi.ListObjects, s.listObjects),
 		web.Action(kmsapi.CreateObject, s.createObject),
@@ -27,7 +27,7 @@ func (s *Face) objectRoutes() []web.Route {
 	}
 }
 
-func (s *Face) listObjects(ctx context.Context, c web.Context) (p11object.List, error) {
+func (s *Handlers) listObjects(ctx context.Context, c web.Context) (p11object.List, error) {
 	query, err := web.ReadQuery(c, "family", "label")
 	if err != nil {
 		return p11object.List{}, err
@@ -35,14 +35,14 @@ func (s *Face) listObjects(ctx context.Context, c web.Context) (p11object.List, 
 	return s.Objects.List(ctx, web.Principal(c), query.Get("family"), query.Get("label"))
 }
 
-func (s *Face) createObject(ctx context.Context, c web.Context, body p11object.New) (p11object.Object, error) {
+func (s *Handlers) createObject(ctx context.Context, c web.Context, body p11object.New) (p11object.Object, error) {
 	return s.Objects.Create(ctx, callerOf(c), body)
 }
 
-func (s *Face) readObject(ctx context.Context, c web.Context, body p11object.Read) (p11object.Result, error) {
+func (s *Handlers) readObject(ctx context.Context, c web.Context, body p11object.Read) (p11object.Result, error) {
 	return s.Objects.Read(ctx, callerOf(c), body)
 }
 
-func (s *Face) useObject(ctx context.Context, c web.Context, body p11object.Use) (p11object.Result, error) {
+func (s *Handlers) useObject(ctx context.Context, c web.Context, body p11object.Use) (p11object.Result, error) {
 	return s.Objects.Use(ctx, callerOf(c), body)
 }

@@ -20,7 +20,7 @@ type Tenants interface {
 	Do(ctx context.Context, c kms.Caller, act kms.TenantAct, in kms.TenantRequest) (kms.TenantDescription, error)
 }
 
-func (s *Face) tenantRoutes() []web.Route {
+func (s *Handlers) tenantRoutes() []web.Route {
 	return []web.Route{
 		web.Query(kmsapi.ListTenantKeys, s.listTenants).EvenIfOff(),
 		web.Query(kmsapi.ShowTenantKey, s.showTenant).EvenIfOff(),
@@ -34,7 +34,7 @@ func (s *Face) tenantRoutes() []web.Route {
 	}
 }
 
-func (s *Face) listTenants(ctx context.Context, c web.Context) (none kmsapi.TenantKeys, _ error) {
+func (s *Handlers) listTenants(ctx context.Context, c web.Context) (none kmsapi.TenantKeys, _ error) {
 	query, err := web.ReadQuery(c, "family", "q", "before", "limit")
 	if err != nil {
 		return none, err
@@ -59,7 +59,7 @@ func (s *Face) listTenants(ctx context.Context, c web.Context) (none kmsapi.Tena
 	return page, nil
 }
 
-func (s *Face) showTenant(ctx context.Context, c web.Context) (none kms.TenantDescription, _ error) {
+func (s *Handlers) showTenant(ctx context.Context, c web.Context) (none kms.TenantDescription, _ error) {
 	query, err := web.ReadQuery(c, "key", "period")
 	if err != nil {
 		return none, err
@@ -80,7 +80,7 @@ func (s *Face) showTenant(ctx context.Context, c web.Context) (none kms.TenantDe
 	return key, nil
 }
 
-func (s *Face) tenantRoute(op kmsapi.TenantAction, act kms.TenantAct) web.Route {
+func (s *Handlers) tenantRoute(op kmsapi.TenantAction, act kms.TenantAct) web.Route {
 	return web.Action(op, func(ctx context.Context, c web.Context, in kms.TenantRequest) (kms.TenantDescription, error) {
 		return s.Tenants.Do(ctx, callerOf(c), act, in)
 	})

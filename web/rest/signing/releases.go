@@ -71,7 +71,7 @@ func pendingOf(a *admin.Approval) signapi.Pending {
 
 // findRelease reads the request in the path, if the caller may see it.
 func (s *Signing) findRelease(c web.Context) (*admin.Approval, error) {
-	a, err := s.Board.Show(c.Request().Context(), c.Param("id"))
+	a, err := s.Approvals.Show(c.Request().Context(), c.Param("id"))
 	if err != nil {
 		return nil, err
 	}

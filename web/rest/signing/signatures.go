@@ -33,8 +33,8 @@ type Keys interface {
 	OpenPGPKey(ctx context.Context, name, requester string) ([]byte, error)
 }
 
-// Board is where officers decide. Access to a route decides nothing: only their signatures count.
-type Board interface {
+// Approvals is where officers decide. Access to a route decides nothing: only their signatures count.
+type Approvals interface {
 	Show(ctx context.Context, id string) (*admin.Approval, error)
 }
 

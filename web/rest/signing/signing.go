@@ -26,18 +26,18 @@ import (
 
 // Signing signs statements, digests and whole files, also for clients of SignServer.
 type Signing struct {
-	Board    Board
-	Keys     Keys
-	Signer   Signer
-	Releases Releases
-	Requests signing.Requests
+	Approvals Approvals
+	Keys      Keys
+	Signer    Signer
+	Releases  Releases
+	Requests  signing.Requests
 	// Refused counts for the audit log what was refused. It neither waits nor fails.
 	Refused func(audit.Refusal)
 
 	site web.Site
 }
 
-// Routes implements [web.Face].
+// Routes implements [web.Handlers].
 func (s *Signing) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{

@@ -25,10 +25,10 @@ type Timestamps struct {
 	stamps ratelimit.Budget
 }
 
-// Routes implements [web.Face].
+// Routes implements [web.Handlers].
 func (s *Timestamps) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/tsa", api.Public, s.stamp).At(web.DoorHTTPS | web.DoorHTTP),
+		web.Post("/tsa", api.Public, s.stamp).At(web.ListenerHTTPS | web.ListenerHTTP),
 	}
 }
 

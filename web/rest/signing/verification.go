@@ -24,7 +24,7 @@ type Verification struct {
 	Examiner *examine.Examiner
 }
 
-// Routes implements [web.Face].
+// Routes implements [web.Handlers].
 func (s *Verification) Routes(web.Site) []web.Route {
 	return []web.Route{
 		web.Custom(signapi.VerifyFile.Operation, s.verify),

@@ -44,8 +44,8 @@ type Inventory interface {
 	Import(ctx context.Context, by admin.Principal, list *krl.List, reason string) ([]sshca.Revocation, error)
 }
 
-// Face holds what these routes need.
-type Face struct {
+// Handlers holds what these routes need.
+type Handlers struct {
 	Issuer    Issuer
 	Inventory Inventory
 	CAs       CAs
@@ -54,8 +54,8 @@ type Face struct {
 	base string
 }
 
-// Routes implements [web.Face].
-func (s *Face) Routes(site web.Site) []web.Route {
+// Routes implements [web.Handlers].
+func (s *Handlers) Routes(site web.Site) []web.Route {
 	s.base = site.Base
 
 	// A revocation reaches the hosts only by this list, so it stays for as long as they may trust a key of ours.
@@ -81,7 +81,7 @@ func (s *Face) Routes(site web.Site) []web.Route {
 }
 
 // issuing answers with a certificate, or keeps the refusal for administrators.
-func (s *Face) issuing(issue func(context.Context, web.Context) (sshca.Certificate, error)) web.Handler {
+func (s *Handlers) issuing(issue func(context.Context, web.Context) (sshca.Certificate, error)) web.Handler {
 	return func(c web.Context) error {
 		ctx, cancel := web.Detach(c)
 		defer cancel()
@@ -125,7 +125,7 @@ func readType(text string) (sshca.Type, error) {
 	return "", refusal.New(refusal.Invalid, "type", "type must be user or host")
 }
 
-func (s *Face) sign(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
+func (s *Handlers) sign(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
 	body, err := web.Body(c, sshapi.SignKey)
 	if err != nil {
 		return none, err
@@ -152,7 +152,7 @@ func (s *Face) sign(ctx context.Context, c web.Context) (none sshca.Certificate,
 	return s.Issuer.Sign(ctx, sshca.Caller{Principal: web.Principal(c), Address: web.ClientAddress(c)}, signer, o)
 }
 
-func (s *Face) enrol(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
+func (s *Handlers) enrol(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
 	body, err := web.Body(c, sshapi.EnrolHost)
 	if err != nil {
 		return none, err
@@ -164,7 +164,7 @@ func (s *Face) enrol(ctx context.Context, c web.Context) (none sshca.Certificate
 	return s.Issuer.Enrol(ctx, web.ClientAddress(c), body.Password, key)
 }
 
-func (s *Face) renew(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
+func (s *Handlers) renew(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
 	body, err := web.Body(c, sshapi.RenewHost)
 	if err != nil {
 		return none, err
@@ -184,7 +184,7 @@ func (s *Face) renew(ctx context.Context, c web.Context) (none sshca.Certificate
 	return s.Issuer.Renew(ctx, web.ClientAddress(c), asked)
 }
 
-func (s *Face) invite(ctx context.Context, c web.Context, body sshapi.InvitationRequest) (api.Invitation, error) {
+func (s *Handlers) invite(ctx context.Context, c web.Context, body sshapi.InvitationRequest) (api.Invitation, error) {
 	signer, err := s.Issuer.Signer(ctx, body.CA, sshca.Host)
 	if err != nil {
 		return api.Invitation{}, err
@@ -200,7 +200,7 @@ func (s *Face) invite(ctx context.Context, c web.Context, body sshapi.Invitation
 	}, nil
 }
 
-func (s *Face) list(ctx context.Context, c web.Context) (none sshapi.CertificateList, _ error) {
+func (s *Handlers) list(ctx context.Context, c web.Context) (none sshapi.CertificateList, _ error) {
 	query, err := web.ReadQuery(c, "q", "type", "expired", "ends_within", "before", "limit")
 	if err != nil {
 		return none, err
@@ -251,7 +251,7 @@ func (s *Face) list(ctx context.Context, c web.Context) (none sshapi.Certificate
 	return out, nil
 }
 
-func (s *Face) revoke(ctx context.Context, c web.Context, body sshapi.RevokeRequest) (*sshapi.Revocation, error) {
+func (s *Handlers) revoke(ctx context.Context, c web.Context, body sshapi.RevokeRequest) (*sshapi.Revocation, error) {
 	r, err := s.revokeOne(ctx, web.Principal(c), body)
 	if err != nil {
 		return nil, err
@@ -266,7 +266,7 @@ func (s *Face) revoke(ctx context.Context, c web.Context, body sshapi.RevokeRequ
 	return out, nil
 }
 
-func (s *Face) importKRL(ctx context.Context, c web.Context, body sshapi.ImportRequest) (sshapi.Imported, error) {
+func (s *Handlers) importKRL(ctx context.Context, c web.Context, body sshapi.ImportRequest) (sshapi.Imported, error) {
 	list, err := krl.Parse(body.KRL)
 	if err != nil {
 		return sshapi.Imported{}, refusal.New(refusal.Invalid, "/krl", "%v", err)
@@ -284,7 +284,7 @@ func (s *Face) importKRL(ctx context.Context, c web.Context, body sshapi.ImportR
 	return out, nil
 }
 
-func (s *Face) revokeOne(ctx context.Context, by admin.Principal, body sshapi.RevokeRequest) (none sshca.Revocation, err error) {
+func (s *Handlers) revokeOne(ctx context.Context, by admin.Principal, body sshapi.RevokeRequest) (none sshca.Revocation, err error) {
 	given := slices.DeleteFunc([]string{body.Serial, body.Certificate, body.Key}, func(value string) bool { return value == "" })
 	if len(given) != 1 {
 		return none, refusal.New(refusal.Invalid, "/serial", "give exactly one of serial, certificate and key")

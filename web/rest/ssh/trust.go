@@ -21,7 +21,7 @@ type CAs interface {
 }
 
 // roles handles [sshapi.ListRoles]. Anyone who cannot read policies sees the roles that list them.
-func (s *Face) roles(ctx context.Context, c web.Context) (sshapi.RoleList, error) {
+func (s *Handlers) roles(ctx context.Context, c web.Context) (sshapi.RoleList, error) {
 	all, err := s.CAs.CAs(ctx)
 	if err != nil {
 		return sshapi.RoleList{}, err
@@ -52,7 +52,7 @@ func (s *Face) roles(ctx context.Context, c web.Context) (sshapi.RoleList, error
 	return out, nil
 }
 
-func (s *Face) trust(ctx context.Context, c web.Context) (none sshapi.Trust, _ error) {
+func (s *Handlers) trust(ctx context.Context, c web.Context) (none sshapi.Trust, _ error) {
 	query, err := web.ReadQuery(c, "ca")
 	if err != nil {
 		return none, err
@@ -85,7 +85,7 @@ func (s *Face) trust(ctx context.Context, c web.Context) (none sshapi.Trust, _ e
 }
 
 // half makes no error of a missing key, which must not keep a change of the other half from the machines.
-func (s *Face) half(ctx context.Context, signer *sshca.Signer) (lines []string, problem string, err error) {
+func (s *Handlers) half(ctx context.Context, signer *sshca.Signer) (lines []string, problem string, err error) {
 	lines, err = s.CAs.TrustLines(ctx, signer)
 	if refused := refusal.As(err); refused != nil {
 		return nil, refused.Detail, nil
@@ -94,7 +94,7 @@ func (s *Face) half(ctx context.Context, signer *sshca.Signer) (lines []string, 
 }
 
 // lines handles [sshapi.UserCAKeys] and known_hosts.
-func (s *Face) lines(t sshca.Type) web.Handler {
+func (s *Handlers) lines(t sshca.Type) web.Handler {
 	return func(c web.Context) error {
 		ctx, cancel := web.Detach(c)
 		defer cancel()
@@ -113,7 +113,7 @@ func (s *Face) lines(t sshca.Type) web.Handler {
 }
 
 // krl handles [sshapi.DownloadKRL]. Nothing signs it, so plain HTTP does not serve it.
-func (s *Face) krl(c web.Context) error {
+func (s *Handlers) krl(c web.Context) error {
 	list, err := s.CAs.KRL(c.Request().Context(), c.Request().URL.Query().Get(sshapi.WithExpired) == "true")
 	if err != nil {
 		return err

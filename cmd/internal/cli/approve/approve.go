@@ -42,7 +42,7 @@ import (
 // Proposal is a proposal as the server presents it, which an officer checks before signing.
 type Proposal struct {
 	adminapi.Approval
-	inForce *quorum.Roster // as reported by the server; nil: not fetched
+	inForce *quorum.UserList // as reported by the server; nil: not fetched
 
 	onTerminal      bool // the introduction has shown the description, so only a pipe needs its rows
 	peopleShown     bool // the introduction has listed the changes of users, so the rows need not
@@ -93,7 +93,7 @@ func approveList() *cobra.Command {
 			plaintext.Printf(w, "REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID\n")
 
 			for _, a := range list.Approvals {
-				listed := Proposal{Approval: a, inForce: &list.Terms.Roster}
+				listed := Proposal{Approval: a, inForce: &list.Terms.UserList}
 				plaintext.Printf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
 					listed.title(c.OutOrStdout()), a.State, approvalCount(a.Votes), a.Quorum,
 					a.Expires, cmdline.Requester(w, a.Requester), a.ID)
@@ -192,7 +192,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 				if wait {
 					return exit.Errorf(exit.Usage, "--wait needs the ID of a request; a request in a file is signed without a server")
 				}
-				return signWarrantFile(c, args, files[0], officer, key, yes)
+				return signApprovalFile(c, args, files[0], officer, key, yes)
 			}
 
 			// The shell turns --file dist/* into one flag and further arguments.
@@ -351,15 +351,15 @@ func fetchFrom(ctx context.Context, r *client.Remote, op api.Query[adminapi.Appr
 
 	a := &Proposal{Approval: reply.Value}
 
-	if a.Action == quorum.ChangeRoster {
+	if a.Action == quorum.ChangeUserList {
 		asked, _ := quorum.DecodeProposal(a.Proposal) // check refuses a request that cannot be read
-		v, err := r.Get(ctx, adminapi.ListOfficers.Where(url.Values{"earlier": {quorum.HexHash(asked.Roster)}}))
+		v, err := r.Get(ctx, adminapi.ListOfficers.Where(url.Values{"earlier": {quorum.HexHash(asked.UserList)}}))
 		if err != nil {
 			return nil, nil, err
 		}
 
 		// Its digest is compared with what the proposal says.
-		a.inForce = &v.Roster
+		a.inForce = &v.UserList
 		if v.Earlier != nil && a.State == admin.Pending {
 			a.inForce = v.Earlier
 		}
@@ -452,9 +452,9 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	return err
 }
 
-// printRoster shows how a user list differs from the user list in force, whose digest it names.
-func (a *Proposal) printRoster(b *bytes.Buffer) error {
-	next, err := admin.DecodeParameters[admin.RosterParameters](a.Parameters)
+// printUserList shows how a user list differs from the user list in force, whose digest it names.
+func (a *Proposal) printUserList(b *bytes.Buffer) error {
+	next, err := admin.DecodeParameters[admin.UserListParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -471,7 +471,7 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 			"and tell the other officers", err)
 	}
 
-	if !a.changesRosterInForce(next) {
+	if !a.changesUserListInForce(next) {
 		// the server may lie about the user list in force
 		plaintext.Printf(b,
 			"  it is based on a list of users other than the current one: it is obsolete, or was already carried out\n"+
@@ -484,16 +484,16 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 		return nil
 	}
 
-	for _, d := range admin.Differences(*a.inForce, next.Roster) {
+	for _, d := range admin.Differences(*a.inForce, next.UserList) {
 		plaintext.Printf(b, "  %s: %s → %s\n", d.What, cmp.Or(d.Before, "none"), cmp.Or(d.After, "none"))
 	}
 
 	return nil
 }
 
-// changesRosterInForce reports whether a change is based on the user list that the server has sent. The digest of a user list does not
+// changesUserListInForce reports whether a change is based on the user list that the server has sent. The digest of a user list does not
 // cover everything that the server could add to it, and the check refuses the rest.
-func (a *Proposal) changesRosterInForce(next admin.RosterParameters) bool {
+func (a *Proposal) changesUserListInForce(next admin.UserListParameters) bool {
 	if a.inForce == nil || a.inForce.Check() != nil {
 		return false
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // A server that lies about a proposal is found out before anything is signed.
-func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
+func TestApprovalCheckDoesNotTrustTheServer(t *testing.T) {
 	params := []byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)
 	make1 := func(acts []string, parameters []byte) *Proposal {
 		p := admin.Terms{}.Draft(admin.GenerateKey, acts, parameters, quorum.AdminToken, time.Now(), 0)
@@ -72,7 +72,7 @@ func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
 // A server that says that what a change adds was there before: the digest of the first
 // roster has no passkeys, so that it would still be the one that the proposal names.
 func TestAttack_HSM_11_HiddenChange(t *testing.T) {
-	var now quorum.Roster
+	var now quorum.UserList
 	now.Quorum = 2
 
 	for _, name := range []string{"ada", "bob"} {
@@ -111,10 +111,10 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 		t.Fatal("the digests differ")
 	}
 
-	for name, said := range map[string]quorum.Roster{"the truth": now, "a lie": lie, "another one": next} {
-		a := Proposal{Action: quorum.ChangeRoster, Parameters: parameters, inForce: &said}
+	for name, said := range map[string]quorum.UserList{"the truth": now, "a lie": lie, "another one": next} {
+		a := Proposal{Action: quorum.ChangeUserList, Parameters: parameters, inForce: &said}
 		var out bytes.Buffer
-		err := a.printRoster(&out)
+		err := a.printUserList(&out)
 		if name == "a lie" {
 			if exit.Code(err) != exit.Verify {
 				t.Errorf("printRoster with %s = %v, want an error with the exit code %d:\n%s", name, err, exit.Verify, &out)

@@ -46,24 +46,24 @@ func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *clien
 	}
 }
 
-// printPeopleChanges lists what a request changes about users, if it is based on the user list in force.
-func (a *Proposal) printPeopleChanges(w io.Writer) {
-	next, err := admin.DecodeParameters[admin.RosterParameters](a.Parameters)
-	if err != nil || !a.changesRosterInForce(next) {
+// printUserChanges lists what a request changes about users, if it is based on the user list in force.
+func (a *Proposal) printUserChanges(w io.Writer) {
+	next, err := admin.DecodeParameters[admin.UserListParameters](a.Parameters)
+	if err != nil || !a.changesUserListInForce(next) {
 		return
 	}
 
-	fields := admin.Differences(*a.inForce, next.Roster)
+	fields := admin.Differences(*a.inForce, next.UserList)
 	for i, d := range fields {
-		fields[i] = inPeopleWords(d)
+		fields[i] = inUserWords(d)
 	}
 
 	printFields(w, "Changes of people and approval rules", fields)
 	a.peopleShown = true
 }
 
-// inPeopleWords rewords a difference for a terminal, where only those who vote are called officers.
-func inPeopleWords(d admin.Difference) admin.Difference {
+// inUserWords rewords a difference for a terminal, where only those who vote are called officers.
+func inUserWords(d admin.Difference) admin.Difference {
 	name, isPresence := strings.CutPrefix(d.What, "officer ")
 	if !isPresence {
 		d.What = strings.Replace(d.What, " of officer ", " of ", 1)

@@ -38,7 +38,7 @@ func officerNames(ctx context.Context, c *cobra.Command) (out []string) {
 	if !ok {
 		return nil
 	}
-	for _, o := range list.Terms.Roster.Officers {
+	for _, o := range list.Terms.UserList.Officers {
 		out = append(out, command.Described(o.Name, "officer"))
 	}
 	return out

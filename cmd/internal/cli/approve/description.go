@@ -24,7 +24,7 @@ import (
 // describe returns the description that the console shows too. It is derived here from what officers sign, not taken from the server.
 func (a *Proposal) describe() request.Description {
 	// The digest of a user list does not cover everything that the server could add to it, and the check refuses the rest.
-	var known []quorum.Roster
+	var known []quorum.UserList
 	if a.inForce != nil && a.inForce.Check() == nil {
 		known = append(known, *a.inForce)
 	}
@@ -47,8 +47,8 @@ func (a *Proposal) introduce(ctx context.Context, w io.Writer, r *client.Remote)
 
 	a.printDescription(w)
 	a.printPolicyChanges(ctx, w, r)
-	if a.Action == quorum.ChangeRoster {
-		a.printPeopleChanges(w)
+	if a.Action == quorum.ChangeUserList {
+		a.printUserChanges(w)
 	}
 }
 

@@ -16,9 +16,9 @@ import (
 	"chancery/ops/requests"
 )
 
-// signWarrantFile adds an officer's vote to a request in a file. There is no audit log that would count the votes: their position in the
+// signApprovalFile adds an officer's vote to a request in a file. There is no audit log that would count the votes: their position in the
 // file stands for the entry index. A recovery may come with a replacement of the HSMs; the officer then reads both, and confirms once.
-func signWarrantFile(c *cobra.Command, args []string, file, officer, key string, yes bool) error {
+func signApprovalFile(c *cobra.Command, args []string, file, officer, key string, yes bool) error {
 	if len(args) > 0 || officer == "" || key == "" {
 		return exit.Errorf(exit.Usage, "with --file give --officer NAME and --officer-key FILE, and no ID")
 	}
@@ -31,7 +31,7 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	if err != nil {
 		return err
 	}
-	w, err := requests.ReadWarrantFile(file)
+	w, err := requests.ReadSignedApprovalFile(file)
 	if err != nil {
 		return err
 	}
@@ -53,24 +53,26 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	}
 
 	for _, part := range w.Parts() {
-		signature, err := k.SignVote(quorum.Approve, part.Warrant.Proposal)
+		signature, err := k.SignVote(quorum.Approve, part.SignedApproval.Proposal)
 		if err != nil {
 			return err
 		}
-		part.Warrant.Votes = append(part.Warrant.Votes, quorum.VoteRecord{
-			Officer: officer, SPKI: signer.SPKI, Decision: quorum.Approve, Signature: signature, Leaf: uint64(len(part.Warrant.Votes)),
+		part.SignedApproval.Votes = append(part.SignedApproval.Votes, quorum.VoteRecord{
+			Officer: officer, SPKI: signer.SPKI, Decision: quorum.Approve, Signature: signature,
+			Leaf: uint64(len(part.SignedApproval.Votes)),
 		})
 	}
 	if err := w.Save(file); err != nil {
 		return err
 	}
 
-	return plaintext.Printf(c.OutOrStdout(), "%s: %d of %d approvals\n", file, len(w.Warrant.Votes), w.Warrant.Roster.Quorum)
+	return plaintext.Printf(c.OutOrStdout(), "%s: %d of %d approvals\n", file, len(w.SignedApproval.Votes),
+		w.SignedApproval.UserList.Quorum)
 }
 
 // showPart checks one request of a file, and that the officer may sign it, and describes it.
-func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer quorum.Officer, onTerminal bool) error {
-	p, err := quorum.DecodeProposal(w.Warrant.Proposal)
+func showPart(shown *bytes.Buffer, file string, w *requests.SignedApprovalFile, signer quorum.Officer, onTerminal bool) error {
+	p, err := quorum.DecodeProposal(w.SignedApproval.Proposal)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -80,26 +82,26 @@ func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer 
 	}
 
 	a := Proposal{
-		ID:         quorum.ProposalID(quorum.ProposalHash(w.Warrant.Proposal)),
+		ID:         quorum.ProposalID(quorum.ProposalHash(w.SignedApproval.Proposal)),
 		State:      admin.Pending,
 		Action:     p.Action,
 		Acts:       p.Acts,
 		Requester:  p.Requester,
 		Parameters: w.Parameters,
-		Proposal:   w.Warrant.Proposal,
+		Proposal:   w.SignedApproval.Proposal,
 		Expires:    p.Expires,
-		Quorum:     w.Warrant.Roster.Quorum,
+		Quorum:     w.SignedApproval.UserList.Quorum,
 	}
 	if _, err := a.check(a.ID); err != nil {
 		return err
 	}
 
-	roster := w.Warrant.Roster
-	listed, known := roster.Officer(signer.Name)
+	userList := w.SignedApproval.UserList
+	listed, known := userList.Officer(signer.Name)
 	switch {
-	case !known || !bytes.Equal(listed.SPKI, signer.SPKI) || roster.Digest() != p.Roster:
+	case !known || !bytes.Equal(listed.SPKI, signer.SPKI) || userList.Digest() != p.UserList:
 		return exit.Errorf(exit.Auth, "officer %s with this key is not one of the CA's users", plaintext.Visible(signer.Name))
-	case slices.ContainsFunc(w.Warrant.Votes, func(v quorum.VoteRecord) bool { return v.Officer == signer.Name }):
+	case slices.ContainsFunc(w.SignedApproval.Votes, func(v quorum.VoteRecord) bool { return v.Officer == signer.Name }):
 		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(signer.Name))
 	}
 

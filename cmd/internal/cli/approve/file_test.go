@@ -17,19 +17,21 @@ import (
 )
 
 // recoveryFile returns a request that nobody has signed yet, and an officer who may.
-func recoveryFile() (*requests.WarrantFile, quorum.Officer) {
-	roster := quorum.Roster{Quorum: 2}
+func recoveryFile() (*requests.SignedApprovalFile, quorum.Officer) {
+	userList := quorum.UserList{Quorum: 2}
 	for _, name := range []string{"ada", "bob"} {
-		roster.Officers = append(roster.Officers, must(must(admin.NewOfficerKey(name)).Officer()))
+		userList.Officers = append(userList.Officers, must(must(admin.NewOfficerKey(name)).Officer()))
 	}
 
 	text := fmt.Appendf(nil, `{"entries_left": 9, "root": "%064x", "entries_kept": 9, "entries_known": 12, "reason": "a fire"}`, 1)
 	parameters := must(quorum.CanonicalParameters(text))
 	acts := must(requests.Declared(features.All()).Derive(admin.RecoverLedger, parameters))
-	terms := admin.Terms{Roster: roster, RosterDigest: roster.Digest()}
+	terms := admin.Terms{UserList: userList, UserListDigest: userList.Digest()}
 	proposal := must(terms.Draft(admin.RecoverLedger, acts, parameters, quorum.AdminToken, time.Now(), 0).Encode())
 
-	return &requests.WarrantFile{Parameters: parameters, Warrant: quorum.Warrant{Proposal: proposal, Roster: roster}}, roster.Officers[0]
+	return &requests.SignedApprovalFile{
+		Parameters: parameters, SignedApproval: quorum.SignedApproval{Proposal: proposal, UserList: userList},
+	}, userList.Officers[0]
 }
 
 func TestRequestFileAsEditorsSaveIt(t *testing.T) {
@@ -42,7 +44,7 @@ func TestRequestFileAsEditorsSaveIt(t *testing.T) {
 		"UTF-16":       must(binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune("\ufeff"+clean)))),
 	} {
 		t.Run(name, func(t *testing.T) {
-			read, ok := requests.ParseWarrantFile(text)
+			read, ok := requests.ParseSignedApprovalFile(text)
 			if !ok {
 				t.Fatal("the file is refused")
 			}
@@ -56,8 +58,8 @@ func TestRequestFileAsEditorsSaveIt(t *testing.T) {
 
 func TestRequestFileWithAThirdRequestIsRefused(t *testing.T) {
 	w, _ := recoveryFile()
-	w.Replacement = &requests.WarrantFile{Replacement: &requests.WarrantFile{}}
-	_, ok := requests.ParseWarrantFile(must(w.Text()))
+	w.Replacement = &requests.SignedApprovalFile{Replacement: &requests.SignedApprovalFile{}}
+	_, ok := requests.ParseSignedApprovalFile(must(w.Text()))
 	expect.Equal(t, "the file is accepted", ok, false)
 }
 
@@ -67,20 +69,20 @@ func FuzzRequestFile(f *testing.F) {
 	f.Add(must(w.Text()))
 
 	f.Fuzz(func(t *testing.T, text []byte) {
-		read, ok := requests.ParseWarrantFile(text)
+		read, ok := requests.ParseSignedApprovalFile(text)
 		if !ok {
 			return
 		}
 
 		for _, part := range read.Parts() {
 			// Each process of the fuzzer has its own keys, so the signer is taken from the file.
-			signer, listed := part.Warrant.Roster.Officer(officer.Name)
+			signer, listed := part.SignedApproval.UserList.Officer(officer.Name)
 			var shown bytes.Buffer
 			if !listed || showPart(&shown, "recovery.json", part, signer, false) != nil {
 				continue
 			}
 
-			signed := must(quorum.DecodeProposal(part.Warrant.Proposal)).Parameters
+			signed := must(quorum.DecodeProposal(part.SignedApproval.Proposal)).Parameters
 			parameters := must(quorum.CanonicalParameters(part.Parameters))
 			expect.Equal(t, "the digest of the parameters", quorum.ParametersDigest(parameters), signed)
 			expect.Lacks(t, "what the officer reads", shown.String(), "\x1b")

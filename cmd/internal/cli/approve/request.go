@@ -162,19 +162,21 @@ func (g *Request) sign(
 		return nil, by, err
 	}
 	ledger, err := hex.DecodeString(list.Terms.Ledger)
-	roster := list.Terms.Roster
+	userList := list.Terms.UserList
 	if err != nil || len(ledger) != len(audit.LedgerID{}) {
 		return nil, by, exit.Errorf(exit.Verify, "the server sent no audit log ID")
 	}
 
 	signed = canonical
-	if list.Terms.ForSigner || action == admin.SetCeilings {
+	if list.Terms.ForSigner || action == admin.SetSigningLimits {
 		if signed, err = g.withTerms(ctx, action, canonical); err != nil {
 			return nil, by, err
 		}
 	}
 
-	t := admin.Terms{Ledger: audit.LedgerID(ledger), Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	t := admin.Terms{
+		Ledger: audit.LedgerID(ledger), UserList: userList, UserListDigest: userList.Digest(), PolicyDigest: userList.PolicyDigest(),
+	}
 	by.Officer = g.officer
 	if by.Proposal, err = t.Draft(action, acts, signed, quorum.OfficerRequester(g.officer), time.Now(), g.Lifetime).Encode(); err != nil {
 		return nil, by, err
@@ -276,7 +278,7 @@ func (g *Request) stage(ctx context.Context, a *Proposal) string {
 	}
 
 	if list, err := g.API.Get(ctx, hsmapi.ListCeremonies); err == nil && len(list.Ceremonies) > 0 {
-		return "HSM " + list.Ceremonies[0].Member + " waits for " + client.WaitsFor(list.Ceremonies[0])
+		return "HSM " + list.Ceremonies[0].HSM + " waits for " + client.WaitsFor(list.Ceremonies[0])
 	}
 
 	return "runs"

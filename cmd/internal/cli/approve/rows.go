@@ -39,8 +39,8 @@ func (a *Proposal) printContent(b *bytes.Buffer) error {
 	}
 
 	switch {
-	case a.Action == quorum.ChangeRoster:
-		if err := a.printRoster(b); err != nil {
+	case a.Action == quorum.ChangeUserList:
+		if err := a.printUserList(b); err != nil {
 			return err
 		}
 	case d.ReplacesParameters:

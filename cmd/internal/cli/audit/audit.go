@@ -70,5 +70,5 @@ func auditEraseCommand() *cobra.Command {
 	c.Flags().Uint64Var(&entry, "entry", 0, "index of the entry")
 	c.Flags().StringVar(&value, "value", "", "value to erase wherever it occurs; - reads it from standard input")
 	c.Flags().StringVar(&reason, "reason", "", "the reason; it is recorded in the audit log permanently")
-	return command.Needs(c, rbac.EraseLedger)
+	return command.Needs(c, rbac.EraseAuditLog)
 }

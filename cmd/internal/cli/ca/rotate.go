@@ -125,7 +125,7 @@ func requestSuccession(c *cobra.Command, g *approve.Request, h *cas.Snapshot, po
 
 // request asks the officers for a step, or waits for the request that has it.
 func request(c *cobra.Command, g *approve.Request, h *cas.Snapshot, s *cas.Step) error {
-	if err := ceremony.ActivateMembers(c, g, h, s); err != nil {
+	if err := ceremony.ActivateHSMs(c, g, h, s); err != nil {
 		return err
 	}
 	if asked, err := g.Resume(c, s.Action, s.ParametersFor(h)); asked || err != nil {

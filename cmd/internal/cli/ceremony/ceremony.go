@@ -66,7 +66,7 @@ func FetchHierarchy(ctx context.Context, r *client.Remote) (*cas.Snapshot, error
 		return nil, err
 	}
 
-	h.Members = cluster.Members
+	h.HSMs = cluster.HSMs
 	h.Keys = list.Keys
 	return h, nil
 }
@@ -169,7 +169,7 @@ func ceremonyRunCommand() *cobra.Command {
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
 	c.Flags().Var(command.Path(&out), "transcript", "file for the transcript; default: next to FILE")
 	return command.Needs(c, rbac.ReadCertificates, rbac.ReadKeys, rbac.ReadHSM, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose,
-		rbac.ReadLedger, rbac.ReadOfficers)
+		rbac.ReadAuditLog, rbac.ReadOfficers)
 }
 
 // runCeremony carries out what is left of a ceremony. A step that is already pending is not requested again.
@@ -197,7 +197,7 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error 
 
 		plaintext.Printf(cmd.ErrOrStderr(), "step %d of %d, %s\n", i+1, len(c.Steps), s.What)
 		g.Reason = c.Reason(i)
-		if err := ActivateMembers(cmd, g, h, &s); err != nil {
+		if err := ActivateHSMs(cmd, g, h, &s); err != nil {
 			return err
 		}
 
@@ -212,12 +212,12 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error 
 		}
 	}
 
-	return deactivateMembers(cmd, g, c)
+	return deactivateHSMs(cmd, g, c)
 }
 
-// ActivateMembers lets officers activate the offline HSMs that a step needs.
-func ActivateMembers(cmd *cobra.Command, g *approve.Request, h *cas.Snapshot, s *cas.Step) error {
-	for _, m := range h.OfflineMembers(s) {
+// ActivateHSMs lets officers activate the offline HSMs that a step needs.
+func ActivateHSMs(cmd *cobra.Command, g *approve.Request, h *cas.Snapshot, s *cas.Step) error {
+	for _, m := range h.OfflineHSMs(s) {
 		if m.State != hsmstore.Inactive {
 			continue
 		}
@@ -228,8 +228,8 @@ func ActivateMembers(cmd *cobra.Command, g *approve.Request, h *cas.Snapshot, s 
 	return nil
 }
 
-// deactivateMembers leaves the offline HSMs of a ceremony inactive.
-func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error {
+// deactivateHSMs leaves the offline HSMs of a ceremony inactive.
+func deactivateHSMs(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error {
 	h, err := FetchHierarchy(cmd.Context(), &g.API)
 	if err != nil {
 		return err
@@ -237,7 +237,7 @@ func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) 
 
 	over := map[string]bool{}
 	for _, s := range c.Steps {
-		for _, m := range h.OfflineMembers(&s) {
+		for _, m := range h.OfflineHSMs(&s) {
 			if m.State != hsmstore.Up || over[m.Name] {
 				continue
 			}

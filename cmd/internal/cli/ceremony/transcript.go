@@ -42,7 +42,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 	if err != nil {
 		return nil, err
 	}
-	t.Officers = officers.Roster
+	t.Officers = officers.UserList
 
 	if officers.Entry > 0 {
 		if t.Since, err = fetchProof(ctx, r, officers.Entry); err != nil {
@@ -67,14 +67,14 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 			if json.Unmarshal(a.Parameters, &why) != nil || why.Reason != c.Reason(i) {
 				continue
 			}
-			step.ID, step.Parameters, step.Warrant = a.ID, a.Parameters, warrantOf(&a, officers.Roster)
+			step.ID, step.Parameters, step.SignedApproval = a.ID, a.Parameters, signedApprovalOf(&a, officers.UserList)
 			if step.Asked, err = fetchProof(ctx, r, a.Leaf); err != nil {
 				return nil, err
 			}
 			break
 		}
 
-		if step.Warrant == nil {
+		if step.SignedApproval == nil {
 			step.What += " (existed before this ceremony)"
 		}
 		if err := addCertificate(ctx, r, s, h, &step); err != nil {
@@ -128,17 +128,17 @@ func addCertificate(
 	return err
 }
 
-// warrantOf joins a proposal with the signatures that approved it.
-func warrantOf(a *adminapi.Approval, roster quorum.Roster) *quorum.Warrant {
-	w := &quorum.Warrant{Proposal: a.Proposal, Roster: roster}
+// signedApprovalOf joins a proposal with the signatures that approved it.
+func signedApprovalOf(a *adminapi.Approval, userList quorum.UserList) *quorum.SignedApproval {
+	w := &quorum.SignedApproval{Proposal: a.Proposal, UserList: userList}
 	for _, v := range a.Votes {
-		o, ok := roster.Officer(v.Officer)
+		o, ok := userList.Officer(v.Officer)
 		if v.Decision != quorum.Approve.String() || !ok {
 			continue
 		}
 
 		for _, spki := range o.Keys() { // the vote does not say which key signed it
-			if roster.VerifyVote(o, spki, quorum.Approve, a.Proposal, v.Signature) == nil {
+			if userList.VerifyVote(o, spki, quorum.Approve, a.Proposal, v.Signature) == nil {
 				w.Votes = append(w.Votes,
 					quorum.VoteRecord{Officer: v.Officer, SPKI: spki, Decision: quorum.Approve, Signature: v.Signature, Leaf: v.Leaf})
 				break

@@ -151,9 +151,9 @@ func (v *revoker) lookFirst(c *cobra.Command, args []string, sum *revocationView
 	case err != nil:
 		plaintext.Printf(c.ErrOrStderr(), "warning: cannot list what the key has signed: %s\n", err.Error())
 	case v.asJSON:
-		sum.recalled = found
+		sum.affected = found
 	case dated || found.Signed != nil:
-		printRecall(c.ErrOrStderr(), found)
+		printCompromise(c.ErrOrStderr(), found)
 	}
 
 	if found != nil {
@@ -187,9 +187,9 @@ func (v *revoker) readList(c *cobra.Command, args []string) ([]string, error) {
 }
 
 // preview asks the server what the compromise of the keys would take back.
-func (v *revoker) preview(c *cobra.Command, args []string) (*api.Recall, error) {
+func (v *revoker) preview(c *cobra.Command, args []string) (*api.CompromiseImpact, error) {
 	serials, paths := files(args)
-	ask := api.RecallRequest{Serials: serials, KeyName: v.keyName, Except: v.except, Since: v.since, Limit: listedAsText}
+	ask := api.CompromiseRequest{Serials: serials, KeyName: v.keyName, Except: v.except, Since: v.since, Limit: listedAsText}
 	if v.asJSON {
 		ask.Limit = listedAsJSON
 	}
@@ -225,13 +225,13 @@ func (v *revoker) preview(c *cobra.Command, args []string) (*api.Recall, error) 
 	return &found, nil
 }
 
-func (v *revoker) showPreview(c *cobra.Command, found *api.Recall) error {
+func (v *revoker) showPreview(c *cobra.Command, found *api.CompromiseImpact) error {
 	if v.asJSON {
 		warnOfEarlierIncident(c.ErrOrStderr(), found)
 		return plaintext.PrintJSON(c.OutOrStdout(), found)
 	}
 
-	printRecall(c.OutOrStdout(), found)
+	printCompromise(c.OutOrStdout(), found)
 	warnOfOtherVersions(c.ErrOrStderr(), found.OtherVersions)
 	warnOfEarlierIncident(c.ErrOrStderr(), found)
 	return plaintext.Printf(c.OutOrStdout(), "Nothing was changed.\n")
@@ -239,7 +239,7 @@ func (v *revoker) showPreview(c *cobra.Command, found *api.Recall) error {
 
 // warnOfEarlierIncident warns if the date is later than a revocation for a compromise that has none. That may have been another theft,
 // and all of the key's signatures are refused for it until there is a date.
-func warnOfEarlierIncident(w io.Writer, r *api.Recall) {
+func warnOfEarlierIncident(w io.Writer, r *api.CompromiseImpact) {
 	i := slices.IndexFunc(r.Certificates, func(c api.Summary) bool {
 		undated := c.Revoked != nil && c.Revoked.Reason == ca.KeyCompromise.String() && c.Revoked.Since.IsZero()
 		return undated && c.Revoked.At.Before(r.Since)
@@ -254,7 +254,7 @@ func warnOfEarlierIncident(w io.Writer, r *api.Recall) {
 		c.Serial, c.Revoked.At)
 }
 
-func printRecall(w io.Writer, r *api.Recall) {
+func printCompromise(w io.Writer, r *api.CompromiseImpact) {
 	when := ""
 	if !r.Since.IsZero() {
 		when = " since " + r.Since.UTC().Format(time.RFC3339)

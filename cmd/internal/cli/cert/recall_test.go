@@ -108,7 +108,7 @@ func TestNameWithoutAListingRevokesNothing(t *testing.T) {
 }
 
 func TestUnsearchedVersionIsNotPassedOver(t *testing.T) {
-	v := revoker{versions: []api.RecallVersion{{Name: "release", Serials: []string{"ab12"}, Unsearched: true}}}
+	v := revoker{versions: []api.CompromiseVersion{{Name: "release", Serials: []string{"ab12"}, Unsearched: true}}}
 	expect.Error(t, "revokeVersions", v.revokeVersions(certRevoke(), &revocationView{}), "revoke it by the serial 0xab12")
 }
 
@@ -130,7 +130,9 @@ func TestDateAfterAnUndatedCompromiseIsWarnedOf(t *testing.T) {
 		"a valid certificate": {nil, later, false},
 	} {
 		var out bytes.Buffer
-		warnOfEarlierIncident(&out, &api.Recall{Since: c.since, Certificates: []api.Summary{{Serial: "4f2a", Revoked: c.revocation}}})
+		warnOfEarlierIncident(&out, &api.CompromiseImpact{
+			Since: c.since, Certificates: []api.Summary{{Serial: "4f2a", Revoked: c.revocation}},
+		})
 		expect.Equal(t, "whether there is a warning for "+name, strings.Contains(out.String(), "4f2a"), c.warns)
 	}
 }

@@ -29,7 +29,7 @@ func (v *revoker) checkKeyName() error {
 	return nil
 }
 
-func isCovered(version api.RecallVersion) bool { return version.Covered }
+func isCovered(version api.CompromiseVersion) bool { return version.Covered }
 
 // revokeVersions revokes the certificates of each version that the preview has covered. A failure for one version does not leave the other
 // certificates valid.
@@ -55,7 +55,7 @@ func (v *revoker) revokeVersions(c *cobra.Command, sum *revocationView) error {
 }
 
 // revokeVersion names the version's certificates, because a key of the cluster cannot be revoked by its hash.
-func (v *revoker) revokeVersion(c *cobra.Command, version api.RecallVersion, sum *revocationView) error {
+func (v *revoker) revokeVersion(c *cobra.Command, version api.CompromiseVersion, sum *revocationView) error {
 	if len(version.Serials) == 0 {
 		return errors.New("it has no certificate to revoke, so its signatures stay valid; stop the key with chancery key disable")
 	}
@@ -67,7 +67,7 @@ func (v *revoker) revokeVersion(c *cobra.Command, version api.RecallVersion, sum
 	return v.post(c, api.BulkRequest{Serials: serials, SameKey: true}, sum)
 }
 
-func printVersions(w io.Writer, versions []api.RecallVersion) {
+func printVersions(w io.Writer, versions []api.CompromiseVersion) {
 	if len(versions) == 0 {
 		return
 	}
@@ -95,7 +95,7 @@ func printVersions(w io.Writer, versions []api.RecallVersion) {
 }
 
 // warnOfOtherVersions names the versions whose signatures a revocation by certificate or by public key does not reach.
-func warnOfOtherVersions(w io.Writer, others []api.RecallVersion) {
+func warnOfOtherVersions(w io.Writer, others []api.CompromiseVersion) {
 	var keys []string
 	byKey := map[string][]string{}
 	for _, version := range others {

@@ -39,7 +39,7 @@ type revocationView struct {
 	refused int    // certificates of files, and files that cannot be read
 	held    bool   // the reason is certificateHold
 
-	recalled *api.Recall // what was listed first, for --json
+	affected *api.CompromiseImpact // what was listed first, for --json
 }
 
 // print writes the outcome to standard output.
@@ -54,10 +54,10 @@ func (v *revocationView) print(w io.Writer, asJSON bool) error {
 
 	out := struct {
 		api.BulkResult
-		Refused  int         `json:"refused_in_files,omitzero"`
-		Request  string      `json:"request,omitempty"`
-		Recalled *api.Recall `json:"recalled,omitempty"`
-	}{v.BulkResult, v.refused, v.ID, v.recalled}
+		Refused  int                   `json:"refused_in_files,omitzero"`
+		Request  string                `json:"request,omitempty"`
+		Affected *api.CompromiseImpact `json:"recalled,omitempty"`
+	}{v.BulkResult, v.refused, v.ID, v.affected}
 	if out.Failed == nil {
 		out.Failed = []api.BulkFailure{}
 	}
@@ -94,8 +94,8 @@ type revoker struct {
 	yes    bool
 
 	keyName  string
-	except   []string            // versions of that key
-	versions []api.RecallVersion // the versions of that key, as the preview found them
+	except   []string                // versions of that key
+	versions []api.CompromiseVersion // the versions of that key, as the preview found them
 
 	sinceText string
 	since     *time.Time // when the keys were compromised; nil if that is not known

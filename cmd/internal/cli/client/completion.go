@@ -27,15 +27,15 @@ func FetchForCompletion[Out any](ctx context.Context, c *cobra.Command, op api.Q
 	return response, err == nil
 }
 
-// MemberNames returns the HSMs in any of the given states, or all if none is given.
-func MemberNames(states ...hsmstore.State) command.Words {
+// HSMNames returns the HSMs in any of the given states, or all if none is given.
+func HSMNames(states ...hsmstore.State) command.Words {
 	return func(ctx context.Context, c *cobra.Command) (out []string) {
 		list, ok := FetchForCompletion(ctx, c, hsmapi.ListHSMs)
 		if !ok {
 			return nil
 		}
 
-		for _, m := range list.Members {
+		for _, m := range list.HSMs {
 			if len(states) == 0 || slices.Contains(states, m.State) {
 				out = append(out, command.Described(m.Name, string(m.State), m.Label))
 			}

@@ -49,7 +49,7 @@ func WaitsFor(one hsmstore.Collection) string {
 		needed, of = max(needed, set.Threshold), set.Of
 	}
 
-	what := fmt.Sprintf("shares of the %s, %d of %d received: chancery hsm share %s", of, len(one.Have), needed, one.Member)
+	what := fmt.Sprintf("shares of the %s, %d of %d received: chancery hsm share %s", of, len(one.Have), needed, one.HSM)
 	if one.Lasts() > 0 {
 		what += fmt.Sprintf("; they activate it for %v, reason: %q", one.Lasts(), one.Reason)
 	}

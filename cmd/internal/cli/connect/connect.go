@@ -32,7 +32,7 @@ const encryption = "encryption"
 
 type connection struct {
 	approve.Request
-	wish         connect.Wish
+	options      connect.Options
 	use          string
 	out, request string
 	clusterFile  string
@@ -65,7 +65,7 @@ func Command() *cobra.Command {
 			if o.request != "" {
 				return exit.Errorf(exit.Usage, "--request shows the instructions for an earlier request; leave NAME out")
 			}
-			if o.wish.Name, err = command.OneName(c, args); err != nil {
+			if o.options.Name, err = command.OneName(c, args); err != nil {
 				return err
 			}
 			return o.ask(c)
@@ -76,29 +76,29 @@ func Command() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&o.use, "for", encryption,
 		"what to connect: encryption, encrypt-only, decrypt-only, signing, github, gitlab, acme, kubernetes, devices or ssh")
-	f.StringVar(&o.wish.Key, "key", "", "the key to use or to generate; default NAME")
-	f.StringVar(&o.wish.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
-	f.StringVar(&o.wish.Algorithm, "algorithm", "", "algorithm of a new signing key; default P-256, and RSA-3072 for github and gitlab")
-	f.IntVar(&o.wish.Days, "days", 0, "how many days the credential is valid; default 365, and 7 for an external account key")
+	f.StringVar(&o.options.Key, "key", "", "the key to use or to generate; default NAME")
+	f.StringVar(&o.options.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
+	f.StringVar(&o.options.Algorithm, "algorithm", "", "algorithm of a new signing key; default P-256, and RSA-3072 for github and gitlab")
+	f.IntVar(&o.options.Days, "days", 0, "how many days the credential is valid; default 365, and 7 for an external account key")
 
-	f.BoolVar(&o.wish.Approval, "approval", false, "each release that the key signs waits for approvers, and its files are checked")
-	f.StringSliceVar(&o.wish.Approvers, "approvers", nil, "any one of these users can approve each release, in place of the officers")
-	f.StringVar(&o.wish.Repository, "repository", "", "for github and gitlab: `OWNER/NAME` or URL of the repository whose jobs sign")
-	f.StringSliceVar(&o.wish.Tags, "tags", nil, "the tags whose jobs sign; each may end in *; default, without --branches: all")
-	f.StringSliceVar(&o.wish.Branches, "branches", nil, "the branches whose jobs sign; each may end in *")
-	f.StringVar(&o.wish.Issuer, "token-issuer", "", "`URL` of the issuer of the jobs' ID tokens; default: that of the repository's host")
-	f.BoolVar(&o.wish.NoTimestamps, "no-timestamps", false, "do not generate a timestamp key, because the jobs ask for no timestamps")
+	f.BoolVar(&o.options.Approval, "approval", false, "each release that the key signs waits for approvers, and its files are checked")
+	f.StringSliceVar(&o.options.Approvers, "approvers", nil, "any one of these users can approve each release, in place of the officers")
+	f.StringVar(&o.options.Repository, "repository", "", "for github and gitlab: `OWNER/NAME` or URL of the repository whose jobs sign")
+	f.StringSliceVar(&o.options.Tags, "tags", nil, "the tags whose jobs sign; each may end in *; default, without --branches: all")
+	f.StringSliceVar(&o.options.Branches, "branches", nil, "the branches whose jobs sign; each may end in *")
+	f.StringVar(&o.options.Issuer, "token-issuer", "", "`URL` of the issuer of the jobs' ID tokens; default: that of the repository's host")
+	f.BoolVar(&o.options.NoTimestamps, "no-timestamps", false, "do not generate a timestamp key, because the jobs ask for no timestamps")
 
-	f.BoolVar(&o.wish.AWS, "aws", false, "the program uses the AWS KMS API; generates the key aws-access if there is none")
-	f.BoolVar(&o.wish.VendorBackup, "vendor-backup", false, "the HSM's vendor backs the key up, so it needs no backup HSM")
+	f.BoolVar(&o.options.AWS, "aws", false, "the program uses the AWS KMS API; generates the key aws-access if there is none")
+	f.BoolVar(&o.options.VendorBackup, "vendor-backup", false, "the HSM's vendor backs the key up, so it needs no backup HSM")
 
-	f.StringSliceVar(&o.wish.Domains, "domains", nil, "the domains, with their subdomains, and networks that clients may get")
-	f.StringVar(&o.wish.Profile, "profile", "", "the certificate profile; default for ACME: tls-server")
-	f.BoolVar(&o.wish.Many, "many", false, "for acme: let any number of servers register with the same key")
-	f.BoolVar(&o.wish.Exclusive, "exclusive", false, "for acme: stop the default directory from issuing for these domains")
-	f.StringVar(&o.wish.Namespace, "namespace", "", "for kubernetes: the namespace whose cert-manager gets certificates")
+	f.StringSliceVar(&o.options.Domains, "domains", nil, "the domains, with their subdomains, and networks that clients may get")
+	f.StringVar(&o.options.Profile, "profile", "", "the certificate profile; default for ACME: tls-server")
+	f.BoolVar(&o.options.Many, "many", false, "for acme: let any number of servers register with the same key")
+	f.BoolVar(&o.options.Exclusive, "exclusive", false, "for acme: stop the default directory from issuing for these domains")
+	f.StringVar(&o.options.Namespace, "namespace", "", "for kubernetes: the namespace whose cert-manager gets certificates")
 	f.StringVar(&o.clusterFile, "cluster", "", "for a cluster's first namespace: `FILE` with its OpenID configuration and its JWK set")
-	f.StringSliceVar(&o.wish.Users, "users", nil, "for ssh: the requesters who log in under their own names, such as officer:*")
+	f.StringSliceVar(&o.options.Users, "users", nil, "for ssh: the requesters who log in under their own names, such as officer:*")
 
 	f.BoolVar(&o.all, "all", false, "on a terminal, print the instructions for every client, not only the first")
 	f.BoolVar(&o.watch, "watch", false, "after printing the instructions, wait for the client's first request, and explain any refusal; "+
@@ -111,53 +111,56 @@ func Command() *cobra.Command {
 }
 
 func useChoices() (all []string) {
-	for _, offer := range features.All().Offers() {
-		all = append(all, string(offer.Use))
+	for _, template := range features.All().Templates() {
+		all = append(all, string(template.Use))
 	}
 	return all
 }
 
 // purposeChoices returns the purposes of the uses that have more than one.
 func purposeChoices() (all []string) {
-	for _, offer := range features.All().Offers() {
-		if len(offer.Purposes) > 1 && offer.GivesToken() {
-			all = append(all, offer.Purposes...)
+	for _, template := range features.All().Templates() {
+		if len(template.Purposes) > 1 && template.GivesToken() {
+			all = append(all, template.Purposes...)
 		}
 	}
 	return all
 }
 
-// chooseOffer sets the use and the purpose of the options. Unless the use is named, the purpose says which is meant.
-func (o *connection) chooseOffer(named bool) (connect.Offer, error) {
-	o.wish.Use = connect.Use(strings.ToLower(o.use))
-	o.wish.Purpose = strings.ToLower(o.wish.Purpose)
-	if o.wish.Purpose == encryption {
-		o.wish.Purpose = audit.PurposeSealing.String()
+// chooseTemplate sets the use and the purpose of the options. Unless the use is named, the purpose says which is meant.
+func (o *connection) chooseTemplate(named bool) (connect.Template, error) {
+	o.options.Use = connect.Use(strings.ToLower(o.use))
+	o.options.Purpose = strings.ToLower(o.options.Purpose)
+	if o.options.Purpose == encryption {
+		o.options.Purpose = audit.PurposeEncryption.String()
 	}
 
-	offers := features.All().Offers()
-	implied := slices.IndexFunc(offers, func(offer connect.Offer) bool { return slices.Contains(offer.Purposes, o.wish.Purpose) })
+	templates := features.All().Templates()
+	implied := slices.IndexFunc(templates, func(template connect.Template) bool {
+		return slices.Contains(template.Purposes, o.options.Purpose)
+	})
 	if !named && implied >= 0 {
-		o.wish.Use = offers[implied].Use
+		o.options.Use = templates[implied].Use
 	}
 
-	offer, _ := offers.Find(o.wish.Use) // the server refuses a use that it does not know
-	if offer.Gives == connect.NoCredential && len(o.wish.Domains)+len(o.wish.Users) == 0 {
-		return offer, exit.Errorf(exit.Usage, "for %s, give --domains, or run %s %s", offer.Title, command.Program(), offer.Command)
+	template, _ := templates.Find(o.options.Use) // the server refuses a use that it does not know
+	if template.Gives == connect.NoCredential && len(o.options.Domains)+len(o.options.Users) == 0 {
+		return template, exit.Errorf(exit.Usage, "for %s, give --domains, or run %s %s", template.Title, command.Program(),
+			template.Command)
 	}
-	return offer, nil
+	return template, nil
 }
 
 func (o *connection) ask(c *cobra.Command) error {
-	offer, err := o.chooseOffer(c.Flags().Changed("for"))
+	template, err := o.chooseTemplate(c.Flags().Changed("for"))
 	if err != nil {
 		return err
 	}
-	hasToken := offer.Gives == connect.Token
+	hasToken := template.Gives == connect.Token
 
 	token := admin.PlanToken()
 	if hasToken {
-		o.wish.TokenDigest = admin.TokenDigest(token)
+		o.options.TokenDigest = admin.TokenDigest(token)
 	} else if o.out != "" {
 		return exit.Errorf(exit.Usage, "--out is for an API token, and this use gives none")
 	}
@@ -167,19 +170,19 @@ func (o *connection) ask(c *cobra.Command) error {
 		if err != nil {
 			return fmt.Errorf("--cluster: %w", err)
 		}
-		o.wish.Cluster = string(textfile.Text(text))
+		o.options.Cluster = string(textfile.Text(text))
 	}
 
-	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, o.wish)
+	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, o.options)
 	if err != nil {
 		return err
 	}
-	if p.TokenDigest != o.wish.TokenDigest {
+	if p.TokenDigest != o.options.TokenDigest {
 		return exit.Errorf(exit.Verify, "the server planned the request for another API token")
 	}
 	dry, _ := c.Flags().GetBool("dry-run")
 	if hasToken && !dry { // first, so that no request lacks its token
-		o.out = cmp.Or(o.out, strings.ToLower(o.wish.Name)+".token")
+		o.out = cmp.Or(o.out, strings.ToLower(o.options.Name)+".token")
 		err := safefile.WriteNew(o.out, []byte(token+"\n"), 0o600)
 		if errors.Is(err, fs.ErrExist) {
 			return exit.Errorf(exit.Usage, "%s exists; remove it, or name another file with --out", o.out)

@@ -43,13 +43,13 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 	if err != nil {
 		return err
 	}
-	if len(setup.Recipes) == 0 && !o.watch {
+	if len(setup.Snippets) == 0 && !o.watch {
 		return fmt.Errorf("the external account key of this request is used, revoked or has expired; %s acme eab create creates another",
 			command.Program())
 	}
 
 	// A terminal gets a single snippet to paste. A pipe gets everything, as in released versions.
-	shown := setup.Recipes
+	shown := setup.Snippets
 	forPerson := cmdline.IsTerminal(c.OutOrStdout())
 	if forPerson && !o.all {
 		shown = shown[:min(1, len(shown))]
@@ -64,19 +64,19 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 		text.WriteString("\n")
 	}
 
-	if forPerson && slices.ContainsFunc(shown, connect.Recipe.IsForACME) {
+	if forPerson && slices.ContainsFunc(shown, connect.Snippet.IsForACME) {
 		text.WriteString("In production, run these as root: they also install a timer. Port 80 must be free for each renewal.\n" +
 			"The commands for certbot also add the root to the system trust store.\n")
 	}
 	if forPerson {
-		o.pointFurther(&text, id, setup.Recipes[len(shown):])
+		o.pointFurther(&text, id, setup.Snippets[len(shown):])
 	}
 
 	return plaintext.Printf(c.OutOrStdout(), "%s", plaintext.Verbatim(text.String()))
 }
 
 // pointFurther names the commands for the lines that were left out, and for the first request.
-func (o *connection) pointFurther(w io.Writer, id string, others []connect.Recipe) {
+func (o *connection) pointFurther(w io.Writer, id string, others []connect.Snippet) {
 	again := command.Program() + " connect --request " + id
 	if o.out != "" {
 		again += " --out " + plaintext.ShellQuote(o.out)
@@ -134,7 +134,7 @@ func printArrival(w io.Writer, headline string, a *connect.Arrival) {
 		{"serial", a.Serial},
 		{"waits as", a.Request},
 		{"because", a.Reason},
-		{"note", a.Cure},
+		{"note", a.Remedy},
 	} {
 		if row.value != "" {
 			plaintext.Printf(w, "  %-9s %s\n", row.name, row.value)

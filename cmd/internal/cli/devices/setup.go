@@ -23,7 +23,7 @@ import (
 
 type setupOptions struct {
 	approve.Request
-	wish        devices.Outline
+	options     devices.Outline
 	file        string
 	softwareKey bool
 }
@@ -43,11 +43,11 @@ func setupCommand() *cobra.Command {
 
 	o.CallerFlags(c)
 	f := c.Flags()
-	f.StringArrayVar(&o.wish.Names, "names", nil, "`RULES` for the devices' names, with commas; '*' for whatever the profile allows")
-	f.StringSliceVar(&o.wish.Protocols, "protocols", []string{"est", "scep"}, "est, scep or both")
-	f.StringVar(&o.wish.Profile, "profile", "", "the certificate profile; default "+devices.DefaultProfile)
-	f.StringVar(&o.wish.Issuer, "issuer", "", "the CA that signs; default: the profile's issuer")
-	f.StringVar(&o.wish.Key, "key", "", "the key for SCEP, to use or to generate; default "+devices.DefaultKey)
+	f.StringArrayVar(&o.options.Names, "names", nil, "`RULES` for the devices' names, with commas; '*' for whatever the profile allows")
+	f.StringSliceVar(&o.options.Protocols, "protocols", []string{"est", "scep"}, "est, scep or both")
+	f.StringVar(&o.options.Profile, "profile", "", "the certificate profile; default "+devices.DefaultProfile)
+	f.StringVar(&o.options.Issuer, "issuer", "", "the CA that signs; default: the profile's issuer")
+	f.StringVar(&o.options.Key, "key", "", "the key for SCEP, to use or to generate; default "+devices.DefaultKey)
 	f.BoolVar(&o.softwareKey, "software-key", false, "for HSMs in FIPS mode: keep the SCEP key in software, "+
 		"encrypted under a key in the HSMs")
 	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole provisioner, in JSON or YAML")
@@ -70,12 +70,12 @@ func (o *setupOptions) run(c *cobra.Command, args []string) error {
 		return exit.Errorf(exit.Usage, "provisioner %s: %w", name, err)
 	}
 
-	wish := connect.Wish{Name: name, Use: devices.Use, Provisioner: document}
+	options := connect.Options{Name: name, Use: devices.Use, Provisioner: document}
 	if o.softwareKey {
-		wish.Purpose = audit.PurposeSecret.String()
+		options.Purpose = audit.PurposeSecret.String()
 	}
 
-	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, wish)
+	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, options)
 	if err != nil {
 		return err
 	}
@@ -95,11 +95,11 @@ func (o *setupOptions) run(c *cobra.Command, args []string) error {
 
 // document returns the provisioner of the flags or of the file.
 func (o *setupOptions) document(c *cobra.Command) ([]byte, error) {
-	if o.file == "" && len(o.wish.Names) == 0 {
+	if o.file == "" && len(o.options.Names) == 0 {
 		return nil, exit.Errorf(exit.Usage, "give the names that devices may have, like --names net.example.internal, or give --file")
 	}
 	if o.file == "" {
-		return o.wish.Document()
+		return o.options.Document()
 	}
 
 	return policies.ReadWhole(c, o.file, "names", "protocols", "profile", "issuer", "key")

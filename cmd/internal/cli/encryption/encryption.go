@@ -33,14 +33,14 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Manage encryption keys, and trace ciphertexts"}
 	rotate := key.RotateCommand()
 	rotate.Example = "  chancery encryption rotate orders --wait"
-	c.AddCommand(key.CreateForEncryptionCommand(), sealingListCommand(), sealingShowCommand(), rotate,
-		sealingTraceCommand(), sealingPendingCommand(), tenantCommand())
+	c.AddCommand(key.CreateForEncryptionCommand(), encryptionListCommand(), encryptionShowCommand(), rotate,
+		encryptionTraceCommand(), encryptionPendingCommand(), tenantCommand())
 	return c
 }
 
-var sealingNames = client.KeyNames(func(k hsmapi.Key) bool { return k.Purpose == "sealing" && !strings.Contains(k.Name, ".v") })
+var encryptionNames = client.KeyNames(func(k hsmapi.Key) bool { return k.Purpose == "sealing" && !strings.Contains(k.Name, ".v") })
 
-func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Description, error) {
+func findEncryptionKey(ctx context.Context, r *client.Remote, name string) (kms.Description, error) {
 	list, err := r.Get(ctx, kmsapi.ListKeys)
 	for _, k := range list.Keys {
 		if k.Name == name && k.Purpose == "sealing" && len(k.Versions) > 0 {
@@ -54,13 +54,13 @@ func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Des
 
 var states = cmdline.States{"enabled": "usable"}
 
-func sealingListCommand() *cobra.Command {
+func encryptionListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use: "list", Short: "List the encryption and decryption keys that you may use or read", Args: command.NoArgs,
 		Example: "  chancery encryption list",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Show(c, kmsapi.ListKeys, func(w io.Writer, list kmsapi.SealingKeys) {
+			return v.Show(c, kmsapi.ListKeys, func(w io.Writer, list kmsapi.EncryptionKeys) {
 				plaintext.Printf(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID\n")
 				for _, k := range list.Keys {
 					version := strconv.Itoa(k.Current)
@@ -84,11 +84,11 @@ func sealingListCommand() *cobra.Command {
 	return command.NeedsNone(c, "lists the caller's own keys; open to any authenticated caller")
 }
 
-func sealingShowCommand() *cobra.Command {
+func encryptionShowCommand() *cobra.Command {
 	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them",
 		Example: "  chancery encryption show orders"}
 
-	return client.ShowCommand(c, kmsapi.ShowKey, sealingNames, func(w io.Writer, k kms.Description) {
+	return client.ShowCommand(c, kmsapi.ShowKey, encryptionNames, func(w io.Writer, k kms.Description) {
 		for _, one := range slices.Backward(k.Versions) {
 			plaintext.Printf(w, "version %d: key %s, %s, since %s\n",
 				one.Number, one.ClusterKey, one.State,
@@ -156,7 +156,7 @@ func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query
 	}
 }
 
-func sealingTraceCommand() *cobra.Command {
+func encryptionTraceCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "trace FILE|CIPHERTEXT|ID", Short: "List everybody who encrypted or decrypted a ciphertext",
 		Example: "  chancery encryption trace report.pdf.sealed",
@@ -191,10 +191,10 @@ func sealingTraceCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, rbac.ReadLedger)
+	return command.Needs(c, rbac.ReadAuditLog)
 }
 
-func sealingPendingCommand() *cobra.Command {
+func encryptionPendingCommand() *cobra.Command {
 	var v client.View
 	var version int
 	c := &cobra.Command{Use: "pending NAME --version N", Short: "List the ciphertexts of a key's version that have not been re-encrypted",
@@ -211,6 +211,6 @@ func sealingPendingCommand() *cobra.Command {
 
 	v.Flags(c)
 	c.Flags().IntVar(&version, "version", 1, "the version of the key")
-	command.CompleteArg(c, sealingNames)
-	return command.Needs(c, rbac.ReadLedger)
+	command.CompleteArg(c, encryptionNames)
+	return command.Needs(c, rbac.ReadAuditLog)
 }

@@ -32,7 +32,7 @@ import (
 
 // KMSPluginCommand returns chancery kms-plugin.
 func KMSPluginCommand() *cobra.Command {
-	var k clusterSealer
+	var k clusterEncrypter
 	var socket, level string
 	var dry bool
 	c := &cobra.Command{
@@ -67,19 +67,19 @@ func KMSPluginCommand() *cobra.Command {
 	c.Flags().StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	c.Flags().BoolVar(&dry, "dry-run", false, "encrypt and decrypt a test value, show the current key ID, and exit")
 	command.CompleteFlag(c, "log", command.LogLevels)
-	command.CompleteFlag(c, "key", sealingNames)
-	return command.Needs(c, rbac.SealData, rbac.OpenData)
+	command.CompleteFlag(c, "key", encryptionNames)
+	return command.Needs(c, rbac.EncryptData, rbac.DecryptData)
 }
 
-// clusterSealer has the server encrypt for Kubernetes.
-type clusterSealer struct {
+// clusterEncrypter has the server encrypt for Kubernetes.
+type clusterEncrypter struct {
 	server client.Remote
 	key    string
 	opened atomic.Int64 // when it last decrypted what it had encrypted, in Unix seconds; 0: never, or it was refused since
 }
 
 // serve answers on a socket until the context is done.
-func (k *clusterSealer) serve(ctx context.Context, out io.Writer, socket string, logger *slog.Logger) error {
+func (k *clusterEncrypter) serve(ctx context.Context, out io.Writer, socket string, logger *slog.Logger) error {
 	l, err := agent.Listen(socket, 0o600, -1)
 	if err != nil {
 		return err
@@ -103,8 +103,8 @@ func kubernetesKeyID(key string, version int, entry uint64) string {
 
 // Status also reports the loss of the right to open. The API server trusts it, and decrypts only at its next start
 // (k8s.io/apiserver, encryptionconfig/config.go): it would find out then, with all secrets locked.
-func (k *clusterSealer) Status(ctx context.Context) (string, error) {
-	key, err := findSealingKey(ctx, &k.server, k.key)
+func (k *clusterEncrypter) Status(ctx context.Context) (string, error) {
+	key, err := findEncryptionKey(ctx, &k.server, k.key)
 	if err != nil {
 		return "", err
 	}
@@ -123,15 +123,15 @@ func (k *clusterSealer) Status(ctx context.Context) (string, error) {
 
 // checkOpens makes a round trip each hour, which finds what a list of keys does not show, such as a policy for contexts. Once a round trip
 // has succeeded, only a refusal counts: the API server stops writing secrets while the status is bad.
-func (k *clusterSealer) checkOpens(ctx context.Context) error {
+func (k *clusterEncrypter) checkOpens(ctx context.Context) error {
 	last := k.opened.Load()
 	if time.Since(time.Unix(last, 0)).Abs() < time.Hour {
 		return nil
 	}
 
-	sealed, _, err := k.Encrypt(ctx, []byte("test"))
+	encrypted, _, err := k.Encrypt(ctx, []byte("test"))
 	if err == nil {
-		_, err = k.Decrypt(ctx, sealed)
+		_, err = k.Decrypt(ctx, encrypted)
 	}
 
 	switch {
@@ -146,14 +146,14 @@ func (k *clusterSealer) checkOpens(ctx context.Context) error {
 	return err
 }
 
-func (k *clusterSealer) Encrypt(ctx context.Context, plaintext []byte) ([]byte, string, error) {
-	r, err := k.server.Post(ctx, kmsapi.Encrypt, kmsapi.SealRequest{Key: k.key, Plaintext: plaintext, Context: kubernetesContext})
+func (k *clusterEncrypter) Encrypt(ctx context.Context, plaintext []byte) ([]byte, string, error) {
+	r, err := k.server.Post(ctx, kmsapi.Encrypt, kmsapi.Request{Key: k.key, Plaintext: plaintext, Context: kubernetesContext})
 	return r.Ciphertext, kubernetesKeyID(r.Key, r.Version, r.VersionEntry), err
 }
 
 // Decrypt names no key, so that what an earlier --key encrypted can still be decrypted.
-func (k *clusterSealer) Decrypt(ctx context.Context, ciphertext []byte) ([]byte, error) {
-	r, err := k.server.Post(ctx, kmsapi.Decrypt, kmsapi.SealRequest{Ciphertext: ciphertext, Context: kubernetesContext})
+func (k *clusterEncrypter) Decrypt(ctx context.Context, ciphertext []byte) ([]byte, error) {
+	r, err := k.server.Post(ctx, kmsapi.Decrypt, kmsapi.Request{Ciphertext: ciphertext, Context: kubernetesContext})
 	return r.Plaintext, err
 }
 

@@ -30,7 +30,7 @@ func TestStatusFollowsTheRightToOpen(t *testing.T) {
 			"versions": [{"version": 1, "state": "usable"}]}]}`, server.refusal)
 	})
 
-	k, c := clusterSealer{key: "cluster"}, &cobra.Command{}
+	k, c := clusterEncrypter{key: "cluster"}, &cobra.Command{}
 	k.server.Flags(c)
 	if err := c.ParseFlags(flags); err != nil {
 		t.Fatal(err)

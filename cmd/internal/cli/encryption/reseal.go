@@ -39,8 +39,8 @@ type resealer struct {
 	dry              bool
 }
 
-// ResealCommand returns chancery reencrypt.
-func ResealCommand() *cobra.Command {
+// ReencryptCommand returns chancery reencrypt.
+func ReencryptCommand() *cobra.Command {
 	var m resealer
 	c := &cobra.Command{
 		Use: "reencrypt FILE --to KEY", Aliases: []string{"reseal"},
@@ -79,8 +79,8 @@ func ResealCommand() *cobra.Command {
 	encryptionContextFlag(c, &m.context, "encryption context, as `NAME=VALUE` pairs, for ciphertexts that have none in the input")
 	c.Flags().StringVarP(&m.out, "out", "o", stdio, "new `FILE`, written only if every ciphertext succeeds")
 	c.Flags().BoolVar(&m.dry, "dry-run", false, "check the form of the input, and send nothing")
-	command.CompleteFlag(c, "to", sealingNames)
-	return command.Needs(c, rbac.SealData, rbac.OpenData)
+	command.CompleteFlag(c, "to", encryptionNames)
+	return command.Needs(c, rbac.EncryptData, rbac.DecryptData)
 }
 
 func isForeign(key string) bool {
@@ -153,16 +153,16 @@ func (m *resealer) run(c *cobra.Command, file io.Reader) error {
 
 	switch {
 	case envelope.Begins(head):
-		return writeOutput(c, m.out, func(w io.Writer) error { return m.resealFile(ctx, w, in) })
+		return writeOutput(c, m.out, func(w io.Writer) error { return m.reencryptFile(ctx, w, in) })
 	case binary:
-		return writeOutput(c, m.out, func(w io.Writer) error { return m.resealBinary(ctx, w, in) })
+		return writeOutput(c, m.out, func(w io.Writer) error { return m.reencryptBinary(ctx, w, in) })
 	}
 
-	return m.resealList(c, in)
+	return m.reencryptList(c, in)
 }
 
-// resealFile gives a file of chancery encrypt a new header.
-func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) error {
+// reencryptFile gives a file of chancery encrypt a new header.
+func (m *resealer) reencryptFile(ctx context.Context, w io.Writer, in io.Reader) error {
 	if !m.staysHere() {
 		return exit.Errorf(exit.Usage, "a file from chancery encrypt can be re-encrypted only between keys of this server; "+
 			"decrypt it with chancery decrypt")
@@ -171,7 +171,7 @@ func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) er
 		w = io.Discard
 	}
 
-	err := envelope.Reseal(w, in, func(h envelope.Header) ([]byte, error) {
+	err := envelope.Reencrypt(w, in, func(h envelope.Header) ([]byte, error) {
 		text, err := m.convert(ctx, base64.StdEncoding.EncodeToString(h.Key), blob.Binding{Context: h.Context})
 		if err != nil {
 			return nil, err
@@ -185,20 +185,20 @@ func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) er
 	return err
 }
 
-// resealBinary converts one ciphertext as aws kms decrypt reads it. Vault's ciphertexts have no binary form.
-func (m *resealer) resealBinary(ctx context.Context, w io.Writer, in io.Reader) error {
-	sealed, err := io.ReadAll(io.LimitReader(in, maxLine+1))
+// reencryptBinary converts one ciphertext as aws kms decrypt reads it. Vault's ciphertexts have no binary form.
+func (m *resealer) reencryptBinary(ctx context.Context, w io.Writer, in io.Reader) error {
+	encrypted, err := io.ReadAll(io.LimitReader(in, maxLine+1))
 	if err != nil {
 		return err
 	}
-	if len(sealed) > maxLine {
+	if len(encrypted) > maxLine {
 		return exit.Errorf(exit.Verify, "the file begins like a ciphertext, but is larger than %d MiB", maxLine>>20)
 	}
 	if m.dry {
 		return nil
 	}
 
-	text, err := m.convert(ctx, base64.StdEncoding.EncodeToString(sealed), blob.Binding{Context: m.context})
+	text, err := m.convert(ctx, base64.StdEncoding.EncodeToString(encrypted), blob.Binding{Context: m.context})
 	if err != nil {
 		return err
 	}
@@ -226,9 +226,9 @@ func (m *resealer) convert(ctx context.Context, ciphertext string, b blob.Bindin
 		return "", errNoResult
 	}
 
-	sealed, ours := blob.FromText(out)
+	encrypted, ours := blob.FromText(out)
 	if ours && !isForeign(m.toName) && strings.HasPrefix(ciphertext, atVault) { // its reader speaks Vault's API
-		return blob.VaultText(sealed), nil
+		return blob.VaultText(encrypted), nil
 	}
 
 	return out, nil
@@ -238,7 +238,7 @@ var errNoResult = errors.New("the service answered without a result")
 
 func (m *resealer) move(ctx context.Context, ciphertext string, b blob.Binding) (string, error) {
 	if m.staysHere() {
-		return ownKey{&m.server, m.toName}.reseal(ctx, ciphertext, b)
+		return ownKey{&m.server, m.toName}.reencrypt(ctx, ciphertext, b)
 	}
 
 	plaintext, err := m.from.Decrypt(ctx, ciphertext, b)
@@ -258,13 +258,13 @@ type ownKey struct {
 	name   string
 }
 
-func (k ownKey) request(ciphertext string, b blob.Binding) kmsapi.SealRequest {
-	sealed, _ := blob.FromText(ciphertext) // its form has been checked
-	return kmsapi.SealRequest{Key: k.name, Ciphertext: sealed, Context: b.Context, AAD: b.AAD}
+func (k ownKey) request(ciphertext string, b blob.Binding) kmsapi.Request {
+	encrypted, _ := blob.FromText(ciphertext) // its form has been checked
+	return kmsapi.Request{Key: k.name, Ciphertext: encrypted, Context: b.Context, AAD: b.AAD}
 }
 
 func (k ownKey) Encrypt(ctx context.Context, plaintext []byte, b blob.Binding) (string, error) {
-	r, err := k.server.Post(ctx, kmsapi.Encrypt, kmsapi.SealRequest{Key: k.name, Plaintext: plaintext, Context: b.Context, AAD: b.AAD})
+	r, err := k.server.Post(ctx, kmsapi.Encrypt, kmsapi.Request{Key: k.name, Plaintext: plaintext, Context: b.Context, AAD: b.AAD})
 	return base64.StdEncoding.EncodeToString(r.Ciphertext), err
 }
 
@@ -273,7 +273,7 @@ func (k ownKey) Decrypt(ctx context.Context, ciphertext string, b blob.Binding) 
 	return r.Plaintext, err
 }
 
-func (k ownKey) reseal(ctx context.Context, ciphertext string, b blob.Binding) (string, error) {
+func (k ownKey) reencrypt(ctx context.Context, ciphertext string, b blob.Binding) (string, error) {
 	r, err := k.server.Post(ctx, kmsapi.Reencrypt, k.request(ciphertext, b))
 	return base64.StdEncoding.EncodeToString(r.Ciphertext), err
 }

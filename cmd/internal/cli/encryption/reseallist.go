@@ -155,8 +155,8 @@ func (m *resealer) eachGroup(in io.Reader, use func(first int, group []listLine)
 	return use(first, group)
 }
 
-// resealList checks every line before it sends the first. The list may be a pipe, so it is kept in a temporary file meanwhile.
-func (m *resealer) resealList(c *cobra.Command, in io.Reader) error {
+// reencryptList checks every line before it sends the first. The list may be a pipe, so it is kept in a temporary file meanwhile.
+func (m *resealer) reencryptList(c *cobra.Command, in io.Reader) error {
 	list, err := os.CreateTemp("", "chancery-reseal-")
 	if err != nil {
 		return fmt.Errorf("%w; TMPDIR must name a folder with room for the list", err)

@@ -26,7 +26,7 @@ import (
 	"chancery/kms/kmsapi"
 )
 
-const sealedEnding = ".sealed"
+const encryptedEnding = ".sealed"
 
 func requireKey(key string) error {
 	if key == "" {
@@ -147,10 +147,10 @@ func (e eitherContext) Set(text string) error {
 	return e.Value.Set(text)
 }
 
-// SealCommand returns chancery encrypt.
-func SealCommand() *cobra.Command {
+// EncryptCommand returns chancery encrypt.
+func EncryptCommand() *cobra.Command {
 	var r client.Remote
-	var q kmsapi.SealRequest
+	var q kmsapi.Request
 	var out string
 	c := &cobra.Command{
 		Use: "encrypt FILE --key NAME", Aliases: []string{"seal"}, Short: "Encrypt a file",
@@ -165,7 +165,7 @@ func SealCommand() *cobra.Command {
 			}
 
 			if out == "" && file != stdio {
-				out = file + sealedEnding
+				out = file + encryptedEnding
 			}
 			out = cmp.Or(out, stdio)
 			if out == stdio && isTerminal(c.OutOrStdout()) {
@@ -177,7 +177,7 @@ func SealCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return envelope.Seal(to, from, envelope.Header{Key: key.Ciphertext, Context: q.Context}, key.Plaintext)
+				return envelope.Encrypt(to, from, envelope.Header{Key: key.Ciphertext, Context: q.Context}, key.Plaintext)
 			})
 		},
 	}
@@ -185,13 +185,13 @@ func SealCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&q.Key, "key", "", "the encryption key")
 	encryptionContextFlag(c, &q.Context, "`NAME=VALUE` pairs that are recorded with each use, and readable in the encrypted file")
-	c.Flags().StringVarP(&out, "out", "o", "", "new file, or - for standard output; default FILE"+sealedEnding)
-	command.CompleteFlag(c, "key", sealingNames)
-	return command.Needs(c, rbac.SealData)
+	c.Flags().StringVarP(&out, "out", "o", "", "new file, or - for standard output; default FILE"+encryptedEnding)
+	command.CompleteFlag(c, "key", encryptionNames)
+	return command.Needs(c, rbac.EncryptData)
 }
 
-// OpenCommand returns chancery decrypt.
-func OpenCommand() *cobra.Command {
+// DecryptCommand returns chancery decrypt.
+func DecryptCommand() *cobra.Command {
 	var r client.Remote
 	var out string
 	var expected map[string]string
@@ -206,12 +206,12 @@ func OpenCommand() *cobra.Command {
 				return err
 			}
 
-			err = convertFile(c, file, cmp.Or(out, strings.TrimSuffix(file, sealedEnding)), func(to io.Writer, from io.Reader) error {
+			err = convertFile(c, file, cmp.Or(out, strings.TrimSuffix(file, encryptedEnding)), func(to io.Writer, from io.Reader) error {
 				return envelope.Open(to, from, func(h envelope.Header) ([]byte, error) {
 					if err := requireContext(h.Context, expected); err != nil {
 						return nil, err
 					}
-					key, err := r.Post(c.Context(), kmsapi.Decrypt, kmsapi.SealRequest{Ciphertext: h.Key, Context: h.Context})
+					key, err := r.Post(c.Context(), kmsapi.Decrypt, kmsapi.Request{Ciphertext: h.Key, Context: h.Context})
 					return key.Plaintext, err
 				})
 			})
@@ -225,6 +225,6 @@ func OpenCommand() *cobra.Command {
 
 	r.Flags(c)
 	encryptionContextFlag(c, &expected, "`NAME=VALUE` pairs that the file's context must have; exit code 7 if it lacks one")
-	c.Flags().StringVarP(&out, "out", "o", "", "new file, or - for standard output; default FILE without "+sealedEnding)
-	return command.Needs(c, rbac.OpenData)
+	c.Flags().StringVarP(&out, "out", "o", "", "new file, or - for standard output; default FILE without "+encryptedEnding)
+	return command.Needs(c, rbac.DecryptData)
 }

@@ -86,7 +86,7 @@ func tenantListCommand() *cobra.Command {
 
 func familyFlag(c *cobra.Command, family *string, usage string) {
 	c.Flags().StringVar(family, "family", "", usage)
-	command.CompleteFlag(c, "family", sealingNames)
+	command.CompleteFlag(c, "family", encryptionNames)
 }
 
 func tenantShowCommand() *cobra.Command {
@@ -171,7 +171,7 @@ func tenantActCommand(op kmsapi.TenantAction, short string, request *kms.TenantR
 // withWhoMay explains the server's refusal of a creator's operation to a caller without the role encrypt, such as a crypto officer.
 func withWhoMay(act kms.TenantAct, err error) error {
 	answer, _ := errors.AsType[client.StatusError](err)
-	lacksRole := answer.Status == http.StatusForbidden && strings.Contains(answer.Error(), string(rbac.SealData))
+	lacksRole := answer.Status == http.StatusForbidden && strings.Contains(answer.Error(), string(rbac.EncryptData))
 	if !lacksRole {
 		return err
 	}

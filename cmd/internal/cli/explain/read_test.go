@@ -60,7 +60,7 @@ func newSamples() samples {
 	s.sshCert = ssh.MarshalAuthorizedKey(sshCert)
 
 	header := blob.Header{Key: blob.IDOf("orders"), Version: 1, Nonce: blob.NewNonce(time.Now())}
-	s.ciphertext = must(blob.Seal(make([]byte, 32), header, blob.Binding{}, []byte("a secret")))
+	s.ciphertext = must(blob.Encrypt(make([]byte, 32), header, blob.Binding{}, []byte("a secret")))
 	s.ciphertextID = header.ID()
 
 	s.document = []byte("a confidential contract")

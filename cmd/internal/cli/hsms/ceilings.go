@@ -16,13 +16,13 @@ import (
 	"chancery/internal/plaintext"
 )
 
-func ceilingsCommand() *cobra.Command {
+func signingLimitsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "ceilings", Short: "Show and set signing limits: the most that each key may sign"}
-	c.AddCommand(ceilingsShowCommand(), ceilingsProposeCommand())
+	c.AddCommand(signingLimitsShowCommand(), signingLimitsProposeCommand())
 	return c
 }
 
-func ceilingsShowCommand() *cobra.Command {
+func signingLimitsShowCommand() *cobra.Command {
 	var r client.Remote
 	var asJSON bool
 	c := &cobra.Command{
@@ -37,7 +37,7 @@ func ceilingsShowCommand() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			printCeilings(c.OutOrStdout(), reply.Value)
+			printSigningLimits(c.OutOrStdout(), reply.Value)
 			return nil
 		},
 	}
@@ -47,7 +47,7 @@ func ceilingsShowCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadApprovals)
 }
 
-func printCeilings(w io.Writer, report adminapi.Ceilings) {
+func printSigningLimits(w io.Writer, report adminapi.SigningLimits) {
 	// Users compare this line with their signer's, so it must be the digest of what they read below, whatever the server says.
 	digest := report.Approved.Digest()
 	plaintext.Printf(w, "Ceilings  %s\n", cmp.Or(digest, "none"))
@@ -73,7 +73,7 @@ func printEntries(w io.Writer, entries signlimit.Entries) {
 	}
 }
 
-func ceilingsProposeCommand() *cobra.Command {
+func signingLimitsProposeCommand() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
 		Use: "propose", Short: "Ask the officers for the signing limits that today's policies need", Args: command.NoArgs,
@@ -81,7 +81,7 @@ func ceilingsProposeCommand() *cobra.Command {
 		Long: "A CA without a separate signer needs this before it moves to one. Later requests raise and lower the signing limits as\n" +
 			"they change policies, keys and CAs, so you need this command again only if chancery hsm ceilings show says so, as after\n" +
 			"a recovery.",
-		RunE: func(c *cobra.Command, _ []string) error { return g.Run(c, admin.SetCeilings, admin.Why{}) },
+		RunE: func(c *cobra.Command, _ []string) error { return g.Run(c, admin.SetSigningLimits, admin.Why{}) },
 	}
 
 	g.Flags(c)

@@ -9,12 +9,12 @@ import (
 	"chancery/test/kit/expect"
 )
 
-func TestDigestIsThatOfTheCeilingsShown(t *testing.T) {
+func TestDigestIsThatOfTheSigningLimitsShown(t *testing.T) {
 	withheld := signlimit.Entries{"profile lab": {Version: 2}}
 	atSigner := signlimit.Entries{"profile lab": {Version: 1}}.Digest()
 
 	var out strings.Builder
-	printCeilings(&out, adminapi.Ceilings{Digest: atSigner, Enforced: atSigner, Approved: withheld})
+	printSigningLimits(&out, adminapi.SigningLimits{Digest: atSigner, Enforced: atSigner, Approved: withheld})
 
 	expect.Contains(t, "the digest to compare", out.String(), "Ceilings  "+withheld.Digest())
 	expect.Contains(t, "the signer's digest", out.String(), "Enforced  "+atSigner)

@@ -11,15 +11,15 @@ import (
 	"chancery/hsmstore/hsmapi"
 )
 
-// collectingMembers returns the HSMs whose ceremonies wait for shares.
-func collectingMembers(ctx context.Context, c *cobra.Command) (out []string) {
+// collectingHSMs returns the HSMs whose ceremonies wait for shares.
+func collectingHSMs(ctx context.Context, c *cobra.Command) (out []string) {
 	list, ok := client.FetchForCompletion(ctx, c, hsmapi.ListCeremonies)
 	if !ok {
 		return nil
 	}
 	for _, one := range list.Ceremonies {
 		if !one.Device {
-			out = append(out, command.Described(one.Member, client.WaitsFor(one)))
+			out = append(out, command.Described(one.HSM, client.WaitsFor(one)))
 		}
 	}
 	return out
@@ -53,14 +53,14 @@ func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
 	return out
 }
 
-// candidateMembers are HSMs that the configuration of this machine names and the server does not have.
-func candidateMembers(ctx context.Context, c *cobra.Command) (out []string) {
+// candidateHSMs are HSMs that the configuration of this machine names and the server does not have.
+func candidateHSMs(ctx context.Context, c *cobra.Command) (out []string) {
 	list, ok := client.FetchForCompletion(ctx, c, hsmapi.ListHSMs)
 	if !ok {
 		return nil
 	}
 	for _, m := range command.LocalConfig(c).HSM.Members {
-		if !slices.ContainsFunc(list.Members, func(v hsmapi.Member) bool { return v.Name == m.Name }) {
+		if !slices.ContainsFunc(list.HSMs, func(v hsmapi.HSM) bool { return v.Name == m.Name }) {
 			out = append(out, command.Described(m.Name, "not an HSM yet"))
 		}
 	}

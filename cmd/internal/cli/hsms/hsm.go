@@ -31,24 +31,24 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "hsm", Short: "Manage the HSMs and their backups"}
 	var force bool
 	drainRequest := func(reason string) hsmapi.DrainRequest { return hsmapi.DrainRequest{Reason: reason, Force: force} }
-	drain := memberAction(hsmapi.DrainHSM, drainRequest, "Take an HSM out of service for maintenance; operations in progress finish first",
-		client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive))
+	drain := hsmAction(hsmapi.DrainHSM, drainRequest, "Take an HSM out of service for maintenance; operations in progress finish first",
+		client.HSMNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive))
 	drain.Flags().BoolVar(&force, "force", false, "even if it is the last HSM that can sign with some key")
 
 	c.AddCommand(hsmListCommand(), hsmInfoCommand(), hsmAddCommand(), drain, hsmRemoveCommand(), hsmActivateCommand(),
-		memberAction(hsmapi.DeactivateHSM, client.OnlyReason, "Deactivate an offline HSM now", client.MemberNames(hsmstore.Up)),
-		memberAction(hsmapi.FenceHSM, client.OnlyReason, "Stop using an HSM that you no longer trust, immediately",
-			client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive)),
-		memberAction(hsmapi.AdmitHSM, client.OnlyReason, "Return a drained or fenced HSM to service after verifying each of its keys",
-			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
+		hsmAction(hsmapi.DeactivateHSM, client.OnlyReason, "Deactivate an offline HSM now", client.HSMNames(hsmstore.Up)),
+		hsmAction(hsmapi.FenceHSM, client.OnlyReason, "Stop using an HSM that you no longer trust, immediately",
+			client.HSMNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive)),
+		hsmAction(hsmapi.AdmitHSM, client.OnlyReason, "Return a drained or fenced HSM to service after verifying each of its keys",
+			client.HSMNames(hsmstore.Out, hsmstore.Fenced)),
 		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
 
 	cmdline.Lacks(c, "create", "an HSM exists outside of Chancery; chancery hsm add adds one to the cluster")
-	c.AddCommand(hsmBackupCommand(), hsmRetireCommand(), ceilingsCommand())
+	c.AddCommand(hsmBackupCommand(), hsmRetireCommand(), signingLimitsCommand())
 	return c
 }
 
-func memberAction[In any](op api.Action[In, api.Empty], body func(string) In, short string, names command.Words) *cobra.Command {
+func hsmAction[In any](op api.Action[In, api.Empty], body func(string) In, short string, names command.Words) *cobra.Command {
 	c := new(client.Remote).ActCommand(op, "HSM", short, body)
 	c.Example = "  chancery hsm " + c.Name() + ` alpha --reason "ticket 4711"`
 	command.CompleteArg(c, names)
@@ -56,7 +56,7 @@ func memberAction[In any](op api.Action[In, api.Empty], body func(string) In, sh
 }
 
 // activationEnd returns when an offline HSM becomes inactive again.
-func activationEnd(m *hsmapi.Member) string {
+func activationEnd(m *hsmapi.HSM) string {
 	if m.Until.IsZero() {
 		return ""
 	}
@@ -64,9 +64,9 @@ func activationEnd(m *hsmapi.Member) string {
 }
 
 // whyState explains the state of an HSM, with the remedy if it is down.
-func whyState(m *hsmapi.Member) string {
-	if m.Cure != "" {
-		return m.Why + "; " + m.Cure
+func whyState(m *hsmapi.HSM) string {
+	if m.Remedy != "" {
+		return m.Why + "; " + m.Remedy
 	}
 	return cmp.Or(m.Why, activationEnd(m))
 }
@@ -80,9 +80,9 @@ func hsmListCommand() *cobra.Command {
 		Example: "  chancery hsm list",
 	}
 
-	return client.ListCommand(c, hsmapi.ListHSMs, func(w io.Writer, list hsmapi.MemberList) {
+	return client.ListCommand(c, hsmapi.ListHSMs, func(w io.Writer, list hsmapi.HSMList) {
 		plaintext.Printf(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY\n")
-		for _, m := range list.Members {
+		for _, m := range list.HSMs {
 			plaintext.Printf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
 				m.Name, states.Shown(w, string(m.State)), m.Sessions,
 				m.InFlight, m.Signatures, m.Ready, m.Keys, m.Since.Format(time.RFC3339), whyState(&m))
@@ -98,7 +98,7 @@ func hsmInfoCommand() *cobra.Command {
 		Example: "  chancery hsm show alpha",
 	}
 
-	return client.ShowCommand(c, hsmapi.ShowHSM, client.MemberNames(), func(w io.Writer, m hsmapi.Member) {
+	return client.ShowCommand(c, hsmapi.ShowHSM, client.HSMNames(), func(w io.Writer, m hsmapi.HSM) {
 		for _, line := range [][2]string{
 			{"name", m.Name}, {"state", states.Shown(w, string(m.State))}, {"since", m.Since.Format(time.RFC3339)},
 			{"why", whyState(&m)}, {"token", m.Label}, {"serial number", m.Serial},
@@ -135,12 +135,12 @@ func hsmAddCommand() *cobra.Command {
 			plaintext.Printf(c.ErrOrStderr(), "token %s, %s %s, firmware %s, label %q\n",
 				plaintext.Visible(p.Serial), plaintext.Visible(p.Manufacturer), plaintext.Visible(p.Model),
 				plaintext.Visible(p.Firmware), plaintext.Visible(p.Label))
-			return g.Run(c, admin.AddMember, p)
+			return g.Run(c, admin.AddHSM, p)
 		}),
 	}
 
 	g.Flags(c)
-	command.CompleteArg(c, candidateMembers)
+	command.CompleteArg(c, candidateHSMs)
 	return command.Needs(c, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose)
 }
 
@@ -155,12 +155,12 @@ func hsmRemoveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return g.Run(c, admin.RemoveMember, admin.RemoveParameters{Name: name, Serial: m.Serial})
+			return g.Run(c, admin.RemoveHSM, admin.RemoveParameters{Name: name, Serial: m.Serial})
 		}),
 	}
 
 	g.Flags(c)
-	command.CompleteArg(c, client.MemberNames(hsmstore.Out, hsmstore.Fenced, hsmstore.Absent))
+	command.CompleteArg(c, client.HSMNames(hsmstore.Out, hsmstore.Fenced, hsmstore.Absent))
 	return command.Needs(c, rbac.ReadHSM, rbac.ReadApprovals, rbac.Propose)
 }
 
@@ -188,7 +188,7 @@ func hsmVerifyCommand() *cobra.Command {
 					plaintext.Printf(w, "not up\t%s\n", strings.Join(d.Unasked, ", "))
 				}
 				for _, f := range d.Findings {
-					plaintext.Printf(w, "%s\t%s on %s: %s; %s\n", f.Kind, f.Key, f.Member, f.Detail, f.Cure)
+					plaintext.Printf(w, "%s\t%s on %s: %s; %s\n", f.Kind, f.Key, f.HSM, f.Detail, f.Remedy)
 				}
 			})
 			if err == nil && len(d.Findings) > 0 {
@@ -216,13 +216,13 @@ func hsmSplitCommand() *cobra.Command {
 		Long: "The ceremony generates a new SO PIN that nobody sees and splits it among the officers. Afterwards write\n" +
 			"so_pin: \"shares:\" for the HSM and remove its SO PIN file.",
 		RunE: command.WithName(func(c *cobra.Command, name string) error {
-			return g.Run(c, admin.SplitSOPIN, admin.SplitParameters{Member: name, Threshold: threshold})
+			return g.Run(c, admin.SplitSOPIN, admin.SplitParameters{HSM: name, Threshold: threshold})
 		}),
 	}
 
 	g.Flags(c)
 	c.Flags().IntVar(&threshold, "threshold", 2, "how many officers a ceremony needs, 2 to 20")
-	command.CompleteArg(c, client.MemberNames())
+	command.CompleteArg(c, client.HSMNames())
 	command.CompleteFlag(c, "threshold", command.FixedWords("2", "3"))
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
@@ -237,7 +237,7 @@ func hsmCeremoniesCommand() *cobra.Command {
 	return client.ListCommand(c, hsmapi.ListCeremonies, func(w io.Writer, list hsmapi.Ceremonies) {
 		plaintext.Printf(w, "HSM\tUNTIL\tWAITS FOR\n")
 		for _, one := range list.Ceremonies {
-			plaintext.Printf(w, "%s\t%s\t%s\n", one.Member, one.Expires, client.WaitsFor(one))
+			plaintext.Printf(w, "%s\t%s\t%s\n", one.HSM, one.Expires, client.WaitsFor(one))
 		}
 	})
 }
@@ -313,24 +313,24 @@ func hsmShareCommand() *cobra.Command {
 	r.Officer, r.OfficerKey = &officer, &key
 	cmdline.Duration(c.Flags(), &longest, "for", DefaultActivation,
 		"the longest activation of an offline HSM that you agree to; 0 gives the share to a ceremony that is not an activation")
-	command.CompleteArg(c, collectingMembers)
+	command.CompleteArg(c, collectingHSMs)
 	return command.Needs(c, rbac.ReadHSM, rbac.Vote)
 }
 
 // checkEndorsed checks the key of each ceremony that waits for the shares of an HSM, with the duration that the server shows. Each set is
 // checked, because it is the set that decides which PIN a share belongs to.
-func checkEndorsed(signers *client.Signers, all []hsmstore.Collection, member string) error {
+func checkEndorsed(signers *client.Signers, all []hsmstore.Collection, hsm string) error {
 	for _, one := range all {
-		if one.Member != member || one.Device {
+		if one.HSM != hsm || one.Device {
 			continue
 		}
 
 		for _, set := range one.Sets {
-			if set.Member != member {
-				return exit.Errorf(exit.Verify, "the server asks for a share of HSM %q in a ceremony of HSM %q", set.Member, member)
+			if set.HSM != hsm {
+				return exit.Errorf(exit.Verify, "the server asks for a share of HSM %q in a ceremony of HSM %q", set.HSM, hsm)
 			}
 
-			key := protocol.OfferedKey{Use: protocol.UseForShares(set.Of), Member: member, Minutes: one.Minutes, SPKI: one.Key}
+			key := protocol.OfferedKey{Use: protocol.UseForShares(set.Of), HSM: hsm, Minutes: one.Minutes, SPKI: one.Key}
 			if err := signers.Check(key, one.Endorsement); err != nil {
 				return err
 			}
@@ -342,16 +342,16 @@ func checkEndorsed(signers *client.Signers, all []hsmstore.Collection, member st
 
 // wantsShare returns the ceremonies of an HSM that an officer's share is for. Anybody who may manage HSMs can ask for an activation: an
 // officer who means something else, or a shorter activation, must not give their share to it.
-func wantsShare(all []hsmstore.Collection, member string, longest time.Duration, chosen bool) (out []hsmstore.Collection, err error) {
+func wantsShare(all []hsmstore.Collection, hsm string, longest time.Duration, chosen bool) (out []hsmstore.Collection, err error) {
 	kinds := map[bool]bool{}
 	for _, one := range all {
 		activates := one.Lasts() > 0
-		if one.Member != member || one.Device || chosen && activates != (longest > 0) {
+		if one.HSM != hsm || one.Device || chosen && activates != (longest > 0) {
 			continue
 		}
 		if one.Lasts() > longest {
 			return nil, exit.Errorf(exit.Usage, "HSM %s is to be active for %v, reason: %q; if you agree, pass --for %v",
-				plaintext.Visible(member), one.Lasts(), one.Reason, one.Lasts())
+				plaintext.Visible(hsm), one.Lasts(), one.Reason, one.Lasts())
 		}
 
 		kinds[activates] = true
@@ -361,7 +361,7 @@ func wantsShare(all []hsmstore.Collection, member string, longest time.Duration,
 	if len(kinds) > 1 {
 		return nil, exit.Errorf(exit.Usage,
 			"an activation of HSM %s waits for shares, as does another ceremony (chancery hsm ceremonies): "+
-				"pass --for DURATION for the activation, --for 0 for the other", plaintext.Visible(member))
+				"pass --for DURATION for the activation, --for 0 for the other", plaintext.Visible(hsm))
 	}
 
 	return out, nil
@@ -405,12 +405,12 @@ func hsmActivateCommand() *cobra.Command {
 	cmdline.Duration(c.Flags(), &lasts, "for", hsmstore.DefaultActivation, "how long the HSM can be used")
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 as soon as officers can give their shares")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
-	command.CompleteArg(c, client.MemberNames(hsmstore.Inactive))
+	command.CompleteArg(c, client.HSMNames(hsmstore.Inactive))
 	return command.Needs(c, rbac.ManageHSM, rbac.ReadHSM)
 }
 
 // Activate asks for an activation and waits for the officers.
-func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts time.Duration, wait bool) (m hsmapi.Member, err error) {
+func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts time.Duration, wait bool) (m hsmapi.HSM, err error) {
 	one, err := r.Post(c.Context(), hsmapi.ActivateHSM.For(name), hsmapi.ActivateRequest{Reason: reason, Minutes: int(lasts / time.Minute)})
 	if err != nil {
 		return m, err

@@ -10,8 +10,8 @@ import (
 
 // An officer's share is not given to an activation that the officer did not intend, or to a longer one.
 func TestWantsShare(t *testing.T) {
-	so, long := hsmstore.Collection{ID: "so", Member: "vault"}, hsmstore.Collection{ID: "long", Member: "vault", Minutes: 24 * 60}
-	short, other := hsmstore.Collection{ID: "short", Member: "vault", Minutes: 60}, hsmstore.Collection{ID: "other", Member: "m1"}
+	so, long := hsmstore.Collection{ID: "so", HSM: "vault"}, hsmstore.Collection{ID: "long", HSM: "vault", Minutes: 24 * 60}
+	short, other := hsmstore.Collection{ID: "short", HSM: "vault", Minutes: 60}, hsmstore.Collection{ID: "other", HSM: "m1"}
 	for name, c := range map[string]struct {
 		all     []hsmstore.Collection
 		longest time.Duration

@@ -23,7 +23,7 @@ func TestShareIsForWhatWasEndorsed(t *testing.T) {
 	der, err := x509.MarshalPKCS8PrivateKey(identity)
 	expect.ErrorIs(t, "encoding it", err, nil)
 
-	offered := protocol.OfferedKey{Use: protocol.UseForShares(protocol.PINOfUser), Member: "vault", Minutes: 1440, SPKI: []byte("key")}
+	offered := protocol.OfferedKey{Use: protocol.UseForShares(protocol.PINOfUser), HSM: "vault", Minutes: 1440, SPKI: []byte("key")}
 	endorsement, err := (&protocol.Guard{Identity: der}).Endorse(offered)
 	expect.ErrorIs(t, "Endorse", err, nil)
 
@@ -34,8 +34,8 @@ func TestShareIsForWhatWasEndorsed(t *testing.T) {
 	expect.ErrorIs(t, "Load", signers.Load(c, &client.Remote{Target: connection.Target{Source: "a test"}}), nil)
 
 	check := func(change func(*hsmstore.Collection)) error {
-		one := hsmstore.Collection{Member: "vault", Key: offered.SPKI, Minutes: offered.Minutes, Endorsement: endorsement}
-		one.Sets = []hsmstore.ShareSet{{Member: "vault", Of: protocol.PINOfUser}}
+		one := hsmstore.Collection{HSM: "vault", Key: offered.SPKI, Minutes: offered.Minutes, Endorsement: endorsement}
+		one.Sets = []hsmstore.ShareSet{{HSM: "vault", Of: protocol.PINOfUser}}
 		change(&one)
 		return checkEndorsed(&signers, []hsmstore.Collection{one}, "vault")
 	}
@@ -45,6 +45,6 @@ func TestShareIsForWhatWasEndorsed(t *testing.T) {
 	expect.Error(t, "fewer minutes", check(func(one *hsmstore.Collection) { one.Minutes = 30 }), notForThis)
 	expect.Error(t, "another key", check(func(one *hsmstore.Collection) { one.Key = []byte("theirs") }), notForThis)
 	expect.Error(t, "the other PIN", check(func(one *hsmstore.Collection) { one.Sets[0].Of = protocol.PINOfSO }), notForThis)
-	expect.Error(t, "another HSM's share", check(func(one *hsmstore.Collection) { one.Sets[0].Member = "m1" }), `of HSM "m1"`)
+	expect.Error(t, "another HSM's share", check(func(one *hsmstore.Collection) { one.Sets[0].HSM = "m1" }), `of HSM "m1"`)
 	expect.Error(t, "no endorsement", check(func(one *hsmstore.Collection) { one.Endorsement = nil }), "no signer has endorsed")
 }

@@ -22,7 +22,7 @@ import (
 
 // checkKeyCanWork compares a new key with the server's profiles and HSMs, as far as the caller may read them. It stands in for the server's
 // own check in a dry run, which sends nothing.
-func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm string, members []string) error {
+func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm string, hsms []string) error {
 	if !slices.Contains(requests.KeyAlgorithms, algorithm) {
 		return nil
 	}
@@ -40,13 +40,13 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 		}
 	}
 
-	if algorithm != keyalg.Ed25519 || len(members) == 1 {
+	if algorithm != keyalg.Ed25519 || len(hsms) == 1 {
 		return nil
 	}
 	cluster, _ := r.Get(ctx, hsmapi.ListHSMs) // without it, the server checks
 
 	var holders []string
-	for _, m := range cluster.Members {
+	for _, m := range cluster.HSMs {
 		if m.Role == "" && m.State == hsmstore.Up {
 			holders = append(holders, plaintext.Visible(m.Name))
 		}

@@ -75,7 +75,7 @@ func keyExportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if t.bare && t.several() && t.key.Is(audit.PurposeSealing) { // key show takes it for version 1, and users for all
+			if t.bare && t.several() && t.key.Is(audit.PurposeEncryption) { // key show takes it for version 1, and users for all
 				return exit.Errorf(exit.Usage, "the versions of key %s are exported one by one: name one, such as %[1]s.v%d",
 					plaintext.Visible(t.key.Name), t.key.Current)
 			}

@@ -29,7 +29,7 @@ import (
 )
 
 // keyFilter is what key find looks for. An empty field matches every key.
-type keyFilter struct{ text, purpose, algorithm, state, member, spki string }
+type keyFilter struct{ text, purpose, algorithm, state, hsm, spki string }
 
 func (f keyFilter) matches(k hsmapi.Key) bool {
 	is := func(want, got string) bool { return want == "" || strings.EqualFold(want, got) }
@@ -43,7 +43,7 @@ func (f keyFilter) matches(k hsmapi.Key) bool {
 	inState := is(f.state, shown) || is(f.state, string(k.State)) && !idle
 	return named && is(f.purpose, k.Purpose) && inState && is(f.spki, k.SPKI) &&
 		strings.HasPrefix(strings.ToLower(k.Algorithm), strings.ToLower(f.algorithm)) &&
-		(f.member == "" || slices.Contains(k.Members, f.member))
+		(f.hsm == "" || slices.Contains(k.HSMs, f.hsm))
 }
 
 func keyFindCommand() *cobra.Command {
@@ -85,14 +85,14 @@ func keyFindCommand() *cobra.Command {
 	addPurposeFlag(c, &f.purpose, "", "keys with this purpose")
 	c.Flags().StringVar(&f.algorithm, "algorithm", "", "keys whose algorithm begins like this, such as RSA or P-256")
 	c.Flags().StringVar(&f.state, "state", "", "keys in this state")
-	c.Flags().StringVar(&f.member, "hsm", "", "keys that this HSM holds")
+	c.Flags().StringVar(&f.hsm, "hsm", "", "keys that this HSM holds")
 	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().StringVar(&public, "public-key", "", "the key of this public key or certificate file")
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(keyalg.Names()...))
 	command.CompleteFlag(c, "state", command.FixedWords("usable", "prepared", "retired", "disabled", "quarantined", "destroyed", "lost"))
-	command.CompleteFlag(c, "hsm", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ReadKeys)
 }
 
@@ -139,7 +139,7 @@ func keyAttributesCommand() *cobra.Command {
 				plaintext.Printf(w, "HSM\tATTRIBUTE\tVALUE\n")
 				for _, on := range k.Attributes {
 					for _, row := range attributeRows(on) {
-						plaintext.Printf(w, "%s\t%s\t%s\n", on.Member, row[0], row[1])
+						plaintext.Printf(w, "%s\t%s\t%s\n", on.HSM, row[0], row[1])
 					}
 				}
 			})
@@ -151,7 +151,7 @@ func keyAttributesCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadKeys)
 }
 
-func attributeRows(on hsmstore.MemberAttributes) (rows [][2]string) {
+func attributeRows(on hsmstore.HSMAttributes) (rows [][2]string) {
 	if len(on.Objects) == 0 {
 		return [][2]string{{"-", cmp.Or(on.Err, "the token does not hold the key")}}
 	}

@@ -35,7 +35,7 @@ import (
 func keyImportSessionCommand() *cobra.Command {
 	var r client.Remote
 	var signers client.Signers
-	var member, out string
+	var hsm, out string
 	var end bool
 	c := &cobra.Command{
 		Use:     "import-session (--hsm HSM --out FILE.pem | --close)",
@@ -61,13 +61,13 @@ func keyImportSessionCommand() *cobra.Command {
 				return err
 			}
 
-			t, err := r.Post(c.Context(), hsmapi.OpenImport, hsmapi.ImportRequest{Member: member})
+			t, err := r.Post(c.Context(), hsmapi.OpenImport, hsmapi.ImportRequest{HSM: hsm})
 			if err != nil {
 				return err
 			}
 
 			// A session whose key is refused is closed, or it would keep the next one from starting.
-			offered := protocol.OfferedKey{Use: protocol.UseForImport, Member: member, SPKI: t.WrappingKey}
+			offered := protocol.OfferedKey{Use: protocol.UseForImport, HSM: hsm, SPKI: t.WrappingKey}
 			if err := signers.Check(offered, t.Endorsement); err != nil {
 				_ = closeSession() // the refusal is what the user must see
 				return err
@@ -89,11 +89,11 @@ func keyImportSessionCommand() *cobra.Command {
 
 	r.Flags(c)
 	signers.Flag(c)
-	c.Flags().StringVar(&member, "hsm", "", "HSM whose token unwraps the key")
+	c.Flags().StringVar(&hsm, "hsm", "", "HSM whose token unwraps the key")
 	cmdline.Alias(c.Flags(), "member", "hsm")
 	command.OutFlag(c, &out, "file for the wrapping key, PEM")
 	c.Flags().BoolVar(&end, "close", false, "close the open session so that another can start")
-	command.CompleteFlag(c, "hsm", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ManageHSM)
 }
 
@@ -131,7 +131,7 @@ func (f importFiles) read(warnings io.Writer, p *admin.ImportParameters) (err er
 
 	p.Mechanism = strings.ToUpper(p.Mechanism)
 	if f.check != "" {
-		if p.Purpose != audit.PurposeSealing.String() && p.Purpose != audit.PurposeSecret.String() {
+		if p.Purpose != audit.PurposeEncryption.String() && p.Purpose != audit.PurposeSecret.String() {
 			return exit.Errorf(exit.Usage, "--check-value needs --purpose encryption or --purpose secret")
 		}
 		p.Algorithm = cmp.Or(p.Algorithm, keyalg.HMAC256)
@@ -203,7 +203,7 @@ func keyImportCommand() *cobra.Command {
 	f.StringVar(&p.Mechanism, "mechanism", hsmstore.ImportRSAAES, hsmstore.ImportRSAAES+" or "+hsmstore.ImportRSAOAEP)
 	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: "+strings.Join(importPurposes(), ", "))
 	f.StringVar(&p.Algorithm, "algorithm", "", keyalg.Choices()+"; default that of the public key, or HMAC-256")
-	f.StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
+	f.StringSliceVar(&p.HSMs, "hsm", nil, "HSMs that should hold it; default all")
 
 	cmdline.Alias(f, "members", "hsm")
 	f.StringVar(&files.certificate, "cert", "", "PEM `FILE` of the CA's certificate, to whose subject an issuer key is bound")
@@ -213,7 +213,7 @@ func keyImportCommand() *cobra.Command {
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
 	command.CompleteFlag(c, "purpose", command.FixedWords(importPurposes()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
-	command.CompleteFlag(c, "hsm", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 

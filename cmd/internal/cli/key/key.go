@@ -164,13 +164,13 @@ func keyCreateCommand() *cobra.Command {
 	cmdline.Alias(c.Flags(), "members", "hsm")
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
-	command.CompleteFlag(c, "hsm", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 // CreateForEncryptionCommand returns chancery encryption create.
 func CreateForEncryptionCommand() *cobra.Command {
-	o := creation{key: admin.KeyParameters{Purpose: audit.PurposeSealing.String()}}
+	o := creation{key: admin.KeyParameters{Purpose: audit.PurposeEncryption.String()}}
 	c := &cobra.Command{
 		Use: "create NAME", Short: "Ask the officers for a new encryption key", RunE: o.run,
 		Long:    "It is the same as chancery key create --purpose encryption.",
@@ -178,13 +178,13 @@ func CreateForEncryptionCommand() *cobra.Command {
 	}
 
 	o.flags(c)
-	command.CompleteFlag(c, "hsm", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 func (o *creation) flags(c *cobra.Command) {
 	o.Flags(c)
-	c.Flags().StringSliceVar(&o.key.Members, "hsm", nil, "HSMs that should hold it; default all")
+	c.Flags().StringSliceVar(&o.key.HSMs, "hsm", nil, "HSMs that should hold it; default all")
 	command.CompleteArg(c, command.NoWords)
 }
 
@@ -199,7 +199,7 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 	}
 
 	if command.IsDryRun(c.Context()) {
-		if err := checkKeyCanWork(c.Context(), &o.API, o.key.Purpose, o.key.Algorithm, o.key.Members); err != nil {
+		if err := checkKeyCanWork(c.Context(), &o.API, o.key.Purpose, o.key.Algorithm, o.key.HSMs); err != nil {
 			return exit.With(exit.Usage, err)
 		}
 	}
@@ -235,7 +235,7 @@ func printKeys(w io.Writer, keys []hsmapi.Key) {
 		state := states.Shown(w, shownState(k))
 		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\t%s\n",
 			k.Name, cmp.Or(purposeWords[k.Purpose], k.Purpose), k.Algorithm,
-			state, max(1, k.Of.Version), len(k.Ready), len(k.Members), strings.Join(k.Members, ","),
+			state, max(1, k.Of.Version), len(k.Ready), len(k.HSMs), strings.Join(k.HSMs, ","),
 			k.SPKI)
 	}
 }
@@ -249,7 +249,7 @@ func shownState(k hsmapi.Key) string {
 }
 
 // purposeWords are the words that users see where the audit log has a different word.
-var purposeWords = map[string]string{audit.PurposeSealing.String(): encryption}
+var purposeWords = map[string]string{audit.PurposeEncryption.String(): encryption}
 
 const encryption = "encryption"
 
@@ -261,7 +261,7 @@ func (purposeFlag) Type() string     { return "string" }
 
 func (f purposeFlag) Set(text string) error {
 	if *f.to = strings.ToLower(text); *f.to == encryption {
-		*f.to = audit.PurposeSealing.String()
+		*f.to = audit.PurposeEncryption.String()
 	}
 	return nil
 }
@@ -297,14 +297,14 @@ func keyShowCommand() *cobra.Command {
 
 				for _, a := range k.Attributes {
 					for _, o := range a.Objects {
-						plaintext.Printf(w, "on %s\t%s: %s\n", a.Member, o.Label, strings.Join(o.Attributes, " "))
+						plaintext.Printf(w, "on %s\t%s: %s\n", a.HSM, o.Label, strings.Join(o.Attributes, " "))
 					}
 
 					if len(a.GivenUp) > 0 {
 						plaintext.Printf(w, "given up\t%s\n", strings.Join(a.GivenUp, ", "))
 					}
 					if a.Err != "" {
-						plaintext.Printf(w, "on %s\t%s\n", a.Member, a.Err)
+						plaintext.Printf(w, "on %s\t%s\n", a.HSM, a.Err)
 					}
 				}
 
@@ -345,7 +345,7 @@ func printIdentity(w io.Writer, t target, k hsmapi.Key) {
 
 	line("purpose", purpose)
 	line("algorithm", k.Algorithm)
-	if k.Purpose == audit.PurposeSealing.String() {
+	if k.Purpose == audit.PurposeEncryption.String() {
 		line("encrypts with", "AES-256-GCM, under keys that the HSM derives from this one")
 	}
 	line("state", states.Shown(w, state))
@@ -408,21 +408,21 @@ func keyDestroyCommand() *cobra.Command {
 
 func keyRepairCommand() *cobra.Command {
 	var g approve.Request
-	var member string
+	var hsm string
 	c := &cobra.Command{
 		Use:     "repair NAME --hsm HSM",
 		Short:   "Ask the officers to copy a key again to an HSM that lost it",
 		Example: "  chancery key repair release --hsm beta",
 		RunE: command.WithName(func(c *cobra.Command, name string) error {
-			return g.Run(c, admin.RepairKey, admin.RepairParameters{Name: name, Member: member})
+			return g.Run(c, admin.RepairKey, admin.RepairParameters{Name: name, HSM: hsm})
 		}),
 	}
 
 	g.Flags(c)
-	c.Flags().StringVar(&member, "hsm", "", "HSM whose copy should be replaced")
+	c.Flags().StringVar(&hsm, "hsm", "", "HSM whose copy should be replaced")
 	cmdline.Alias(c.Flags(), "member", "hsm")
 	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.State != hsmstore.KeyDestroyed }))
-	command.CompleteFlag(c, "hsm", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
@@ -440,7 +440,7 @@ func keyAdoptCommand() *cobra.Command {
 			"Attributes that would expose the key are\nnever accepted.",
 		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			reply, err := g.API.PostReply(c.Context(), hsmapi.InspectKey,
-				hsmapi.InspectRequest{Member: p.Member, CKAID: p.CKAID, Label: p.Label})
+				hsmapi.InspectRequest{HSM: p.HSM, CKAID: p.CKAID, Label: p.Label})
 			if err != nil {
 				return err
 			}
@@ -466,7 +466,7 @@ func keyAdoptCommand() *cobra.Command {
 
 	g.Flags(c)
 	f := c.Flags()
-	f.StringVar(&p.Member, "hsm", "", "HSM whose token holds the key")
+	f.StringVar(&p.HSM, "hsm", "", "HSM whose token holds the key")
 	cmdline.Alias(f, "member", "hsm")
 	f.StringVar(&p.CKAID, "cka-id", "", "CKA_ID of the key, hex")
 	f.StringVar(&p.Label, "label", "", "CKA_LABEL of the key")
@@ -480,7 +480,7 @@ func keyAdoptCommand() *cobra.Command {
 	f.StringVar(&attestation, "attestation", "", "`FILE` with the vendor's evidence for the key; it is kept in the audit log")
 	f.BoolVar(&dry, "dry-run", false, "show the key and its weak attributes, without submitting a request")
 	command.CompleteArg(c, command.NoWords)
-	command.CompleteFlag(c, "hsm", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.HSMNames())
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "accept", command.FixedWords("MODIFIABLE=true", "DECRYPT=true", "UNWRAP=true", "DERIVE=true"))

@@ -63,7 +63,7 @@ func parseEvery(text string) (int, error) {
 // RotateCommand returns chancery key rotate.
 func RotateCommand() *cobra.Command {
 	var g approve.Request
-	var wish keys.Wish
+	var options keys.Options
 	var every string
 	var ahead int
 
@@ -83,19 +83,19 @@ func RotateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			wish.EveryDays = &days
+			options.EveryDays = &days
 		}
 
 		if c.Flags().Changed("ahead") {
-			wish.Ahead = &ahead
+			options.Ahead = &ahead
 		}
-		wish.Now = wish.Now || wish.EveryDays == nil && wish.Ahead == nil
+		options.Now = options.Now || options.EveryDays == nil && options.Ahead == nil
 		k, err := wholeKey(c, &g.API, args)
 		if err != nil {
 			return err
 		}
 
-		plan, err := k.Plan(purposes(), wish)
+		plan, err := k.Plan(purposes(), options)
 		if keys.IsUnchanged(err) {
 			return reportUnchanged(c.OutOrStdout(), k, g.JSON)
 		}
@@ -116,13 +116,13 @@ func RotateCommand() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&every, "every", "", "rotate automatically with this period, such as 90d or 1y; the value never removes the schedule")
 	f.IntVar(&ahead, "ahead", 0, fmt.Sprintf("keep this many versions prepared; a new schedule gets %d", keys.DefaultAhead))
-	f.BoolVar(&wish.Now, "now", false, "with --every or --ahead: also rotate at once")
-	f.StringSliceVar(&wish.Members, "hsm", nil, "HSMs that should hold new versions; default all, or those named for the current one")
-	f.BoolVar(&wish.AllHSMs, "all-hsms", false, "put new versions on all HSMs and into backups, even after a rotation with --hsm")
+	f.BoolVar(&options.Now, "now", false, "with --every or --ahead: also rotate at once")
+	f.StringSliceVar(&options.HSMs, "hsm", nil, "HSMs that should hold new versions; default all, or those named for the current one")
+	f.BoolVar(&options.AllHSMs, "all-hsms", false, "put new versions on all HSMs and into backups, even after a rotation with --hsm")
 	cmdline.Alias(f, "members", "hsm")
 	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "every", command.FixedWords("30d", "90d", "1y", "never"))
-	command.CompleteFlag(c, "hsm", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 

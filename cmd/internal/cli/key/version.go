@@ -35,7 +35,7 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 
 	k, err := r.Get(c.Context(), opsapi.ListKeyVersions.For(name))
 	if err == nil && name == k.Name {
-		if first, ok := k.Version(1); ok && k.Is(audit.PurposeSealing) {
+		if first, ok := k.Version(1); ok && k.Is(audit.PurposeEncryption) {
 			return target{key: k, version: first, bare: true}, nil
 		}
 		return target{key: k, version: k.InUse(), bare: true}, nil
@@ -79,7 +79,7 @@ func (t target) toDestroy(number int) (keys.Version, error) {
 	case !hasFirst:
 	case !t.several(), first.State == keys.Lost, first.State == keys.Retired && t.key.State != keys.Disabled:
 		return first, nil
-	case t.key.Is(audit.PurposeSealing) && first.State != keys.Destroyed:
+	case t.key.Is(audit.PurposeEncryption) && first.State != keys.Destroyed:
 		return first, nil
 	}
 

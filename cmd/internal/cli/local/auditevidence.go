@@ -70,7 +70,7 @@ func auditEvidenceCommand() *cobra.Command {
 	c.Flags().BoolVar(&order.PersonalData, "with-personal-data", false, "include the addresses of clients, and subjects of certificates")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the summary as JSON")
 	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
-	return command.Needs(c, rbac.ReadLedger)
+	return command.Needs(c, rbac.ReadAuditLog)
 }
 
 // writeEvidence writes the file, which appears under its name only when it is whole.

@@ -33,7 +33,8 @@ func auditRecoverCommand() *cobra.Command {
 			"each before starting any server. chancery recover does all this too, and also finds the backup and replaces lost HSMs.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if (r.request == "") == (r.warrant == "") || (r.request != "") != (reason != "") || r.warrant != "" && journals != nil {
+			if (r.request == "") == (r.signedApproval == "") || (r.request != "") != (reason != "") ||
+				r.signedApproval != "" && journals != nil {
 				return exit.Errorf(exit.Usage, "give either --request FILE, --reason TEXT and any --journal FILE, or --warrant FILE")
 			}
 			if oldCopy && r.request == "" {
@@ -62,7 +63,7 @@ func auditRecoverCommand() *cobra.Command {
 
 // recoverLedger runs chancery audit recover.
 func (r *requestFiles) recoverLedger(ctx context.Context, cfg *config.Config, options recovery.LedgerOptions) error {
-	if r.warrant != "" {
+	if r.signedApproval != "" {
 		result, err := recovery.ApplyLedger(ctx, r.env, cfg, r.approval)
 		if result == nil {
 			return err

@@ -52,7 +52,7 @@ func auditVerifyCommand() *cobra.Command {
 
 	at.flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
-	return command.Needs(c, rbac.ReadLedger)
+	return command.Needs(c, rbac.ReadAuditLog)
 }
 
 func verifyAt(c *cobra.Command, at *sourceFlags) (selfcheck.Report, error) {

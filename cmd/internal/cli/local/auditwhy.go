@@ -41,7 +41,7 @@ func auditWhyCommand() *cobra.Command {
 	w.source.flags(c)
 	c.Flags().StringVar(&w.signature, "sig", "", "`FILE` of a detached signature, if it is not named after the file")
 	c.Flags().BoolVar(&w.asJSON, "json", false, "print the result as JSON")
-	return command.Needs(c, rbac.ReadLedger)
+	return command.Needs(c, rbac.ReadAuditLog)
 }
 
 func (w *whyFlags) run(c *cobra.Command, args []string) error {

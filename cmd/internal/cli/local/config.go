@@ -68,7 +68,7 @@ func configCheck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if _, err := cfg.Members(); err != nil {
+			if _, err := cfg.HSMs(); err != nil {
 				return err
 			}
 

@@ -38,28 +38,28 @@ func doctorCommand() *cobra.Command {
 	}
 
 	d.at.flags(c)
-	c.Flags().StringVar(&d.member, "hsm", "", "this HSM only")
+	c.Flags().StringVar(&d.hsm, "hsm", "", "this HSM only")
 	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().BoolVar(&d.options.NoLogin, "no-login", false, "do not use the PIN")
 	c.Flags().BoolVar(&d.options.ForceLogin, "force-login", false, "try the PIN even if one more wrong one locks the token")
 	cmdline.Duration(c.Flags(), &d.options.Timeout, "timeout", 10*time.Second, "how long one call may take")
 	c.Flags().BoolVar(&d.json, "json", false, "print the result as JSON")
-	command.CompleteFlag(c, "hsm", configuredMembers)
+	command.CompleteFlag(c, "hsm", configuredHSMs)
 	return command.NeedsNone(c, "inspects the configuration and tokens of this machine")
 }
 
 type doctorFlags struct {
 	at      snapshotFlags
-	member  string
+	hsm     string
 	options doctor.Options
 	json    bool
 }
 
 // diagnoses is the command's findings.
 type diagnoses struct {
-	OK      bool               `json:"ok"`
-	Notes   []string           `json:"notes,omitempty"`
-	Members []doctor.Diagnosis `json:"members"`
+	OK    bool               `json:"ok"`
+	Notes []string           `json:"notes,omitempty"`
+	HSMs  []doctor.Diagnosis `json:"members"`
 }
 
 func (d *doctorFlags) run(c *cobra.Command) error {
@@ -77,7 +77,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		return err
 	}
 
-	members, err := cfg.Members()
+	hsms, err := cfg.HSMs()
 	if err != nil {
 		return err
 	}
@@ -96,15 +96,15 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 			fmt.Sprintf("the database cannot be read, so enrolled keys and serial numbers are not compared: %v", err))
 	}
 
-	if d.member != "" && !slices.ContainsFunc(members, func(m hsmstore.MemberConfig) bool { return m.Name == d.member }) {
-		return exit.Errorf(exit.Usage, "--hsm %q: hsm.members of %s names no such HSM", d.member, d.at.name(c))
+	if d.hsm != "" && !slices.ContainsFunc(hsms, func(m hsmstore.HSMConfig) bool { return m.Name == d.hsm }) {
+		return exit.Errorf(exit.Usage, "--hsm %q: hsm.members of %s names no such HSM", d.hsm, d.at.name(c))
 	}
 
 	p := command.ProgressOf(c)
 	defer p.End()
 
-	for _, m := range members {
-		if d.member != "" && m.Name != d.member {
+	for _, m := range hsms {
+		if d.hsm != "" && m.Name != d.hsm {
 			continue
 		}
 		if c.Context().Err() != nil {
@@ -121,7 +121,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		o.Progress = func(what string) { p.Show("HSM %s: %s", m.Name, what) }
 		diagnosis := server.Diagnose(c.Context(), m, o, enrolled)
 		out.OK = out.OK && diagnosis.OK
-		out.Members = append(out.Members, diagnosis)
+		out.HSMs = append(out.HSMs, diagnosis)
 	}
 
 	p.End()
@@ -136,16 +136,16 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 
 // err returns the first problem as the command's error.
 func (d diagnoses) err() error {
-	for _, m := range d.Members {
+	for _, m := range d.HSMs {
 		if s, bad := m.Trouble(); bad {
-			return exit.Errorf(exit.HSM, "HSM %s: %s", m.Member, strings.Join(strings.Fields(s.Name+": "+s.Call+" "+s.Code), " "))
+			return exit.Errorf(exit.HSM, "HSM %s: %s", m.HSM, strings.Join(strings.Fields(s.Name+": "+s.Call+" "+s.Code), " "))
 		}
 	}
 	return nil
 }
 
 // enrolment reads what the database knows of keys and HSMs, beside a running server.
-func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
+func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, []hsmstore.HSMRecord, error) {
 	if cfg.Database == "" {
 		return nil, nil, errors.New("the configuration names none")
 	}
@@ -161,12 +161,12 @@ func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, [
 		return nil, nil, err
 	}
 
-	members, err := db.Cluster().Members(ctx)
+	hsms, err := db.Cluster().HSMs(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	return append([]hsmstore.KeyRecord{}, keys...), members, nil
+	return append([]hsmstore.KeyRecord{}, keys...), hsms, nil
 }
 
 // printDiagnoses writes a result in human-readable form.
@@ -174,11 +174,11 @@ func printDiagnoses(w io.Writer, d diagnoses) {
 	for _, n := range d.Notes {
 		plaintext.Printf(w, "note: %s\n", n)
 	}
-	for _, m := range d.Members {
-		plaintext.Printf(w, "HSM %s\n", m.Member)
+	for _, m := range d.HSMs {
+		plaintext.Printf(w, "HSM %s\n", m.HSM)
 		printSteps(w, m.Steps)
 		if m.OK { // a running server may have fenced it before the cause was fixed
-			plaintext.Printf(w, "  if chancery hsm list still shows it as fenced: chancery hsm admit %s\n", m.Member)
+			plaintext.Printf(w, "  if chancery hsm list still shows it as fenced: chancery hsm admit %s\n", m.HSM)
 		}
 	}
 }
@@ -201,8 +201,8 @@ func printSteps(w io.Writer, steps []protocol.Step) {
 	}
 }
 
-// configuredMembers returns the HSMs that the configuration of this machine names.
-func configuredMembers(_ context.Context, c *cobra.Command) (out []string) {
+// configuredHSMs returns the HSMs that the configuration of this machine names.
+func configuredHSMs(_ context.Context, c *cobra.Command) (out []string) {
 	for _, m := range command.LocalConfig(c).HSM.Members {
 		out = append(out, command.Described(m.Name, "member"))
 	}

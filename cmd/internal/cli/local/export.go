@@ -75,7 +75,7 @@ func auditExportCommand() *cobra.Command {
 		"reads the archive in place")
 	c.Flags().Uint64Var(&from, "from", 0, "first entry, with --format jsonl or syslog")
 	command.CompleteFlag(c, "format", command.FixedWords(export.FormatTiles, export.FormatJSONL, export.FormatSyslog))
-	return command.Needs(c, rbac.ReadLedger)
+	return command.Needs(c, rbac.ReadAuditLog)
 }
 
 // exportLines writes a line for each entry to a file, or to standard output if out is "".

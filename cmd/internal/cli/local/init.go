@@ -83,7 +83,7 @@ func (in *initCA) run(ctx context.Context) error {
 		return err
 	}
 
-	roster, err := in.roster()
+	userList, err := in.userList()
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (in *initCA) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(checkFirstMembers(cfg), in.checkBackupTokens(cfg)); err != nil {
+	if err := cmp.Or(checkFirstHSMs(cfg), in.checkBackupTokens(cfg)); err != nil {
 		return err
 	}
 
@@ -115,7 +115,7 @@ func (in *initCA) run(ctx context.Context) error {
 
 	made, err := server.Init(ctx, cfg, server.Options{Build: in.build, Log: log}, server.Founding{
 		Algorithms:     in.algorithms,
-		Roster:         roster,
+		UserList:       userList,
 		TokenHash:      sha256.Sum256([]byte(token)),
 		BackupTokens:   in.backupTokens,
 		Administrators: in.administrators,
@@ -126,25 +126,25 @@ func (in *initCA) run(ctx context.Context) error {
 	// A CA without its first backup cannot be created again, so its fingerprint and ledger ID are shown all the same.
 	if created := err == nil || errors.Is(err, server.ErrNoFirstBackup); created {
 		in.report(cfg, made)
-		in.reportLacks(cfg, roster, made)
+		in.reportLacks(cfg, userList, made)
 	}
 	return err
 }
 
-// checkFirstMembers refuses HSMs whose settings do not allow a genesis.
-func checkFirstMembers(cfg *config.Config) error {
-	members, err := cfg.Members()
+// checkFirstHSMs refuses HSMs whose settings do not allow a genesis.
+func checkFirstHSMs(cfg *config.Config) error {
+	hsms, err := cfg.HSMs()
 	if err != nil {
 		return err
 	}
 
 	for i, m := range cfg.HSM.Members {
-		if err := members[i].CheckNew(); err != nil {
+		if err := hsms[i].CheckNew(); err != nil {
 			return exit.With(exit.Config, err)
 		}
 
 		// Without a SO nothing is copied: not to a role's own token, nor by a vendor's cluster, nor into a module like NSS.
-		if m.SOPIN == "" && m.Role == "" && members[i].Replication != hsmstore.ReplicateNative && !m.WeakUnwrap {
+		if m.SOPIN == "" && m.Role == "" && hsms[i].Replication != hsmstore.ReplicateNative && !m.WeakUnwrap {
 			return exit.Errorf(exit.Config,
 				"config: hsm.members[%d] (%s): so_pin is missing; the ceremony needs it, serve refuses it. An HSM that has none, "+
 					"because its keys never leave it, needs replication: native", i, m.Name)
@@ -160,7 +160,7 @@ func checkFirstMembers(cfg *config.Config) error {
 // checkBackupTokens refuses a backup HSM that the configuration file does not describe in full.
 func (in *initCA) checkBackupTokens(cfg *config.Config) error {
 	for n, name := range in.backupTokens {
-		at := slices.IndexFunc(cfg.HSM.Backups, func(m config.MemberConfig) bool { return m.Name == name })
+		at := slices.IndexFunc(cfg.HSM.Backups, func(m config.HSMConfig) bool { return m.Name == name })
 		switch {
 		case slices.Contains(in.backupTokens[:n], name):
 			return exit.Errorf(exit.Usage, "--designate %q is given twice", name)
@@ -173,8 +173,8 @@ func (in *initCA) checkBackupTokens(cfg *config.Config) error {
 	return nil
 }
 
-// roster reads the officers' public keys, and gives them their roles.
-func (in *initCA) roster() (r quorum.Roster, err error) {
+// userList reads the officers' public keys, and gives them their roles.
+func (in *initCA) userList() (r quorum.UserList, err error) {
 	r.Quorum = in.quorum
 	for _, o := range in.officers {
 		name, file, ok := strings.Cut(o, "=")
@@ -205,7 +205,7 @@ func (in *initCA) roster() (r quorum.Roster, err error) {
 }
 
 // withRoles returns the initial user list with further roles, each given as NAME=ROLE.
-func withRoles(officers quorum.Roster, roles []string) (quorum.Roster, error) {
+func withRoles(officers quorum.UserList, roles []string) (quorum.UserList, error) {
 	// Only a user list from version 1 on has roles. In it, every officer is a crypto officer by name, and so keeps the vote.
 	r := officers.Successor()
 	for _, text := range roles {

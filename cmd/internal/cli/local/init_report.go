@@ -45,7 +45,7 @@ func (in *initCA) report(cfg *config.Config, made server.Created) {
 
 // reportLacks says which losses a new CA would not survive, and what to do about each. It writes to standard error, because
 // scripts read the report.
-func (in *initCA) reportLacks(cfg *config.Config, roster quorum.Roster, made server.Created) {
+func (in *initCA) reportLacks(cfg *config.Config, userList quorum.UserList, made server.Created) {
 	var lacks []string
 	if onOneDevice(cfg, made.Keys) {
 		lacks = append(lacks, "a second HSM, so it stops when this one does: add one to hsm.members, then: chancery hsm add NAME")
@@ -64,7 +64,7 @@ func (in *initCA) reportLacks(cfg *config.Config, roster quorum.Roster, made ser
 	if len(cfg.Backup.To) == 0 && !cfg.Backup.External {
 		lacks = append(lacks, "daily backups of its database: see chancery backup --help")
 	}
-	if len(roster.Officers) == roster.Quorum {
+	if len(userList.Officers) == userList.Quorum {
 		lacks = append(lacks, "a spare officer, so one lost key blocks all approvals: chancery people add NAME --role crypto-officer")
 	}
 
@@ -76,7 +76,7 @@ func (in *initCA) reportLacks(cfg *config.Config, roster quorum.Roster, made ser
 // onOneDevice reports whether an issuer's key is on a single HSM. An HSM with native replication may be a vendor's cluster.
 func onOneDevice(cfg *config.Config, keys []hsmstore.KeyInfo) bool {
 	return slices.ContainsFunc(keys, func(k hsmstore.KeyInfo) bool {
-		isCluster := func(m config.MemberConfig) bool {
+		isCluster := func(m config.HSMConfig) bool {
 			return slices.Contains(k.Members, m.Name) && m.Replication == string(hsmstore.ReplicateNative)
 		}
 		return len(k.Members) == 1 && !slices.ContainsFunc(cfg.HSM.Members, isCluster)

@@ -54,13 +54,13 @@ func hsmQualifyCommand() *cobra.Command {
 	cmdline.Duration(f, &q.timeout, "timeout", 10*time.Second, "how long one call may take; key generation gets twelve times as long")
 
 	f.BoolVar(&q.json, "json", false, "print all facts as JSON")
-	f.StringVar(&q.member, "hsm", "", "take module, token and PINs from this entry of hsm.members")
+	f.StringVar(&q.hsm, "hsm", "", "take module, token and PINs from this entry of hsm.members")
 	cmdline.Alias(f, "member", "hsm")
 	f.StringVar(&q.config, "config", config.InstalledFile, "configuration file, with --hsm")
 	f.StringVar(&q.profile, "profile", "", "`FILE` for the device's profile; it replaces an earlier profile, and no other file")
 	f.StringSliceVar(&q.algorithms, "algorithms", nil,
 		"test only these algorithms besides P-256 and HMAC-256; for HSMs where keys are slow or cost money")
-	command.CompleteFlag(c, "hsm", configuredMembers)
+	command.CompleteFlag(c, "hsm", configuredHSMs)
 	command.CompleteFlag(c, "algorithms", command.FixedWords(keyalg.Names()...))
 	command.CompleteFlag(c, "pin", command.FixedWords("file:", "env:", "credential:"))
 	command.CompleteFlag(c, "so-pin", command.FixedWords("file:", "env:", "credential:", hsmconfig.DevicePIN))
@@ -68,13 +68,13 @@ func hsmQualifyCommand() *cobra.Command {
 }
 
 type qualify struct {
-	m               hsmstore.MemberConfig
+	m               hsmstore.HSMConfig
 	pin, soPIN, out string
 	timeout         time.Duration
 	json            bool
 
-	member, config, profile string
-	algorithms              []string
+	hsm, config, profile string
+	algorithms           []string
 }
 
 func usage(err error) error { return exit.With(exit.Usage, err) }
@@ -86,9 +86,9 @@ func (q *qualify) fromConfig() error {
 	if err != nil {
 		return err
 	}
-	cfg.HSM.Members = slices.DeleteFunc(cfg.HSM.Members, func(m config.MemberConfig) bool { return m.Name != q.member })
+	cfg.HSM.Members = slices.DeleteFunc(cfg.HSM.Members, func(m config.HSMConfig) bool { return m.Name != q.hsm })
 	if len(cfg.HSM.Members) == 0 {
-		return usage(fmt.Errorf("--hsm %q: hsm.members of %s names no such HSM", q.member, q.config))
+		return usage(fmt.Errorf("--hsm %q: hsm.members of %s names no such HSM", q.hsm, q.config))
 	}
 
 	cfg.HSM.Members[0].Profile = "" // the profile may be yet to be written
@@ -105,12 +105,12 @@ func (q *qualify) fromConfig() error {
 		return err
 	}
 
-	members, err := cfg.Members()
+	hsms, err := cfg.HSMs()
 	if err != nil {
 		return err
 	}
 
-	if q.m = members[0]; q.m.SOPIN != nil {
+	if q.m = hsms[0]; q.m.SOPIN != nil {
 		if _, err := q.m.SOPIN(); err != nil { // the SO PIN is available only during ceremonies
 			q.m.SOPIN = nil
 		}
@@ -143,9 +143,9 @@ func (q *qualify) fromFlags() (err error) {
 
 func (q *qualify) checkFlags() error {
 	switch {
-	case q.member != "" && (q.m.Module+q.m.TokenLabel+q.m.Reserved+q.pin+q.soPIN != "" || len(q.m.Env) > 0):
+	case q.hsm != "" && (q.m.Module+q.m.TokenLabel+q.m.Reserved+q.pin+q.soPIN != "" || len(q.m.Env) > 0):
 		return usage(errors.New("--hsm takes module, token and PINs from the configuration; leave their flags out"))
-	case q.member == "" && (q.m.Module == "" || q.m.TokenLabel == "") || q.timeout <= 0:
+	case q.hsm == "" && (q.m.Module == "" || q.m.TokenLabel == "") || q.timeout <= 0:
 		return usage(errors.New("--module PATH, --token LABEL and a --timeout are needed, or --hsm; see chancery hsm qualify --help"))
 	case q.out == "" && q.profile == "" && !q.json:
 		return usage(errors.New("--out FILE names where the report goes; or give --json or --profile FILE"))
@@ -160,7 +160,7 @@ func (q *qualify) checkFlags() error {
 	if err := checkReplaceable(q.profile); err != nil {
 		return usage(fmt.Errorf("--profile: %w", err))
 	}
-	if q.member == "" {
+	if q.hsm == "" {
 		return q.fromFlags()
 	}
 
@@ -237,7 +237,7 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 		}
 	}
 
-	if q.member != "" {
+	if q.hsm != "" {
 		if err := q.fromConfig(); err != nil {
 			return err
 		}

@@ -90,13 +90,13 @@ func (f *recoverFlags) backupFlags(c *cobra.Command) {
 
 func (f *recoverFlags) checkFlags(c *cobra.Command) error {
 	switch {
-	case f.warrant != "" && (f.request != "" || f.reason != ""):
+	case f.signedApproval != "" && (f.request != "" || f.reason != ""):
 		return exit.Errorf(exit.Usage, "--warrant carries out what the officers have signed; leave out --request and --reason")
-	case f.rehearse && (f.warrant != "" || f.request != ""):
+	case f.rehearse && (f.signedApproval != "" || f.request != ""):
 		return exit.Errorf(exit.Usage, "--rehearse needs no officers; leave out --request and --warrant")
 	case c.Flags().Changed("max-age") && !f.rehearse:
 		return exit.Errorf(exit.Usage, "--max-age requires --rehearse")
-	case f.warrant == "" && f.request == "" && !f.rehearse:
+	case f.signedApproval == "" && f.request == "" && !f.rehearse:
 		f.request = defaultRequest
 	}
 	return f.checkLedger()
@@ -169,7 +169,7 @@ func (f *recoverFlags) run(c *cobra.Command, paths []string) (err error) {
 	switch {
 	case f.rehearse:
 		return f.runRehearsal(c.Context(), site)
-	case f.warrant != "":
+	case f.signedApproval != "":
 		return f.apply(c, site)
 	}
 	return f.plan(c.Context(), site, commandAgain(c, paths))

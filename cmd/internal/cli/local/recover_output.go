@@ -124,7 +124,7 @@ func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 
 func formatReplacement(p *admin.ReplaceParameters, becomes string) string {
 	var b strings.Builder
-	plaintext.Printf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.Member, p.Keys)
+	plaintext.Printf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.HSM, p.Keys)
 	var lost []string
 	for _, m := range p.Lost {
 		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))
@@ -150,7 +150,7 @@ func formatRestorePlan(p *recovery.RestorePlan, howToSign string) string {
 
 	var b strings.Builder
 	plaintext.Printf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
-		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), m.Count(feature.ACME))
+		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.ServiceAccounts), m.Count(feature.ACME))
 	writeList(&b, "Does not come back", p.NotBack)
 	plaintext.Printf(&b, "\nrequest %s\n", plaintext.Verbatim(howToSign))
 	return b.String()
@@ -162,7 +162,7 @@ func formatRestored(r *recovery.Restored) string {
 	var b strings.Builder
 	plaintext.Printf(&b, "The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
 		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
-		r.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.Machines), m.Count(feature.ACME),
+		r.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.ServiceAccounts), m.Count(feature.ACME),
 		server.Fingerprint(r.Root), r.AdminTokenFile)
 	writeList(&b, "Did not come back", r.NotBack)
 	b.WriteString("\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n")

@@ -120,18 +120,18 @@ func newestManifest(path, configFile string) (string, error) {
 }
 
 // recipientToken finds the token of a backup among HSMs and backups of a configuration: by the recipient's name, or the only token.
-func recipientToken(cfg *config.Config, name string) (hsmstore.MemberConfig, error) {
+func recipientToken(cfg *config.Config, name string) (hsmstore.HSMConfig, error) {
 	list, err := cfg.Backups()
 	if err != nil {
-		return hsmstore.MemberConfig{}, err
+		return hsmstore.HSMConfig{}, err
 	}
 
 	if len(cfg.HSM.Members) > 0 {
-		members, err := cfg.Members()
+		hsms, err := cfg.HSMs()
 		if err != nil {
-			return hsmstore.MemberConfig{}, err
+			return hsmstore.HSMConfig{}, err
 		}
-		list = append(list, members...)
+		list = append(list, hsms...)
 	}
 
 	for _, m := range list {
@@ -140,7 +140,7 @@ func recipientToken(cfg *config.Config, name string) (hsmstore.MemberConfig, err
 		}
 	}
 
-	return hsmstore.MemberConfig{}, exit.Errorf(exit.Config,
+	return hsmstore.HSMConfig{}, exit.Errorf(exit.Config,
 		"config: neither hsm.backups nor hsm.members names %q, the recipient of the backup", name)
 }
 

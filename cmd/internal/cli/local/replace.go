@@ -34,7 +34,7 @@ func hsmReplaceCommand() *cobra.Command {
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			options.ConfigName = at.name(c)
-			if options.HSM == "" || options.Ledger == "" || (r.request == "") == (r.warrant == "") {
+			if options.HSM == "" || options.Ledger == "" || (r.request == "") == (r.signedApproval == "") {
 				return exit.Errorf(exit.Usage, "give --hsm NAME, --ledger ID, and either --request FILE or --warrant FILE")
 			}
 			if err := checkLedgerID(options.Ledger); err != nil {
@@ -67,7 +67,7 @@ func checkLedgerID(id string) error {
 
 // replaceHSMs runs chancery hsm replace.
 func (r *requestFiles) replaceHSMs(ctx context.Context, cfg *config.Config, options recovery.ReplaceOptions) error {
-	if r.warrant != "" {
+	if r.signedApproval != "" {
 		replaced, err := recovery.ApplyReplacement(ctx, r.env, cfg, options, r.approval)
 		if errors.Is(err, recovery.ErrAlreadyReplaced) {
 			return r.print("This replacement was already carried out; start the server.\n")

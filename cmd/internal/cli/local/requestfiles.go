@@ -24,8 +24,8 @@ import (
 
 // requestFiles is shared by the commands that officers approve in a file: --request writes it, and --warrant uses it.
 type requestFiles struct {
-	request, warrant, level string
-	lifetime                time.Duration
+	request, signedApproval, level string
+	lifetime                       time.Duration
 
 	out      io.Writer
 	env      recovery.Env
@@ -37,7 +37,7 @@ func (r *requestFiles) flags(c *cobra.Command) {
 	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
 	cmdline.RequestExpires(c.Flags(), &r.lifetime, quorum.DefaultLifetime,
 		"how long the request may be signed and used, at most 168h")
-	c.Flags().StringVar(&r.warrant, "warrant", "", "request `FILE` from --request, after the officers have signed it")
+	c.Flags().StringVar(&r.signedApproval, "warrant", "", "request `FILE` from --request, after the officers have signed it")
 	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
 	command.CompleteFlag(c, "log", command.LogLevels)
 }
@@ -49,9 +49,9 @@ func (r *requestFiles) begin(c *cobra.Command) (err error) {
 	if r.env.Log, err = command.NewLog(r.level); err != nil {
 		return err
 	}
-	if r.warrant != "" {
-		r.approval.Path = r.warrant
-		r.approval.WarrantFile, err = requests.ReadWarrantFile(r.warrant)
+	if r.signedApproval != "" {
+		r.approval.Path = r.signedApproval
+		r.approval.SignedApprovalFile, err = requests.ReadSignedApprovalFile(r.signedApproval)
 		return err
 	}
 	if r.lifetime < time.Second || r.lifetime > quorum.MaxLifetime {
@@ -72,15 +72,15 @@ func makeRoom(path string, notes io.Writer) error {
 		return nil
 	}
 
-	w, err := requests.ReadWarrantFile(path)
+	w, err := requests.ReadSignedApprovalFile(path)
 	switch {
-	case err != nil, len(w.Warrant.Proposal) == 0:
+	case err != nil, len(w.SignedApproval.Proposal) == 0:
 		return exit.Errorf(exit.Usage, "--request: %s exists and cannot be read as a request; name another file", path)
-	case len(w.Warrant.Votes) == 0:
+	case len(w.SignedApproval.Votes) == 0:
 		return nil
 	}
 
-	kept := path + ".signed-" + quorum.ProposalID(quorum.ProposalHash(w.Warrant.Proposal))
+	kept := path + ".signed-" + quorum.ProposalID(quorum.ProposalHash(w.SignedApproval.Proposal))
 	if err := os.Rename(path, kept); err != nil {
 		return fmt.Errorf("--request: keeping the request that officers have signed: %w", err)
 	}
@@ -141,7 +141,7 @@ func openRequest(path string) (*os.File, error) {
 }
 
 // save writes the file of --request.
-func (r *requestFiles) save(w *requests.WarrantFile) error {
+func (r *requestFiles) save(w *requests.SignedApprovalFile) error {
 	if r.into == nil {
 		return w.Save(r.request)
 	}
@@ -158,9 +158,9 @@ func (r *requestFiles) save(w *requests.WarrantFile) error {
 }
 
 // howToSign ends the output of a request.
-func (r *requestFiles) howToSign(w *requests.WarrantFile) string {
+func (r *requestFiles) howToSign(w *requests.SignedApprovalFile) string {
 	return fmt.Sprintf("%s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --officer-key FILE",
-		r.request, w.Warrant.Roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
+		r.request, w.SignedApproval.UserList.Quorum, command.Program(), plaintext.ShellQuote(r.request))
 }
 
 // print removes the progress line, and writes to standard output.

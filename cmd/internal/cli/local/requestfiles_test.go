@@ -29,7 +29,9 @@ func TestRequestIsNotWrittenThroughALink(t *testing.T) {
 
 func TestSignedRequestIsKept(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "request.json")
-	signed := requests.WarrantFile{Parameters: []byte("{}"), Warrant: quorum.Warrant{Proposal: []byte("x"), Votes: []quorum.VoteRecord{{}}}}
+	signed := requests.SignedApprovalFile{
+		Parameters: []byte("{}"), SignedApproval: quorum.SignedApproval{Proposal: []byte("x"), Votes: []quorum.VoteRecord{{}}},
+	}
 	var notes strings.Builder
 	if err := errors.Join(signed.Save(path), makeRoom(path, &notes)); err != nil {
 		t.Fatal(err)

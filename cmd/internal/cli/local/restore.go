@@ -30,7 +30,7 @@ func hsmRestoreCommand() *cobra.Command {
 			"the database: chancery hsm replace.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.files.Config == "" {
+			if r.manifest == "" || (r.request == "") == (r.signedApproval == "") || r.signedApproval != "" && r.files.Config == "" {
 				return exit.Errorf(exit.Usage, "give --manifest FILE, and either --request FILE, or --config FILE and --warrant FILE")
 			}
 

@@ -44,17 +44,17 @@ func TestOldManifest(t *testing.T) {
 // Officers sign a restore from a file, after they have seen what it restores; nothing else.
 func TestSignFile(t *testing.T) {
 	dir := t.TempDir()
-	roster := quorum.Roster{Quorum: 2}
+	userList := quorum.UserList{Quorum: 2}
 	for _, name := range []string{"ada", "bob"} {
 		k := must(admin.NewOfficerKey(name))
 		if err := k.Save(filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}
-		roster.Officers = append(roster.Officers, must(k.Officer()))
+		userList.Officers = append(userList.Officers, must(k.Officer()))
 	}
 
 	m := &backup.Manifest{Hash: [32]byte{5}, LedgerID: audit.LedgerID{0xab, 0xcd}, Size: 4711, Revoked: 17}
-	m.Ledger, m.Rosters.Base, m.Made = hex.EncodeToString(m.LedgerID[:]), roster, time.Date(2026, 11, 25, 9, 0, 0, 0, time.UTC)
+	m.Ledger, m.UserLists.Base, m.Made = hex.EncodeToString(m.LedgerID[:]), userList, time.Date(2026, 11, 25, 9, 0, 0, 0, time.UTC)
 	m.Recipient = backup.ManifestRecipient{Name: "far", Serial: "5e71a1"}
 
 	file := filepath.Join(dir, "request.json")
@@ -85,8 +85,8 @@ func TestSignFile(t *testing.T) {
 		}
 	}
 
-	if w := must(requests.ReadWarrantFile(file)); len(w.Warrant.Votes) != 1 {
-		t.Errorf("the warrant has %d votes, want 1", len(w.Warrant.Votes))
+	if w := must(requests.ReadSignedApprovalFile(file)); len(w.SignedApproval.Votes) != 1 {
+		t.Errorf("the warrant has %d votes, want 1", len(w.SignedApproval.Votes))
 	}
 
 	// What the file says beside the proposal is not trusted.
@@ -100,11 +100,13 @@ func TestSignFile(t *testing.T) {
 
 	// Another action, perfect in its form.
 	parameters := must(quorum.CanonicalParameters([]byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)))
-	terms := admin.Terms{Ledger: m.LedgerID, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	terms := admin.Terms{Ledger: m.LedgerID, UserList: userList, UserListDigest: userList.Digest(), PolicyDigest: userList.PolicyDigest()}
 	proposal := must(terms.Draft(admin.GenerateKey, must(derive(admin.GenerateKey, parameters)), parameters, quorum.AdminToken,
 		time.Now(), time.Hour).Encode())
-	w := requests.WarrantFile{
-		Parameters: json.RawMessage(parameters), Warrant: quorum.Warrant{Proposal: proposal, Votes: []quorum.VoteRecord{}, Roster: roster},
+	w := requests.SignedApprovalFile{
+		Parameters: json.RawMessage(parameters), SignedApproval: quorum.SignedApproval{
+			Proposal: proposal, Votes: []quorum.VoteRecord{}, UserList: userList,
+		},
 	}
 	if err := w.Save(file); err != nil {
 		t.Fatal(err)

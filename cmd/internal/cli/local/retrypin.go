@@ -46,13 +46,13 @@ func hsmRetryPINCommand() *cobra.Command {
 	}
 
 	at.flags(c)
-	command.CompleteArg(c, configuredMembers)
+	command.CompleteArg(c, configuredHSMs)
 	return command.NeedsNone(c, "removes a file of this machine")
 }
 
 // journalsNamed returns the journals beside which the logins to a token are recorded. Only a signer records the logins to backup HSMs.
 func journalsNamed(cfg *config.Config, name string) (journals []string) {
-	isNamed := func(m config.MemberConfig) bool { return m.Name == name }
+	isNamed := func(m config.HSMConfig) bool { return m.Name == name }
 	if slices.ContainsFunc(cfg.HSM.Members, isNamed) {
 		journals = append(journals, cfg.WorkerJournal(name))
 	}

@@ -67,7 +67,7 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if !decisions.HasCeilings() {
+	if !decisions.HasSigningLimits() {
 		return exit.Errorf(exit.Config, "this CA has no signing limits, so its signer would sign nothing. "+
 			"While the server still runs without a separate signer, have the officers approve: chancery hsm ceilings propose. "+
 			"Nothing was changed")
@@ -140,8 +140,8 @@ func (t *trust) readDecisions(ctx context.Context, cfg *config.Config) (server.D
 
 // checkOfficers has the operator confirm the user list in force. A chain that was cut short still verifies, and would give the vote back to
 // officers who were removed.
-func (t *trust) checkOfficers(out io.Writer, roster quorum.Roster) error {
-	digest := quorum.HexHash(roster.Digest())
+func (t *trust) checkOfficers(out io.Writer, userList quorum.UserList) error {
+	digest := quorum.HexHash(userList.Digest())
 	if t.officers == digest {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (t *trust) checkOfficers(out io.Writer, roster quorum.Roster) error {
 			"Nothing was changed. Without the flag, the command shows them")
 	}
 
-	if err := printOfficers(out, roster); err != nil {
+	if err := printOfficers(out, userList); err != nil {
 		return err
 	}
 	plaintext.Printf(out, `
@@ -167,13 +167,13 @@ compare the SHA-256 of their CLI key:
 }
 
 // printOfficers lists the officers, with all their keys.
-func printOfficers(out io.Writer, roster quorum.Roster) error {
-	plaintext.Printf(out, "The database has these officers, of whom %d must approve a request:\n\n", roster.Quorum)
+func printOfficers(out io.Writer, userList quorum.UserList) error {
+	plaintext.Printf(out, "The database has these officers, of whom %d must approve a request:\n\n", userList.Quorum)
 
 	table := cmdline.NewTable(out)
 	plaintext.Printf(table, "NAME\tKEY\tSHA-256\n")
-	for _, o := range roster.Officers {
-		if !roster.Votes(o) {
+	for _, o := range userList.Officers {
+		if !userList.Votes(o) {
 			continue
 		}
 

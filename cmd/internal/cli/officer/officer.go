@@ -72,22 +72,22 @@ func officerList() *cobra.Command {
 func printOfficers(out io.Writer, v *adminapi.OfficerList) error {
 	b := cmdline.NewTable(out)
 	if cmdline.IsTerminal(out) {
-		plaintext.Printf(b, "%d officers must approve a request (version %d, entry %d of the audit log)\n", v.Roster.Quorum, v.Version,
+		plaintext.Printf(b, "%d officers must approve a request (version %d, entry %d of the audit log)\n", v.UserList.Quorum, v.Version,
 			v.Entry)
 	} else {
-		plaintext.Printf(b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.Roster.Quorum)
+		plaintext.Printf(b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.UserList.Quorum)
 	}
-	if v.Roster.CLI > 0 {
-		plaintext.Printf(b, "by CLI keys  %d of the approvals\n", v.Roster.CLI)
+	if v.UserList.CLI > 0 {
+		plaintext.Printf(b, "by CLI keys  %d of the approvals\n", v.UserList.CLI)
 	}
 
-	for _, g := range v.Roster.Groups {
+	for _, g := range v.UserList.Groups {
 		plaintext.Printf(b, "group        %s: %d of %s\n", g.Name, g.Quorum, strings.Join(g.Members, ", "))
 	}
 
 	plaintext.Printf(b, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES\n")
-	for _, o := range v.Roster.Officers {
-		plaintext.Printf(b, "%s\t%s\t%s\t%d\t%s\n", o.Name, yesNo(v.Roster.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys), rolesOf(o))
+	for _, o := range v.UserList.Officers {
+		plaintext.Printf(b, "%s\t%s\t%s\t%d\t%s\n", o.Name, yesNo(v.UserList.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys), rolesOf(o))
 	}
 
 	for _, e := range v.Enrolments {
@@ -115,23 +115,23 @@ func officerShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		at, err := officerIn(&list.Roster, name)
+		at, err := officerIn(&list.UserList, name)
 		if err != nil {
 			return err
 		}
 
-		person := list.Roster.Officers[at]
-		return v.PrintItem(c, person, func(w io.Writer) { printPerson(w, list.Roster, person) })
+		person := list.UserList.Officers[at]
+		return v.PrintItem(c, person, func(w io.Writer) { printPerson(w, list.UserList, person) })
 	})
 
 	v.Flags(c)
-	command.CompleteArg(c, peopleNames)
+	command.CompleteArg(c, userNames)
 	return command.Needs(c, rbac.ReadOfficers)
 }
 
-func printPerson(w io.Writer, roster quorum.Roster, o quorum.Officer) {
+func printPerson(w io.Writer, userList quorum.UserList, o quorum.Officer) {
 	var groups []string
-	for _, g := range roster.Groups {
+	for _, g := range userList.Groups {
 		if slices.Contains(g.Members, o.Name) {
 			groups = append(groups, g.Name)
 		}
@@ -139,7 +139,7 @@ func printPerson(w io.Writer, roster quorum.Roster, o quorum.Officer) {
 
 	client.Row(w, "name", o.Name)
 	client.Row(w, "roles", rolesOf(o))
-	client.Row(w, "votes", yesNo(roster.Votes(o)))
+	client.Row(w, "votes", yesNo(userList.Votes(o)))
 	client.Row(w, "groups", strings.Join(groups, ", "))
 	client.Row(w, "CLI key", yesNo(o.SPKI != nil))
 	client.Row(w, "passkeys", strconv.Itoa(len(o.Passkeys)))
@@ -274,7 +274,7 @@ func officerAccept() *cobra.Command {
 					plaintext.Visible(args[0]))
 			}
 
-			return g.Run(c, quorum.ChangeRoster, e.Parameters)
+			return g.Run(c, quorum.ChangeUserList, e.Parameters)
 		},
 	}
 
@@ -312,28 +312,28 @@ func printEnrolments(w io.Writer, enrolments []adminapi.Enrolment) {
 	}
 }
 
-// changeRoster asks the officers to approve the current user list as modified by edit.
-func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *quorum.Roster) error) error {
+// changeUserList asks the officers to approve the current user list as modified by edit.
+func changeUserList(c *cobra.Command, g *approve.Request, edit func(next *quorum.UserList) error) error {
 	v, err := g.API.Get(c.Context(), adminapi.ListOfficers)
 	if err != nil {
 		return err
 	}
 
-	next := v.Roster.Successor()
+	next := v.UserList.Successor()
 	if err := edit(&next); err != nil {
 		return err
 	}
 
-	parameters, err := admin.ChangeParameters(v.Roster, next)
+	parameters, err := admin.ChangeParameters(v.UserList, next)
 	if err != nil {
 		return err
 	}
 
-	return g.Run(c, quorum.ChangeRoster, json.RawMessage(parameters))
+	return g.Run(c, quorum.ChangeUserList, json.RawMessage(parameters))
 }
 
 // officerIn finds an officer by name.
-func officerIn(r *quorum.Roster, name string) (int, error) {
+func officerIn(r *quorum.UserList, name string) (int, error) {
 	i := slices.IndexFunc(r.Officers, func(o quorum.Officer) bool { return o.Name == name })
 	if i < 0 {
 		return i, cmdline.UnknownName(
@@ -342,8 +342,8 @@ func officerIn(r *quorum.Roster, name string) (int, error) {
 	return i, nil
 }
 
-var peopleNames = client.NamesIn(adminapi.ListOfficers, func(list adminapi.OfficerList) (names []string) {
-	for _, o := range list.Roster.Officers {
+var userNames = client.NamesIn(adminapi.ListOfficers, func(list adminapi.OfficerList) (names []string) {
+	for _, o := range list.UserList.Officers {
 		names = append(names, o.Name)
 	}
 	return names
@@ -372,7 +372,7 @@ func officerAdd() *cobra.Command {
 				return err
 			}
 
-			return changeRoster(c, &g, func(next *quorum.Roster) error {
+			return changeUserList(c, &g, func(next *quorum.UserList) error {
 				i, err := officerIn(next, args[0])
 				if err != nil {
 					if len(as) == 0 {
@@ -409,7 +409,7 @@ func officerRemove() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give one NAME")
 			}
 
-			return changeRoster(c, &g, func(next *quorum.Roster) error {
+			return changeUserList(c, &g, func(next *quorum.UserList) error {
 				i, err := officerIn(next, args[0])
 				if err != nil {
 					return err
@@ -427,7 +427,7 @@ func officerRemove() *cobra.Command {
 	}
 
 	g.Flags(c)
-	command.CompleteArg(c, peopleNames)
+	command.CompleteArg(c, userNames)
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
@@ -447,7 +447,7 @@ func officerRoles() *cobra.Command {
 				return err
 			}
 
-			return changeRoster(c, &g, func(next *quorum.Roster) error {
+			return changeUserList(c, &g, func(next *quorum.UserList) error {
 				i, err := officerIn(next, args[0])
 				if err == nil {
 					next.Officers[i].Roles = as
@@ -459,7 +459,7 @@ func officerRoles() *cobra.Command {
 
 	g.Flags(c)
 	RoleFlags(c, &roles)
-	command.CompleteArg(c, peopleNames)
+	command.CompleteArg(c, userNames)
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
@@ -491,7 +491,7 @@ func officerQuorum() *cobra.Command {
 				made = append(made, g)
 			}
 
-			return changeRoster(c, &g, func(next *quorum.Roster) error {
+			return changeUserList(c, &g, func(next *quorum.UserList) error {
 				if changed("approvals") {
 					next.Quorum = m
 				}
@@ -545,13 +545,13 @@ func officerChange() *cobra.Command {
 
 			d := json.NewDecoder(textfile.Reader(bytes.NewReader(b)))
 			d.DisallowUnknownFields()
-			var wanted quorum.Roster
+			var wanted quorum.UserList
 			if err := d.Decode(&wanted); err != nil {
 				return exit.Errorf(exit.Usage, "%s is not a list of users: %w",
 					file, cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
 			}
 
-			return changeRoster(c, &g, func(next *quorum.Roster) error {
+			return changeUserList(c, &g, func(next *quorum.UserList) error {
 				wanted.Version = next.Version
 				*next = wanted
 				return nil

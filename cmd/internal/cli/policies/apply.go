@@ -353,7 +353,7 @@ func countValid(ctx context.Context, r *client.Remote, issuer string) (n int, er
 // signsDaily returns how many signatures the HSMs make per day, based on their counts since they came up.
 func signsDaily(ctx context.Context, r *client.Remote) (sum float64, err error) {
 	out, err := r.Get(ctx, hsmapi.ListHSMs)
-	for _, m := range out.Members {
+	for _, m := range out.HSMs {
 		sum += float64(m.Signatures) / max(time.Since(m.Since), time.Minute).Hours() * 24
 	}
 	return sum, err

@@ -34,28 +34,29 @@ func Command() *cobra.Command {
 		Long: "Each service account has roles, an expiry and an owner (its creator). It can do no more than its owner may grant,\n" +
 			"and its owner cannot approve its requests. It cannot create other service accounts.",
 	}
-	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineShow(), machineRenew(), machineRevoke(),
-		machineRotate(), machineRenewOwn(), machineAdopt(), machineCfsslKey(), machineAWSKey())
+	c.AddCommand(serviceAccountNewToken(), serviceAccountAddCertificate(), serviceAccountList(), serviceAccountShow(),
+		serviceAccountRenew(), serviceAccountRevoke(),
+		serviceAccountRotate(), serviceAccountRenewOwn(), serviceAccountAdopt(), serviceAccountCfsslKey(), serviceAccountAWSKey())
 	return c
 }
 
-// machineMaker is what both ways of granting access to a service account have in common.
-type machineMaker struct {
-	r         client.Remote
-	roles     []string
-	lifetime  time.Duration
-	tokenLife time.Duration
-	json      bool
+// serviceAccountMaker is what both ways of granting access to a service account have in common.
+type serviceAccountMaker struct {
+	r             client.Remote
+	roles         []string
+	lifetime      time.Duration
+	tokenLifetime time.Duration
+	json          bool
 }
 
-func (m *machineMaker) flags(c *cobra.Command) {
+func (m *serviceAccountMaker) flags(c *cobra.Command) {
 	m.r.Flags(c)
 	officer.RoleFlags(c, &m.roles)
 	cmdline.ValidFor(c.Flags(), &m.lifetime, 90*24*time.Hour, "how long the credential is valid, at most 8784h")
 	c.Flags().BoolVar(&m.json, "json", false, "print the server's response")
 }
 
-func (m *machineMaker) make(c *cobra.Command, name, certificate string) (none accountReply, _ error) {
+func (m *serviceAccountMaker) make(c *cobra.Command, name, certificate string) (none accountReply, _ error) {
 	roles, err := officer.ParseRoles(m.roles)
 	if err != nil {
 		return none, err
@@ -65,16 +66,16 @@ func (m *machineMaker) make(c *cobra.Command, name, certificate string) (none ac
 		return none, exit.Errorf(exit.Usage, "give at least one --role")
 	}
 
-	return m.r.PostReply(c.Context(), adminapi.CreateServiceAccount, adminapi.MachineRequest{
+	return m.r.PostReply(c.Context(), adminapi.CreateServiceAccount, adminapi.ServiceAccountRequest{
 		Name:          name,
 		Roles:         m.roles,
 		Lifetime:      int64(m.lifetime / time.Second),
-		TokenLifetime: int64(wholeSeconds(m.tokenLife)),
+		TokenLifetime: int64(wholeSeconds(m.tokenLifetime)),
 		Certificate:   certificate,
 	})
 }
 
-type accountReply = client.Reply[adminapi.Machine]
+type accountReply = client.Reply[adminapi.ServiceAccount]
 
 func reportCertificate(c *cobra.Command, reply accountReply, asJSON bool) error {
 	if asJSON {
@@ -86,7 +87,7 @@ func reportCertificate(c *cobra.Command, reply accountReply, asJSON bool) error 
 }
 
 // warnOfMissingKeys catches a misspelt key. It refuses nothing, because scripts may create the key later.
-func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []rbac.Assignment) {
+func (m *serviceAccountMaker) warnOfMissingKeys(c *cobra.Command, roles []rbac.Assignment) {
 	limited := slices.ContainsFunc(roles, func(a rbac.Assignment) bool { return a.Key != "" })
 	if !limited {
 		return
@@ -110,8 +111,8 @@ func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []rbac.Assignme
 	}
 }
 
-func machineNewToken() *cobra.Command {
-	var m machineMaker
+func serviceAccountNewToken() *cobra.Command {
+	var m serviceAccountMaker
 	var out string
 	c := &cobra.Command{
 		Use: "create NAME --role ROLE", Aliases: []string{"new-token"}, Short: "Create a service account with an API token",
@@ -127,13 +128,13 @@ func machineNewToken() *cobra.Command {
 	}
 
 	m.flags(c)
-	tokenLifeFlag(c, &m.tokenLife)
+	tokenLifetimeFlag(c, &m.tokenLifetime)
 	command.OutOrStdoutFlag(c, &out, "new file for the token; default standard output")
-	return command.Needs(c, rbac.ManageMachines)
+	return command.Needs(c, rbac.ManageServiceAccounts)
 }
 
-func machineAddCertificate() *cobra.Command {
-	var m machineMaker
+func serviceAccountAddCertificate() *cobra.Command {
+	var m serviceAccountMaker
 	var file string
 	c := &cobra.Command{
 		Use: "add-certificate NAME --cert FILE --role ROLE", Short: "Grant access to a client certificate issued by this CA",
@@ -160,10 +161,10 @@ func machineAddCertificate() *cobra.Command {
 
 	m.flags(c)
 	c.Flags().StringVar(&file, "cert", "", "the client certificate, PEM")
-	return command.Needs(c, rbac.ManageMachines)
+	return command.Needs(c, rbac.ManageServiceAccounts)
 }
 
-func machineList() *cobra.Command {
+func serviceAccountList() *cobra.Command {
 	var r client.Remote
 	var asJSON bool
 	c := &cobra.Command{
@@ -183,7 +184,7 @@ func machineList() *cobra.Command {
 			w := cmdline.NewTable(c.OutOrStdout())
 			plaintext.Printf(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID\n")
 
-			for _, m := range list.Machines {
+			for _, m := range list.ServiceAccounts {
 				plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 					m.Name, states.Shown(w, stateOf(m)), plaintext.Roles(m.Roles), kindOf(m),
 					m.Expires, lastUseOf(m), creatorOf(w, m), m.ID)
@@ -195,10 +196,10 @@ func machineList() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
-	return command.Needs(c, rbac.ReadMachines)
+	return command.Needs(c, rbac.ReadServiceAccounts)
 }
 
-func machineShow() *cobra.Command {
+func serviceAccountShow() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "show NAME|ID", Short: "Show a service account", Example: "  chancery service-account show shop"}
 	c.RunE = command.WithName(func(c *cobra.Command, word string) error {
@@ -211,10 +212,10 @@ func machineShow() *cobra.Command {
 
 	v.Flags(c)
 	command.CompleteArg(c, accountNames)
-	return command.Needs(c, rbac.ReadMachines)
+	return command.Needs(c, rbac.ReadServiceAccounts)
 }
 
-func printAccount(w io.Writer, m adminapi.Machine) {
+func printAccount(w io.Writer, m adminapi.ServiceAccount) {
 	client.Row(w, "name", m.Name)
 	client.Row(w, "ID", accountID(m))
 	client.Row(w, "state", states.Shown(w, stateOf(m)))
@@ -232,7 +233,7 @@ func printAccount(w io.Writer, m adminapi.Machine) {
 
 var states = cmdline.States{"active": "valid"}
 
-func stateOf(m adminapi.Machine) string {
+func stateOf(m adminapi.ServiceAccount) string {
 	switch {
 	case m.Revoked != nil:
 		return "revoked"
@@ -246,7 +247,7 @@ func stateOf(m adminapi.Machine) string {
 	return "active"
 }
 
-func kindOf(m adminapi.Machine) string {
+func kindOf(m adminapi.ServiceAccount) string {
 	kind := plaintext.Visible(string(m.Kind))
 	if m.TokenLifetime > 0 && m.Replaced == nil {
 		kind += ", renews until " + m.AccountEnds.UTC().Format(time.DateOnly)
@@ -254,14 +255,14 @@ func kindOf(m adminapi.Machine) string {
 	return kind
 }
 
-func lastUseOf(m adminapi.Machine) string {
+func lastUseOf(m adminapi.ServiceAccount) string {
 	if m.LastUsed == nil {
 		return "never"
 	}
 	return m.LastUsed.UTC().Format(time.RFC3339)
 }
 
-func creatorOf(w io.Writer, m adminapi.Machine) string {
+func creatorOf(w io.Writer, m adminapi.ServiceAccount) string {
 	creator := cmdline.Requester(w, m.Owner)
 	if m.Organisation {
 		creator += " (now the organisation's)"
@@ -269,7 +270,7 @@ func creatorOf(w io.Writer, m adminapi.Machine) string {
 	return creator
 }
 
-func machineCfsslKey() *cobra.Command {
+func serviceAccountCfsslKey() *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use: "cfssl-key --token-file FILE", Short: "Print the cfssl auth key for an API token", Args: command.NoArgs,
@@ -294,9 +295,9 @@ func machineCfsslKey() *cobra.Command {
 	return command.NeedsNone(c, "derives a key from a token")
 }
 
-func machineRevoke() *cobra.Command {
+func serviceAccountRevoke() *cobra.Command {
 	var r client.Remote
-	var body adminapi.MachineRevocation
+	var body adminapi.ServiceAccountRevocation
 	c := &cobra.Command{
 		Use: "revoke NAME|ID --reason TEXT", Short: "Revoke a service account's access immediately",
 		Example: "  chancery service-account revoke shop --reason leaked",
@@ -327,7 +328,7 @@ func machineRevoke() *cobra.Command {
 	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; "+
 		"otherwise all credentials are revoked")
 	command.CompleteArg(c, accountNames)
-	return command.Needs(c, rbac.ManageMachines, rbac.ReadMachines)
+	return command.Needs(c, rbac.ManageServiceAccounts, rbac.ReadServiceAccounts)
 }
 
 var idPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
@@ -342,22 +343,24 @@ func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, err
 }
 
 // findAccount finds a service account by its name or an ID. Of the accounts with that name it takes the active one, or else the newest.
-func findAccount(ctx context.Context, r *client.Remote, word string) (adminapi.Machine, error) {
+func findAccount(ctx context.Context, r *client.Remote, word string) (adminapi.ServiceAccount, error) {
 	list, err := r.Get(ctx, adminapi.ListServiceAccounts)
 	if err != nil {
-		return adminapi.Machine{}, err
+		return adminapi.ServiceAccount{}, err
 	}
 
-	named := slices.DeleteFunc(list.Machines, func(m adminapi.Machine) bool { return m.Name != word && m.ID != word && m.Account != word })
-	active := slices.DeleteFunc(slices.Clone(named), func(m adminapi.Machine) bool {
+	named := slices.DeleteFunc(list.ServiceAccounts, func(m adminapi.ServiceAccount) bool {
+		return m.Name != word && m.ID != word && m.Account != word
+	})
+	active := slices.DeleteFunc(slices.Clone(named), func(m adminapi.ServiceAccount) bool {
 		return m.Revoked != nil || !m.Expires.After(time.Now())
 	})
-	active = slices.CompactFunc(active, func(a, b adminapi.Machine) bool { return accountID(a) == accountID(b) })
+	active = slices.CompactFunc(active, func(a, b adminapi.ServiceAccount) bool { return accountID(a) == accountID(b) })
 	switch {
 	case len(named) == 0:
-		return adminapi.Machine{}, noAccount(word)
+		return adminapi.ServiceAccount{}, noAccount(word)
 	case len(active) > 1:
-		return adminapi.Machine{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list",
+		return adminapi.ServiceAccount{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list",
 			len(active))
 	case len(active) == 1:
 		return active[0], nil
@@ -371,22 +374,22 @@ func noAccount(name string) error {
 		fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(name)))
 }
 
-var accountNames = client.NamesIn(adminapi.ListServiceAccounts, func(list adminapi.MachineList) (names []string) {
-	for _, m := range list.Machines {
+var accountNames = client.NamesIn(adminapi.ListServiceAccounts, func(list adminapi.ServiceAccountList) (names []string) {
+	for _, m := range list.ServiceAccounts {
 		names = append(names, m.Name)
 	}
 	return names
 })
 
 // accountID also suits a server of an earlier release, which names no account.
-func accountID(m adminapi.Machine) string { return cmp.Or(m.Account, m.ID) }
+func accountID(m adminapi.ServiceAccount) string { return cmp.Or(m.Account, m.ID) }
 
 // described returns an account as a request to the officers names it.
-func described(m adminapi.Machine) admin.RenewedMachine {
-	return admin.RenewedMachine{ID: accountID(m), Name: m.Name, Owner: m.Owner, Roles: m.Roles}
+func described(m adminapi.ServiceAccount) admin.RenewedServiceAccount {
+	return admin.RenewedServiceAccount{ID: accountID(m), Name: m.Name, Owner: m.Owner, Roles: m.Roles}
 }
 
-func machineAWSKey() *cobra.Command {
+func serviceAccountAWSKey() *cobra.Command {
 	var r client.Remote
 	var store string
 	c := &cobra.Command{

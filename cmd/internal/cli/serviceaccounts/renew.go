@@ -15,9 +15,9 @@ import (
 	"chancery/internal/exit"
 )
 
-func machineRenew() *cobra.Command {
+func serviceAccountRenew() *cobra.Command {
 	var g approve.Request
-	var life time.Duration
+	var lifetime time.Duration
 	c := &cobra.Command{
 		Use: "renew NAME|ID...", Short: "Ask the officers to extend the access of service accounts",
 		Example: "  chancery service-account renew ci shop --valid-for 8760h",
@@ -33,27 +33,28 @@ func machineRenew() *cobra.Command {
 				return err
 			}
 
-			p := admin.RenewMachinesParameters{Until: time.Now().UTC().Add(life).Truncate(time.Second)}
+			p := admin.RenewServiceAccountsParameters{Until: time.Now().UTC().Add(lifetime).Truncate(time.Second)}
 			for _, word := range args {
-				at := slices.IndexFunc(list.Machines, func(m adminapi.Machine) bool { return m.ID == word || m.Name == word }) // the newest
+				// the newest
+				at := slices.IndexFunc(list.ServiceAccounts, func(m adminapi.ServiceAccount) bool { return m.ID == word || m.Name == word })
 				if at < 0 {
 					return noAccount(word)
 				}
-				p.Machines = append(p.Machines, described(list.Machines[at]))
+				p.ServiceAccounts = append(p.ServiceAccounts, described(list.ServiceAccounts[at]))
 			}
 
-			return g.Run(c, admin.RenewMachines, p)
+			return g.Run(c, admin.RenewServiceAccounts, p)
 		},
 	}
 
 	g.Flags(c)
 	command.CompleteArg(c, accountNames)
-	cmdline.Duration(c.Flags(), &life, "valid-for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
+	cmdline.Duration(c.Flags(), &lifetime, "valid-for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
 	cmdline.Alias(c.Flags(), "for", "valid-for")
-	return command.Needs(c, rbac.ReadMachines, rbac.Propose, rbac.ReadApprovals)
+	return command.Needs(c, rbac.ReadServiceAccounts, rbac.Propose, rbac.ReadApprovals)
 }
 
-func machineAdopt() *cobra.Command {
+func serviceAccountAdopt() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
 		Use: "adopt NAME|ID", Short: "Ask the officers to transfer a service account to the organisation",
@@ -69,11 +70,11 @@ func machineAdopt() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return g.Run(c, admin.AdoptAccount, admin.AdoptMachineParameters{RenewedMachine: described(one)})
+			return g.Run(c, admin.AdoptAccount, admin.AdoptServiceAccountParameters{RenewedServiceAccount: described(one)})
 		},
 	}
 
 	g.Flags(c)
 	command.CompleteArg(c, accountNames)
-	return command.Needs(c, rbac.ReadMachines, rbac.Propose, rbac.ReadApprovals)
+	return command.Needs(c, rbac.ReadServiceAccounts, rbac.Propose, rbac.ReadApprovals)
 }

@@ -23,8 +23,8 @@ import (
 	"chancery/internal/textfile"
 )
 
-func tokenLifeFlag(c *cobra.Command, life *time.Duration) {
-	cmdline.Duration(c.Flags(), life, "token-lifetime", 0, "let the account renew its own tokens, each of which lasts this long")
+func tokenLifetimeFlag(c *cobra.Command, lifetime *time.Duration) {
+	cmdline.Duration(c.Flags(), lifetime, "token-lifetime", 0, "let the account renew its own tokens, each of which lasts this long")
 }
 
 func overlapFlag(c *cobra.Command, overlap *time.Duration) {
@@ -41,12 +41,12 @@ func wholeSeconds(d time.Duration) int32 {
 
 // rotation is chancery service-account rotate.
 type rotation struct {
-	g                  approve.Request
-	overlap, tokenLife time.Duration
-	out, cert          string
+	g                      approve.Request
+	overlap, tokenLifetime time.Duration
+	out, cert              string
 }
 
-func machineRotate() *cobra.Command {
+func serviceAccountRotate() *cobra.Command {
 	var r rotation
 	c := &cobra.Command{
 		Use: "rotate NAME|ID", Short: "Give a service account a new credential, while the old one keeps working",
@@ -75,15 +75,15 @@ func machineRotate() *cobra.Command {
 
 	r.g.Flags(c)
 	overlapFlag(c, &r.overlap)
-	tokenLifeFlag(c, &r.tokenLife)
+	tokenLifetimeFlag(c, &r.tokenLifetime)
 	command.OutOrStdoutFlag(c, &r.out, "new file for the token; default standard output")
 	c.Flags().StringVar(&r.cert, "cert", "", "a client certificate, PEM, as the new credential in place of a token")
 	command.CompleteArg(c, accountNames)
-	return command.Needs(c, rbac.ManageMachines, rbac.ReadMachines)
+	return command.Needs(c, rbac.ManageServiceAccounts, rbac.ReadServiceAccounts)
 }
 
-func (r *rotation) asOwner(c *cobra.Command, account adminapi.Machine) error {
-	body := adminapi.RotationRequest{TokenLifetime: int64(wholeSeconds(r.tokenLife))}
+func (r *rotation) asOwner(c *cobra.Command, account adminapi.ServiceAccount) error {
+	body := adminapi.RotationRequest{TokenLifetime: int64(wholeSeconds(r.tokenLifetime))}
 	body.Overlap = new(int64(wholeSeconds(r.overlap)))
 
 	post := func() (accountReply, error) {
@@ -109,7 +109,7 @@ func (r *rotation) asOwner(c *cobra.Command, account adminapi.Machine) error {
 	return reportCertificate(c, reply, r.g.JSON)
 }
 
-func (r *rotation) askOfficers(c *cobra.Command, account adminapi.Machine) error {
+func (r *rotation) askOfficers(c *cobra.Command, account adminapi.ServiceAccount) error {
 	if r.out == "" {
 		return exit.Errorf(exit.Usage,
 			"%s belongs to the organisation, so the officers decide, and only on a token; give --out FILE for it",
@@ -121,9 +121,9 @@ func (r *rotation) askOfficers(c *cobra.Command, account adminapi.Machine) error
 		return fmt.Errorf("--out: %w", err)
 	}
 
-	err := r.g.Run(c, admin.RotateAccount, admin.RotateMachineParameters{
-		RenewedMachine: described(account), TokenDigest: admin.TokenDigest(token),
-		Overlap: wholeSeconds(r.overlap), TokenLife: wholeSeconds(r.tokenLife),
+	err := r.g.Run(c, admin.RotateAccount, admin.RotateServiceAccountParameters{
+		RenewedServiceAccount: described(account), TokenDigest: admin.TokenDigest(token),
+		Overlap: wholeSeconds(r.overlap), TokenLifetime: wholeSeconds(r.tokenLifetime),
 	})
 	if r.g.ID == "" { // no request was made
 		os.Remove(r.out)
@@ -132,7 +132,7 @@ func (r *rotation) askOfficers(c *cobra.Command, account adminapi.Machine) error
 	return err
 }
 
-func machineRenewOwn() *cobra.Command {
+func serviceAccountRenewOwn() *cobra.Command {
 	var r client.Remote
 	var overlap time.Duration
 	c := &cobra.Command{

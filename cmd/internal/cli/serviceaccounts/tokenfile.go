@@ -57,7 +57,7 @@ func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (acco
 	return plaintext.Printf(c.ErrOrStderr(), "%s: token of %s, shown only now, until %s\n", one.ID, one.Name, one.Expires)
 }
 
-func reportToken(c *cobra.Command, one adminapi.Machine, file string) error {
+func reportToken(c *cobra.Command, one adminapi.ServiceAccount, file string) error {
 	return plaintext.Printf(c.OutOrStdout(), "%s: token of %s in %s, until %s\n", one.ID, one.Name, file, one.Expires)
 }
 

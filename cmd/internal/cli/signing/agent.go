@@ -80,7 +80,7 @@ func AgentCommand() *cobra.Command {
 	c.Flags().StringVar(&f.level, "log", "info", "log level: debug, info, warn or error")
 	c.Flags().BoolVar(&f.dry, "dry-run", false, "show the keys that would be served, and exit")
 	command.CompleteFlag(c, "log", command.LogLevels)
-	return command.Needs(c, rbac.SignDocuments, rbac.OpenData)
+	return command.Needs(c, rbac.SignDocuments, rbac.DecryptData)
 }
 
 func (f *agentFlags) run(ctx context.Context, out io.Writer, r *client.Remote, logger *slog.Logger) error {

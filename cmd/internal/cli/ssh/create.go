@@ -20,7 +20,7 @@ import (
 
 type creation struct {
 	approve.Request
-	wish            sshca.Outline
+	options         sshca.Outline
 	file, algorithm string
 }
 
@@ -38,10 +38,10 @@ func createCommand() *cobra.Command {
 
 	o.CallerFlags(c)
 	f := c.Flags()
-	f.StringArrayVar(&o.wish.Users, "users", nil, "`REQUESTERS` with commas, like officer:* or group:staff")
-	f.StringVar(&o.wish.Domain, "domain", "", "the `DOMAIN` of users whose single sign-on name is an email address; "+
+	f.StringArrayVar(&o.options.Users, "users", nil, "`REQUESTERS` with commas, like officer:* or group:staff")
+	f.StringVar(&o.options.Domain, "domain", "", "the `DOMAIN` of users whose single sign-on name is an email address; "+
 		"their login name is the part before the @")
-	f.StringArrayVar(&o.wish.Hosts, "hosts", nil, "`RULES` for the hosts' names, with commas: a domain, a network or a pattern")
+	f.StringArrayVar(&o.options.Hosts, "hosts", nil, "`RULES` for the hosts' names, with commas: a domain, a network or a pattern")
 	f.StringVar(&o.algorithm, "algorithm", "", "algorithm of new keys: P-256 (default), P-384, P-521, RSA-3072 or RSA-4096")
 	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole CA, in JSON or YAML")
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
@@ -57,8 +57,8 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 		return exit.Errorf(exit.Usage, "SSH CA %s: %w", name, err)
 	}
 
-	wish := connect.Wish{Name: name, Use: sshca.Use, Provisioner: document, Algorithm: o.algorithm}
-	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, wish)
+	options := connect.Options{Name: name, Use: sshca.Use, Provisioner: document, Algorithm: o.algorithm}
+	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, options)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (o *creation) document(c *cobra.Command) ([]byte, error) {
 			"give --users, --hosts or both, like --users 'officer:*' --hosts example.internal; or only --file")
 	}
 	if byFlags {
-		return o.wish.Document()
+		return o.options.Document()
 	}
 	return command.ReadDocument(o.file)
 }

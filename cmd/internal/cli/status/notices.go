@@ -13,14 +13,14 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// NoticesCommand returns chancery notices.
-func NoticesCommand() *cobra.Command {
+// NotificationsCommand returns chancery notices.
+func NotificationsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "notices", Short: "Test webhook and email notifications about problems and certificates"}
-	c.AddCommand(noticesTest())
+	c.AddCommand(notificationsTest())
 	return c
 }
 
-func noticesTest() *cobra.Command {
+func notificationsTest() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
 		Use: "test TARGET", Short: "Send a test notification from the server",
@@ -45,5 +45,5 @@ func noticesTest() *cobra.Command {
 	}
 
 	r.Flags(c)
-	return command.Needs(c, rbac.TestNotices)
+	return command.Needs(c, rbac.TestNotifications)
 }

@@ -69,7 +69,7 @@ func fetch(ctx context.Context, r *client.Remote) (client.Reply[api.Status], err
 
 	first := api.Finding{
 		Job: "server", Check: notReady, Severity: broken, Text: unready.Error(),
-		Cure: "Check the database and the disks, then run on the server: chancery doctor",
+		Remedy: "Check the database and the disks, then run on the server: chancery doctor",
 	}
 	reply.Value = api.Status{
 		State: broken, At: time.Now().UTC().Truncate(time.Second), Ends: []api.End{},
@@ -98,8 +98,8 @@ func show(w io.Writer, s api.Status) {
 		if len(f.Affects) > 0 {
 			line("  affects: %s", strings.Join(f.Affects, ", "))
 		}
-		if f.Cure != "" {
-			line("  %s: %s", remedyLabel, doclink.AsCommands(f.Cure))
+		if f.Remedy != "" {
+			line("  %s: %s", remedyLabel, doclink.AsCommands(f.Remedy))
 		}
 		if cmdline.IsTerminal(w) {
 			line("  help: %s", helpCommand(f.Check))
@@ -108,7 +108,7 @@ func show(w io.Writer, s api.Status) {
 
 	for _, n := range s.Notes {
 		line("\nNOTE: %s", n.Text)
-		line("  %s", doclink.AsCommands(n.Cure))
+		line("  %s", doclink.AsCommands(n.Remedy))
 	}
 
 	if len(s.Ends) > 0 {

@@ -13,7 +13,7 @@ type terminal struct{ strings.Builder }
 func (*terminal) TerminalWidth() int { return 120 }
 
 func TestOnlyATerminalGetsTheHelpLine(t *testing.T) {
-	status := api.Status{Findings: []api.Finding{{Check: "no-backup", Cure: "see docs/operating/backup.md"}}}
+	status := api.Status{Findings: []api.Finding{{Check: "no-backup", Remedy: "see docs/operating/backup.md"}}}
 
 	var screen terminal
 	show(&screen, status)

@@ -158,7 +158,7 @@ func (r *revocation) count(what string, refused error) {
 func (r *revocation) revokeOne(ctx context.Context, d lineage.Descendant) error {
 	switch d.Kind {
 	case lineage.ServiceAccountKind:
-		_, err := r.api.Post(ctx, adminapi.RevokeServiceAccount.For(d.ID), adminapi.MachineRevocation{Reason: r.reason})
+		_, err := r.api.Post(ctx, adminapi.RevokeServiceAccount.For(d.ID), adminapi.ServiceAccountRevocation{Reason: r.reason})
 		return err
 	case lineage.RequestKind:
 		return r.cancel(ctx, d.ID)

@@ -148,5 +148,5 @@ func revokeCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason; it is recorded in the audit log")
-	return command.Needs(c, rbac.ManageMachines)
+	return command.Needs(c, rbac.ManageServiceAccounts)
 }

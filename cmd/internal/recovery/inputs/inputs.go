@@ -84,13 +84,13 @@ func Gather(ctx context.Context, s Search) (*Set, error) {
 	}
 
 	r := &Set{Dir: dir, search: s}
-	if err := r.gather(ctx, s); err != nil {
+	if err := r.collect(ctx, s); err != nil {
 		return nil, errors.Join(err, r.Remove())
 	}
 	return r, nil
 }
 
-func (r *Set) gather(ctx context.Context, s Search) error {
+func (r *Set) collect(ctx context.Context, s Search) error {
 	var named []candidate
 	for _, path := range s.Paths {
 		found, err := r.recognize(ctx, path)

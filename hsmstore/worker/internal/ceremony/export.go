@@ -67,10 +67,10 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 
 // checkNoWitnesses keeps a key that has witnesses from leaving, since its copy would sign unseen.
 func (c *ceremony) checkNoWitnesses(key string) error {
-	ceilings := statelog.CeilingsOf(c.setup.Folder)
-	defer ceilings.Close()
+	signingLimits := statelog.SigningLimitsOf(c.setup.Folder)
+	defer signingLimits.Close()
 
-	set, _, err := ceilings.Current()
+	set, _, err := signingLimits.Current()
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ import (
 // The commands that the server may give. Any other command is for operators only, and so is a new command until it is listed here.
 var (
 	// These commands try a PIN, prepare an import, prove a backup, or activate an offline HSM by the officers' shares.
-	withoutWarrant = []byte{
+	withoutSignedApproval = []byte{
 		protocol.CmdPINCount, protocol.CmdLogin,
 		protocol.CmdImportPair, protocol.CmdImportTrial, protocol.CmdImport,
 		protocol.CmdBackupFind, protocol.CmdProve,
@@ -34,7 +34,7 @@ var (
 	}
 
 	// Commands in this list that change a key of the cluster also need their own act.
-	withWarrant = []byte{
+	withSignedApproval = []byte{
 		protocol.CmdGenerate, protocol.CmdGenerateUndo, protocol.CmdImportUndo,
 		protocol.CmdTransport, protocol.CmdNewKEKs, protocol.CmdImportKEKs, protocol.CmdHopPair, protocol.CmdHopImport,
 		protocol.CmdWrapTest, protocol.CmdUnwrapTest, protocol.CmdWrap, protocol.CmdUnwrap,
@@ -55,24 +55,24 @@ func (d dispatcher) checkOffered(command byte) error {
 		return fmt.Errorf("%w: ceremony command %d came before the PIN from the shares was replaced", quorum.ErrNotGranted, command)
 	}
 
-	if err := d.ceremony.checkRoster(); err != nil {
+	if err := d.ceremony.checkUserList(); err != nil {
 		return err
 	}
 
 	switch {
-	case slices.Contains(withoutWarrant, command):
+	case slices.Contains(withoutSignedApproval, command):
 		return nil
-	case !slices.Contains(withWarrant, command):
+	case !slices.Contains(withSignedApproval, command):
 		return fmt.Errorf("%w: ceremony command %d is for an operator's command on the signer's machine", quorum.ErrNotGranted, command)
-	case d.ceremony.open.Warrant == nil:
+	case d.ceremony.open.SignedApproval == nil:
 		return fmt.Errorf("%w: ceremony command %d needs the officers' signed approval", quorum.ErrNotGranted, command)
 	}
 	return nil
 }
 
-// checkRoster makes a signed approval expire when the officers who gave it are replaced, even in a process that has already accepted it.
-func (c *ceremony) checkRoster() error {
-	if c.open.Warrant == nil {
+// checkUserList makes a signed approval expire when the officers who gave it are replaced, even in a process that has already accepted it.
+func (c *ceremony) checkUserList() error {
+	if c.open.SignedApproval == nil {
 		return nil
 	}
 
@@ -80,7 +80,7 @@ func (c *ceremony) checkRoster() error {
 	if err != nil {
 		return err
 	}
-	if !a.Tenure.Includes(c.open.Warrant.Roster.Digest()) {
+	if !a.Tenure.Includes(c.open.SignedApproval.UserList.Digest()) {
 		return fmt.Errorf("%w: the officers have changed since this ceremony began", quorum.ErrNotGranted)
 	}
 	return nil
@@ -110,12 +110,12 @@ func (c *ceremony) checkNewKey(o protocol.KeyObject) error {
 		return nil
 	}
 
-	if _, on, named := strings.Cut(o.Act, " on "); named && !slices.Contains(strings.Split(on, ","), c.setup.Member) {
-		return fmt.Errorf("%w: the key belongs on %s, not on %s", quorum.ErrNotGranted, on, c.setup.Member)
+	if _, on, named := strings.Cut(o.Act, " on "); named && !slices.Contains(strings.Split(on, ","), c.setup.HSM) {
+		return fmt.Errorf("%w: the key belongs on %s, not on %s", quorum.ErrNotGranted, on, c.setup.HSM)
 	}
 
-	membersOwn := o.Purpose == base.PurposeCheckpoint || o.Purpose == base.PurposeProbe
-	if staysHere := membersOwn || c.setup.Role == protocol.RoleOffline; staysHere && o.Replicable {
+	hsmsOwn := o.Purpose == base.PurposeCheckpoint || o.Purpose == base.PurposeProbe
+	if staysHere := hsmsOwn || c.setup.Role == protocol.RoleOffline; staysHere && o.Replicable {
 		return errMustStay
 	}
 	return c.checkNewObject(o)
@@ -140,9 +140,9 @@ func (c *ceremony) checkNewObject(o protocol.KeyObject) error {
 }
 
 // checkOwnName refuses an act about any HSM except the HSM that the signer has started this process for.
-func (c *ceremony) checkOwnName(member string) error {
-	if c.setup.Guarded() && member != c.setup.Member {
-		return fmt.Errorf("%w: this is HSM %s, and not %.64q", quorum.ErrNotGranted, c.setup.Member, member)
+func (c *ceremony) checkOwnName(hsm string) error {
+	if c.setup.Guarded() && hsm != c.setup.HSM {
+		return fmt.Errorf("%w: this is HSM %s, and not %.64q", quorum.ErrNotGranted, c.setup.HSM, hsm)
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (c *ceremony) useOnce(act string) error {
 	if err != nil {
 		return err
 	}
-	return a.UseOnce(c.open.Warrant, act)
+	return a.UseOnce(c.open.SignedApproval, act)
 }
 
 // recordedLogin makes a login under the protection of package pintries, as a worker does. So however often the server asks, a wrong PIN in
@@ -198,7 +198,7 @@ func (c *ceremony) recordedLogin(user uint, info pkcs11.TokenInfo, login func() 
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
-	if err := record.Withheld(c.setup.Member, source, token.CountWrongPINs(info, user)); err != nil {
+	if err := record.Withheld(c.setup.HSM, source, token.CountWrongPINs(info, user)); err != nil {
 		return err
 	}
 	return record.Try(journal, source, login)
@@ -210,7 +210,7 @@ func (c *ceremony) vouch(kind string, parts ...any) (*protocol.Voucher, error) {
 		return nil, nil
 	}
 
-	v := &protocol.Voucher{Member: c.setup.Member, Serial: c.serial}
+	v := &protocol.Voucher{HSM: c.setup.HSM, Serial: c.serial}
 	mac, err := c.macOf(v, kind, parts)
 	if err != nil {
 		return nil, err
@@ -242,7 +242,7 @@ func (c *ceremony) checkVoucher(v *protocol.Voucher, kind string, parts ...any) 
 // macOf returns the HMAC-SHA256 of a message and its sender, as a JSON array.
 func (c *ceremony) macOf(sender *protocol.Voucher, kind string, parts []any) ([]byte, error) {
 	mac := hmac.New(sha256.New, c.setup.Guard.Secret)
-	if err := json.NewEncoder(mac).Encode([]any{kind, sender.Member, sender.Serial, parts}); err != nil {
+	if err := json.NewEncoder(mac).Encode([]any{kind, sender.HSM, sender.Serial, parts}); err != nil {
 		return nil, fmt.Errorf("encoding the %s: %w", kind, err)
 	}
 	return mac.Sum(nil), nil

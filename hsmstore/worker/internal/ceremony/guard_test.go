@@ -39,15 +39,17 @@ type guarded struct {
 func newGuarded(t *testing.T, acts ...string) *guarded {
 	officers := officertest.New(t)
 	officers.Now = time.Now().Truncate(time.Second)
-	chain := protocol.NewRosterChain(officers.Ledger, officers.Roster.Digest(), nil)
+	chain := protocol.NewUserListChain(officers.Ledger, officers.UserList.Digest(), nil)
 
 	folder := protocol.SignerFolder(t.TempDir())
 	check(t, folder.Create())
-	check(t, os.WriteFile(folder.Authority(), fmt.Appendf(nil, "ledger %s\nroster %s\n", chain.Ledger, chain.Roster), 0o600))
+	check(t, os.WriteFile(folder.Authority(), fmt.Appendf(nil, "ledger %s\nroster %s\n", chain.Ledger, chain.UserList), 0o600))
 
 	c := &ceremony{opened: true, serial: "1", tok: &keyops.Token{}, refusesCrypto11: true}
-	c.setup = protocol.Setup{Member: "m1", Journal: filepath.Join(folder.Journals(), "m1"), Folder: folder, Guard: &protocol.Guard{}}
-	c.open.Mandate = protocol.Mandate{Acts: acts, Warrant: officers.Warrant(t, 1, acts...), Session: "one", RosterChain: chain}
+	c.setup = protocol.Setup{HSM: "m1", Journal: filepath.Join(folder.Journals(), "m1"), Folder: folder, Guard: &protocol.Guard{}}
+	c.open.Approval = protocol.Approval{
+		Acts: acts, SignedApproval: officers.SignedApproval(t, 1, acts...), Session: "one", UserListChain: chain,
+	}
 	return &guarded{c, t, officers}
 }
 
@@ -68,16 +70,16 @@ type variant struct {
 
 func unchanged(*guarded)         {}
 func noActs(g *guarded)          { g.open.Acts = nil }
-func noApproval(g *guarded)      { g.open.Warrant = nil }
-func onOtherHSM(g *guarded)      { g.setup.Member = "m2" }
+func noApproval(g *guarded)      { g.open.SignedApproval = nil }
+func onOtherHSM(g *guarded)      { g.setup.HSM = "m2" }
 func onNativeHSM(g *guarded)     { g.setup.Native = true }
 func onOfflineHSM(g *guarded)    { g.setup.Role = protocol.RoleOffline }
 func onCheckpointHSM(g *guarded) { g.setup.Role = protocol.RoleCheckpoint }
 
-func afterRosterChange(g *guarded) {
+func afterUserListChange(g *guarded) {
 	a, err := statelog.Read(g.setup.Authority())
 	check(g.t, err)
-	check(g.t, a.RecordRosters([]quorum.Tenure{quorum.TenureOf([32]byte{9})}))
+	check(g.t, a.RecordUserLists([]quorum.Tenure{quorum.TenureOf([32]byte{9})}))
 }
 
 // checkVariants runs a command in a new ceremony for each variant.
@@ -139,7 +141,7 @@ func TestKeyIsGeneratedOnceAndWhereApproved(t *testing.T) {
 		"approved":        {unchanged, reachesLogin},
 		"no act":          {noActs, notInGrant},
 		"no approval":     {noApproval, "needs the officers' signed approval"},
-		"former officers": {afterRosterChange, "the officers have changed"},
+		"former officers": {afterUserListChange, "the officers have changed"},
 		"other HSM":       {onOtherHSM, "belongs on m1,m3, not on m2"},
 		"checkpoint HSM":  {onCheckpointHSM, "accepts no keys for issuer"},
 		"offline HSM":     {onOfflineHSM, "must not be able to leave"},
@@ -176,7 +178,7 @@ func TestKeyIsDestroyedOnlyAsApproved(t *testing.T) {
 }
 
 func TestCopyIsClearedOnlyAsApproved(t *testing.T) {
-	repair := sending(protocol.CmdClear, protocol.ClearKey{Name: "k", Member: "m1"})
+	repair := sending(protocol.CmdClear, protocol.ClearKey{Name: "k", HSM: "m1"})
 	checkVariants(t, quorum.RepairKeyAct("k", "m1"), repair, map[string]variant{
 		"approved":    {unchanged, reachesLogin},
 		"no act":      {noActs, notInGrant},
@@ -188,7 +190,7 @@ func TestCopyIsClearedOnlyAsApproved(t *testing.T) {
 func TestKeyIsImportedOnlyAsApproved(t *testing.T) {
 	act := quorum.ImportKeyAct("k", "code", "P-256", nil, sha256.Sum256(nil))
 	importKey := func(g *guarded) error {
-		request := protocol.ImportKey{Mandate: g.open.Mandate, Act: act, Key: newKeyObject(base.PurposeCode)}
+		request := protocol.ImportKey{Approval: g.open.Approval, Act: act, Key: newKeyObject(base.PurposeCode)}
 		g.open = protocol.OpenCeremony{}
 		return g.send(protocol.CmdImport, request)
 	}
@@ -209,10 +211,10 @@ func TestKeyIsExportedOnlyAsApproved(t *testing.T) {
 
 	witnessed := func(g *guarded) {
 		rule := &signlimit.Witnessed{Witnesses: []string{fakewitness.New("one.example").Key()}, Quorum: 1}
-		d := protocol.Delivery{RosterChain: g.open.RosterChain, FirstCeilings: signlimit.Entries{
+		d := protocol.Delivery{UserListChain: g.open.UserListChain, FirstSigningLimits: signlimit.Entries{
 			signlimit.WitnessedEntry("k"): {Version: 1, Allowances: []signlimit.Allowance{{Keys: []string{"k"}, Witnessed: rule}}},
 		}}
-		d.Genesis = []string{quorum.FirstCeilingsAct(d.FirstCeilings.Digest())}
+		d.Genesis = []string{quorum.FirstSigningLimitsAct(d.FirstSigningLimits.Digest())}
 		check(g.t, statelog.Deliver(g.setup.Folder, d, (*statelog.Account).Found))
 	}
 	checkVariants(t, request.Act(), sending(protocol.CmdExport, request), map[string]variant{
@@ -244,7 +246,7 @@ func TestRecoveryIsRecordedOnlyAsApproved(t *testing.T) {
 		"approved":    {unchanged, ""},
 		"no act":      {noActs, refused},
 		"no approval": {noApproval, refused},
-		"malformed":   {func(g *guarded) { g.open.Warrant.Proposal = nil }, "proposal"},
+		"malformed":   {func(g *guarded) { g.open.SignedApproval.Proposal = nil }, "proposal"},
 	})
 }
 

@@ -89,7 +89,7 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 	}
 	out.Mechanisms = append(out.Mechanisms, protocol.ImportRSAOAEP)
 	setup := imp.ceremony.setup
-	offered := protocol.OfferedKey{Use: protocol.UseForImport, Member: setup.Member, SPKI: out.SPKI}
+	offered := protocol.OfferedKey{Use: protocol.UseForImport, HSM: setup.HSM, SPKI: out.SPKI}
 	if out.Endorsement, err = setup.Guard.Endorse(offered); err != nil {
 		return protocol.ImportPair{}, err
 	}
@@ -106,15 +106,15 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "act %q is not about key %s", q.Act, q.Key.Name)
 	}
 	// A process has one signed approval, so that nothing which was begun under one approval is finished under another.
-	if imp.ceremony.open.Warrant != nil {
+	if imp.ceremony.open.SignedApproval != nil {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "an import takes one blob, in a process of its own")
 	}
-	mandate, err := statelog.Accept(imp.ceremony.setup, q.Mandate, time.Now())
+	approval, err := statelog.Accept(imp.ceremony.setup, q.Approval, time.Now())
 	if err != nil {
 		return protocol.Imported{}, err
 	}
 
-	imp.ceremony.open.Mandate = mandate
+	imp.ceremony.open.Approval = approval
 	if err := imp.ceremony.checkGranted(q.Act); err != nil {
 		return protocol.Imported{}, err
 	}

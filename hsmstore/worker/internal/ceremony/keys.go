@@ -224,8 +224,8 @@ func (c *ceremony) destroyObjects(q protocol.DestroyKey) error {
 // foreign object may be what is wrong with the copy.
 func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 	var none struct{}
-	act := quorum.RepairKeyAct(q.Name, q.Member)
-	if err := errors.Join(c.checkGranted(act), c.checkOwnName(q.Member)); err != nil {
+	act := quorum.RepairKeyAct(q.Name, q.HSM)
+	if err := errors.Join(c.checkGranted(act), c.checkOwnName(q.HSM)); err != nil {
 		return none, err
 	}
 	if err := c.useOnce(act); err != nil {

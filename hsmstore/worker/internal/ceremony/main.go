@@ -164,7 +164,7 @@ func (c *ceremony) begin(q protocol.OpenCeremony) (info protocol.TokenInfo, err 
 	if c.address, err = c.process.Address(q.Serial); err != nil {
 		return info, err
 	}
-	if q.Mandate, err = statelog.Accept(c.setup, q.Mandate, time.Now()); err != nil {
+	if q.Approval, err = statelog.Accept(c.setup, q.Approval, time.Now()); err != nil {
 		return info, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
 	}
 

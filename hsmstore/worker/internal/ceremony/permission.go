@@ -50,7 +50,7 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 	// HSM.
 	for _, act := range []string{
 		quorum.ImportKeyAct(w.Key.Name, w.Key.Purpose.String(), w.Key.Algorithm, w.Key.Subject, sha256.Sum256(w.Key.SPKI)),
-		quorum.AddMemberAct(w.Target, w.Serial, ""), quorum.RepairKeyAct(w.Key.Name, w.Target), quorum.BackupAct(w.Target, w.Serial),
+		quorum.AddHSMAct(w.Target, w.Serial, ""), quorum.RepairKeyAct(w.Key.Name, w.Target), quorum.BackupAct(w.Target, w.Serial),
 	} {
 		if slices.Contains(c.open.Acts, act) {
 			return nil

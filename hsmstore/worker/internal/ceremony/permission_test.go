@@ -28,7 +28,7 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 		act := quorum.RecoverAct(size, [32]byte{}, size, size+10)
 		ceremony := &ceremony{
 			setup: protocol.Setup{Journal: journalPath},
-			open:  protocol.OpenCeremony{Mandate: protocol.Mandate{Acts: []string{act}, Warrant: c.Warrant(t, nonce, act)}},
+			open:  protocol.OpenCeremony{Approval: protocol.Approval{Acts: []string{act}, SignedApproval: c.SignedApproval(t, nonce, act)}},
 		}
 		_, err := ceremony.recordRecovery(protocol.Recovery{Act: act, Size: size})
 		check(t, err)
@@ -57,34 +57,34 @@ func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 	act := quorum.RotateSOPINAct("m1", 2)
 	cer := &ceremony{
 		setup:  protocol.Setup{Journal: filepath.Join(t.TempDir(), "m1")},
-		open:   protocol.OpenCeremony{Mandate: protocol.Mandate{Acts: []string{act}, Warrant: c.Warrant(t, 1, act)}},
+		open:   protocol.OpenCeremony{Approval: protocol.Approval{Acts: []string{act}, SignedApproval: c.SignedApproval(t, 1, act)}},
 		serial: "0a1b",
 	}
 
 	shares := &pinShares{ceremony: cer}
-	stranger := officertest.New(t).Roster.Officers
+	stranger := officertest.New(t).UserList.Officers
 	for what, officers := range map[string][]quorum.Officer{
-		"strangers": stranger, "too few": c.Roster.Officers[:2], "one twice": {c.Roster.Officers[0], c.Roster.Officers[0],
-			c.Roster.Officers[1]}, "one stranger": {c.Roster.Officers[0], stranger[1]},
+		"strangers": stranger, "too few": c.UserList.Officers[:2], "one twice": {c.UserList.Officers[0], c.UserList.Officers[0],
+			c.UserList.Officers[1]}, "one stranger": {c.UserList.Officers[0], stranger[1]},
 	} {
-		if _, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: officers, Threshold: 2}); !errors.Is(err,
+		if _, err := shares.newShares(protocol.NewShares{HSM: "m1", Officers: officers, Threshold: 2}); !errors.Is(err,
 			quorum.ErrNotGranted) {
 			t.Errorf("ATTACK WORKED: %s: %v", what, err)
 		}
 	}
 
-	if _, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: 3}); !errors.Is(err,
+	if _, err := shares.newShares(protocol.NewShares{HSM: "m1", Officers: c.UserList.Officers, Threshold: 3}); !errors.Is(err,
 		quorum.ErrNotGranted) {
 		t.Errorf("another threshold than the officers approved: %v", err)
 	}
-	if _, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: 2}); err != nil {
+	if _, err := shares.newShares(protocol.NewShares{HSM: "m1", Officers: c.UserList.Officers, Threshold: 2}); err != nil {
 		t.Fatal(err)
 	}
 
 	// After a ceremony for something else that used the shares.
 	cer.open.Acts, shares = []string{"other"}, &pinShares{ceremony: cer, joined: &protocol.ShareSet{Threshold: 3}}
 	for threshold, want := range map[int]error{2: quorum.ErrNotGranted, 3: nil} {
-		_, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: threshold})
+		_, err := shares.newShares(protocol.NewShares{HSM: "m1", Officers: c.UserList.Officers, Threshold: threshold})
 		expect.ErrorIs(t, fmt.Sprintf("new shares of which %d are enough, where 3 were needed", threshold), err, want)
 	}
 }

@@ -20,7 +20,7 @@ func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 	granted := slices.Contains(c.open.Acts, r.Act)
 	recovery, isRecovery := quorum.ParseRecoverAct(r.Act)
 	forThisSize := isRecovery && recovery.Size == r.Size
-	signedByOfficers := c.open.Warrant != nil
+	signedByOfficers := c.open.SignedApproval != nil
 	if !granted || !forThisSize || !signedByOfficers {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: fmt.Errorf("%w: %q", quorum.ErrNotGranted, r.Act)}
 	}
@@ -30,7 +30,7 @@ func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
-	p, err := quorum.DecodeProposal(c.open.Warrant.Proposal)
+	p, err := quorum.DecodeProposal(c.open.SignedApproval.Proposal)
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
 	}

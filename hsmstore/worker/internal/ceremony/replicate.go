@@ -255,7 +255,7 @@ func (wr *wrapper) checkBeforeVouching(t *keyops.Token, w protocol.WrappedKey, b
 	}
 
 	receiver := wr.receivers[by]
-	if receiver == nil || receiver.Member != w.Target || receiver.Serial != w.Serial {
+	if receiver == nil || receiver.HSM != w.Target || receiver.Serial != w.Serial {
 		return fmt.Errorf("%w: the wrapping key is not that of HSM %.64q", quorum.ErrNotGranted, w.Target)
 	}
 

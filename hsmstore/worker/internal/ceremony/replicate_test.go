@@ -23,7 +23,7 @@ func (s *stage) wrapperOn(t *testing.T, hsm *keyops.Token, name string, acts ...
 	g.tok = hsm
 	g.pin = s.pins[hsm]
 	g.soPIN = s.soPINs[hsm]
-	g.setup.Member = name
+	g.setup.HSM = name
 	g.serial = name
 	return newWrapper(g.ceremony)
 }
@@ -124,7 +124,7 @@ func TestBackupHSMChecksEachStep(t *testing.T) {
 
 	t.Run("it proves only the expected key", func(t *testing.T) {
 		keys := slices.Repeat(wrapped, 2)
-		keys[1].Key.SPKI = officertest.New(t).Roster.Officers[0].SPKI
+		keys[1].Key.SPKI = officertest.New(t).UserList.Officers[0].SPKI
 		nonce := make([]byte, 32)
 		proofs, err := far.proveBackup(protocol.ProveBackup{Ledger: far.ceremony.open.Ledger, Keys: keys, Nonces: [][]byte{nonce, nonce}})
 		check(t, err)

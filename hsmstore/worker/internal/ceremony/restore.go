@@ -51,26 +51,26 @@ func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, e
 	}
 
 	// A restore may run on a new machine, whose state log is empty and cannot detect a replay. So the token itself keeps that record.
-	if err := wr.checkWarrantUnused(t); err != nil {
+	if err := wr.checkSignedApprovalUnused(t); err != nil {
 		return nil, err
 	}
 
 	return wr.storeCopies(t, q.Keys)
 }
 
-// warrantNonce returns the nonce of the ceremony's signed approval, in hex.
-func (wr *wrapper) warrantNonce() (string, error) {
-	if wr.ceremony.open.Warrant == nil {
+// signedApprovalNonce returns the nonce of the ceremony's signed approval, in hex.
+func (wr *wrapper) signedApprovalNonce() (string, error) {
+	if wr.ceremony.open.SignedApproval == nil {
 		return "", protocol.Faultf(protocol.ExitGrant, "%w: a restore needs the officers' signed approval", quorum.ErrNotGranted)
 	}
-	p, err := quorum.DecodeProposal(wr.ceremony.open.Warrant.Proposal)
+	p, err := quorum.DecodeProposal(wr.ceremony.open.SignedApproval.Proposal)
 	return hex.EncodeToString(p.Nonce[:]), err
 }
 
-// checkWarrantUnused refuses a signed approval that has already restored an audit log from this token. An interrupted restore leaves no
-// mark, and so can be repeated.
-func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
-	nonce, err := wr.warrantNonce()
+// checkSignedApprovalUnused refuses a signed approval that has already restored an audit log from this token. An interrupted restore leaves
+// no mark, and so can be repeated.
+func (wr *wrapper) checkSignedApprovalUnused(t *keyops.Token) error {
+	nonce, err := wr.signedApprovalNonce()
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (wr *wrapper) markRestored(q protocol.RestoreMark) (none struct{}, err erro
 		return none, err
 	}
 
-	nonce, err := wr.warrantNonce()
+	nonce, err := wr.signedApprovalNonce()
 	if err != nil {
 		return none, err
 	}

@@ -59,7 +59,7 @@ func verifyShare(s protocol.ShareSet, share secretsharing.Share) error {
 
 // splitNewPIN generates a secret, splits it among officers, and returns the set of encrypted shares and the PIN that is derived
 // from it.
-func splitNewPIN(of protocol.PINOf, member, serial string, officers []quorum.Officer, threshold int) (protocol.ShareSet, string, error) {
+func splitNewPIN(of protocol.PINOf, hsm, serial string, officers []quorum.Officer, threshold int) (protocol.ShareSet, string, error) {
 	validQuorum := threshold >= quorum.MinQuorum && threshold <= quorum.MaxQuorum
 	enoughOfficers := len(officers) >= threshold
 	idsFitInByte := len(officers) <= 255
@@ -70,7 +70,7 @@ func splitNewPIN(of protocol.PINOf, member, serial string, officers []quorum.Off
 
 	secret := group.P256.RandomNonZeroScalar(rand.Reader)
 	sharing := secretsharing.New(rand.Reader, uint(threshold-1), secret)
-	set := protocol.ShareSet{Of: of, ID: rand.Text(), Member: member, Serial: serial, Threshold: threshold, Boxes: map[string][]byte{}}
+	set := protocol.ShareSet{Of: of, ID: rand.Text(), HSM: hsm, Serial: serial, Threshold: threshold, Boxes: map[string][]byte{}}
 	for _, e := range sharing.CommitSecret() {
 		b, err := e.MarshalBinaryCompress()
 		if err != nil {

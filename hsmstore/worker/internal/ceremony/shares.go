@@ -94,7 +94,7 @@ func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForSh
 		return out, fmt.Errorf("encoding the key for shares: %w", err)
 	}
 
-	offered := protocol.OfferedKey{Use: protocol.UseForShares(ours[0].Of), Member: setup.Member, Minutes: q.Minutes, SPKI: out.Key}
+	offered := protocol.OfferedKey{Use: protocol.UseForShares(ours[0].Of), HSM: setup.HSM, Minutes: q.Minutes, SPKI: out.Key}
 	out.Endorsement, err = setup.Guard.Endorse(offered)
 	return out, err
 }
@@ -242,7 +242,7 @@ func (ps *pinShares) newShares(q protocol.NewShares) (set protocol.ShareSet, err
 	if err := ps.maySplit(q); err != nil {
 		return set, err
 	}
-	if set, ps.nextPIN, err = splitNewPIN(q.Of, q.Member, ps.ceremony.serial, q.Officers, q.Threshold); err != nil {
+	if set, ps.nextPIN, err = splitNewPIN(q.Of, q.HSM, ps.ceremony.serial, q.Officers, q.Threshold); err != nil {
 		return set, err
 	}
 
@@ -271,21 +271,21 @@ func (ps *pinShares) recordSet(what string, set protocol.ShareSet) error {
 // maySplit checks that this ceremony may replace the PIN, and that the new shares go to exactly the current officers. Otherwise
 // anyone who can write to the database could have a PIN split among keys of their own.
 func (ps *pinShares) maySplit(q protocol.NewShares) error {
-	if err := ps.ceremony.checkOwnName(q.Member); err != nil {
+	if err := ps.ceremony.checkOwnName(q.HSM); err != nil {
 		return err
 	}
 
 	setup := ps.ceremony.setup
-	act := quorum.RotateSOPINAct(q.Member, q.Threshold)
+	act := quorum.RotateSOPINAct(q.HSM, q.Threshold)
 	switch {
 	case q.Of != protocol.PINOfUser && q.Of != protocol.PINOfSO:
 		return protocol.Faultf(protocol.ExitProtocol, "a token has no PIN %.20q", q.Of)
 	case q.Of == protocol.PINOfUser && setup.Guarded() && setup.Role != protocol.RoleOffline:
 		return fmt.Errorf("%w: only the user PIN of an offline HSM is split", quorum.ErrNotGranted)
 	case q.Of == protocol.PINOfUser:
-		act = quorum.AddMemberAct(q.Member, ps.ceremony.serial, string(protocol.RoleOffline))
+		act = quorum.AddHSMAct(q.HSM, ps.ceremony.serial, string(protocol.RoleOffline))
 	case setup.DeviceSO:
-		return protocol.DeviceSOError(q.Member)
+		return protocol.DeviceSOError(q.HSM)
 	}
 
 	// The first user PIN of an offline HSM opens it without any shares, so its act is valid only once.
@@ -309,14 +309,14 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	}
 
 	// The shares go to the officers in force. Without a signed approval they are the server's claim, which must match the state log.
-	roster := q.Roster
-	if w := ps.ceremony.open.Warrant; w != nil {
+	userList := q.UserList
+	if w := ps.ceremony.open.SignedApproval; w != nil {
 		var err error
-		if roster, err = ps.rosterInForce(w.Roster, q.Roster); err != nil {
+		if userList, err = ps.userListInForce(w.UserList, q.UserList); err != nil {
 			return err
 		}
 	} else {
-		sealed, err := ps.checkRosterInForce(q)
+		sealed, err := ps.checkUserListInForce(q)
 		if err != nil {
 			return err
 		}
@@ -326,17 +326,17 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	}
 
 	// The shares of a user PIN activate an offline HSM without a vote, so it must take as many officers as a vote does.
-	if least := protocol.MinShares(roster); q.Of == protocol.PINOfUser && q.Threshold < least {
+	if least := protocol.MinShares(userList); q.Of == protocol.PINOfUser && q.Threshold < least {
 		return protocol.Faultf(protocol.ExitGrant, "%w: %d shares would be enough for the new %s, the officers' quorum is %d",
 			quorum.ErrNotGranted, q.Threshold, q.Of, least)
 	}
 
-	holders := roster.ShareHolders()
+	holders := userList.ShareHolders()
 	same := func(a, b quorum.Officer) bool { return a.Name == b.Name && bytes.Equal(a.SPKI, b.SPKI) }
 	for i, o := range q.Officers {
-		onRoster := slices.ContainsFunc(holders, func(r quorum.Officer) bool { return same(r, o) })
+		onUserList := slices.ContainsFunc(holders, func(r quorum.Officer) bool { return same(r, o) })
 		listedTwice := slices.ContainsFunc(q.Officers[:i], func(r quorum.Officer) bool { return r.Name == o.Name })
-		if !onRoster || listedTwice {
+		if !onUserList || listedTwice {
 			return protocol.Faultf(protocol.ExitGrant,
 				"%w: %s with that key is not a current officer, or is listed twice, and gets no share", quorum.ErrNotGranted, o.Name)
 		}
@@ -351,30 +351,30 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	return nil
 }
 
-// rosterInForce returns the user list of the signed approval, or the server's user list if users were added since and the state log
+// userListInForce returns the user list of the signed approval, or the server's user list if users were added since and the state log
 // confirms that.
-func (ps *pinShares) rosterInForce(ofWarrant, claimed quorum.Roster) (quorum.Roster, error) {
+func (ps *pinShares) userListInForce(ofSignedApproval, claimed quorum.UserList) (quorum.UserList, error) {
 	a, err := statelog.Read(ps.ceremony.setup.Authority())
 	if err != nil {
-		return quorum.Roster{}, err
+		return quorum.UserList{}, err
 	}
 
-	if a.Roster == "" { // the state log knows no other user list
-		return ofWarrant, nil
+	if a.UserList == "" { // the state log knows no other user list
+		return ofSignedApproval, nil
 	}
 
-	for _, roster := range []quorum.Roster{ofWarrant, claimed} {
-		if roster.Digest() == a.Tenure.InForce() && roster.Check() == nil {
-			return roster, nil
+	for _, userList := range []quorum.UserList{ofSignedApproval, claimed} {
+		if userList.Digest() == a.Tenure.InForce() && userList.Check() == nil {
+			return userList, nil
 		}
 	}
-	return quorum.Roster{}, protocol.Faultf(protocol.ExitGrant, "%w: the officers who are to get shares are not those in force",
+	return quorum.UserList{}, protocol.Faultf(protocol.ExitGrant, "%w: the officers who are to get shares are not those in force",
 		quorum.ErrNotGranted)
 }
 
-// checkRosterInForce checks the user list of an activation, which has no signed approval, against the state log. The state log first
+// checkUserListInForce checks the user list of an activation, which has no signed approval, against the state log. The state log first
 // verifies and records the user lists that followed the user list that it knows. sealed is false during genesis, when nothing is checked.
-func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err error) {
+func (ps *pinShares) checkUserListInForce(q protocol.NewShares) (sealed bool, err error) {
 	setup := ps.ceremony.setup
 	ofToken, err := statelog.Read(setup.Account())
 	if err != nil {
@@ -394,16 +394,16 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 	if err != nil {
 		return true, err
 	}
-	learn, err := a.NewRosters(ps.ceremony.open.RosterChain)
+	learn, err := a.NewUserLists(ps.ceremony.open.UserListChain)
 	if err == nil {
-		err = a.RecordRosters(learn)
+		err = a.RecordUserLists(learn)
 	}
 	if err != nil {
 		return true, err
 	}
 
 	// The digest covers only 16 bits of the quorum, so the user list must be valid too.
-	if d := q.Roster.Digest(); hex.EncodeToString(d[:]) != a.Roster || q.Roster.Check() != nil {
+	if d := q.UserList.Digest(); hex.EncodeToString(d[:]) != a.UserList || q.UserList.Check() != nil {
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: the officers who are to get shares are not those in force",
 			quorum.ErrNotGranted)
 	}

@@ -20,8 +20,8 @@ import (
 func splitAgain(of protocol.PINOf) func(*guarded) error {
 	return func(g *guarded) error {
 		shares := &pinShares{ceremony: g.ceremony, joined: &protocol.ShareSet{Of: of, Threshold: 2}}
-		roster := g.officers.Roster
-		_, err := shares.newShares(protocol.NewShares{Of: of, Member: "m1", Officers: roster.Officers, Threshold: 2, Roster: roster})
+		userList := g.officers.UserList
+		_, err := shares.newShares(protocol.NewShares{Of: of, HSM: "m1", Officers: userList.Officers, Threshold: 2, UserList: userList})
 		return err
 	}
 }
@@ -31,7 +31,7 @@ func TestSOPINIsSplitOnlyAmongCurrentOfficers(t *testing.T) {
 		"approved":        {unchanged, ""},
 		"no approval":     {noApproval, "a new SO PIN needs the officers' signed approval"},
 		"other HSM":       {onOtherHSM, "this is HSM m2"},
-		"former officers": {afterRosterChange, "are not those in force"},
+		"former officers": {afterUserListChange, "are not those in force"},
 	})
 }
 
@@ -46,16 +46,16 @@ func TestUserPINIsSplitOnlyForAnOfflineHSMAndAQuorum(t *testing.T) {
 		"online HSM": {unchanged, "only the user PIN of an offline HSM"},
 		"former officers": {func(g *guarded) {
 			activation(g)
-			afterRosterChange(g)
+			afterUserListChange(g)
 		}, "are not those in force"},
 		"overflowing quorum": {func(g *guarded) {
 			activation(g)
-			g.officers.Roster.Quorum -= 1 << 16
+			g.officers.UserList.Quorum -= 1 << 16
 		}, "are not those in force"},
 		"below the quorum": {func(g *guarded) {
 			activation(g)
-			g.officers.Roster.Quorum = 3
-			check(g.t, os.WriteFile(g.setup.Authority(), fmt.Appendf(nil, "roster %x\n", g.officers.Roster.Digest()), 0o600))
+			g.officers.UserList.Quorum = 3
+			check(g.t, os.WriteFile(g.setup.Authority(), fmt.Appendf(nil, "roster %x\n", g.officers.UserList.Digest()), 0o600))
 		}, "the officers' quorum is 3"},
 	})
 }
@@ -80,7 +80,7 @@ func TestSignerAsksOnlyForSharesThatItMade(t *testing.T) {
 
 func TestShareMustMatchTheCommitments(t *testing.T) {
 	officers := officertest.New(t)
-	set, _, err := splitNewPIN(protocol.PINOfSO, "m1", "1", officers.Roster.Officers, 2)
+	set, _, err := splitNewPIN(protocol.PINOfSO, "m1", "1", officers.UserList.Officers, 2)
 	check(t, err)
 	plain, err := officers.Keys[0].Unseal(set.OfficerInfo(), set.Boxes["ada"])
 	check(t, err)

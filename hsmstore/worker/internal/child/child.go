@@ -35,7 +35,7 @@ type Process struct {
 // Refuse reports a request that an honest server never makes, if the process is guarded.
 func (c *Process) Refuse(reason error) {
 	if c.Setup.Guarded() {
-		refusals.Report(c.Setup.Folder, c.Setup.Member, reason.Error())
+		refusals.Report(c.Setup.Folder, c.Setup.HSM, reason.Error())
 	}
 }
 

@@ -319,8 +319,8 @@ func (e *examiner) findToken() bool {
 		cause = "the HSM was replaced, restored from another HSM, or reinitialized; it does not have the enrolled keys"
 	} else if errors.Is(err, token.ErrAmbiguousLabel) {
 		cause = "several tokens have this label; add serial= to the HSM's uri"
-	} else if why, cure := e.softHSMHint(); why != "" {
-		cause, next = why, cure
+	} else if why, remedy := e.softHSMHint(); why != "" {
+		cause, next = why, remedy
 	} else if len(there) == 0 && e.service() != "" {
 		cause += "; or " + e.service() + " is not running"
 	}
@@ -541,8 +541,8 @@ func (e *examiner) checkMechanisms() {
 	if classical := slices.DeleteFunc(slices.Clone(e.tok.Profile.Lacks), keyalg.IsMLDSA); len(classical) > 0 {
 		lacks = append(lacks, "by the device's profile, keys of "+strings.Join(classical, ", "))
 	}
-	if cure := e.tok.Vendor.NoRSA; cure != "" && !slices.Contains(e.mechs, pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN) {
-		lacks = append(lacks, "for RSA "+cure)
+	if remedy := e.tok.Vendor.NoRSA; remedy != "" && !slices.Contains(e.mechs, pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN) {
+		lacks = append(lacks, "for RSA "+remedy)
 	}
 
 	what := fmt.Sprintf("%d; all required ones are present", len(list))

@@ -103,11 +103,11 @@ func (t *Token) GeneratePair(
 // explainGenerationFailure adds the likely cause and remedy to a module's refusal to generate a key pair.
 func (t *Token) explainGenerationFailure(err error, o protocol.KeyObject, alg *keyalg.Algorithm, mech uint) error {
 	if errors.Is(err, pkcs11.Error(pkcs11.CKR_MECHANISM_INVALID)) {
-		cure := "use P-256, or another HSM"
+		remedy := "use P-256, or another HSM"
 		if alg.Bits > 0 {
-			cure = cmp.Or(t.Vendor.NoRSA, cure)
+			remedy = cmp.Or(t.Vendor.NoRSA, remedy)
 		}
-		return fmt.Errorf("the module cannot generate keys of algorithm %s (mechanism %#x); %s", alg.Name, mech, cure)
+		return fmt.Errorf("the module cannot generate keys of algorithm %s (mechanism %#x); %s", alg.Name, mech, remedy)
 	}
 
 	// probeForms generates keys that are not extractable. If that works, extractability is probably what was refused.

@@ -15,42 +15,42 @@ import (
 	"chancery/hsmstore/protocol/witnessed"
 )
 
-// ceilingGuard is what a guarded worker needs to enforce the signing limits.
-type ceilingGuard struct {
-	inForce  *statelog.Ceilings
-	counts   *rates.Counts
-	warrants spentapprovals.Records
-	clock    clockWatch
+// signingLimitGuard is what a guarded worker needs to enforce the signing limits.
+type signingLimitGuard struct {
+	inForce         *statelog.SigningLimits
+	counts          *rates.Counts
+	signedApprovals spentapprovals.Records
+	clock           clockWatch
 
 	mu               sync.Mutex
 	latest, previous *signlimit.Set // as this worker has seen them
 }
 
-// guardCeilings makes a guarded worker enforce the signing limits. The journal is open, so no other worker of the HSM is counting.
-func (w *worker) guardCeilings() (err error) {
+// guardSigningLimits makes a guarded worker enforce the signing limits. The journal is open, so no other worker of the HSM is counting.
+func (w *worker) guardSigningLimits() (err error) {
 	setup := w.child.Setup
 	if !setup.Guarded() {
 		return nil
 	}
 
-	g := &ceilingGuard{inForce: statelog.CeilingsOf(setup.Folder), warrants: spentapprovals.Of(setup.Folder)}
+	g := &signingLimitGuard{inForce: statelog.SigningLimitsOf(setup.Folder), signedApprovals: spentapprovals.Of(setup.Folder)}
 	if g.latest, _, err = g.inForce.Current(); err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 	g.previous = g.latest
-	if g.counts, err = rates.Open(setup.Folder, setup.Member); err != nil {
+	if g.counts, err = rates.Open(setup.Folder, setup.HSM); err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
-	w.ceilings = g
+	w.signingLimits = g
 	w.watchClock()
 	return nil
 }
 
 // watchClock lets a guarded worker see the time at which it starts and at which each request arrives, even if that must wait.
 func (w *worker) watchClock() {
-	if w.ceilings != nil {
-		w.ceilings.clock.read()
+	if w.signingLimits != nil {
+		w.signingLimits.clock.read()
 	}
 }
 
@@ -58,7 +58,7 @@ func (w *worker) watchClock() {
 const inFlight = 30 * time.Second
 
 // current returns the signing limits in force, and the limits under which an honest server may have begun a request.
-func (g *ceilingGuard) current(now time.Time) (set, begunUnder *signlimit.Set, err error) {
+func (g *signingLimitGuard) current(now time.Time) (set, begunUnder *signlimit.Set, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
@@ -79,7 +79,7 @@ func (g *ceilingGuard) current(now time.Time) (set, begunUnder *signlimit.Set, e
 
 // unpack separates the messages of a request from the contents that a guarded worker gets with them.
 func (w *worker) unpack(b *keyuse.Binding, enclosed [][]byte) (messages, contents [][]byte) {
-	if w.ceilings == nil {
+	if w.signingLimits == nil {
 		return enclosed, nil
 	}
 	return keyuse.Unpack(b.Purpose, enclosed)
@@ -88,12 +88,12 @@ func (w *worker) unpack(b *keyuse.Binding, enclosed [][]byte) (messages, content
 // admit reports whether a request is within the signing limits, and has the signed approval and the witnesses that it needs. If so, it has
 // counted the request and spent the approval. Otherwise it has answered the request. kind is the kind of its last message.
 func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, intent uint64, messages, contents [][]byte) bool {
-	if w.ceilings == nil {
+	if w.signingLimits == nil {
 		return true
 	}
 
-	now, begunBy := w.ceilings.clock.read()
-	set, begunUnder, err := w.ceilings.current(now)
+	now, begunBy := w.signingLimits.clock.read()
+	set, begunUnder, err := w.signingLimits.current(now)
 	if err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return false
@@ -144,7 +144,7 @@ func (w *worker) checkUnder(set *signlimit.Set, clock signlimit.Clock, q witness
 		return verdict, nil, err
 	}
 
-	uses, err := w.checkWarrants(set, clock, q.Request, verdict.Warrants, f.warrant)
+	uses, err := w.checkSignedApprovals(set, clock, q.Request, verdict.SignedApprovals, f.signedApproval)
 	return verdict, uses, err
 }
 
@@ -169,7 +169,7 @@ func (w *worker) count(id uint64, v signlimit.Verdict, n int, now time.Time, jus
 		return true
 	}
 
-	err := w.ceilings.counts.Take(v.Counter, uint64(n), v.PerHour, now)
+	err := w.signingLimits.counts.Take(v.Counter, uint64(n), v.PerHour, now)
 	switch {
 	case errors.Is(err, rates.ErrSpent) && justChanged:
 		w.reply(id, protocol.StatusRefused, []byte(err.Error()))

@@ -123,7 +123,7 @@ func (j *journalWriter) checkTail(path string, n int64) error {
 		chained := r == decodeRecordBytes(r.Encode(prev))
 		inSequence := r.Seq == uint64(from)+uint64(i)
 		if !chained || !inSequence {
-			return fmt.Errorf("%w: %s breaks at record %d; %s", journal.ErrDamaged, path, from+int64(i), journal.Cure)
+			return fmt.Errorf("%w: %s breaks at record %d; %s", journal.ErrDamaged, path, from+int64(i), journal.Remedy)
 		}
 	}
 

@@ -35,7 +35,7 @@ func (w *worker) login(soleNodeInService bool) error {
 	}
 
 	count := token.CountWrongPINs(info, pkcs11.CKU_USER)
-	if err := record.Withheld(setup.Member, setup.UserPIN, count); err != nil {
+	if err := record.Withheld(setup.HSM, setup.UserPIN, count); err != nil {
 		return err
 	}
 

@@ -26,22 +26,22 @@ import (
 
 // worker is the process that signs with the keys of one token.
 type worker struct {
-	child    *child.Process
-	token    *token.Token // its session is for control requests; signatures have their own
-	series   token.Series
-	serial   string
-	label    string
-	model    string
-	native   bool // a vendor's cluster is behind the module
-	weak     bool // the operator has accepted that the module does not enforce attributes
-	role     protocol.Role
-	edwards  bool                 // the token can generate Ed25519 keys and sign with them
-	retryFor time.Duration        // how long a cluster's "try later" is retried
-	out      chan []byte          // frames to the server
-	jobs     chan job             // signing requests
-	failed   chan *protocol.Fault // the first fault ends the process
-	pool     pool
-	ceilings *ceilingGuard // nil unless the worker is guarded
+	child         *child.Process
+	token         *token.Token // its session is for control requests; signatures have their own
+	series        token.Series
+	serial        string
+	label         string
+	model         string
+	native        bool // a vendor's cluster is behind the module
+	weak          bool // the operator has accepted that the module does not enforce attributes
+	role          protocol.Role
+	edwards       bool                 // the token can generate Ed25519 keys and sign with them
+	retryFor      time.Duration        // how long a cluster's "try later" is retried
+	out           chan []byte          // frames to the server
+	jobs          chan job             // signing requests
+	failed        chan *protocol.Fault // the first fault ends the process
+	pool          pool
+	signingLimits *signingLimitGuard // nil unless the worker is guarded
 
 	mu     sync.RWMutex // guards the next three
 	ledger base.LedgerID
@@ -58,10 +58,10 @@ type worker struct {
 // job is a signing request with the time of its arrival.
 type job struct {
 	protocol.Frame
-	arrived  time.Time
-	proof    *protocol.Continuation // of a checkpoint; may be nil
-	warrant  []byte                 // the JSON of a terms.Warrant; may be empty
-	evidence []byte                 // the JSON of a witnessed.Evidence; may be empty
+	arrived        time.Time
+	proof          *protocol.Continuation // of a checkpoint; may be nil
+	signedApproval []byte                 // the JSON of a terms.SignedApproval; may be empty
+	evidence       []byte                 // the JSON of a witnessed.Evidence; may be empty
 }
 
 func plainJob(f protocol.Frame) job { return job{Frame: f, arrived: time.Now()} }
@@ -135,8 +135,8 @@ func Main(c *child.Process) error {
 				w.jobs <- plainJob(f)
 			case protocol.OpSignCheckpoint:
 				w.jobs <- checkpointJob(f)
-			case protocol.OpSignWarranted:
-				w.jobs <- warrantedJob(f)
+			case protocol.OpSignApproved:
+				w.jobs <- approvedJob(f)
 			case protocol.OpSignWitnessed:
 				w.jobs <- witnessedJob(f)
 			default:
@@ -200,7 +200,7 @@ func (w *worker) open(load protocol.LoadRequest) error {
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
-	if err := w.guardCeilings(); err != nil {
+	if err := w.guardSigningLimits(); err != nil {
 		return err
 	}
 	if err := w.bindRole(a, setup.Role); err != nil {
@@ -265,8 +265,8 @@ func (w *worker) handleControl(f protocol.Frame) {
 			return
 		}
 		w.replyJSON(f.ID, struct{}{})
-	case protocol.OpRosters:
-		w.learnRosters(f)
+	case protocol.OpUserLists:
+		w.learnUserLists(f)
 	case protocol.OpRetire:
 		// The retirement is durable before it is acknowledged, so the next worker refuses to start.
 		if err := w.mayRetire(); err != nil {
@@ -504,15 +504,15 @@ func (w *worker) listObjects(f protocol.Frame) {
 	w.replyJSON(f.ID, out)
 }
 
-// learnRosters verifies the changes of the officers that the server presents, and records them in the token's state log. So a replaced user
-// list loses its authority now, and not only at the next ceremony. A chain that does not verify is refused, and the worker continues.
-func (w *worker) learnRosters(f protocol.Frame) {
+// learnUserLists verifies the changes of the officers that the server presents, and records them in the token's state log. So a replaced
+// user list loses its authority now, and not only at the next ceremony. A chain that does not verify is refused, and the worker continues.
+func (w *worker) learnUserLists(f protocol.Frame) {
 	if w.child.Setup.Folder != "" {
 		w.refuse(f.ID, fmt.Errorf("%w: a signer learns of the officers from its service", quorum.ErrNotGranted))
 		return
 	}
 
-	var c protocol.RosterChain
+	var c protocol.UserListChain
 	if err := json.Unmarshal(f.Payload, &c); err != nil {
 		w.fail(protocol.Faultf(protocol.ExitProtocol, "rosters: %v", err))
 		return
@@ -527,7 +527,7 @@ func (w *worker) learnRosters(f protocol.Frame) {
 		return
 	}
 
-	learn, err := a.NewRosters(c)
+	learn, err := a.NewUserLists(c)
 	ofOtherLedger := ledger != (base.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:])
 	if err == nil && ofOtherLedger {
 		err = fmt.Errorf("%w: the lists of users belong to another audit log", quorum.ErrNotGranted)
@@ -537,7 +537,7 @@ func (w *worker) learnRosters(f protocol.Frame) {
 		return
 	}
 
-	if err := a.RecordRosters(learn); err != nil {
+	if err := a.RecordUserLists(learn); err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return
 	}

@@ -88,34 +88,34 @@ func TestJournalChain(t *testing.T) {
 
 // A worker that runs is told at once, and from then on refuses the warrant that the old
 // officers gave before, though the database still says what it said.
-func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
+func TestHSM11WorkerIsToldOfAUserList(t *testing.T) {
 	a := officertest.New(t)
-	first, act := a.Roster.Digest(), quorum.RotateSOPINAct("m1", 2)
+	first, act := a.UserList.Digest(), quorum.RotateSOPINAct("m1", 2)
 	ab, b := a.Succeed(t, 1, officertest.Without("ada"))
-	w := &worker{ledger: a.Ledger, account: rosterAccount(t, first), out: make(chan []byte, 1), failed: make(chan *protocol.Fault, 1)}
+	w := &worker{ledger: a.Ledger, account: userListAccount(t, first), out: make(chan []byte, 1), failed: make(chan *protocol.Fault, 1)}
 	w.child = &child.Process{Setup: protocol.Setup{Journal: strings.TrimSuffix(w.account, protocol.AccountSuffix)}}
-	tell := func(c protocol.RosterChain) byte {
+	tell := func(c protocol.UserListChain) byte {
 		t.Helper()
 		payload, err := json.Marshal(c)
 		check(t, err)
-		w.learnRosters(protocol.Frame{ID: 1, Payload: payload})
+		w.learnUserLists(protocol.Frame{ID: 1, Payload: payload})
 		return (<-w.out)[12]
 	}
 
-	old := protocol.Mandate{
-		Acts: []string{act}, Session: "one", Warrant: a.Warrant(t, 9, act),
-		RosterChain: protocol.NewRosterChain(a.Ledger, first, nil),
+	old := protocol.Approval{
+		Acts: []string{act}, Session: "one", SignedApproval: a.SignedApproval(t, 9, act),
+		UserListChain: protocol.NewUserListChain(a.Ledger, first, nil),
 	}
-	if got := tell(protocol.NewRosterChain(audit.LedgerID{8}, first, nil)); got != protocol.StatusRefused {
+	if got := tell(protocol.NewUserListChain(audit.LedgerID{8}, first, nil)); got != protocol.StatusRefused {
 		t.Errorf("rosters of another ledger: status %d", got)
 	}
 
 	forged := ab
-	forged.Warrant.Votes = forged.Warrant.Votes[:1]
-	if got := tell(protocol.NewRosterChain(a.Ledger, first, []quorum.RosterChange{forged})); got != protocol.StatusRefused {
+	forged.SignedApproval.Votes = forged.SignedApproval.Votes[:1]
+	if got := tell(protocol.NewUserListChain(a.Ledger, first, []quorum.UserListChange{forged})); got != protocol.StatusRefused {
 		t.Errorf("a change without a quorum: status %d", got)
 	}
-	if got := tell(protocol.NewRosterChain(a.Ledger, first, []quorum.RosterChange{ab})); got != protocol.StatusOK {
+	if got := tell(protocol.NewUserListChain(a.Ledger, first, []quorum.UserListChange{ab})); got != protocol.StatusOK {
 		t.Errorf("a change with a quorum: status %d, want %d", got, protocol.StatusOK)
 	}
 
@@ -123,12 +123,12 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 		!strings.Contains(err.Error(), "older than those recorded for this token") {
 		t.Errorf("ATTACK WORKED: the warrant of a revoked officer: %v", err)
 	}
-	if got := tell(protocol.NewRosterChain(a.Ledger, first, nil)); got != protocol.StatusRefused {
+	if got := tell(protocol.NewUserListChain(a.Ledger, first, nil)); got != protocol.StatusRefused {
 		t.Errorf("the previous roster: status %d", got)
 	}
 
 	now := old
-	now.Warrant, now.Changes = b.Warrant(t, 10, act), []quorum.RosterChange{ab}
+	now.SignedApproval, now.Changes = b.SignedApproval(t, 10, act), []quorum.UserListChange{ab}
 	_, err := statelog.Accept(w.child.Setup, now, a.Now)
 	check(t, err)
 	if lines, _ := os.ReadFile(w.account); strings.Count(string(lines), "roster ") != 2 {
@@ -136,14 +136,14 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	}
 }
 
-// rosterAccount returns an account that knows a roster, or a fresh one.
-func rosterAccount(t *testing.T, known ...[32]byte) string {
+// userListAccount returns an account that knows a roster, or a fresh one.
+func userListAccount(t *testing.T, known ...[32]byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "m1.mandates")
 	for _, d := range known {
 		a, err := statelog.Read(path)
 		check(t, err)
-		check(t, a.RecordRosters([]quorum.Tenure{quorum.TenureOf(d)}))
+		check(t, a.RecordUserLists([]quorum.Tenure{quorum.TenureOf(d)}))
 	}
 	return path
 }

@@ -17,49 +17,49 @@ import (
 	"chancery/hsmstore/protocol/statelog"
 )
 
-// warrantedJob unwraps an [protocol.OpSignWarranted]. A malformed frame becomes an empty request, which ends the worker.
-func warrantedJob(f protocol.Frame) job {
-	warrant, request := protocol.ParseSignWarranted(f.Payload)
-	return job{Frame: protocol.Frame{ID: f.ID, Op: protocol.OpSign, Payload: request}, arrived: time.Now(), warrant: warrant}
+// approvedJob unwraps an [protocol.OpSignApproved]. A malformed frame becomes an empty request, which ends the worker.
+func approvedJob(f protocol.Frame) job {
+	signedApproval, request := protocol.ParseSignApproved(f.Payload)
+	return job{Frame: protocol.Frame{ID: f.ID, Op: protocol.OpSign, Payload: request}, arrived: time.Now(), signedApproval: signedApproval}
 }
 
-// judge returns an evaluator that knows only what the signer has verified itself.
-func (w *worker) judge(set *signlimit.Set, clock signlimit.Clock) (terms.Judge, error) {
+// evaluate returns an evaluator that knows only what the signer has verified itself.
+func (w *worker) evaluate(set *signlimit.Set, clock signlimit.Clock) (terms.Evaluation, error) {
 	a, err := statelog.Read(w.child.Setup.Authority())
 	if err != nil {
-		return terms.Judge{}, err
+		return terms.Evaluation{}, err
 	}
 
 	// No proposal matches the zeros of a state log that lacks it.
 	ledger, _ := quorum.ParseHash(a.Ledger)
-	return terms.Judge{
-		Ceilings: set, Clock: clock, Ledger: base.LedgerID(ledger), Tenure: a.Tenure, OwnKeys: w.ceilings.warrants.OwnKey,
+	return terms.Evaluation{
+		SigningLimits: set, Clock: clock, Ledger: base.LedgerID(ledger), Tenure: a.Tenure, OwnKeys: w.signingLimits.signedApprovals.OwnKey,
 	}, nil
 }
 
-// checkWarrants returns what the messages of a request would spend. encoded is the request's signed approval, or empty. An error that is
-// not a [protocol.Fault] is a refusal.
-func (w *worker) checkWarrants(
-	set *signlimit.Set, clock signlimit.Clock, q signlimit.Request, needs []signlimit.NeededWarrant, encoded []byte,
+// checkSignedApprovals returns what the messages of a request would spend. encoded is the request's signed approval, or empty. An error
+// that is not a [protocol.Fault] is a refusal.
+func (w *worker) checkSignedApprovals(
+	set *signlimit.Set, clock signlimit.Clock, q signlimit.Request, needs []signlimit.NeededSignedApproval, encoded []byte,
 ) (uses []terms.Use, err error) {
 	if len(needs) == 0 {
 		return nil, nil
 	}
 
-	judge, err := w.judge(set, clock)
+	evaluate, err := w.evaluate(set, clock)
 	if err != nil {
 		return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
-	var warrant *terms.Warrant
+	var signedApproval *terms.SignedApproval
 	if len(encoded) > 0 {
-		if err := json.Unmarshal(encoded, &warrant); err != nil {
+		if err := json.Unmarshal(encoded, &signedApproval); err != nil {
 			return nil, fmt.Errorf("the signed approval is malformed: %.200v", err)
 		}
 	}
 
 	for _, need := range needs {
-		use, err := judge.Check(q.Key, need, q.Messages[need.Message], warrant)
+		use, err := evaluate.Check(q.Key, need, q.Messages[need.Message], signedApproval)
 		if err != nil {
 			return nil, err
 		}
@@ -73,7 +73,7 @@ func (w *worker) checkWarrants(
 // spend reports whether the uses are durably spent on their messages. Otherwise it has answered the request.
 func (w *worker) spend(id uint64, uses []terms.Use) bool {
 	for _, use := range uses {
-		err := w.ceilings.warrants.Spend(use)
+		err := w.signingLimits.signedApprovals.Spend(use)
 		if errors.Is(err, spentapprovals.ErrSpent) {
 			w.refuse(id, err)
 			return false
@@ -90,7 +90,7 @@ func (w *worker) spend(id uint64, uses []terms.Use) bool {
 // token shows this public key beside the private one. The record is for all workers of the node, because the key of a CA may be in
 // another HSM than the key that certifies it.
 func (w *worker) recordOwnKey(k *workerKey, proof, signature []byte) error {
-	if w.ceilings == nil || k.Alg.Symmetric() {
+	if w.signingLimits == nil || k.Alg.Symmetric() {
 		return nil
 	}
 
@@ -98,5 +98,5 @@ func (w *worker) recordOwnKey(k *workerKey, proof, signature []byte) error {
 	if !k.Alg.Verify(k.public, digest, signature) {
 		return nil
 	}
-	return w.ceilings.warrants.RecordOwnKey(k.binding.SPKIHash, signlimit.OwnKey{Name: k.name, Purpose: k.binding.Purpose})
+	return w.signingLimits.signedApprovals.RecordOwnKey(k.binding.SPKIHash, signlimit.OwnKey{Name: k.name, Purpose: k.binding.Purpose})
 }

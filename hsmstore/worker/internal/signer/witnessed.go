@@ -15,8 +15,8 @@ func witnessedJob(f protocol.Frame) job {
 	evidence, inner := protocol.ParseSignWitnessed(f)
 
 	j := plainJob(inner)
-	if inner.Op == protocol.OpSignWarranted {
-		j = warrantedJob(inner)
+	if inner.Op == protocol.OpSignApproved {
+		j = approvedJob(inner)
 	}
 	j.evidence = evidence
 	return j
