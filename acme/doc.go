@@ -18,7 +18,7 @@
 // devices instead of hosts.
 //
 // The package knows neither SQL nor HSMs. It reads through a [Storage], asks an [Authority] for certificates, and writes by handing row
-// changes to a [Ledger]. A row change is a write to database rows. Each change of state is a compare-and-swap (projections.go,
+// changes to a [Ledger]. A row change is a write to database rows. Each change of state is a compare-and-swap (rowchanges.go,
 // lifecycle.go), so the database settles races between requests and between nodes, not a lock in this process.
 //
 // # From an account to a certificate
@@ -68,7 +68,7 @@
 //
 // # Where to begin
 //
-// Read server.go and jws.go for the authentication, then storage.go and projections.go for the objects and their changes, and then
+// Read server.go and jws.go for the authentication, then storage.go and rowchanges.go for the objects and their changes, and then
 // the files of the six steps. names.go, group.go and proof.go decide which names may be ordered and which challenge proves what.
 // revoke.go, keychange.go and renewal.go have the other requests, and office.go and inspect.go what administrators can do and see.
 // ca.Authority's steps are in the comment of package ca.

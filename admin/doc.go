@@ -83,6 +83,6 @@
 // # Where to begin
 //
 // Read package quorum for the formats, then grant.go, and then propose.go, ballot.go, settle.go and run.go, which are the five steps.
-// history.go has the user lists, access.go the callers, and machine.go the service accounts. Keys.Actions in ops/requests/keys.go leads
-// from a grant to the HSMs, and cmd/internal/server/board.go builds the Board.
+// history.go has the user lists, access.go the callers, and serviceaccount.go the service accounts. Keys.Actions in ops/requests/keys.go leads
+// from a grant to the HSMs, and cmd/internal/server/approvals.go builds the Board.
 package admin

@@ -77,6 +77,6 @@
 //   - entry.go and ledger.go: what callers write; leaf.go, table.go and tree.go: the bytes
 //   - sequencer.go: the steps above; journal.go and decisions.go: the journals; nodes.go: several nodes
 //   - checkpoint.go, checkpoint_keys.go and anchor.go: checkpoints; proof.go: the proof of one entry
-//   - recovery.go, replay.go and warrant.go: continuing after a loss
+//   - recovery.go, replay.go and signedapproval.go: continuing after a loss
 //   - private.go and erase.go: personal data; uses.go and notes.go: many uses of a key under one intent
 package audit

@@ -11,7 +11,7 @@
 // # Terms
 //
 // An HSM of the cluster (a member in Go names) is one PKCS #11 token, and a node is one server. The signing path is the one code path to a
-// signature, apart from some tests of keys, such as the proof of a backup; door.go lists them. An intent is a write-ahead record in the
+// signature, apart from some tests of keys, such as the proof of a backup; signingpath.go lists them. An intent is a write-ahead record in the
 // audit log that says what will be signed. A row change (audit.RowChange) is a change of database rows, which commits with an entry, or
 // without an entry through audit.Ledger.Write. A proof is a signature of a random challenge by one copy of a key, which shows that the copy
 // works and matches the pinned public key, the key that was recorded when the key was created. The signer's state log for a token is not
@@ -74,10 +74,10 @@
 //
 // # Where to read
 //
-//	door.go, sign.go, reconcile.go              a signature, its failover, and what a crash left open
-//	store.go, cluster.go, member.go             startup, and the supervision of workers
+//	signingpath.go, sign.go, reconcile.go              a signature, its failover, and what a crash left open
+//	store.go, cluster.go, hsm.go             startup, and the supervision of workers
 //	generate.go, replicate.go, key_proof.go     a new key; internal/transfer has the wrapping
-//	member_join.go, membership.go               how members join and leave
+//	hsm_join.go, membership.go               how members join and leave
 //	coordinator.go                              the lock on acts, and changes made by other nodes
 //	genesis*.go, restore.go                     the start of a ledger; internal/keybackup has the backups
 //

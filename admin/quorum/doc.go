@@ -3,5 +3,5 @@
 // processes that hold a PIN use it to check the officers' signatures for themselves. Package admin takes a request from its proposal to its
 // result, and explains the terms.
 //
-// Begin with proposal.go and warrant.go. roster.go and change.go have the officers, and acts.go the words that they sign.
+// Begin with proposal.go and signedapproval.go. userlist.go and change.go have the officers, and acts.go the words that they sign.
 package quorum

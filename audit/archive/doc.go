@@ -2,7 +2,7 @@
 // and when. The store is not trusted: every file of an archive segment is checked against a digest that the audit log commits to, or is
 // authenticated by its encryption.
 //
-// Begin with stretch.go, which has the record of an archive segment. contents.go has its files, archive.go and read.go move them, and
+// Begin with segment.go, which has the record of an archive segment. contents.go has its files, archive.go and read.go move them, and
 // rows.go lists the changes to the database.
 //
 // # Archive segments

@@ -5,7 +5,7 @@
 // from the state machine of the ACME server.
 //
 // Those clauses keep nodes from racing, but prove nothing against somebody who writes to the database. So readers authenticate each row
-// (tags.go), compare it with what was revoked since (withdrawals.go), and check that it is the row that they asked for.
+// (tags.go), compare it with what was revoked since (revocations.go), and check that it is the row that they asked for.
 package acme
 
 import (

@@ -1,5 +1,5 @@
 // Package drift finds differences between what the tokens hold, what the database says and what the audit log has recorded, and gives the
-// remedy for each. judge.go has the rules. hsmstore.DriftChecker collects the facts, and takes keys out of use.
+// remedy for each. evaluate.go has the rules. hsmstore.DriftChecker collects the facts, and takes keys out of use.
 package drift
 
 import "time"

@@ -25,7 +25,7 @@ var denials = strings.Fields(`
 
 // gatekeepers are the folders and files that exist to accept or reject. They refuse with plain errors, so each new error counts.
 var gatekeepers = strings.Fields(`
-	acme/attest admin/signlimit admin/quorum/passkey.go admin/quorum/vote.go admin/quorum/warrant.go audit/cosign enrol/namerules
+	acme/attest admin/signlimit admin/quorum/passkey.go admin/quorum/vote.go admin/quorum/signedapproval.go audit/cosign enrol/namerules
 	hsmstore/protocol/keyuse hsmstore/protocol/witnessed formats/trust
 `)
 

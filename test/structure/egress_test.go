@@ -27,7 +27,7 @@ var ownConnections = map[string]string{
 	"hsmstore/internal/process/service.go": "the Unix socket of the signer",
 	"hsmstore/protocol/service.go":         "the same, to see whether the signer answers",
 	"hsmstore/worker/service/service.go":   "the same, to see whether a signer is running",
-	"cmd/internal/sshclient/people.go":     "it connects to the Unix socket of the SSH agent",
+	"cmd/internal/sshclient/users.go":      "it connects to the Unix socket of the SSH agent",
 	"signing/agent/socket.go":              "it connects to its own Unix socket",
 	"signing/signclient/verify.go":         "the system's roots verify a signed file",
 	"web/server.go":                        "it configures the listeners",

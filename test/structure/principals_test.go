@@ -13,7 +13,7 @@ func TestOnlyAuthenticationMakesTheAdminToken(t *testing.T) {
 	allowed := []string{
 		"web/identity.go",         // a request has presented it
 		"admin/workload/token.go", // a request has presented it, or a short token that was made from it
-		"admin/machine.go",        // it is the owner of a service account
+		"admin/serviceaccount.go", // it is the owner of a service account
 	}
 	makesIt := regexp.MustCompile(`Kind: +(admin\.)?ByAdminToken`)
 

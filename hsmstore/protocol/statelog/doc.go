@@ -29,7 +29,7 @@
 // The server can only read a signer's state logs. User lists and spent approvals are then in one state log for the whole node, which an
 // operator founds with the ledger ID, so nothing is trusted on first use. That state log also has the officers' resolutions (delivery.go).
 // A guarded process needs an approval for every act, and counts those acts whose repetition would do harm. The signing limits that
-// resolutions bring are in a file beside that state log (ceilings.go).
+// resolutions bring are in a file beside that state log (signinglimits.go).
 //
-// Begin with mandate.go. account.go has the file's format.
+// Begin with approval.go. statelog.go has the file's format.
 package statelog

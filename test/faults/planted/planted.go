@@ -39,7 +39,7 @@ var Faults = []Fault{
 	},
 	{
 		Name: "no-second-look-at-a-key", Nodes: 3, Finding: `key switched: (no order|the check)`,
-		File: "hsmstore/door.go",
+		File: "hsmstore/signingpath.go",
 		Old:  "if state != KeyUsable && !proofInSameState {", New: "if state != KeyUsable && !proofInSameState && !PLANTED {",
 	},
 	{

@@ -50,7 +50,7 @@ func (l *lives) isComplete() {
 
 	for _, kind := range kinds {
 		if !slices.ContainsFunc(l.things, func(one thing) bool { return slices.Contains(one.covers, kind) }) {
-			l.T.Errorf("no thing covers %q: add one to things_test.go", kind)
+			l.T.Errorf("no thing covers %q: add one to resources_test.go", kind)
 		}
 	}
 }

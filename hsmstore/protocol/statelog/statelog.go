@@ -15,7 +15,7 @@ import (
 // A state log has one record on each line:
 //
 //	roster <64 hex>                     the officers in force: from genesis or the first warrant, then each that
-//	                                    the previous officers approved; see rosters.go
+//	                                    the previous officers approved; see userlists.go
 //	roster <64 hex> <64 hex>            the same, with the first roster of its tenure, if that is another
 //	sealed                              genesis is over: nothing without a warrant
 //	retired                             the officers retired the cluster: nothing more is allowed
@@ -34,7 +34,7 @@ import (
 // Only a signer writes these records. The first four are in the state log of the node, and the last is in the state log of a token:
 //
 //	ledger <64 hex>                     the ledger that the operator has named; see delivery.go
-//	ceilings                            the file of the ceilings exists; see ceilings.go
+//	ceilings                            the file of the ceilings exists; see signinglimits.go
 //	resolved <nonce>                    a resolution of the officers was verified and recorded
 //	approved <64 hex>                   SHA-256 of an act of it that lasts
 //	used <64 hex>                       an act of a warrant was carried out; see [Account.UseOnce]

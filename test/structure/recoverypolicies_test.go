@@ -37,7 +37,7 @@ func TestEveryRecordHasARecoveryPolicy(t *testing.T) {
 		}
 	}
 
-	const table = "ops/recovery/fates.go and the Records of the features"
+	const table = "ops/recovery/recoverypolicies.go and the Records of the features"
 	for n := range math.MaxUint16 {
 		if op := audit.Op(n); !strings.HasPrefix(op.String(), "op(") && ops[op] != 1 {
 			t.Errorf("operation %s is %d times in %s; state its fate once", op, ops[op], table)
