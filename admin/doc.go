@@ -76,13 +76,13 @@
 // # What it does not defend against
 //
 // A quorum of officers can do anything. A passkey cannot show what it signs, so a compromised server can mislead an officer who votes in
-// the console; Roster.CLI requires some votes from the command line. Roles and service accounts are enforced by the server alone, from rows
-// of its database. A ceremony process does not count acts: it refuses a signed approval that its state log has seen in another session, but
-// the same session can present it again for two hours. docs/security/model.md has the rest.
+// the console; UserList.CLI requires some votes from the command line. Roles and service accounts are enforced by the server alone, from
+// rows of its database. A ceremony process does not count acts: it refuses a signed approval that its state log has seen in another
+// session, but the same session can present it again for two hours. docs/security/model.md has the rest.
 //
 // # Where to begin
 //
 // Read package quorum for the formats, then grant.go, and then propose.go, ballot.go, settle.go and run.go, which are the five steps.
-// history.go has the user lists, access.go the callers, and serviceaccount.go the service accounts. Keys.Actions in ops/requests/keys.go leads
-// from a grant to the HSMs, and cmd/internal/server/approvals.go builds the Board.
+// history.go has the user lists, access.go the callers, and serviceaccount.go the service accounts. Keys.Actions in ops/requests/keys.go
+// leads from a grant to the HSMs, and cmd/internal/server/approvals.go builds the Board.
 package admin

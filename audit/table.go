@@ -73,7 +73,7 @@ const (
 	OpRestore        Op = 38 // keys of a predecessor were restored from a backup
 	OpSecret         Op = 39 // a secret of the server was derived from an AES key, NIST SP 800-108r1
 	OpRecovery       Op = 40 // the ledger continues from an older database, as the officers decided
-	OpUserList       Op = 41 // the officers' roster changed, as the previous officers decided: people, roles, keys, quorum
+	OpUserList       Op = 41 // the user list changed, as the previous officers decided: users, roles, keys, quorum
 	OpServiceAccount Op = 42 // an API token or client certificate got access, or lost it
 	OpEnrol          Op = 43 // a link to enrol a passkey was made, used or withdrawn
 	OpPolicy         Op = 51 // a profile, an issuer's settings or a provisioner came into force, or left it, as the officers decided
@@ -233,7 +233,7 @@ const (
 	TagDomain         Tag = 3   // text: operator domain, host part of the checkpoint origin
 	TagPrevious       Tag = 4   // text: last checkpoint of the predecessor ledger
 	TagCheckpointKeys Tag = 5   // list of SPKI DER (RFC 5280 §4.1.2.7)
-	TagUserList       Tag = 6   // 32 bytes: officer roster digest
+	TagUserList       Tag = 6   // 32 bytes: digest of the user list
 	TagActs           Tag = 7   // list of text: the acts that genesis allows
 	TagKey            Tag = 16  // 32 bytes: SHA-256 of the key's SPKI DER
 	TagPurpose        Tag = 17  // u8: Purpose
@@ -284,7 +284,7 @@ const (
 	TagKnown          Tag = 111 // u64: size of the ledger that journal and anchors knew before a recovery
 	TagCheckpoint     Tag = 112 // the newest anchored checkpoint, a signed note, of what a recovery abandoned
 	TagCommon         Tag = 113 // u64: entries below this one were not abandoned by a recovery
-	TagVersion        Tag = 125 // u64: version of the roster that is in force from now on
+	TagVersion        Tag = 125 // u64: version of the user list that is in force from now on
 	TagRoles          Tag = 126 // list of text: roles, each with its limits
 	TagExpires        Tag = 127 // u64: seconds since 1970: when access ends
 	TagPolicyKind     Tag = 131 // text: kind of a policy: profile, issuer, provisioner
@@ -320,7 +320,7 @@ const (
 	TagOutcome Tag = 86 // text: done, failed, rejected, expired, cancelled
 	// of a proposal that the approvers of a signing key decide: the JSON of that key's policy, which names them
 	TagApprovers Tag = 87
-	// 32 bytes: of a grant or a change of the roster: the roster that its proposal names, if people were added since
+	// 32 bytes: of a grant or a change of the user list: the user list that its proposal names, if users were added since
 	TagEarlierUserList Tag = 88
 
 	// The remaining tags are optional ones, which an older version skips.

@@ -75,8 +75,8 @@
 //
 // # Where to begin
 //
-// Read prepare.go, encode.go and issue.go, beside docs/developing/architecture.md#issuing-a-certificate, and then hsmstore/signingpath.go for
-// the intent. The limits of a chain are in validity.go and checkissuer.go. makeissuer.go and pending.go create issuers, registry.go and
+// Read prepare.go, encode.go and issue.go, beside docs/developing/architecture.md#issuing-a-certificate, and then hsmstore/signingpath.go
+// for the intent. The limits of a chain are in validity.go and checkissuer.go. makeissuer.go and pending.go create issuers, registry.go and
 // rules.go keep them and the policies in memory, and rowchanges.go lists the main writes. [Inventory] finds certificates. The rules
 // for CSRs and profiles are in package certprofile, and OCSP is in package responder.
 package ca

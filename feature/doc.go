@@ -5,7 +5,8 @@
 // and its [Running] to the services of a server. Read these three types first: all else here is the type of one of their fields.
 //
 // The types for policies, purposes of keys and manifests are in this package. Larger subjects have their own packages below it: request for
-// what officers vote on, connect for setting up a program, fate for recovery, tracing for leaked credentials, and checkup for health.
+// what officers vote on, connect for setting up a program, recoverypolicy for recovery, lineage for leaked credentials, and healthcheck for
+// health.
 //
 // What spans features, such as recovery, health or the officers' requests, loops over these values and imports no feature. Nothing
 // registers itself: package cmd/features lists the declarations in one slice, and the server builds the features from another.

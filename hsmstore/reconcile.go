@@ -15,9 +15,9 @@ import (
 // Call it at startup, once the node holds its lock and before any key is handed to a caller. The intents in keep stay open,
 // because their messages are known and [Store.Resume] will sign them.
 //
-// It is not safe beside operations that are just beginning: an operation whose intent has committed, and is not yet in door.ownIntents,
-// looks as if a crash had left it. And until it is called, [door.sweep] would close the intents that are to be kept. So [Store.Run] refuses
-// to start before it.
+// It is not safe beside operations that are just beginning: an operation whose intent has committed, and is not yet in
+// signingPath.ownIntents, looks as if a crash had left it. And until it is called, [signingPath.sweep] would close the intents that are to
+// be kept. So [Store.Run] refuses to start before it.
 func (s *Store) Reconcile(ctx context.Context, keep ...uint64) (int, error) {
 	for _, intent := range keep {
 		s.signingPath.ownIntents.Store(intent, struct{}{})

@@ -90,7 +90,7 @@ func (dr *signingPath) resume(ctx context.Context, o audit.Opened, message []byt
 		}}, nil
 }
 
-// checkResumed is [door.checkSignedApprovals] for a message whose grant has ended with its process.
+// checkResumed is [signingPath.checkSignedApprovals] for a message whose grant has ended with its process.
 func (dr *signingPath) checkResumed(ctx context.Context, k *Key, req SignRequest, o audit.Opened) ([]byte, error) {
 	verdict, err := dr.signingLimits.check(ctx, k, req)
 	if err != nil {

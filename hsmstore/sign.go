@@ -309,7 +309,7 @@ func (cl *cluster) attempt(m *hsm, l *process.Link, job *signJob, timeout time.D
 	return f.Payload, nil
 }
 
-// chooseOrWait is [door.choose], but falls back to the HSM to avoid if there is no other HSM. If no HSM is up, it waits for at most
+// chooseOrWait is [signingPath.choose], but falls back to the HSM to avoid if there is no other HSM. If no HSM is up, it waits for at most
 // Config.SignTimeout.
 func (dr *signingPath) chooseOrWait(ctx context.Context, job *signJob, avoid *hsm) (*hsm, *process.Link, error) {
 	if m, l := dr.choose(job, avoid); m != nil {

@@ -236,7 +236,7 @@ func (c *signingLimits) mayCertify() bool {
 	return c.inGenesis.Load() && set == signlimit.Nothing
 }
 
-// check refuses a request that is above the key's signing limit. [door.checkSignedApprovals] goes on with the verdict.
+// check refuses a request that is above the key's signing limit. [signingPath.checkSignedApprovals] goes on with the verdict.
 func (c *signingLimits) check(ctx context.Context, k *Key, req SignRequest) (signlimit.Verdict, error) {
 	form := opKinds[req.Op].Form()
 	if form == signlimit.Fixed {

@@ -54,7 +54,7 @@ type signingPath struct {
 	lastOverload atomic.Pointer[time.Time] // see [Store.LastOverload]
 
 	// ownIntents is the set of the indexes of intents that this process will close. [Store.Reconcile] and the periodic
-	// [door.sweep] close this node's other open intents as orphans.
+	// [signingPath.sweep] close this node's other open intents as orphans.
 	ownIntents sync.Map
 }
 
@@ -89,7 +89,7 @@ type SignRequest struct {
 
 const defaultAttempts = 3
 
-// Begin checks the request, makes sure that an HSM can sign, commits the intent with req.Projections in one transaction, and returns the
+// Begin checks the request, makes sure that an HSM can sign, commits the intent with req.RowChanges in one transaction, and returns the
 // one Operation that may sign req.Message once. The operation must be closed.
 //
 // Errors before the intent: ErrRefused (key, op and message do not match), a *refusal.Error (the message is above the key's signing limit,
@@ -329,7 +329,7 @@ type Operation struct {
 	signed          bool     // a verified signature exists, so Commit is allowed
 	resultHash      [32]byte // the hash of the result, for the done entry
 	used            bool     // signing was tried, and cannot be tried again
-	queued          bool     // the operation is counted in door.begun
+	queued          bool     // the operation is counted in signingPath.begun
 	closed          bool
 	commitUncertain bool // a Commit failed, and may have been stored all the same
 }
@@ -555,7 +555,7 @@ func (op *Operation) Close() error {
 	return nil
 }
 
-// markClosed ends the operation in memory. If its intent is still open, [door.sweep] may close the intent from now on.
+// markClosed ends the operation in memory. If its intent is still open, [signingPath.sweep] may close the intent from now on.
 func (op *Operation) markClosed() {
 	op.closed = true
 	op.leaveQueue()

@@ -36,7 +36,7 @@ func (s Site) PageListeners() Listener {
 	return ListenerHTTPS
 }
 
-// Context is a request with its response. Faces use this name, so that only this package imports the framework.
+// Context is a request with its response. Handlers use this name, so that only this package imports the framework.
 type Context = echo.Context
 
 // Handler answers a request. An error becomes a problem document.

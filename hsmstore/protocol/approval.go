@@ -9,7 +9,7 @@ import (
 )
 
 // Approval is the authority under which a ceremony process works: the acts that it is asked to perform, the officers' signed approval of
-// them (a Warrant), and the chain of user lists that shows who the officers are. statelog.Accept checks it.
+// them (a SignedApproval), and the chain of user lists that shows who the officers are. statelog.Accept checks it.
 type Approval struct {
 	Acts           []string               `json:"acts"`
 	SignedApproval *quorum.SignedApproval `json:"warrant,omitempty"` // none at genesis
