@@ -430,7 +430,7 @@ func TestHSM11Quorum(t *testing.T) {
 			_, err := admin.NewApprovals(admin.Config{
 				Ledger: r.ledger, Storage: r.db.Users(), UserLists: lowered, Actions: map[string]admin.Action{"x": {}},
 			})
-			expect.Error(t, "NewBoard with a quorum of one", err, "a quorum of 1 of")
+			expect.Error(t, "NewApprovals with a quorum of one", err, "a quorum of 1 of")
 			if err := vote(r, a.ID, "ada", 0, a.Proposal); !errors.Is(err, audit.ErrTampered) {
 				t.Errorf("a vote with a lowered quorum: %v", err)
 			}

@@ -23,12 +23,12 @@
 //     expiry. Propose may also log in to HSMs, before any vote, to check the PINs that the acts will need ([Probe]).
 //  2. [Approvals.Vote] verifies an officer's signature over all of these bytes, and records it. A vote is final, and the requester
 //     has none. A crash after the last vote loses nothing: a sweep every ten seconds settles pending requests.
-//  3. At the quorum, Board.grant verifies all signatures again and changes the row from pending to approved. That is a
+//  3. At the quorum, Approvals.grant verifies all signatures again and changes the row from pending to approved. That is a
 //     compare-and-swap, so exactly one caller on one node gets the Grant. The Grant exists only in that process's memory.
 //  4. [Approvals.Run] passes the Grant to the action's [Executor], most of which are in package ops/requests. Code that does something
 //     sensitive takes a Grant as a parameter, and calls [Grant.Spend] before it carries out the act. Preparations can come
 //     earlier: generating a key first presents the warrant to the backup recipients, and logs in there. The entries that record
-//     the acts name the grant, but the intents of the proofs of backups do not. An act on an HSM also sends the Warrant to the
+//     the acts name the grant, but the intents of the proofs of backups do not. An act on an HSM also sends the SignedApproval to the
 //     ceremony process, which verifies it against the roster in its token's account, and records its nonce there.
 //  5. The result is recorded, as done or failed.
 //
@@ -84,5 +84,5 @@
 //
 // Read package quorum for the formats, then grant.go, and then propose.go, ballot.go, settle.go and run.go, which are the five steps.
 // history.go has the user lists, access.go the callers, and serviceaccount.go the service accounts. Keys.Actions in ops/requests/keys.go
-// leads from a grant to the HSMs, and cmd/internal/server/approvals.go builds the Board.
+// leads from a grant to the HSMs, and cmd/internal/server/approvals.go builds the Approvals.
 package admin

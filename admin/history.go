@@ -101,7 +101,7 @@ func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index
 		return fmt.Errorf("reading entry 0: %w", err)
 	}
 
-	first, _ := zero.Hash(audit.TagUserList)
+	first, _ := zero.Hash(audit.TagRoster)
 	after, err := h.CheckChain(first)
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func checkRecorded(ctx context.Context, c quorum.UserListChange, leaf func(ctx c
 	if err != nil {
 		return fmt.Errorf("reading the entry of version %d of the list of users: %w", c.UserList.Version, err)
 	}
-	digest, _ := l.Hash(audit.TagUserList)
+	digest, _ := l.Hash(audit.TagRoster)
 	grant, _ := l.Hash(audit.TagGrant)
 	isUserListEntry := c.Leaf != 0 && l.Op == audit.OpUserList
 	namesThisChange := digest == c.UserList.Digest() && grant == c.SignedApproval.Grant()
@@ -388,10 +388,10 @@ func (b *Approvals) changeUserList(ctx context.Context, g *Grant, parameters []b
 	digest := c.UserList.Digest()
 	var fields audit.Fields
 	fields.Hash(audit.TagGrant, g.Hash())
-	fields.Hash(audit.TagUserList, digest)
+	fields.Hash(audit.TagRoster, digest)
 	fields.Uint64(audit.TagVersion, c.UserList.Version)
 	if asked != f.digest {
-		fields.Hash(audit.TagEarlierUserList, asked)
+		fields.Hash(audit.TagEarlierRoster, asked)
 	}
 
 	// Rows are unique by version, so of two nodes that change the user list at once only one succeeds.

@@ -94,7 +94,7 @@ func TestAPersonWhoIsAddedAgainRevivesNoAccount(t *testing.T) {
 	fresh := create("new")
 
 	if _, err := m.ByToken(t.Context(), old); !errors.Is(err, admin.ErrUnknownServiceAccount) {
-		t.Errorf("the account of the person who left: %v, want ErrUnknownMachine", err)
+		t.Errorf("the account of the person who left: %v, want ErrUnknownServiceAccount", err)
 	}
 	if _, err := m.ByToken(t.Context(), fresh); err != nil {
 		t.Errorf("the account of the person who came: %v", err)

@@ -46,7 +46,7 @@ func (h History) signedApprovalIn(entry []byte) (w quorum.SignedApproval, known 
 	if err != nil {
 		return w, false, err
 	}
-	evidence, _ := leaf.Get(audit.TagSignedApproval)
+	evidence, _ := leaf.Get(audit.TagWarrant)
 	items, _ := audit.ParseList(evidence) // a list that is cut short has no items
 	if len(items) == 0 {
 		return w, false, errors.New("its signed approval cannot be read")

@@ -104,7 +104,7 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 		return k, err
 	}
 
-	list, _ := l.Get(audit.TagSignedApproval)
+	list, _ := l.Get(audit.TagWarrant)
 	items, err := audit.ParseList(list)
 	hasSignedApproval := err == nil && len(items) > 0
 	if l.Op != audit.OpReplace || !hasSignedApproval {
@@ -143,7 +143,7 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 // userListInLedger returns the user list with a digest, provided that it is the user list of entry 0, or followed that list by decisions in
 // the same audit log.
 func (h History) userListInLedger(genesis audit.Leaf, digest [32]byte) (quorum.UserList, error) {
-	first, _ := genesis.Hash(audit.TagUserList)
+	first, _ := genesis.Hash(audit.TagRoster)
 	after, err := h.CheckChain(first)
 	if err != nil {
 		return quorum.UserList{}, err

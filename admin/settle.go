@@ -164,7 +164,7 @@ func (b *Approvals) grant(ctx context.Context, f inForce, rec Record, p quorum.P
 	fields.Hash(audit.TagProposalHash, rec.Hash)
 	fields.Bytes(audit.TagVotes, quorum.VoteIndexes(spend.Votes))
 	if p.UserList != f.digest {
-		fields.Hash(audit.TagEarlierUserList, p.UserList)
+		fields.Hash(audit.TagEarlierRoster, p.UserList)
 	}
 
 	// The mark comes before the commit. Otherwise failInterrupted could find the approved row, and take it for a request that a crash left.

@@ -606,7 +606,7 @@ func TestHSM11ForgedUserList(t *testing.T) {
 	}
 
 	good := must(r.approvals.UserLists(t.Context()))
-	zero, _ := must(r.ledger.Leaf(t.Context(), 0)).Hash(audit.TagUserList)
+	zero, _ := must(r.ledger.Leaf(t.Context(), 0)).Hash(audit.TagRoster)
 	stranger := newCollege(2, "eve", "mal")
 	for name, edit := range map[string]func(h *admin.History){
 		"another roster": func(h *admin.History) { h.Changes[0].UserList.Officers = stranger.userList.Officers },

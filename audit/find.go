@@ -87,7 +87,7 @@ func (f *Filter) matches(l *Leaf) bool {
 	}
 
 	if f.HSM != "" {
-		hsm, _ := l.Get(TagHSM)
+		hsm, _ := l.Get(TagMember)
 		source, _ := l.Get(TagSource)
 		if string(hsm) != f.HSM && string(source) != f.HSM {
 			return false

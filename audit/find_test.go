@@ -56,7 +56,7 @@ func TestFind(t *testing.T) {
 		if i%7 == 0 {
 			add(audit.Leaf{
 				Kind: audit.KindEvent, Op: audit.OpHSMState, Closes: audit.NoIndex,
-				Fields: []audit.Field{{Tag: audit.TagHSM, Value: []byte("alpha")}},
+				Fields: []audit.Field{{Tag: audit.TagMember, Value: []byte("alpha")}},
 			})
 		}
 

@@ -82,7 +82,7 @@ func datesCompromise(l Leaf) bool {
 }
 
 func namesEarlierUserList(l Leaf) bool {
-	_, named := l.Get(TagEarlierUserList)
+	_, named := l.Get(TagEarlierRoster)
 	return named
 }
 

@@ -403,7 +403,7 @@ func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	f.Text(TagDomain, g.Domain)
 	f.Bytes(TagPrevious, []byte(g.Previous))
 	f.List(TagCheckpointKeys, g.CheckpointKeys...)
-	f.Hash(TagUserList, g.UserList)
+	f.Hash(TagRoster, g.UserList)
 
 	acts := make([][]byte, len(g.Acts))
 	for i, a := range g.Acts {

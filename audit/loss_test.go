@@ -148,7 +148,7 @@ func TestAttack_AUD_04_ForgedRecovery(t *testing.T) {
 	f.Uint64(audit.TagKnown, 1<<40)
 	f.Hash(audit.TagGrant, [32]byte{7})
 
-	f.List(audit.TagSignedApproval, []byte("proposal"), []byte("vote"))
+	f.List(audit.TagWarrant, []byte("proposal"), []byte("vote"))
 	if _, err := b.ledger.Append(t.Context(), audit.Event(audit.OpRecovery, f), audit.PutRecovery{}); err != nil {
 		t.Fatal(err)
 	}

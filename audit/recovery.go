@@ -441,7 +441,7 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 		return nil, err
 	}
 
-	first, _ := genesis.Hash(TagUserList)
+	first, _ := genesis.Hash(TagRoster)
 	e, err := ReadElectorates(ctx, l.st, first)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the officers: %w", ErrTampered, err)

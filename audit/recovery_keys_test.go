@@ -126,7 +126,7 @@ func (p *predecessor) recoverBy(common, known uint64, voters []*admin.OfficerKey
 	}
 
 	var f audit.Fields
-	f.List(audit.TagSignedApproval, w.Evidence()...)
+	f.List(audit.TagWarrant, w.Evidence()...)
 	f.Hash(audit.TagGrant, w.Grant())
 
 	f.Uint64(audit.TagCommon, common)
@@ -175,7 +175,7 @@ func TestStartAfterOfficersChanged(t *testing.T) {
 
 			var f audit.Fields
 			f.Hash(audit.TagGrant, change.SignedApproval.Grant())
-			f.Hash(audit.TagUserList, change.UserList.Digest())
+			f.Hash(audit.TagRoster, change.UserList.Digest())
 
 			f.Uint64(audit.TagVersion, 1)
 			must(b.ledger.Append(t.Context(), audit.Event(audit.OpUserList, f), admin.PutUserListChange{UserListChange: change}))

@@ -110,7 +110,7 @@ func (s *successor) make() {
 		switch step {
 		case "warrant":
 			s.append(audit.OpRestore, func(f *audit.Fields) {
-				f.List(audit.TagSignedApproval, s.signedApproval()...)
+				f.List(audit.TagWarrant, s.signedApproval()...)
 				f.Bytes(audit.TagPredecessor, s.leaf0)
 			})
 		case "issuer":

@@ -108,7 +108,7 @@ func (h *house) birth(name string, p audit.Purpose, spki []byte) {
 		}))
 
 	var m audit.Fields
-	m.Text(audit.TagHSM, "m1")
+	m.Text(audit.TagMember, "m1")
 	m.Text(audit.TagSerialNumber, "abc")
 	m.Hash(audit.TagGrant, genesisGrant())
 
@@ -142,7 +142,7 @@ func (h *house) backups() {
 	})
 
 	event(audit.OpHSMState, record.SetStanding{HSM: "m1", To: hsmstore.StandingFenced}, func(f *audit.Fields) {
-		f.Text(audit.TagHSM, "m1")
+		f.Text(audit.TagMember, "m1")
 		f.Text(audit.TagState, "fenced")
 	})
 
@@ -385,7 +385,7 @@ func TestVerifyRetired(t *testing.T) {
 	var f audit.Fields
 	f.Hash(audit.TagGrant, genesisGrant())
 
-	f.Text(audit.TagHSM, "m1")
+	f.Text(audit.TagMember, "m1")
 	f.Text(audit.TagState, "retired")
 	must(b.ledger.Append(context.Background(), audit.Event(audit.OpHSMState, f),
 		record.SetStanding{HSM: "m1", To: hsmstore.StandingRetired}))

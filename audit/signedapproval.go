@@ -104,7 +104,7 @@ func (l Leaf) ReplacesWithRecovery() bool {
 // readSignedApproval reads the signed approval in an entry, and checks everything but its signatures. The proposal must be for action, and
 // contain the act that consists of action and words.
 func readSignedApproval(index uint64, l Leaf, ledger LedgerID, userList [32]byte, action, words string) (*SignedApproval, error) {
-	list, _ := l.Get(TagSignedApproval)
+	list, _ := l.Get(TagWarrant)
 	items, err := ParseList(list)
 	hasProposalAndVote := err == nil && len(items) >= 2
 	if !hasProposalAndVote {

@@ -95,7 +95,7 @@ func (c recoveryClaim) check() error {
 	}
 
 	var f audit.Fields
-	f.List(audit.TagSignedApproval, items...)
+	f.List(audit.TagWarrant, items...)
 	f.Hash(audit.TagGrant, audit.Digest("grant", preimage))
 	f.Uint64(audit.TagCommon, c.common)
 	f.Uint64(audit.TagKnown, 9)

@@ -100,7 +100,7 @@ func TestSurplusBounds(t *testing.T) {
 	b := newLedger(t)
 	ctx := context.Background()
 	var hsm audit.Fields
-	hsm.Text(audit.TagHSM, "alpha")
+	hsm.Text(audit.TagMember, "alpha")
 	hsm.Text(audit.TagSerialNumber, "T1")
 	if _, err := b.ledger.Append(ctx, audit.Event(audit.OpHSMAdd, hsm)); err != nil {
 		t.Fatal(err)

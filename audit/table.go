@@ -233,7 +233,7 @@ const (
 	TagDomain         Tag = 3   // text: operator domain, host part of the checkpoint origin
 	TagPrevious       Tag = 4   // text: last checkpoint of the predecessor ledger
 	TagCheckpointKeys Tag = 5   // list of SPKI DER (RFC 5280 §4.1.2.7)
-	TagUserList       Tag = 6   // 32 bytes: digest of the user list
+	TagRoster         Tag = 6   // 32 bytes: digest of the user list
 	TagActs           Tag = 7   // list of text: the acts that genesis allows
 	TagKey            Tag = 16  // 32 bytes: SHA-256 of the key's SPKI DER
 	TagPurpose        Tag = 17  // u8: Purpose
@@ -258,7 +258,7 @@ const (
 	TagAttempts       Tag = 51  // list of (text member, u32 count): tries per member
 	TagReason         Tag = 64  // text: why (failed, orphan), or the CRLReason name
 	TagKeyName        Tag = 65  // text: name of the key in the cluster
-	TagHSM            Tag = 66  // text: name of the HSM member
+	TagMember         Tag = 66  // text: name of the HSM member
 	TagSerialNumber   Tag = 67  // text: token serial number (PKCS#11 CK_TOKEN_INFO)
 	TagSPKI           Tag = 68  // SPKI DER
 	TagSource         Tag = 69  // text: member that a copy came from
@@ -276,20 +276,20 @@ const (
 	TagFindings       Tag = 106 // list of text: what differs between tokens, database and ledger; empty: no differences remain
 	// list: a proposal (docs/reference/encodings.md) of the predecessor's officers, then for each vote the SHA-256 of the officer's
 	// SPKI DER ‖ signature as in TagVote
-	TagSignedApproval Tag = 107
-	TagPredecessor    Tag = 108 // entry 0 of the predecessor ledger
-	TagCount          Tag = 109 // u64: how many revocations a restore carried over
-	TagRole           Tag = 130 // text: what a member is for, if not for all keys: checkpoint
-	TagNotAfter       Tag = 110 // u64: seconds since 1970: expiry of a certificate that a predecessor issued
-	TagKnown          Tag = 111 // u64: size of the ledger that journal and anchors knew before a recovery
-	TagCheckpoint     Tag = 112 // the newest anchored checkpoint, a signed note, of what a recovery abandoned
-	TagCommon         Tag = 113 // u64: entries below this one were not abandoned by a recovery
-	TagVersion        Tag = 125 // u64: version of the user list that is in force from now on
-	TagRoles          Tag = 126 // list of text: roles, each with its limits
-	TagExpires        Tag = 127 // u64: seconds since 1970: when access ends
-	TagPolicyKind     Tag = 131 // text: kind of a policy: profile, issuer, provisioner
-	TagPolicyName     Tag = 132 // text: its name
-	TagAddress        Tag = 120 // commitment: address of the client, or one per line
+	TagWarrant     Tag = 107
+	TagPredecessor Tag = 108 // entry 0 of the predecessor ledger
+	TagCount       Tag = 109 // u64: how many revocations a restore carried over
+	TagRole        Tag = 130 // text: what a member is for, if not for all keys: checkpoint
+	TagNotAfter    Tag = 110 // u64: seconds since 1970: expiry of a certificate that a predecessor issued
+	TagKnown       Tag = 111 // u64: size of the ledger that journal and anchors knew before a recovery
+	TagCheckpoint  Tag = 112 // the newest anchored checkpoint, a signed note, of what a recovery abandoned
+	TagCommon      Tag = 113 // u64: entries below this one were not abandoned by a recovery
+	TagVersion     Tag = 125 // u64: version of the user list that is in force from now on
+	TagRoles       Tag = 126 // list of text: roles, each with its limits
+	TagExpires     Tag = 127 // u64: seconds since 1970: when access ends
+	TagPolicyKind  Tag = 131 // text: kind of a policy: profile, issuer, provisioner
+	TagPolicyName  Tag = 132 // text: its name
+	TagAddress     Tag = 120 // commitment: address of the client, or one per line
 	// commitment: the requested names, one per line: attributes of the subject, then the names in their order
 	TagAsked      Tag = 121
 	TagErased     Tag = 122 // openings that were erased: (index u64, tag u16) each, by index
@@ -321,7 +321,7 @@ const (
 	// of a proposal that the approvers of a signing key decide: the JSON of that key's policy, which names them
 	TagApprovers Tag = 87
 	// 32 bytes: of a grant or a change of the user list: the user list that its proposal names, if users were added since
-	TagEarlierUserList Tag = 88
+	TagEarlierRoster Tag = 88
 
 	// The remaining tags are optional ones, which an older version skips.
 
@@ -358,101 +358,101 @@ const (
 )
 
 var tagShapes = map[Tag]shape{
-	TagRandom:          shapeHash,
-	TagMode:            shapeU8,
-	TagDomain:          shapeText,
-	TagPrevious:        shapeBytes,
-	TagCheckpointKeys:  shapeBytes,
-	TagUserList:        shapeHash,
-	TagActs:            shapeBytes,
-	TagKey:             shapeHash,
-	TagPurpose:         shapeU8,
-	TagAlgorithm:       shapeBytes,
-	TagTBSHash:         shapeHash,
-	TagTBSLength:       shapeU64,
-	TagIssuer:          shapeHash,
-	TagSerial:          shapeSerial,
-	TagProfile:         shapeHash,
-	TagEvidence:        shapeHash,
-	TagRequester:       shapeText,
-	TagGrant:           shapeHash,
-	TagMaxAttempts:     shapeU8,
-	TagNode:            shapeText,
-	TagBuild:           shapeText,
-	TagCRLNumber:       shapeU64,
-	TagThisUpdate:      shapeU64,
-	TagCovers:          shapeU64,
-	TagIntentHash:      shapeHash,
-	TagSignature:       shapeHash,
-	TagArtefact:        shapeHash,
-	TagAttempts:        shapeBytes,
-	TagReason:          shapeText,
-	TagKeyName:         shapeText,
-	TagHSM:             shapeText,
-	TagSerialNumber:    shapeText,
-	TagSPKI:            shapeBytes,
-	TagSource:          shapeText,
-	TagMechanism:       shapeText,
-	TagCounts:          shapeBytes,
-	TagRevokedAt:       shapeU64,
-	TagAttributes:      shapeBytes,
-	TagSubject:         shapeHash,
-	TagState:           shapeText,
-	TagAttestation:     shapeBytes,
-	TagManifest:        shapeHash,
-	TagRecipient:       shapeText,
-	TagWeak:            shapeBytes,
-	TagCopies:          shapeBytes,
-	TagFindings:        shapeBytes,
-	TagSignedApproval:  shapeBytes,
-	TagPredecessor:     shapeBytes,
-	TagCount:           shapeU64,
-	TagNotAfter:        shapeU64,
-	TagKnown:           shapeU64,
-	TagCommon:          shapeU64,
-	TagCheckpoint:      shapeBytes,
-	TagRole:            shapeText,
-	TagPolicyKind:      shapeText,
-	TagPolicyName:      shapeText,
-	TagVersion:         shapeU64,
-	TagRoles:           shapeBytes,
-	TagExpires:         shapeU64,
-	TagAddress:         shapeHash,
-	TagAsked:           shapeHash,
-	TagErased:          shapeBytes,
-	TagSince:           shapeU64,
-	TagRefusal:         shapeText,
-	TagShard:           shapeU64,
-	TagBaseNumber:      shapeU64,
-	TagBaseCovers:      shapeU64,
-	TagBlocked:         shapeHash,
-	TagCompromised:     shapeU64,
-	TagListedUntil:     shapeU64,
-	TagBatch:           shapeU64,
-	TagForeign:         shapeHash,
-	TagIssuerName:      shapeText,
-	TagChain:           shapeHash,
-	TagProposal:        shapeBytes,
-	TagProposalHash:    shapeHash,
-	TagOfficer:         shapeHash,
-	TagDecision:        shapeU8,
-	TagVote:            shapeBytes,
-	TagVotes:           shapeBytes,
-	TagOutcome:         shapeText,
-	TagApprovers:       shapeBytes,
-	TagEarlierUserList: shapeHash,
-	TagChecked:         shapeText,
-	TagUses:            shapeBytes,
-	TagCallers:         shapeBytes,
-	TagNotesRoot:       shapeHash,
-	TagNotesOf:         shapeU64,
-	TagReplays:         shapeU64,
-	TagTenantKey:       shapeText,
-	TagSSHSerial:       shapeText,
-	TagSSHKeyID:        shapeText,
-	TagSSHKey:          shapeText,
-	TagSSHCAs:          shapeBytes,
-	TagNotes:           shapeHash,
-	TagResults:         shapeBytes,
-	TagWithheld:        shapeBytes,
+	TagRandom:         shapeHash,
+	TagMode:           shapeU8,
+	TagDomain:         shapeText,
+	TagPrevious:       shapeBytes,
+	TagCheckpointKeys: shapeBytes,
+	TagRoster:         shapeHash,
+	TagActs:           shapeBytes,
+	TagKey:            shapeHash,
+	TagPurpose:        shapeU8,
+	TagAlgorithm:      shapeBytes,
+	TagTBSHash:        shapeHash,
+	TagTBSLength:      shapeU64,
+	TagIssuer:         shapeHash,
+	TagSerial:         shapeSerial,
+	TagProfile:        shapeHash,
+	TagEvidence:       shapeHash,
+	TagRequester:      shapeText,
+	TagGrant:          shapeHash,
+	TagMaxAttempts:    shapeU8,
+	TagNode:           shapeText,
+	TagBuild:          shapeText,
+	TagCRLNumber:      shapeU64,
+	TagThisUpdate:     shapeU64,
+	TagCovers:         shapeU64,
+	TagIntentHash:     shapeHash,
+	TagSignature:      shapeHash,
+	TagArtefact:       shapeHash,
+	TagAttempts:       shapeBytes,
+	TagReason:         shapeText,
+	TagKeyName:        shapeText,
+	TagMember:         shapeText,
+	TagSerialNumber:   shapeText,
+	TagSPKI:           shapeBytes,
+	TagSource:         shapeText,
+	TagMechanism:      shapeText,
+	TagCounts:         shapeBytes,
+	TagRevokedAt:      shapeU64,
+	TagAttributes:     shapeBytes,
+	TagSubject:        shapeHash,
+	TagState:          shapeText,
+	TagAttestation:    shapeBytes,
+	TagManifest:       shapeHash,
+	TagRecipient:      shapeText,
+	TagWeak:           shapeBytes,
+	TagCopies:         shapeBytes,
+	TagFindings:       shapeBytes,
+	TagWarrant:        shapeBytes,
+	TagPredecessor:    shapeBytes,
+	TagCount:          shapeU64,
+	TagNotAfter:       shapeU64,
+	TagKnown:          shapeU64,
+	TagCommon:         shapeU64,
+	TagCheckpoint:     shapeBytes,
+	TagRole:           shapeText,
+	TagPolicyKind:     shapeText,
+	TagPolicyName:     shapeText,
+	TagVersion:        shapeU64,
+	TagRoles:          shapeBytes,
+	TagExpires:        shapeU64,
+	TagAddress:        shapeHash,
+	TagAsked:          shapeHash,
+	TagErased:         shapeBytes,
+	TagSince:          shapeU64,
+	TagRefusal:        shapeText,
+	TagShard:          shapeU64,
+	TagBaseNumber:     shapeU64,
+	TagBaseCovers:     shapeU64,
+	TagBlocked:        shapeHash,
+	TagCompromised:    shapeU64,
+	TagListedUntil:    shapeU64,
+	TagBatch:          shapeU64,
+	TagForeign:        shapeHash,
+	TagIssuerName:     shapeText,
+	TagChain:          shapeHash,
+	TagProposal:       shapeBytes,
+	TagProposalHash:   shapeHash,
+	TagOfficer:        shapeHash,
+	TagDecision:       shapeU8,
+	TagVote:           shapeBytes,
+	TagVotes:          shapeBytes,
+	TagOutcome:        shapeText,
+	TagApprovers:      shapeBytes,
+	TagEarlierRoster:  shapeHash,
+	TagChecked:        shapeText,
+	TagUses:           shapeBytes,
+	TagCallers:        shapeBytes,
+	TagNotesRoot:      shapeHash,
+	TagNotesOf:        shapeU64,
+	TagReplays:        shapeU64,
+	TagTenantKey:      shapeText,
+	TagSSHSerial:      shapeText,
+	TagSSHKeyID:       shapeText,
+	TagSSHKey:         shapeText,
+	TagSSHCAs:         shapeBytes,
+	TagNotes:          shapeHash,
+	TagResults:        shapeBytes,
+	TagWithheld:       shapeBytes,
 }

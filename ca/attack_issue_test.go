@@ -346,7 +346,7 @@ func TestAttack_CA_23_DuplicateSerial(t *testing.T) {
 		t.Errorf("serial %s after %s, %d signatures", c.Serial, first, h.Signatures(t)-signed)
 	}
 
-	// Projections of the caller may name the serial: they are never committed with another.
+	// The caller's row changes may name the serial: they are never committed with another.
 	p = prepare()
 	if err := h.take(t.Context(), p.Serial(), issuing); err != nil {
 		t.Fatal(err)

@@ -415,7 +415,7 @@ func (cl *cluster) reloadKeys(ctx context.Context) error {
 // recordHSM records that an HSM is enrolled, with its role and its first standing.
 func (cl *cluster) recordHSM(ctx context.Context, grant *admin.Grant, st HSMStatus, as Standing) error {
 	var f audit.Fields
-	f.Text(audit.TagHSM, st.Name)
+	f.Text(audit.TagMember, st.Name)
 	f.Text(audit.TagSerialNumber, st.Serial)
 	f.Hash(audit.TagGrant, grant.Hash())
 	if as != StandingActive {
@@ -447,7 +447,7 @@ func (cl *cluster) recordHSM(ctx context.Context, grant *admin.Grant, st HSMStat
 func (cl *cluster) recordStanding(ctx context.Context, m *hsm, to Standing, reason string) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, audit.Text(reason, 500))
-	f.Text(audit.TagHSM, m.cfg.Name)
+	f.Text(audit.TagMember, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Text(audit.TagState, string(to))
 

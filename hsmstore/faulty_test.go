@@ -430,7 +430,7 @@ func TestAttack_CA_25_WrongSignatures(t *testing.T) {
 func (c *cluster) standings(hsm string) (out []string) {
 	for i := range c.DB.Size() {
 		l := c.DB.Leaf(i)
-		if m, _ := l.Get(audit.TagHSM); l.Op == audit.OpHSMState && string(m) == hsm {
+		if m, _ := l.Get(audit.TagMember); l.Op == audit.OpHSMState && string(m) == hsm {
 			s, _ := l.Get(audit.TagState)
 			out = append(out, string(s))
 		}

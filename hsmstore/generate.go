@@ -513,7 +513,7 @@ func keyFields(grant *admin.Grant, pk *pendingKey, m *hsm, attributes []string) 
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(pk.rec.SPKI))
 	f.Text(audit.TagKeyName, pk.rec.Name)
-	f.Text(audit.TagHSM, m.cfg.Name)
+	f.Text(audit.TagMember, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Hash(audit.TagGrant, grant.Hash())
 	f.List(audit.TagAttributes, listItems(attributes)...)

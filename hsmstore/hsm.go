@@ -326,7 +326,7 @@ func (m *hsm) recordReplacement(ctx context.Context) error {
 	}
 
 	var f audit.Fields
-	f.Text(audit.TagHSM, st.Name)
+	f.Text(audit.TagMember, st.Name)
 	f.Text(audit.TagSerialNumber, cmp.Or(st.Replacement, st.Serial))
 	f.Text(audit.TagReason, "it signed with the probe key of token "+st.Serial)
 	if _, err := m.cluster.ledger.Append(ctx, audit.Event(audit.OpHSMDevice, f)); err != nil {

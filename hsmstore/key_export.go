@@ -104,7 +104,7 @@ func (lc *Lifecycle) Export(
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(q.Key.SPKI))
 	f.Text(audit.TagKeyName, p.Name)
-	f.Text(audit.TagHSM, from.cfg.Name)
+	f.Text(audit.TagMember, from.cfg.Name)
 	f.Hash(audit.TagGrant, grant.Hash())
 	f.Text(audit.TagRecipient, fmt.Sprintf("%x", sha256.Sum256(q.WrappingKey)))
 	f.Text(audit.TagMechanism, q.Mechanism+", OAEP "+out.Hash)

@@ -257,7 +257,7 @@ func (ms *Membership) RemoveHSM(ctx context.Context, grant *admin.Grant, name st
 
 	var f audit.Fields
 	f.Hash(audit.TagGrant, grant.Hash())
-	f.Text(audit.TagHSM, name)
+	f.Text(audit.TagMember, name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Text(audit.TagState, string(StandingRemoved))
 	if _, err := ms.ledger.Append(ctx, audit.Event(audit.OpHSMState, f), rows...); err != nil {

@@ -118,7 +118,7 @@ func TestAddHSMRefused(t *testing.T) {
 		"a token that is taken": {sameToken, granting(cand.Acts...), audit.ErrExists},
 		"a wrong PIN":           {wrongPIN, granting(cand.Acts...), hsmstore.ErrPIN},
 	} {
-		expect.ErrorIs(t, "AddMember with "+what, c.Store.Membership.AddHSM(t.Context(), tc.grant, tc.cfg, nil), tc.want)
+		expect.ErrorIs(t, "AddHSM with "+what, c.Store.Membership.AddHSM(t.Context(), tc.grant, tc.cfg, nil), tc.want)
 	}
 
 	if n := len(c.Store.HSMs()); n != 2 || c.DB.Size() != size {

@@ -271,7 +271,7 @@ func (cu *Custody) deactivateAll(ctx context.Context, reason string) {
 func (cl *cluster) recordActivation(ctx context.Context, m *hsm, op audit.Op, reason string, until time.Time) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, audit.Text(reason, 500))
-	f.Text(audit.TagHSM, m.cfg.Name)
+	f.Text(audit.TagMember, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	if op == audit.OpActivate {
 		f.Uint64(audit.TagExpires, uint64(until.Unix()))

@@ -58,7 +58,7 @@ func TestOneHop(t *testing.T) {
 			continue
 		}
 
-		hsm, _ := l.Get(audit.TagHSM)
+		hsm, _ := l.Get(audit.TagMember)
 		mechanism, _ := l.Get(audit.TagMechanism)
 		if ways[string(hsm)] == nil {
 			ways[string(hsm)] = map[string]int{}

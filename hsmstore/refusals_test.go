@@ -204,7 +204,7 @@ func TestChangesOfHSMsAndKeysNeedTheirOwnGrant(t *testing.T) {
 	other := granting("something else")
 	size := c.DB.Size()
 	expect.Error(t, "SplitSOPIN", c.Store.Custody.SplitSOPIN(ctx, other, "m1", 2), "is not in the grant")
-	expect.Error(t, "AddMember", c.Store.Membership.AddHSM(ctx, other, spare, nil), "is not in the grant")
+	expect.Error(t, "AddHSM", c.Store.Membership.AddHSM(ctx, other, spare, nil), "is not in the grant")
 	expect.Error(t, "BackUp", c.Store.Bootstrap.BackUp(ctx, other, []hsmstore.HSMConfig{spare}, nil), "started with another token")
 	_, err := c.Store.Bootstrap.TryRecipient(ctx, spare)
 	expect.Error(t, "TryRecipient after genesis", err, "the audit log already exists")
@@ -218,7 +218,7 @@ func TestChangesOfHSMsAndKeysNeedTheirOwnGrant(t *testing.T) {
 	expect.Equal(t, "the size of the audit log", c.DB.Size(), size)
 
 	must(c.Store.Membership.Drain(ctx, "m2", "test", false))
-	expect.Error(t, "RemoveMember", c.Store.Membership.RemoveHSM(ctx, other, "m2"), "is not in the grant")
+	expect.Error(t, "RemoveHSM", c.Store.Membership.RemoveHSM(ctx, other, "m2"), "is not in the grant")
 }
 
 func TestHSMGetsNoKeyThatItMayNotHold(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 //
 // The signed approval of the predecessor's officers is checked here, and again in the ceremony process. It is recorded with every signature
 // and with the predecessor's entry 0, so a verifier needs only the predecessor's ID. g.Previous must be the predecessor's last checkpoint,
-// g.Roster its user list, and g.Acts must list the acts of [Bootstrap.RestoreActs].
+// g.UserList its user list, and g.Acts must list the acts of [Bootstrap.RestoreActs].
 //
 // The CA cannot start before [Bootstrap.FinishRestore]. After a crash, begin again with an empty database and journal; keys that
 // are on the token by then are taken as they are. Errors wrap quorum.ErrNotGranted, ErrToken, audit.ErrExists.

@@ -56,7 +56,7 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 	for _, m := range s.cluster.list() {
 		var f audit.Fields
 		f.Text(audit.TagReason, audit.Text(reason, 500))
-		f.Text(audit.TagHSM, m.cfg.Name)
+		f.Text(audit.TagMember, m.cfg.Name)
 		f.Text(audit.TagSerialNumber, m.status().Serial)
 		f.Text(audit.TagState, string(StandingRetired))
 		f.Hash(audit.TagGrant, grant.Hash())

@@ -23,7 +23,7 @@ func (ms *Membership) UserListChanged(ctx context.Context, h admin.History) erro
 	if err != nil {
 		return fmt.Errorf("reading entry 0: %w", err)
 	}
-	first, _ := genesis.Hash(audit.TagUserList)
+	first, _ := genesis.Hash(audit.TagRoster)
 	changes, err := h.CheckChain(first)
 	if err != nil {
 		return err

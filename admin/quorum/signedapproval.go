@@ -118,7 +118,7 @@ func (w *SignedApproval) Grant() [32]byte {
 	return GrantHash(ProposalHash(w.Proposal), leaves)
 }
 
-// Evidence returns the signed approval as in TagSignedApproval: the proposal, then for each vote the SHA-256 of the officer's SPKI DER ‖
+// Evidence returns the signed approval as in TagWarrant: the proposal, then for each vote the SHA-256 of the officer's SPKI DER ‖
 // signature.
 func (w *SignedApproval) Evidence() [][]byte {
 	items := [][]byte{w.Proposal}

@@ -221,7 +221,7 @@ func TestChildren(t *testing.T) {
 	c := newCluster(t)
 	parent := must(c.logIn())
 	child := must(c.Child(t.Context(), parent, workload.Child{TTL: 20 * time.Hour, Roles: []string{"enroller"}, Renewable: true}))
-	expect.Equal(t, "the child's MaySome(SealData)", child.MaySome(rbac.EncryptData), false)
+	expect.Equal(t, "the child's MaySome(EncryptData)", child.MaySome(rbac.EncryptData), false)
 	expect.Equal(t, "the child's MaySome(EnrolCertificates)", child.MaySome(rbac.EnrolCertificates), true)
 	expect.Equal(t, "the child's end", child.Expires, parent.Expires)
 

@@ -89,7 +89,7 @@ func (m *approval) allows(l audit.Leaf) bool {
 	key, _ := l.Hash(audit.TagKey)
 	purpose, _ := l.Uint(audit.TagPurpose)
 	name := text(audit.TagKeyName)
-	hsm := text(audit.TagHSM)
+	hsm := text(audit.TagMember)
 	serial := text(audit.TagSerialNumber)
 	recipient := text(audit.TagRecipient)
 	state := text(audit.TagState)

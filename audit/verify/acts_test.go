@@ -27,7 +27,7 @@ func TestGrantIsForItsActs(t *testing.T) {
 	key := [32]byte{0xab}
 	const hash = "ab00000000000000000000000000000000000000000000000000000000000000"
 	born := fields(audit.TagKeyName, "k", audit.TagPurpose, audit.PurposeDocument)
-	hsm := fields(audit.TagHSM, "m", audit.TagSerialNumber, "0a 1b")
+	hsm := fields(audit.TagMember, "m", audit.TagSerialNumber, "0a 1b")
 	for what, c := range map[string]struct {
 		op       audit.Op
 		f        audit.Fields
@@ -41,7 +41,7 @@ func TestGrantIsForItsActs(t *testing.T) {
 		"import":                 {audit.OpKeyImport, born, "import-key k document P-256 " + hash, true, true},
 		"import by a birth":      {audit.OpKeyImport, born, "generate-key k document P-256", true, false},
 		"copy of a birth":        {audit.OpKeyReplicate, born, "generate-key k document P-256", false, true},
-		"copy of a repair": {audit.OpKeyReplicate, fields(audit.TagKeyName, "k", audit.TagHSM, "m"),
+		"copy of a repair": {audit.OpKeyReplicate, fields(audit.TagKeyName, "k", audit.TagMember, "m"),
 			"repair-key k m", false, true},
 		"copy to who joins":      {audit.OpKeyReplicate, hsm, `add-member m "0a 1b"`, false, true},
 		"copy to another":        {audit.OpKeyReplicate, hsm, "add-member m 0a", false, false},
@@ -53,11 +53,11 @@ func TestGrantIsForItsActs(t *testing.T) {
 			"destroy-key k " + hash, false, true},
 		"end of its namesake": {audit.OpKeyDestroy, fields(audit.TagKeyName, "k", audit.TagKey, key),
 			"destroy-key k " + hash[:62] + "11", false, false},
-		"leaving": {audit.OpHSMState, fields(audit.TagHSM, "m", audit.TagSerialNumber, "1", audit.TagState, "removed"),
+		"leaving": {audit.OpHSMState, fields(audit.TagMember, "m", audit.TagSerialNumber, "1", audit.TagState, "removed"),
 			"remove-member m 1", false, true},
-		"end of all": {audit.OpHSMState, fields(audit.TagHSM, "m", audit.TagState, "retired"),
+		"end of all": {audit.OpHSMState, fields(audit.TagMember, "m", audit.TagState, "retired"),
 			"retire-cluster", false, true},
-		"end of all by leaving": {audit.OpHSMState, fields(audit.TagHSM, "m", audit.TagSerialNumber, "1", audit.TagState, "retired"),
+		"end of all by leaving": {audit.OpHSMState, fields(audit.TagMember, "m", audit.TagSerialNumber, "1", audit.TagState, "retired"),
 			"remove-member m 1", false, false},
 		"recipient": {audit.OpBackup,
 			fields(audit.TagRecipient, "r", audit.TagSerialNumber, "1", audit.TagState, "designated"), "backup-recipient r 1", true, true},
@@ -128,7 +128,7 @@ func TestGenesisBacksUpOnlyWhatItLists(t *testing.T) {
 func TestGrantCoversEveryFieldOfItsAct(t *testing.T) {
 	const hash = " ee00000000000000000000000000000000000000000000000000000000000000"
 	key := tags{audit.TagKeyName: "k", audit.TagPurpose: audit.PurposeCode}
-	hsm := tags{audit.TagHSM: "m", audit.TagSerialNumber: "1"}
+	hsm := tags{audit.TagMember: "m", audit.TagSerialNumber: "1"}
 	backup := tags{audit.TagRecipient: "r", audit.TagSerialNumber: "1"}
 	issuer := tags{audit.TagIssuerName: "ca", audit.TagIssuer: otherHash, audit.TagArtefact: otherHash}
 	policy := tags{audit.TagPolicyKind: "signing", audit.TagPolicyName: "k", audit.TagState: "active", audit.TagSubject: otherHash}

@@ -98,7 +98,7 @@ func newApprovals() approvals {
 
 // genesis notes the first user list, and the grant of entry 0. That grant allows the acts that entry 0 lists, without any votes.
 func (a *approvals) genesis(l audit.Leaf) {
-	a.userList, _ = l.Hash(audit.TagUserList)
+	a.userList, _ = l.Hash(audit.TagRoster)
 	a.inForce = a.userList
 	a.restoring.genesis(l)
 	acts, _ := l.Get(audit.TagActs)
@@ -155,7 +155,7 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		return a.checkNamedGrant(index, l)
 
 	case audit.OpRecovery:
-		if _, ok := l.Get(audit.TagSignedApproval); ok {
+		if _, ok := l.Get(audit.TagWarrant); ok {
 			if err := a.recovery(index, l); err != nil {
 				return err
 			}
@@ -216,7 +216,7 @@ var grantedStates = map[audit.Op][]string{audit.OpHSMState: {"removed", "retired
 // changeUserList applies a change of the user list. The officers in force must have approved exactly this successor.
 func (a *approvals) changeUserList(index uint64, l audit.Leaf) error {
 	g, hasGrant := l.Hash(audit.TagGrant)
-	digest, hasDigest := l.Hash(audit.TagUserList)
+	digest, hasDigest := l.Hash(audit.TagRoster)
 	version, hasVersion := l.Uint(audit.TagVersion)
 	namesSuccessor := hasDigest && hasVersion
 	if !hasGrant || !namesSuccessor {
@@ -230,7 +230,7 @@ func (a *approvals) changeUserList(index uint64, l audit.Leaf) error {
 	grantIsOpen := m != nil && !m.ended
 	act := fmt.Sprintf("change-roster %d %x %x", version, a.inForce, digest)
 	seen := userListSeen{leaf: index, version: version, digest: digest}
-	if asked, merged := l.Hash(audit.TagEarlierUserList); merged && grantIsOpen {
+	if asked, merged := l.Hash(audit.TagEarlierRoster); merged && grantIsOpen {
 		act = m.userListChangeFrom(asked)
 		seen.mergedGrant = g
 	}
@@ -336,7 +336,7 @@ func (p *proposalSeen) inForce(at time.Time) bool {
 func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]byte) error {
 	// The proposal must name the user list that is in force now, so that former officers decide nothing. If the entry claims that users
 	// were only added since, checkUserLists checks that.
-	asked, isEarlier := l.Hash(audit.TagEarlierUserList)
+	asked, isEarlier := l.Hash(audit.TagEarlierRoster)
 	if isEarlier {
 		a.outlasted = append(a.outlasted, outlasted{leaf: index, asked: asked, inForce: a.inForce})
 	} else {

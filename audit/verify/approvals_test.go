@@ -202,7 +202,7 @@ func TestInvalidGrantsAreReported(t *testing.T) {
 			l.intent("", audit.OpCMS, tags{audit.TagGrant: otherHash})
 		}),
 		"request from before officers were removed": {
-			changes: map[string]tags{"proposal": {audit.ProposalUserList: otherHash}, "grant": {audit.TagEarlierUserList: otherHash}},
+			changes: map[string]tags{"proposal": {audit.ProposalUserList: otherHash}, "grant": {audit.TagEarlierRoster: otherHash}},
 			reason:  "did more than add users",
 		},
 	})
@@ -267,7 +267,7 @@ func changedUserList(l *testLog) {
 	l.begin()
 	l.request(fmt.Sprintf("change-roster 2 %x %x", userListDigest(1), userListDigest(2)), nil)
 	grant := l.grant(l.approve("bob"), l.approve("carol"))
-	index := l.event("change", audit.OpUserList, tags{audit.TagGrant: grant, audit.TagUserList: userListDigest(2), audit.TagVersion: 2})
+	index := l.event("change", audit.OpUserList, tags{audit.TagGrant: grant, audit.TagRoster: userListDigest(2), audit.TagVersion: 2})
 	l.userLists = append(l.userLists, userListRow(2, index))
 }
 
@@ -275,12 +275,12 @@ func TestUnapprovedUserListsAreReported(t *testing.T) {
 	const missing = "does not contain the list of users that it put into force"
 	checkTampering(t, byBoth, changedUserList, map[string]tampering{
 		"no grant":        field("change", audit.TagGrant, nil, "changes the list of users without a grant"),
-		"no roster":       field("change", audit.TagUserList, nil, "without naming the new list"),
+		"no roster":       field("change", audit.TagRoster, nil, "without naming the new list"),
 		"no version":      field("change", audit.TagVersion, nil, "without naming the new list"),
 		"unknown grant":   field("change", audit.TagGrant, otherHash, "no officers approved this list of users"),
-		"other roster":    field("change", audit.TagUserList, otherHash, "no officers approved this list of users"),
-		"other base":      field("change", audit.TagEarlierUserList, otherHash, "no officers approved this list of users"),
-		"row's grant":     field("change", audit.TagEarlierUserList, userListDigest(1), missing),
+		"other roster":    field("change", audit.TagRoster, otherHash, "no officers approved this list of users"),
+		"other base":      field("change", audit.TagEarlierRoster, otherHash, "no officers approved this list of users"),
+		"row's grant":     field("change", audit.TagEarlierRoster, userListDigest(1), missing),
 		"row deleted":     then(missing, func(l *testLog) { l.userLists = l.userLists[:1] }),
 		"row moved":       then(missing, func(l *testLog) { l.userLists[1].Leaf++ }),
 		"row replaced":    then(missing, func(l *testLog) { l.userLists[1].Electorate = electorate{digest: otherHash} }),
@@ -323,7 +323,7 @@ func TestEndedGrantDoesNotChangeTheUserList(t *testing.T) {
 	checkTampering(t, byBoth, approved, map[string]tampering{
 		"late change": then("no officers approved this list of users", func(l *testLog) {
 			l.event("", audit.OpUserList, tags{
-				audit.TagGrant: l.proposals[0].Grant, audit.TagUserList: userListDigest(2), audit.TagVersion: 2,
+				audit.TagGrant: l.proposals[0].Grant, audit.TagRoster: userListDigest(2), audit.TagVersion: 2,
 			})
 		}),
 	})

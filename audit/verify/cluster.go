@@ -91,19 +91,19 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 		c.states[key] = "destroyed"
 
 	case audit.OpHSMAdd:
-		c.joined[text(audit.TagHSM)] = text(audit.TagSerialNumber)
-		c.hsms[text(audit.TagHSM)+"\n"+text(audit.TagSerialNumber)] = true
-		delete(c.standings, text(audit.TagHSM))
+		c.joined[text(audit.TagMember)] = text(audit.TagSerialNumber)
+		c.hsms[text(audit.TagMember)+"\n"+text(audit.TagSerialNumber)] = true
+		delete(c.standings, text(audit.TagMember))
 
 	case audit.OpHSMState:
 		// An entry without a state records that the HSM's SO PIN was split into shares.
 		if state := text(audit.TagState); state != "" {
-			was := c.standings[text(audit.TagHSM)]
+			was := c.standings[text(audit.TagMember)]
 			final := was == "removed" || was == "retired"
 			if final && state != was {
 				return violate(index, "an HSM that was %s is %s again", was, state)
 			}
-			c.standings[text(audit.TagHSM)] = state
+			c.standings[text(audit.TagMember)] = state
 			c.retired = c.retired || state == "retired"
 		}
 

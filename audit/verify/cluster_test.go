@@ -13,7 +13,7 @@ func backedUpKey(l *testLog) {
 	l.begin("add-member a a", "add-member a a offline", "add-member a a checkpoint", "add-member b b", "add-member b b offline",
 		"generate-key k issuer", "backup-recipient safe 3", "remove-member b b", "retire-cluster")
 	for _, name := range []string{"a", "b"} {
-		l.granted(name, audit.OpHSMAdd, tags{audit.TagHSM: name, audit.TagSerialNumber: name})
+		l.granted(name, audit.OpHSMAdd, tags{audit.TagMember: name, audit.TagSerialNumber: name})
 		l.hsms = append(l.hsms, HSMRow{Name: name, Serial: name, Standing: "active"})
 	}
 
@@ -53,11 +53,11 @@ func TestMisusedKeysAndHSMsAreReported(t *testing.T) {
 		"leaves quarantine":   then(`"quarantined" becomes "disabled"`, keyBecomes("quarantined", "disabled")),
 		"after destruction":   then(`"destroyed" becomes "disabled"`, keyBecomes("destroyed", "disabled")),
 		"removed HSM returns": then("was removed is active again", func(l *testLog) {
-			l.granted("", audit.OpHSMState, tags{audit.TagHSM: "b", audit.TagSerialNumber: "b", audit.TagState: "removed"})
-			l.event("", audit.OpHSMState, tags{audit.TagHSM: "b", audit.TagState: "active"})
+			l.granted("", audit.OpHSMState, tags{audit.TagMember: "b", audit.TagSerialNumber: "b", audit.TagState: "removed"})
+			l.event("", audit.OpHSMState, tags{audit.TagMember: "b", audit.TagState: "active"})
 		}),
 		"retired cluster signs": then("after the cluster was retired", func(l *testLog) {
-			l.granted("", audit.OpHSMState, tags{audit.TagHSM: "b", audit.TagState: "retired"})
+			l.granted("", audit.OpHSMState, tags{audit.TagMember: "b", audit.TagState: "retired"})
 			l.intent("", audit.OpCertificate, nil)
 		}),
 	})
@@ -72,7 +72,7 @@ func TestChangedClusterRowsAreReported(t *testing.T) {
 		"no key":        then(`key "k" is not in the database`, func(l *testLog) { l.keys = nil }),
 		"HSM serial":    then(`joined with token "c"`, func(l *testLog) { l.hsms[1].Serial = "c" }),
 		"HSM role":      then(`has role "offline" in the database`, func(l *testLog) { l.hsms[1].Role = "offline" }),
-		"HSM state":     extra(audit.OpHSMState, tags{audit.TagHSM: "b", audit.TagState: "fenced"}, `"b" is "active"`),
+		"HSM state":     extra(audit.OpHSMState, tags{audit.TagMember: "b", audit.TagState: "fenced"}, `"b" is "active"`),
 		"no HSM":        then(`"b" is not in the database`, func(l *testLog) { l.hsms = l.hsms[:1] }),
 		"backup HSM":    then(`with token "4" is in the database`, func(l *testLog) { l.recipients[0].Serial = "4" }),
 		"no backup HSM": then("it designates backup recipient", func(l *testLog) { l.recipients = nil }),

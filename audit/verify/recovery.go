@@ -58,7 +58,7 @@ func (a *approvals) replacement(index uint64, l audit.Leaf) error {
 
 // grantBySignedApproval makes the acts of an entry's signed approval available to later entries, as a grant entry would.
 func (a *approvals) grantBySignedApproval(l audit.Leaf) {
-	list, _ := l.Get(audit.TagSignedApproval)
+	list, _ := l.Get(audit.TagWarrant)
 	grant, _ := l.Hash(audit.TagGrant)
 	if items, _ := audit.ParseList(list); len(items) > 0 {
 		a.grants[grant] = newApproval(audit.ProposalField(items[0], audit.ProposalActs))

@@ -28,7 +28,7 @@ func (r *restoring) genesis(l audit.Leaf) {
 	previous, _ := l.Get(audit.TagPrevious)
 	r.previous = string(previous)
 	r.origin, _, _ = strings.Cut(r.previous, "\n")
-	r.userList, _ = l.Hash(audit.TagUserList)
+	r.userList, _ = l.Hash(audit.TagRoster)
 }
 
 // event checks an entry of the restore. The signed approval comes first, then keys and issuers, all from the one manifest, and then the
@@ -40,7 +40,7 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 
 	source, _ := l.Get(audit.TagSource)
 	manifest, _ := l.Hash(audit.TagManifest)
-	list, isSignedApproval := l.Get(audit.TagSignedApproval)
+	list, isSignedApproval := l.Get(audit.TagWarrant)
 	switch {
 	case string(source) != r.origin:
 		return violate(index, "it restores from %q, leaf 0 names %q", audit.Text(string(source), 100), r.origin)
@@ -139,7 +139,7 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 	hasAct := err == nil && slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == wantedAct })
 	forThisRestore := string(field(audit.ProposalAction)) == "restore" && hasAct
 	forPredecessor := origin == r.origin && bytes.Equal(field(audit.ProposalLedger), leaf0.Ledger[:])
-	userList, _ := leaf0.Hash(audit.TagUserList)
+	userList, _ := leaf0.Hash(audit.TagRoster)
 
 	switch {
 	case !forThisRestore || !forPredecessor:

@@ -21,7 +21,7 @@ func (l *testLog) signedApproval(ledger audit.LedgerID, act string) tags {
 		items = append(items, string(key[:])+voteSignature(officer, audit.DecisionApprove, proposal))
 		preimage = binary.BigEndian.AppendUint64(preimage, uint64(i))
 	}
-	return tags{audit.TagSignedApproval: listOf(items...), audit.TagGrant: audit.Digest("grant", preimage)}
+	return tags{audit.TagWarrant: listOf(items...), audit.TagGrant: audit.Digest("grant", preimage)}
 }
 
 // restoredLog continues a predecessor, and carries one revocation over.
@@ -48,9 +48,9 @@ func TestUnapprovedRestoresAreReported(t *testing.T) {
 
 	checkTampering(t, byBoth, restoredLog, map[string]tampering{
 		"other source":        field("start", audit.TagSource, "other", `it restores from "other"`),
-		"no approval":         field("start", audit.TagSignedApproval, nil, "exactly one signed approval"),
-		"second approval":     field("end", audit.TagSignedApproval, "x", "exactly one signed approval"),
-		"malformed approval":  field("start", audit.TagSignedApproval, "x", "its signed approval cannot be read"),
+		"no approval":         field("start", audit.TagWarrant, nil, "exactly one signed approval"),
+		"second approval":     field("end", audit.TagWarrant, "x", "exactly one signed approval"),
+		"malformed approval":  field("start", audit.TagWarrant, "x", "its signed approval cannot be read"),
 		"no predecessor":      field("start", audit.TagPredecessor, nil, "leaf 0 of the predecessor"),
 		"other predecessor":   field("start", audit.TagPredecessor, unrelated.leaves[0].Bytes, "not signed by that audit log's keys"),
 		"unapproved manifest": field("start", audit.TagManifest, otherHash, "is for something else, or is used up"),
@@ -101,7 +101,7 @@ func TestUnapprovedRecoveriesAreReported(t *testing.T) {
 		"other entry listed": then("entry 0 is listed as a recovery", func(l *testLog) { l.recoveries[0] = 0 }),
 		"later entry of the recovery listed": then("the database lists it as a recovery", func(l *testLog) {
 			first := must(audit.DecodeLeaf(l.leaves[1].Bytes))
-			l.recoveries[0] = l.event("", audit.OpRecovery, tagsOf(first.Fields).with(tags{audit.TagSignedApproval: nil}))
+			l.recoveries[0] = l.event("", audit.OpRecovery, tagsOf(first.Fields).with(tags{audit.TagWarrant: nil}))
 		}),
 	})
 }

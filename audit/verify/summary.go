@@ -251,7 +251,7 @@ func (s *segment) attempts() (all []archive.Attempts, nodes []string) {
 
 		in := s.leaf(intent)
 		key, _ := in.Hash(audit.TagKey)
-		token, _ := in.Get(audit.TagHSM)
+		token, _ := in.Get(audit.TagMember)
 		list, _ := s.leaf(closer).Get(audit.TagAttempts)
 		for _, a := range audit.ParseAttempts(list) {
 			counts[archive.Attempts{Key: key, Member: a.HSM, Token: string(token)}] += uint64(a.Count) * perAttempt(in)

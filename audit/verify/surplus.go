@@ -174,7 +174,7 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 	case audit.KindEvent:
 		switch l.Op {
 		case audit.OpHSMAdd:
-			t.token[text(audit.TagHSM)] = text(audit.TagSerialNumber)
+			t.token[text(audit.TagMember)] = text(audit.TagSerialNumber)
 		case audit.OpBackup:
 			if serial := text(audit.TagSerialNumber); serial != "" {
 				t.token[text(audit.TagRecipient)] = serial
@@ -283,14 +283,14 @@ func (t *Tally) addClosed(in, l audit.Leaf) {
 	// An orphan without attempts was closed after a crash, so the audit log does not know how often the HSM was asked.
 	if len(as) == 0 && l.Kind == audit.KindOrphan {
 		n := maxAttempts(in) * perAttempt(in)
-		pinned, _ := in.Get(audit.TagHSM) // token serial number
+		pinned, _ := in.Get(audit.TagMember) // token serial number
 		t.lost[l.Closes] = lostUse{key, string(pinned), in.Time, l.Time, n}
 		return
 	}
 
 	for _, a := range as {
 		token, known := t.token[a.HSM]
-		if pinned, ok := in.Get(audit.TagHSM); ok {
+		if pinned, ok := in.Get(audit.TagMember); ok {
 			token = string(pinned)
 			known = true
 		}
@@ -340,7 +340,7 @@ func (t *Tally) bounds(c SignatureCount, e beforeSpan, w Witness, skew time.Dura
 		if key != c.Key || in.Time.After(c.To.Add(skew)) {
 			continue
 		}
-		if token, pinned := in.Get(audit.TagHSM); !pinned || string(token) == c.Token {
+		if token, pinned := in.Get(audit.TagMember); !pinned || string(token) == c.Token {
 			most += maxAttempts(in) * perAttempt(in)
 		}
 	}

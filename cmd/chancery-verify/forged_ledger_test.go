@@ -1120,7 +1120,7 @@ func TestVerifyCheats(t *testing.T) {
 		"a retired member signs on": {"again", func(l *made) uint64 {
 			g := l.granted()
 			l.event(audit.OpHSMState, func(f *audit.Fields) {
-				f.Text(audit.TagHSM, "alpha")
+				f.Text(audit.TagMember, "alpha")
 				f.Text(audit.TagState, "retired")
 				f.Hash(audit.TagGrant, g)
 			})
@@ -1129,7 +1129,7 @@ func TestVerifyCheats(t *testing.T) {
 		"signed after the retirement": {"retired", func(l *made) uint64 {
 			g := l.granted()
 			l.event(audit.OpHSMState, func(f *audit.Fields) {
-				f.Text(audit.TagHSM, "alpha")
+				f.Text(audit.TagMember, "alpha")
 				f.Text(audit.TagState, "retired")
 				f.Hash(audit.TagGrant, g)
 			})
@@ -1236,7 +1236,7 @@ func erased(count, index uint64, tag audit.Tag) func(*audit.Fields) {
 func sensitive(op audit.Op, state string) func(l *made) uint64 {
 	return func(l *made) uint64 {
 		return l.event(op, func(f *audit.Fields) {
-			f.Text(audit.TagHSM, "alpha")
+			f.Text(audit.TagMember, "alpha")
 			f.Text(audit.TagState, state)
 		})
 	}
@@ -1408,7 +1408,7 @@ func TestVerifyRestored(t *testing.T) {
 
 			l.event(audit.OpRestore,
 				of(manifest, func(f *audit.Fields) {
-					f.List(audit.TagSignedApproval, items...)
+					f.List(audit.TagWarrant, items...)
 					f.Bytes(audit.TagPredecessor, old.zero)
 				}))
 			m := manifest

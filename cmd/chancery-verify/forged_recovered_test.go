@@ -118,7 +118,7 @@ func TestVerifyRecovered(t *testing.T) {
 			}
 
 			l.event(audit.OpRecovery, func(f *audit.Fields) {
-				f.List(audit.TagSignedApproval, items...)
+				f.List(audit.TagWarrant, items...)
 				f.Hash(audit.TagGrant, grant)
 				f.Uint64(audit.TagKnown, known+x.known)
 				f.Uint64(audit.TagCommon, at-x.common)

@@ -58,7 +58,7 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 	}
 
 	at := l.event(audit.OpReplace, func(f *audit.Fields) {
-		f.List(audit.TagSignedApproval, w.Evidence()...)
+		f.List(audit.TagWarrant, w.Evidence()...)
 		f.Hash(audit.TagGrant, w.Grant())
 		f.Bytes(audit.TagSPKI, k.spki)
 	})

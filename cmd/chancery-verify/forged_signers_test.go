@@ -59,7 +59,7 @@ func (l *made) joins(k late, grant [32]byte) uint64 {
 		f.Bytes(audit.TagSPKI, k.spki)
 		f.Uint8(audit.TagPurpose, uint8(audit.PurposeCheckpoint))
 		f.Text(audit.TagKeyName, "checkpoint-gamma")
-		f.Text(audit.TagHSM, "gamma")
+		f.Text(audit.TagMember, "gamma")
 		f.Text(audit.TagSerialNumber, "0c")
 		f.Hash(audit.TagGrant, grant)
 	})
@@ -295,7 +295,7 @@ func (l *made) ends(spki []byte, state string) {
 // member writes that gamma joined.
 func (l *made) member(grant [32]byte, token, role string) {
 	l.event(audit.OpHSMAdd, func(f *audit.Fields) {
-		f.Text(audit.TagHSM, "gamma")
+		f.Text(audit.TagMember, "gamma")
 		f.Text(audit.TagSerialNumber, token)
 		if role != "" {
 			f.Text(audit.TagRole, role)
@@ -312,7 +312,7 @@ func (l *made) deep() (grant [32]byte) {
 		f.Hash(audit.TagKey, sha256.Sum256([]byte("deep")))
 		f.Uint8(audit.TagPurpose, uint8(audit.PurposeIssuer))
 		f.Text(audit.TagKeyName, "docs")
-		f.Text(audit.TagHSM, "gamma")
+		f.Text(audit.TagMember, "gamma")
 		f.Text(audit.TagSerialNumber, "0c")
 		f.Hash(audit.TagGrant, grant)
 	})
@@ -328,7 +328,7 @@ func (l *made) on(grant [32]byte, op audit.Op, spki []byte, token string) {
 			f.Uint8(audit.TagPurpose, uint8(audit.PurposeDocument))
 		}
 		f.Text(audit.TagKeyName, "docs")
-		f.Text(audit.TagHSM, "gamma")
+		f.Text(audit.TagMember, "gamma")
 		f.Text(audit.TagSerialNumber, token)
 		f.Hash(audit.TagGrant, grant)
 	})

@@ -39,7 +39,7 @@ func (l *made) grantLater(q earlierRequest) (w quorum.SignedApproval, at uint64)
 		f.Hash(audit.TagProposalHash, quorum.ProposalHash(q.raw))
 		f.Bytes(audit.TagVotes, indexes)
 		f.Hash(audit.TagGrant, w.Grant())
-		f.Hash(audit.TagEarlierUserList, q.userList.Digest())
+		f.Hash(audit.TagEarlierRoster, q.userList.Digest())
 	})
 }
 
@@ -47,9 +47,9 @@ func (l *made) grantLater(q earlierRequest) (w quorum.SignedApproval, at uint64)
 func (l *made) mergeLater(next quorum.UserList, w quorum.SignedApproval) uint64 {
 	at := l.event(audit.OpUserList, func(f *audit.Fields) {
 		f.Hash(audit.TagGrant, w.Grant())
-		f.Hash(audit.TagUserList, next.Digest())
+		f.Hash(audit.TagRoster, next.Digest())
 		f.Uint64(audit.TagVersion, next.Version)
-		f.Hash(audit.TagEarlierUserList, w.UserList.Digest())
+		f.Hash(audit.TagEarlierRoster, w.UserList.Digest())
 	})
 	l.changes = append(l.changes, quorum.UserListChange{UserList: next, SignedApproval: w, Leaf: at})
 	l.userList = next

@@ -129,7 +129,7 @@ func (l *made) follows(next quorum.UserList, grant [32]byte) uint64 {
 	l.t.Helper()
 	return l.event(audit.OpUserList, func(f *audit.Fields) {
 		f.Hash(audit.TagGrant, grant)
-		f.Hash(audit.TagUserList, next.Digest())
+		f.Hash(audit.TagRoster, next.Digest())
 		f.Uint64(audit.TagVersion, next.Version)
 	})
 }
@@ -450,7 +450,7 @@ func TestHSM11UserLists(t *testing.T) {
 		"a change without a grant": {"without a grant", "without a grant", func(l *made) uint64 {
 			next := l.userList.Successor()
 			return l.event(audit.OpUserList, func(f *audit.Fields) {
-				f.Hash(audit.TagUserList, next.Digest())
+				f.Hash(audit.TagRoster, next.Digest())
 				f.Uint64(audit.TagVersion, next.Version)
 			})
 		}},

@@ -106,7 +106,7 @@ func (l *made) recoverHere(known uint64) (entry uint64) {
 	}
 
 	return l.event(audit.OpRecovery, func(f *audit.Fields) {
-		f.List(audit.TagSignedApproval, items...)
+		f.List(audit.TagWarrant, items...)
 		f.Hash(audit.TagGrant, audit.Digest("grant", places))
 		f.Uint64(audit.TagKnown, known)
 		f.Uint64(audit.TagCommon, l.size)

@@ -216,14 +216,14 @@ func TestAttack_OldListFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			v := Verdict{}
 			err := Anchors{Roots: pool, Now: now, lists: lists}.evaluateChain(&v, true, []*x509.Certificate{signer.cert})
-			expect.Error(t, "judgeChain of a revoked signer", err, "was revoked on")
+			expect.Error(t, "evaluateChain of a revoked signer", err, "was revoked on")
 		})
 	}
 
 	v := Verdict{}
 	if err := (Anchors{Roots: pool, Now: now, lists: []*x509.RevocationList{before}}).evaluateChain(&v, true,
 		[]*x509.Certificate{signer.cert}); err != nil || v.Revocation != "good" {
-		t.Errorf("judgeChain with a list from before the revocation = %v, %+v; want it good", err, v)
+		t.Errorf("evaluateChain with a list from before the revocation = %v, %+v; want it good", err, v)
 	}
 }
 

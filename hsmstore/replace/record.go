@@ -65,7 +65,7 @@ func (u *Unwrapped) signedApprovalEvent() event {
 	if u.decided.Parameters.WithRecovery {
 		f.Text(audit.TagState, audit.StateWithRecovery)
 	}
-	f.List(audit.TagSignedApproval, u.decided.SignedApproval.Evidence()...)
+	f.List(audit.TagWarrant, u.decided.SignedApproval.Evidence()...)
 	f.Bytes(audit.TagSPKI, u.decided.Parameters.Checkpoint.SPKI)
 	f.Bytes(audit.TagCheckpoint, []byte(u.decided.Checkpoint))
 	return event{op: audit.OpReplace, fields: f}
@@ -159,7 +159,7 @@ func (u *Unwrapped) removalEvents() (out []event) {
 
 func (u *Unwrapped) keyOnToken(k record.KeyRecord, attributes []string) audit.Fields {
 	f := keyFields(k)
-	f.Text(audit.TagHSM, u.plan.hsm.Name)
+	f.Text(audit.TagMember, u.plan.hsm.Name)
 	f.Text(audit.TagSerialNumber, u.plan.token.Serial)
 	var lines [][]byte
 	for _, a := range attributes {
@@ -176,7 +176,7 @@ func keyFields(k record.KeyRecord) (f audit.Fields) {
 }
 
 func hsmFields(m record.HSMRecord) (f audit.Fields) {
-	f.Text(audit.TagHSM, m.Name)
+	f.Text(audit.TagMember, m.Name)
 	f.Text(audit.TagSerialNumber, m.Serial)
 	return f
 }

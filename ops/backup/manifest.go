@@ -214,7 +214,7 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 		m.UserLists.Base = *m.UserList
 	}
 
-	first, _ := leaf0.Hash(audit.TagUserList)
+	first, _ := leaf0.Hash(audit.TagRoster)
 	if _, err := m.UserLists.CheckChain(first); err != nil {
 		return nil, err
 	}

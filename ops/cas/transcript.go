@@ -74,13 +74,13 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 		return err
 	}
 
-	first, _ := genesis.Hash(audit.TagUserList)
+	first, _ := genesis.Hash(audit.TagRoster)
 	if digest := t.Officers.Digest(); digest != first {
 		p, err := open(t.Since)
 		if err != nil {
 			return fmt.Errorf("the officers: %w", err)
 		}
-		if named, _ := p.Leaf.Hash(audit.TagUserList); p.Leaf.Op != audit.OpUserList || named != digest {
+		if named, _ := p.Leaf.Hash(audit.TagRoster); p.Leaf.Op != audit.OpUserList || named != digest {
 			return errors.New("the officers do not match the entry that recorded their list of users")
 		}
 	}

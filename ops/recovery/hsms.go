@@ -25,7 +25,7 @@ func (r *run) hsm(name string) *record.HSMRecord {
 
 // hsmOf returns the HSM that an entry names with its token, or nil.
 func (r *run) hsmOf(e *entry) *record.HSMRecord {
-	m := r.hsm(e.Text(audit.TagHSM))
+	m := r.hsm(e.Text(audit.TagMember))
 	if m == nil || m.Serial != e.Text(audit.TagSerialNumber) {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (r *run) hsmState(e *entry) (recoverypolicy.Change, error) {
 		return r.shares(e)
 	}
 
-	m := r.hsm(e.Text(audit.TagHSM))
+	m := r.hsm(e.Text(audit.TagMember))
 	if m == nil {
 		return recoverypolicy.Change{}, recoverypolicy.ErrNothing
 	}
@@ -133,7 +133,7 @@ func (r *run) shares(e *entry) (recoverypolicy.Change, error) {
 
 	recorded := e.Digest(audit.TagSubject)
 	knownPIN := row.Set.Of == protocol.PINOfSO || row.Set.Of == protocol.PINOfUser
-	matchesEntry := hash == hex.EncodeToString(recorded[:]) && row.Set.HSM == e.Text(audit.TagHSM)
+	matchesEntry := hash == hex.EncodeToString(recorded[:]) && row.Set.HSM == e.Text(audit.TagMember)
 	if !knownPIN || !matchesEntry {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}

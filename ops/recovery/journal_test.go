@@ -38,7 +38,7 @@ var rebuilt = map[string]rows{
 	"the parameters that the officers signed": {
 		admin.PutUserListChange{}, admin.AdoptServiceAccount{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{},
 	},
-	"the serial in its entry, see Lost.gatherSerials": {
+	"the serial in its entry, see Lost.collectSerials": {
 		ca.RevokeSerial{}, ca.ReleaseSerial{}, ca.CarryRevocation{}, ca.LoseSerial{}, record.Orphaned{},
 	},
 }

@@ -177,7 +177,7 @@ func (r *run) keyCopy(e *entry) (recoverypolicy.Change, error) {
 	if _, ok := recoverypolicy.First[record.KeyCopied](e.Rows); !ok { // the copy's proof adds the HSM
 		return recoverypolicy.Change{}, nil
 	}
-	return r.copiedTo(k, e.Text(audit.TagHSM), recoverypolicy.Change{})
+	return r.copiedTo(k, e.Text(audit.TagMember), recoverypolicy.Change{})
 }
 
 // proof repeats the proof with which a key became usable, or a joining HSM got it.

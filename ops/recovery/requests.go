@@ -230,7 +230,7 @@ func (r *run) userList(e *entry) (recoverypolicy.Change, error) {
 	}
 
 	// The entry is appended as it is. If an addition before it was not restored, it names another user list.
-	if version, _ := e.Uint(audit.TagVersion); version != next.Version || e.Digest(audit.TagUserList) != next.Digest() {
+	if version, _ := e.Uint(audit.TagVersion); version != next.Version || e.Digest(audit.TagRoster) != next.Digest() {
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch
 	}
 

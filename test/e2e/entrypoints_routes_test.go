@@ -129,7 +129,7 @@ func TestEveryRouteHasAColumn(t *testing.T) {
 		}
 
 		for _, d := range family.listeners.but(allEntryPoints) {
-			t.Errorf("the door %q is not in allDoors, so no rule is tried there", d.name)
+			t.Errorf("the door %q is not in allEntryPoints, so no rule is tried there", d.name)
 		}
 	}
 

@@ -20,7 +20,7 @@ func TestEveryRecordHasARecoveryPolicy(t *testing.T) {
 	recoveryPolicies := recovery.NewTable(features.All())
 	for _, k := range recoveryPolicies.Kinds() {
 		if k.What == "" || k.Recovery == 0 || k.Restore == 0 {
-			t.Errorf("the kind %q lacks a name or a fate", k.What)
+			t.Errorf("the kind %q lacks a name or a recovery policy", k.What)
 		}
 
 		for _, op := range k.Ops {
@@ -40,11 +40,11 @@ func TestEveryRecordHasARecoveryPolicy(t *testing.T) {
 	const table = "ops/recovery/recoverypolicies.go and the Records of the features"
 	for n := range math.MaxUint16 {
 		if op := audit.Op(n); !strings.HasPrefix(op.String(), "op(") && ops[op] != 1 {
-			t.Errorf("operation %s is %d times in %s; state its fate once", op, ops[op], table)
+			t.Errorf("operation %s is %d times in %s; state its recovery policy once", op, ops[op], table)
 		}
 	}
 
-	marked, found := regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)\) Projection\(\)`), 0
+	marked, found := regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)\) RowChange\(\)`), 0
 	eachGoFile(t, func(name, text string) {
 		if strings.HasSuffix(name, "_test.go") || within(name, "test") || within(name, "hsmstore/internal/storetest") {
 			return
@@ -52,12 +52,12 @@ func TestEveryRecordHasARecoveryPolicy(t *testing.T) {
 		for _, m := range marked.FindAllStringSubmatch(text, -1) {
 			found++
 			if typ := path.Dir(name) + "." + m[1]; rows[typ] != 1 {
-				t.Errorf("projection %s is %d times in %s; state its fate once", typ, rows[typ], table)
+				t.Errorf("row change %s is %d times in %s; state its recovery policy once", typ, rows[typ], table)
 			}
 		}
 	})
 
 	if found < len(rows) {
-		t.Errorf("%d projections were found in the sources, the table has %d", found, len(rows))
+		t.Errorf("%d row changes were found in the sources, the table has %d", found, len(rows))
 	}
 }

@@ -49,14 +49,14 @@ type healthCheck struct {
 func healthChecks(t *testing.T) (checks []healthCheck) {
 	t.Helper()
 
-	for _, file := range append(productFilesWith(t, "&checkup.Kind{"), "feature/healthcheck/finding.go") {
+	for _, file := range append(productFilesWith(t, "&healthcheck.Kind{"), "feature/healthcheck/finding.go") {
 		for _, value := range manual.Values(t, file) {
 			pointer, isPointer := value.Value.(*ast.UnaryExpr)
 			if !isPointer {
 				continue
 			}
 			kind, isLiteral := pointer.X.(*ast.CompositeLit)
-			if !isLiteral || strings.TrimPrefix(types.ExprString(kind.Type), "checkup.") != "Kind" {
+			if !isLiteral || strings.TrimPrefix(types.ExprString(kind.Type), "healthcheck.") != "Kind" {
 				continue
 			}
 
@@ -67,11 +67,15 @@ func healthChecks(t *testing.T) (checks []healthCheck) {
 			}
 			checks = append(checks, healthCheck{
 				id:    strings.Trim(members["Name"], `"`),
-				area:  strings.ToLower(strings.TrimPrefix(members["Job"], "checkup.")),
+				area:  strings.ToLower(strings.TrimPrefix(members["Job"], "healthcheck.")),
 				text:  manual.Describe(t, value.Name, value.Comment),
 				event: strings.TrimPrefix(members["Event"], "event."),
 			})
 		}
+	}
+
+	if len(checks) == 0 {
+		t.Fatal("no health check was found in the sources")
 	}
 
 	slices.SortFunc(checks, func(a, b healthCheck) int { return cmp.Compare(a.id, b.id) })
@@ -115,7 +119,7 @@ func TestDocsGeneratedHealthChecks(t *testing.T) {
 	for _, note := range manual.Values(t, "ops/health/notes.go") {
 		page += "\n### " + stringOf(note.Value) + "\n\n" + manual.Describe(t, note.Name, note.Comment) + "\n"
 	}
-	manual.Generate(t, "docs/reference/health-checks.md", "the comment of each checkup.Kind", page)
+	manual.Generate(t, "docs/reference/health-checks.md", "the comment of each healthcheck.Kind", page)
 }
 
 func TestDocsGeneratedNotifications(t *testing.T) {

@@ -66,7 +66,7 @@ type act struct {
 
 // actsOf lists the acts of which one has to appear in the grant; none: the grant need not name what the entry does.
 func actsOf(l *leaf.Leaf) []act {
-	name, member, serial := l.Text(leaf.TagKeyName), l.Text(leaf.TagHSM), l.Text(leaf.TagSerialNumber)
+	name, member, serial := l.Text(leaf.TagKeyName), l.Text(leaf.TagMember), l.Text(leaf.TagSerialNumber)
 	recipient, state := l.Text(leaf.TagRecipient), l.Text(leaf.TagState)
 	purpose := ""
 	if n, _ := l.Uint(leaf.TagPurpose); n < uint64(len(purposes)) {

@@ -390,7 +390,7 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		s.Exported = append(s.Exported, Export{Entry: index, Key: l.Text(leaf.TagKeyName)})
 	case leaf.OpHSMAdd:
 		needs = true
-		delete(s.HSMs, l.Text(leaf.TagHSM))
+		delete(s.HSMs, l.Text(leaf.TagMember))
 	case leaf.OpKeyDestroy:
 		needs = true
 		if named {
@@ -404,7 +404,7 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		s.KeyStates[key] = state
 	case leaf.OpHSMState: // removing an HSM permanently needs a grant; the other changes are protective
 		needs = state == "removed" || state == "retired"
-		member := l.Text(leaf.TagHSM)
+		member := l.Text(leaf.TagMember)
 		if was := s.HSMs[member]; state != "" && was != state && (was == "removed" || was == "retired") {
 			return bad(index, "an HSM that was %s is %.20q again", was, state)
 		} else if state != "" { // else its SO PIN was split
@@ -439,7 +439,7 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		}
 	case leaf.OpRecovery:
 		needs = true
-		if l.Get(leaf.TagSignedApproval) != nil {
+		if l.Get(leaf.TagWarrant) != nil {
 			if err := v.recovery(index, l); err != nil {
 				return err
 			}

@@ -112,7 +112,7 @@ func (v *verifier) requestIn(l *leaf.Leaf) *Request {
 	case leaf.OpProposal:
 		raw = l.Get(leaf.TagProposal)
 	case leaf.OpRecovery, leaf.OpReplace, leaf.OpRestore:
-		if signedApproval, _ := leaf.List(l.Get(leaf.TagSignedApproval)); len(signedApproval) > 0 {
+		if signedApproval, _ := leaf.List(l.Get(leaf.TagWarrant)); len(signedApproval) > 0 {
 			raw, votes = signedApproval[0], signedApproval[1:]
 		}
 	}

@@ -90,7 +90,7 @@ func (v *verifier) fileSignedApproval(index uint64, l *leaf.Leaf, fits func(requ
 
 // signedApprovalIn returns the proposal and votes in an entry, and what the proposal says.
 func signedApprovalIn(index uint64, l *leaf.Leaf) (items [][]byte, q request, err error) {
-	if items, err = leaf.List(l.Get(leaf.TagSignedApproval)); err != nil || len(items) < 2 {
+	if items, err = leaf.List(l.Get(leaf.TagWarrant)); err != nil || len(items) < 2 {
 		return nil, q, bad(index, "its signed approval cannot be read")
 	}
 	if q, err = readRequest(items[0]); err != nil {

@@ -106,7 +106,7 @@ func (r *replaced) key(genesis *leaf.Leaf) (spki []byte, by Replacement, err err
 		return nil, by, errors.New(v.userLists.why)
 	}
 
-	first, _ := genesis.Hash(leaf.TagUserList)
+	first, _ := genesis.Hash(leaf.TagRoster)
 	if err := v.userLists.checkSuccession(first, q.userList, genesis.Ledger); err != nil {
 		return nil, by, errors.New("its signed approval is not from officers of this audit log")
 	}

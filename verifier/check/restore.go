@@ -27,7 +27,7 @@ func (r *restore) origin() string { origin, _, _ := strings.Cut(r.Previous, "\n"
 func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 	r := &v.s.Restore
 	manifest, _ := l.Hash(leaf.TagManifest)
-	signedApproval := l.Get(leaf.TagSignedApproval)
+	signedApproval := l.Get(leaf.TagWarrant)
 	switch {
 	case r.Previous == "":
 		return bad(index, "it restores something, but leaf 0 names no predecessor")
@@ -96,13 +96,13 @@ func (v *verifier) signedApproval(index uint64, l *leaf.Leaf) error {
 		return bad(0, "the checkpoint of the predecessor that it names is not signed by that audit log's keys: %v", err)
 	}
 
-	items, err := leaf.List(l.Get(leaf.TagSignedApproval))
+	items, err := leaf.List(l.Get(leaf.TagWarrant))
 	if err != nil || len(items) == 0 {
 		return bad(index, "its signed approval cannot be read")
 	}
 
 	q, err := readRequest(items[0])
-	userListOfZero, _ := zero.Hash(leaf.TagUserList)
+	userListOfZero, _ := zero.Hash(leaf.TagRoster)
 	act := "restore " + hex.EncodeToString(r.Manifest[:])
 	allows := slices.ContainsFunc(q.targets, func(t []byte) bool { return string(t) == act })
 	switch {

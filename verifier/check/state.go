@@ -136,7 +136,7 @@ func def[K comparable, V any](m *map[K]V) {
 
 // genesis notes the officers' digest, the predecessor, and the grant of leaf 0.
 func (s *State) genesis(l *leaf.Leaf) {
-	s.UserList, _ = l.Hash(leaf.TagUserList)
+	s.UserList, _ = l.Hash(leaf.TagRoster)
 	s.Restore.Previous = l.Text(leaf.TagPrevious)
 	acts, _ := leaf.List(l.Get(leaf.TagActs)) // a list that cannot be read allows nothing
 	s.Grants[genesisGrant(l)] = newApproval(acts)

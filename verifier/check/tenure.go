@@ -13,7 +13,7 @@ import (
 // stillCounts reports whether the request of a grant was made under the user list in force, or under an earlier user list that the entry
 // names and to which users were only added.
 func (v *verifier) stillCounts(grant *leaf.Leaf, asked leaf.Hash) bool {
-	named, isEarlier := grant.Hash(leaf.TagEarlierUserList)
+	named, isEarlier := grant.Hash(leaf.TagEarlierRoster)
 	if !isEarlier {
 		return asked == v.s.UserList
 	}

@@ -74,7 +74,7 @@ func newUserLists(file folder.UserLists, g leaf.Leaf) (r userLists) {
 	for _, c := range file.Changes {
 		r.add(&userList{UserList: c.UserList, signedApproval: c.SignedApproval, entry: c.Leaf})
 	}
-	if want, _ := g.Hash(leaf.TagUserList); r.by[want] == nil {
+	if want, _ := g.Hash(leaf.TagRoster); r.by[want] == nil {
 		r.why = "the officers or the quorum in the export are not those that it names"
 	}
 
@@ -388,13 +388,13 @@ func changeUserList(version uint64, before, after leaf.Hash) string {
 // userListChange checks that the officers in force approved exactly this successor (P7).
 func (v *verifier) userListChange(index uint64, l *leaf.Leaf) error {
 	g, named := l.Hash(leaf.TagGrant)
-	digest, says := l.Hash(leaf.TagUserList)
+	digest, says := l.Hash(leaf.TagRoster)
 	version, counts := l.Uint(leaf.TagVersion)
 	m := v.s.Grants[g]
 	spend := func(text string) bool { return m.use(act{words: strings.Fields(text), once: true, whole: true}) }
 
 	acts := []string{changeUserList(version, v.s.UserList, digest)}
-	if asked, merged := l.Hash(leaf.TagEarlierUserList); merged {
+	if asked, merged := l.Hash(leaf.TagEarlierRoster); merged {
 		acts = v.userLists.actsFor(v.userLists.by[digest], v.userLists.by[v.s.UserList], asked)
 	}
 

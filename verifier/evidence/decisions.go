@@ -165,7 +165,7 @@ func (d *decisions) addCeremony(e check.Entry, event string) {
 		"reason", l.Text(leaf.TagReason),
 	)
 
-	token := l.Text(leaf.TagHSM)
+	token := l.Text(leaf.TagMember)
 	if l.Op == leaf.OpBackup {
 		token = l.Text(leaf.TagRecipient)
 	}

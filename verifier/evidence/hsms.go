@@ -37,11 +37,11 @@ func newHSMs(open opener, period span) *hsms {
 
 func (hs *hsms) event(e check.Entry) {
 	l := e.Leaf
-	h := hs.byName[l.Text(leaf.TagHSM)]
+	h := hs.byName[l.Text(leaf.TagMember)]
 
 	switch {
 	case l.Op == leaf.OpHSMAdd:
-		h = &hsm{name: l.Text(leaf.TagHSM), serial: l.Text(leaf.TagSerialNumber), state: "active", joined: timeOf(l)}
+		h = &hsm{name: l.Text(leaf.TagMember), serial: l.Text(leaf.TagSerialNumber), state: "active", joined: timeOf(l)}
 		hs.byName[h.name] = h
 		hs.all = append(hs.all, h)
 

@@ -99,7 +99,7 @@ func (ks *keys) event(e check.Entry) {
 	case leaf.OpKeyGenerate, leaf.OpKeyAdopt, leaf.OpKeyImport, leaf.OpRestore:
 		ks.of(l).arrive(l)
 	case leaf.OpKeyReplicate:
-		ks.of(l).hsms[l.Text(leaf.TagHSM)] = true
+		ks.of(l).hsms[l.Text(leaf.TagMember)] = true
 	case leaf.OpBackup:
 		ks.of(l).backups[l.Text(leaf.TagRecipient)] = timeOf(l)
 	case leaf.OpKeyExport:
@@ -121,7 +121,7 @@ func (ks *keys) tokenEvent(l *leaf.Leaf) {
 	for _, k := range ks.all {
 		switch l.Op {
 		case leaf.OpHSMState:
-			delete(k.hsms, l.Text(leaf.TagHSM))
+			delete(k.hsms, l.Text(leaf.TagMember))
 		case leaf.OpBackup:
 			delete(k.backups, l.Text(leaf.TagRecipient))
 		}
@@ -136,7 +136,7 @@ func (k *key) arrive(l *leaf.Leaf) {
 	k.created = timeOf(l)
 	k.state = cmp.Or(l.Text(leaf.TagState), "usable")
 	k.destroyedBy = 0
-	k.hsms[l.Text(leaf.TagHSM)] = true
+	k.hsms[l.Text(leaf.TagMember)] = true
 }
 
 func (k *key) become(state string, entry uint64) {

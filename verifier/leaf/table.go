@@ -213,103 +213,103 @@ const optional Tag = 0x8000
 
 // The tags.
 const (
-	TagRandom          Tag = 1
-	TagMode            Tag = 2
-	TagDomain          Tag = 3
-	TagPrevious        Tag = 4
-	TagCheckpointKeys  Tag = 5
-	TagUserList        Tag = 6
-	TagActs            Tag = 7
-	TagKey             Tag = 16
-	TagPurpose         Tag = 17
-	TagAlgorithm       Tag = 18
-	TagTBSHash         Tag = 19
-	TagTBSLength       Tag = 20
-	TagIssuer          Tag = 21
-	TagSerial          Tag = 22
-	TagProfile         Tag = 23
-	TagEvidence        Tag = 24
-	TagRequester       Tag = 25
-	TagGrant           Tag = 26
-	TagMaxAttempts     Tag = 27
-	TagNode            Tag = 28
-	TagBuild           Tag = 29
-	TagCRLNumber       Tag = 30
-	TagThisUpdate      Tag = 31
-	TagCovers          Tag = 32
-	TagIntentHash      Tag = 48
-	TagSignature       Tag = 49
-	TagArtefact        Tag = 50
-	TagAttempts        Tag = 51
-	TagReason          Tag = 64
-	TagKeyName         Tag = 65
-	TagHSM             Tag = 66
-	TagSerialNumber    Tag = 67
-	TagSPKI            Tag = 68
-	TagSource          Tag = 69
-	TagMechanism       Tag = 70
-	TagCounts          Tag = 71
-	TagRevokedAt       Tag = 72
-	TagAttributes      Tag = 73
-	TagSubject         Tag = 74
-	TagProposal        Tag = 80
-	TagProposalHash    Tag = 81
-	TagOfficer         Tag = 82
-	TagDecision        Tag = 83
-	TagVote            Tag = 84
-	TagVotes           Tag = 85
-	TagOutcome         Tag = 86
-	TagApprovers       Tag = 87
-	TagEarlierUserList Tag = 88
-	TagState           Tag = 100
-	TagAttestation     Tag = 101
-	TagManifest        Tag = 102
-	TagRecipient       Tag = 103
-	TagWeak            Tag = 104
-	TagCopies          Tag = 105
-	TagFindings        Tag = 106
-	TagSignedApproval  Tag = 107
-	TagPredecessor     Tag = 108
-	TagCount           Tag = 109
-	TagNotAfter        Tag = 110
-	TagKnown           Tag = 111
-	TagCheckpoint      Tag = 112
-	TagCommon          Tag = 113
-	TagVersion         Tag = 125
-	TagRoles           Tag = 126
-	TagExpires         Tag = 127
-	TagRole            Tag = 130
-	TagPolicyKind      Tag = 131
-	TagPolicyName      Tag = 132
-	TagAddress         Tag = 120
-	TagAsked           Tag = 121
-	TagErased          Tag = 122
-	TagSince           Tag = 123
-	TagRefusal         Tag = 124
-	TagShard           Tag = 140
-	TagBaseNumber      Tag = 141
-	TagBaseCovers      Tag = 142
-	TagBlocked         Tag = 143
-	TagCompromised     Tag = 158
-	TagForeign         Tag = 155
-	TagIssuerName      Tag = 156
-	TagChain           Tag = 157
-	TagBatch           Tag = 150
-	TagUses            Tag = 33001
-	TagCallers         Tag = 33002
-	TagNotesRoot       Tag = 33003
-	TagNotes           Tag = 33004
-	TagResults         Tag = 33005
-	TagWithheld        Tag = 33006
-	TagNotesOf         Tag = 33007
-	TagReplays         Tag = 33008
-	TagTenantKey       Tag = 33020
-	TagSSHSerial       Tag = 33030
-	TagSSHKeyID        Tag = 33031
-	TagSSHKey          Tag = 33032
-	TagSSHCAs          Tag = 33033
-	TagChecked         Tag = 33060
-	TagListedUntil     Tag = 33050
+	TagRandom         Tag = 1
+	TagMode           Tag = 2
+	TagDomain         Tag = 3
+	TagPrevious       Tag = 4
+	TagCheckpointKeys Tag = 5
+	TagRoster         Tag = 6
+	TagActs           Tag = 7
+	TagKey            Tag = 16
+	TagPurpose        Tag = 17
+	TagAlgorithm      Tag = 18
+	TagTBSHash        Tag = 19
+	TagTBSLength      Tag = 20
+	TagIssuer         Tag = 21
+	TagSerial         Tag = 22
+	TagProfile        Tag = 23
+	TagEvidence       Tag = 24
+	TagRequester      Tag = 25
+	TagGrant          Tag = 26
+	TagMaxAttempts    Tag = 27
+	TagNode           Tag = 28
+	TagBuild          Tag = 29
+	TagCRLNumber      Tag = 30
+	TagThisUpdate     Tag = 31
+	TagCovers         Tag = 32
+	TagIntentHash     Tag = 48
+	TagSignature      Tag = 49
+	TagArtefact       Tag = 50
+	TagAttempts       Tag = 51
+	TagReason         Tag = 64
+	TagKeyName        Tag = 65
+	TagMember         Tag = 66
+	TagSerialNumber   Tag = 67
+	TagSPKI           Tag = 68
+	TagSource         Tag = 69
+	TagMechanism      Tag = 70
+	TagCounts         Tag = 71
+	TagRevokedAt      Tag = 72
+	TagAttributes     Tag = 73
+	TagSubject        Tag = 74
+	TagProposal       Tag = 80
+	TagProposalHash   Tag = 81
+	TagOfficer        Tag = 82
+	TagDecision       Tag = 83
+	TagVote           Tag = 84
+	TagVotes          Tag = 85
+	TagOutcome        Tag = 86
+	TagApprovers      Tag = 87
+	TagEarlierRoster  Tag = 88
+	TagState          Tag = 100
+	TagAttestation    Tag = 101
+	TagManifest       Tag = 102
+	TagRecipient      Tag = 103
+	TagWeak           Tag = 104
+	TagCopies         Tag = 105
+	TagFindings       Tag = 106
+	TagWarrant        Tag = 107
+	TagPredecessor    Tag = 108
+	TagCount          Tag = 109
+	TagNotAfter       Tag = 110
+	TagKnown          Tag = 111
+	TagCheckpoint     Tag = 112
+	TagCommon         Tag = 113
+	TagVersion        Tag = 125
+	TagRoles          Tag = 126
+	TagExpires        Tag = 127
+	TagRole           Tag = 130
+	TagPolicyKind     Tag = 131
+	TagPolicyName     Tag = 132
+	TagAddress        Tag = 120
+	TagAsked          Tag = 121
+	TagErased         Tag = 122
+	TagSince          Tag = 123
+	TagRefusal        Tag = 124
+	TagShard          Tag = 140
+	TagBaseNumber     Tag = 141
+	TagBaseCovers     Tag = 142
+	TagBlocked        Tag = 143
+	TagCompromised    Tag = 158
+	TagForeign        Tag = 155
+	TagIssuerName     Tag = 156
+	TagChain          Tag = 157
+	TagBatch          Tag = 150
+	TagUses           Tag = 33001
+	TagCallers        Tag = 33002
+	TagNotesRoot      Tag = 33003
+	TagNotes          Tag = 33004
+	TagResults        Tag = 33005
+	TagWithheld       Tag = 33006
+	TagNotesOf        Tag = 33007
+	TagReplays        Tag = 33008
+	TagTenantKey      Tag = 33020
+	TagSSHSerial      Tag = 33030
+	TagSSHKeyID       Tag = 33031
+	TagSSHKey         Tag = 33032
+	TagSSHCAs         Tag = 33033
+	TagChecked        Tag = 33060
+	TagListedUntil    Tag = 33050
 )
 
 // Committed reports whether a value is a commitment: H("commit", ledger_id ‖ op_id ‖ tag ‖ salt ‖ value).
@@ -329,101 +329,101 @@ const (
 
 // shapes are the known tags.
 var shapes = map[Tag]shape{
-	TagRandom:          hash,
-	TagMode:            u8,
-	TagDomain:          text,
-	TagPrevious:        octets,
-	TagCheckpointKeys:  octets,
-	TagUserList:        hash,
-	TagActs:            octets,
-	TagKey:             hash,
-	TagPurpose:         u8,
-	TagAlgorithm:       octets,
-	TagTBSHash:         hash,
-	TagTBSLength:       u64,
-	TagIssuer:          hash,
-	TagSerial:          serial,
-	TagProfile:         hash,
-	TagEvidence:        hash,
-	TagRequester:       text,
-	TagGrant:           hash,
-	TagMaxAttempts:     u8,
-	TagNode:            text,
-	TagBuild:           text,
-	TagCRLNumber:       u64,
-	TagThisUpdate:      u64,
-	TagCovers:          u64,
-	TagIntentHash:      hash,
-	TagSignature:       hash,
-	TagArtefact:        hash,
-	TagAttempts:        octets,
-	TagReason:          text,
-	TagKeyName:         text,
-	TagHSM:             text,
-	TagSerialNumber:    text,
-	TagSPKI:            octets,
-	TagSource:          text,
-	TagMechanism:       text,
-	TagCounts:          octets,
-	TagRevokedAt:       u64,
-	TagAttributes:      octets,
-	TagSubject:         hash,
-	TagProposal:        octets,
-	TagProposalHash:    hash,
-	TagOfficer:         hash,
-	TagDecision:        u8,
-	TagVote:            octets,
-	TagVotes:           octets,
-	TagOutcome:         text,
-	TagState:           text,
-	TagAttestation:     octets,
-	TagManifest:        hash,
-	TagRecipient:       text,
-	TagWeak:            octets,
-	TagCopies:          octets,
-	TagFindings:        octets,
-	TagSignedApproval:  octets,
-	TagPredecessor:     octets,
-	TagCount:           u64,
-	TagNotAfter:        u64,
-	TagKnown:           u64,
-	TagCheckpoint:      octets,
-	TagCommon:          u64,
-	TagVersion:         u64,
-	TagRoles:           octets,
-	TagExpires:         u64,
-	TagRole:            text,
-	TagPolicyKind:      text,
-	TagPolicyName:      text,
-	TagAddress:         hash,
-	TagAsked:           hash,
-	TagErased:          octets,
-	TagSince:           u64,
-	TagRefusal:         text,
-	TagShard:           u64,
-	TagBaseNumber:      u64,
-	TagBaseCovers:      u64,
-	TagBlocked:         hash,
-	TagCompromised:     u64,
-	TagListedUntil:     u64,
-	TagForeign:         hash,
-	TagIssuerName:      text,
-	TagChain:           hash,
-	TagBatch:           u64,
-	TagUses:            octets,
-	TagCallers:         octets,
-	TagNotesRoot:       hash,
-	TagNotesOf:         u64,
-	TagReplays:         u64,
-	TagTenantKey:       text,
-	TagSSHSerial:       text,
-	TagSSHKeyID:        text,
-	TagSSHKey:          text,
-	TagSSHCAs:          octets,
-	TagApprovers:       octets,
-	TagEarlierUserList: hash,
-	TagChecked:         text,
-	TagNotes:           hash,
-	TagResults:         octets,
-	TagWithheld:        octets,
+	TagRandom:         hash,
+	TagMode:           u8,
+	TagDomain:         text,
+	TagPrevious:       octets,
+	TagCheckpointKeys: octets,
+	TagRoster:         hash,
+	TagActs:           octets,
+	TagKey:            hash,
+	TagPurpose:        u8,
+	TagAlgorithm:      octets,
+	TagTBSHash:        hash,
+	TagTBSLength:      u64,
+	TagIssuer:         hash,
+	TagSerial:         serial,
+	TagProfile:        hash,
+	TagEvidence:       hash,
+	TagRequester:      text,
+	TagGrant:          hash,
+	TagMaxAttempts:    u8,
+	TagNode:           text,
+	TagBuild:          text,
+	TagCRLNumber:      u64,
+	TagThisUpdate:     u64,
+	TagCovers:         u64,
+	TagIntentHash:     hash,
+	TagSignature:      hash,
+	TagArtefact:       hash,
+	TagAttempts:       octets,
+	TagReason:         text,
+	TagKeyName:        text,
+	TagMember:         text,
+	TagSerialNumber:   text,
+	TagSPKI:           octets,
+	TagSource:         text,
+	TagMechanism:      text,
+	TagCounts:         octets,
+	TagRevokedAt:      u64,
+	TagAttributes:     octets,
+	TagSubject:        hash,
+	TagProposal:       octets,
+	TagProposalHash:   hash,
+	TagOfficer:        hash,
+	TagDecision:       u8,
+	TagVote:           octets,
+	TagVotes:          octets,
+	TagOutcome:        text,
+	TagState:          text,
+	TagAttestation:    octets,
+	TagManifest:       hash,
+	TagRecipient:      text,
+	TagWeak:           octets,
+	TagCopies:         octets,
+	TagFindings:       octets,
+	TagWarrant:        octets,
+	TagPredecessor:    octets,
+	TagCount:          u64,
+	TagNotAfter:       u64,
+	TagKnown:          u64,
+	TagCheckpoint:     octets,
+	TagCommon:         u64,
+	TagVersion:        u64,
+	TagRoles:          octets,
+	TagExpires:        u64,
+	TagRole:           text,
+	TagPolicyKind:     text,
+	TagPolicyName:     text,
+	TagAddress:        hash,
+	TagAsked:          hash,
+	TagErased:         octets,
+	TagSince:          u64,
+	TagRefusal:        text,
+	TagShard:          u64,
+	TagBaseNumber:     u64,
+	TagBaseCovers:     u64,
+	TagBlocked:        hash,
+	TagCompromised:    u64,
+	TagListedUntil:    u64,
+	TagForeign:        hash,
+	TagIssuerName:     text,
+	TagChain:          hash,
+	TagBatch:          u64,
+	TagUses:           octets,
+	TagCallers:        octets,
+	TagNotesRoot:      hash,
+	TagNotesOf:        u64,
+	TagReplays:        u64,
+	TagTenantKey:      text,
+	TagSSHSerial:      text,
+	TagSSHKeyID:       text,
+	TagSSHKey:         text,
+	TagSSHCAs:         octets,
+	TagApprovers:      octets,
+	TagEarlierRoster:  hash,
+	TagChecked:        text,
+	TagNotes:          hash,
+	TagResults:        octets,
+	TagWithheld:       octets,
 }

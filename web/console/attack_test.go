@@ -55,7 +55,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 		Kind: audit.KindEvent, Op: 99, Time: Start, Closes: audit.NoIndex, Fields: []audit.Field{
 			{Tag: audit.TagKey, Value: Hash([]byte(s))}, {Tag: audit.TagRequester, Value: []byte(plain)},
 			{Tag: audit.TagReason, Value: []byte(plain)},
-			{Tag: audit.TagKeyName, Value: []byte(plain)}, {Tag: audit.TagHSM, Value: []byte(plain)}, {
+			{Tag: audit.TagKeyName, Value: []byte(plain)}, {Tag: audit.TagMember, Value: []byte(plain)}, {
 				Tag: audit.TagAttributes, Value: EncodeList([]byte(s), []byte("\xff\x00")),
 			}, {Tag: audit.TagAttempts, Value: EncodeList([]byte(s), []byte{0, 0, 0, 1})}, {Tag: 0x9000, Value: []byte(s)},
 		},

@@ -39,9 +39,9 @@ func TestHandlers(t *testing.T) {
 	incomplete.Recorder = nil
 	weak := &signin.Handlers{Core: shared.Core, Sessions: cfg.Sessions, Secret: f.Backend.Secret[:31], Now: f.Clock}
 	for want, handlers := range map[string]console.Handlers{
-		"serviceaccounts.Pages.Core": &serviceaccounts.Handlers{},
-		"services.Core.Recorder":     &auditlog.Handlers{Core: &incomplete, Ledger: shared.Reader()},
-		"Secret":                     weak,
+		"serviceaccounts.Handlers.Core": &serviceaccounts.Handlers{},
+		"services.Core.Recorder":        &auditlog.Handlers{Core: &incomplete, Ledger: shared.Reader()},
+		"Secret":                        weak,
 	} {
 		if _, err := console.New(cfg, handlers); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("New without %s = %v, want an error that names it", want, err)

@@ -118,7 +118,7 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 
 func (a *approvedRecovery) record(ctx context.Context, replacement *replace.Unwrapped) (done *replay.Outcome, err error) {
 	var f audit.Fields
-	f.List(audit.TagSignedApproval, a.approval.SignedApproval.Evidence()...)
+	f.List(audit.TagWarrant, a.approval.SignedApproval.Evidence()...)
 	f.Hash(audit.TagGrant, a.grant)
 	f.Uint64(audit.TagCommon, a.decided.Common)
 	f.Uint64(audit.TagKnown, a.decided.Known)
@@ -219,7 +219,7 @@ func (a *approvedRecovery) tellHSMs(ctx context.Context, confirmedLedger string)
 		return err
 	}
 
-	first, _ := a.loss.Genesis.Hash(audit.TagUserList)
+	first, _ := a.loss.Genesis.Hash(audit.TagRoster)
 	a.env.Progress.Show("telling the HSMs to resume checkpoints")
 
 	err = rollback.Record(ctx, hsms, rollback.Decision{

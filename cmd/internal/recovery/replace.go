@@ -189,7 +189,7 @@ func (r *replacer) makePlan(ctx context.Context, db *tables.Store) error {
 		return err
 	}
 
-	first, _ := genesis.Hash(audit.TagUserList)
+	first, _ := genesis.Hash(audit.TagRoster)
 	changes, err := history.CheckChain(first)
 	if err != nil {
 		return err

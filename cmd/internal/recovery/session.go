@@ -152,7 +152,7 @@ func (r *session) checkOfficers(loss audit.Loss, state *replay.Outcome) error {
 		return err
 	}
 
-	first, _ := loss.Genesis.Hash(audit.TagUserList)
+	first, _ := loss.Genesis.Hash(audit.TagRoster)
 	err = rollback.CheckUserLists(hsms, loss.Ledger, first, state.UserLists)
 	if errors.Is(err, quorum.ErrNotGranted) {
 		return exit.Errorf(exit.Verify,

@@ -263,7 +263,7 @@ func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, userList qu
 	if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0), p.checkResumedRecipients(leaf0)); err != nil {
 		return nil, err
 	}
-	if was, _ := leaf0.Hash(audit.TagUserList); was != userList.Digest() {
+	if was, _ := leaf0.Hash(audit.TagRoster); was != userList.Digest() {
 		return nil, exit.Errorf(exit.Config, "the audit log was started with other officers, roles or another quorum; continue with those")
 	}
 

@@ -47,7 +47,7 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 	if t.UserLists, err = db.Users().UserLists(ctx); err != nil {
 		return Decisions{}, fmt.Errorf("reading the officers: %w", err)
 	}
-	first, _ := t.Genesis.Hash(audit.TagUserList)
+	first, _ := t.Genesis.Hash(audit.TagRoster)
 	changes, err := t.UserLists.CheckChain(first)
 	if err != nil {
 		return Decisions{}, err
@@ -209,6 +209,6 @@ func (s *storage) resumesOwnGenesis(ctx context.Context, knownUserList string) (
 		return false, err
 	}
 
-	first, _ := genesis.Hash(audit.TagUserList)
+	first, _ := genesis.Hash(audit.TagRoster)
 	return first == s.founders.Digest() && !finished, nil
 }

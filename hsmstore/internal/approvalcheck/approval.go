@@ -65,7 +65,7 @@ func (s *Source) chainFrom(
 		}
 	}
 
-	first, _ := genesis.Hash(audit.TagUserList)
+	first, _ := genesis.Hash(audit.TagRoster)
 	var changes []quorum.UserListChange
 	if len(h.Changes) > 0 {
 		if changes, err = h.CheckChain(first); err != nil {

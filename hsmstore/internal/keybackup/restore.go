@@ -78,7 +78,7 @@ func userListChain(r Restoration, now [32]byte) (protocol.UserListChain, error) 
 		return protocol.UserListChain{}, fmt.Errorf("entry 0 of the predecessor: %w", err)
 	}
 
-	first, _ := genesis.Hash(audit.TagUserList)
+	first, _ := genesis.Hash(audit.TagRoster)
 	changes, err := r.UserLists.CheckChain(first)
 	if err != nil {
 		return protocol.UserListChain{}, err
@@ -138,7 +138,7 @@ func (rs *Restore) RecordSignedApproval(ctx context.Context) error {
 	f.Hash(audit.TagManifest, rs.from.Manifest)
 	f.Text(audit.TagSource, rs.from.Origin)
 	f.Hash(audit.TagGrant, rs.grant.Hash())
-	f.List(audit.TagSignedApproval, rs.from.SignedApproval.Evidence()...)
+	f.List(audit.TagWarrant, rs.from.SignedApproval.Evidence()...)
 	f.Bytes(audit.TagPredecessor, rs.from.Genesis)
 	if _, err := rs.ledger.Append(ctx, audit.Event(audit.OpRestore, f)); err != nil {
 		return fmt.Errorf("recording the officers' signed approval: %w", err)

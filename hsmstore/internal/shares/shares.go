@@ -235,7 +235,7 @@ func (sc *Collector) RotatePIN(ctx context.Context, hsm string, p *process.Cerem
 func (sc *Collector) recordShares(ctx context.Context, hsm string, set protocol.ShareSet) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, set.Of.String()+" changed and split")
-	f.Text(audit.TagHSM, hsm)
+	f.Text(audit.TagMember, hsm)
 	f.Text(audit.TagSerialNumber, set.Serial)
 
 	b, err := json.Marshal(set)

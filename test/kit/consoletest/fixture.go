@@ -617,7 +617,7 @@ func (f *Fixture) fill() {
 			Closes: audit.NoIndex, Fields: []audit.Field{
 				{Tag: audit.TagKey, Value: Hash(spki)}, {
 					Tag: audit.TagPurpose, Value: []byte{byte(k.purpose)},
-				}, {Tag: audit.TagKeyName, Value: []byte(k.name)}, {Tag: audit.TagHSM, Value: []byte("hsm-a")}, {Tag: audit.TagSPKI,
+				}, {Tag: audit.TagKeyName, Value: []byte(k.name)}, {Tag: audit.TagMember, Value: []byte("hsm-a")}, {Tag: audit.TagSPKI,
 					Value: spki}, {Tag: audit.TagAttributes, Value: EncodeList([]byte("SENSITIVE"), []byte("PRIVATE"), []byte("TOKEN"))}},
 		})
 

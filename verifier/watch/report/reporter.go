@@ -103,7 +103,7 @@ func bringsKey(op leaf.Op) bool {
 }
 
 func isRecovery(l *leaf.Leaf) bool {
-	return l.Op == leaf.OpRecovery && l.Get(leaf.TagSignedApproval) != nil
+	return l.Op == leaf.OpRecovery && l.Get(leaf.TagWarrant) != nil
 }
 
 func recoveryOf(e check.Entry) (r Recovery) {
@@ -221,7 +221,7 @@ func changeOfKey(l *leaf.Leaf) string {
 	case leaf.OpKeyExport:
 		return "was exported: the log does not see what that copy does"
 	case leaf.OpKeyDestroy:
-		return "was destroyed on " + cmp.Or(l.Text(leaf.TagHSM), "an HSM")
+		return "was destroyed on " + cmp.Or(l.Text(leaf.TagMember), "an HSM")
 	case leaf.OpKeyState:
 		return "is now " + l.Text(leaf.TagState)
 	}

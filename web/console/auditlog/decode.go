@@ -47,7 +47,7 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 		return plain(n.approvers(l))
 	case audit.TagDecision:
 		return plain(v.Label("decision.", strconv.FormatUint(bigEndian(value), 10)))
-	case audit.TagVote, audit.TagSignedApproval, audit.TagAttestation, audit.TagPredecessor: // the raw bytes are further down the page
+	case audit.TagVote, audit.TagWarrant, audit.TagAttestation, audit.TagPredecessor: // the raw bytes are further down the page
 		return plain(v.Lang.Text("octets", kit.Thousands(uint64(len(value)))))
 	case audit.TagBlocked:
 		f.To = urls.Certificates.OfKey(hex.EncodeToString(value))

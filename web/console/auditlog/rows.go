@@ -67,7 +67,7 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 // summaryTags are the tags that the list shows, in its order.
 var summaryTags = []audit.Tag{
 	audit.TagKeyName, audit.TagKey, audit.TagSerial, audit.TagSSHSerial, audit.TagSSHKeyID, audit.TagSSHKey, audit.TagCRLNumber,
-	audit.TagHSM, audit.TagSource, audit.TagRefusal, audit.TagReason, audit.TagRequester, audit.TagDomain, audit.TagAttempts,
+	audit.TagMember, audit.TagSource, audit.TagRefusal, audit.TagReason, audit.TagRequester, audit.TagDomain, audit.TagAttempts,
 	audit.TagPolicyKind, audit.TagPolicyName, audit.TagIssuerName, audit.TagRecipient, audit.TagState, audit.TagOutcome, audit.TagRoles,
 	audit.TagBlocked, audit.TagCount,
 }

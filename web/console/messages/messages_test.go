@@ -78,7 +78,7 @@ func wording(n ast.Node) (text string, ok bool) {
 	return "%s", false
 }
 
-// needsEntry reports whether a text in a file is a refusal that the console can meet, a cause or a cure.
+// needsEntry reports whether a text in a file is a refusal that the console can meet, a cause or a remedy.
 func needsEntry(file string, parent ast.Node, text string) bool {
 	if !prose.MatchString(text) || command.MatchString(text) {
 		return false
@@ -94,9 +94,9 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 			return true
 		}
 		isOfSigning := strings.Contains(file, "/signing/") || strings.Contains(file, "/formats/")
-		return called == "refusal.New" && !isOfSigning || called == "checkup.Say"
+		return called == "refusal.New" && !isOfSigning || called == "healthcheck.Say"
 	case *ast.KeyValueExpr:
-		return types.ExprString(p.Key) == "Cure" || strings.HasSuffix(file, "drift/drift.go")
+		return types.ExprString(p.Key) == "Remedy" || strings.HasSuffix(file, "drift/drift.go")
 	}
 
 	return strings.HasSuffix(file, "returncodes.go")

@@ -117,14 +117,14 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 		err := a.printUserList(&out)
 		if name == "a lie" {
 			if exit.Code(err) != exit.Verify {
-				t.Errorf("printRoster with %s = %v, want an error with the exit code %d:\n%s", name, err, exit.Verify, &out)
+				t.Errorf("printUserList with %s = %v, want an error with the exit code %d:\n%s", name, err, exit.Verify, &out)
 			}
 			continue
 		}
 
 		shown := strings.Contains(out.String(), "passkey of officer ada") || strings.Contains(out.String(), "the whole roster")
 		if err != nil || !shown {
-			t.Errorf("printRoster with %s = %v, want it to show ada's passkey or the whole roster:\n%s", name, err, &out)
+			t.Errorf("printUserList with %s = %v, want it to show ada's passkey or the whole roster:\n%s", name, err, &out)
 		}
 	}
 }
