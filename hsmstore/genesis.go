@@ -91,7 +91,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 
-	// The Mandate has no signed approval. A ceremony process accepts that until SealGenesis, and learns the first user list from it.
+	// The Approval has no signed approval. A ceremony process accepts that until SealGenesis, and learns the first user list from it.
 	auth := protocol.Approval{Acts: acts, UserListChain: protocol.UserListChain{UserList: hex.EncodeToString(g.UserList[:])}}
 	if err := checkTargets(ctx, pending); err != nil {
 		return err
@@ -182,7 +182,7 @@ func idsOf(keys []protocol.KeyObject) string {
 	return strings.Join(ids, ", ")
 }
 
-// destroyUnrecorded destroys keys on an HSM under the Mandate of a genesis, which needs no signed approval.
+// destroyUnrecorded destroys keys on an HSM under the Approval of a genesis, which needs no signed approval.
 func destroyUnrecorded(ctx context.Context, m *hsm, auth protocol.Approval, keys []protocol.KeyObject) error {
 	auth.Acts = nil
 	for _, o := range keys {
@@ -205,7 +205,7 @@ func destroyUnrecorded(ctx context.Context, m *hsm, auth protocol.Approval, keys
 }
 
 // checkTargets logs the SO in on each HSM that is to receive copies, so that a wrong PIN shows before any key is generated. That needs no
-// Mandate, and so binds no state log to the officers of an attempt that ends here.
+// Approval, and so binds no state log to the officers of an attempt that ends here.
 func checkTargets(ctx context.Context, pending []*pendingKey) error {
 	checked := map[*hsm]bool{}
 	for _, pk := range pending {

@@ -26,7 +26,7 @@ func (bs *Bootstrap) TryRecipient(ctx context.Context, cfg HSMConfig) (Candidate
 		return Candidate{}, err
 	}
 
-	// The Mandate names no user list, so that the tokens' state logs are not bound to the officers of an attempt that ends here.
+	// The Approval names no user list, so that the tokens' state logs are not bound to the officers of an attempt that ends here.
 	return cand, backups.hooks.Try(ctx, cfg, cand.asRecipient(), protocol.Approval{Acts: cand.Acts})
 }
 

@@ -257,7 +257,7 @@ func (sess *ImportSession) unwrapAndProve(
 ) (_ *pendingKey, err error) {
 	im := sess.imports
 
-	// 1. Unwrap it into the token. The session's process was started before the vote, so the Mandate comes with the command.
+	// 1. Unwrap it into the token. The session's process was started before the vote, so the Approval comes with the command.
 	o := protocol.KeyObject{
 		Name:       spec.Name,
 		Purpose:    spec.Purpose,

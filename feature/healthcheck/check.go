@@ -53,7 +53,7 @@ type Facts struct {
 	Routes []Route
 	Quotas []Quota
 
-	// Certified are the keys, by the SHA-256 of their SPKI, about which Judge will ask [Present.CertificateEnds].
+	// Certified are the keys, by the SHA-256 of their SPKI, about which the evaluator will ask [Present.CertificateEnds].
 	Certified [][32]byte
 
 	// Evaluator finds what only this feature knows to be wrong; it may be nil. It is called many times, also concurrently, so it changes

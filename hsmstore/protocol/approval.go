@@ -16,10 +16,10 @@ type Approval struct {
 	Session        string                 `json:"session,omitempty"` // random; shared by all processes of one use of the signed approval
 	UserListChain
 
-	Err error `json:"-"` // why the server could not read the user lists; no ceremony starts with such a Mandate
+	Err error `json:"-"` // why the server could not read the user lists; no ceremony starts with such an Approval
 }
 
-// For returns a copy of the Mandate that asks for these acts and no others.
+// For returns a copy of the Approval that asks for these acts and no others.
 func (m Approval) For(acts ...string) Approval {
 	m.Acts = acts
 	return m

@@ -8,7 +8,7 @@ import (
 	"chancery/hsmstore/device"
 )
 
-// A ceremony is a dialogue with one short-lived process per HSM: one JSON command, one JSON reply. The first command brings the Mandate,
+// A ceremony is a dialogue with one short-lived process per HSM: one JSON command, one JSON reply. The first command brings the Approval,
 // and the process generates, copies or destroys a key of the cluster only under one of its acts. It signs only proofs: with the throwaway
 // keys of tests, and with the keys in a backup.
 
@@ -28,7 +28,7 @@ const (
 	CmdHopImport  byte = 27 // []Hop -> nothing
 )
 
-// OpenCeremony is the first command: which token, and under which Mandate.
+// OpenCeremony is the first command: which token, and under which Approval.
 type OpenCeremony struct {
 	Serial string `json:"serial"` // as enrolled; "" for a token that is not
 	SO     bool   `json:"so"`     // log in as SO now

@@ -1,4 +1,4 @@
-// Package status reports how many certificates, CAs and keys use which algorithm, and which of them resist a quantum computer.
+// Package algorithms reports how many certificates, CAs and keys use which algorithm, and which of them resist a quantum computer.
 // It also writes that as a CycloneDX cryptographic bill of materials.
 //
 // No table records the algorithms of a certificate. They are read from the valid certificates themselves when somebody asks

@@ -142,7 +142,8 @@ func (d *tde) importFamilyKey() {
 		openssl rand -hex 32 > aes.key
 		tr a-f A-F < aes.key | basenc -d --base16 | openssl pkeyutl -encrypt -pubin -inkey wrap.pem -out key.blob \
 			-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha1 -pkeyopt rsa_mgf1_md:sha1
-		tr a-f A-F < family.key | basenc -d --base16 | openssl enc -id-aes256-wrap-pad -iv A65959A6 -K $(cat aes.key) >> key.blob
+		tr a-f A-F < family.key | basenc -d --base16 > family.bin
+		openssl enc -id-aes256-wrap-pad -iv A65959A6 -K $(cat aes.key) -in family.bin >> key.blob
 		printf 'chancery/key-check/v1\n' | openssl mac -digest SHA256 -macopt hexkey:$(cat family.key) HMAC`)
 
 	d.Decided("key", "import", "erp", "--purpose", "encryption", "--session", session, "--blob", d.page.Dir+"/key.blob",

@@ -21,7 +21,7 @@ func (s *API) lineageRoutes() []web.Route {
 	return []web.Route{web.Query(opsapi.ListDescendants, s.listDescendants)}
 }
 
-func (s *API) listDescendants(ctx context.Context, c web.Context) (none opsapi.Descendants, _ error) {
+func (s *API) listDescendants(_ context.Context, c web.Context) (none opsapi.Descendants, _ error) {
 	query, err := web.ReadQuery(c, "of", "since")
 	if err != nil {
 		return none, err

@@ -18,7 +18,7 @@ type Why interface {
 }
 
 // why handles [whyapi.FindRecords]. It changes nothing, and is a POST only because a certificate does not fit into a URL.
-func (s *API) why(ctx context.Context, c web.Context, q whyapi.Question) (whyapi.Answer, error) {
+func (s *API) why(_ context.Context, c web.Context, q whyapi.Question) (whyapi.Answer, error) {
 	if err := checkQuestion(q); err != nil {
 		return whyapi.Answer{}, err
 	}

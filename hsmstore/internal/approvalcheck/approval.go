@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Source reads the data from which a Mandate is built.
+// Source reads the data from which an Approval is built.
 type Source struct {
 	Ledger  *audit.Ledger
 	History func(context.Context) (admin.History, error) // nil: the officers never change
@@ -24,7 +24,7 @@ type Source struct {
 	Resolutions func(context.Context, admin.History) ([]quorum.Resolution, error)
 }
 
-// ForGrant returns the Mandate for one use of a grant. All ceremonies of an operation must share it, because a ceremony process refuses a
+// ForGrant returns the Approval for one use of a grant. All ceremonies of an operation must share it, because a ceremony process refuses a
 // signed approval that it has seen in another session.
 func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Approval {
 	var m protocol.Approval
@@ -32,7 +32,7 @@ func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Appr
 		m = protocol.Approval{SignedApproval: w, Session: rand.Text()}
 	}
 
-	// An error travels inside the Mandate, and keeps any ceremony from starting with it.
+	// An error travels inside the Approval, and keeps any ceremony from starting with it.
 	m.UserListChain, m.Err = s.UserListChain(ctx)
 	if m.Err == nil {
 		m.Err = s.Deliver(ctx)

@@ -103,7 +103,7 @@ func (rs *Restore) Unwrap(ctx context.Context) ([]protocol.CreatedKey, error) {
 	return Unwrap(ctx, rs.hsm.Launcher, rs.from.Recipient, rs.auth, rs.from.Manifest, rs.from.Keys)
 }
 
-// Unwrap has a ceremony process store keys on their recipient's token. The Mandate needs the quorum.RestoreAct of digest.
+// Unwrap has a ceremony process store keys on their recipient's token. The Approval needs the quorum.RestoreAct of digest.
 func Unwrap(
 	ctx context.Context, token process.Launcher, rec record.RecipientRecord, auth protocol.Approval, digest [32]byte, keys []Key,
 ) ([]protocol.CreatedKey, error) {

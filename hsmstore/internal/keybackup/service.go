@@ -5,7 +5,7 @@
 // recipient: the audit log entry is checked each time. A rehearsal at another site ([Rehearse]) has no log for an intent. There the
 // ceremony process signs only key proofs, which it composes itself apart from the nonce, and the report records them.
 //
-// Package hsmstore hands out the [Service]. [Hooks] and [Restore] take Mandates and ceremony processes, and stay inside hsmstore. Read
+// Package hsmstore hands out the [Service]. [Hooks] and [Restore] take Approvals and ceremony processes, and stay inside hsmstore. Read
 // recipients.go, backup.go, verify.go and restore.go, in that order.
 package keybackup
 

@@ -4,7 +4,7 @@
 // token allows is left to operators. Only memory holds which PINs failed, because the hash of a mistyped PIN helps to guess the right PIN.
 // Other nodes and later processes learn of a failure from the token's flags; see also mark.go.
 //
-// Each login has a process of its own, which gets that one PIN and no Mandate. Login state belongs to an application (PKCS#11 v2.40 §5.6),
+// Each login has a process of its own, which gets that one PIN and no Approval. Login state belongs to an application (PKCS#11 v2.40 §5.6),
 // so the HSM's worker keeps signing.
 package pincheck
 

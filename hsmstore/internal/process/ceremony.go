@@ -31,7 +31,7 @@ const ceremonyTimeout = 2 * time.Minute
 // meanwhile.
 const DeviceTimeout = 5 * time.Minute
 
-// StartCeremony starts a ceremony process, which checks the Mandate and opens the token. If so is set, the SO is logged in when this
+// StartCeremony starts a ceremony process, which checks the Approval and opens the token. If so is set, the SO is logged in when this
 // returns, so that logins happen one after the other: SoftHSM writes to the token at a login, and fails with CKR_GENERAL_ERROR if two
 // processes do so at the same moment.
 func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protocol.Approval, so bool) (*Ceremony, error) {

@@ -17,8 +17,8 @@ import (
 // takes several processes, some of which wait for officers' shares.
 const signedApprovalLifetime = 2 * time.Hour
 
-// Accept checks a Mandate against the state logs of a process, and records its signed approval as spent. It returns what the process may
-// rely on. A Mandate without acts allows nothing, so its approval is not verified, and is left out of the result.
+// Accept checks an Approval against the state logs of a process, and records its signed approval as spent. It returns what the process may
+// rely on. An Approval without acts allows nothing, so its approval is not verified, and is left out of the result.
 //
 // A spent approval is accepted again in the same session, for signedApprovalLifetime.
 func Accept(s protocol.Setup, m protocol.Approval, now time.Time) (protocol.Approval, error) {
@@ -62,7 +62,7 @@ func accept(s protocol.Setup, m protocol.Approval, now time.Time) error {
 	}
 
 	// The officers' changes are recorded even if the signed approval is then refused, so that a replaced user list never counts again. An
-	// empty state log waits until the Mandate is accepted, because it cannot verify its first user list.
+	// empty state log waits until the Approval is accepted, because it cannot verify its first user list.
 	if a.UserList != "" {
 		if err := a.RecordUserLists(learn); err != nil {
 			return err
@@ -154,7 +154,7 @@ func checkSignedApproval(m protocol.Approval, a *Account, unrecorded []quorum.Te
 		}
 	}
 
-	// From here on the process relies on the Mandate's list of acts, so the officers must have signed each act.
+	// From here on the process relies on the Approval's list of acts, so the officers must have signed each act.
 	for _, act := range m.Acts {
 		if !slices.Contains(acts, act) {
 			return "", fmt.Errorf("%w: the officers did not sign %q", quorum.ErrNotGranted, act)

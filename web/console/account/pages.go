@@ -1,4 +1,4 @@
-// Package statelog is the user's own page: language, time zone and passkeys. Passkeys are part of the user list, so adding or removing a
+// Package account is the user's own page: language, time zone and passkeys. Passkeys are part of the user list, so adding or removing a
 // passkey is a request to the officers. Anyone on the user list may submit it for their own passkeys, whatever their roles.
 package account
 

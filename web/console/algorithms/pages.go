@@ -1,4 +1,4 @@
-// Package status is the console's page of which algorithms are in use, and its bill of materials.
+// Package algorithms is the console's page of which algorithms are in use, and its bill of materials.
 package algorithms
 
 import (

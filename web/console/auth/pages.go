@@ -1,4 +1,4 @@
-// Package officer lists how programs log in, with tabs for the paths at which they get certificates (the mounts of Vault's API) and for
+// Package auth lists how programs log in, with tabs for the paths at which they get certificates (the mounts of Vault's API) and for
 // their refusals. Logins and mounts are edited like other policies.
 package auth
 

@@ -1,4 +1,4 @@
-// Package officer serves the routes by which administrators see how programs log in, and why they were refused. Programs themselves log in
+// Package auth serves the routes by which administrators see how programs log in, and why they were refused. Programs themselves log in
 // through Vault's API.
 package auth
 

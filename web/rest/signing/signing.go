@@ -235,7 +235,7 @@ func (s *Signing) signingKeys(ctx context.Context, c web.Context) (signapi.KeyLi
 }
 
 // signingKey handles [signapi.ShowKey], with what a verifier needs of the key.
-func (s *Signing) signingKey(ctx context.Context, c web.Context) (none signapi.Key, _ error) {
+func (s *Signing) signingKey(_ context.Context, c web.Context) (none signapi.Key, _ error) {
 	name := c.Param("name")
 	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: name}); err != nil {
 		return none, err

@@ -52,7 +52,7 @@ func (s *Handlers) roles(ctx context.Context, c web.Context) (sshapi.RoleList, e
 	return out, nil
 }
 
-func (s *Handlers) trust(ctx context.Context, c web.Context) (none sshapi.Trust, _ error) {
+func (s *Handlers) trust(_ context.Context, c web.Context) (none sshapi.Trust, _ error) {
 	query, err := web.ReadQuery(c, "ca")
 	if err != nil {
 		return none, err

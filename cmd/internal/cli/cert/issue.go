@@ -402,7 +402,7 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 	}
 
 	return "", fmt.Errorf("request %s is %s, so nothing was issued. %s",
-		id, plaintext.Visible(string(answer.State)), plaintext.Visible(answer.Reason))
+		id, plaintext.Visible(answer.State), plaintext.Visible(answer.Reason))
 }
 
 func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, password string) error {
@@ -411,7 +411,7 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 		return err
 	}
 
-	ders, err := certfile.Certificates([]byte(text))
+	ders, err := certfile.Certificates(text)
 	if err != nil {
 		return err
 	}
@@ -426,7 +426,7 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 		}
 	}
 
-	if err := safefile.Write(is.out+".pem", []byte(text), 0o644); err != nil {
+	if err := safefile.Write(is.out+".pem", text, 0o644); err != nil {
 		return err
 	}
 	if password == "" {

@@ -5,9 +5,9 @@
 //
 // # What it checks
 //
-// The first command brings a Mandate. Package statelog verifies the officers' signatures on it against the token's state log, the local
+// The first command brings an Approval. Package statelog verifies the officers' signatures on it against the token's state log, the local
 // file JOURNAL.mandates that records who the officers are, and refuses a replay in another session. A later command that creates, copies or
-// destroys a key must then match one of the Mandate's acts (permission.go), which it does not use up. The process builds the act's text
+// destroys a key must then match one of the Approval's acts (permission.go), which it does not use up. The process builds the act's text
 // from the command's arguments, and compares a key's label on the token with the name that it was given. Nor does it trust the module: it
 // reads back the attributes of each new key, and tests unwrap templates with throwaway keys.
 //
@@ -23,7 +23,7 @@
 //  3. If the object cannot bind the key to its purpose and issuer name, the state log records them for the signing worker.
 //  4. The process replies, and only then does the server record the key in the audit log.
 //
-// An import is different only in that its Mandate arrives with the blob. A copy or a restore can be repeated: it keeps the objects that an
+// An import is different only in that its Approval arrives with the blob. A copy or a restore can be repeated: it keeps the objects that an
 // interrupted attempt left, and the server has each copy prove itself.
 //
 // A PIN changes in four steps: the state log records the new shares as drawn, the server stores them, the token's PIN changes, and the

@@ -101,7 +101,7 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 // importKey unwraps the blob into a key of the cluster, and checks that it is the key which the officers approved. Whatever is
 // wrong with the blob, the answer is only Failed.
 func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) {
-	// The process was opened without a Mandate, because the blob must exist before the officers can vote. So the Mandate is checked now.
+	// The process was opened without an Approval, because the blob must exist before the officers can vote. So the Approval is checked now.
 	if q.Act != quorum.ImportKeyAct(q.Key.Name, q.Key.Purpose.String(), q.Key.Algorithm, q.Key.Subject, sha256.Sum256(q.Key.SPKI)) {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "act %q is not about key %s", q.Act, q.Key.Name)
 	}

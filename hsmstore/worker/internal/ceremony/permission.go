@@ -12,7 +12,7 @@ import (
 	"chancery/hsmstore/protocol/statelog"
 )
 
-// checkGranted checks that an act is among the acts of the Mandate, whose signatures statelog.Accept has verified. It does not use the act
+// checkGranted checks that an act is among the acts of the Approval, whose signatures statelog.Accept has verified. It does not use the act
 // up. The server ensures that an act is carried out once, by admin.Grant.Spend, and a guarded process by [ceremony.useOnce].
 func (c *ceremony) checkGranted(act string) error {
 	if !slices.Contains(c.open.Acts, act) {
