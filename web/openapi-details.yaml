@@ -3595,7 +3595,7 @@ components:
       additionalProperties: false
       required: [action, parameters]
       properties:
-        action: {type: string, enum: [generate-key, add-member, remove-member, split-so-pin, destroy-key, repair-key, adopt-key, import-key, export-key, backup-recipient, remove-backup-recipient, backup, retire-cluster, change-roster, change-policy, set-ceilings, make-issuer, rotate-issuer, rotate-key, renew-machines, adopt-machine, rotate-machine, connect-program, cross-sign, sign-subordinate, revoke-issuer, adopt-issuer]}
+        action: {type: string, description: The kind of request., examples: [generate-key, add-member, remove-member, split-so-pin, destroy-key, repair-key, adopt-key, import-key, export-key, backup-recipient, remove-backup-recipient, backup, retire-cluster, change-roster, change-policy, set-ceilings, make-issuer, rotate-issuer, rotate-key, renew-machines, adopt-machine, rotate-machine, connect-program, cross-sign, sign-subordinate, revoke-issuer, adopt-issuer]}
         parameters: {type: object, description: What the action takes; chancery hsm and chancery key make it.}
         officer: {type: string}
         proposal: {type: string, format: byte}

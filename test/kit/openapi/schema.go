@@ -5,6 +5,7 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 )
@@ -20,11 +21,23 @@ const (
 // describeBody gives a body the schema of its Go type, unless the details have one. Then it adds only the members that they lack.
 func (g generator) describeBody(body object, goType reflect.Type, d direction) {
 	media := body.ensure("content").ensure("application/json")
+	if g.hasComponent(goType) {
+		media.fill("schema", parse("{$ref: '#/components/schemas/"+goType.Name()+"'}"))
+	}
 	if media.has("schema") {
 		g.addMembers(media.get("schema"), goType, d, map[reflect.Type]bool{})
 		return
 	}
 	media.fill("schema", schemaOf(goType, d, map[reflect.Type]bool{}))
+}
+
+// hasComponent reports whether the details have a schema with the name and all the members of a Go struct.
+func (g generator) hasComponent(goType reflect.Type) bool {
+	properties := g.document.get("components").get("schemas").get(goType.Name()).get("properties")
+	if goType.Kind() != reflect.Struct || properties.Node == nil {
+		return false
+	}
+	return !slices.ContainsFunc(membersOf(goType), func(m member) bool { return !properties.has(m.name) })
 }
 
 // addMembers walks a hand-written schema beside its Go type. A schema with x-subset lists only some members on purpose, because
