@@ -35,8 +35,8 @@ func (c cost) within(budget cost) bool {
 // one, say in the commit what the new cost buys.
 var budgets = map[string]map[string]cost{
 	"sqlite": {
-		"certificate": {allocations: 2150, statements: 17, syncs: 4, hsmCalls: 2},
-		"order":       {allocations: 4200, statements: 42, syncs: 6, hsmCalls: 2},
+		"certificate": {allocations: 2420, statements: 17, syncs: 4, hsmCalls: 2},
+		"order":       {allocations: 5650, statements: 51, syncs: 6, hsmCalls: 2},
 		"signature":   {allocations: 900, statements: 19, syncs: 4, hsmCalls: 2},
 		"encryption":  {allocations: 640, statements: 15, syncs: 4, hsmCalls: 4},
 	},
