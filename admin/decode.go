@@ -2,7 +2,7 @@ package admin
 
 import (
 	"encoding/json/v2"
-	"fmt"
+	"errors"
 
 	"chancery/admin/terms"
 )
@@ -10,7 +10,7 @@ import (
 // DecodeParameters reads the parameters of an action, strictly. It passes over their terms, which package terms reads.
 func DecodeParameters[P any](parameters []byte) (p P, err error) {
 	if err := json.Unmarshal(terms.Without(parameters), &p, json.RejectUnknownMembers(true)); err != nil {
-		return p, fmt.Errorf("the parameters are not those of a %T; chancery hsm and chancery key build them", p)
+		return p, errors.New("the parameters do not fit this action; chancery hsm and chancery key build them")
 	}
 	return p, nil
 }

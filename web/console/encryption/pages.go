@@ -51,7 +51,7 @@ func (pg *Handlers) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/sealing", Permission: rbac.ReadKeys, Get: pg.list},
 			{Path: "/console/sealing/{name}", Permission: rbac.ReadKeys, Get: key},
-			{Path: "/console/sealing/{name}/pending", Permission: rbac.ReadAuditLog, Get: pg.pending},
+			{Path: "/console/sealing/{name}/pending", Permission: rbac.ReadAuditLog, Get: pg.pending, NoReturn: true},
 			{Path: "/console/tenant-keys", Permission: rbac.ReadKeys, Get: pg.tenantList},
 			{Path: "/console/tenant-keys/{id}", Permission: rbac.ReadKeys, Get: pg.tenantPage},
 			{Path: "/console/tenant-keys/{id}/switch", Permission: rbac.ManageKeys, StepUp: true, Get: pg.tenantPage,
