@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 	os.Exit(pgcluster.RunTwice(m, func(ready, _ func(testing.TB) string) { database = ready }))
 }
 
-// room is a board on a real database and ledger.
+// room is an approval service on a real database and ledger.
 type room struct {
 	*college
 	t         *testing.T
@@ -50,7 +50,7 @@ type room struct {
 	fail      error        // of the executor
 	close     func()
 
-	wrap func(admin.Ledger) admin.Ledger // what the next board sees of the ledger; nil: all
+	wrap func(admin.Ledger) admin.Ledger // what the next approval service sees of the ledger; nil: all
 }
 
 const testAction = "generate-key"
@@ -93,7 +93,7 @@ func (r *room) open() {
 	r.close = func() { cancel(); <-done; r.db.Close() }
 }
 
-// build recreates the board, as a start does.
+// build recreates the approval service, as a start does.
 func (r *room) build(userList quorum.UserList) {
 	r.t.Helper()
 
@@ -148,7 +148,7 @@ func (r *room) execute(_ context.Context, g *admin.Grant, parameters []byte) (an
 	return map[string]string{"key": "made"}, r.fail
 }
 
-// run starts the loop of the board until the test ends or stop is called.
+// run starts the loop of the approval service until the test ends or stop is called.
 func (r *room) run() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -765,7 +765,7 @@ func TestTamperApprovals(t *testing.T) {
 	}
 }
 
-// Leaves that the board would never write are noticed, although rows and tree agree.
+// Leaves that the approval service would never write are noticed, although rows and tree agree.
 func TestForgedDecisions(t *testing.T) {
 	for name, forge := range map[string]func(r *room, f *audit.Fields, a *admin.Approval) audit.Op{
 		"key without a grant": func(*room, *audit.Fields, *admin.Approval) audit.Op { return audit.OpKeyGenerate },
@@ -813,7 +813,7 @@ func TestForgedDecisions(t *testing.T) {
 	}
 }
 
-// One machine that asks for certificates cannot fill the officers' board.
+// One machine that asks for certificates cannot fill the officers' approval service.
 func TestOneRequesterCannotFillTheBoard(t *testing.T) {
 	r := newRoom(t, 2, "anna", "bert", "cora")
 	ask := func(requester string, i int) error {

@@ -27,7 +27,7 @@
 //     compare-and-swap, so exactly one caller on one node gets the Grant. The Grant exists only in that process's memory.
 //  4. [Approvals.Run] passes the Grant to the action's [Executor], most of which are in package ops/requests. Code that does something
 //     sensitive takes a Grant as a parameter, and calls [Grant.Spend] before it carries out the act. Preparations can come
-//     earlier: generating a key first presents the warrant to the backup recipients, and logs in there. The entries that record
+//     earlier: generating a key first presents the signed approval to the backup recipients, and logs in there. The entries that record
 //     the acts name the grant, but the intents of the proofs of backups do not. An act on an HSM also sends the SignedApproval to the
 //     ceremony process, which verifies it against the roster in its token's account, and records its nonce there.
 //  5. The result is recorded, as done or failed.

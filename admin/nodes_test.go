@@ -12,7 +12,7 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// anotherApprovals returns the board of another node of the room.
+// anotherApprovals returns the approval service of another node of the room.
 func (r *room) anotherApprovals(change func(*admin.Config)) *admin.Approvals {
 	cfg := admin.Config{
 		Ledger: otherNode{r.ledger}, Storage: r.db.Users(), UserLists: admin.History{Base: r.userList}, Log: slog.New(slog.DiscardHandler),
@@ -75,7 +75,7 @@ func TestOlderNodesStopRequestsAndApprovals(t *testing.T) {
 	r.wait(a.ID, admin.Done)
 }
 
-// abandonedRequest returns an approved request that its node does not carry out, and gives the room the board of another node.
+// abandonedRequest returns an approved request that its node does not carry out, and gives the room the approval service of another node.
 func (r *room) abandonedRequest(stopped *bool) *admin.Approval {
 	a := r.propose("k1")
 	r.approveFully(a)

@@ -50,7 +50,7 @@ func TestARequestEndsAfterAnOutageOfTheDatabase(t *testing.T) {
 			r.build(must(r.db.Users().UserLists(t.Context())).Base)
 			r.run()
 
-			// The second request wakes the board before its next sweep.
+			// The second request wakes the approval service before its next sweep.
 			decide := func(key string) (id string) {
 				a := r.propose(key)
 				expect.Outcome(t, "the first vote", r.approve(0, a.ID, a.Proposal), "")

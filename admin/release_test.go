@@ -13,7 +13,7 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// newReleaseRoom returns a board of ada and bob that can approve releases.
+// newReleaseRoom returns an approval service of ada and bob that can approve releases.
 func newReleaseRoom(t *testing.T) *room {
 	r := newRoom(t, 2, "ada", "bob")
 	r.approvals = r.anotherApprovals(func(cfg *admin.Config) {
@@ -75,7 +75,7 @@ func TestRequestNeedsEnoughVotersBesidesItsRequester(t *testing.T) {
 	}
 }
 
-// approvedRelease runs the board, and returns a release that both officers have approved.
+// approvedRelease runs the approval service, and returns a release that both officers have approved.
 func (r *room) approvedRelease() *admin.Approval {
 	stop := r.run()
 	defer stop()

@@ -26,7 +26,7 @@ func (s alteredRequest) Granted(_ context.Context, after uint64, _ int) ([]admin
 	return []admin.Record{s.record}, nil
 }
 
-// approvalsReading returns a board whose database has an altered record, with a hash that matches.
+// approvalsReading returns an approval service whose database has an altered record, with a hash that matches.
 func (r *room) approvalsReading(record admin.Record) *admin.Approvals {
 	record.Hash = quorum.ProposalHash(record.Proposal)
 	return r.anotherApprovals(func(cfg *admin.Config) { cfg.Storage = alteredRequest{cfg.Storage, record} })

@@ -159,7 +159,7 @@ func TestAStartReadsNoArchive(t *testing.T) {
 	}
 }
 
-// A start looks at the entry before the generation of each checkpoint key, which may be in the stretch before.
+// A start looks at the entry before the generation of each checkpoint key, which may be in the segment before.
 func TestAStartFindsCheckpointKeysWithoutTheArchive(t *testing.T) {
 	t.Parallel()
 
@@ -199,7 +199,7 @@ func TestAForgedTraceLeadsToNoValidCertificate(t *testing.T) {
 	expect.ErrorIs(t, "Certificate", err, audit.ErrNotFound)
 }
 
-// Anyone may ask for a certificate by its serial, and each lookup decodes all those of its stretch.
+// Anyone may ask for a certificate by its serial, and each lookup decodes all those of its segment.
 func TestArchivedCertificatesAreLookedUpOneAtATime(t *testing.T) {
 	t.Parallel()
 	b := newLedger(t)
@@ -382,7 +382,7 @@ func TestGivingUpALostFileOfPersonalData(t *testing.T) {
 	}
 }
 
-// withOneSegment returns a CA's ledger whose first stretch is archived.
+// withOneSegment returns a CA's ledger whose first segment is archived.
 func withOneSegment(t testing.TB) *bench {
 	b := newLedger(t)
 	b.withArchive()
@@ -392,7 +392,7 @@ func withOneSegment(t testing.TB) *bench {
 	return b
 }
 
-// What stays of an archived stretch is guarded as it was before, without the archive.
+// What stays of an archived segment is guarded as it was before, without the archive.
 //
 // Threat AUD-20 (audit log and deployment): Hiding changes behind the archive. Defence: what stays is summed up in an entry; each node
 // compares that with the archive. See also TestAttack_AUD_20*.
@@ -434,7 +434,7 @@ func TestAttack_AUD_20_KeptRowsChanged(t *testing.T) {
 	}
 }
 
-// Somebody who can write to the database announces a stretch whose summary omits a revocation.
+// Somebody who can write to the database announces a segment whose summary omits a revocation.
 func TestAttack_AUD_20_inventedSummary(t *testing.T) {
 	for _, withFiles := range []bool{true, false} {
 		b := newLedger(t)
@@ -481,7 +481,7 @@ type refusingStore struct{ archive.Store }
 
 func (refusingStore) Get(context.Context, string) ([]byte, error) { return nil, os.ErrPermission }
 
-// To a node that has not read it, a real stretch is the same as an invented one.
+// To a node that has not read it, a real segment is the same as an invented one.
 func TestAttack_AUD_20_segmentWithoutFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		store  archive.Store
@@ -539,7 +539,7 @@ func (b *bench) caught() {
 	}
 }
 
-// A node has checked the first stretch. Then it gets a second record, whose summary covers up signatures that no entry records.
+// A node has checked the first segment. Then it gets a second record, whose summary covers up signatures that no entry records.
 func TestAttack_AUD_20_secondRecord(t *testing.T) {
 	onlySQLite(t)
 	for name, claims := range map[string]uint64{"announced as it is": 256, "announced as the next stretch": 512} {
@@ -563,7 +563,7 @@ func TestAttack_AUD_20_secondRecord(t *testing.T) {
 	}
 }
 
-// A row that begins inside the last stretch passes for the newest one, whose horizon says which certificates may be missing.
+// A row that begins inside the last segment passes for the newest one, whose horizon says which certificates may be missing.
 func TestAttack_AUD_20_segmentInsideAnother(t *testing.T) {
 	onlySQLite(t)
 	for _, ends := range []uint64{512, 768} {

@@ -643,7 +643,7 @@ func TestGenesisOnce(t *testing.T) {
 	b.verified(0, 0)
 }
 
-// A projection that panics – here one that needs a leaf and has none – fails alone.
+// A row change that panics – here one that needs a leaf and has none – fails alone.
 func TestPanickingRowChangeFailsAlone(t *testing.T) {
 	b := newLedger(t)
 	var wg sync.WaitGroup

@@ -152,7 +152,7 @@ func TestStartWithoutQuorum(t *testing.T) {
 func TestStartAfterOfficersChanged(t *testing.T) {
 	for what, c := range map[string]struct {
 		voters func(b *predecessor) []*admin.OfficerKey
-		old    bool // the warrant is of the officers before
+		old    bool // the signed approval is of the officers before
 		rows   func(c *quorum.UserListChange)
 		want   error
 	}{

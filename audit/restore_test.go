@@ -66,7 +66,7 @@ type successor struct {
 	*bench
 	from     *predecessor
 	manifest [32]byte
-	leaf0    []byte // of the predecessor, as in the warrant leaf
+	leaf0    []byte // of the predecessor, as in the signed approval leaf
 	last     string // its checkpoint, as in leaf 0
 	action   string
 	acts     []string
@@ -76,7 +76,7 @@ type successor struct {
 	history  admin.History
 	signed   quorum.UserList // that of the proposal
 	count    uint64          // revocations, as the end says
-	order    string          // of the leaves: warrant, issuer, end
+	order    string          // of the leaves: signed approval, issuer, end
 	spki     [32]byte        // of the issuer
 }
 

@@ -433,7 +433,7 @@ func TestSweeperCounts(t *testing.T) {
 		t.Errorf("it is not over: %v", a)
 	}
 
-	read(0, 5, 6) // a counter that begins after it was judged
+	read(0, 5, 6) // a counter that begins after it was evaluated
 	if a := surplus(); len(a) != 0 {
 		t.Errorf("a new counter: %v", a)
 	}

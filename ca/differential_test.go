@@ -164,7 +164,7 @@ func (c chance) hostile() []byte {
 	return der
 }
 
-// verifiers are Go, GnuTLS, NSS and OpenSSL, which judge what an authority issues.
+// verifiers are Go, GnuTLS, NSS and OpenSSL, which evaluate what an authority issues.
 type verifiers struct {
 	authority                     *catest.Node
 	issuers                       map[string][]byte
@@ -203,7 +203,7 @@ func newVerifiers(t *testing.T) *verifiers {
 	return v
 }
 
-// ask returns the refusal of request number i, or has its certificate judged.
+// ask returns the refusal of request number i, or has its certificate evaluated.
 func (v *verifiers) ask(t *testing.T, i int, r ca.Request) error {
 	p, err := v.authority.Prepare(t.Context(), r)
 	if err != nil {

@@ -28,7 +28,7 @@ var ErrSpent = errors.New("this prepared certificate was already issued")
 //   - a [*refusal.Error] if the issuer expired or was revoked, or the key was blocked, since Prepare
 //   - hsmstore.ErrUnavailable, hsmstore.ErrBusy, audit.ErrUnavailable and audit.ErrBusy, after which the caller may try later
 //   - [ErrSerialTaken], after which the caller must prepare again
-//   - those of the caller's projections
+//   - those of the caller's row changes
 func (a *Authority) Issue(ctx context.Context, p *Prepared, with RowChanges) (*Certificate, error) {
 	// The compare-and-swap lets only one of several concurrent calls through. A failure below does not make p usable again.
 	if !p.spent.CompareAndSwap(false, true) {

@@ -250,7 +250,7 @@ func TestACMERevocationsOutlastOldRows(t *testing.T) {
 	expect.Equal(t, "the withdrawals after that of the authorization has expired", r.revocations(), 2)
 }
 
-// finalize commits the two steps of an order's certificate with an entry, and then other projections.
+// finalize commits the two steps of an order's certificate with an entry, and then other row changes.
 func (r *forgeryRoom) finalize(o acme.Order, then ...audit.RowChange) error {
 	steps := []audit.RowChange{
 		acme.OrderProcessing{ID: o.ID, Account: o.Account, Serial: o.ID, Now: r.now, Authzs: o.Authzs, Deadline: o.Expires},

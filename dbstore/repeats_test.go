@@ -37,7 +37,7 @@ func TestAnIdempotencyKeyBeginsOneAttemptInATransaction(t *testing.T) {
 	}
 }
 
-// attemptTwice applies a projection for each of two intents in one transaction.
+// attemptTwice applies a row change for each of two intents in one transaction.
 func attemptTwice(t *testing.T, s *tables.Store, attempt audit.RowChange, apart bool) (outcomes []error, err error) {
 	t.Helper()
 

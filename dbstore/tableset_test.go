@@ -20,7 +20,7 @@ import (
 	"chancery/test/kit/readydb"
 )
 
-// change is the projection of a noun that exists only in these tests.
+// change is the row change of a store that exists only in these tests.
 type change struct{}
 
 func (change) RowChange() {}
@@ -37,7 +37,7 @@ func isCached(rows *cache.Rows[int]) bool {
 	return cached
 }
 
-// commitWith fills a cache that belongs to another noun than the writer, and commits one projection.
+// commitWith fills a cache that belongs to another store than the writer, and commits one row change.
 func commitWith(t *testing.T, rows *cache.Rows[int], w dbstore.Writer) error {
 	t.Helper()
 	tableSets := []dbstore.TableSet{{Writers: []dbstore.Writer{w}}, {Caches: []dbstore.Cache{rows}}}
@@ -86,7 +86,7 @@ func TestFailedCommitForgetsWhatItMayHaveChanged(t *testing.T) {
 	}
 }
 
-// checkListed checks that a noun lists each field of its cache once, because only those that it lists are emptied.
+// checkListed checks that a store lists each field of its cache once, because only those that it lists are emptied.
 func checkListed[C any](t *testing.T, kept C, tableSet func(C) dbstore.TableSet) {
 	t.Helper()
 	var fields, listed []uintptr
@@ -112,7 +112,7 @@ func TestTableSetsListAllTheirCaches(t *testing.T) {
 	checkListed(t, serviceaccounts.NewCache(), serviceaccounts.TableSet)
 }
 
-// The table of fates has every projection of the program; TestEveryRecordHasARecoveryPolicy sees to that.
+// The table of recovery policies has every row change of the program; TestEveryRecordHasARecoveryPolicy sees to that.
 func TestEveryRowChangeHasAWriter(t *testing.T) {
 	s, err := tables.Open(t.Context(), ready(t))
 	if err != nil {

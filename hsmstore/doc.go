@@ -15,7 +15,7 @@
 // the audit log that says what will be signed. A row change (audit.RowChange) is a change of database rows, which commits with an entry, or
 // without an entry through audit.Ledger.Write. A proof is a signature of a random challenge by one copy of a key, which shows that the copy
 // works and matches the pinned public key, the key that was recorded when the key was created. The signer's state log for a token is not
-// stored on the token: it is the local file JOURNAL.mandates, beside the worker's journal (protocol/account).
+// stored on the token: it is the local file JOURNAL.mandates, beside the worker's journal (protocol/statelog).
 //
 // # A signature
 //

@@ -60,7 +60,7 @@ func (c *cluster) awaitCalls(t *testing.T, hsm string) {
 	c.await(t, hsm, func(s hsmstore.HSMStatus) bool { return s.Calls > before+50 })
 }
 
-// load runs n callers of the whole door until stop; every error is counted.
+// load runs n callers of the whole signing path until stop; every error is counted.
 func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, worst time.Duration)) {
 	k := c.Key(t, "issuing")
 	var done, failed, worst atomic.Int64

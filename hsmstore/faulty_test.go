@@ -77,7 +77,7 @@ func (f *faulty) start(t testing.TB, change ...func(*hsmstore.Config)) {
 	})
 }
 
-// loading is a load of the whole door that can be inspected while it runs.
+// loading is a load of the whole signing path that can be inspected while it runs.
 type loading struct {
 	done, failed, worst atomic.Int64
 	end                 atomic.Bool

@@ -32,7 +32,7 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// use signs one message of an OCSP key through the door and returns the signature.
+// use signs one message of an OCSP key through the signing path and returns the signature.
 func use(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) ([]byte, error) {
 	op, err := k.Begin(ctx, req)
 	if err != nil {

@@ -95,7 +95,7 @@ func TestActWaitsForOtherNodes(t *testing.T) {
 	}
 }
 
-// A key that another node has just proved or enabled is not judged by its earlier state.
+// A key that another node has just proved or enabled is not evaluated by its earlier state.
 func TestAwaitOtherNodes(t *testing.T) {
 	for here, want := range map[hsmstore.KeyState]hsmstore.KeyState{
 		hsmstore.KeyUnproved:    hsmstore.KeyUsable,

@@ -285,7 +285,7 @@ func TestLedgerFails(t *testing.T) {
 	}
 }
 
-// A projection that does not fit takes the whole commit with it.
+// A row change that does not fit takes the whole commit with it.
 func TestCommitConflict(t *testing.T) {
 	t.Parallel()
 

@@ -132,7 +132,7 @@ func TestAskRefuses(t *testing.T) {
 	}
 }
 
-// hookedApprovals runs a function in place of the board's check of a new request.
+// hookedApprovals runs a function in place of the approval service's check of a new request.
 type hookedApprovals struct {
 	*admin.Approvals
 	check func() error

@@ -1,5 +1,5 @@
 // Package templates holds the built-in certificate profiles, and the public pages that need no sign-in: the landing page and the help pages
-// of problem types. The console's templates are not here: each is beside its handlers, in web/console/NOUN, and the shared templates are in
+// of problem types. The console's templates are not here: each is beside its handlers, in web/console/TOPIC, and the shared ones are in
 // web/console/kit.
 //
 // Each page is a struct whose fields are all that its template may show. The templates are embedded and parsed when the program

@@ -540,7 +540,7 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// Whatever passes as a certificate that needs no warrant is not a CA and has no foreign host, as crypto/x509 reads it.
+// Whatever passes as a certificate that needs no signed approval is not a CA and has no foreign host, as crypto/x509 reads it.
 func FuzzCheck(f *testing.F) {
 	attributes, info := stamp("20300601120000Z")
 	f.Add(tbs(func(*x509.Certificate) {}), []byte{})

@@ -183,7 +183,7 @@ func TestActionsApproveOnlyTheirOwnKind(t *testing.T) {
 	expect.Error(t, "signatures with a key", terms.Terms{Signatures: signatures}.Check(admin.GenerateKey), "cannot approve signatures")
 }
 
-// Whatever comes as a warrant, only a message with an approved leaf is signed.
+// Whatever comes as a signed approval, only a message with an approved leaf is signed.
 func FuzzSignedApproval(f *testing.F) {
 	c := newCourt()
 	f.Add(attributes("one", asked), must(json.Marshal(c.byBob(0))))

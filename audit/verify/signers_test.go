@@ -158,7 +158,7 @@ func TestSigners(t *testing.T) {
 }
 
 // A checkpoint of entries that a recovery gave up vouches for no key of those that came in
-// their place, though the keys of leaf 0 have signed it, and is not judged.
+// their place, though the keys of leaf 0 have signed it, and is not evaluated.
 func TestSignersLostNotes(t *testing.T) {
 	n := &softNote{t: t, origin: "ca.example/ledger/00"}
 	for range 3 {

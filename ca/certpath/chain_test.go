@@ -119,7 +119,7 @@ func TestChainsInAnyOrder(t *testing.T) {
 	}
 }
 
-// crypto/x509 implements all of RFC 5280 §6.1 for policies, so it is the judge of every combination.
+// crypto/x509 implements all of RFC 5280 §6.1 for policies, so it is the reference for every combination.
 func TestPoliciesAsGoJudgesThem(t *testing.T) {
 	a, b, anyPolicy := must(x509.ParseOID("1.2.3.1")), must(x509.ParseOID("1.2.3.2")), must(x509.ParseOID("2.5.29.32.0"))
 	lists := [][]x509.OID{nil, {a}, {b}, {anyPolicy}}

@@ -29,7 +29,7 @@ func profileWith(t *testing.T, members string) *certprofile.Profile {
 	return p
 }
 
-// evaluatedBy checks a certificate against a ceiling with one allowance.
+// evaluatedBy checks a certificate against a signing limit with one allowance.
 func evaluatedBy(t *testing.T, bounds *signlimit.Certificates, c *x509.Certificate) (signlimit.Verdict, error) {
 	t.Helper()
 

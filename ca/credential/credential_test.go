@@ -23,7 +23,7 @@ import (
 
 var now = time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// records is an inventory in memory. The doors that read a real one are tested in test/e2e.
+// records is an inventory in memory. The entry points that read a real one are tested in test/e2e.
 type records struct {
 	t        *testing.T
 	all      []*ca.Certificate

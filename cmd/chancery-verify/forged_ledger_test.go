@@ -1319,7 +1319,7 @@ func TestAttack_CFG_09_OfflineReadOnlyExport(t *testing.T) {
 		"$VERIFY" --signatures "$DIR"`)
 }
 
-// TestVerifyRestored has a ledger continue from a predecessor, by a warrant of its officers.
+// TestVerifyRestored has a ledger continue from a predecessor, by a signed approval of its officers.
 func TestVerifyRestored(t *testing.T) {
 	t.Parallel()
 

@@ -43,7 +43,7 @@ func (l *made) grantLater(q earlierRequest) (w quorum.SignedApproval, at uint64)
 	})
 }
 
-// mergeLater puts a roster into force under the warrant of an earlier request.
+// mergeLater puts a roster into force under the signed approval of an earlier request.
 func (l *made) mergeLater(next quorum.UserList, w quorum.SignedApproval) uint64 {
 	at := l.event(audit.OpUserList, func(f *audit.Fields) {
 		f.Hash(audit.TagGrant, w.Grant())

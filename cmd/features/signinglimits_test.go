@@ -49,7 +49,7 @@ func TestSignerTakesSigningLimitsOfEveryRequestThatChangesThem(t *testing.T) {
 	}
 }
 
-// A new purpose must say where the allowances of its keys come from, or they would sign nothing under ceilings.
+// A new purpose must say where the allowances of its keys come from, or they would sign nothing under signing limits.
 func TestEveryPurposeHasItsAllowances(t *testing.T) {
 	fixed := []audit.Purpose{audit.PurposeCheckpoint, audit.PurposeProbe, audit.PurposeSecret, audit.PurposeEnvelope}
 	namedByPolicies := []audit.Purpose{audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeSSHUser, audit.PurposeSSHHost}

@@ -20,7 +20,7 @@ func TestNamesakesInAChainCountOnce(t *testing.T) {
 	}
 }
 
-// Nobody can get Cisco's SUDI CA signed again, but it can be trusted directly. For a device's own certificate there is no such cure.
+// Nobody can get Cisco's SUDI CA signed again, but it can be trusted directly. For a device's own certificate there is no such remedy.
 func TestManufacturersCAWithSHA1HasARemedy(t *testing.T) {
 	signed := &x509.Certificate{Subject: pkix.Name{CommonName: "SUDI CA"}, SignatureAlgorithm: x509.SHA1WithRSA}
 	expect.Contains(t, "for a device", whyUnverified(&certfile.BrokenSignatureError{Cert: signed}), "it needs a new certificate")

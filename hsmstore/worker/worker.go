@@ -3,7 +3,7 @@
 // the server does that itself.
 //
 //	hsm-worker     internal/signer      signs; runs as long as its member is up
-//	hsm-ceremony   internal/ceremony    generates, copies and destroys keys under a mandate, and then ends
+//	hsm-ceremony   internal/ceremony    generates, copies and destroys keys under an approval, and then ends
 //	hsm-doctor     internal/diagnosis   examines a token with throwaway keys
 //
 // All three are hardened by internal/child, and read and sign through internal/token. Only the last two import internal/keyops,
@@ -28,7 +28,7 @@
 // The processes keep three write-ahead records for each HSM, in files outside the database:
 //
 //	JOURNAL            hsmstore/journal    every use of a key, before the HSM is called; flushed unless it has an intent
-//	JOURNAL.mandates   protocol/account    the token's account: a warrant is spent before it is used; flushed
+//	JOURNAL.mandates   protocol/statelog   the token's state log: a signed approval is spent before it is used; flushed
 //	JOURNAL.logins     protocol/pintries   a worker's login, before the PIN is first tried; flushed
 //
 // So a crash can leave a record of a signature, a ceremony or a first login that never happened, but not the reverse. The exception is a

@@ -56,7 +56,7 @@ func TestOnlyReportReadsEveryTime(t *testing.T) {
 	})
 }
 
-// What the database gave last is judged at the present time.
+// What the database gave last is evaluated at the present time.
 func TestDatabaseAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, d := newMonitor()

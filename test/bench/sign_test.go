@@ -20,7 +20,7 @@ import (
 )
 
 // BenchmarkSigning is what build systems ask of the API at 32 clients: a signature over a digest, a time-stamp. The
-// limit is the door's rate on the same kind of key, which BenchmarkWhole of hsmstore measures.
+// limit is the signing path's rate on the same kind of key, which BenchmarkWhole of hsmstore measures.
 func BenchmarkSigning(b *testing.B) {
 	s := site.New(b)
 	s.Overlay("signing:\n  tsa_rate: 1000000\n")

@@ -10,7 +10,7 @@ import (
 // mostForSigner is the goal for the CPU of a certificate behind a signer, as a ratio to that with one user.
 const mostForSigner = 1.05
 
-// BenchmarkTwoUsers compares a CA behind a signer, under ceilings, with one that has one user and none. CPU, writes and memory are
+// BenchmarkTwoUsers compares a CA behind a signer, under signing limits, with one that has one user and none. CPU, writes and memory are
 // those of the server, the signer and all workers.
 func BenchmarkTwoUsers(b *testing.B) {
 	if !site.CanHaveSigner(b) {

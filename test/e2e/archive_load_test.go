@@ -133,7 +133,7 @@ func (a *archiving) crashDuringLoad(failpoint string, orders int, s *samples) {
 	} else {
 		a.progress(&done, func() bool { return len(a.Exited) > 0 || done.Load() == int64(orders) })
 		await.Until(a.T, "the server dies at "+failpoint, func() bool {
-			_, _ = encrypt(app, 1, "filler") // until a stretch is due
+			_, _ = encrypt(app, 1, "filler") // until a segment is due
 			return len(a.Exited) > 0
 		})
 		a.Ended()

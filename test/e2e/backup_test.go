@@ -277,7 +277,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		restore = append(restore, "--admin-token", unused)
 		bare(3, restore...) // the database is not empty any more
 
-		// Nor does the warrant restore another ledger from this token.
+		// Nor does the signed approval restore another ledger from this token.
 		elsewhere := filepath.Join(t.TempDir(), "chancery.yaml")
 		again := strings.ReplaceAll(n.Read("chancery.yaml"), n.Dir, filepath.Dir(elsewhere))
 		again = strings.ReplaceAll(again, filepath.Join(filepath.Dir(elsewhere), "journal"), filepath.Join(filepath.Dir(elsewhere), "j"))

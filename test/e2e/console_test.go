@@ -158,7 +158,7 @@ func TestQuorumInBrowsers(t *testing.T) {
 	alice.Clean()
 }
 
-// checkConsoleMounted checks that the server's list of faces serves every released address. No route accepts PUT, so
+// checkConsoleMounted checks that the server's list of handlers serves every released address. No route accepts PUT, so
 // one that exists answers 405.
 func checkConsoleMounted(t *testing.T, client *http.Client, origin string) {
 	t.Helper()

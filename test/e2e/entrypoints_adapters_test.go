@@ -47,7 +47,7 @@ type entryPoint struct {
 	needsRSA bool
 }
 
-// column is a group of doors, for the table. A single door is a column too.
+// column is a group of entry points, for the table. A single entry point is a column too.
 type column []*entryPoint
 
 func single(d entryPoint) column { return column{&d} }
@@ -492,7 +492,7 @@ func signWithSpare(v *visit) error {
 	return send(v.presenting(v.spare), upload(v.ca.listeners.admin, ""), nil)
 }
 
-// --- Encryption. The doors that know no tenant keys use the key of their family.
+// --- Encryption. The entry points that know no tenant keys use the key of their family.
 
 func sealByREST(v *visit) error {
 	return v.post(v.token, "/api/v1/sealing/seal", hsms{"key": v.tenant + "-key", "plaintext": site.Plaintext}, nil)

@@ -17,7 +17,7 @@ import (
 	"chancery/web/console/kit"
 )
 
-// routeFamily is some routes with the columns of the table that try them, or with the reason why they are not a door.
+// routeFamily is some routes with the columns of the table that try them, or with the reason why they are not an entry point.
 type routeFamily struct {
 	routes       []string // as [servedRoutes] writes them; a final * matches any ending
 	listeners    column
@@ -33,7 +33,7 @@ func noEntryPoint(why string, routes ...string) routeFamily {
 }
 
 // routeFamilies accounts for all that the server serves. A route that gives a client a certificate, a token, a signature or the use
-// of an encryption key is a door, and needs a column. The first family that matches a route counts.
+// of an encryption key is an entry point, and needs a column. The first family that matches a route counts.
 var routeFamilies = []routeFamily{
 	triedBy(restEntryPoints, "listener HTTPS", "/api/v1/certificates", "/api/v1/certificate-requests/{id}", "/api/v1/cfssl/*"),
 	triedBy(acmeEntryPoints, "/acme/{path}", "/api/v1/acme/eab"),

@@ -255,7 +255,7 @@ var holdUploadsOpen = rule{apply: func(c *fullCA, _ []*visit) {
 func (c *fullCA) beginRequests(begun *sync.WaitGroup, count int, path, contentType string, length, sent int) {
 	head := fmt.Sprintf("POST %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n"+
 		"Expect: 100-continue\r\n\r\n", path, c.narrow.token, contentType, length)
-	// The server gives up on a stalled body after 20 s, and the doors must be tried before that.
+	// The server gives up on a stalled body after 20 s, and the entry points must be tried before that.
 	const patience = 5 * time.Second
 	body := slices.Repeat([]byte(" "), sent)
 	config := &tls.Config{RootCAs: c.web.Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "localhost"}

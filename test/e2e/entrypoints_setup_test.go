@@ -270,7 +270,7 @@ func (c *fullCA) createAccount(like caller, args ...string) {
 	program.Must(c.t, nil, c.Bin, append(args, like.owner...)...)
 }
 
-// createPolicies has every door issue under the profile doors, and gives each caller the hosts below NAME.example.
+// createPolicies has every entry point issue under the profile doors, and gives each caller the hosts below NAME.example.
 func (c *fullCA) createPolicies() {
 	quote := func(v any) string { return string(must1(json.Marshal(v))) }
 	providerKey := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must1(x509.MarshalPKIXPublicKey(c.provider.Key.Public()))})
@@ -379,7 +379,7 @@ func patched(document, patch string) string {
 	return string(must1(json.Marshal(into)))
 }
 
-// afterwards registers a step for when the rule has been tried at all doors. The last one runs first.
+// afterwards registers a step for when the rule has been tried at all entry points. The last one runs first.
 func (c *fullCA) afterwards(step func()) { c.undo = append(c.undo, step) }
 
 func (c *fullCA) backUp() {
@@ -410,7 +410,7 @@ func (c *fullCA) findings() (all []string) {
 	return all
 }
 
-// usedKeys are the keys in the HSM that the doors use.
+// usedKeys are the keys in the HSM that the entry points use.
 var usedKeys = []string{"issuing", "root", "ssh-user", "ssh-host", "data", "release", "digests"}
 
 // awaitKeys waits until the front node can use the keys that were generated, backed up or enabled at the other.

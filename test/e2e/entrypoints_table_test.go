@@ -31,8 +31,8 @@ var (
 	roleEntryPoints    = allEntryPoints.but(estManufacturer, buildLogin, consoleEntryPoints)
 )
 
-// rulesAgainstEntryPoints has a row for each rule, and in each row one cell for every door. A cell that is tried has a control: the same
-// client gets through the same door before the rule is applied.
+// rulesAgainstEntryPoints has a row for each rule, and in each row one cell for every entry point. A cell that is tried has a control:
+// the same client gets through the same entry point before the rule is applied.
 var rulesAgainstEntryPoints = []row{
 	{"a blocked key is not certified", blockKey(keyToCertify), []cell{
 		refused("blocked", x509EntryPoints, sshEntryPoints),
@@ -218,10 +218,10 @@ type row struct {
 	cells []cell
 }
 
-// cell says what is to come of a rule at some doors.
+// cell says what is to come of a rule at some entry points.
 type cell struct {
 	listeners column
-	refusal   string // part of the reason for which the door refuses; "": it must not refuse
+	refusal   string // part of the reason for which the entry point refuses; "": it must not refuse
 	shown     string // part of what [rule.read] finds
 	untried   string // why the rule does not apply
 }
@@ -260,7 +260,7 @@ func TestEveryRuleHasACellForEveryEntryPoint(t *testing.T) {
 	}
 }
 
-// TestRulesHoldAtEveryEntryPoint tries the table. With two nodes, each rule is applied at one and the doors are tried at the other.
+// TestRulesHoldAtEveryEntryPoint tries the table. With two nodes, each rule is applied at one and the entry points are tried at the other.
 func TestRulesHoldAtEveryEntryPoint(t *testing.T) {
 	tier.Real(t)
 	tier.WithoutRace(t)
@@ -285,7 +285,7 @@ func tryAllRows(whole *testing.T, database string) {
 	t.Step("the audit log verifies", c.VerifyAll)
 }
 
-// try sends a client through each door of a row, applies the rule, and sends the same clients again.
+// try sends a client through each entry point of a row, applies the rule, and sends the same clients again.
 func (c *fullCA) try(r row) {
 	if r.rule.arrange != nil {
 		r.rule.arrange(c)
@@ -322,7 +322,7 @@ func (c *fullCA) try(r row) {
 	c.undo = nil
 }
 
-// control returns a client that has got through a door.
+// control returns a client that has got through an entry point.
 func (c *fullCA) control(r rule, d *entryPoint) (*visit, error) {
 	v := c.newVisit(d, c.desk)
 	if r.client != nil {

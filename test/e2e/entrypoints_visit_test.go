@@ -22,7 +22,7 @@ import (
 	"chancery/test/kit/site"
 )
 
-// visit is one client at one door. It has keys and names of its own, so a rule that is applied to it leaves the others alone.
+// visit is one client at one entry point. It has keys and names of its own, so a rule that is applied to it leaves the others alone.
 type visit struct {
 	ca         *fullCA
 	entryPoint *entryPoint
@@ -35,7 +35,7 @@ type visit struct {
 	tenant    string // whose keys encrypt: ours or theirs
 	keyStore  string // of XKS
 
-	// What it shows. [door.equip] obtains all but the first two.
+	// What it shows. [visit.equip] obtains all but the first two.
 	caller
 	holder         crypto.Signer // proves who it is
 	certificate    *x509.Certificate
@@ -145,7 +145,7 @@ func send(client *http.Client, r *http.Request, out any) error {
 	return json.Unmarshal(body, out)
 }
 
-// explain adds to a refusal what the server has logged under its ID. Some doors tell strangers no more than that.
+// explain adds to a refusal what the server has logged under its ID. Some entry points tell strangers no more than that.
 func (c *fullCA) explain(refusal error) string {
 	told := refusal.Error()
 	id := requestID.FindString(told)

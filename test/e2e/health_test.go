@@ -42,7 +42,7 @@ func findings(s *site.Site, code int) (out []string) {
 	return out
 }
 
-// P11: what stops a job shows at once in chancery status, /readyz and the metrics, and goes away with its cure.
+// P11: what stops a job shows at once in chancery status, /readyz and the metrics, and goes away with its remedy.
 func TestHealth(test *testing.T) {
 	test.Parallel()
 

@@ -106,7 +106,7 @@ func (l *lifetime) approveAll() (successors []string) {
 	return successors
 }
 
-// warns expects an exit code of chancery status, and findings ("check subject") whose cure is a request that waits.
+// warns expects an exit code of chancery status, and findings ("check subject") whose remedy is a request that waits.
 func (l *lifetime) warns(code int, findings ...string) {
 	l.T.Helper()
 

@@ -392,7 +392,7 @@ func (p *past) statusComes(want int, fits func(out string) bool) (out string) {
 	return out
 }
 
-// follow waits until the first cure of status ends in a command, and has the officers decide on that.
+// follow waits until the first remedy of status ends in a command, and has the officers decide on that.
 func (p *past) follow(code int, command string) {
 	p.T.Helper()
 	p.statusComes(code, func(out string) bool {

@@ -83,7 +83,7 @@ func (l *lives) onlyGoneIsStopped(when string) {
 	}
 }
 
-// finding returns the cure of a finding ("check subject") of chancery status.
+// finding returns the remedy of a finding ("check subject") of chancery status.
 func (l *lives) finding(kind, want string) (remedy string) {
 	l.T.Helper()
 	out, _ := l.Try("status", "--json")

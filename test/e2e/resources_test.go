@@ -31,7 +31,7 @@ type thing struct {
 
 	doomed   []string // 1. a request that cannot work; nil: officers are never asked about this kind
 	ends     string   // 2. the finding that announces the end of "kept"; or never, or byDesign
-	renew    func()   // 2. its cure; nil: a vote on the request that the finding names
+	renew    func()   // 2. its remedy; nil: a vote on the request that the finding names
 	stop     func()   // 3. stops "gone"
 	missed   string   // 3. the finding then; or unmissed
 	restored bool     // 4. a restore brings it back; otherwise it says so

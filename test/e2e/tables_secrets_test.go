@@ -78,7 +78,7 @@ func (c *exposedCA) noteSecretsOf(v *visit) {
 	}
 }
 
-// leaveSecretsOpen creates those that the doors have always spent by the time of a dump.
+// leaveSecretsOpen creates those that the entry points have always spent by the time of a dump.
 func (c *exposedCA) leaveSecretsOpen() {
 	var enrolment adminapi.Enrolment
 	c.call("POST", "enrolments", adminapi.InviteRequest{Name: "newcomer", Roles: clientRoles}, &enrolment)

@@ -159,7 +159,7 @@ func (c *exposedCA) reset() {
 	})
 }
 
-// withoutSweeper keeps the sweeper from halting the server, after which every door would refuse anyway.
+// withoutSweeper keeps the sweeper from halting the server, after which every entry point would refuse anyway.
 const withoutSweeper = "CHANCERY_FAILPOINT=sweep:hold"
 
 func (c *exposedCA) start(env ...string) (ready bool) {

@@ -237,7 +237,7 @@ func watchArchive(t *testing.T, database string) {
 	}
 	reported()
 
-	// The watch continues in the middle of a stretch, and goes on into the database.
+	// The watch continues in the middle of a segment, and goes on into the database.
 	must1(a.http01.Chain(a.AcmeClient(), "old.pay.localhost", &x509.CertificateRequest{DNSNames: []string{"old.pay.localhost"}}))
 	a.archiveAll(a.app())
 	must1(a.Issue(a.Client(), a.Token(), "new.pay.localhost"))

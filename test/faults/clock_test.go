@@ -12,7 +12,7 @@ import (
 	"chancery/test/kit/story"
 )
 
-// A message that was dated before the clock was set does not fit its ceiling afterwards. It is not signed, but it is no sign of an
+// A message that was dated before the clock was set does not fit its signing limit afterwards. It is not signed, but it is no sign of an
 // intruder either.
 func TestSettingTheClockRaisesNoAlarm(whole *testing.T) {
 	whole.Parallel()

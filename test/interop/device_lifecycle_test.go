@@ -34,7 +34,7 @@ func once(p *site.OnDevices, state hsmstore.State) (m hsmapi.HSM) {
 	return m
 }
 
-// qualify has the program judge the device and write its profile, which the member uses from then on.
+// qualify has the program evaluate the device and write its profile, which the member uses from then on.
 func qualify(p *site.OnDevices, verdict string, lines []string) {
 	t := p.T
 	t.Helper()

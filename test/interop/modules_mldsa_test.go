@@ -225,7 +225,7 @@ func importIsRefused(p *site.OnDevices) {
 	expect.Contains(p.T, "the approved import", p.Approve(regexp.MustCompile(`[0-9a-f]{16}`).FindString(out)).Reason, "did not unwrap")
 }
 
-// An init that cannot copy its keys to openCryptoki names the call and the cure, leaves no keys, and works with that cure.
+// An init that cannot copy its keys to openCryptoki names the call and the remedy, leaves no keys, and works with that remedy.
 func TestInitCannotCopyToOpenCryptoki(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()

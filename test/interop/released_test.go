@@ -81,7 +81,7 @@ func TestReleasedDatabase(t *testing.T) {
 	}
 }
 
-// goesOn starts a server on what another version left, and uses and checks it. Last, the officers approve the ceilings that its
+// goesOn starts a server on what another version left, and uses and checks it. Last, the officers approve the signing limits that its
 // policies need. It returns the ledger's id.
 func goesOn(s *site.Site) (ledger string) {
 	s.T.Helper()

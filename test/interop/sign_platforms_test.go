@@ -23,7 +23,7 @@ import (
 // platformBlocks begins the names of the blocks that TestSignPlatformPackages runs.
 const platformBlocks = "platform-"
 
-// TestSignPlatformPackages does what docs/signing/README.md tells, and has each platform's verifier judge the result.
+// TestSignPlatformPackages does what docs/signing/README.md tells, and has each platform's verifier evaluate the result.
 func TestSignPlatformPackages(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)

@@ -28,14 +28,14 @@ import (
 	"chancery/test/kit/story"
 )
 
-// signUnder is [intruder.signOn] with a warrant.
+// signUnder is [intruder.signOn] with a signed approval.
 func (in *intruder) signUnder(w *peer, key string, message []byte, signedApproval *terms.SignedApproval) error {
 	frame := protocol.SignFrame(1, in.keys[key].ID, 1_000_000, message)
 	_, err := w.exchange(protocol.SignApprovedFrame(1, must(json.Marshal(signedApproval)), frame))
 	return err
 }
 
-// signedApprovalBy returns the warrant of a request with these terms, for which all of these people have voted.
+// signedApprovalBy returns the signed approval of a request with these terms, for which all of these people have voted.
 func (in *intruder) signedApprovalBy(people []*admin.OfficerKey, action string, t terms.Terms) *terms.SignedApproval {
 	parameters := must(terms.With([]byte("{}"), t))
 	return &terms.SignedApproval{Votes: *in.signedBy(people, action, parameters, action).SignedApproval, Parameters: parameters}

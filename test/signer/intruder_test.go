@@ -180,12 +180,12 @@ func (in *intruder) ceremony(member string, m protocol.Approval) (*peer, error) 
 	return c, c.ask(protocol.CmdOpen, protocol.OpenCeremony{Approval: m}, nil)
 }
 
-// approved returns the mandate of a request that the real officers have approved.
+// approved returns the approval of a request that the real officers have approved.
 func (in *intruder) approved(acts ...string) protocol.Approval {
 	return in.signedBy(in.officers, "generate-key", nil, acts...)
 }
 
-// signedBy returns the mandate of a request for which all of these people have voted, as if they were the officers.
+// signedBy returns the approval of a request for which all of these people have voted, as if they were the officers.
 func (in *intruder) signedBy(people []*admin.OfficerKey, action string, parameters []byte, acts ...string) protocol.Approval {
 	userList := quorum.UserList{Quorum: len(people)}
 	for _, key := range people {

@@ -131,7 +131,7 @@ func signingLimitsAtSigner(p *site.WithSigner) string {
 	return regexp.MustCompile(`(?m)^Ceilings +(\S+)$`).FindStringSubmatch(p.Signer(0, "status"))[1]
 }
 
-// expectSigningLimitsInStep checks that the signer has exactly the ceilings that the policies need.
+// expectSigningLimitsInStep checks that the signer has exactly the signing limits that the policies need.
 func expectSigningLimitsInStep(p *site.WithSigner) {
 	p.T.Helper()
 
@@ -443,7 +443,7 @@ func TestSigningLimitsAfterALoss(whole *testing.T) {
 	})
 }
 
-// serversRequest waits until the server has asked for ceilings, and returns the request's ID.
+// serversRequest waits until the server has asked for signing limits, and returns the request's ID.
 func serversRequest(p *site.WithSigner) string {
 	p.T.Helper()
 
@@ -485,7 +485,7 @@ func TestSignerWithoutSigningLimitsSignsNothing(t *testing.T) {
 	expectSigningLimitsInStep(p)
 }
 
-// With one user only the server checks, so that the officers can try their ceilings before they move over.
+// With one user only the server checks, so that the officers can try their signing limits before they move over.
 func TestEveryNodeFollowsTheSigningLimits(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()

@@ -180,7 +180,7 @@ func checkImport(t *testing.T, pkg, imp string) {
 	}
 
 	isVerifier := within(pkg, "verifier") || pkg == "cmd/chancery-verify"
-	storesFiles := pkg == "verifier/watch/store" && target == "internal/safefile" // it judges nothing, and needs only the standard library
+	storesFiles := pkg == "verifier/watch/store" && target == "internal/safefile" // it needs only the standard library
 	if isVerifier && !within(target, "verifier") && !storesFiles {
 		t.Errorf("%s imports %s: a verifier that shares code with what it verifies shares its faults", pkg, imp)
 	}
@@ -196,7 +196,7 @@ func checkImport(t *testing.T, pkg, imp string) {
 	}
 }
 
-// nounOf names the one package of dbstore that may depend on each feature.
+// storeOf names the one package of dbstore that may depend on each feature.
 var nounOf = map[string]string{
 	"acme":    "dbstore/acme",
 	"enrol":   "dbstore/invitations",
@@ -205,8 +205,8 @@ var nounOf = map[string]string{
 	"sshca":   "dbstore/sshcerts",
 }
 
-// The core of the database knows the ledger and no domain, and a feature's SQL is in one noun. So an edit of a feature compiles
-// neither the core nor the other nouns again.
+// The core of the database knows the ledger and no domain, and a feature's SQL is in one store. So an edit of a feature compiles
+// neither the core nor the other stores again.
 func TestDatabaseIsCutByNoun(t *testing.T) {
 	const line = `{{.ImportPath}}|{{join .Deps " "}}`
 	out, err := exec.Command("go", "list", "-buildvcs=false", "-f", line, module+"dbstore/...").Output()
@@ -217,7 +217,7 @@ func TestDatabaseIsCutByNoun(t *testing.T) {
 	for line := range strings.Lines(string(out)) {
 		pkg, deps, _ := strings.Cut(strings.TrimPrefix(line, module), "|")
 		if pkg == "dbstore/tables" {
-			continue // it lists all nouns
+			continue // it lists all stores
 		}
 		for dep := range strings.FieldsSeq(deps) {
 			if dep, ours := strings.CutPrefix(dep, module); ours {

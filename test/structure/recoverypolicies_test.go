@@ -14,7 +14,7 @@ import (
 	"chancery/ops/recovery"
 )
 
-// P12: anyone who adds a ledger operation or a projection says what becomes of it when the database is lost.
+// P12: anyone who adds a ledger operation or a row change says what becomes of it when the database is lost.
 func TestEveryRecordHasARecoveryPolicy(t *testing.T) {
 	ops, rows := map[audit.Op]int{}, map[string]int{}
 	recoveryPolicies := recovery.NewTable(features.All())

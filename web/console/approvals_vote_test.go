@@ -59,7 +59,7 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 		}
 	}
 
-	// the board of this fixture takes none
+	// the approval service of this fixture takes none
 	if code := post(theirs, "decision", "approve", "digest", d(quorum.Approve, theirs),
 		"fingerprint", quorum.Fingerprint(theirs.Proposal)); code != 422 {
 		t.Errorf("a signature that the board refuses: %d", code)

@@ -17,7 +17,7 @@ import (
 	"chancery/web/console/signin"
 )
 
-// A face that is not given has no routes and no menu item, and one that lacks a dependency is refused.
+// Handlers that are not given have no routes and no menu item, and those that lack a dependency are refused.
 func TestHandlers(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, UserLists: f.Approvals.UserLists}, PublicURL: f.Backend.PublicURL,
@@ -49,7 +49,7 @@ func TestHandlers(t *testing.T) {
 	}
 }
 
-// All faces share one catalogue, so no key may be defined in two folders.
+// All handlers share one catalogue, so no key may be defined in two folders.
 func TestTextsDefinedOnce(t *testing.T) {
 	definedIn := map[string]string{}
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {

@@ -26,7 +26,7 @@ import (
 	"chancery/web/console/services"
 )
 
-// liveConsole is a console on a real ledger, database and board, served as http://localhost.
+// liveConsole is a console on a real ledger, database and approval service, served as http://localhost.
 type liveConsole struct {
 	*Fixture
 	t         *testing.T

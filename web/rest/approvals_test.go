@@ -10,7 +10,7 @@ import (
 	. "chancery/test/kit/webtest"
 )
 
-// What is asked for reaches the board as it was sent, and what the board says reaches the client.
+// What is asked for reaches the approval service as it was sent, and what the approval service says reaches the client.
 func TestApprovalRoutes(t *testing.T) {
 	f := NewFixture(t)
 	b := f.Parts.Approvals.(*FakeApprovals)

@@ -19,7 +19,7 @@ func TestSignatureOfOthers(t *testing.T) {
 	}
 }
 
-// decided is a board whose officers have allowed a signature with the key document.
+// decided is an approval service whose officers have allowed a signature with the key document.
 type decided struct{ Approvals }
 
 func (decided) Show(context.Context, string) (*admin.Approval, error) {

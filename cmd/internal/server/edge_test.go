@@ -31,7 +31,7 @@ func newServingDev(t *testing.T, on feature.Set) *servingCA {
 	return serving
 }
 
-// The tests of package web wire their own list of faces. The server's list has the same routes: those of openapi.yaml.
+// The tests of package web wire their own list of handlers. The server's list has the same routes: those of openapi.yaml.
 func TestEdgeHasEveryRoute(t *testing.T) {
 	tier.Real(t)
 

@@ -25,7 +25,7 @@ var manifest = [32]byte{9}
 type predecessor struct {
 	officers *officertest.Officers
 	far      hsmstore.HSMConfig
-	backup   hsmstore.Restoration // without a warrant
+	backup   hsmstore.Restoration // without a signed approval
 }
 
 func newPredecessor(t *testing.T) *predecessor {
@@ -62,7 +62,7 @@ func (p *predecessor) genesis(random byte, acts []string) audit.Genesis {
 	return audit.Genesis{Random: [32]byte{random}, Dev: true, Domain: "ca.example", UserList: p.officers.UserList.Digest(), Acts: acts}
 }
 
-// restore begins a new ledger on the recipient, with a warrant for one act.
+// restore begins a new ledger on the recipient, with a signed approval for one act.
 func (p *predecessor) restore(t *testing.T, signed string) (*storetest.Cluster, error) {
 	t.Helper()
 	c := storetest.Empty(t.TempDir())

@@ -18,7 +18,7 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// A ceremony process checks each mandate against its own account, whatever the server
+// A ceremony process checks each approval against its own account, whatever the server
 // and its database say.
 //
 // Threat HSM-11 (HSMs and officers): Forged, replayed or own approval; old list of users. Defence: M signatures over the exact request,

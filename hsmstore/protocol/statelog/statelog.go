@@ -14,12 +14,12 @@ import (
 
 // A state log has one record on each line:
 //
-//	roster <64 hex>                     the officers in force: from genesis or the first warrant, then each that
+//	roster <64 hex>                     the officers in force: from genesis or the first signed approval, then each that
 //	                                    the previous officers approved; see userlists.go
 //	roster <64 hex> <64 hex>            the same, with the first roster of its tenure, if that is another
-//	sealed                              genesis is over: nothing without a warrant
+//	sealed                              genesis is over: nothing without a signed approval
 //	retired                             the officers retired the cluster: nothing more is allowed
-//	spent <nonce> <session> <unix time> a warrant came into use
+//	spent <nonce> <session> <unix time> a signed approval came into use
 //	role <name>                         the token is dedicated to a protocol.Role
 //	random <64 hex>                     SHA-256 of bytes from the token's random source, at a start
 //	bound <64 hex> <64 hex>             a key whose object does not bind it: SHA-256 of its SPKI, and its BindingDigest
@@ -37,7 +37,7 @@ import (
 //	ceilings                            the file of the ceilings exists; see signinglimits.go
 //	resolved <nonce>                    a resolution of the officers was verified and recorded
 //	approved <64 hex>                   SHA-256 of an act of it that lasts
-//	used <64 hex>                       an act of a warrant was carried out; see [Account.UseOnce]
+//	used <64 hex>                       an act of a signed approval was carried out; see [Account.UseOnce]
 
 // Account is the state that a token's state log had when it was read. [Account.Append] does not update it.
 type Account struct {

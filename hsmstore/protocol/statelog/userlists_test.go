@@ -67,7 +67,7 @@ func TestAttack_HSM_11_UserListInTheCeremony(t *testing.T) {
 		what    string
 		known   [][32]byte
 		changes []quorum.UserListChange
-		by      *officertest.Officers // who signed the current warrant
+		by      *officertest.Officers // who signed the current signed approval
 		ok      bool
 		then    string // what the account knows afterwards
 	}{

@@ -11,7 +11,7 @@ import (
 	"chancery/ops/setup"
 )
 
-// Planner grants every wish that has a name, on a server without keys and policies.
+// Planner grants every request that has a name, on a server without keys and policies.
 type Planner struct{}
 
 func (Planner) Plan(_ context.Context, requester string, w connect.Options) (connect.Parameters, error) {

@@ -1,4 +1,4 @@
-// Package softsigner signs files in tests as the server does, but with software keys: so third-party verifiers can judge a
+// Package softsigner signs files in tests as the server does, but with software keys: so third-party verifiers can evaluate a
 // format without an HSM.
 package softsigner
 

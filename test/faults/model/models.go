@@ -90,7 +90,7 @@ func (s state) step(c Call) (allowed bool, next state) {
 	return false, s
 }
 
-// show judges the state of a request.
+// show evaluates the state of a request.
 func (s state) show(shown string) (allowed bool, next state) {
 	switch shown {
 	case "pending":

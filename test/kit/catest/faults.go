@@ -11,7 +11,7 @@ import (
 	"chancery/dbstore/tables"
 )
 
-// Faulty is the database with a fault: what Fail returns for a projection happens
+// Faulty is the database with a fault: what Fail returns for a row change happens
 // instead of it.
 type Faulty struct {
 	*tables.Store
@@ -37,7 +37,7 @@ func (t faultyTx) Apply(p audit.RowChange, at *audit.StoredLeaf) error {
 	return t.Tx.Apply(p, at)
 }
 
-// BreakOn makes projections of one kind fail with err until the test ends or repair is called.
+// BreakOn makes row changes of one kind fail with err until the test ends or repair is called.
 func BreakOn[P audit.RowChange](t testing.TB, h *CA, err error) (repair func()) {
 	fail := func(p audit.RowChange) error {
 		if _, ok := p.(P); ok {

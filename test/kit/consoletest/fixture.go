@@ -1,5 +1,5 @@
-// Package consoletest has a console with every face on fake backends, and browsers that visit it without a network. The tests
-// of web/console and of its nouns share it.
+// Package consoletest has a console with all handlers on fake backends, and browsers that visit it without a network. The tests
+// of web/console and of its subpackages share it.
 package consoletest
 
 import (

@@ -44,7 +44,7 @@ func (f *Fixture) catalog() *catalog.Catalog {
 	}
 }
 
-// Written lists the projections of one type that went through the catalog.
+// Written lists the row changes of one type that went through the catalog.
 func Written[P audit.RowChange](f *Fixture) (out []P) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

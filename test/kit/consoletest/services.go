@@ -221,7 +221,7 @@ func (s *fakeService) TestNotification(_ context.Context, target string) (bool, 
 	return target == "ops", nil
 }
 
-// examined judges a file by its content: "good" or anything else.
+// examined evaluates a file by its content: "good" or anything else.
 func examined(ctx context.Context, requester string, u signing.Upload, signature func() ([]byte, error)) (*examine.Report, error) {
 	b, err := io.ReadAll(io.LimitReader(u.Body, 1001))
 	if ctx.Err() != nil {
@@ -282,7 +282,7 @@ func (f *Fixture) AskToSign(requester string) *admin.Approval {
 			`"size":123456,"fields":{"description":"setup"}}}`, requester, strings.Repeat("A", 43)+"="), "sign-file x")
 }
 
-// fakeHealth judges the cluster of the fixture.
+// fakeHealth evaluates the cluster of the fixture.
 type fakeHealth struct{ f *Fixture }
 
 func (h fakeHealth) Report(context.Context) *health.Report {

@@ -200,7 +200,7 @@ func (b *fakeApprovals) Terms(ctx context.Context) (admin.Terms, error) {
 	return admin.Terms{Ledger: fakeLedgerID, UserList: r, UserListDigest: r.Digest(), PolicyDigest: r.PolicyDigest()}, err
 }
 
-// List has the newest 200, as the board has.
+// List has the newest 200, as the approval service has.
 func (b *fakeApprovals) WithTerms(_ context.Context, _ string, parameters []byte) ([]byte, error) {
 	return parameters, nil
 }

@@ -30,7 +30,7 @@ func CanHaveSigner(t testing.TB) bool {
 	return true
 }
 
-// ApproveSigningLimits has the officers of a running CA approve the ceilings that its policies need.
+// ApproveSigningLimits has the officers of a running CA approve the signing limits that its policies need.
 func (s *Site) ApproveSigningLimits() {
 	s.T.Helper()
 

@@ -17,7 +17,7 @@ import (
 	"chancery/test/fake/fakeencryption"
 )
 
-// ApprovalID is the proposal that the fake board knows.
+// ApprovalID is the proposal that the fake approval service knows.
 var ApprovalID = quorum.ProposalID(FakeProposal().Hash)
 
 // FakeApprovals knows one proposal and one officer.
@@ -28,7 +28,7 @@ type FakeApprovals struct {
 	Voted []byte
 }
 
-// FakeProposal returns the one request of the board.
+// FakeProposal returns the one request of the approval service.
 func FakeProposal() *admin.Approval {
 	p := quorum.Proposal{Action: admin.GenerateKey, Acts: []string{"generate-key k1 code P-256"}, Requester: quorum.AdminToken,
 		NotBefore: time.Unix(1790000000, 0).UTC(), Expires: time.Unix(1790086400, 0).UTC()}

@@ -1,4 +1,4 @@
-// Package webtest has the HTTP server with every REST face on fake backends. The tests of web and of its nouns share it.
+// Package webtest has the HTTP server with all REST handlers on fake backends. The tests of web and of its subpackages share it.
 package webtest
 
 import (

@@ -41,7 +41,7 @@ import (
 	"chancery/web/rest/ssh"
 )
 
-// Parts are the fakes behind the edge and all its faces. A test replaces one before the edge is built.
+// Parts are the fakes behind the edge and all its handlers. A test replaces one before the edge is built.
 type Parts struct {
 	CA              any // see [role]
 	ACME            http.Handler
@@ -75,7 +75,7 @@ type Parts struct {
 	GetCertificate  func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 }
 
-// One fake serves several faces.
+// One fake serves several handlers.
 type (
 	Approvals interface {
 		ra.Approvals
@@ -97,7 +97,7 @@ type (
 	}
 )
 
-// role returns the part of a large fake that one face needs. If the fake lacks it, web.New refuses the face.
+// role returns the part of a large fake that one set of handlers needs. If the fake lacks it, web.New refuses the handlers.
 func role[Role any](fake any) Role {
 	r, _ := fake.(Role)
 	return r

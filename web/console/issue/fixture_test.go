@@ -51,7 +51,7 @@ const (
 	requestID     = "0123456789abcdef"
 )
 
-// fixture is a console with this face alone, and all that is behind it. Dan is signed in, and is a registration officer of the
+// fixture is a console with these handlers alone, and all that is behind them. Dan is signed in, and is a registration officer of the
 // issuer "issuing". Only the profile smime needs approval.
 type fixture struct {
 	catalog.Storage   // only UnsavedKeys is called

@@ -86,7 +86,7 @@ func TestJournalChain(t *testing.T) {
 	}
 }
 
-// A worker that runs is told at once, and from then on refuses the warrant that the old
+// A worker that runs is told at once, and from then on refuses the signed approval that the old
 // officers gave before, though the database still says what it said.
 func TestHSM11WorkerIsToldOfAUserList(t *testing.T) {
 	a := officertest.New(t)
