@@ -256,9 +256,23 @@ func rotateKey(c *cluster, d drawn) (heal func()) {
 		c.report.note("the rotation of %s has ended: %v", key, err)
 		if err == nil {
 			c.report.event("rotations that succeeded")
-			c.writeManifest()
+		} else {
+			c.report.event("rotations that were repeated")
+			c.repeatRotation(key)
 		}
+		c.writeManifest()
 	}
+}
+
+// repeatRotation follows the advice of status after an interrupted rotation, which may have left the new version unproved.
+func (c *cluster) repeatRotation(key string) {
+	c.await(func() error {
+		awaitDone, err := c.clients.Rotate(key)
+		if err != nil {
+			return err
+		}
+		return awaitDone()
+	})
 }
 
 // writeManifest is what an operator does after a rotation. Only then does a new version encrypt.
