@@ -45,7 +45,7 @@ func (reg *Registry) OCSPIssuers() (out []OCSPIssuer) {
 	return out
 }
 
-// Refresh reads the settings in force. After an error, known reports whether earlier settings are at hand.
+// Refresh reads the settings in force. After an error, known reports whether earlier settings are available.
 func (reg *Registry) Refresh(ctx context.Context) (known bool, err error) {
 	_, err = reg.rules(ctx)
 	return reg.inForce.Load() != nil, err

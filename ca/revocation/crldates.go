@@ -60,7 +60,7 @@ var (
 	oidDocumentSigning = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 36}
 )
 
-// needsExactDate reports whether a serial may belong to a certificate for such signatures. der is nil unless it is at hand.
+// needsExactDate reports whether a serial may belong to a certificate for such signatures. der is nil if it is not available.
 func (pub *Publisher) needsExactDate(ctx context.Context, is *ca.Issuer, serial, der []byte) bool {
 	if der == nil {
 		rows := pub.cfg.Storage.Certificates

@@ -178,7 +178,7 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 		err = rev.revokeStored(ctx, w, stored)
 
 	case errors.Is(err, audit.ErrNotFound):
-		// This audit log did not issue it. It can still be revoked if the certificate itself is at hand, from the caller or from an import,
+		// This audit log did not issue it. It can still be revoked if the certificate itself is available, from the caller or an import,
 		// since its signature shows the issuer.
 		if r.Certificate == nil {
 			var known *ca.StoredCertificate

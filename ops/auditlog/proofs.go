@@ -1,7 +1,6 @@
 package auditlog
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,8 +25,11 @@ func (s *Service) UseBundle(ctx context.Context, index uint64, position int) ([]
 	}
 
 	done, err := s.Ledger.Leaf(ctx, index)
-	if err != nil || done.Kind != audit.KindDone || !done.Op.ListsUses() {
-		return nil, cmp.Or(err, audit.ErrNotFound)
+	if err != nil {
+		return nil, err
+	}
+	if done.Kind != audit.KindDone || !done.Op.ListsUses() {
+		return nil, audit.ErrNotFound
 	}
 
 	intent, err := s.Ledger.Leaf(ctx, done.Closes)
@@ -35,8 +37,11 @@ func (s *Service) UseBundle(ctx context.Context, index uint64, position int) ([]
 		return nil, err
 	}
 	uses, err := s.Ledger.Uses(ctx, done.Closes, intent)
-	if err != nil || position >= len(uses.List) {
-		return nil, cmp.Or(err, audit.ErrNotFound)
+	if err != nil {
+		return nil, err
+	}
+	if position >= len(uses.List) {
+		return nil, audit.ErrNotFound
 	}
 
 	return s.bundleWith(ctx, index, new(uses.Prove(position)))

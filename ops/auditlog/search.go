@@ -53,8 +53,11 @@ func (s *Service) findFor(ctx context.Context, timeout time.Duration, below uint
 	later := f
 	later.Events = true
 	page, err := look(below, later, limit)
-	if err != nil || page.Next > c.Done || below <= c.Done {
+	if err != nil {
 		return page, err
+	}
+	if page.Next > c.Done || below <= c.Done {
+		return page, nil
 	}
 
 	issued, err := look(c.Done+1, f, 1)

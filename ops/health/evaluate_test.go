@@ -408,7 +408,7 @@ func TestJudge(t *testing.T) {
 
 		for _, one := range r.Findings {
 			if one.Text == "" || one.Remedy == "" || strings.Contains(one.Text+one.Remedy, "%!") {
-				t.Errorf("%s: text %q, cure %q", c.name, one.Text, one.Remedy)
+				t.Errorf("%s: text %q, remedy %q", c.name, one.Text, one.Remedy)
 			}
 			manual.Read(t, doclink.Check(one.Kind.Name)) // fails unless the link of the finding works
 			if one.Kind.Event != "" && !slices.Contains(event.Subscribable, one.Kind.Event) {
@@ -448,7 +448,7 @@ func TestRemediesOfKeys(t *testing.T) {
 		c.change(f)
 		r := f.report()
 		if first, _, _ := strings.Cut(found(r), ", "); first != c.want || !strings.Contains(r.Findings[0].Remedy, c.remedy) {
-			t.Errorf("lost %v: want %s with the cure %q, found %+v", c.lost, c.want, c.remedy, r.Findings)
+			t.Errorf("lost %v: want %s with the remedy %q, found %+v", c.lost, c.want, c.remedy, r.Findings)
 		}
 	}
 }
@@ -476,7 +476,7 @@ func TestCredentialsOfBucketsHaveACauseAndARemedy(t *testing.T) {
 			fail(f, fmt.Errorf("sending: %w", cause))
 			finding := f.report().Findings[0]
 			expect.Contains(t, "the finding about "+place, finding.Text, cause.Error())
-			expect.Contains(t, "its cure", finding.Remedy, remedy)
+			expect.Contains(t, "its remedy", finding.Remedy, remedy)
 		}
 	}
 }

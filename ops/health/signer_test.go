@@ -37,7 +37,7 @@ func TestOneUserIsOnlyANote(t *testing.T) {
 	if len(status.Notes) != 1 {
 		t.Fatalf("the notes are %+v, want one", status.Notes)
 	}
-	expect.Contains(t, "the cure", status.Notes[0].Remedy, "docs/operating/upgrade.md#move-to-the-signer")
+	expect.Contains(t, "the remedy", status.Notes[0].Remedy, "docs/operating/upgrade.md#move-to-the-signer")
 	if status.State != "ok" || len(status.Findings) > 0 || len(r.Troubles("https://ca.example")) > 0 || len(r.Public()) > 0 {
 		t.Errorf("the note has changed the report: %+v", status)
 	}

@@ -20,7 +20,7 @@ func TestSigningLimitsToApproveAreNoted(t *testing.T) {
 			t.Fatalf("the notes are %+v, want %s alone", status.Notes, check)
 		}
 		expect.Equal(t, "the check", status.Notes[0].Check, check)
-		expect.Contains(t, "the cure", status.Notes[0].Remedy, "hsm ceilings propose")
+		expect.Contains(t, "the remedy", status.Notes[0].Remedy, "hsm ceilings propose")
 		expect.Equal(t, "the state", status.State, "ok")
 	}
 }

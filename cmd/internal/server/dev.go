@@ -506,8 +506,11 @@ func (s *openCA) firstLink(ctx context.Context) (string, error) {
 		return "", err
 	}
 	userLists, err := e.Approvals.UserLists(ctx)
-	if err != nil || userLists.Current().Enrolled() {
+	if err != nil {
 		return "", err
+	}
+	if userLists.Current().Enrolled() {
+		return "", nil
 	}
 
 	before, err := e.List(ctx)

@@ -212,11 +212,15 @@ func (pg *Handlers) askRevocation(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	var draft admin.RevokeManyParameters
 	parameters, err := hex.DecodeString(r.Fields.Get("parameters"))
-	if err != nil || json.Unmarshal(parameters, &draft) != nil {
+	if err != nil {
 		return kit.ErrBadForm
 	}
+	var draft admin.RevokeManyParameters
+	if err := json.Unmarshal(parameters, &draft); err != nil {
+		return kit.ErrBadForm
+	}
+
 	if err := pg.RA.CheckRevocationDraft(r.Context(), r.Session.Principal, draft); err != nil {
 		return err
 	}

@@ -98,8 +98,11 @@ func findRecord(c *cobra.Command, v *client.View, x *x509.Certificate) (r endpoi
 
 	number := fmt.Sprintf("0x%x", x.SerialNumber.Bytes())
 	page, _, err := v.API.Pages(c.Context(), api.ListCertificates, url.Values{"q": {"serial:" + number}}, "certificates", 1)
-	if err != nil || len(page.Value.Certificates) == 0 {
+	if err != nil {
 		return r, err
+	}
+	if len(page.Value.Certificates) == 0 {
+		return r, nil
 	}
 
 	known, err := v.API.Get(c.Context(), api.ShowCertificate.For(number))

@@ -561,8 +561,11 @@ func certBlockedKeys() *cobra.Command {
 				}
 
 				next, err := url.Parse(page.Next)
-				if err != nil || page.Next == "" {
+				if err != nil {
 					return err
+				}
+				if page.Next == "" {
+					return nil
 				}
 				query = next.Query()
 			}

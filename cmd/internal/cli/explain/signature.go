@@ -18,7 +18,7 @@ import (
 type signedFile struct {
 	format     string
 	signatures []formats.Signature
-	alone      bool // the signature is detached, and the file that it is for is not at hand
+	alone      bool // the signature is detached, and the file that it is for was not given
 }
 
 // fit says whether a signature belongs to the file as it is now.
