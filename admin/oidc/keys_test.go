@@ -65,7 +65,7 @@ func TestANewKeyIDMakesTheKeysBeFetched(t *testing.T) {
 		expect.ErrorIs(t, "a key that the issuer does not have", verifyLater("wednesday"), oidc.ErrNoKeyFits)
 
 		served.unavailable = true
-		expect.ErrorIs(t, "an unknown key while the issuer is away", verifyLater("wednesday"), oidc.ErrUnavailable)
-		expect.ErrorIs(t, "a known key while the issuer is away", verifyLater("tuesday"), nil)
+		expect.ErrorIs(t, "an unknown key while the issuer is unavailable", verifyLater("wednesday"), oidc.ErrUnavailable)
+		expect.ErrorIs(t, "a known key while the issuer is unavailable", verifyLater("tuesday"), nil)
 	})
 }

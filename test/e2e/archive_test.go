@@ -438,7 +438,7 @@ func TestArchiveIsNotBegunInAnEmptyMountPoint(t *testing.T) {
 	await.Until(t, "health says so at once", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
 	a.Stop()
 
-	// The note names a segment that the database lacks, as after an old copy of it was put back.
+	// The note names a segment that the database lacks, as after an old copy of it was restored.
 	a.Check(os.WriteFile(a.notes(), []byte("256 00\n"+a.noted()), 0o600))
 	a.Start()
 	await.Until(t, "health says so after a start", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
