@@ -165,6 +165,10 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 
 // Show describes one key with the last uses of each version. It needs the permission to read the key.
 func (s *Service) Show(ctx context.Context, p admin.Principal, name string) (Description, error) {
+	if err := p.Require(rbac.ReadKeys, rbac.Resource{Key: name}); err != nil {
+		return Description{}, err
+	}
+
 	k, err := s.Key(ctx, p, name)
 	if err != nil {
 		return Description{}, err

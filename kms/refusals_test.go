@@ -149,6 +149,19 @@ func refusesDetailsWithoutReadPermission(t *testing.T, f family) {
 
 	f.succeeds(show(cryptoOfficer))
 	expect.Error(t, "Show", show(user), "that you may read")
+	expect.Error(t, "Show of the family", errOf(f.Show(t.Context(), user.Principal, "customers")), string(rbac.ReadKeys))
+}
+
+func TestMissingPermissionIsReportedBeforeAnInvalidRequest(t *testing.T) {
+	invalid := kms.Refuse(refusal.Invalid, "too long")
+	disabled := kms.Refuse(refusal.KeyDisabled, "disabled")
+	choose := func(key string, err error) error {
+		return kms.PreferForbidden(user.Principal, rbac.EncryptData, key, err)
+	}
+
+	expect.Error(t, "an invalid request for another key", choose("plain", invalid), string(rbac.EncryptData))
+	expect.Error(t, "an invalid request for the caller's key", choose("customers", invalid), "too long")
+	expect.Error(t, "a refusal about the key", choose("plain", disabled), "disabled")
 }
 
 func refusesChangesOfHeldKey(t *testing.T, f family) {

@@ -15,6 +15,7 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/batching"
@@ -94,6 +96,16 @@ type Caller struct {
 // Refuse formats a refusal that names no field, because each handler has its own names for them.
 func Refuse(code refusal.Code, format string, args ...any) error {
 	return refusal.New(code, "", format, args...)
+}
+
+// PreferForbidden chooses the error for a failed use of a key. A caller without the permission on the named key is told so, whatever
+// else is wrong with the request. The service's own refusals about the key say more, so they are kept.
+func PreferForbidden(by admin.Principal, needs rbac.Permission, key string, err error) error {
+	saysMore := refusal.Is(err, refusal.NoSuchItem, refusal.Denied, refusal.KeyDisabled, refusal.WrongState, refusal.WrongUsage)
+	if key == "" || saysMore {
+		return err
+	}
+	return cmp.Or(by.Require(needs, rbac.Resource{Key: key}), err)
 }
 
 // ErrDryRun ends a dry run that found nothing wrong.

@@ -57,8 +57,8 @@ func basicAsBearer(next Handler) Handler {
 	}
 }
 
-// authorized authenticates the caller and checks whether they have the permission on anything. A handler whose permission can
-// be limited checks again, with [Require].
+// authorized authenticates the caller and checks whether they have the permission on anything. If the permission can be
+// limited, the service checks it again on the resource.
 func (s *Server) authorized(op api.Operation, next Handler) Handler {
 	needs := op.Permission
 	return func(c Context) error {
@@ -90,11 +90,6 @@ func (s *Server) authorized(op api.Operation, next Handler) Handler {
 // Forbidden is the error for an authenticated caller who lacks a permission.
 func Forbidden(p admin.Principal, needs rbac.Permission) error {
 	return &admin.PermissionError{Principal: p, Needs: needs}
-}
-
-// Require checks the permission on one resource.
-func Require(c Context, needs rbac.Permission, on rbac.Resource) error {
-	return Principal(c).Require(needs, on)
 }
 
 // RequireRequester is [admin.Principal.RequireRequester] for the caller.

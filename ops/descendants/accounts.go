@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/feature/lineage"
+	"chancery/ops/opsapi"
 )
 
 // findServiceAccounts adds the service accounts of a person, and notes the keys that may have leaked. Accounts that have expired or are
@@ -139,4 +141,18 @@ func (f *search) addOwnedAccounts(all []admin.ServiceAccount) (obtained map[stri
 		}
 	}
 	return obtained
+}
+
+// VisibleTo leaves out the service accounts, and counts them instead, if the caller may not read service accounts.
+func VisibleTo(by admin.Principal, found opsapi.Descendants) opsapi.Descendants {
+	if by.May(rbac.ReadServiceAccounts, rbac.Resource{}) {
+		return found
+	}
+
+	isAccount := func(d lineage.Descendant) bool { return d.Kind == lineage.ServiceAccountKind }
+	all := len(found.Descendants) + len(found.Untraced)
+	found.Descendants = slices.DeleteFunc(found.Descendants, isAccount)
+	found.Untraced = slices.DeleteFunc(found.Untraced, isAccount)
+	found.HiddenAccounts = all - len(found.Descendants) - len(found.Untraced)
+	return found
 }

@@ -14,11 +14,14 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/credential"
 	"chancery/feature/lineage"
+	"chancery/ops/opsapi"
+	"chancery/test/kit/expect"
 )
 
 // hour returns a time of the tests. Every search is made at hour 100.
@@ -241,4 +244,18 @@ func TestRequestsAreListedAfterARotation(t *testing.T) {
 	r.accounts = r.rotated("desk", "", "", 0)
 	r.requests = []*admin.Approval{{ID: "asked", Asked: quorum.Proposal{Requester: r.accounts[0].Requester(), NotBefore: hour(80)}}}
 	r.finds("machine:desk", always, "asked", "")
+}
+
+func TestServiceAccountsAreHiddenFromRegistrationOfficers(t *testing.T) {
+	account := lineage.Descendant{Kind: lineage.ServiceAccountKind}
+	certificate := lineage.Descendant{Kind: lineage.CertificateKind}
+	visibleTo := func(role rbac.Role) opsapi.Descendants {
+		by := admin.Principal{Kind: admin.ByOfficer, Assignments: []rbac.Assignment{{Role: role}}}
+		found := opsapi.Descendants{Descendants: []lineage.Descendant{account, certificate}, Untraced: []lineage.Descendant{account}}
+		return VisibleTo(by, found)
+	}
+
+	want := opsapi.Descendants{Descendants: []lineage.Descendant{certificate}, Untraced: []lineage.Descendant{}, HiddenAccounts: 2}
+	expect.Equal(t, "the result for a registration officer", visibleTo(rbac.RegistrationOfficer), want)
+	expect.Equal(t, "the accounts hidden from an administrator", visibleTo(rbac.Administrator).HiddenAccounts, 0)
 }

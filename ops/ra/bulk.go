@@ -61,9 +61,14 @@ func (s *Service) RevokeKey(ctx context.Context, by admin.Caller, text string, w
 	return bulkOutcome(by, result), err
 }
 
-// readKey reads a key that a caller names. A key belongs to no issuer or profile, so a limited role does not suffice.
+// MayRevokeKeys refuses a caller who may not revoke by key. A key belongs to no issuer or profile, so a limited role does not suffice.
+func MayRevokeKeys(by admin.Principal) error {
+	return by.Require(rbac.RevokeCertificates, rbac.Resource{})
+}
+
+// readKey reads a key that a caller names.
 func readKey(by admin.Principal, text string) ([32]byte, error) {
-	if err := by.Require(rbac.RevokeCertificates, rbac.Resource{}); err != nil {
+	if err := MayRevokeKeys(by); err != nil {
 		return [32]byte{}, err
 	}
 	return certsearch.KeyOf(text)

@@ -191,6 +191,12 @@ func (backend) IssuerFor(_ context.Context, profile, issuer string) string {
 	return cmp.Or(issuer, "issuing")
 }
 
+func (backend) Issuers(context.Context) ([]ca.IssuerInfo, error) { return nil, nil }
+
+func (backend) Shadow(context.Context, string, []byte, string, []byte) (ca.Shadow, error) {
+	return ca.Shadow{}, nil
+}
+
 // Admit needs approval for the profile "approved", and refuses "reserved" and the profile for CAs.
 func (backend) Admit(_ context.Context, r ca.Request) (*certprofile.Profile, error) {
 	switch r.Profile {

@@ -10,6 +10,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/credential"
+	"chancery/ca/renewal"
 )
 
 // Renewal is the request of a client that has authenticated with the certificate to be renewed.
@@ -56,6 +57,11 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (*ca.Certificate, error)
 // Batches returns the next serials of the certificates whose clients are told to renew early, and none at the end. Early renewal is
 // the first step of a revocation, and needs the same permission.
 type Batches = func(context.Context) ([]string, error)
+
+// RenewEarly tells the ACME clients of the given certificates when to renew, and returns the number of certificates.
+func (s *Service) RenewEarly(ctx context.Context, by admin.Principal, certificates Batches, w renewal.Window) (int, error) {
+	return s.Renewals.RenewEarly(ctx, w, by.Actor(), "", certificates)
+}
 
 // RenewableBySerial yields the given serials. It refuses all of them if one is unknown or not permitted.
 func (s *Service) RenewableBySerial(ctx context.Context, by admin.Principal, serials []string) (Batches, error) {

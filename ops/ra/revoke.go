@@ -70,6 +70,21 @@ func (s *Service) FindToRevoke(ctx context.Context, by admin.Principal, serial s
 	return cert, nil
 }
 
+// RefuseEarly refuses a caller if the serial alone shows that they may not revoke the certificate. In all other cases it returns nil,
+// and [Service.Revoke] or [Service.Release] decides.
+func (s *Service) RefuseEarly(ctx context.Context, by admin.Principal, serial string) error {
+	if by.May(rbac.RevokeCertificates, rbac.Resource{}) {
+		return nil
+	}
+
+	cert, err := s.Find(ctx, by, serial)
+	identified := err == nil && cert.Unique() == nil && len(cert.DER) > 0
+	if !identified {
+		return nil
+	}
+	return by.Require(rbac.RevokeCertificates, cert.Resource())
+}
+
 // Identify finds the certificate to revoke by its serial. If that is unknown, as after a restore, or is ambiguous, it uses file, which
 // is the certificate itself or "", and reports that it did.
 func (s *Service) Identify(ctx context.Context, by admin.Principal, number, file string) (cert *ca.Certificate, byFile bool, err error) {

@@ -181,3 +181,18 @@ func TestEarlyRenewalNeedsThePermissionToRevoke(t *testing.T) {
 		t.Errorf("the search yields %v, want only %s", batch, own.Serial)
 	}
 }
+
+func TestRefuseEarlyOnlyWhatTheCallerMayRead(t *testing.T) {
+	f := newFixture()
+	own := f.add("issuing", false)
+	other := f.add("lab", false)
+
+	wantForbidden(t, f.RefuseEarly(t.Context(), reader.Principal, other.Serial), rbac.RevokeCertificates)
+
+	// A refusal of the other certificate would show that it exists.
+	for _, cert := range []*ca.Certificate{own, other} {
+		if err := f.RefuseEarly(t.Context(), limited.Principal, cert.Serial); err != nil {
+			t.Errorf("RefuseEarly(certificate of %s) = %v, want nil", cert.Issuer, err)
+		}
+	}
+}

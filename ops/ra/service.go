@@ -5,7 +5,8 @@
 // refuses with an [*admin.PermissionError]. What a certificate may contain is decided by package ca, and package revocation records
 // revocations. ACME and the other enrolment protocols authorize their own clients.
 //
-// Begin with [Service.NewOrder] in issue.go, [Service.Revoke] in revoke.go, and [Service.Select] in bulk.go.
+// Begin with [Service.NewOrder] in issue.go, [Service.Revoke] in revoke.go, [Service.Select] in bulk.go, and
+// [Service.ManageIssuer] in issuer.go.
 package ra
 
 import (
@@ -18,11 +19,14 @@ import (
 	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/ca/certprofile"
 	"chancery/ca/compromise"
 	"chancery/ca/credential"
+	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
+	"chancery/ops/cas"
 )
 
 // Service is the registration authority of a CA.
@@ -35,6 +39,10 @@ type Service struct {
 	Archive     Archive
 	Compromises Compromises
 	Approvals   Approvals
+	Drills      Drills
+	Importer    Importer
+	CRLImporter CRLImporter
+	Renewals    Renewals
 	Credentials *credential.Checker `optional:"true"` // only for [Service.Renew]
 
 	// RevokeAlone is how many results of a search one caller may revoke without approval; 0 means any number.
@@ -44,12 +52,14 @@ type Service struct {
 // Registry is implemented by [*ca.Registry].
 type Registry interface {
 	IssuerFor(ctx context.Context, profile, issuer string) string
+	Issuers(ctx context.Context) ([]ca.IssuerInfo, error)
 }
 
 // Authority is implemented by [*ca.Authority].
 type Authority interface {
 	Admit(ctx context.Context, r ca.Request) (*certprofile.Profile, error)
 	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
+	Shadow(ctx context.Context, profile string, json []byte, issuer string, der []byte) (ca.Shadow, error)
 	Prepare(ctx context.Context, r ca.Request) (*ca.Prepared, error)
 	Issue(ctx context.Context, p *ca.Prepared, with ca.RowChanges) (*ca.Certificate, error)
 	IssueOnce(ctx context.Context, r ca.Request, o ca.Once) (*ca.Certificate, error)
@@ -95,6 +105,29 @@ type Approvals interface {
 	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
 	Room(ctx context.Context, requester string) error
 	Show(ctx context.Context, id string) (*admin.Approval, error)
+}
+
+// Drills is implemented by [*cas.Drills].
+type Drills interface {
+	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
+	Drill(ctx context.Context, r cas.DrillRequest) (*ca.ReportRecord, error)
+	BeginDrill(r cas.DrillRequest)
+}
+
+// Importer is implemented by [*adopt.Service].
+type Importer interface {
+	ImportCertificates(ctx context.Context, r adopt.ImportRequest) (adopt.ImportResult, error)
+}
+
+// CRLImporter is implemented by [*revocation.Revoker].
+type CRLImporter interface {
+	ImportCRL(ctx context.Context, r revocation.CRLRequest) (revocation.CRLResult, error)
+}
+
+// Renewals is implemented by ACME's administration. Its refusals are of the type feature.Objection.
+type Renewals interface {
+	// RenewEarly tells clients when to renew: all certificates of an issuer, or the serials that next returns.
+	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next Batches) (int, error)
 }
 
 // Find finds a certificate by its serial in any notation. A certificate that the caller may not read gets the same refusal as a certificate

@@ -25,10 +25,7 @@ type API struct {
 	Catalog        Catalog
 	Revoker        Revoker
 	SSHRevocations SSHRevocations
-	Importer       Importer
-	Drills         Drills
 	Algorithms     *algorithms.Service
-	Office         Office
 	ACMENames      ACMENames
 
 	// HSMs, keys and backups.

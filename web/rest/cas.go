@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/certpath"
@@ -18,7 +17,6 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/serial"
-	"chancery/ops/cas"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -34,32 +32,14 @@ func (s *API) caRoutes() []web.Route {
 	}
 }
 
-// Drills plans and rehearses the replacement of a compromised issuer.
-type Drills interface {
-	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
-	// Drill signs nothing, records its report, and may take minutes.
-	Drill(ctx context.Context, r cas.DrillRequest) (*ca.ReportRecord, error)
-}
-
-// Importer records what an issuer issued and revoked elsewhere.
-type Importer interface {
-	// ImportCertificates imports certificates that another CA issued with an issuer's key. It is safe to repeat.
-	ImportCertificates(ctx context.Context, r adopt.ImportRequest) (adopt.ImportResult, error)
-}
-
 func (s *API) issuers(ctx context.Context, c web.Context) (none api.IssuerList, _ error) {
-	found, err := s.Registry.Issuers(ctx)
+	found, err := s.RA.Issuers(ctx, web.Principal(c))
 	if err != nil {
 		return none, err
 	}
 
 	out := api.IssuerList{Issuers: []api.Issuer{}}
-	who := web.Principal(c)
 	for _, i := range found {
-		if !who.May(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name}) {
-			continue
-		}
-
 		cert, err := certfile.Parse(i.DER)
 		if err != nil {
 			return none, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
@@ -136,8 +116,8 @@ func subordinateOf(s ca.Subordinate) api.Subordinate {
 
 // importCertificates handles [api.ImportCertificates]. It is safe to repeat.
 func (s *API) importCertificates(c web.Context) error {
-	name := c.Param("name")
-	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
+	issuer, err := s.RA.ManageIssuer(web.Caller(c), c.Param("name"))
+	if err != nil {
 		return err
 	}
 
@@ -156,14 +136,7 @@ func (s *API) importCertificates(c web.Context) error {
 		return problem.New(problem.BadParameter, "give 1 to %d certificates", web.MaxSerials).At("/certificates", "")
 	}
 
-	r := adopt.ImportRequest{
-		Issuer:    name,
-		Evidence:  [32]byte(source),
-		DryRun:    body.DryRun,
-		Requester: web.Requester(c),
-		Client:    web.ClientAddress(c),
-	}
-
+	r := adopt.ImportRequest{Evidence: [32]byte(source), DryRun: body.DryRun}
 	for i, f := range body.Certificates {
 		one := ca.ForeignCertificate{DER: f.Certificate}
 		if n, err := serial.Parse(f.Serial); err == nil {
@@ -184,7 +157,7 @@ func (s *API) importCertificates(c web.Context) error {
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
 
-	res, err := s.Importer.ImportCertificates(ctx, r)
+	res, err := issuer.ImportCertificates(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -199,8 +172,8 @@ func (s *API) importCertificates(c web.Context) error {
 
 // importCRL handles [api.ImportCRL]. It is safe to repeat.
 func (s *API) importCRL(c web.Context) error {
-	name := c.Param("name")
-	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
+	issuer, err := s.RA.ManageIssuer(web.Caller(c), c.Param("name"))
+	if err != nil {
 		return err
 	}
 
@@ -212,8 +185,7 @@ func (s *API) importCRL(c web.Context) error {
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
 
-	res, err := s.Revoker.ImportCRL(ctx,
-		revocation.CRLRequest{Issuer: name, DER: body.CRL, DryRun: body.DryRun, Requester: web.Requester(c), Client: web.ClientAddress(c)})
+	res, err := issuer.ImportCRL(ctx, revocation.CRLRequest{DER: body.CRL, DryRun: body.DryRun})
 	if err != nil {
 		return err
 	}

@@ -11,16 +11,9 @@ import (
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/renewal"
 	"chancery/internal/certfile"
 	"chancery/web"
 )
-
-// Office is the administrative side of ACME. Its refusals are of the type feature.Objection.
-type Office interface {
-	// RenewEarly tells clients when to renew: all certificates of an issuer, or the serials that next returns.
-	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
-}
 
 // Inventory finds certificates that were issued.
 type Inventory interface {

@@ -2,11 +2,9 @@ package rest
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"chancery/api/rbac"
-	"chancery/feature/lineage"
+	"chancery/ops/descendants"
 	"chancery/ops/opsapi"
 	"chancery/web"
 	"chancery/web/problem"
@@ -42,13 +40,5 @@ func (s *API) listDescendants(_ context.Context, c web.Context) (none opsapi.Des
 	if err != nil {
 		return none, err
 	}
-
-	if !web.Principal(c).May(rbac.ReadServiceAccounts, rbac.Resource{}) {
-		isAccount := func(d lineage.Descendant) bool { return d.Kind == lineage.ServiceAccountKind }
-		all := len(found.Descendants) + len(found.Untraced)
-		found.Descendants = slices.DeleteFunc(found.Descendants, isAccount)
-		found.Untraced = slices.DeleteFunc(found.Untraced, isAccount)
-		found.HiddenAccounts = all - len(found.Descendants) - len(found.Untraced)
-	}
-	return found, nil
+	return descendants.VisibleTo(web.Principal(c), found), nil
 }

@@ -9,28 +9,26 @@ import (
 	"strconv"
 
 	"chancery/api"
-	"chancery/api/rbac"
-	"chancery/ops/cas"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
-// issuerNamed returns the issuer of the path, if the caller may do that with it.
-func (s *API) issuerNamed(c web.Context, may rbac.Permission) (string, error) {
-	name := c.Param("name")
-	if err := web.Require(c, may, rbac.Resource{Issuer: name}); err != nil {
-		return "", err
+// manageIssuer returns the caller's permission on an issuer, which must exist.
+func (s *API) manageIssuer(c web.Context, name string) (*ra.Issuer, error) {
+	issuer, err := s.RA.ManageIssuer(web.Caller(c), name)
+	if err != nil {
+		return nil, err
 	}
-	_, err := s.Registry.IssuerCertificate(name)
-	return name, err
+	if _, err := s.Registry.IssuerCertificate(name); err != nil {
+		return nil, err
+	}
+	return issuer, nil
 }
 
 func (s *API) replacement(ctx context.Context, c web.Context) (api.Replacement, error) {
-	name, err := s.issuerNamed(c, rbac.ReadCertificates)
-	if err != nil {
-		return api.Replacement{}, err
-	}
-	r, err := s.Drills.Replacement(ctx, name)
+	name := c.Param("name")
+	r, err := s.RA.Replacement(ctx, web.Principal(c), name)
 	if err != nil {
 		return api.Replacement{}, err
 	}
@@ -56,7 +54,7 @@ func (s *API) replacement(ctx context.Context, c web.Context) (api.Replacement, 
 
 // drill handles [api.RunDrill]: it signs nothing, and may take minutes.
 func (s *API) drill(c web.Context) error {
-	name, err := s.issuerNamed(c, rbac.RevokeCertificates)
+	issuer, err := s.manageIssuer(c, c.Param("name"))
 	if err != nil {
 		return err
 	}
@@ -69,8 +67,7 @@ func (s *API) drill(c web.Context) error {
 	ctx, cancel := web.UntilHangUp(c)
 	defer cancel()
 
-	r, err := s.Drills.Drill(ctx,
-		cas.DrillRequest{Issuer: name, By: web.Requester(c), Reason: body.Reason, Client: web.ClientAddress(c)})
+	r, err := issuer.Drill(ctx, body.Reason)
 	if err != nil {
 		return err
 	}
@@ -94,11 +91,8 @@ func (s *API) report(c web.Context) error {
 		return problem.New(problem.BadParameter, "the path must give the number of a report's audit log entry").At("", "entry")
 	}
 
-	r, err := s.RA.Archive.Report(c.Request().Context(), entry)
+	r, err := s.RA.Report(c.Request().Context(), web.Principal(c), entry)
 	if err != nil {
-		return err
-	}
-	if err := web.Require(c, rbac.ReadCertificates, rbac.Resource{Issuer: r.Issuer}); err != nil {
 		return err
 	}
 

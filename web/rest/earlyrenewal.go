@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/ca/renewal"
 	"chancery/feature"
 	"chancery/ops/ra"
@@ -30,38 +29,35 @@ func (s *API) renewEarly(ctx context.Context, c web.Context, body api.RenewalsRe
 			At("/serials", "")
 	}
 
-	var next ra.Batches
-	var err error
-	switch {
-	case body.Issuer != "":
-		if err = web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: body.Issuer}); err == nil {
-			_, err = s.Registry.IssuerCertificate(body.Issuer)
+	window := renewal.Window{Start: body.Start, End: body.End, Why: body.Explanation, Waves: body.Waves}
+	if body.Issuer != "" {
+		issuer, err := s.manageIssuer(c, body.Issuer)
+		if err != nil {
+			return api.RenewalsResult{}, err
 		}
-	case body.Query != "":
-		next, err = s.RA.RenewableBySearch(web.Principal(c), body.Query, time.Now())
-	default:
-		next, err = s.RA.RenewableBySerial(ctx, web.Principal(c), body.Serials)
+		return api.RenewalsResult{}, issuer.RenewEarly(ctx, window)
+	}
+
+	var certificates ra.Batches
+	var err error
+	if body.Query != "" {
+		certificates, err = s.RA.RenewableBySearch(web.Principal(c), body.Query, time.Now())
+	} else {
+		certificates, err = s.RA.RenewableBySerial(ctx, web.Principal(c), body.Serials)
 	}
 	if err != nil {
 		return api.RenewalsResult{}, err
 	}
 
-	if body.Waves != 0 && body.Issuer == "" {
+	if body.Waves != 0 {
 		return api.RenewalsResult{}, problem.New(problem.BadParameter,
 			"waves apply to all certificates of an issuer; leave it out, or name the issuer").
 			At("/waves", "")
 	}
 
-	n, err := s.Office.RenewEarly(ctx, renewal.Window{Start: body.Start, End: body.End, Why: body.Explanation, Waves: body.Waves},
-		web.Requester(c), body.Issuer, next)
+	n, err := s.RA.RenewEarly(ctx, web.Principal(c), certificates, window)
 	if err != nil {
 		return api.RenewalsResult{}, err
 	}
-
-	out := api.RenewalsResult{}
-	if next != nil {
-		out.Certificates = &n
-	}
-
-	return out, nil
+	return api.RenewalsResult{Certificates: &n}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
@@ -146,7 +145,8 @@ func (s *API) planPolicies(ctx context.Context, c web.Context, body adminapi.Pla
 
 // previewProfile handles [adminapi.PreviewProfile]: nothing is signed or stored.
 func (s *API) previewProfile(ctx context.Context, c web.Context, body adminapi.PreviewRequest) (none adminapi.Preview, _ error) {
-	if err := checkMayPreview(c, body.Document); err != nil {
+	previewer, err := s.RA.NewPreviewer(web.Principal(c), c.Param("name"), body.Document)
+	if err != nil {
 		return none, err
 	}
 
@@ -155,8 +155,7 @@ func (s *API) previewProfile(ctx context.Context, c web.Context, body adminapi.P
 		return none, err
 	}
 
-	p, err := s.Authority.Preview(ctx, c.Param("name"), body.Document,
-		ca.Request{CSR: csr, Issuer: body.Issuer, Requester: web.Principal(c).Requester()})
+	p, err := previewer.Preview(ctx, csr, body.Issuer)
 	if err != nil {
 		return none, err
 	}
@@ -183,18 +182,11 @@ func policyProblem(err error) error {
 	return p.At("", r.Field)
 }
 
-// checkMayPreview refuses a profile that is not in force unless the caller is a policy author: it may hold a template, which is a program.
-func checkMayPreview(c web.Context, document []byte) error {
-	if document == nil {
-		return nil
-	}
-	return web.Require(c, rbac.WritePolicies, rbac.Resource{})
-}
-
 // shadow handles [adminapi.ShadowProfile]: what a profile would make of requests that another CA answered. Nothing
 // is signed or stored.
 func (s *API) shadow(ctx context.Context, c web.Context, body adminapi.ShadowRequest) (none adminapi.ShadowResults, _ error) {
-	if err := checkMayPreview(c, body.Document); err != nil {
+	previewer, err := s.RA.NewPreviewer(web.Principal(c), c.Param("name"), body.Document)
+	if err != nil {
 		return none, err
 	}
 	if n := len(body.Certificates); n == 0 || n > maxShadows {
@@ -203,22 +195,17 @@ func (s *API) shadow(ctx context.Context, c web.Context, body adminapi.ShadowReq
 
 	out := adminapi.ShadowResults{Results: []adminapi.ShadowResult{}}
 	for _, der := range body.Certificates {
-		one, err := s.shadowOf(ctx, c.Param("name"), body, der)
+		found, err := previewer.Shadow(ctx, der, body.Issuer)
 		if err != nil {
 			return none, err
 		}
-		out.Results = append(out.Results, one)
+		out.Results = append(out.Results, shadowOf(found))
 	}
 
 	return out, nil
 }
 
-func (s *API) shadowOf(ctx context.Context, profile string, body adminapi.ShadowRequest, der []byte) (adminapi.ShadowResult, error) {
-	found, err := s.Authority.Shadow(ctx, profile, body.Document, body.Issuer, der)
-	if err != nil {
-		return adminapi.ShadowResult{}, err
-	}
-
+func shadowOf(found ca.Shadow) adminapi.ShadowResult {
 	out := adminapi.ShadowResult{Differs: []adminapi.ShadowDifference{}}
 	if found.Refused != nil {
 		out.Refused = problem.For(found.Refused).Detail
@@ -228,7 +215,7 @@ func (s *API) shadowOf(ctx context.Context, profile string, body adminapi.Shadow
 		out.Differs = append(out.Differs, adminapi.ShadowDifference{Member: d.Member, Was: d.Was, Would: d.Would})
 	}
 
-	return out, nil
+	return out
 }
 
 // maxShadows bounds the certificates of one request: each is linted.

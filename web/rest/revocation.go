@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/internal/refusal"
 	"chancery/ops/ra"
@@ -72,12 +71,8 @@ func (s *API) revoke(c web.Context) error {
 // readBody reads the body of a request about the certificate in the path. If the path alone shows that the caller may not revoke the
 // certificate, that refusal comes before any complaint about the body.
 func (s *API) readBody(c web.Context, body any) error {
-	if by := web.Principal(c); !by.May(rbac.RevokeCertificates, rbac.Resource{}) {
-		cert, err := s.RA.Find(c.Request().Context(), by, c.Param("serial"))
-		identified := err == nil && cert.Unique() == nil && len(cert.DER) > 0
-		if identified && !by.May(rbac.RevokeCertificates, cert.Resource()) {
-			return web.Forbidden(by, rbac.RevokeCertificates)
-		}
+	if err := s.RA.RefuseEarly(c.Request().Context(), web.Principal(c), c.Param("serial")); err != nil {
+		return err
 	}
 	return web.ReadJSON(c, body)
 }
@@ -115,7 +110,7 @@ func (s *API) release(c web.Context) error {
 // revokeMany handles [api.RevokeCertificates]. It is safe to repeat.
 func (s *API) revokeMany(ctx context.Context, c web.Context, body api.BulkRequest) error {
 	if body.Key != "" { // the service checks this too, but the refusal comes before any complaint about the other members
-		if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
+		if err := ra.MayRevokeKeys(web.Principal(c)); err != nil {
 			return err
 		}
 	}

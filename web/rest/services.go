@@ -14,12 +14,8 @@ import (
 
 // The interfaces in this file are used by several topics. The others are beside their handlers.
 
-// Authority signs with the keys of the CAs, and previews what a profile would issue.
+// Authority signs with the keys of the CAs.
 type Authority interface {
-	// Preview decides as Prepare does, even under a profile that is not in force, and stores nothing.
-	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
-	// Shadow reports what a profile would make of a request for a certificate of another CA.
-	Shadow(ctx context.Context, profile string, json []byte, issuer string, der []byte) (ca.Shadow, error)
 	// CreateCSR creates the DER CSR with which an issuer's key asks another CA for a certificate.
 	CreateCSR(ctx context.Context, key string, subject dn.Name, requester string) ([]byte, error)
 }
@@ -34,14 +30,12 @@ type Registry interface {
 	Issuers(ctx context.Context) ([]ca.IssuerInfo, error)
 }
 
-// Revoker blocks keys and imports CRLs. Certificates are revoked through [ra.Service].
+// Revoker blocks keys. Certificates are revoked through [ra.Service].
 type Revoker interface {
 	// BlockKey and UnblockKey decide whether a public key gets certificates; BlockedKeys lists the keys that do not, newest first.
 	BlockKey(ctx context.Context, c revocation.KeyChange) error
 	UnblockKey(ctx context.Context, c revocation.KeyChange) error
 	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
-	// ImportCRL revokes what a CRL of an issuer lists and is not revoked here. It is safe to repeat.
-	ImportCRL(ctx context.Context, r revocation.CRLRequest) (revocation.CRLResult, error)
 }
 
 // Approvals holds the requests for approval, and the users who decide them.

@@ -77,10 +77,10 @@ func (s *storage) shell(page landing.Page) kit.Shell {
 // consoleServices returns the services behind the pages of the console.
 func (s *servingCA) consoleServices() *wiring.Services {
 	core := &services.Core{
-		RA: s.ra(), Authority: s.authority, Registry: s.authority.Registry, Inventory: s.authority.Inventory,
+		RA: s.ra(), Registry: s.authority.Registry, Inventory: s.authority.Inventory,
 		Catalog:    &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write},
-		SavedViews: s.db.Sessions(s.ledger), CRLs: s.crls, Rotations: s.planner, Reports: s.authority.Archive, Drills: s.drills,
-		Renewals: s.acme.Office, Orders: acme.OrderSearch(s.db.ACME().ACMESearchOrders),
+		SavedViews: s.db.Sessions(s.ledger), CRLs: s.crls, Rotations: s.planner, Drills: s.drills,
+		Orders:   acme.OrderSearch(s.db.ACME().ACMESearchOrders),
 		SSHNames: sshpages.Names{Certificates: s.db.SSHCertificates()}, Watcher: s.endpoints, Algorithms: s.algorithms,
 
 		Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),

@@ -50,7 +50,7 @@ func (s *servingCA) ra() *ra.Service {
 	return &ra.Service{
 		Registry: s.authority.Registry, Authority: s.authority, Inventory: s.authority.Inventory, Archive: s.authority.Archive,
 		Revoker: s.revoker, Lists: s.revoker, Compromises: s.compromises(), Approvals: s.approvals, Credentials: s.credentials,
-		RevokeAlone: s.cfg.RevokeAloneLimit(),
+		Drills: s.drills, Importer: s.adoptions, CRLImporter: s.revoker, Renewals: s.acme.Office, RevokeAlone: s.cfg.RevokeAloneLimit(),
 	}
 }
 
@@ -58,8 +58,7 @@ func (s *servingCA) restAPI() *rest.API {
 	return &rest.API{
 		RA: s.ra(), Authority: s.authority, Registry: s.authority.Registry, Inventory: s.authority.Inventory,
 		Catalog: &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe},
-		Revoker: s.revoker, SSHRevocations: s.otherKinds.revoked, Importer: s.adoptions, Drills: s.drills, Algorithms: s.algorithms,
-		Office: s.acme.Office, ACMENames: s.acmeNames(),
+		Revoker: s.revoker, SSHRevocations: s.otherKinds.revoked, Algorithms: s.algorithms, ACMENames: s.acmeNames(),
 
 		Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
 		Keys: s.keyService(), Lifecycle: s.encryption.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Backups: s.backups(),

@@ -36,7 +36,8 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 	handlers := func(shared *wiring.Services) ([]web.Handlers, []console.Handlers) {
 		api := []web.Handlers{
 			&signingrest.Signing{
-				Approvals: s.approvals, Keys: s.files, Signer: s.files, Releases: s.releases, Refused: s.ledger.Refused,
+				Approvals: s.approvals, OpenPGP: s.files, Signer: s.files, Releases: s.releases, Refused: s.ledger.Refused,
+				Catalog:  signing.Catalog{Source: s.files},
 				Requests: signing.Requests{Approvals: s.approvals, Signatures: s.files},
 			},
 			&signingrest.Verification{Spool: s.files, Examiner: s.examiner()},

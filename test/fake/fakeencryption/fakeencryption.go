@@ -70,8 +70,8 @@ func (s Service) List(ctx context.Context, p admin.Principal) (out []kms.Descrip
 
 // Show describes a key with two versions.
 func (s Service) Show(ctx context.Context, p admin.Principal, name string) (kms.Description, error) {
-	if !p.May(rbac.ReadKeys, rbac.Resource{Key: name}) {
-		return kms.Description{}, kms.Refuse(refusal.NoSuchItem, "there is no such key")
+	if err := p.Require(rbac.ReadKeys, rbac.Resource{Key: name}); err != nil {
+		return kms.Description{}, err
 	}
 	return s.Describe(ctx, name)
 }

@@ -8,6 +8,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/internal/p11object"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/tenant"
 )
@@ -35,7 +36,10 @@ func (s Tenants) List(context.Context, admin.Principal, kms.TenantQuery) ([]kms.
 }
 
 // Show knows every key.
-func (s Tenants) Show(context.Context, admin.Principal, string, activity.Period) (kms.TenantDescription, error) {
+func (s Tenants) Show(_ context.Context, p admin.Principal, _ string, _ activity.Period) (kms.TenantDescription, error) {
+	if !p.May(rbac.ReadKeys, rbac.Resource{Key: s.tenant().Family}) {
+		return kms.TenantDescription{}, kms.Refuse(refusal.NoSuchItem, "there is no such tenant key that you may read")
+	}
 	return s.tenant(), nil
 }
 

@@ -79,9 +79,11 @@ func (f *Fixture) Services(b Backend) *wiring.Services {
 		RA: &ra.Service{
 			Registry: fakeHierarchy{}, Authority: fakeAuthority{f: f}, Inventory: f.CA, Revoker: f.CA, Lists: b.Drills,
 			Archive: b.Drills, Compromises: fakeprograms.Compromises{}, Approvals: b.Approvals, RevokeAlone: b.RevokeAlone,
+			Drills: b.Drills, Importer: struct{ ra.Importer }{}, CRLImporter: struct{ ra.CRLImporter }{},
+			Renewals: f.Office,
 		},
-		Authority: f.CA, Registry: fakeHierarchy{}, Inventory: b.Certificates, Catalog: catalog, SavedViews: b.Sessions,
-		CRLs: fakeHierarchy{}, Rotations: fakeHierarchy{}, Reports: b.Drills, Drills: b.Drills, Renewals: f.Office,
+		Registry: fakeHierarchy{}, Inventory: b.Certificates, Catalog: catalog, SavedViews: b.Sessions,
+		CRLs: fakeHierarchy{}, Rotations: fakeHierarchy{}, Drills: b.Drills,
 		Orders: acme.OrderSearch(f.Office.ACMESearchOrders), SSHNames: noSSHNames{}, Algorithms: fakeAlgorithms{f},
 		Watcher: &endpoint.Watcher{
 			Results: f.endpoints, Certificate: f.CA.CertificateByDER, Write: catalog.Write, Dial: noNetwork,

@@ -155,7 +155,10 @@ func (fakeAuthority) Admit(_ context.Context, r ca.Request) (*certprofile.Profil
 	return fakeprograms.Admit(shippedProfiles(), r)
 }
 
-func (fakeAuthority) Preview(_ context.Context, _ string, _ []byte, r ca.Request) (*ca.Preview, error) {
+func (a fakeAuthority) Preview(ctx context.Context, profile string, draft []byte, r ca.Request) (*ca.Preview, error) {
+	if draft != nil {
+		return a.f.CA.Preview(ctx, profile, draft, r)
+	}
 	return &ca.Preview{Issuer: r.Issuer}, nil
 }
 

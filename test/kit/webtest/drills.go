@@ -18,7 +18,11 @@ import (
 // fakeDrills has one report, at entry 7.
 type fakeDrills struct{ fail *error }
 
-func (f fakeDrills) Replacement(context.Context, string) (*cas.Replacement, error) {
+func (f fakeDrills) Replacement(_ context.Context, issuer string) (*cas.Replacement, error) {
+	if issuer != "issuing" {
+		return nil, refusal.New(refusal.NotFound, "issuer", "there is no such issuer")
+	}
+
 	at := time.Unix(1790000000, 0)
 	return &cas.Replacement{
 		Successor: "issuing-2", Left: 3, Replaced: 1, Window: renewal.Window{Start: at, End: at.Add(time.Hour), Waves: 4},

@@ -89,7 +89,7 @@ type (
 	Drills interface {
 		ra.Lists
 		ra.Archive
-		rest.Drills
+		ra.Drills
 	}
 	Workloads interface {
 		rest.Workloads
@@ -130,7 +130,8 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&acmerest.Handlers{Records: role[acmerest.Records](p.Office), Office: role[acmerest.Office](p.Office)},
 		&signingrest.Signing{
 			Approvals: p.Approvals,
-			Keys:      role[signingrest.Keys](p.Files),
+			Catalog:   signing.Catalog{Source: role[signing.CatalogSource](p.Files)},
+			OpenPGP:   role[signingrest.OpenPGP](p.Files),
 			Signer:    role[signingrest.Signer](p.Files),
 			Releases:  role[signingrest.Releases](p.Files),
 			Requests:  signing.Requests{Approvals: p.Approvals, Signatures: role[signing.SignatureFinder](p.Files)},
@@ -169,15 +170,14 @@ func (p Parts) restAPI(credentials *credential.Checker, terminals *logins.Servic
 	authority := &ra.Service{
 		Registry: role[ra.Registry](p.CA), Authority: role[ra.Authority](p.CA), Inventory: role[ra.Inventory](p.CA),
 		Revoker: role[ra.Revoker](p.CA), Lists: p.Drills, Archive: p.Drills, Compromises: fakeprograms.Compromises{},
-		Approvals:   p.Approvals,
-		Credentials: credentials, RevokeAlone: p.RevokeAlone,
+		Approvals: p.Approvals, Drills: p.Drills, Importer: role[ra.Importer](p.CA), Renewals: role[ra.Renewals](p.Office),
+		CRLImporter: role[ra.CRLImporter](p.CA), Credentials: credentials, RevokeAlone: p.RevokeAlone,
 	}
 
 	return &rest.API{
 		RA: authority, Authority: role[rest.Authority](p.CA), Registry: registry, Inventory: role[rest.Inventory](p.CA),
 		Catalog: tooManyToSort{}, Revoker: role[rest.Revoker](p.CA), SSHRevocations: noSSHRevocations{},
-		Importer: role[rest.Importer](p.CA),
-		Drills:   p.Drills, Office: role[rest.Office](p.Office), ACMENames: acme.Names{},
+		ACMENames:  acme.Names{},
 		Algorithms: &algorithms.Service{Certificates: oneLeaf{}, Issuers: issuers, Keys: keys.List, Now: time.Now},
 
 		Cluster: cluster, Membership: role[rest.Membership](p.HSM), Custody: role[rest.Custody](p.HSM), Drift: role[rest.Drift](p.HSM),

@@ -17,7 +17,6 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/answer"
 	"chancery/enrol/mounts"
@@ -305,12 +304,16 @@ func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, current km
 	if err := b.Features.Require(feature.Signing); err != nil {
 		return nil, err
 	}
-	if !k.Allows(c.Principal, rbac.SignDocuments) {
+
+	order := signing.Order{
+		Key: k.Name, Statement: signing.DigestStatement(formats.HashName(k.Newest().Hash()), digest),
+		Expect: fmt.Sprintf("%x", current.SPKIHash()),
+	}
+	order, err := order.For(admin.Caller{Principal: c.Principal, Address: c.Note.Get("address")})
+	if err != nil {
 		return nil, kms.Refuse(refusal.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}
-
-	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(formats.HashName(k.Newest().Hash()), digest),
-		Requester: c.Requester(), Claims: c.Claims, Client: c.Note.Get("address"), Expect: fmt.Sprintf("%x", current.SPKIHash())}
+	order.Requester = c.Requester() // as released, these APIs record the admin token without the prefix "api:"
 	if current.Algorithm() == keyalg.Ed25519 {
 		order = order.OfMessage(digest)
 	}

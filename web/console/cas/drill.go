@@ -6,8 +6,7 @@ import (
 
 	"chancery/api"
 	"chancery/api/rbac"
-	"chancery/ca"
-	"chancery/ops/cas"
+	"chancery/ops/ra"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -37,21 +36,21 @@ type wavesRow struct {
 	Number      int
 }
 
-// permittedIssuer finds the issuer that the path names, if the user has a permission on it.
-func (pg *Handlers) permittedIssuer(r *kit.Request, p rbac.Permission) (ca.IssuerInfo, error) {
+// manageIssuer returns the user's permission on the issuer that the path names.
+func (pg *Handlers) manageIssuer(r *kit.Request) (*ra.Issuer, error) {
 	i, _, err := pg.findIssuer(r)
-	if err == nil && !r.Session.Principal.May(p, rbac.Resource{Issuer: i.Name}) {
-		err = r.Forbidden(p)
+	if err != nil {
+		return nil, err
 	}
-	return i, err
+	return pg.RA.ManageIssuer(r.Caller(), i.Name)
 }
 
 func (pg *Handlers) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error) {
-	i, err := pg.permittedIssuer(r, rbac.ReadCertificates)
+	i, _, err := pg.findIssuer(r)
 	if err != nil {
 		return d, err
 	}
-	now, err := pg.Drills.Replacement(r.Context(), i.Name)
+	now, err := pg.RA.Replacement(r.Context(), r.Session.Principal, i.Name)
 	if err != nil {
 		return d, err
 	}
@@ -111,19 +110,13 @@ func (pg *Handlers) showDrill(w http.ResponseWriter, r *kit.Request, block strin
 
 // beginDrill is POST /console/cas/{name}/drill/begin. It signs nothing.
 func (pg *Handlers) beginDrill(w http.ResponseWriter, r *kit.Request) error {
-	i, err := pg.permittedIssuer(r, rbac.RevokeCertificates)
+	issuer, err := pg.manageIssuer(r)
 	if err != nil {
 		return err
 	}
 
-	pg.Drills.BeginDrill(cas.DrillRequest{
-		Issuer: i.Name,
-		By:     r.Session.Principal.Requester(),
-		Reason: strings.TrimSpace(r.Fields.Get("reason")),
-		Client: r.ClientAddr(),
-	})
-
-	return kit.Redirect(w, urls.CAs.Act("drill", i.Name))
+	issuer.BeginDrill(strings.TrimSpace(r.Fields.Get("reason")))
+	return kit.Redirect(w, urls.CAs.Act("drill", r.PathValue("name")))
 }
 
 // askReplacement is POST /console/cas/{name}/drill/ask: it drafts the request of the next step.
@@ -132,7 +125,7 @@ func (pg *Handlers) askReplacement(w http.ResponseWriter, r *kit.Request) error 
 	if err != nil {
 		return err
 	}
-	now, err := pg.Drills.Replacement(r.Context(), i.Name)
+	now, err := pg.RA.Replacement(r.Context(), r.Session.Principal, i.Name)
 	if err != nil {
 		return err
 	}

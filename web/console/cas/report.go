@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/drill"
 	"chancery/internal/refusal"
@@ -64,14 +63,10 @@ func (pg *Handlers) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 		return nil, kit.ErrNotFound
 	}
 
-	kept, err := pg.Reports.Report(r.Context(), entry)
+	kept, err := pg.RA.Report(r.Context(), r.Session.Principal, entry)
 	if denial := (*refusal.Error)(nil); errors.As(err, &denial) {
 		return nil, kit.ErrNotFound
 	}
-	if err == nil && !r.Session.Principal.May(rbac.ReadCertificates, rbac.Resource{Issuer: kept.Issuer}) {
-		err = r.Forbidden(rbac.ReadCertificates)
-	}
-
 	return kept, err
 }
 

@@ -201,12 +201,12 @@ func (pg *Handlers) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsm
 
 // certificate is GET /console/cas/{name}/certificate.pem.
 func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Registry.Issuers(r.Context())
+	all, err := pg.RA.Issuers(r.Context(), r.Session.Principal)
 	if err != nil {
 		return err
 	}
 	for _, i := range all {
-		if i.Name == r.PathValue("name") && r.Session.Principal.May(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name}) {
+		if i.Name == r.PathValue("name") {
 			return kit.Download(w, "application/x-pem-file", i.Name+".pem", certfile.PEM(i.DER))
 		}
 	}

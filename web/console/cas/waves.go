@@ -7,11 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"chancery/api/rbac"
-	"chancery/ca"
 	"chancery/ca/drill"
 	"chancery/ca/renewal"
 	"chancery/feature"
+	"chancery/ops/ra"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -37,31 +36,33 @@ func (pg *Handlers) wavesPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "waves", v)
 }
 
-func (pg *Handlers) loadWaves(r *kit.Request) (d wavesData, i ca.IssuerInfo, err error) {
-	if i, err = pg.permittedIssuer(r, rbac.RevokeCertificates); err != nil {
-		return d, i, err
-	}
-
-	now, err := pg.Drills.Replacement(r.Context(), i.Name)
+func (pg *Handlers) loadWaves(r *kit.Request) (wavesData, *ra.Issuer, error) {
+	issuer, err := pg.manageIssuer(r)
 	if err != nil {
-		return d, i, err
+		return wavesData{}, nil, err
 	}
 
-	d = wavesData{Name: kit.Untrusted(i.Name), ID: i.Name, Left: kit.Thousands(uint64(now.Left)), Number: "1", Hours: "1"}
+	name := r.PathValue("name")
+	now, err := pg.RA.Replacement(r.Context(), r.Session.Principal, name)
+	if err != nil {
+		return wavesData{}, nil, err
+	}
+
+	d := wavesData{Name: kit.Untrusted(name), ID: name, Left: kit.Thousands(uint64(now.Left)), Number: "1", Hours: "1"}
 	if len(now.Reports) > 0 {
-		if kept, err := pg.Reports.Report(r.Context(), now.Reports[0]); err == nil {
+		if kept, err := pg.RA.Report(r.Context(), r.Session.Principal, now.Reports[0]); err == nil {
 			if report, err := drill.ReadReport(kept); err == nil {
 				d.Number = strconv.Itoa(max(1, report.Pace.Waves))
 			}
 		}
 	}
 
-	return d, i, nil
+	return d, issuer, nil
 }
 
 // scheduleWaves is POST of the same path.
 func (pg *Handlers) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
-	d, i, err := pg.loadWaves(r)
+	d, issuer, err := pg.loadWaves(r)
 	if err != nil {
 		return err
 	}
@@ -85,12 +86,12 @@ func (pg *Handlers) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 
 	start := v.Now.UTC().Truncate(time.Second)
-	_, err = pg.Renewals.RenewEarly(ctx, renewal.Window{
+	err = issuer.RenewEarly(ctx, renewal.Window{
 		Start: start,
 		End:   start.Add(time.Duration(number*hours) * time.Hour),
 		Waves: number,
 		Why:   d.Why,
-	}, r.Session.Principal.Requester(), i.Name, nil)
+	})
 
 	var refused feature.Objection
 	switch {
@@ -101,6 +102,6 @@ func (pg *Handlers) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	r.Site.Log.Info("clients are told to renew", "id", r.ID, "issuer", i.Name, "waves", number, "remote", r.Addr())
-	return kit.Redirect(w, urls.CAs.Act("drill", i.Name))
+	r.Site.Log.Info("clients are told to renew", "id", r.ID, "issuer", d.ID, "waves", number, "remote", r.Addr())
+	return kit.Redirect(w, urls.CAs.Act("drill", d.ID))
 }

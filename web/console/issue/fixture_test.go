@@ -82,6 +82,8 @@ func newFixture(t *testing.T) *fixture {
 		RA: &ra.Service{
 			Registry: f, Authority: f, Inventory: f, Revoker: f, Approvals: f,
 			Lists: struct{ ra.Lists }{}, Archive: struct{ ra.Archive }{}, Compromises: fakeprograms.Compromises{},
+			Drills: struct{ ra.Drills }{}, Importer: struct{ ra.Importer }{}, CRLImporter: struct{ ra.CRLImporter }{},
+			Renewals: struct{ ra.Renewals }{},
 		},
 		Registry: f,
 		Catalog:  &catalog.Catalog{Storage: f, Describe: func([]ca.StoredCertificate) []*ca.Certificate { return nil }, Write: f.Write},

@@ -298,7 +298,12 @@ func (pg *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData,
 		return &previewData{Problem: kit.Untrusted(v.Lang.Text("editpolicy.badTest"))}, nil
 	}
 
-	p, err := pg.Authority.Preview(ctx, d.Name, text, ca.Request{CSR: request, Requester: v.Session.Principal.Requester()})
+	previewer, err := pg.RA.NewPreviewer(v.Session.Principal, d.Name, text)
+	if err != nil {
+		return nil, err
+	}
+
+	p, err := previewer.Preview(ctx, request, "")
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
 		return &previewData{Problem: kit.Untrusted(v.Lang.Refusal(denial))}, nil

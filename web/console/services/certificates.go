@@ -10,7 +10,6 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/ops/algorithms"
 	"chancery/ops/cas"
@@ -47,12 +46,6 @@ type SavedViews interface {
 	Write(ctx context.Context, p ...audit.RowChange) error
 }
 
-// Authority previews certificates.
-type Authority interface {
-	// Preview returns what a profile would make of a request, and stores nothing.
-	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
-}
-
 // CRLs has the published revocation lists.
 type CRLs interface {
 	// CRL returns the newest CRL of a shard of an issuer.
@@ -64,25 +57,10 @@ type Rotations interface {
 	Rotation(ctx context.Context, issuer string) ([]cas.RotationStep, error)
 }
 
-// Reports finds the report that an entry of the audit log records.
-type Reports interface {
-	Report(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
-}
-
-// Drills replaces compromised issuers.
+// Drills reports on the drills of this node. They are started through the registration authority.
 type Drills interface {
-	// Replacement returns the progress of replacing a compromised issuer.
-	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
-	// BeginDrill starts a drill in the background, unless a drill is running for the issuer. Replacement reports its progress.
-	BeginDrill(r cas.DrillRequest)
 	// Progress changes whenever a drill on this node advances.
 	Progress() string
-}
-
-// Renewals asks ACME clients to renew.
-type Renewals interface {
-	// RenewEarly tells the holders of certificates when to renew: the certificates of an issuer, or the certificates that next gives.
-	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
 }
 
 // Orders counts ACME orders.

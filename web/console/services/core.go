@@ -19,16 +19,13 @@ import (
 type Core struct {
 	// Certificates and CAs.
 	RA         *ra.Service
-	Authority  Authority
 	Registry   Registry
 	Inventory  Inventory
 	Catalog    *catalog.Catalog
 	SavedViews SavedViews
 	CRLs       CRLs
 	Rotations  Rotations
-	Reports    Reports
 	Drills     Drills
-	Renewals   Renewals
 	Orders     Orders
 	SSHNames   SSHNames
 	Watcher    *endpoint.Watcher

@@ -12,9 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/audit"
-	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/kms/kmsapi"
@@ -64,19 +62,14 @@ func (s *Handlers) Routes(web.Site) []web.Route {
 // keyRequest is a body that may name a key.
 type keyRequest interface{ KeyName() string }
 
-// keyRoute returns the route of an operation that uses a key. A caller without the permission on the named key is refused, whatever
-// else is wrong with the request; the service's own refusals say more, so they are kept.
+// keyRoute returns the route of an operation that uses a key.
 func keyRoute[Body keyRequest](
 	op api.Action[Body, kmsapi.Result], use func(context.Context, kms.Caller, Body) (kms.Result, error),
 ) web.Route {
 	return web.Action(op, func(ctx context.Context, c web.Context, body Body) (none kmsapi.Result, _ error) {
 		r, err := use(ctx, callerOf(c), body)
 		if err != nil {
-			saysMore := refusal.Is(err, refusal.NoSuchItem, refusal.Denied, refusal.KeyDisabled, refusal.WrongState, refusal.WrongUsage)
-			if body.KeyName() == "" || saysMore {
-				return none, err
-			}
-			return none, cmp.Or(web.Require(c, op.Permission, rbac.Resource{Key: body.KeyName()}), err)
+			return none, kms.PreferForbidden(web.Principal(c), op.Permission, body.KeyName(), err)
 		}
 
 		return kmsapi.Result{
@@ -145,11 +138,7 @@ func (s *Handlers) list(ctx context.Context, c web.Context) (kmsapi.EncryptionKe
 }
 
 func (s *Handlers) show(ctx context.Context, c web.Context) (kms.Description, error) {
-	name := c.Param("name")
-	if err := web.Require(c, rbac.ReadKeys, rbac.Resource{Key: name}); err != nil {
-		return kms.Description{}, err
-	}
-	return s.Service.Show(ctx, web.Principal(c), name)
+	return s.Service.Show(ctx, web.Principal(c), c.Param("name"))
 }
 
 // readNumbers reads a query of numbers; a missing number is 0.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/kms"
 	"chancery/kms/kmsapi"
@@ -69,15 +68,7 @@ func (s *Handlers) showTenant(ctx context.Context, c web.Context) (none kms.Tena
 		return none, problem.New(problem.BadParameter, "%v", err).At("", "period")
 	}
 
-	key, err := s.Tenants.Show(ctx, web.Principal(c), query.Get("key"), period)
-	if err != nil {
-		return none, err
-	}
-	if err := web.Require(c, rbac.ReadKeys, rbac.Resource{Key: key.Family}); err != nil {
-		return none, err
-	}
-
-	return key, nil
+	return s.Tenants.Show(ctx, web.Principal(c), query.Get("key"), period)
 }
 
 func (s *Handlers) tenantRoute(op kmsapi.TenantAction, act kms.TenantAct) web.Route {

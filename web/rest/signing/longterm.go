@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 
-	"chancery/api/rbac"
 	"chancery/formats"
 	"chancery/formats/timestamp"
 	"chancery/internal/certfile"
@@ -21,11 +20,7 @@ const maxProved = 64
 
 // validation handles [signapi.GetValidationData]: the CAs above some certificates, and CRLs for all of them.
 func (s *Signing) validation(ctx context.Context, c web.Context, body signapi.ValidationRequest) (none signapi.Validation, _ error) {
-	if body.Key == "" {
-		body.Key = defaultKey
-	}
-
-	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: body.Key}); err != nil {
+	if _, err := orderFor(c, signing.Order{Key: body.Key}); err != nil {
 		return none, err
 	}
 	if len(body.Certificates) == 0 || len(body.Certificates) > maxProved {

@@ -26,10 +26,8 @@ type Spool interface {
 	Keep(u signing.Upload) (*signing.Spooled, error)
 }
 
-// Keys describes the signing keys.
-type Keys interface {
-	List(ctx context.Context) ([]signing.KeyView, error)
-	Show(ctx context.Context, name string) (*signing.KeyView, error)
+// OpenPGP exports a signing key for OpenPGP verifiers.
+type OpenPGP interface {
 	OpenPGPKey(ctx context.Context, name, requester string) ([]byte, error)
 }
 
@@ -55,6 +53,4 @@ type Signer interface {
 	Validation(ctx context.Context, of []*x509.Certificate) (*pdf.Validation, error)
 	// StampDocument returns a time-stamp over a document with signatures of a key. Errors: as for Sign.
 	StampDocument(ctx context.Context, o signing.Order, over timestamp.Imprint) ([]byte, error)
-	// Newest lists signatures below an entry, newest first; next is where to continue, 0 at the end.
-	Newest(ctx context.Context, before uint64, limit int, may func(key string) bool) (out []signing.Made, next uint64, err error)
 }

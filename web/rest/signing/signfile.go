@@ -1,7 +1,6 @@
 package signing
 
 import (
-	"cmp"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/api/rbac"
 	"chancery/formats/pdf"
 	"chancery/internal/refusal"
 	"chancery/signing"
@@ -23,7 +21,8 @@ const maxFields = 32
 
 // signFile handles [signapi.SignUpload]: the file is uploaded and returned signed.
 func (s *Signing) signFile(c web.Context) error {
-	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: cmp.Or(c.QueryParam("key"), defaultKey)}); err != nil {
+	// A caller without the permission is refused before any complaint about the request.
+	if _, err := orderFor(c, signing.Order{Key: c.QueryParam("key")}); err != nil {
 		return err
 	}
 	if err := requireBareFile(c.Request().Header); err != nil {

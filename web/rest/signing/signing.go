@@ -14,7 +14,6 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/formats"
 	"chancery/internal/refusal"
@@ -27,7 +26,8 @@ import (
 // Signing signs statements, digests and whole files, also for clients of SignServer.
 type Signing struct {
 	Approvals Approvals
-	Keys      Keys
+	Catalog   signing.Catalog
+	OpenPGP   OpenPGP
 	Signer    Signer
 	Releases  Releases
 	Requests  signing.Requests
@@ -136,10 +136,15 @@ func (s *Signing) signCMS(ctx context.Context, c web.Context, body signapi.CMSRe
 	return signapi.CMS{CMS: out.Signature, SignedAt: out.SignedAt, Receipt: out.Receipt}, nil
 }
 
-// order adds the requester, and the id by which the request can be repeated.
-func (s *Signing) order(c web.Context, o signing.Order) (signing.Order, error) {
+// orderFor returns an order in the caller's name, for the default key if it names none.
+func orderFor(c web.Context, o signing.Order) (signing.Order, error) {
 	o.Key = cmp.Or(o.Key, defaultKey)
-	o, err := o.For(web.Caller(c))
+	return o.For(web.Caller(c))
+}
+
+// order is orderFor, and adds the ID by which the request can be repeated.
+func (s *Signing) order(c web.Context, o signing.Order) (signing.Order, error) {
+	o, err := orderFor(c, o)
 	if err != nil {
 		return o, err
 	}
@@ -215,20 +220,18 @@ func (s *Signing) signingRequest(ctx context.Context, c web.Context) (none signa
 
 // signingKeys handles [signapi.ListKeys]: the keys that the principal may sign with.
 func (s *Signing) signingKeys(ctx context.Context, c web.Context) (signapi.KeyList, error) {
-	all, err := s.Keys.List(ctx)
+	all, err := s.Catalog.Keys(ctx, web.Principal(c))
 	if err != nil {
 		return signapi.KeyList{}, err
 	}
 
 	out := []signapi.Key{}
 	for _, v := range all {
-		if web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: v.Name}) {
-			key, err := signingKeyOf(v)
-			if err != nil {
-				return signapi.KeyList{}, err
-			}
-			out = append(out, key)
+		key, err := signingKeyOf(v)
+		if err != nil {
+			return signapi.KeyList{}, err
 		}
+		out = append(out, key)
 	}
 
 	return signapi.KeyList{Keys: out}, nil
@@ -236,15 +239,11 @@ func (s *Signing) signingKeys(ctx context.Context, c web.Context) (signapi.KeyLi
 
 // signingKey handles [signapi.ShowKey], with what a verifier needs of the key.
 func (s *Signing) signingKey(_ context.Context, c web.Context) (none signapi.Key, _ error) {
-	name := c.Param("name")
-	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: name}); err != nil {
-		return none, err
-	}
-
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
-	v, err := s.Keys.Show(ctx, name)
+	name := c.Param("name")
+	v, err := s.Catalog.Key(ctx, web.Principal(c), name)
 	if err != nil {
 		return none, s.refusedToSign(c, signing.Order{Key: name}, err)
 	}
@@ -255,7 +254,7 @@ func (s *Signing) signingKey(_ context.Context, c web.Context) (none signapi.Key
 	}
 	out.Caller = signing.NameOf(web.Principal(c))
 	if v.Purpose == audit.PurposeOpenPGP {
-		key, err := s.Keys.OpenPGPKey(ctx, name, web.Requester(c))
+		key, err := s.OpenPGP.OpenPGPKey(ctx, name, web.Requester(c))
 		if err != nil {
 			return none, err
 		}
@@ -283,9 +282,7 @@ func (s *Signing) signatures(ctx context.Context, c web.Context) (none signapi.P
 		}
 	}
 
-	found, next, err := s.Signer.Newest(ctx, before, limit, func(key string) bool {
-		return web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: key})
-	})
+	found, next, err := s.Catalog.Signatures(ctx, web.Principal(c), before, limit)
 	if err != nil {
 		return none, err
 	}

@@ -1,14 +1,12 @@
 package signing
 
 import (
-	"crypto/sha256"
 	"encoding/hex"
 	"net/http"
 	"strings"
 
 	"chancery/api"
 	"chancery/api/rbac"
-	"chancery/formats"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/web"
@@ -40,8 +38,8 @@ type workerAnswer struct {
 var processAsWorker = api.Post[workerRequest, workerAnswer](web.SignServerPrefix+"rest/v1/workers/{name}/process", rbac.SignDocuments)
 
 func (s *Signing) signAsWorker(c web.Context) error {
-	name := c.Param("name")
-	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: name}); err != nil {
+	o, err := s.order(c, signing.Order{Key: c.Param("name")})
+	if err != nil {
 		return err
 	}
 
@@ -56,19 +54,12 @@ func (s *Signing) signAsWorker(c web.Context) error {
 	}
 
 	hash := strings.ToLower(strings.ReplaceAll(body.MetaData[clientHashName], "-", ""))
-	sum := sha256.Sum256(body.Data) // as in signDigest
-	o, err := s.order(c, signing.Order{
-		Key:       name,
-		Statement: formats.Statement{Format: signing.Digest, Hash: hash, Digest: body.Data, Artefact: sum[:]},
-	})
-	if err != nil {
-		return err
-	}
+	o.Statement = signing.DigestStatement(hash, body.Data)
 
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
-	key, err := s.Keys.Show(ctx, o.Key)
+	key, err := s.Catalog.Key(ctx, web.Principal(c), o.Key)
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}
