@@ -69,10 +69,10 @@ func (s *Server) authorized(op api.Operation, next Handler) Handler {
 		p = p.Following(s.cfg.Lineage)
 		c.Set(keyPrincipal, p)
 		if needs != api.Authenticated && !p.MaySome(needs) {
-			return Forbidden(p, needs)
+			return &admin.PermissionError{Principal: p, Needs: needs}
 		}
 		if op.Has(api.Unscoped) && !p.May(needs, rbac.Resource{}) {
-			return Forbidden(p, needs)
+			return &admin.PermissionError{Principal: p, Needs: needs}
 		}
 
 		open := s.cfg.Bodies.Open
@@ -85,11 +85,6 @@ func (s *Server) authorized(op api.Operation, next Handler) Handler {
 
 		return next(c)
 	}
-}
-
-// Forbidden is the error for an authenticated caller who lacks a permission.
-func Forbidden(p admin.Principal, needs rbac.Permission) error {
-	return &admin.PermissionError{Principal: p, Needs: needs}
 }
 
 // RequireRequester is [admin.Principal.RequireRequester] for the caller.

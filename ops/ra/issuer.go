@@ -46,24 +46,24 @@ func (s *Service) Report(ctx context.Context, by admin.Principal, entry uint64) 
 	return report, nil
 }
 
-// Issuer is a caller's permission to revoke any certificate of one issuer, which is needed for the operations that affect them all.
-// Its methods set the issuer, requester and client of a request themselves.
-type Issuer struct {
+// IssuerManager carries out the operations that affect all certificates of one issuer, for a caller who may revoke any of them. Its
+// methods set the issuer, requester and client of a request themselves.
+type IssuerManager struct {
 	service *Service
 	by      admin.Caller
 	name    string
 }
 
 // ManageIssuer checks the caller's permission on an issuer. It does not check that the issuer exists.
-func (s *Service) ManageIssuer(by admin.Caller, name string) (*Issuer, error) {
+func (s *Service) ManageIssuer(by admin.Caller, name string) (*IssuerManager, error) {
 	if err := by.Require(rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
 		return nil, err
 	}
-	return &Issuer{s, by, name}, nil
+	return &IssuerManager{s, by, name}, nil
 }
 
 // ImportCertificates imports certificates that another CA issued with the issuer's key. It is safe to repeat.
-func (i *Issuer) ImportCertificates(ctx context.Context, r adopt.ImportRequest) (adopt.ImportResult, error) {
+func (i *IssuerManager) ImportCertificates(ctx context.Context, r adopt.ImportRequest) (adopt.ImportResult, error) {
 	r.Issuer = i.name
 	r.Requester = i.by.Actor()
 	r.Client = i.by.Address
@@ -71,7 +71,7 @@ func (i *Issuer) ImportCertificates(ctx context.Context, r adopt.ImportRequest) 
 }
 
 // ImportCRL revokes the certificates that a CRL of the issuer lists. It is safe to repeat.
-func (i *Issuer) ImportCRL(ctx context.Context, r revocation.CRLRequest) (revocation.CRLResult, error) {
+func (i *IssuerManager) ImportCRL(ctx context.Context, r revocation.CRLRequest) (revocation.CRLResult, error) {
 	r.Issuer = i.name
 	r.Requester = i.by.Actor()
 	r.Client = i.by.Address
@@ -79,21 +79,21 @@ func (i *Issuer) ImportCRL(ctx context.Context, r revocation.CRLRequest) (revoca
 }
 
 // Drill rehearses the replacement of the issuer, and records the report. It signs nothing, and may take minutes.
-func (i *Issuer) Drill(ctx context.Context, reason string) (*ca.ReportRecord, error) {
+func (i *IssuerManager) Drill(ctx context.Context, reason string) (*ca.ReportRecord, error) {
 	return i.service.Drills.Drill(ctx, i.drillRequest(reason))
 }
 
-// BeginDrill runs [Issuer.Drill] in the background. [Service.Replacement] reports its progress.
-func (i *Issuer) BeginDrill(reason string) {
+// BeginDrill runs [IssuerManager.Drill] in the background. [Service.Replacement] reports its progress.
+func (i *IssuerManager) BeginDrill(reason string) {
 	i.service.Drills.BeginDrill(i.drillRequest(reason))
 }
 
-func (i *Issuer) drillRequest(reason string) cas.DrillRequest {
+func (i *IssuerManager) drillRequest(reason string) cas.DrillRequest {
 	return cas.DrillRequest{Issuer: i.name, By: i.by.Actor(), Reason: reason, Client: i.by.Address}
 }
 
 // RenewEarly tells the ACME clients of all the issuer's certificates when to renew.
-func (i *Issuer) RenewEarly(ctx context.Context, w renewal.Window) error {
+func (i *IssuerManager) RenewEarly(ctx context.Context, w renewal.Window) error {
 	_, err := i.service.Renewals.RenewEarly(ctx, w, i.by.Actor(), i.name, nil)
 	return err
 }

@@ -19,7 +19,8 @@ import (
 type issuerCalls struct {
 	ra.Registry
 
-	calls []string
+	calls   []string
+	renewed []string // serials
 }
 
 func newIssuerCalls() (*ra.Service, *issuerCalls) {
@@ -61,9 +62,14 @@ func (c *issuerCalls) ImportCRL(_ context.Context, r revocation.CRLRequest) (rev
 	return revocation.CRLResult{}, nil
 }
 
-func (c *issuerCalls) RenewEarly(_ context.Context, _ renewal.Window, by, issuer string, _ ra.Batches) (int, error) {
+func (c *issuerCalls) RenewEarly(
+	ctx context.Context, _ renewal.Window, by, issuer string, next func(context.Context) ([]string, error),
+) (int, error) {
 	c.record("renew", issuer, by)
-	return 0, nil
+	if next != nil {
+		c.renewed = must(next(ctx))
+	}
+	return len(c.renewed), nil
 }
 
 func TestLimitedRoleReadsOnlyItsIssuer(t *testing.T) {

@@ -54,17 +54,21 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (*ca.Certificate, error)
 	return issued, nil
 }
 
-// Batches returns the next serials of the certificates whose clients are told to renew early, and none at the end. Early renewal is
-// the first step of a revocation, and needs the same permission.
-type Batches = func(context.Context) ([]string, error)
+// Renewable is a set of certificates whose clients a caller may tell to renew early. Early renewal is the first step of a revocation,
+// and needs the same permission.
+type Renewable struct {
+	service *Service
+	by      admin.Principal
+	next    func(context.Context) ([]string, error) // returns the next serials, and none at the end
+}
 
-// RenewEarly tells the ACME clients of the given certificates when to renew, and returns the number of certificates.
-func (s *Service) RenewEarly(ctx context.Context, by admin.Principal, certificates Batches, w renewal.Window) (int, error) {
-	return s.Renewals.RenewEarly(ctx, w, by.Actor(), "", certificates)
+// RenewEarly tells the ACME clients of the certificates when to renew, and returns the number of certificates.
+func (r *Renewable) RenewEarly(ctx context.Context, w renewal.Window) (int, error) {
+	return r.service.Renewals.RenewEarly(ctx, w, r.by.Actor(), "", r.next)
 }
 
 // RenewableBySerial yields the given serials. It refuses all of them if one is unknown or not permitted.
-func (s *Service) RenewableBySerial(ctx context.Context, by admin.Principal, serials []string) (Batches, error) {
+func (s *Service) RenewableBySerial(ctx context.Context, by admin.Principal, serials []string) (*Renewable, error) {
 	var found []string
 	for _, serial := range serials {
 		cert, err := s.Find(ctx, by, serial)
@@ -77,15 +81,16 @@ func (s *Service) RenewableBySerial(ctx context.Context, by admin.Principal, ser
 		found = append(found, cert.Serial)
 	}
 
-	return func(context.Context) ([]string, error) {
+	next := func(context.Context) ([]string, error) {
 		batch := found
 		found = nil
 		return batch, nil
-	}, nil
+	}
+	return &Renewable{s, by, next}, nil
 }
 
 // RenewableBySearch yields the valid certificates that a search finds, and leaves out certificates that are not permitted.
-func (s *Service) RenewableBySearch(by admin.Principal, search string, now time.Time) (Batches, error) {
+func (s *Service) RenewableBySearch(by admin.Principal, search string, now time.Time) (*Renewable, error) {
 	terms, err := certsearch.Parse(search, now)
 	if err != nil {
 		return nil, err
@@ -93,7 +98,7 @@ func (s *Service) RenewableBySearch(by admin.Principal, search string, now time.
 
 	query := ca.Query{At: now, Terms: terms, Within: ca.Readable(by), Limit: searchPage}
 	more := true
-	return func(ctx context.Context) (batch []string, err error) {
+	next := func(ctx context.Context) (batch []string, err error) {
 		for len(batch) == 0 && more {
 			page, err := s.Inventory.Certificates(ctx, query)
 			if err != nil {
@@ -111,7 +116,8 @@ func (s *Service) RenewableBySearch(by admin.Principal, search string, now time.
 			more = page.Next != 0
 		}
 		return batch, nil
-	}, nil
+	}
+	return &Renewable{s, by, next}, nil
 }
 
 const searchPage = 500

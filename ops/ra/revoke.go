@@ -70,9 +70,9 @@ func (s *Service) FindToRevoke(ctx context.Context, by admin.Principal, serial s
 	return cert, nil
 }
 
-// RefuseEarly refuses a caller if the serial alone shows that they may not revoke the certificate. In all other cases it returns nil,
-// and [Service.Revoke] or [Service.Release] decides.
-func (s *Service) RefuseEarly(ctx context.Context, by admin.Principal, serial string) error {
+// PrecheckRevocation refuses a caller if the serial alone shows that they may not revoke the certificate. In all other cases it returns
+// nil, and [Service.Revoke] or [Service.Release] decides.
+func (s *Service) PrecheckRevocation(ctx context.Context, by admin.Principal, serial string) error {
 	if by.May(rbac.RevokeCertificates, rbac.Resource{}) {
 		return nil
 	}

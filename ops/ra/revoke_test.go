@@ -10,6 +10,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -176,23 +177,26 @@ func TestEarlyRenewalNeedsThePermissionToRevoke(t *testing.T) {
 	_, err := f.RenewableBySerial(t.Context(), reader.Principal, []string{own.Serial, foreign.Serial})
 	wantForbidden(t, err, rbac.RevokeCertificates)
 
-	next := must(f.RenewableBySearch(reader.Principal, "example", time.Now()))
-	if batch := must(next(t.Context())); !reflect.DeepEqual(batch, []string{own.Serial}) {
-		t.Errorf("the search yields %v, want only %s", batch, own.Serial)
+	recorded := &issuerCalls{}
+	f.Renewals = recorded
+	found := must(f.RenewableBySearch(reader.Principal, "example", time.Now()))
+	must(found.RenewEarly(t.Context(), renewal.Window{}))
+	if !reflect.DeepEqual(recorded.renewed, []string{own.Serial}) {
+		t.Errorf("the search yields %v, want only %s", recorded.renewed, own.Serial)
 	}
 }
 
-func TestRefuseEarlyOnlyWhatTheCallerMayRead(t *testing.T) {
+func TestPrecheckRefusesOnlyWhatTheCallerMayRead(t *testing.T) {
 	f := newFixture()
 	own := f.add("issuing", false)
 	other := f.add("lab", false)
 
-	wantForbidden(t, f.RefuseEarly(t.Context(), reader.Principal, other.Serial), rbac.RevokeCertificates)
+	wantForbidden(t, f.PrecheckRevocation(t.Context(), reader.Principal, other.Serial), rbac.RevokeCertificates)
 
 	// A refusal of the other certificate would show that it exists.
 	for _, cert := range []*ca.Certificate{own, other} {
-		if err := f.RefuseEarly(t.Context(), limited.Principal, cert.Serial); err != nil {
-			t.Errorf("RefuseEarly(certificate of %s) = %v, want nil", cert.Issuer, err)
+		if err := f.PrecheckRevocation(t.Context(), limited.Principal, cert.Serial); err != nil {
+			t.Errorf("PrecheckRevocation(certificate of %s) = %v, want nil", cert.Issuer, err)
 		}
 	}
 }

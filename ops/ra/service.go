@@ -127,7 +127,7 @@ type CRLImporter interface {
 // Renewals is implemented by ACME's administration. Its refusals are of the type feature.Objection.
 type Renewals interface {
 	// RenewEarly tells clients when to renew: all certificates of an issuer, or the serials that next returns.
-	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next Batches) (int, error)
+	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
 }
 
 // Find finds a certificate by its serial in any notation. A certificate that the caller may not read gets the same refusal as a certificate

@@ -15,7 +15,7 @@ import (
 )
 
 // manageIssuer returns the caller's permission on an issuer, which must exist.
-func (s *API) manageIssuer(c web.Context, name string) (*ra.Issuer, error) {
+func (s *API) manageIssuer(c web.Context, name string) (*ra.IssuerManager, error) {
 	issuer, err := s.RA.ManageIssuer(web.Caller(c), name)
 	if err != nil {
 		return nil, err

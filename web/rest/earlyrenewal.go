@@ -35,10 +35,13 @@ func (s *API) renewEarly(ctx context.Context, c web.Context, body api.RenewalsRe
 		if err != nil {
 			return api.RenewalsResult{}, err
 		}
-		return api.RenewalsResult{}, issuer.RenewEarly(ctx, window)
+		if err := issuer.RenewEarly(ctx, window); err != nil {
+			return api.RenewalsResult{}, err
+		}
+		return api.RenewalsResult{}, nil
 	}
 
-	var certificates ra.Batches
+	var certificates *ra.Renewable
 	var err error
 	if body.Query != "" {
 		certificates, err = s.RA.RenewableBySearch(web.Principal(c), body.Query, time.Now())
@@ -55,7 +58,7 @@ func (s *API) renewEarly(ctx context.Context, c web.Context, body api.RenewalsRe
 			At("/waves", "")
 	}
 
-	n, err := s.RA.RenewEarly(ctx, web.Principal(c), certificates, window)
+	n, err := certificates.RenewEarly(ctx, window)
 	if err != nil {
 		return api.RenewalsResult{}, err
 	}

@@ -71,7 +71,7 @@ func (s *API) revoke(c web.Context) error {
 // readBody reads the body of a request about the certificate in the path. If the path alone shows that the caller may not revoke the
 // certificate, that refusal comes before any complaint about the body.
 func (s *API) readBody(c web.Context, body any) error {
-	if err := s.RA.RefuseEarly(c.Request().Context(), web.Principal(c), c.Param("serial")); err != nil {
+	if err := s.RA.PrecheckRevocation(c.Request().Context(), web.Principal(c), c.Param("serial")); err != nil {
 		return err
 	}
 	return web.ReadJSON(c, body)

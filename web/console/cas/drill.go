@@ -37,7 +37,7 @@ type wavesRow struct {
 }
 
 // manageIssuer returns the user's permission on the issuer that the path names.
-func (pg *Handlers) manageIssuer(r *kit.Request) (*ra.Issuer, error) {
+func (pg *Handlers) manageIssuer(r *kit.Request) (*ra.IssuerManager, error) {
 	i, _, err := pg.findIssuer(r)
 	if err != nil {
 		return nil, err

@@ -54,16 +54,11 @@ type caRow struct {
 
 // tree is GET /console/cas: the tree of all CAs.
 func (pg *Handlers) tree(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Registry.Issuers(r.Context())
+	all, err := pg.RA.Issuers(r.Context(), r.Session.Principal) // a user may see a CA and not the root above it
 	if err != nil {
 		return err
 	}
 	v := r.View("cas", "cas.title", nil)
-
-	// one may see a CA and not the root above it
-	all = slices.DeleteFunc(slices.Clone(all), func(i ca.IssuerInfo) bool {
-		return !v.MayOn(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name})
-	})
 	hsmKeys := pg.Cluster.Keys()
 
 	var children func(parent string, depth int) ([]caRow, error)

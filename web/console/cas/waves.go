@@ -36,7 +36,7 @@ func (pg *Handlers) wavesPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "waves", v)
 }
 
-func (pg *Handlers) loadWaves(r *kit.Request) (wavesData, *ra.Issuer, error) {
+func (pg *Handlers) loadWaves(r *kit.Request) (wavesData, *ra.IssuerManager, error) {
 	issuer, err := pg.manageIssuer(r)
 	if err != nil {
 		return wavesData{}, nil, err

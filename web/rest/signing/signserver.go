@@ -38,8 +38,8 @@ type workerAnswer struct {
 var processAsWorker = api.Post[workerRequest, workerAnswer](web.SignServerPrefix+"rest/v1/workers/{name}/process", rbac.SignDocuments)
 
 func (s *Signing) signAsWorker(c web.Context) error {
-	o, err := s.order(c, signing.Order{Key: c.Param("name")})
-	if err != nil {
+	name := c.Param("name")
+	if _, err := orderFor(c, signing.Order{Key: name}); err != nil { // before any complaint about the request
 		return err
 	}
 
@@ -54,7 +54,10 @@ func (s *Signing) signAsWorker(c web.Context) error {
 	}
 
 	hash := strings.ToLower(strings.ReplaceAll(body.MetaData[clientHashName], "-", ""))
-	o.Statement = signing.DigestStatement(hash, body.Data)
+	o, err := s.order(c, signing.Order{Key: name, Statement: signing.DigestStatement(hash, body.Data)})
+	if err != nil {
+		return err
+	}
 
 	ctx, cancel := web.Detach(c)
 	defer cancel()
