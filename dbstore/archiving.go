@@ -60,15 +60,17 @@ func dropEntries(t *Tx, p archive.DropEntries) error {
 
 // dropFromLedger deletes entries, and tiles of level 0. The database refuses unless their archive segment is being cleared.
 func dropFromLedger(t *Tx, entries, tiles []int64) error {
-	if t.Postgres() {
+	portable := func() error {
+		if err := t.Put("DELETE FROM ledger_leaf WHERE idx IN (SELECT value FROM json_each(?))", jsonList(entries)); err != nil {
+			return err
+		}
+		return t.Put("DELETE FROM ledger_tile WHERE level = 0 AND n IN (SELECT value FROM json_each(?))", jsonList(tiles))
+	}
+
+	return t.WithShortcut(portable, func() error {
 		_, err := t.Exec("SELECT ledger_drop_archived(?::bigint[], ?::bigint[])", entries, tiles)
 		return err
-	}
-	if _, err := t.Exec("DELETE FROM ledger_leaf WHERE idx IN (SELECT value FROM json_each(?))", jsonList(entries)); err != nil {
-		return err
-	}
-	_, err := t.Exec("DELETE FROM ledger_tile WHERE level = 0 AND n IN (SELECT value FROM json_each(?))", jsonList(tiles))
-	return err
+	})
 }
 
 func jsonList(numbers []int64) string { return strings.ReplaceAll(fmt.Sprint(numbers), " ", ",") }

@@ -19,9 +19,10 @@ type bulkRows struct {
 
 // putInBulk stores a row in one of the database's own tables. Two rows of a transaction must not have the same key.
 func (pl *pipeline) putInBulk(insert *manyrows.Insert, row ...any) error {
-	if !pl.tx.fast {
+	if !pl.tx.fast || pl.tx.redo.mode == recordOnly {
 		return pl.tx.putStored(insert.One(), row...)
 	}
+	pl.tx.record(insert.One(), row...)
 
 	i := slices.IndexFunc(pl.bulk, func(b bulkRows) bool { return b.insert == insert })
 	if i < 0 {
@@ -56,7 +57,7 @@ func (pl *pipeline) queueBulk() {
 func (pl *pipeline) storeBulk() error {
 	for _, b := range pl.takeBulk() {
 		for statement, values := range b.insert.Chunks(b.rows) {
-			if _, err := pl.tx.execStored(statement, values...); err != nil {
+			if _, err := pl.tx.run(statement, values...); err != nil {
 				return err
 			}
 		}

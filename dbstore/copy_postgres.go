@@ -121,8 +121,10 @@ func fillSQLite(ctx context.Context, from, to *sql.Tx) error {
 		}
 	}
 
+	// The redo log updates rows of this table, which only PostgreSQL has.
+	const key = "CREATE UNIQUE INDEX inventory_part_key ON inventory_part (part, segment)"
 	mark := fmt.Sprintf("PRAGMA user_version = %d", fromPostgres)
-	_, err = to.ExecContext(ctx, strings.Join(append(create, mark), ";"))
+	_, err = to.ExecContext(ctx, strings.Join(append(create, key, mark), ";"))
 	return err
 }
 

@@ -45,7 +45,7 @@ func (t *Tx) store() error {
 		g.writer.together(t, g.all)
 	}
 	t.closed, t.gathered = nil, nil
-	return t.storeLeaves()
+	return t.inMode(runOnly, t.storeLeaves) // Append has recorded them
 }
 
 // storeLeaves adds the entries of a transaction, and the open intents among them, in one statement each.

@@ -14,6 +14,7 @@ import (
 	"chancery/audit/archive"
 	"chancery/dbstore/internal/manyrows"
 	"chancery/dbstore/protection"
+	"chancery/internal/redolog"
 )
 
 // LedgerReader reads the audit log: its entries, tiles, checkpoints and openings, in the database and in the archive.
@@ -56,6 +57,9 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 	}
 	if err == nil {
 		err = t.protected.finish()
+	}
+	if err == nil {
+		err = t.writeRedo()
 	}
 	if err == nil {
 		err = t.pipeline.flush()
@@ -168,11 +172,13 @@ func (t *Tx) Item(fn func() error) error {
 	applied := len(t.applied)
 	changes := len(t.protected.changes)
 	state := t.protected.head.State
+	recorded := len(t.redo.Calls)
 
 	ferr := fn()
 	if ferr != nil {
 		t.protected.head.State = state
 		t.applied = t.applied[:applied]
+		t.redo.Calls = t.redo.Calls[:recorded]
 		if err := t.protected.undoChanges(changes); err != nil {
 			return unavailable(err)
 		}
@@ -203,6 +209,9 @@ func (t *Tx) Head() (audit.Head, error) {
 		return audit.Head{}, fmt.Errorf("%w: schema %d is from a newer version; run that one on this node too", audit.ErrSchema, needs)
 	}
 
+	if t.protected.began == nil {
+		t.redo.Before = redolog.HeadOf(row.Nodes)
+	}
 	if err := t.protected.begin(row, known); err != nil {
 		return audit.Head{}, err
 	}
@@ -225,23 +234,43 @@ var insertLeaf = manyrows.New("ledger_leaf",
 
 // Append implements [audit.Tx].
 func (t *Tx) Append(l audit.StoredLeaf) error {
-	var closes any
-	if l.Closes != audit.NoIndex && t.pipelined() {
+	return t.WithShortcut(func() error { return t.insertLeaf(l) }, func() error { return t.deferLeaf(l) })
+}
+
+// deferLeaf leaves an entry to [Tx.store].
+func (t *Tx) deferLeaf(l audit.StoredLeaf) error {
+	switch {
+	case l.Closes == audit.NoIndex:
+	case t.pipelined():
 		t.closed = append(t.closed, int64(l.Closes))
-	} else if l.Closes != audit.NoIndex {
-		n, err := t.Exec("DELETE FROM ledger_open WHERE idx = ?", int64(l.Closes))
-		if err != nil {
+	default:
+		if err := t.closeIntent(l.Closes); err != nil {
 			return err
 		}
-		if n != 1 {
-			return fmt.Errorf("closing intent %d: %w", l.Closes, audit.ErrIntentClosed)
-		}
-		closes = int64(l.Closes)
 	}
 
-	if t.Postgres() {
-		t.leaves = append(t.leaves, l)
-		return nil
+	t.leaves = append(t.leaves, l)
+	return nil
+}
+
+func (t *Tx) closeIntent(index uint64) error {
+	n, err := t.Exec("DELETE FROM ledger_open WHERE idx = ?", int64(index))
+	if err != nil {
+		return err
+	}
+	if n != 1 {
+		return fmt.Errorf("closing intent %d: %w", index, audit.ErrIntentClosed)
+	}
+	return nil
+}
+
+func (t *Tx) insertLeaf(l audit.StoredLeaf) error {
+	var closes any
+	if l.Closes != audit.NoIndex {
+		if err := t.closeIntent(l.Closes); err != nil {
+			return err
+		}
+		closes = int64(l.Closes)
 	}
 
 	if err := t.pipeline.putInBulk(insertLeaf, int64(l.Index), int64(l.Kind), closes, l.Bytes); err != nil {
@@ -289,6 +318,10 @@ func (t *Tx) SetHead(h audit.Head) error {
 		return err
 	}
 
+	// Here the record shares a round trip with the head row.
+	if err := t.writeRedo(); err != nil {
+		return err
+	}
 	return t.pipeline.flush() // the journal is written next, and only for a batch that was stored
 }
 

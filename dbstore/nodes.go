@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -126,7 +125,7 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 	defer cancel()
 
 	const lock = "SELECT pg_advisory_lock_shared($1, $2), pg_advisory_lock($3, $4)"
-	if _, err := s.conn.ExecContext(wait, lock, versionLock, slices.Max(s.schema), nodeLock, lockKey(s.node)); err != nil {
+	if _, err := s.conn.ExecContext(wait, lock, versionLock, s.schema.newest(), nodeLock, lockKey(s.node)); err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
 			return fmt.Errorf("%w: another server with node_id %q is running; give each its own, or stop the other",
 				audit.ErrUnavailable, s.node)
@@ -155,7 +154,7 @@ func (s *Store) nodesLackingSecret(ctx context.Context) (int, error) {
 
 // OlderNodes counts the running nodes that know fewer migrations than this one. Versions up to 0.2.0 do not say, and count too.
 func (s *Store) OlderNodes(ctx context.Context) (int, error) {
-	return s.NodesBelow(ctx, slices.Max(s.schema))
+	return s.NodesBelow(ctx, s.schema.newest())
 }
 
 // NodesBefore040 counts the running nodes of releases before 0.4.0.

@@ -69,7 +69,13 @@ func (t *Tx) eraseOpenings(p audit.EraseOpenings) error {
 		return nil
 	}
 
-	return t.eraseTogether(gone, changed, left)
+	for _, index := range gone {
+		t.record("DELETE FROM opening WHERE idx = ?", index)
+	}
+	for i, index := range changed {
+		t.record("UPDATE opening SET data = ? WHERE idx = ?", left[i], index)
+	}
+	return t.inMode(runOnly, func() error { return t.eraseTogether(gone, changed, left) })
 }
 
 // blanked overwrites openings of one entry with zeros. SQLite keeps a row like that permanently: as it has the same size, it is written

@@ -24,7 +24,7 @@ type pipeline struct {
 // audit.ErrTogether, and the batch is repeated with each statement sent at once.
 
 // pipelined reports whether statements are queued.
-func (t *Tx) pipelined() bool { return t.fast && t.Postgres() }
+func (t *Tx) pipelined() bool { return t.fast && t.Postgres() && t.redo.mode != recordOnly }
 
 func (pl *pipeline) queue(query string, args []any) *pgx.QueuedQuery {
 	if pl.waitsForBulk(query) {
@@ -47,6 +47,7 @@ func (t *Tx) Put(query string, args ...any) error {
 // putStored is [Tx.Put] on the database's own tables.
 func (t *Tx) putStored(query string, args ...any) error {
 	if t.pipelined() {
+		t.record(query, args...)
 		t.pipeline.queue(query, args)
 		return nil
 	}
@@ -59,11 +60,13 @@ func (t *Tx) Swap(query string, args ...any) error {
 	if !t.pipelined() || t.protected.inMemory(query) {
 		return t.CAS(query, args...)
 	}
+	t.record(query, args...)
 	t.Expect(1, query, args...)
 	return nil
 }
 
 // Expect queues a statement that must change that many rows. Only a writer of [WriteTogether] can be sure that there is a queue.
+// The statement is not recorded in the redo log.
 func (t *Tx) Expect(rows int, query string, args ...any) {
 	t.pipeline.queue(query, args).Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() != int64(rows) {

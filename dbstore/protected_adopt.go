@@ -141,6 +141,7 @@ func beginAdoption(t *Tx, p audit.AdoptRows) error {
 	}
 
 	t.protected.adopts = true
+	t.redo.incomplete = true // it changes every row, so a new snapshot is smaller
 	return nil
 }
 

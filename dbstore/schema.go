@@ -19,6 +19,8 @@ type schema []int64
 // knows reports whether this program can write what a migration has made; 0 is none.
 func (s schema) knows(migration int64) bool { return migration == 0 || slices.Contains(s, migration) }
 
+func (s schema) newest() int64 { return slices.Max(s) }
+
 // migrate brings the schema up to date with the numbered files of the dialect. If several nodes start at once, one does it,
 // under the lock of opts.
 func migrate(ctx context.Context, db *sql.DB, d goose.Dialect, files fs.FS, opts ...goose.ProviderOption) (known schema, err error) {

@@ -12,7 +12,7 @@ import (
 func probe(t *Tx, p audit.Probe) error {
 	page := make([]byte, 4096) // different bytes each time, because SQLite skips unchanged pages
 	rand.Read(page)
-	_, err := t.Exec("INSERT INTO write_probe (node, page) VALUES (?, ?) ON CONFLICT (node) DO UPDATE SET page = excluded.page",
+	_, err := t.run("INSERT INTO write_probe (node, page) VALUES (?, ?) ON CONFLICT (node) DO UPDATE SET page = excluded.page",
 		p.Node, page)
 	return err
 }

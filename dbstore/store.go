@@ -26,7 +26,8 @@ type Store struct {
 	stmts map[string]*sql.Stmt
 	node  string // the node whose advisory lock that connection holds (PostgreSQL)
 
-	wal *checkpointer // nil on PostgreSQL
+	wal         *checkpointer // nil on PostgreSQL
+	recordsRedo bool
 }
 
 func newStore(d dialect) *Store {

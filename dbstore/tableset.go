@@ -174,15 +174,23 @@ func (t *Tx) Apply(p audit.RowChange, at *audit.StoredLeaf) error {
 
 	t.applied = append(t.applied, p)
 	for _, w := range writers {
-		if w.together != nil && t.pipelined() {
-			t.gather(w, p)
-			continue
-		}
-		if err := w.write(t, p, at); err != nil {
+		if err := t.applyWith(w, p, at); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (t *Tx) applyWith(w *writer, p audit.RowChange, at *audit.StoredLeaf) error {
+	if w.together == nil || !t.pipelined() {
+		return w.write(t, p, at)
+	}
+
+	alone := func() error { return w.write(t, p, at) }
+	return t.WithShortcut(alone, func() error {
+		t.gather(w, p)
+		return nil
+	})
 }
 
 // AfterCommit has forget called after COMMIT, whatever its result. It is for a statement that changes a cached row on behalf of several

@@ -20,6 +20,7 @@ type Tx struct {
 	deferred
 	pipeline  pipeline
 	protected protectedTx
+	redo      redoTx
 
 	// What the caches must learn of after COMMIT.
 	applied     []audit.RowChange
@@ -64,6 +65,20 @@ func (t *Tx) Exec(query string, args ...any) (int64, error) {
 
 // execStored is [Tx.Exec] on the database's own tables.
 func (t *Tx) execStored(query string, args ...any) (int64, error) {
+	if t.redo.mode == recordOnly {
+		t.record(query, args...)
+		return 1, nil
+	}
+
+	changed, err := t.run(query, args...)
+	if err == nil {
+		t.record(query, args...)
+	}
+	return changed, err
+}
+
+// run is [Tx.execStored] for a statement that the redo log has already, or does not need.
+func (t *Tx) run(query string, args ...any) (int64, error) {
 	st, err := t.stmt(query)
 	if err != nil {
 		return 0, err
@@ -100,7 +115,12 @@ func (t *Tx) Row(dest []any, query string, args ...any) error {
 	if err != nil {
 		return err
 	}
-	return t.mapStored(st.QueryRowContext(t.ctx, args...).Scan(dest...))
+	if err := st.QueryRowContext(t.ctx, args...).Scan(dest...); err != nil {
+		return t.mapStored(err)
+	}
+
+	t.record(query, args...) // it may be a write with RETURNING
+	return nil
 }
 
 // Each calls fn for every row of a query; fn scans it, and must run no statement.

@@ -67,9 +67,11 @@ func (w writer) putForeign(t *dbstore.Tx, p ca.PutForeign) error {
 	for _, r := range rows {
 		all.add(int64(r.Done), r.CN+" "+r.Names, w.index.steps.SegmentBits)
 	}
-	query, args := all.put()
-	_, err := t.Exec(query, args...)
-	return err
+	return t.WithShortcut(func() error { return all.insertEach(t) }, func() error {
+		query, args := all.put()
+		_, err := t.Exec(query, args...)
+		return err
+	})
 }
 
 // Unlist removes a certificate from the inventory. Like a revoked one, it no longer counts.

@@ -302,6 +302,20 @@ func (p postings) put() (query string, args []any) {
 		ON CONFLICT (part, segment) DO UPDATE SET places = inventory_part.places || excluded.places`, []any{part, segment, low}
 }
 
+// insertEach is [postings.put] for a backup, which is a SQLite file.
+func (p postings) insertEach(t *dbstore.Tx) error {
+	const insert = `INSERT INTO inventory_part (part, segment, places) VALUES (?, ?, ?)
+		ON CONFLICT (part, segment) DO UPDATE SET places = CAST(places || excluded.places AS BLOB)`
+	for segment, all := range p {
+		for part, at := range all {
+			if err := t.Put(insert, part, segment, at.low); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // IndexNames implements [ca.InventoryRows]. It has a transaction of its own, so that no entry waits for it; only one node
 // does it.
 func (s *Reader) IndexNames(ctx context.Context) (more bool, err error) {

@@ -58,15 +58,16 @@ func linkPastRevoked(t *dbstore.Tx, after, last int64) error {
 	const affected = `SELECT (SELECT l.previous FROM inventory_link l WHERE l.done = n.done) FROM inventory n
 		WHERE n.done > ? AND n.done <= ? AND coalesce(n.revoked,
 			(SELECT x.revoked FROM inventory x WHERE x.chain = n.chain AND x.done < n.done ORDER BY x.done DESC LIMIT 1)) IS NOT NULL`
-	among := "IN (" + affected + ")"
-	if t.Postgres() { // a join might scan the table
-		among = "= ANY (ARRAY(" + affected + "))"
+	link := func(among string) func() error {
+		const update = "UPDATE inventory SET successor = (SELECT l.successor FROM inventory_link l WHERE l.done = inventory.done)"
+		return func() error {
+			_, err := t.Exec(update+" WHERE done "+among, after, last)
+			return err
+		}
 	}
 
-	_, err := t.Exec(
-		"UPDATE inventory SET successor = (SELECT l.successor FROM inventory_link l WHERE l.done = inventory.done) WHERE done "+among,
-		after, last)
-	return err
+	// On PostgreSQL, a join might scan the table.
+	return t.WithShortcut(link("IN ("+affected+")"), link("= ANY (ARRAY("+affected+"))"))
 }
 
 // indexText gives FTS5 the names of the certificates above from, up to to.
@@ -80,18 +81,22 @@ const inventoryColumns = "INSERT INTO inventory (done, issuer, serial, profile, 
 	"spki_hash, revoked) "
 
 func insertInventory(t *dbstore.Tx, rows []ca.InventoryRow) error {
-	if !t.Postgres() {
-		for _, r := range rows {
-			if _, err := t.Exec(inventoryColumns+
-				"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, (SELECT reason FROM revocation WHERE issuer = ? AND serial = ?))",
-				int64(r.Done), r.Issuer[:], r.Serial, r.Profile, r.Requester, r.CN, r.Names, r.NotAfter.Unix(), r.Due.Unix(), span(r),
-				r.Chain[:], r.SPKI, r.Issuer[:], r.Serial); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
+	return t.WithShortcut(func() error { return insertEach(t, rows) }, func() error { return insertArrays(t, rows) })
+}
 
+func insertEach(t *dbstore.Tx, rows []ca.InventoryRow) error {
+	for _, r := range rows {
+		if _, err := t.Exec(inventoryColumns+
+			"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, (SELECT reason FROM revocation WHERE issuer = ? AND serial = ?))",
+			int64(r.Done), r.Issuer[:], r.Serial, r.Profile, r.Requester, r.CN, r.Names, r.NotAfter.Unix(), r.Due.Unix(), span(r),
+			r.Chain[:], r.SPKI, r.Issuer[:], r.Serial); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func insertArrays(t *dbstore.Tx, rows []ca.InventoryRow) error {
 	var done, notAfter, due []int64
 	var spans []int16
 	var issuer, serial, chain, spki [][]byte

@@ -56,8 +56,15 @@ func numberTable(postgres bool, list []int64) (table string, arg any) {
 
 func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 	intent := int64(at.Index)
-	table, subjects := numberTable(t.Postgres(), p.IndexNumbers())
-	if _, err := t.Exec("INSERT INTO key_use (subject, intent) SELECT value, CAST(? AS BIGINT) FROM "+table, intent, subjects); err != nil {
+	numbers := p.IndexNumbers()
+	insert := func(postgres bool) func() error {
+		return func() error {
+			table, subjects := numberTable(postgres, numbers)
+			_, err := t.Exec("INSERT INTO key_use (subject, intent) SELECT value, CAST(? AS BIGINT) FROM "+table, intent, subjects)
+			return err
+		}
+	}
+	if err := t.WithShortcut(insert(false), insert(true)); err != nil {
 		return err
 	}
 
@@ -136,7 +143,16 @@ func (r *Reader) IntentsOf(ctx context.Context, subject int64, below uint64, lim
 }
 
 func dropUses(t *dbstore.Tx, p archive.DropUses) error {
-	if t.Postgres() {
+	oneByOne := func() error {
+		for _, r := range p.Rows {
+			if _, err := t.Exec("DELETE FROM key_use WHERE subject = ? AND intent = ?", r.Subject, int64(r.Intent)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+
+	return t.WithShortcut(oneByOne, func() error {
 		var subjects, intents []int64
 		for _, r := range p.Rows {
 			subjects = append(subjects, r.Subject)
@@ -145,15 +161,7 @@ func dropUses(t *dbstore.Tx, p archive.DropUses) error {
 		_, err := t.Exec("DELETE FROM key_use WHERE (subject, intent) IN (SELECT * FROM unnest(?::bigint[], ?::bigint[]))",
 			subjects, intents)
 		return err
-	}
-
-	for _, r := range p.Rows {
-		if _, err := t.Exec("DELETE FROM key_use WHERE subject = ? AND intent = ?", r.Subject, int64(r.Intent)); err != nil {
-			return err
-		}
-	}
-
-	return nil
+	})
 }
 
 // Closing returns the entry that closes an intent. Errors: audit.ErrNotFound.

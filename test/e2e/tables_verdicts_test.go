@@ -182,6 +182,8 @@ var verdicts = map[string]verdict{
 	"ocsp_batch":            harmless("It says which responses to sign in advance next, and their status comes from the revocations."),
 	"program_refusal":       harmless("It lists refused logins of programs for administrators to read."),
 	"rate_bucket":           harmless("It paces ACME clients, who must still prove every name."),
+	"redo_log":              harmless("A record reaches a backup only if it decrypts, and a missing one makes a new snapshot due."),
+	"redo_reader":           harmless("It says which records to keep, so a change costs space or a new snapshot."),
 	"renewal_window":        harmless("It advises ACME clients when to renew, and a renewal is authorized like any order."),
 	"report":                harmless("A report must match the hash in its entry, and a list to revoke the digest that officers signed."),
 	"signing_list":          harmless("A list is used only if it has the hash that the request names."),
