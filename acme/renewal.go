@@ -46,22 +46,28 @@ func certID(c *x509.Certificate) string {
 	return base64.RawURLEncoding.EncodeToString(c.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(serial)
 }
 
+// parseCertID is the inverse of [certID]. The serial has no leading zeros.
+func parseCertID(id string) (keyID, serial []byte, ok bool) {
+	key, number, _ := strings.Cut(id, ".")
+	keyID, keyErr := base64.RawURLEncoding.Strict().DecodeString(key)
+	serial, serialErr := base64.RawURLEncoding.Strict().DecodeString(number)
+
+	tooLong := len(serial) > 21 || len(key) > 64
+	ok = keyErr == nil && serialErr == nil && len(serial) > 0 && !tooLong
+	return keyID, bytes.TrimLeft(serial, "\x00"), ok
+}
+
 // byCertID finds a certificate of this CA by the identifier of RFC 9773 §4.1. If there is none, the error is a [*Problem].
 func (rn *renewals) byCertID(ctx context.Context, id string) (*ca.Certificate, *x509.Certificate, error) {
 	unknown := problem(http.StatusNotFound, Malformed,
 		"this CA has no such certificate; a certificate is identified by its authorityKeyIdentifier and serial number, "+
 			"both in base64url without padding, separated by a dot (RFC 9773 §4.1)")
-	key, number, _ := strings.Cut(id, ".")
-	serial, err := base64.RawURLEncoding.Strict().DecodeString(number)
-	if err != nil {
-		return nil, nil, unknown
-	}
-	tooLong := len(serial) > 21 || len(key) > 64
-	if len(serial) == 0 || tooLong {
+	_, serial, ok := parseCertID(id)
+	if !ok {
 		return nil, nil, unknown
 	}
 
-	c, err := rn.cfg.Authority.Certificate(ctx, hex.EncodeToString(bytes.TrimLeft(serial, "\x00")))
+	c, err := rn.cfg.Authority.Certificate(ctx, hex.EncodeToString(serial))
 	var denial *refusal.Error
 	if errors.Is(err, audit.ErrNotFound) || errors.As(err, &denial) {
 		return nil, nil, unknown
@@ -86,6 +92,9 @@ func (rn *renewals) byCertID(ctx context.Context, id string) (*ca.Certificate, *
 // renewalInfo implements RFC 9773 §4.2. Anyone who knows a certificate may ask.
 func (rn *renewals) renewalInfo(ctx context.Context, id string) (*reply, error) {
 	c, cert, err := rn.byCertID(ctx, id)
+	if errors.As(err, new(*Problem)) {
+		return rn.lostCertificateInfo(ctx, id, err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +103,31 @@ func (rn *renewals) renewalInfo(ctx context.Context, id string) (*reply, error) 
 	if err != nil {
 		return nil, err
 	}
+	lifetime := cert.NotAfter.Sub(cert.NotBefore)
+	return windowReply(w, min(6*time.Hour, max(lifetime/100, time.Minute))), nil
+}
 
+// lostCertificateInfo tells the holder of a certificate that was lost in a disaster, and so revoked, to renew now. For any other
+// certificate it returns unknown.
+func (rn *renewals) lostCertificateInfo(ctx context.Context, id string, unknown error) (*reply, error) {
+	keyID, serial, ok := parseCertID(id)
+	if !ok {
+		return nil, unknown
+	}
+
+	revoked, err := rn.cfg.Authority.SerialRevoked(ctx, keyID, serial)
+	if err != nil {
+		return nil, fmt.Errorf("looking up a revocation: %w", err)
+	}
+	if !revoked {
+		return nil, unknown
+	}
+
+	now := rn.cfg.Now()
+	return windowReply(renewal.Window{Start: now.Add(-2 * time.Hour), End: now.Add(-time.Hour)}, time.Hour), nil
+}
+
+func windowReply(w renewal.Window, retryAfter time.Duration) *reply {
 	// Rounding can leave an empty window, which clients could not use (RFC 9773 §4.2).
 	w.Start = w.Start.Truncate(time.Second)
 	w.End = w.End.Truncate(time.Second)
@@ -106,11 +139,10 @@ func (rn *renewals) renewalInfo(ctx context.Context, id string) (*reply, error) 
 		Start string `json:"start"`
 		End   string `json:"end"`
 	}
-	lifetime := cert.NotAfter.Sub(cert.NotBefore)
-	return &reply{retryAfter: min(6*time.Hour, max(lifetime/100, time.Minute)), body: struct {
+	return &reply{retryAfter: retryAfter, body: struct {
 		Window window `json:"suggestedWindow"`
 		Why    string `json:"explanationURL,omitempty"`
-	}{window{timestamp(w.Start), timestamp(w.End)}, w.Why}}, nil
+	}{window{timestamp(w.Start), timestamp(w.End)}, w.Why}}
 }
 
 // window returns the window that was set for the certificate. By default it starts at two thirds of the lifetime and lasts a

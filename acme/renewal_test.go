@@ -60,6 +60,16 @@ func (c *client) got(names ...string) (*x509.Certificate, string) {
 // earlier if the operator says so, never later.
 //
 // Requirement (RFC 9773 §4.2, MUST NOT): a window ends before it begins, or in the same second.
+func TestHolderOfALostCertificateIsToldToRenew(t *testing.T) {
+	t.Parallel()
+
+	h := newHouse(t)
+	got, _ := h.renewal("a2V5." + base64.RawURLEncoding.EncodeToString([]byte(lostSerial)))
+	if w := got.SuggestedWindow; !w.End.Before(h.clock.now()) || !w.End.After(w.Start) {
+		t.Errorf("the window is %+v, want one in the past", w)
+	}
+}
+
 func TestRenewalInfo(t *testing.T) {
 	t.Parallel()
 

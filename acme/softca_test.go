@@ -161,6 +161,13 @@ func (c *softCA) Certificate(_ context.Context, serial string) (*ca.Certificate,
 	return nil, audit.ErrNotFound
 }
 
+// lostSerial is revoked, and has no certificate.
+const lostSerial = "\x4f\x2a"
+
+func (c *softCA) SerialRevoked(_ context.Context, _, serial []byte) (bool, error) {
+	return string(serial) == lostSerial, nil
+}
+
 func (c *softCA) Certified(_ context.Context, key crypto.PublicKey) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

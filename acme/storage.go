@@ -152,6 +152,8 @@ type Authority interface {
 	// Certificate returns a certificate that was issued, or an error that wraps audit.ErrNotFound or is a *refusal.Error with
 	// code refusal.NotFound.
 	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
+	// SerialRevoked reports whether the issuer with a key identifier has revoked a serial, even without having its certificate.
+	SerialRevoked(ctx context.Context, keyID, serial []byte) (bool, error)
 	// Certified reports whether a key has a certificate that is valid or on hold.
 	Certified(ctx context.Context, key crypto.PublicKey) (bool, error)
 	// CertificateByDER finds the certificate with exactly these bytes.

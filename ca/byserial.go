@@ -71,6 +71,21 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 	return c, nil
 }
 
+// SerialRevoked reports whether the issuer with a key identifier has revoked a serial. A recovery does that for certificates that it
+// cannot restore.
+func (inv *Inventory) SerialRevoked(ctx context.Context, keyID, octets []byte) (bool, error) {
+	for _, i := range inv.registry.All() {
+		if bytes.Equal(i.cert.SubjectKeyId, keyID) {
+			unrevoked, err := inv.cfg.Storage.Keys.Unrevoked(ctx, i.spki, octets)
+			if err != nil {
+				return false, err
+			}
+			return !unrevoked, nil
+		}
+	}
+	return false, nil
+}
+
 // findBySerial finds the certificates that have a serial. There is at most one for each issuer.
 func (inv *Inventory) findBySerial(ctx context.Context, octets []byte) (out []*StoredCertificate, err error) {
 	all := inv.registry.All()
