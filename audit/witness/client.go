@@ -3,6 +3,9 @@ package witness
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +13,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/mod/sumdb/tlog"
@@ -101,4 +105,35 @@ func (w Witness) cosignatureIn(lines, signed string) (string, error) {
 		return "", errors.New("its answer has no valid cosignature of the key in the configuration file")
 	}
 	return fmt.Sprintf("\u2014 %s %s\n", opened.Sigs[0].Name, opened.Sigs[0].Base64), nil
+}
+
+// LastCosigned returns the newest checkpoint of a log that the witness has cosigned, and when it did so. The log's own signatures on it are
+// not verified. Witnesses need not offer this at their submission prefix (C2SP tlog-witness, "monitoring prefix").
+func (w Witness) LastCosigned(ctx context.Context, client *http.Client, origin string) (signed string, at time.Time, err error) {
+	address := w.URL.JoinPath(fmt.Sprintf("%x", sha256.Sum256([]byte(origin))), "checkpoint")
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
+	if err != nil {
+		return "", at, err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return "", at, err
+	}
+	defer response.Body.Close()
+
+	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
+	if err != nil {
+		return "", at, fmt.Errorf("reading its answer: %w", err)
+	}
+	opened, err := note.Open(answer, note.VerifierList(w.Key))
+	if err != nil {
+		return "", at, fmt.Errorf("its answer (status %d) is not a checkpoint with its cosignature", response.StatusCode)
+	}
+
+	// A cosignature that verifies begins with the key's ID and the time (C2SP tlog-cosignature).
+	raw, err := base64.StdEncoding.DecodeString(opened.Sigs[0].Base64)
+	if err != nil {
+		return "", at, err
+	}
+	return string(answer), time.Unix(int64(binary.BigEndian.Uint64(raw[4:])), 0), nil
 }

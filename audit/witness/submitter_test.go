@@ -350,3 +350,20 @@ func TestChangedRowIsNoCosignature(t *testing.T) {
 		s.expectBest(1, 3, 2)
 	})
 }
+
+func TestLastCosignedNeedsTheWitnessesOwnSignature(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.checkpoint(3)
+		client := &http.Client{Transport: &s.hosts}
+		one := witness.Witness{Key: must(cosign.ParseKey(s.one.Key())), URL: &url.URL{Scheme: "https", Host: "one.example"}}
+
+		signed, at, err := one.LastCosigned(t.Context(), client, origin)
+		expect.ErrorIs(t, "LastCosigned", err, nil)
+		expect.Contains(t, "the checkpoint", signed, origin+"\n3\n")
+		expect.Equal(t, "its time", at.Unix(), time.Now().Unix())
+
+		one.URL.Host = "two.example"
+		_, _, err = one.LastCosigned(t.Context(), client, origin)
+		expect.Error(t, "LastCosigned at another witness", err, "not a checkpoint with its cosignature")
+	})
+}

@@ -26,10 +26,11 @@ type Witness struct {
 	key  []byte // signature type and public key
 	sign func(checkpoint string, time uint64) []byte
 
-	mu      sync.Mutex
-	logKeys []note.Verifier
-	seen    tlog.Tree
-	failure int
+	mu       sync.Mutex
+	logKeys  []note.Verifier
+	seen     tlog.Tree
+	cosigned string // the note of that tree, unless it was set with Remember
+	failure  int
 }
 
 // New returns a witness with an Ed25519 key that follows from its name.
@@ -104,6 +105,7 @@ func (w *Witness) Remember(tree tlog.Tree) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.seen = tree
+	w.cosigned = ""
 }
 
 // Size returns that of the last checkpoint.
@@ -114,6 +116,11 @@ func (w *Witness) Size() uint64 {
 }
 
 func (w *Witness) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		w.serveLast(out, r)
+		return
+	}
+
 	body, err := io.ReadAll(r.Body)
 	if err != nil || r.Method != http.MethodPost || !strings.HasSuffix(r.URL.Path, "/add-checkpoint") {
 		http.NotFound(out, r)
@@ -126,6 +133,18 @@ func (w *Witness) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	}
 	out.WriteHeader(status)
 	fmt.Fprint(out, answer)
+}
+
+func (w *Witness) serveLast(out http.ResponseWriter, r *http.Request) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	origin, _, _ := strings.Cut(w.cosigned, "\n")
+	if w.failure != 0 || !strings.HasSuffix(r.URL.Path, fmt.Sprintf("/%x/checkpoint", sha256.Sum256([]byte(origin)))) {
+		http.NotFound(out, r)
+		return
+	}
+	fmt.Fprint(out, w.cosigned)
 }
 
 func (w *Witness) addCheckpoint(body string) (status int, answer string) {
@@ -158,8 +177,10 @@ func (w *Witness) addCheckpoint(body string) (status int, answer string) {
 		return http.StatusUnprocessableEntity, ""
 	}
 
+	line := w.Cosign(opened.Text, uint64(time.Now().Unix()))
 	w.seen = tree
-	return http.StatusOK, w.Cosign(opened.Text, uint64(time.Now().Unix()))
+	w.cosigned = signed + line
+	return http.StatusOK, line
 }
 
 func parseProof(text string) (old int64, proof tlog.TreeProof, ok bool) {
