@@ -2,6 +2,7 @@ package dbstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"database/sql"
@@ -212,10 +213,17 @@ func (r ArchiveReader) Closing(ctx context.Context, intent uint64) (uint64, erro
 	return 0, audit.ErrNotFound
 }
 
-// EachCheckpoint calls fn for every archived checkpoint, and returns the size up to which they are archived.
-func (r ArchiveReader) EachCheckpoint(ctx context.Context, fn func(size uint64, body, note string) error) (size uint64, err error) {
-	return r.EachSegment(ctx, func(s archive.Segment) error {
+// EachCheckpoint calls fn for every archived checkpoint, and returns the size up to which they are archived. It continues after a segment
+// that is lost, and returns why as lost.
+func (r ArchiveReader) EachCheckpoint(
+	ctx context.Context, fn func(size uint64, body, note string) error,
+) (size uint64, lost, err error) {
+	size, err = r.EachSegment(ctx, func(s archive.Segment) error {
 		notes, err := r.db.Archive().Checkpoints(ctx, s.Record)
+		if archive.IsLost(err) {
+			lost = cmp.Or(lost, err)
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -233,4 +241,5 @@ func (r ArchiveReader) EachCheckpoint(ctx context.Context, fn func(size uint64, 
 
 		return nil
 	})
+	return size, lost, err
 }

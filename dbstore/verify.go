@@ -1,6 +1,7 @@
 package dbstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 
@@ -37,14 +38,15 @@ func (s LedgerReader) OpenRows(ctx context.Context, fn func(uint64, string) erro
 	}, "SELECT idx, node FROM ledger_open ORDER BY idx")
 }
 
-// Checkpoints implements [verify.LedgerReader].
+// Checkpoints implements [verify.LedgerReader]. After an error for which [archive.IsLost] is true, fn has had all other checkpoints.
 func (s LedgerReader) Checkpoints(ctx context.Context, fn func(size uint64, body, note string) error) error {
-	archived, err := s.db.Segments().EachCheckpoint(ctx, fn)
+	archived, lost, err := s.db.Segments().EachCheckpoint(ctx, fn)
 	if err != nil {
 		return err
 	}
-	return s.eachCheckpoint(ctx, fn, "SELECT size, body, note FROM ledger_checkpoint WHERE size > ? OR size <= 0 ORDER BY size",
-		int64(archived))
+
+	const query = "SELECT size, body, note FROM ledger_checkpoint WHERE size > ? OR size <= 0 ORDER BY size"
+	return cmp.Or(s.eachCheckpoint(ctx, fn, query, int64(archived)), lost)
 }
 
 func (s LedgerReader) eachCheckpoint(ctx context.Context, fn func(size uint64, body, note string) error, query string, args ...any) error {

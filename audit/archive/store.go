@@ -127,3 +127,6 @@ func (e *FileError) Unwrap() []error { return []error{ErrUnreadable, e.Cause} }
 func IsDamage(err error) bool {
 	return errors.Is(err, ErrMissing) || errors.Is(err, ErrAltered) || errors.Is(err, ErrLocked)
 }
+
+// IsLost reports whether an error says that a file is damaged, or that there is no archive at all. Officers can accept such a loss.
+func IsLost(err error) bool { return IsDamage(err) || errors.Is(err, ErrNoStore) }

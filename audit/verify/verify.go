@@ -16,6 +16,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 )
 
 // violate returns a violation at an entry. Its text follows "entry N: ", so "it" in a message is that entry.
@@ -277,6 +278,9 @@ func (v *verifier) readWitnesses(ctx context.Context, journal io.Reader, anchors
 		return v.addStoredCheckpoint(size, body, note)
 	})
 	slices.SortStableFunc(v.pending, func(a, b pendingCheckpoint) int { return cmp.Compare(a.Size, b.Size) })
+	if v.mayLackHistory && archive.IsLost(err) { // the segment is reported when its entries are read
+		return nil
+	}
 	return err
 }
 

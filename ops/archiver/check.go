@@ -261,12 +261,21 @@ func (a *Archiver) rereadOne(ctx context.Context) error {
 const checkedLine = "%d %x\n"
 
 func (a *Archiver) noteChecked(s archive.Segment) error {
-	text := fmt.Appendf(nil, checkedLine, s.To, audit.Digest("archive", s.Raw))
-	if err := safefile.Write(a.Checked, append(text, a.labelledLine()...), 0o600); err != nil {
+	if err := safefile.Write(a.Checked, append(checkedUpTo(s), a.labelledLine()...), 0o600); err != nil {
 		return fmt.Errorf("noting how far the archive is checked: %w", err)
 	}
 	a.checked, a.tried = s.To, max(a.tried, s.To)
 	return nil
+}
+
+func checkedUpTo(s archive.Segment) []byte {
+	return fmt.Appendf(nil, checkedLine, s.To, audit.Digest("archive", s.Raw))
+}
+
+// AcceptUpTo writes a node's [Config.Checked] for a recovery that has verified the segments up to one, except those whose loss the
+// officers have accepted. The node then no longer suspects that these were invented.
+func AcceptUpTo(checked string, s archive.Segment) error {
+	return safefile.Write(checked, checkedUpTo(s), 0o600)
 }
 
 // loadChecked continues after the archive segment that the file names. If the database has another segment there, as after a recovery, all

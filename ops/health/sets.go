@@ -16,21 +16,21 @@ var (
 	// docs/operating/backup.md.
 	NoSets = &healthcheck.Kind{Name: "database-not-backed-up", Job: healthcheck.Restore, Event: event.BackupIncomplete}
 
-	// SetOld reports that the last backup to a destination failed, or no backup has reached that destination for two days. See
-	// docs/operating/backup.md.
+	// SetOld reports that the last backup to a destination failed or holds a damaged database, or that no backup has reached
+	// that destination for two days. See docs/operating/backup.md.
 	SetOld = &healthcheck.Kind{
 		Name: "backup-failed", Job: healthcheck.Restore, Event: event.BackupOld, NotificationSubject: "backup from {node} to {subject}",
 	}
 
-	// SetBehind reports that approved requests and revocations have not reached a backup destination for a minute. See
+	// SetBehind reports that changes have not reached a backup destination for a minute. See
 	// docs/operating/backup.md.
 	SetBehind = &healthcheck.Kind{
 		Name: "backup-behind", Job: healthcheck.Restore, Event: event.BackupOld, NotificationSubject: "updates from {node} to {subject}",
 	}
 )
 
-// revocationsFollow is how soon a backup must have a revocation of access.
-const revocationsFollow = time.Minute
+// changesFollow is how soon a backup must have a change.
+const changesFollow = time.Minute
 
 // databaseBackups evaluates the backups of the database, and adds the age of the newest to the summary.
 func (e backupChecks) databaseBackups() {
@@ -46,7 +46,7 @@ func (e backupChecks) databaseBackups() {
 	var newest sets.State
 	for _, st := range e.Sets {
 		e.destination(st)
-		if st.Made.After(newest.Made) {
+		if st.Damage == "" && st.Made.After(newest.Made) {
 			newest = st
 		}
 	}
@@ -77,10 +77,15 @@ func (e backupChecks) destination(st sets.State) {
 		warn(SetOld,
 			healthcheck.Say("The last backup in %s is from %s, and the next one fails: %s", st.Name, healthcheck.Date(st.Made), st.Err),
 			bucketRemedy(st.Err, remedy))
+	case st.Damage != "" && st.LastGood.IsZero():
+		warn(SetOld, healthcheck.Say("No backup in %s is known to be sound: %s", st.Name, st.Damage), "chancery audit repair")
+	case st.Damage != "":
+		warn(SetOld, healthcheck.Say("The last sound backup in %s is from %s: %s", st.Name, healthcheck.Date(st.LastGood), st.Damage),
+			"chancery audit repair")
 	case overdue:
 		warn(SetOld, healthcheck.Say("No backup has reached %s for two days", st.Name), "chancery backup")
-	case st.UpdateErr != nil && e.Now.Sub(st.Behind) > revocationsFollow:
-		warn(SetBehind, healthcheck.Say("The backup in %s lacks the decisions and revocations since %s: %s",
+	case st.UpdateErr != nil && e.Now.Sub(st.Behind) > changesFollow:
+		warn(SetBehind, healthcheck.Say("The backup in %s lacks the changes since %s: %s",
 			st.Name, healthcheck.Date(st.Behind), st.UpdateErr), bucketRemedy(st.UpdateErr, remedy))
 	}
 }

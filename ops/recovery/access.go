@@ -11,7 +11,7 @@ import (
 	"chancery/feature/recoverypolicy"
 )
 
-// credential is access that an administrator gave in the lost time. No officer signed for it, so it does not come back.
+// credential is access that an administrator gave in the lost time. Only the journal vouches for it, so it does not come back.
 type credential struct{ id, what string }
 
 func (r *run) noteUnsigned(id, what string) { r.unsigned = append(r.unsigned, credential{id, what}) }
@@ -23,7 +23,7 @@ func (r *run) ended(id string) {
 
 func (r *run) reportUnsigned() {
 	for _, c := range r.unsigned {
-		r.notBack("%s, which no officer signed for: create it again", c.what)
+		r.notBack("%s: create it again", c.what)
 	}
 	if r.lost.StillHeld > 0 {
 		r.notBack("the release of %d certificates; they stay on hold: chancery cert release", r.lost.StillHeld)

@@ -195,13 +195,13 @@ func (r *run) reportSerials() {
 		r.Back = append(r.Back, "certificates stay revoked or on hold: "+firstOf(revoked))
 	}
 	if len(issued) > 0 {
-		r.notBack("issued certificates, which are revoked, so their holders must enrol again: %s", firstOf(issued))
+		r.notBack("issued certificates (%d), which are revoked; ACME clients are told to renew: %s", len(issued), firstOf(issued))
 	}
 }
 
-// firstOf joins as many as an officer will read.
+// firstOf joins as many serials as fit into a line of the report.
 func firstOf(all []string) string {
-	const shown = 10
+	const shown = 4
 	if len(all) > shown {
 		return fmt.Sprintf("%s and %d more", strings.Join(all[:shown], ", "), len(all)-shown)
 	}

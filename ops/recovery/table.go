@@ -47,19 +47,10 @@ func NewTable(features feature.List) *Table {
 // Kinds returns all kinds, in the order in which they are reported.
 func (t *Table) Kinds() []recoverypolicy.Kind { return slices.Clone(t.kinds) }
 
-// GoneInRecovery names what a recovery does not bring back from the lost time.
-func (t *Table) GoneInRecovery() []string {
-	return t.gone(func(k recoverypolicy.Kind) recoverypolicy.Policy { return k.Recovery })
-}
-
 // GoneInRestore names what no manifest holds.
-func (t *Table) GoneInRestore() []string {
-	return t.gone(func(k recoverypolicy.Kind) recoverypolicy.Policy { return k.Restore })
-}
-
-func (t *Table) gone(recoveryPolicyOf func(recoverypolicy.Kind) recoverypolicy.Policy) (out []string) {
+func (t *Table) GoneInRestore() (out []string) {
 	for _, k := range t.kinds {
-		if recoveryPolicyOf(k) == recoverypolicy.Gone && !slices.Contains(out, k.What) {
+		if k.Restore == recoverypolicy.Gone && !slices.Contains(out, k.What) {
 			out = append(out, k.What)
 		}
 	}

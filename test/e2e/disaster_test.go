@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -28,12 +30,13 @@ type backedUp struct {
 }
 
 // newBackedUp takes an entry of backup.to.
-func newBackedUp(t testing.TB, database string, nodes int, destination string) *backedUp {
+func newBackedUp(t testing.TB, database string, nodes int, destination string, more ...string) *backedUp {
 	dir := t.TempDir()
 	b := &backedUp{key: filepath.Join(dir, "recovery.key"), request: filepath.Join(dir, "recovery.json")}
 	program.Must(t, nil, program.Chancery, "backup", "new-key", "--out", b.key)
 
-	b.past = newPast(t, database, nodes, fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [%s]\n", b.key, destination))
+	settings := fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [%s]\n", b.key, destination)
+	b.past = newPast(t, database, nodes, append(more, settings)...)
 	b.ledger = b.AuditVerify().Ledger
 	return b
 }
@@ -69,12 +72,16 @@ func (b *backedUp) interrupt(point string, args ...string) {
 	}
 }
 
-// awaitFollowed waits until the backup has a withdrawal that is made now, and so all that came before it.
+// awaitFollowed waits until the backup's database has a revocation that is made now, and so all that came before it.
 func (b *backedUp) awaitFollowed() {
 	b.Command(0, "key", "disable", "document", "--reason", "it is the last decision")
+	size := b.AuditVerify().Size
+
+	verified := regexp.MustCompile(`(\d+) entries, verified`)
 	await.Until(b.T, "the backup has the last decision", func() bool {
 		said, _ := b.Try("recover", "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key, "--rehearse")
-		return strings.Contains(said, "key document")
+		match := verified.FindStringSubmatch(said)
+		return match != nil && must1(strconv.ParseUint(match[1], 10, 64)) >= size
 	})
 	b.checks = append(b.checks, b.neverSigns("document"))
 }
@@ -241,7 +248,8 @@ func TestP12RecoverPostgresFromBucket(t *testing.T) {
 func TestP12MachinePutBack(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
-	b := newBackedUp(t, "", 1, toFolder(t.TempDir()))
+	folder := t.TempDir()
+	b := newBackedUp(t, "", 1, toFolder(folder))
 	revoked := b.machineRevoked()
 	b.Command(0, "backup")
 	b.Stop()
@@ -266,13 +274,13 @@ func TestP12MachinePutBack(t *testing.T) {
 	expect.Contains(t, "audit recover", b.Command(1, released...), "--old-copy")
 	b.Command(0, append(released, "--old-copy")...)
 
-	// An enabled service starts at boot. That must not bury the backup that knows better.
-	b.Start()
-	b.statusComes(0, func(out string) bool { return strings.Contains(out, "has newer data than this node") })
-	expect.Contains(t, "backup", b.Command(1, "backup"), "Stop the server and run chancery recover")
-	b.Stop()
+	// An enabled service starts at boot. Once it has seen the proof, it does not start without the backup either.
+	fail(b.Site, 7, "this CA was rolled back")
+	b.Check(os.Rename(folder, folder+".unmounted"))
+	fail(b.Site, 7, "Run chancery recover")
+	b.Check(os.Rename(folder+".unmounted", folder))
 
-	expect.Contains(t, "the plan", b.plan(), "is revoked")
+	expect.Contains(t, "the plan", b.plan(), "the journals record no others")
 	b.signFile(b.request)
 	b.carryOut(0)
 	b.Start()
@@ -402,6 +410,28 @@ func TestP12ReplaceWithoutWholeArchive(t *testing.T) {
 	p.Check(os.Rename(file+".lost", file))
 	p.AuditorArgs = append(p.AuditorArgs, "--replacement-key", checkpointKeyIn(said))
 	p.holds(p.KMS)
+}
+
+func TestP12SiteLostWithItsArchive(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	folder := t.TempDir()
+	b := newBackedUp(t, "", 1, toFolder(t.TempDir()), "ledger:\n  sweep: 200ms\n"+fmt.Sprintf(archiveSettings, folder))
+	b.happen(b.rotation, b.machineRevoked())
+	(&archiving{KMS: b.KMS, folder: folder}).archiveAll(b.app)
+	b.Stop()
+
+	b.Check(errors.Join(os.RemoveAll(folder), os.Mkdir(folder, 0o700)))
+	b.remove(b.KMS, "hsm/*/tokens/*", "chancery.db*", "journal")
+	expect.Contains(t, "the plan", b.plan(), "which the archive cannot supply")
+	b.signFile(b.request)
+	b.carryOut(0)
+
+	b.Start()
+	for _, check := range b.checks {
+		check(b.KMS)
+	}
+	b.statusComes(0, func(out string) bool { return strings.Contains(out, "The archive cannot be used") })
 }
 
 func TestRehearsalFailsOnATokenWithoutKeys(t *testing.T) {

@@ -134,9 +134,6 @@ func (l *lives) fleetingThingsAreMadeAgain() {
 		if !one.fleeting {
 			continue
 		}
-		if gone := recovery.NewTable(features.All()).GoneInRecovery(); !slices.Contains(gone, one.covers[0]) {
-			l.T.Errorf("%s: a recovery does not say that it is lost: %q", one.kind, gone)
-		}
 		l.expect("after a recovery", l.KMS, one, "kept", false)
 		one.create("kept")
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -145,6 +146,32 @@ func TestWitnesses(test *testing.T) {
 			return strings.Contains(out, "The cause is in the audit log, and not at the witness")
 		})
 	})
+}
+
+func TestWitnessProvesARollback(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	one := fakewitness.New("one.example")
+	s.AddSettings(listen(t, one))
+	s.Start()
+	introduce(s, one)
+	s.Stop()
+
+	journals := filepath.Join(s.Dir, "journal")
+	image := filepath.Join(t.TempDir(), "journal")
+	copyAll(t, journals, image)
+	putBackAfter(t, s, func() { s.AwaitCosignedProof("", "one.example") })
+	expect.ErrorIs(t, "removing the journals", os.RemoveAll(journals), nil)
+	copyAll(t, image, journals)
+	fail(s, 7, "witness one.example has a signed checkpoint")
+
+	// No journal explains the witness's checkpoint, but it is older than the officers' decision.
+	request := filepath.Join(t.TempDir(), "request.json")
+	auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the machine was reverted", "--old-copy")
+	signAsOfficers(t, s, request)
+	auditCommand(t, s, 0, "recover", "--warrant", request)
+	s.Start()
+	awaitWitnessFindings(s, "witness-contradicts one.example")
 }
 
 func TestNodesShareAWitness(t *testing.T) {

@@ -19,13 +19,15 @@ import (
 	"chancery/cmd/internal/selfcheck"
 	"chancery/dbstore"
 	"chancery/internal/exit"
+	"chancery/ops/backup/sets"
 	"chancery/ops/health"
 )
 
 // candidateDatabase is a database that a recovery could continue from.
 type candidateDatabase struct {
-	from string // in words
-	file string // the file of a copy in the work folder; "": it is the database of the configuration
+	from     string // in words
+	file     string // the file of a copy in the work folder; "": it is the database of the configuration
+	ofBackup bool
 
 	size       uint64
 	recoveries []uint64 // the indexes of their entries
@@ -115,10 +117,7 @@ func (db *candidateDatabase) verify(ctx context.Context, cfg *config.Config) err
 func (s *Site) databases(ctx context.Context) (all []*candidateDatabase, occupied bool, err error) {
 	var found []*candidateDatabase
 	if s.scope == nodeAndBackups {
-		found = append(found, &candidateDatabase{from: "the database of the settings"})
-	}
-	if b := s.inputs.Backup; b != nil {
-		found = append(found, &candidateDatabase{from: b.From, file: b.Path})
+		found = append(found, &candidateDatabase{from: "the configured database"})
 	}
 	for _, c := range s.inputs.Copies {
 		found = append(found, &candidateDatabase{from: c.From, file: c.Path})
@@ -132,7 +131,7 @@ func (s *Site) databases(ctx context.Context) (all []*candidateDatabase, occupie
 			all = append(all, db)
 		case errors.Is(err, errNoLedger) && db.inPlace():
 			continue
-		case errors.Is(err, errOtherLedger), ctx.Err() != nil:
+		case errors.Is(err, errOtherLedger), isNotDamage(ctx, err):
 			return nil, false, err
 		case unreachable:
 			return nil, false, fmt.Errorf("%w. If PostgreSQL has lost the database, create an empty one", err)
@@ -142,11 +141,62 @@ func (s *Site) databases(ctx context.Context) (all []*candidateDatabase, occupie
 		occupied = occupied || db.inPlace()
 	}
 
-	// A recovery abandons entries, so the database that has gone through more of them is the newer one, even if it is shorter.
+	backup, err := s.backupDatabase(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	return withRanked(all, backup), occupied, nil
+}
+
+// isNotDamage reports whether an error says nothing about the database, so that it is no reason to use older data.
+func isNotDamage(ctx context.Context, err error) bool { return ctx.Err() != nil || sets.IsLocal(err) }
+
+// withRanked adds a database, which may be nil, and sorts the best first. A recovery abandons entries, so the database that has gone
+// through more of them is the newer one, even if it is shorter.
+func withRanked(all []*candidateDatabase, db *candidateDatabase) []*candidateDatabase {
+	if db != nil {
+		all = append(all, db)
+	}
 	slices.SortStableFunc(all, func(a, b *candidateDatabase) int {
 		return cmp.Or(cmp.Compare(len(b.recoveries), len(a.recoveries)), cmp.Compare(b.size, a.size))
 	})
-	return all, occupied, nil
+	return all
+}
+
+// backupDatabase brings the newest readable snapshot up to date. It returns nil if there is none.
+func (s *Site) backupDatabase(ctx context.Context) (*candidateDatabase, error) {
+	b := s.inputs.Backup
+	if b == nil {
+		return nil, nil
+	}
+
+	s.env.Progress.Show("applying the updates to %s", b.From)
+	if err := s.inputs.Update(ctx); err != nil {
+		return nil, err
+	}
+
+	db := &candidateDatabase{from: b.From, file: b.Path, ofBackup: true}
+	err := db.measure(ctx, s.cfg, s.ledger)
+	switch {
+	case err == nil:
+		return db, nil
+	case errors.Is(err, errOtherLedger), isNotDamage(ctx, err):
+		return nil, err
+	}
+
+	s.warnings = append(s.warnings, fmt.Sprintf("%s cannot be read: %v", db.from, err))
+	return s.nextBackupDatabase(ctx)
+}
+
+func (s *Site) nextBackupDatabase(ctx context.Context) (*candidateDatabase, error) {
+	found, err := s.inputs.NextBackup(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !found {
+		return nil, nil
+	}
+	return s.backupDatabase(ctx)
 }
 
 // chooseDatabase returns the newest database that verifies, or nil if there is none at all.
@@ -154,13 +204,16 @@ func (s *Site) databases(ctx context.Context) (all []*candidateDatabase, occupie
 // recordedAt is the index that the entry of the approval's recovery has; 0 if there is no approval. A database that has this entry is
 // taken as it is, because it still has the open intents of the disaster, which only a server closes.
 func (s *Site) chooseDatabase(ctx context.Context, recordedAt uint64) (*candidateDatabase, error) {
-	all, occupied, err := s.databases(ctx)
+	defer func() { s.warnings = slices.Concat(s.inputs.Unused, s.warnings) }()
+
+	untried, occupied, err := s.databases(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	var failure error
-	for _, db := range all {
+	for len(untried) > 0 {
+		db := untried[0]
 		if recordedAt > 0 && db.inPlace() && slices.Contains(db.recoveries, recordedAt) {
 			return db, nil
 		}
@@ -174,12 +227,23 @@ func (s *Site) chooseDatabase(ctx context.Context, recordedAt uint64) (*candidat
 			s.warnOfDamagedTables(db)
 			return db, s.checkFits(ctx, db, occupied)
 		}
+		if isNotDamage(ctx, err) {
+			return nil, err
+		}
 		failure = cmp.Or(failure, err)
 		s.warnings = append(s.warnings, fmt.Sprintf("%s is damaged, and is not used: %v", db.from, err))
+
+		var next *candidateDatabase
+		if db.ofBackup {
+			if next, err = s.nextBackupDatabase(ctx); err != nil {
+				return nil, err
+			}
+		}
+		untried = withRanked(untried[1:], next)
 	}
 
 	if failure != nil {
-		return nil, fmt.Errorf("%w. Name an older backup or another copy", failure)
+		return nil, fmt.Errorf("%w. No older backup is sound either; name another copy of the database", failure)
 	}
 	return nil, ctx.Err()
 }

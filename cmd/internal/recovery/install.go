@@ -17,6 +17,7 @@ import (
 	"chancery/cmd/internal/server"
 	"chancery/dbstore"
 	"chancery/internal/safefile"
+	"chancery/ops/archiver"
 )
 
 // installer writes the files of a node. It deletes nothing: a file that is in the way is set aside.
@@ -46,6 +47,11 @@ func (in installer) install(
 
 	if !checked.recorded && !db.inPlace() {
 		if err := in.markJournal(checked); err != nil {
+			return nil, err
+		}
+	}
+	if newest := checked.lostArchive; newest != nil {
+		if err := archiver.AcceptUpTo(server.ArchiveCheckedFile(in.cfg), *newest); err != nil {
 			return nil, err
 		}
 	}

@@ -34,13 +34,13 @@ func (s *Site) chooseJournals(db *candidateDatabase) (j chosenJournals) {
 		ofThisNode := ofBackup && (found.Label.Node == s.cfg.NodeID || s.scope == backupsOnly)
 		if ofBackup && found.Label.Recoveries < len(db.recoveries) {
 			j.notes = append(j.notes, "WARNING: "+found.From+" is from before the last recovery, and is not used. If that recovery "+
-				"lacked it, repeat the withdrawals of access that a rehearsal of it lists")
+				"lacked it, repeat the revocations that a rehearsal of it lists")
 			continue
 		}
 		if ofBackup && !j.followed {
 			j.followed = true
 			updated := found.Updated.Format(time.RFC3339)
-			j.notes = append(j.notes, "any decision that no journal has; the backup's last update is from "+updated)
+			j.notes = append(j.notes, "any change after the backup's last update, at "+updated+", that no journal has")
 		}
 
 		switch {

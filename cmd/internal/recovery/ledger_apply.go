@@ -25,6 +25,7 @@ type LedgerResult struct {
 	Back, NotBack           []string // the lost changes in the request; empty if an earlier run or another node has replayed them
 	LocalBack, LocalNotBack []string // the lost changes that only this node's journal has
 
+	EntriesLost   bool
 	LastEntry     uint64 // before the entry of the recovery
 	Revoked       uint64 // serials
 	WithoutIssuer uint64 // serials that cannot be revoked, because their issuer was lost
@@ -75,14 +76,14 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 	audit.Failpoint("recovery-begun")
 
 	// 3. The entries that come back, the recovery's own entry and any replacement of the HSMs, in one transaction.
-	result := &LedgerResult{LastEntry: a.decided.Size - 1}
+	result := &LedgerResult{LastEntry: a.decided.Size - 1, EntriesLost: a.decided.Known > a.decided.Common}
 	if !a.recorded {
 		replayed, err := a.record(ctx, options.replacement)
 		if err != nil {
 			return nil, err
 		}
 		result.Back = replayed.Back
-		result.NotBack = slices.Concat(replayed.NotBack, policies().GoneInRecovery())
+		result.NotBack = replayed.NotBack
 	}
 
 	// 4. What only this node knows, and the serials.
@@ -108,6 +109,9 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 		return nil, err
 	}
 	if err := a.db.ResetMark(a.cfg.MarkFile()); err != nil {
+		return nil, err
+	}
+	if err := server.ForgetRollback(a.cfg); err != nil {
 		return nil, err
 	}
 	if err := a.journal.EndRecovery(a.ledger.Head().Size, a.grant); err != nil {

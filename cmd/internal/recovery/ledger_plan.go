@@ -83,7 +83,7 @@ func (p plannedRecovery) provesLoss() bool {
 
 // unknownLoss is what the officers are told about a database that no journal contradicts.
 const unknownLoss = "WARNING: no journal knows more than the database. If it is a copy, nobody can tell what happened after it was " +
-	"made: repeat later revocations and withdrawals of access before serving"
+	"made: repeat later revocations before serving"
 
 // plan finds out what is lost, and rehearses putting it back.
 func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRecovery, err error) {
@@ -111,6 +111,10 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 	}
 
 	p.notBack = slices.Concat(options.caveats, blindSpots(p.loss.Common, losses), p.NotBack)
+	if lost := p.loss.Known - p.loss.Common; lost > 0 {
+		p.notBack = append(p.notBack, fmt.Sprintf("the audit log's last entries (%d), and other changes of that time that are not listed "+
+			"as coming back, such as new ACME accounts", lost))
+	}
 	if r.unchecked != "" { // first, as the list may be cut
 		p.notBack = slices.Insert(p.notBack, 0, r.unchecked)
 	}
@@ -132,7 +136,7 @@ func (p plannedRecovery) request(options PlanOptions, lists []string) (w *reques
 		Reason:   audit.Text(options.Reason, 500),
 		Replayed: p.Replayed,
 		Back:     shortened(p.Back),
-		NotBack:  append(shortened(p.notBack), policies().GoneInRecovery()...),
+		NotBack:  shortened(p.notBack),
 		Lists:    lists,
 	}
 
@@ -158,7 +162,7 @@ func (p plannedRecovery) summary() *LedgerPlan {
 		LossProven: p.provesLoss(),
 		Revoked:    p.Revoked,
 		Back:       p.Back,
-		NotBack:    slices.Concat(p.notBack, policies().GoneInRecovery()),
+		NotBack:    p.notBack,
 	}
 }
 
@@ -196,7 +200,7 @@ func blindSpots(common uint64, losses []audit.Loss) (out []string) {
 		since, damaged = min(since, l.Decided.Since), damaged+l.Decided.Damaged
 	}
 
-	const remedy = "keys, policies, and withdrawals of access such as revoked service accounts and blocked keys. " +
+	const remedy = "keys, policies, revoked service accounts and blocked keys. " +
 		"Repeat those before serving"
 	switch {
 	case since == audit.NoIndex:

@@ -15,6 +15,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/selfcheck"
 	"chancery/cmd/internal/server"
@@ -228,11 +229,13 @@ func newestSignedBy(ctx context.Context, db *tables.Store, origin string, keys [
 		}
 		return nil
 	})
-	if err == nil && newest.Note == "" {
-		err = exit.Errorf(exit.Verify, "the database has no checkpoint by a key of entry 0; restore a manifest instead")
+	if err != nil && !archive.IsLost(err) {
+		return "", err
 	}
-
-	return newest.Note, err
+	if newest.Note == "" {
+		return "", exit.Errorf(exit.Verify, "the database has no checkpoint by a key of entry 0; restore a manifest instead")
+	}
+	return newest.Note, nil
 }
 
 // parameters returns what the officers decide on, also as canonical JSON.

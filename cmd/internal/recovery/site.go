@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -97,7 +96,6 @@ func (s *Site) leaveRoot(ctx context.Context) error {
 	if err := s.inputs.AddDestinations(ctx, destinations); err != nil {
 		return err
 	}
-	s.warnings = slices.Clone(s.inputs.Unused)
 	return s.findSecret()
 }
 
@@ -157,11 +155,16 @@ func (s *Site) ConfigInBackup(ctx context.Context) (text []byte, err error) {
 
 // errNoBackup says why none was opened.
 func (s *Site) errNoBackup() error {
+	causes := s.warnings
+	if len(causes) == 0 {
+		causes = s.inputs.Unused
+	}
+
 	switch {
 	case s.inputs.Locked:
 		return exit.Errorf(exit.Usage, "backups are encrypted; give the recovery key with --key FILE")
-	case len(s.warnings) > 0:
-		return exit.Errorf(exit.Verify, "no backup was found: %s", strings.Join(s.warnings, "; "))
+	case len(causes) > 0:
+		return exit.Errorf(exit.Verify, "no backup was found: %s", strings.Join(causes, "; "))
 	}
 	return exit.Errorf(exit.Verify, "no backup was found; name its folder, or give a configuration file with backup.to")
 }

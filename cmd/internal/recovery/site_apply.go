@@ -3,11 +3,13 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
 	"chancery/internal/exit"
@@ -43,6 +45,8 @@ type applier struct {
 type checkedRecovery struct {
 	lists       server.KeptLists
 	replacement *replacer // nil: there is none, or the audit log has it already
+
+	lostArchive *archive.Segment // the newest segment, if the officers have accepted the loss of some; otherwise nil
 
 	// What marks a journal, so that no server starts on it. A recovery that is recorded needs no mark.
 	recorded bool
@@ -167,6 +171,9 @@ func (ap *applier) checkStaged(
 
 		checked.common = a.decided.Common
 		checked.grant = a.grant
+		if checked.lostArchive, err = a.acceptedArchiveLoss(ctx, db.unread); err != nil {
+			return err
+		}
 		if err := ap.checkHSMsAsPlanned(tokens, a, takeover); err != nil {
 			return err
 		}
@@ -177,6 +184,20 @@ func (ap *applier) checkStaged(
 		return err
 	})
 	return checked, err
+}
+
+// acceptedArchiveLoss returns the newest archive segment if some history is unreadable, and the officers were told so.
+func (a *approvedRecovery) acceptedArchiveLoss(ctx context.Context, unread []string) (*archive.Segment, error) {
+	untold := slices.ContainsFunc(unread, func(line string) bool { return !slices.Contains(a.decided.NotBack, line) })
+	if len(unread) == 0 || untold {
+		return nil, nil
+	}
+
+	newest, err := a.db.History().Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &newest, nil
 }
 
 // checkRecordedTakeover checks that the replacement in the file is the one that the audit log has. Its parameters decide how the

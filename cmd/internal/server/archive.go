@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"chancery/cmd/internal/config"
 	"chancery/ops/archiver"
 )
 
@@ -25,12 +26,15 @@ func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 		Ledger:      s.ledger,
 		Checkpoints: s.checkpoint,
 		Swept:       func() uint64 { return s.sweeper.State().Swept },
-		Checked:     s.cfg.Ledger.Journal + ".archived",
+		Checked:     ArchiveCheckedFile(s.cfg),
 		Place:       s.cfg.Archive.Place(),
 		Members:     s.tokens().configured,
 		Log:         s.log,
 	}), nil
 }
+
+// ArchiveCheckedFile names the file in which a node notes how far it has checked the archive.
+func ArchiveCheckedFile(cfg *config.Config) string { return cfg.Ledger.Journal + ".archived" }
 
 // archiveMetrics show how far history is archived.
 type archiveMetrics struct{ state func() archiver.State }

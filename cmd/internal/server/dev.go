@@ -105,6 +105,9 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	n.dev = true
 	n.settings = []string{d.path("chancery.yaml"), d.Overlay}
 	n.reload = func() (*config.Config, error) { return config.Load(d.path("chancery.yaml"), d.Overlay) }
+	if err := checkNoListsPending(cfg); err != nil {
+		return err
+	}
 	s, err := n.awaitDatabase(ctx, func(ctx context.Context) (*openCA, error) { return d.open(ctx, n) })
 	if err != nil {
 		return err

@@ -38,6 +38,7 @@ type openCA struct {
 	witnesses  *witness.Submitter
 	auditLog   *auditlog.Service
 	sweeper    *verify.Sweeper
+	tables     *tableWatch
 	archiver   *archiver.Archiver
 	sets       *sets.Keeper
 	clock      *clockWatch
@@ -65,6 +66,7 @@ func (s *storage) openCA(ctx context.Context) (*openCA, error) {
 	}
 
 	opened := &openCA{storage: s, started: time.Now(), clock: newClockWatch(s.db, s.log)}
+	opened.tables = &tableWatch{db: s.db.Store, every: s.cfg.SweepInterval(), log: s.log}
 	steps := []func(context.Context) error{
 		opened.buildOutbound, opened.readPolicies, opened.buildAuthority, opened.buildLedgerCare, opened.buildSets,
 	}

@@ -61,6 +61,7 @@ func ExpectsLists(cfg *config.Config) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
+// checkNoListsPending runs before the CA is opened. Opening it appends entries, after which the signed approval would no longer apply.
 func checkNoListsPending(cfg *config.Config) error {
 	if !ExpectsLists(cfg) {
 		return nil

@@ -39,6 +39,9 @@ func Serve(ctx context.Context, file string, o Options) error {
 
 	n.settings = []string{file}
 	n.reload = func() (*config.Config, error) { return config.LoadChecked(file) }
+	if err := checkNoListsPending(cfg); err != nil {
+		return err
+	}
 	opened, err := n.awaitDatabase(ctx, n.openForProduction)
 	if err != nil {
 		return err

@@ -62,7 +62,6 @@ type servingCA struct {
 	auditTasks  *audittask.Queue
 	successors  *successors.Service
 	endpoints   *endpoint.Watcher
-	tables      *tableWatch
 	health      healthViews
 
 	unwrittenBackup atomic.Pointer[error] // from the daily backup, for health
@@ -70,10 +69,6 @@ type servingCA struct {
 
 // serve runs the CA until ctx is done, then finishes what is in flight. It calls ready when the listeners answer.
 func (s *openCA) serve(ctx context.Context, l listeners, page landing.Page, shortcuts *devShortcuts, ready func()) error {
-	if err := checkNoListsPending(s.cfg); err != nil {
-		return err
-	}
-
 	s.adoptRows(ctx)
 
 	shell := s.shell(page)
@@ -154,7 +149,6 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 		s.log.Warn("requests for successors are not prepared yet", "err", err)
 	}
 
-	s.tables = &tableWatch{db: s.db.Store, every: s.cfg.SweepInterval(), log: s.log}
 	s.health = s.newHealth()
 	s.outbound.troubles = s.health.troubles
 }
@@ -188,6 +182,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.clock.run,
 		s.runBackups,
 		s.sets.Run,
+		s.watchForRollback,
 		s.health.Run,
 		s.awaitLedger,
 	}
@@ -224,6 +219,7 @@ func (s *storage) awaitLedger(ctx context.Context) error {
 // that a request in flight still finds everything that it needs.
 func (s *servingCA) run(ctx context.Context, console feature.Loop, ready func()) error {
 	s.hsm.UseWitnesses(s.witnessWaiter())
+	s.backupWriter = s.sets
 
 	back, stopBack := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopBack()

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -42,6 +43,9 @@ func (s *openCA) buildSets(context.Context) error {
 		Files:        s.filesOfSet,
 		CopyDatabase: func(ctx context.Context, file string) error { return dbstore.Copy(ctx, s.cfg.Database, file) },
 		WorkDir:      s.cfg.BackupWorkDir(),
+		Redo:         s.db,
+		Checkpoint:   s.newestCheckpoint,
+		Damage:       s.damage,
 		Disasters:    s.disasters,
 		Protected:    func() time.Time { return time.Unix(s.db.Protection().Adopted, 0) },
 	}
@@ -53,6 +57,26 @@ func (s *openCA) buildSets(context.Context) error {
 		StateDir:     filepath.Dir(s.cfg.Ledger.Journal),
 		Log:          s.log,
 	})
+	return nil
+}
+
+// newestCheckpoint returns a note whose signature it has verified, so that a writer of the database cannot spoil an update with it.
+func (s *openCA) newestCheckpoint(ctx context.Context) (string, error) {
+	newest, err := s.checkpoint.Newest(ctx)
+	return newest.Note, err
+}
+
+// damage returns what the background checks have found in the database. A recovery would refuse its snapshot, or miss rows in it.
+func (s *openCA) damage() error {
+	if tables, _ := s.tables.findings(); len(tables) > 0 {
+		return fmt.Errorf("somebody else has written to these tables of the database: %s", strings.Join(tables, ", "))
+	}
+
+	for _, alarm := range s.sweeper.State().Alarms {
+		if alarm.Closed {
+			return errors.New(alarm.String())
+		}
+	}
 	return nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/internal/egress"
+	"chancery/ops/backup/sets"
 	"chancery/ops/recovery"
 )
 
@@ -33,6 +34,9 @@ type storage struct {
 	decisions *audit.Decisions
 	ledger    *audit.Ledger
 	hsm       *hsmstore.Store
+
+	checkpointSources []checkpointSource
+	backupWriter      *sets.Keeper // gets the last update when the storage is closed; nil unless this node has served
 
 	secret        []byte    // of the database; nil: this node has none
 	adoption      *Adoption // the operator has the database taken as it is; nil: not so
@@ -52,7 +56,7 @@ func (n *node) openStorage(ctx context.Context) (*storage, error) {
 	}
 
 	s := &storage{node: n}
-	for _, step := range []func(context.Context) error{s.openLedger, s.admitLedger, s.openCluster, s.reconcile} {
+	for _, step := range []func(context.Context) error{s.openLedger, s.checkForRollback, s.admitLedger, s.openCluster, s.reconcile} {
 		if err := step(ctx); err != nil {
 			s.close() // the first error is the one that says what to do
 			return nil, err
@@ -136,6 +140,9 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 
 // openCluster starts the audit log's sequencer and the workers of the HSMs.
 func (s *storage) openCluster(ctx context.Context) error {
+	if len(s.cfg.Backup.To) > 0 {
+		s.db.RecordRedo()
+	}
 	s.stopLedger, s.ledgerDone = background(s.ledger.Run)
 
 	hsms, err := s.cfg.HSMs()
@@ -347,6 +354,9 @@ func (s *storage) closeAfter(last func()) error {
 		}
 	}
 
+	if s.backupWriter != nil {
+		s.backupWriter.SendLastUpdate()
+	}
 	if s.decisions != nil {
 		errs = append(errs, s.decisions.Close())
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/http"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -15,17 +16,13 @@ import (
 // buildWitnesses builds what has checkpoints cosigned. Only a serving CA runs it, so no command or rehearsal tells a witness of a log
 // that may never be served.
 func (s *openCA) buildWitnesses() error {
-	witnesses, err := s.cfg.Ledger.TypedWitnesses()
-	if err != nil {
-		return err
-	}
-	guard, err := config.Guard(s.network, "ledger.allow_networks", s.cfg.Ledger.AllowNetworks)
+	witnesses, client, err := s.configuredWitnesses()
 	if err != nil {
 		return err
 	}
 
 	log := witnessedLedger{Ledger: s.ledger, stored: s.db, checkpoints: s.checkpoint}
-	s.witnesses = witness.NewSubmitter(log, witnesses, guard.Client(witness.Timeout), s.log)
+	s.witnesses = witness.NewSubmitter(log, witnesses, client, s.log)
 	s.checkpoint.OnSigned = s.witnesses.Wake
 	s.auditLog = &auditlog.Service{
 		Ledger: s.ledger, Search: s.db.Searched(), Inventory: s.authority.Inventory,
@@ -34,6 +31,19 @@ func (s *openCA) buildWitnesses() error {
 		Cosigned:    witness.Notes{Storage: s.db.Witnesses(), Origin: s.ledger.Origin(), Keys: witness.Keys(witnesses)},
 	}
 	return nil
+}
+
+// configuredWitnesses returns the witnesses, and the client that may reach them.
+func (s *storage) configuredWitnesses() ([]witness.Witness, *http.Client, error) {
+	witnesses, err := s.cfg.Ledger.TypedWitnesses()
+	if err != nil {
+		return nil, nil, err
+	}
+	guard, err := config.Guard(s.network, "ledger.allow_networks", s.cfg.Ledger.AllowNetworks)
+	if err != nil {
+		return nil, nil, err
+	}
+	return witnesses, guard.Client(witness.Timeout), nil
 }
 
 // witnessWaiter returns what the keys with witnesses wait for.

@@ -47,6 +47,12 @@ type Source struct {
 	// CopyDatabase writes a snapshot into a new file below WorkDir.
 	CopyDatabase func(ctx context.Context, file string) error
 	WorkDir      string
+	Redo         RedoLog
+
+	// Checkpoint returns the audit log's newest signed checkpoint.
+	Checkpoint func(ctx context.Context) (string, error)
+	// Damage returns what is known to be wrong with the database, or nil.
+	Damage func() error
 
 	// Protected returns since when the database has had its present secret. It may be nil.
 	Protected func() time.Time
@@ -196,102 +202,4 @@ func (z packer) addFile(name, path string) error {
 	}
 	defer f.Close()
 	return z.add(name, f)
-}
-
-// Unpacked says what [Set.Unpack] found.
-type Unpacked struct {
-	Label
-	Updated time.Time // when the last update that was applied was written; Made if there is none
-	Lacks   []error   // why updates were not applied
-}
-
-// Unpack decrypts a set into an empty folder, and brings its journals up to date.
-func (s Set) Unpack(ctx context.Context, keys []age.Identity, folder string) (Unpacked, error) {
-	root, err := os.OpenRoot(folder)
-	if err != nil {
-		return Unpacked{}, err
-	}
-	defer root.Close()
-
-	if err := s.extract(ctx, keys, root); err != nil {
-		return Unpacked{}, err
-	}
-
-	text, err := root.ReadFile(labelFile)
-	if err != nil {
-		return Unpacked{}, err
-	}
-	var inner innerLabel
-	if err := json.Unmarshal(text, &inner); err != nil {
-		return Unpacked{}, fmt.Errorf("the label inside it cannot be read: %w", err)
-	}
-
-	// Otherwise an old set could be passed off as the newest.
-	sameSet := inner.Ledger == s.Ledger && inner.Node == s.Node && inner.Made.Equal(s.Made) && inner.Recoveries == s.Recoveries
-	if !sameSet {
-		return Unpacked{}, errors.New("its label belongs to another set")
-	}
-
-	unpacked := Unpacked{Label: inner.Label, Updated: inner.Made}
-	return unpacked, s.applyUpdates(ctx, keys, inner.Secret, root, &unpacked)
-}
-
-// extract writes the files of the set. age authenticates each piece and the end, so nothing is extracted from a damaged set.
-func (s Set) extract(ctx context.Context, keys []age.Identity, root *os.Root) error {
-	fetch := func(n int) ([]byte, error) {
-		part, err := s.Place.Get(ctx, partName(s.Name, n))
-		if err != nil {
-			return nil, fmt.Errorf("part %d of %d: %w", n+1, s.Parts, err)
-		}
-		return part, ctx.Err()
-	}
-	plain, err := decrypt(&partReader{fetch: fetch, parts: s.Parts}, keys)
-	if err != nil {
-		return err
-	}
-
-	// A ZIP file is read from its end.
-	const spoolName = "set.zip"
-	spool, err := root.OpenFile(spoolName, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	defer spool.Close()
-	if err := root.Remove(spoolName); err != nil {
-		return err
-	}
-	size, err := io.Copy(spool, plain)
-	if err != nil {
-		return err
-	}
-
-	z, err := zip.NewReader(spool, size)
-	if err != nil {
-		return err
-	}
-	for _, f := range z.File {
-		if err := extractFile(f, root); err != nil {
-			return fmt.Errorf("extracting %q: %w", f.Name, err)
-		}
-	}
-	return nil
-}
-
-// extractFile makes a regular file whatever the entry says, and root keeps it inside the folder.
-func extractFile(f *zip.File, root *os.Root) error {
-	content, err := f.Open()
-	if err != nil {
-		return err
-	}
-	defer content.Close()
-
-	if err := root.MkdirAll(path.Dir(f.Name), 0o700); err != nil {
-		return err
-	}
-	out, err := root.OpenFile(f.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, content)
-	return errors.Join(err, out.Close())
 }

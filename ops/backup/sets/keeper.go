@@ -50,22 +50,32 @@ type Config struct {
 	Log          *slog.Logger
 }
 
-// Keeper writes the sets of one node, and keeps their journals current. It is safe for concurrent use.
+// Keeper writes the sets of one node, and keeps them current. It is safe for concurrent use.
 type Keeper struct {
 	cfg   Config
 	sites []*site
 
-	writing sync.Mutex    // one set at a time
-	setGone chan struct{} // wakes Run, because updates have nowhere to go until there is a new set
+	writing  sync.Mutex    // one set at a time
+	needsSet chan struct{} // wakes Run, because updates cannot continue until there is a new set
+
+	holding sync.Mutex
+	hold    redoHold
 }
 
 // NewKeeper returns a keeper that continues the sets which it wrote before a restart. It contacts nothing.
 func NewKeeper(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, setGone: make(chan struct{}, 1)}
+	k := &Keeper{cfg: cfg, needsSet: make(chan struct{}, 1)}
 	for _, d := range cfg.Destinations {
 		k.sites = append(k.sites, openSite(d, cfg.StateDir, cfg.Source.Node))
 	}
 	return k
+}
+
+func (k *Keeper) wake() {
+	select {
+	case k.needsSet <- struct{}{}:
+	default:
+	}
 }
 
 // States lists the destinations in the order of the configuration file. k may be nil.
@@ -81,23 +91,31 @@ func (k *Keeper) States() (out []State) {
 
 // Run writes a set whenever a set is due, and sends updates in between, until ctx is done. Failures are logged and tried again.
 func (k *Keeper) Run(ctx context.Context) error {
+	if len(k.sites) == 0 {
+		return nil
+	}
+
 	// Each destination has its own updates, so that neither a long set nor a slow place delays a revocation.
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, s := range k.sites {
-		running.Go(func() { k.follow(ctx, s) })
+		running.Go(func() {
+			every(ctx, func() { k.update(ctx, s, false) })
+		})
 	}
+	running.Go(func() {
+		every(ctx, func() { _ = k.trimRedo(ctx, time.Now()) }) // other checks report a database that fails
+	})
 
-	for len(k.sites) > 0 {
+	for {
 		k.writeDue(ctx, time.Now())
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-k.setGone:
+		case <-k.needsSet:
 		case <-time.After(checkInterval):
 		}
 	}
-	return nil
 }
 
 // WriteNow writes a set to every destination. Their states say how it went.
@@ -169,7 +187,8 @@ func (k *Keeper) isDue(ctx context.Context, s *site, now time.Time) (bool, error
 		lacksSecret := has.Made.Before(since) && !since.After(now)
 		current = current && !lacksSecret
 	}
-	return has.Set == "" || !current || has.Keys != keys.Text, nil
+	isRepaired := has.Damage != "" && k.cfg.Source.Damage() == nil
+	return has.Set == "" || !current || isRepaired || has.Keys != keys.Text, nil
 }
 
 // noteOutcome records why a destination could not be given a set or be looked at, or that all is well.
@@ -203,10 +222,16 @@ func (k *Keeper) write(ctx context.Context, to []*site) {
 		all = append(all, d)
 	}
 
+	defer k.releaseRedo()
 	written, err := k.send(ctx, all, made)
 	for _, d := range all {
 		if d.err == nil {
 			d.err = err
+		}
+
+		// The previous set's updates then reach beyond the new snapshot, and a recovery can pass over that if it is damaged.
+		if d.err == nil && d.newest().continuesAs(written) {
+			k.update(ctx, d.site, true)
 		}
 		if d.err == nil {
 			d.err = d.begin(d.set, written)
@@ -247,32 +272,59 @@ func (k *Keeper) send(ctx context.Context, all []*delivery, made time.Time) (pro
 		return progress{}, err
 	}
 
-	label := Label{Version: version, Ledger: source.Ledger, Node: source.Node, Made: made, Recoveries: disasters.Recoveries}
-	secret := rand.Text()
+	written := progress{Made: made, Ledger: source.Ledger, Disasters: disasters, Keys: keys.Text}
+	written.Secret = k.secretFor(written)
+	if damage := source.Damage(); damage != nil {
+		written.Damage = damage.Error()
+	}
+	if written.Redo, err = k.holdRedoForNewSet(ctx); err != nil {
+		return progress{}, err
+	}
+	checkpoint, _ := source.Checkpoint(ctx) // a new CA has none, and each update brings another
+
+	label := Label{
+		Version: version, Ledger: source.Ledger, Node: source.Node, Made: made, Recoveries: disasters.Recoveries,
+		Damaged: written.Damage != "",
+	}
 	parts := &partWriter{store: func(n int, part []byte) error {
 		return store(func(set string) string { return partName(set, n) }, part)
 	}}
-	positions, err := source.pack(ctx, parts, innerLabel{Label: label, Secret: secret}, keys.Recipients)
-	if err != nil {
+	if written.Sent, err = source.pack(ctx, parts, innerLabel{Label: label, Secret: written.Secret}, keys.Recipients); err != nil {
 		return progress{}, err
 	}
 	if err := parts.flush(); err != nil {
 		return progress{}, err
 	}
+	if err := store(func(set string) string { return checkpointName(set, 0) }, []byte(checkpoint)); err != nil {
+		return progress{}, err
+	}
 
 	label.Parts = parts.parts
 	label.Size = parts.size
+	label.Checksum = label.checksum()
 	text, err := json.Marshal(label)
 	if err != nil {
 		return progress{}, err
 	}
-	if err := store(func(set string) string { return path.Join(set, labelFile) }, text); err != nil {
-		return progress{}, err
+	for _, file := range []string{labelFile, copyOf(labelFile)} {
+		if err := store(func(set string) string { return path.Join(set, file) }, text); err != nil {
+			return progress{}, err
+		}
 	}
 
-	return progress{
-		Made: made, Size: parts.size, Ledger: source.Ledger, Disasters: disasters, Keys: keys.Text, Secret: secret, Sent: positions,
-	}, nil
+	written.Size = parts.size
+	return written, nil
+}
+
+// secretFor keeps the secret of the previous set, so that the updates of a set can be verified without that set's snapshot. A new recovery
+// key gets a new secret, because the holder of the previous key knows it.
+func (k *Keeper) secretFor(next progress) string {
+	for _, s := range k.sites {
+		if has := s.newest(); has.continuesAs(next) {
+			return has.Secret
+		}
+	}
+	return rand.Text()
 }
 
 // cleanUp removes from a folder the set that has failed, or else the sets that are too old. Nothing is ever deleted from a bucket.
@@ -308,7 +360,7 @@ func (k *Keeper) prune(ctx context.Context, folder Folder, now time.Time) error 
 	for _, name := range all {
 		set, err := Read(ctx, folder, name)
 		isOwn := err == nil && set.Ledger == k.cfg.Source.Ledger && set.Node == k.cfg.Source.Node
-		if isOwn {
+		if isOwn && !set.Damaged { // a damaged set needs an older one
 			own++
 			tooOld = own > alwaysKept && now.Sub(set.Made) > k.cfg.Keep
 		}
@@ -327,6 +379,9 @@ func (k *Keeper) WriteAll(ctx context.Context, startOver bool) (out []hsmapi.Bac
 	for _, st := range k.WriteNow(ctx, startOver) {
 		if errors.Is(st.Err, ErrPutBack) {
 			st.Err = fmt.Errorf("%w. Stop the server and run chancery recover; --start-over would give that history up", st.Err)
+		}
+		if st.Err == nil && st.Damage != "" {
+			st.Err = fmt.Errorf("backup %s was written, but cannot be restored without an older one: %s", st.Set, st.Damage)
 		}
 		if st.Err != nil {
 			out = append(out, hsmapi.BackupSet{To: st.Name, Error: st.Err.Error()})

@@ -7,6 +7,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"path"
 	"regexp"
@@ -21,10 +22,18 @@ type Label struct {
 	Ledger     string    `json:"ledger"` // ID, hex
 	Node       string    `json:"node"`
 	Made       time.Time `json:"made"`
-	Recoveries int       `json:"recoveries"` // the number of recoveries that the audit log had gone through
+	Recoveries int       `json:"recoveries"`       // the number of recoveries that the audit log had gone through
+	Damaged    bool      `json:"damaged,omitzero"` // the database was known to be damaged
 
 	Parts int   `json:"parts,omitzero"`
 	Size  int64 `json:"size,omitzero"` // of all parts, in bytes
+
+	// Checksum covers the other fields. A bad byte could otherwise make the newest set look like another CA's. 0.4.0 left it out.
+	Checksum uint32 `json:"checksum,omitzero"`
+}
+
+func (l Label) checksum() uint32 {
+	return crc32.ChecksumIEEE(fmt.Append(nil, l.Ledger, l.Node, l.Made.Unix(), l.Recoveries, l.Damaged, l.Parts, l.Size))
 }
 
 const (
@@ -43,6 +52,8 @@ func parseLabel(text []byte) (l Label, err error) {
 	switch {
 	case l.Version > version:
 		return l, ErrNewer
+	case l.Checksum != 0 && l.Checksum != l.checksum():
+		return l, fmt.Errorf("%s is damaged", labelFile)
 	case l.Version < 1, l.Parts < 1:
 		return l, fmt.Errorf("%s is not the label of a set", labelFile)
 	}
@@ -105,12 +116,24 @@ func randomSuffix() string {
 
 // Read returns the set of a name. The error wraps [fs.ErrNotExist] if the set is incomplete.
 func Read(ctx context.Context, place Place, name string) (Set, error) {
-	text, err := place.Get(ctx, path.Join(name, labelFile))
-	if err != nil {
-		return Set{}, err
+	file := path.Join(name, labelFile)
+	label, err := readLabel(ctx, place, file)
+	if err == nil {
+		return Set{Label: label, Name: name, Place: place}, nil
 	}
-	label, err := parseLabel(text)
-	return Set{Label: label, Name: name, Place: place}, err
+
+	if copied, copyErr := readLabel(ctx, place, copyOf(file)); copyErr == nil {
+		return Set{Label: copied, Name: name, Place: place}, nil
+	}
+	return Set{}, err
+}
+
+func readLabel(ctx context.Context, place Place, file string) (Label, error) {
+	text, err := place.Get(ctx, file)
+	if err != nil {
+		return Label{}, err
+	}
+	return parseLabel(text)
 }
 
 // searched is how many of the newest sets [Find] looks at. A bucket may keep years of sets.

@@ -46,11 +46,13 @@ func (d Folder) List(_ context.Context, folder string) (names []string, err erro
 	return names, nil
 }
 
-// remove deletes a set. Its label goes first, so that an interruption leaves a set that counts as incomplete.
+// remove deletes a set. Its labels go first, so that an interruption leaves a set that counts as incomplete.
 func (d Folder) remove(set string) error {
 	folder := filepath.Join(string(d.Folder), set)
-	if err := os.Remove(filepath.Join(folder, labelFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	for _, file := range []string{copyOf(labelFile), labelFile} {
+		if err := os.Remove(filepath.Join(folder, file)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return os.RemoveAll(folder)
 }

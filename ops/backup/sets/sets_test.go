@@ -1,6 +1,7 @@
 package sets
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"filippo.io/age"
 	"filippo.io/age/plugin"
 
+	"chancery/internal/redolog"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
@@ -31,12 +33,14 @@ type node struct {
 	folder   string
 	database []byte
 	past     Disasters
+	redo     *fakeRedo
+	damage   error
 }
 
 func newNode(t *testing.T) *node {
 	private, public, err := NewKey()
 	expect.Outcome(t, "NewKey", err, "")
-	n := &node{T: t, folder: t.TempDir(), database: []byte("rows")}
+	n := &node{T: t, folder: t.TempDir(), database: []byte("rows"), redo: &fakeRedo{}}
 	n.keys, err = ParseKeys(string(private))
 	expect.Outcome(t, "ParseKeys", err, "")
 
@@ -48,6 +52,9 @@ func newNode(t *testing.T) *node {
 				return map[string]string{"settings/absent.yaml": dir + "/absent.yaml"}
 			},
 			CopyDatabase: func(_ context.Context, file string) error { return os.WriteFile(file, n.database, 0o600) },
+			Redo:         n.redo,
+			Checkpoint:   func(context.Context) (string, error) { return fmt.Sprint("note ", n.redo.end().Seq), nil },
+			Damage:       func() error { return n.damage },
 			Disasters:    func(context.Context) (Disasters, error) { return n.past, nil },
 		},
 		Destinations: []Destination{{Name: "share", Address: n.folder, Place: InFolder(n.folder)}},
@@ -101,10 +108,10 @@ func (n *node) isDue(after time.Duration) bool {
 }
 
 // unpacked returns one file of a set.
-func (n *node) unpacked(set Set, name string) (string, Unpacked) {
+func (n *node) unpacked(set Set, name string, later ...Set) (string, Unpacked) {
 	n.Helper()
 	into := n.TempDir()
-	unpacked, err := set.Unpack(n.Context(), n.keys, into)
+	unpacked, err := set.Unpack(n.Context(), UnpackOptions{Keys: n.keys, Folder: into, Redo: redolog.Spool(n.TempDir()), Later: later})
 	expect.Outcome(n, "Unpack", err, "")
 	text, err := os.ReadFile(filepath.Join(into, name))
 	expect.Outcome(n, "reading "+name, err, "")
@@ -129,17 +136,17 @@ func TestLargeSetComesBackWholeOrNotAtAll(t *testing.T) {
 
 	last := filepath.Join(n.folder, partName(set.Name, 1))
 	expect.Outcome(t, "cutting the last part", os.Truncate(last, 100), "")
-	_, err := set.Unpack(t.Context(), n.keys, t.TempDir())
-	expect.Error(t, "Unpack of a cut set", err, "decrypt")
+	_, err := set.Unpack(t.Context(), UnpackOptions{Keys: n.keys, Folder: t.TempDir()})
+	expect.ErrorIs(t, "Unpack of a cut set", err, ErrDamaged)
 
 	expect.Outcome(t, "removing the last part", os.Remove(last), "")
-	_, err = set.Unpack(t.Context(), n.keys, t.TempDir())
+	_, err = set.Unpack(t.Context(), UnpackOptions{Keys: n.keys, Folder: t.TempDir()})
 	expect.Error(t, "Unpack without a part", err, "part 2 of 2")
 }
 
 func TestSetOpensOnlyWithItsKey(t *testing.T) {
 	set := newNode(t).backUp()
-	_, err := set.Unpack(t.Context(), newNode(t).keys, t.TempDir())
+	_, err := set.Unpack(t.Context(), UnpackOptions{Keys: newNode(t).keys, Folder: t.TempDir()})
 	expect.ErrorIs(t, "Unpack with another key", err, ErrOtherKey)
 }
 
@@ -147,7 +154,7 @@ func TestOldSetCannotPassAsNew(t *testing.T) {
 	n := newNode(t)
 	set := n.backUp()
 	set.Made = set.Made.Add(Interval)
-	_, err := set.Unpack(t.Context(), n.keys, t.TempDir())
+	_, err := set.Unpack(t.Context(), UnpackOptions{Keys: n.keys, Folder: t.TempDir()})
 	expect.Error(t, "Unpack under a later label", err, "belongs to another set")
 }
 
@@ -175,8 +182,13 @@ func TestMissingUpdateIsReported(t *testing.T) {
 	set := n.backUp()
 	n.decide("decision 2\n")
 	n.decide("decision 3\n")
-	expect.Outcome(t, "removing an update", os.Remove(n.updates(set)[0]), "")
+	first := n.updates(set)[0]
+	expect.Outcome(t, "removing an update", os.Remove(first), "")
+	whole, unpacked := n.unpacked(set, Decisions)
+	expect.Equal(t, "the decisions with the update's copy", whole, "decision 1\ndecision 2\ndecision 3\n")
+	expect.Outcome(t, "what they lack", errors.Join(unpacked.Lacks...), "")
 
+	expect.Outcome(t, "damaging the copy", os.Truncate(copyOf(first), 300), "")
 	decisions, unpacked := n.unpacked(set, Decisions)
 	expect.Equal(t, "the decisions", decisions, "decision 1\n")
 	expect.Error(t, "what it lacks", errors.Join(unpacked.Lacks...), "is missing")
@@ -187,7 +199,13 @@ func TestLostLabelIsReported(t *testing.T) {
 	n.backUp()
 	set := n.backUp()
 	n.decide("decision 2\n")
-	expect.Outcome(t, "removing the label", os.Remove(filepath.Join(n.folder, set.Name, labelFile)), "")
+	label := filepath.Join(n.folder, set.Name, labelFile)
+	text, err := os.ReadFile(label)
+	expect.Outcome(t, "reading the label", err, "")
+	expect.Outcome(t, "damaging it", os.WriteFile(label, bytes.Replace(text, []byte("4f2a"), []byte("4f2b"), 1), 0o600), "")
+	expect.Equal(t, "the label according to its copy", n.found()[0].Label, set.Label)
+
+	expect.Outcome(t, "removing both", errors.Join(os.Remove(label), os.Remove(copyOf(label))), "")
 
 	found, unread, err := Find(t.Context(), set.Place)
 	expect.Outcome(t, "Find", err, "")

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery/internal/redolog"
 	"chancery/internal/safefile"
 )
 
@@ -25,10 +26,19 @@ type progress struct {
 	Keys      string    `json:"keys"`
 	Secret    string    `json:"secret"`
 
+	Damage   string    `json:"damage,omitzero"`    // what was wrong with the database when the set was made
+	LastGood time.Time `json:"last_good,omitzero"` // when the last set without damage was made
+
 	Updates int                 `json:"updates"` // attempts so far
 	Updated time.Time           `json:"updated"`
 	Sent    map[string]position `json:"sent"`
+	Redo    redolog.Position    `json:"redo"`
 	Stale   bool                `json:"stale"` // a new set is due
+}
+
+// continuesAs reports whether another set is of the same history, and for the same recovery keys.
+func (p progress) continuesAs(next progress) bool {
+	return p.Set != "" && p.Ledger == next.Ledger && p.Disasters == next.Disasters && p.Keys == next.Keys
 }
 
 // isAmong reports whether the files in the set's folder include its label and all its parts.
@@ -48,6 +58,9 @@ type State struct {
 	Made time.Time // of that set
 	Size int64     // in bytes
 
+	Damage   string    // what was wrong with the database when that set was made; "": nothing
+	LastGood time.Time // when the last set without damage was made
+
 	Err error // why the last set could not be written, or the place not be read
 
 	UpdateErr error     // why the last update could not be sent
@@ -64,7 +77,8 @@ type site struct {
 	// removing has a limit of its own, so that updates continue while a large folder is slowly pruned.
 	removing withTimeout
 
-	sending sync.Mutex // is held while the progress changes
+	sending     sync.Mutex // is held while the progress changes
+	askedForSet time.Time  // guarded by sending
 
 	mu       sync.Mutex
 	has      progress
@@ -116,6 +130,12 @@ func (s *site) begin(set string, p progress) error {
 	p.Address = s.Address
 	p.Set = set
 	p.Updated = p.Made
+	p.LastGood = p.Made
+	if p.Damage != "" {
+		p.LastGood = s.newest().LastGood
+	}
+
+	s.setUpdateFailure(nil)
 	return s.save(p)
 }
 
@@ -251,5 +271,7 @@ func (s *site) state() State {
 	st.Set = s.has.Set
 	st.Made = s.has.Made
 	st.Size = s.has.Size
+	st.Damage = s.has.Damage
+	st.LastGood = s.has.LastGood
 	return st
 }

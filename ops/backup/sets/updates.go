@@ -16,23 +16,35 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"chancery/internal/redolog"
 )
 
-// update holds what the journals have gained since the previous update, or since the set.
+// update holds what the database and the journals have gained since the previous update, or since the set.
 type update struct {
-	Secret string    `json:"secret"` // of its set
+	Secret string    `json:"secret"`       // of its set
+	Set    time.Time `json:"set,omitzero"` // when its set was made; 0.4.0 left it out
 	Made   time.Time `json:"made"`
-	Tails  []tail    `json:"tails"`
+
+	Tails []tail           `json:"tails"`
+	Redo  []redolog.Record `json:"redo,omitempty"`
 }
 
 // tail continues one file.
 type tail struct {
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
+	After  []byte `json:"after,omitempty"` // the [position.End] at that offset; 0.4.0 left it out
 	Bytes  []byte `json:"bytes"`
 }
 
-const updatePrefix = "update-"
+const (
+	updatePrefix = "update-"
+	copiesFolder = "copies"
+)
+
+// copyOf returns where a label or an update is stored a second time. All later updates depend on it, so one bad byte must not lose it.
+func copyOf(file string) string { return path.Join(path.Dir(file), copiesFolder, path.Base(file)) }
 
 // updateName returns a name that no earlier attempt had, because a store may refuse to overwrite.
 func updateName(set string, n int) string {
@@ -46,19 +58,35 @@ func updatesAmong(files []string) []string {
 	return updates
 }
 
-// growth is the part of the journals that a place lacks.
+// growth is what a place lacks.
 type growth struct {
+	checkpoint string // it covers nothing that the tails lack
+
+	redo         []redolog.Record
+	redoPosition redolog.Position // afterwards
+	redoErr      error
+
 	tails     []tail
 	positions map[string]position // afterwards
 	decided   bool                // the decision journal has grown
-	more      bool                // one update cannot hold all of the growth
 	rewritten bool                // a file does not continue what was sent, so only a new set can bring it up to date
+
+	more bool // there is so much that it should not wait, or one update cannot hold it
 }
 
-// growthSince reads what the journals have after the positions.
-func (s Source) growthSince(sent map[string]position) (growth, error) {
+func (g growth) isEmpty() bool { return len(g.tails) == 0 && len(g.redo) == 0 }
+
+// growthSince reads the database before the journals, so that these know all that the database has. The journals are read even if the
+// database cannot be, because it may just have been lost.
+func (s Source) growthSince(ctx context.Context, has progress) (growth, error) {
+	sent := has.Sent
 	g := growth{positions: map[string]position{}}
 	maps.Copy(g.positions, sent)
+
+	reading, cancel := context.WithTimeout(ctx, followInterval/2)
+	defer cancel()
+	g.checkpoint, _ = s.Checkpoint(reading) // the next update brings another
+	g.addRedo(reading, s.Redo, has.Redo)
 
 	for _, f := range s.followed() {
 		if err := g.add(f, sent[f.name]); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -92,7 +120,7 @@ func (g *growth) add(f followed, sent position) error {
 		return err
 	}
 
-	g.tails = append(g.tails, tail{File: f.name, Offset: sent.Size, Bytes: gained})
+	g.tails = append(g.tails, tail{File: f.name, Offset: sent.Size, After: sent.End, Bytes: gained})
 	g.decided = g.decided || f.name == Decisions
 	g.more = g.more || end < journal.size
 	g.positions[f.name], err = journal.positionAt(end)
@@ -114,56 +142,11 @@ func (u update) encrypt(keys []age.Recipient) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// applyUpdates continues the journals of an unpacked set. An update that is damaged or missing is noted in unpacked, and ends the files
-// that it continued. An update that cannot be fetched is an error, because another attempt may get it.
-func (s Set) applyUpdates(ctx context.Context, keys []age.Identity, secret string, root *os.Root, unpacked *Unpacked) error {
-	files, err := s.Place.List(ctx, s.Name)
-	if err != nil {
-		return fmt.Errorf("listing its updates: %w", err)
-	}
-
-	ended := map[string]bool{}
-	for _, name := range updatesAmong(files) {
-		encrypted, err := s.Place.Get(ctx, path.Join(s.Name, name))
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		u, err := openUpdate(encrypted, keys, secret)
-		if err != nil {
-			unpacked.Lacks = append(unpacked.Lacks, fmt.Errorf("%s cannot be used: %w", name, err))
-			continue
-		}
-
-		for _, t := range u.Tails {
-			err := t.apply(root)
-			switch {
-			case errors.Is(err, errGap) && !ended[t.File]:
-				ended[t.File] = true
-				unpacked.Lacks = append(unpacked.Lacks, fmt.Errorf("an update before %s is missing, so %s ends there", name, t.File))
-			case err != nil && !errors.Is(err, errGap):
-				return fmt.Errorf("%s: %w", name, err)
-			}
-		}
-		if len(ended) == 0 {
-			unpacked.Updated = u.Made
-		}
-	}
-	return nil
-}
-
-func openUpdate(encrypted []byte, keys []age.Identity, secret string) (u update, err error) {
-	plain, err := decrypt(bytes.NewReader(encrypted), keys)
-	if err != nil {
-		return u, err
-	}
-	if err := json.UnmarshalRead(plain, &u); err != nil {
-		return u, err
-	}
-	return u, u.check(secret)
-}
-
-func (u update) check(secret string) error {
-	if subtle.ConstantTimeCompare([]byte(u.Secret), []byte(secret)) != 1 {
+// check refuses an update that another server has written, or that was moved from another set.
+func (u update) check(secret string, set Set) error {
+	hasSecret := subtle.ConstantTimeCompare([]byte(u.Secret), []byte(secret)) == 1
+	wasMoved := !u.Set.IsZero() && !u.Set.Equal(set.Made)
+	if !hasSecret || wasMoved {
 		return errors.New("it does not belong to this set")
 	}
 
@@ -177,14 +160,14 @@ func (u update) check(secret string) error {
 	return nil
 }
 
-var errGap = errors.New("the file ends before the update begins")
+var errGap = errors.New("the update does not continue the file")
 
 // apply writes a tail at its offset. It may overlap the previous one, if the server did not learn that this had arrived.
 func (t tail) apply(root *os.Root) error {
 	if err := root.MkdirAll(Journals, 0o700); err != nil {
 		return err
 	}
-	f, err := root.OpenFile(t.File, os.O_WRONLY|os.O_CREATE, 0o600)
+	f, err := root.OpenFile(t.File, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
@@ -196,6 +179,17 @@ func (t tail) apply(root *os.Root) error {
 	}
 	if t.Offset > info.Size() {
 		return errGap
+	}
+
+	// The journal may have been trimmed between an older set and the set of this update.
+	if t.After != nil {
+		continues, err := (&journal{File: f, size: info.Size()}).continues(position{Size: t.Offset, End: t.After})
+		if err != nil {
+			return err
+		}
+		if !continues {
+			return errGap
+		}
 	}
 
 	if _, err := f.WriteAt(t.Bytes, t.Offset); err != nil {

@@ -78,7 +78,7 @@ type recoverFlags struct {
 	keyFiles                  []string
 	ledger, reason, tokenFile string
 	replacementKeys           command.ReplacementKeys
-	rehearse                  bool
+	rehearse, settingsOnly    bool
 	maxAge                    time.Duration
 }
 
@@ -244,7 +244,7 @@ func (f *recoverFlags) openSite(ctx context.Context, cfg *config.Config, paths [
 		return nil, err
 	}
 
-	search := inputs.Search{Ledger: f.ledger, Paths: paths, Keys: keys}
+	search := inputs.Search{Ledger: f.ledger, Paths: paths, Keys: keys, OnlyNamed: f.rehearse || f.settingsOnly}
 	return recovery.OpenSite(ctx, f.env, cfg, search, &f.replacementKeys)
 }
 
@@ -268,7 +268,7 @@ func readRecoveryKeys(files []string) (keys []age.Identity, err error) {
 }
 
 func backupSettingsCommand() *cobra.Command {
-	var f recoverFlags
+	f := recoverFlags{settingsOnly: true}
 	c := &cobra.Command{
 		Use: "settings [FOLDER] --ledger ID --key FILE", Short: "Print the configuration file from the newest backup",
 		Example: "  chancery backup settings /mnt/backups --ledger 4f2a… --key recovery.key",

@@ -81,9 +81,8 @@ func formatRehearsal(r *recovery.Rehearsal) string {
 func formatLedgerPlan(p *recovery.LedgerPlan) string {
 	var b strings.Builder
 	if p.LossProven {
-		plaintext.Printf(&b,
-			"The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
-				"abandoned; %d certificates that they issued or revoked would be revoked.\n", p.Size, p.Common, p.Revoked)
+		plaintext.Printf(&b, "The database holds %d entries, and lacks the journals' entries from %d on. "+
+			"%d certificates that these issued or revoked would be revoked.\n", p.Size, p.Common, p.Revoked)
 	} else {
 		plaintext.Printf(&b, "The database holds %d entries, and the journals record no others.\n", p.Size)
 	}
@@ -105,8 +104,7 @@ func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 	writeList(&b, "Came back from this node's journal", r.LocalBack)
 	writeList(&b, "Did not come back from this node's journal", r.LocalNotBack)
 
-	plaintext.Printf(&b, "\nThe audit log continues after entry %d: that is on record, with the officers' signatures. "+
-		"%d serials were revoked.\n", r.LastEntry, r.Revoked)
+	plaintext.Printf(&b, "\nThe audit log continues after entry %d. %d serials were revoked.\n", r.LastEntry, r.Revoked)
 	if r.WithoutIssuer > 0 {
 		plaintext.Printf(&b, "%d serials belong to issuers that did not come back: they cannot be revoked here.\n", r.WithoutIssuer)
 	}
@@ -117,8 +115,10 @@ func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 	}
 
 	b.WriteString(note)
-	b.WriteString("\nOn other nodes run it with the same signed approval, then start the servers. Tell your auditors: " +
-		"checkpoints that cover lost entries are no longer a prefix of the audit log.\n")
+	if r.EntriesLost {
+		b.WriteString("Tell your auditors: checkpoints of the lost entries no longer match the audit log.\n")
+	}
+	b.WriteString("\nOn any other node, run this with the same signed approval. Then start the servers. Users must sign in again.\n")
 	return b.String()
 }
 

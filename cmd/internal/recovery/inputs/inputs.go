@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -26,13 +27,16 @@ type Search struct {
 	Ledger string         // ID, hex in lower case
 	Paths  []string       // the paths that the operator has named
 	Keys   []age.Identity // none if the operator has given no recovery key
+
+	// OnlyNamed uses no backups besides those in Paths, if that names any. Otherwise newer backups are never left out.
+	OnlyNamed bool
 }
 
 // Set is what was found. All paths are in Dir.
 type Set struct {
 	Dir string
 
-	Backup    *Backup    // the newest that could be opened; nil: none
+	Backup    *Backup    // the newest that could be opened, before [Set.Update]; nil: none
 	Copies    []Copy     // of a SQLite database
 	Journals  []Journals // the journals that reach furthest come first
 	Manifests []Copy
@@ -46,6 +50,11 @@ type Set struct {
 
 	search  Search
 	folders int
+	lock    *os.File // Dir itself
+
+	searched   []os.FileInfo   // the folders of backups that the operator has named
+	candidates []candidate     // newest first
+	rejected   map[string]bool // by their description
 }
 
 // Copy is a file that was copied.
@@ -59,6 +68,10 @@ type Backup struct {
 	Copy // its database
 	Dir  string
 	Made time.Time
+
+	set            candidate
+	updated        bool // transactions were applied to the snapshot
+	withoutUpdates bool // none are to be applied
 }
 
 // Journals are those of one node.
@@ -78,12 +91,12 @@ type List struct {
 
 // Gather collects what the operator has named. The caller must call [Set.Remove].
 func Gather(ctx context.Context, s Search) (*Set, error) {
-	dir, err := os.MkdirTemp("", "chancery-recover-")
+	folder, err := newWorkFolder()
 	if err != nil {
 		return nil, fmt.Errorf("making a work folder: %w; TMPDIR names another place", err)
 	}
 
-	r := &Set{Dir: dir, search: s}
+	r := &Set{Dir: folder.Name(), search: s, lock: folder, rejected: map[string]bool{}}
 	if err := r.collect(ctx, s); err != nil {
 		return nil, errors.Join(err, r.Remove())
 	}
@@ -103,11 +116,14 @@ func (r *Set) collect(ctx context.Context, s Search) error {
 	if len(named) == 0 {
 		return nil
 	}
-	return r.openNamed(ctx, s, named)
+	if err := checkNamed(s, named); err != nil {
+		return err
+	}
+	return r.open(ctx, ofLedger(named, s.Ledger))
 }
 
 // Remove deletes the work folder, which holds the database in clear.
-func (r *Set) Remove() error { return os.RemoveAll(r.Dir) }
+func (r *Set) Remove() error { return errors.Join(os.RemoveAll(r.Dir), r.lock.Close()) }
 
 // NewFolder makes an empty folder in the work folder.
 func (r *Set) NewFolder() (string, error) {
@@ -117,7 +133,9 @@ func (r *Set) NewFolder() (string, error) {
 }
 
 func (r *Set) noteUnused(format string, args ...any) {
-	r.Unused = append(r.Unused, fmt.Sprintf(format, args...))
+	if line := fmt.Sprintf(format, args...); !slices.Contains(r.Unused, line) {
+		r.Unused = append(r.Unused, line)
+	}
 }
 
 // copyFiles copies a file into a new folder, together with those of its companions that exist, and returns the path of the copy.

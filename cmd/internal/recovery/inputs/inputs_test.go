@@ -1,8 +1,10 @@
 package inputs
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -77,4 +79,20 @@ func FuzzRecognize(f *testing.F) {
 			t.Errorf("recognizeFile = %v, and has found %d things: a file is either used or refused", err, found)
 		}
 	})
+}
+
+func TestOnlyAbandonedWorkFoldersAreRemoved(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	running, err := Gather(t.Context(), Search{})
+	expect.Outcome(t, "the first Gather", err, "")
+	killed, err := Gather(t.Context(), Search{})
+	expect.Outcome(t, "the second Gather", err, "")
+	expect.Outcome(t, "ending the second command", killed.lock.Close(), "")
+
+	next, err := Gather(t.Context(), Search{})
+	expect.Outcome(t, "the third Gather", err, "")
+	left, err := filepath.Glob(filepath.Join(os.TempDir(), "*"))
+	expect.Outcome(t, "listing", err, "")
+	expect.Equal(t, "the folders", left, slices.Sorted(slices.Values([]string{running.Dir, next.Dir})))
+	expect.Outcome(t, "Remove", errors.Join(running.Remove(), next.Remove()), "")
 }

@@ -78,6 +78,8 @@ func (r *Set) recognizeFolder(ctx context.Context, dir string) ([]candidate, err
 	// A single set may have been copied under another name.
 	one, err := sets.Read(ctx, sets.InFolder(filepath.Dir(dir)), filepath.Base(dir))
 	switch {
+	case err == nil && sets.IsName(one.Name) && !r.search.OnlyNamed:
+		return r.findInFolder(ctx, filepath.Dir(dir)) // the newer sets beside it may have revocations
 	case err == nil:
 		return []candidate{{Set: one, in: filepath.Dir(dir)}}, nil
 	case !errors.Is(err, os.ErrNotExist):
@@ -86,7 +88,10 @@ func (r *Set) recognizeFolder(ctx context.Context, dir string) ([]candidate, err
 		return nil, exit.Errorf(exit.Verify, "backup %s is incomplete: it has no set.json. Name the folder above it", dir)
 	}
 
-	found, err := r.find(ctx, sets.InFolder(dir), dir)
+	if r.hasSearched(dir) {
+		return nil, nil
+	}
+	found, err := r.findInFolder(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -103,6 +108,20 @@ func (r *Set) recognizeFolder(ctx context.Context, dir string) ([]candidate, err
 		return nil, exit.Errorf(exit.Usage, "%s holds no complete backup, no manifest and no journals; is it mounted?", dir)
 	}
 	return found, nil
+}
+
+// findInFolder returns the sets in a folder, unless it has returned them before.
+func (r *Set) findInFolder(ctx context.Context, dir string) ([]candidate, error) {
+	if r.hasSearched(dir) {
+		return nil, nil
+	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return nil, err
+	}
+
+	r.searched = append(r.searched, info)
+	return r.find(ctx, sets.InFolder(dir), dir)
 }
 
 // headSize is enough of a file to recognize it.

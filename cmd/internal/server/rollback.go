@@ -1,0 +1,184 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"chancery/audit"
+	"chancery/audit/witness"
+	"chancery/cmd/internal/config"
+	"chancery/internal/exit"
+	"chancery/internal/safefile"
+	"chancery/ops/backup/sets"
+)
+
+// A machine that is reverted to a snapshot has a database and journals that agree with each other. Only its backups and witnesses know
+// better. They hold the signed checkpoints of every node, and one that the audit log does not continue stops the server.
+
+const (
+	// rollbackWait is how long a start waits for them. A CA must be able to start without them.
+	rollbackWait = 10 * time.Second
+	// rollbackInterval is how often a running server looks, in case they were unreachable, or the snapshot included its memory.
+	rollbackInterval = 30 * time.Second
+)
+
+// keptCheckpoint is a checkpoint from outside this machine, which is not verified yet.
+type keptCheckpoint struct{ note, from string }
+
+// lastRecovery describes the recoveries of the audit log. The officers have given up what was signed before the last one.
+type lastRecovery struct {
+	number int
+	at     time.Time
+}
+
+// checkpointSource returns the newest checkpoints that a destination or a witness has got since the last recovery.
+type checkpointSource func(context.Context, lastRecovery) ([]keptCheckpoint, error)
+
+func (s *storage) backupSource(d sets.Destination) checkpointSource {
+	watcher := sets.NewWatcher(d.Place, fmt.Sprintf("%x", [32]byte(s.ledger.ID())))
+	return func(ctx context.Context, last lastRecovery) (kept []keptCheckpoint, err error) {
+		found, err := watcher.Newest(ctx, last.number)
+		for _, c := range found {
+			kept = append(kept, keptCheckpoint{c.Note, fmt.Sprintf("backup %s in %s", c.Set, d.Name)})
+		}
+		return kept, err
+	}
+}
+
+func (s *storage) witnessSource(w witness.Witness, client *http.Client) checkpointSource {
+	return func(ctx context.Context, last lastRecovery) ([]keptCheckpoint, error) {
+		note, cosigned, err := w.LastCosigned(ctx, client, s.ledger.Origin())
+		if err != nil {
+			return nil, err
+		}
+		if !cosigned.After(last.at) {
+			return nil, nil
+		}
+		return []keptCheckpoint{{note, "witness " + w.Key.Name()}}, nil
+	}
+}
+
+func (s *storage) findCheckpointSources() error {
+	destinations, err := s.cfg.BackupDestinations(s.network)
+	if err != nil {
+		return err
+	}
+	for _, d := range destinations {
+		s.checkpointSources = append(s.checkpointSources, s.backupSource(d))
+	}
+
+	witnesses, client, err := s.configuredWitnesses()
+	for _, w := range witnesses {
+		s.checkpointSources = append(s.checkpointSources, s.witnessSource(w, client))
+	}
+	return err
+}
+
+// rollbackProof names the file that keeps such a checkpoint, so that the next start is refused even if it cannot reach the source.
+func rollbackProof(cfg *config.Config) string { return cfg.Ledger.Journal + ".rolled-back" }
+
+// ForgetRollback lets the server start once the officers have approved a recovery.
+func ForgetRollback(cfg *config.Config) error {
+	if err := os.Remove(rollbackProof(cfg)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// checkForRollback runs before anything is written or signed, so that a refused start leaves the database as it was.
+func (s *storage) checkForRollback(ctx context.Context) error {
+	if s.ledger.Head().Size == 0 {
+		return nil
+	}
+
+	note, err := os.ReadFile(rollbackProof(s.cfg))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := s.refuseIfProved(ctx, keptCheckpoint{string(note), rollbackProof(s.cfg)}); err != nil {
+		return err
+	}
+
+	if err := s.findCheckpointSources(); err != nil {
+		return err
+	}
+	waiting, cancel := context.WithTimeout(ctx, rollbackWait)
+	defer cancel()
+	return s.compareWithSources(waiting)
+}
+
+// watchForRollback returns an error, which stops the server, once a rollback is proved.
+func (s *storage) watchForRollback(ctx context.Context) error {
+	for len(s.checkpointSources) > 0 {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(rollbackInterval):
+		}
+
+		if err := s.compareWithSources(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compareWithSources returns an error only for a proven rollback. Health checks report a database or a source that fails.
+func (s *storage) compareWithSources(ctx context.Context) error {
+	last, err := s.lastRecovery(ctx)
+	if err != nil {
+		s.log.Debug("the audit log cannot be checked for a rollback", "err", err)
+		return nil
+	}
+
+	group, ctx := errgroup.WithContext(ctx)
+	for _, source := range s.checkpointSources {
+		group.Go(func() error { return s.compareWith(ctx, source, last) })
+	}
+	return group.Wait()
+}
+
+func (s *storage) lastRecovery(ctx context.Context) (lastRecovery, error) {
+	entries, err := s.db.Recoveries(ctx)
+	if err != nil {
+		return lastRecovery{}, err
+	}
+	if len(entries) == 0 {
+		return lastRecovery{}, nil
+	}
+
+	entry, err := s.ledger.Leaf(ctx, slices.Max(entries))
+	return lastRecovery{number: len(entries), at: entry.Time}, err
+}
+
+func (s *storage) compareWith(ctx context.Context, source checkpointSource, last lastRecovery) error {
+	found, err := source(ctx, last)
+	if err != nil {
+		s.log.Debug("a backup or a witness supplies no checkpoint", "err", err)
+	}
+
+	for _, checkpoint := range found {
+		if proof := s.refuseIfProved(ctx, checkpoint); proof != nil {
+			s.ledger.Halt(proof)
+			return errors.Join(proof, safefile.Write(rollbackProof(s.cfg), []byte(checkpoint.note), 0o600))
+		}
+	}
+	return nil
+}
+
+func (s *storage) refuseIfProved(ctx context.Context, checkpoint keptCheckpoint) error {
+	err := s.ledger.CheckContinues(ctx, checkpoint.note)
+	if _, proved := errors.AsType[audit.RollbackError](err); !proved {
+		return nil
+	}
+	return exit.Errorf(exit.Verify, "this CA was rolled back, so revoked credentials would work again: %s has %w. "+
+		"Run chancery recover (docs/operating/recovery.md)", checkpoint.from, err)
+}
