@@ -28,7 +28,8 @@ type Finding struct {
 	Subject  string    `json:"subject,omitempty"`
 	Text     string    `json:"text"`
 	Remedy   string    `json:"cure,omitempty"`
-	Help     string    `json:"help,omitempty"` // the URL of the manual's section about the check
+	Help     string    `json:"help,omitempty"`  // the URL of the manual's section about the check
+	Cause    string    `json:"cause,omitempty"` // the check of the finding that this one is a consequence of
 	Affects  []string  `json:"affects,omitempty"`
 	Ends     time.Time `json:"ends,omitzero"`
 }

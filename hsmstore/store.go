@@ -180,7 +180,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	case errors.Is(err, protocol.ErrSigner):
 		err = fmt.Errorf("%w. Start the service chancery-hsm, and read its log", err)
 	case cfg.Enrolled != nil && !errors.Is(err, ErrPIN):
-		err = fmt.Errorf("%w. If every HSM is permanently lost, see chancery hsm replace --help", err)
+		err = fmt.Errorf("%w. If every HSM is permanently lost, see chancery recover --help", err)
 	}
 
 	s.Close()

@@ -214,6 +214,7 @@ func evaluateCertificate(
 	}
 
 	f := healthcheck.Finding{Kind: KeyCertificate, Severity: healthcheck.Warning, Subject: k.Name, Remedy: renewal.Remedy, Ends: ends}
+	f.Err = renewal.Err
 	f.Text = healthcheck.Say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
 	switch {
 	case ends.IsZero(): // the key has never been used

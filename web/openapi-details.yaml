@@ -3906,6 +3906,7 @@ components:
         subject: {type: string, description: 'Name of the issuer, key, HSM or the like.'}
         text: {type: string, description: 'What it means for users, and why.'}
         cure: {type: string}
+        cause: {type: string, description: The check of the finding that this one is a consequence of. Fix that finding first.}
         affects: {type: array, items: {type: string}, description: 'Profiles, provisioners and issuers that depend on the subject.'}
         ends: {type: string, format: date-time, description: The deadline.}
     RecallVersion:

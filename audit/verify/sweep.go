@@ -59,8 +59,12 @@ type Alarm struct {
 	Index   uint64 // audit.NoIndex if it is not about one entry
 	What    string
 	Since   time.Time
-	Closed  bool // the audit log is closed because of this finding
+	Closed  bool  // the audit log is closed because of this finding
+	Err     error // set if an outage would explain the alarm: [audit.ErrUnavailable] or [ErrOverdue]
 }
+
+// ErrOverdue means that a checkpoint or CRL that is due has not been signed, as when no HSM can sign.
+var ErrOverdue = errors.New("a signature is overdue")
 
 func (a Alarm) String() string {
 	s := a.Promise + ": "
@@ -189,6 +193,7 @@ func (s *Sweeper) State() Sweep {
 			What: "the promises have not been checked since " + s.alive.UTC().
 				Format(time.RFC3339) + ": the sweeper is waiting for a response",
 			Since: s.alive,
+			Err:   audit.ErrUnavailable,
 		})
 	}
 
@@ -717,7 +722,7 @@ func (s *Sweeper) checkOpenIntents() {
 			s.overdue[i] = now
 		}
 		if now.Sub(s.overdue[i]) >= openMore {
-			bad = append(bad, Alarm{Promise: "P1", Index: i, What: "the intent is open and nothing closes it"})
+			bad = append(bad, Alarm{Promise: "P1", Index: i, What: "the intent is open and nothing closes it", Err: audit.ErrUnavailable})
 		}
 	}
 
@@ -732,6 +737,7 @@ func (s *Sweeper) checkOpenIntents() {
 			Promise: "P1",
 			Index:   audit.NoIndex,
 			What:    "no entry counts the checkpoints and probes since " + s.counted.UTC().Format(time.RFC3339),
+			Err:     audit.ErrUnavailable,
 		})
 	}
 
@@ -760,7 +766,7 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 
 	if s.checkpointIsLate(covered, s.front.edge.Size()) {
 		what := "no signed checkpoint covers it and what follows, since " + s.awaitedAt.UTC().Format(time.RFC3339)
-		bad = append(bad, Alarm{Promise: "P9", Index: covered, What: what})
+		bad = append(bad, Alarm{Promise: "P9", Index: covered, What: what, Err: ErrOverdue})
 	}
 
 	s.replaceAlarms("P9", bad)

@@ -35,11 +35,14 @@ func (s *Sweeper) checkRevocations(ctx context.Context, src Source) (renew bool,
 		k := row.key()
 		there[k] = true
 		turn := (n-s.turn+len(rows))%len(rows) < rereadCRLs
-		what, err := s.checkCRL(ctx, src, row, turn, noticed)
+		what, isOnlyLate, err := s.checkCRL(ctx, src, row, turn, noticed)
 		if err != nil {
 			return false, err
 		}
 		bad = s.recordCRLResult(bad, k, names[k.issuer], what)
+		if isOnlyLate {
+			bad[len(bad)-1].Err = ErrOverdue
+		}
 	}
 
 	if len(rows) > 0 {
@@ -82,13 +85,16 @@ func (s *Sweeper) recordCRLResult(bad []Alarm, k crlKey, issuer, what string) []
 }
 
 // checkCRL says what is wrong with a served CRL, or "". turn makes it read the CRL even if nothing seems to have changed. noticed collects
-// the faults that the next CRL should fix, with the time when each was first seen.
-func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn bool, noticed map[string]time.Time) (what string, err error) {
+// the faults that the next CRL should fix, with the time when each was first seen. isOnlyLate is set if the CRL is the one
+// that was recorded, and only the next CRL is missing.
+func (s *Sweeper) checkCRL(
+	ctx context.Context, src Source, row CRLRow, turn bool, noticed map[string]time.Time,
+) (what string, isOnlyLate bool, err error) {
 	k := row.key()
 	now := s.now()
 	recorded, done := s.front.rows.crls[k]
 	if !done && row.Number == 0 { // its first CRL is not issued yet
-		return "", nil
+		return "", false, nil
 	}
 
 	// A CRL that was found good stays so until its row or its shard changes, or it is due again.
@@ -99,30 +105,30 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 	due := !known || now.After(was.next)
 	same := sameRow && sameShard && !due
 	if same && !turn {
-		return "", nil
+		return "", false, nil
 	}
 
 	der, err := src.Revocations.CRLBytes(ctx, k.issuer, k.shard, k.delta)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 
 	hash := sha256.Sum256(der)
 	if same && was.hash == hash {
-		return "", nil
+		return "", false, nil
 	}
 
 	delete(s.seen, k)
 	next, what, soon, err := s.front.rows.evaluateCRL(ctx, src, row, der, recorded, now)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 
 	if soon != "" {
 		// It is not the server's fault if the issuer's HSM is offline, and so no newer CRL can be signed.
 		isLastRecorded := row.Number == recorded.number
 		if isLastRecorded && s.issuerWaits(k.issuer) {
-			return "", nil
+			return "", false, nil
 		}
 
 		// The CA is about to sign the next CRL, so the fault counts only if it persists.
@@ -140,7 +146,7 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 		s.seen[k] = crlSeen{hash: hash, number: row.Number, covers: row.Covers, changed: changed, next: next}
 	}
 
-	return what, nil
+	return what, what != "" && what == soon && hash == recorded.hash, nil
 }
 
 // issuerWaits is [CRLs.Waits] for a sweeper that may have no CRLs.

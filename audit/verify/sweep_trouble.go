@@ -95,6 +95,7 @@ func (s *Sweeper) reportOwnTrouble() {
 	switch {
 	case !since.IsZero():
 		alarm.What = "the promises have not been checked since " + since.UTC().Format(time.RFC3339) + ": the audit log cannot be read"
+		alarm.Err = audit.ErrUnavailable
 	case s.roundTime.spent >= lateAfterRounds*s.opt.Round:
 		alarm.What = "old entries are not being checked in time: the daily pass through all entries is long overdue"
 	default:

@@ -66,7 +66,13 @@ type Finding struct {
 
 	// Part is set if this node can sign nothing because of it, so that a load balancer should pass it by: ledger, ca or hsm.
 	Part string
-	Err  error // the cause, for those who translate errors
+
+	// Err is the error behind the finding, if it has one.
+	Err error
+	// Explains lists the errors that this finding causes elsewhere. A finding whose Err wraps one of them is its consequence.
+	Explains []error
+	// Cause is the kind of the finding that this one is a consequence of, or nil. The evaluation sets it.
+	Cause *Kind
 }
 
 // EndKind says what expires.
@@ -83,7 +89,8 @@ type End struct {
 // Obstacle is why something cannot sign, with the remedy.
 type Obstacle struct {
 	Why, Remedy string
-	Offline     bool // its key waits for officers, as it is meant to
+	Offline     bool  // its key waits for officers, as it is meant to
+	Err         error // for [Finding.Err], if the obstacle is an outage that may have its own finding
 
 	// Until is when the obstacle clears by itself. It is zero if somebody must act.
 	Until time.Time

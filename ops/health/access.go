@@ -82,6 +82,7 @@ func (e accessChecks) https() {
 	}
 
 	f := healthcheck.Finding{Kind: HTTPSEnds, Severity: healthcheck.Warning, Subject: e.Node, Ends: c.NotAfter, Remedy: renewal.Remedy}
+	f.Err = renewal.Err
 	f.Public = "the certificate of this server is valid from " + healthcheck.Date(c.NotBefore) + " to " + healthcheck.Date(c.NotAfter)
 
 	switch {

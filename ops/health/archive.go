@@ -52,7 +52,7 @@ func (e backupChecks) archive() {
 
 	if err := e.Archive.Stopped; err != nil {
 		e.add(healthcheck.Finding{
-			Kind: ArchiveStopped, Severity: healthcheck.Warning, Subject: "archive",
+			Kind: ArchiveStopped, Severity: healthcheck.Warning, Subject: "archive", Err: err,
 			Text:   healthcheck.Say("The archive cannot be used, so the database grows and old proofs may fail: %s", err.Error()),
 			Remedy: bucketRemedy(err, healthcheck.Say("Check the settings under archive; the server tries again every minute")),
 		})

@@ -6,6 +6,9 @@
 //
 // This package checks what every CA has. Each feature declares its own [healthcheck.Check], and [Features] only loops over them.
 //
+// One outage makes many checks fail. The finding about the outage lists the errors that it explains, and a finding that carries one of
+// these errors becomes its consequence; see [healthcheck.Finding.Explains].
+//
 // To add a check here: put what it needs into [Facts], declare its [healthcheck.Kind], and report a [healthcheck.Finding] from one of
 // [checks]. Its texts need entries in web/console/messages/health.ja.json, and its kind a comment, from which make docs writes the
 // reference.

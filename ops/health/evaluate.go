@@ -37,6 +37,7 @@ func Evaluate(f *Facts) *Report {
 		check()
 	}
 
+	j.report.linkCauses()
 	j.report.sort()
 	return j.report
 }
@@ -131,7 +132,9 @@ func (e *evaluation) keyObstacle(name string) *healthcheck.Obstacle {
 		}
 	}
 
-	return &healthcheck.Obstacle{Why: healthcheck.Say("no HSM that holds the key %s can use it", name), Remedy: "chancery doctor"}
+	return &healthcheck.Obstacle{
+		Why: healthcheck.Say("no HSM that holds the key %s can use it", name), Remedy: "chancery doctor", Err: hsmstore.ErrUnavailable,
+	}
 }
 
 // someOf lists the first few names.

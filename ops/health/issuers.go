@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
@@ -96,6 +97,7 @@ func (e *evaluation) issuerObstacle(name string) *healthcheck.Obstacle {
 	case i.Halted:
 		return &healthcheck.Obstacle{
 			Why: healthcheck.Say("its CRL is incorrect and has not been reissued yet"), Remedy: "chancery audit verify",
+			Err: verify.ErrOverdue,
 		}
 	}
 
@@ -128,7 +130,7 @@ func (e issuerChecks) issuance() {
 		if r.Err != nil {
 			works[name] = false
 			e.add(healthcheck.Finding{
-				Kind: RouteBroken, Severity: healthcheck.Broken, Subject: name,
+				Kind: RouteBroken, Severity: healthcheck.Broken, Subject: name, Err: r.Err,
 				Text:   healthcheck.Say("Every request to %s is refused: %s", name, r.Err),
 				Remedy: cmp.Or(r.Remedy, healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")),
 				Public: "a profile or provisioner cannot issue certificates",
@@ -163,7 +165,7 @@ func (e issuerChecks) issuance() {
 			e.add(healthcheck.Finding{
 				Kind: IssuerStopped, Severity: healthcheck.Broken, Subject: r.Issuer, Affects: affects,
 				Text:   healthcheck.Say("The issuer %s signs no certificates: %s", r.Issuer, o.Why),
-				Remedy: o.Remedy,
+				Remedy: o.Remedy, Err: o.Err,
 				Public: "the issuer " + r.Issuer + " signs no certificates",
 			})
 		}
@@ -194,7 +196,7 @@ func (e issuerChecks) issuance() {
 // stoppedByKey reports a route whose own key signs nothing. If that key was disabled, the route was stopped on purpose.
 func (e issuerChecks) stoppedByKey(r healthcheck.Route, o *healthcheck.Obstacle) healthcheck.Finding {
 	f := healthcheck.Finding{
-		Kind: RouteBroken, Severity: healthcheck.Warning, Subject: nameOf(r), Remedy: o.Remedy,
+		Kind: RouteBroken, Severity: healthcheck.Warning, Subject: nameOf(r), Remedy: o.Remedy, Err: o.Err,
 		Text: healthcheck.Say("Every request to %s is refused: %s", nameOf(r), o.Why),
 	}
 	if k := e.keyByName[r.Key]; k == nil || k.State != hsmstore.KeyDisabled {

@@ -85,7 +85,7 @@ func (e keyChecks) keys() {
 		}
 		f := healthcheck.Finding{
 			Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Subject: k.Name, Remedy: o.Remedy, Public: healthcheck.SomeKey,
-			Text: healthcheck.Say("Requests that need %s are refused: %s", k.Name, o.Why),
+			Text: healthcheck.Say("Requests that need %s are refused: %s", k.Name, o.Why), Err: o.Err,
 		}
 		switch {
 		case elsewhere[k.Name], k.Purpose == audit.PurposeEncryption && (k.State == hsmstore.KeyDisabled || k.Lost()):

@@ -39,6 +39,7 @@ func (e serverChecks) damagedTables() {
 		finding.Text = healthcheck.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
 	case p.Unchecked != nil:
 		finding.Text = healthcheck.Say("The tables of the database cannot be checked: %s", p.Unchecked)
+		finding.Err = p.Unchecked
 	default:
 		return
 	}

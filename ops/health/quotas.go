@@ -109,7 +109,7 @@ func (e keyChecks) isOutOfUse(counter string) bool {
 	return slices.ContainsFunc(e.Issuers, func(i Issuer) bool { return i.Key == k.Name && i.Closed })
 }
 
-func (e keyChecks) hasFinding(kind *healthcheck.Kind, subject string) bool {
+func (e *evaluation) hasFinding(kind *healthcheck.Kind, subject string) bool {
 	return slices.ContainsFunc(e.report.Findings, func(f healthcheck.Finding) bool { return f.Kind == kind && f.Subject == subject })
 }
 

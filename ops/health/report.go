@@ -57,20 +57,23 @@ func (r *Report) Worst() healthcheck.Severity {
 
 // Shown returns the findings for users: beyond the first few of a kind, one finding stands for the rest.
 func (r *Report) Shown() (out []healthcheck.Finding) {
-	total, seen := map[*healthcheck.Kind]int{}, map[*healthcheck.Kind]int{}
+	// Consequences are counted apart, so that they displace no finding that needs its own remedy.
+	type group struct{ kind, cause *healthcheck.Kind }
+	total, seen := map[group]int{}, map[group]int{}
 	for _, f := range r.Findings {
-		total[f.Kind]++
+		total[group{f.Kind, f.Cause}]++
 	}
 
 	for _, f := range r.Findings {
-		seen[f.Kind]++
-		switch n := seen[f.Kind]; {
+		g := group{f.Kind, f.Cause}
+		seen[g]++
+		switch n := seen[g]; {
 		case n <= healthcheck.MaxShown:
 			out = append(out, f)
 		case n == healthcheck.MaxShown+1:
 			out = append(out, healthcheck.Finding{
-				Kind: f.Kind, Severity: f.Severity, Subject: "more",
-				Text:   healthcheck.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-healthcheck.MaxShown),
+				Kind: f.Kind, Severity: f.Severity, Subject: "more", Cause: f.Cause,
+				Text:   healthcheck.Say("More findings of the kind %s: %d", f.Kind.Name, total[g]-healthcheck.MaxShown),
 				Remedy: healthcheck.Say("Fix the listed findings, then check again"),
 			})
 		}
@@ -91,7 +94,7 @@ func (r *Report) Status() api.Status {
 	for _, f := range r.Shown() {
 		out.Findings = append(out.Findings, api.Finding{
 			Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Subject: f.Subject, Text: f.Text, Remedy: f.Remedy,
-			Affects: f.Affects, Ends: f.Ends.UTC(),
+			Cause: causeName(f), Affects: f.Affects, Ends: f.Ends.UTC(),
 		})
 	}
 
@@ -112,7 +115,9 @@ func (r *Report) Public() (out []api.Finding) {
 	for _, f := range r.Shown() {
 		if !seen[f.Public] {
 			seen[f.Public] = true
-			out = append(out, api.Finding{Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Text: f.Public})
+			out = append(out, api.Finding{
+				Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Text: f.Public, Cause: causeName(f),
+			})
 		}
 	}
 	return out
@@ -132,10 +137,15 @@ func (r *Report) Troubles(publicURL string) (out []notifications.Trouble) {
 		if len(f.Affects) > 0 {
 			text += " Affected: " + strings.Join(f.Affects, ", ") + "."
 		}
-		out = append(out, notifications.Trouble{
+
+		trouble := notifications.Trouble{
 			Event: f.Kind.Event, Subject: subject, Text: text, Remedy: f.Remedy, Fatal: f.Kind == LedgerClosed,
 			Help: HelpURL(publicURL, f.Kind.Name),
-		})
+		}
+		if f.Cause != nil {
+			trouble.Cause = f.Cause.Event
+		}
+		out = append(out, trouble)
 	}
 
 	return out

@@ -171,8 +171,11 @@ func (e backupChecks) recipient(r Recipient) {
 	switch {
 	case !r.Daily:
 	case e.UnwrittenBackup != nil && e.Now.Sub(r.NewestFile) >= backup.Interval:
-		warn(BackupOld, healthcheck.Say("The daily manifest for %s cannot be written: %s", r.Name, e.UnwrittenBackup.Error()),
-			healthcheck.Say("Fix the cause; the server tries again within ten minutes"))
+		e.add(healthcheck.Finding{
+			Kind: BackupOld, Severity: healthcheck.Warning, Subject: r.Name, Err: e.UnwrittenBackup,
+			Text:   healthcheck.Say("The daily manifest for %s cannot be written: %s", r.Name, e.UnwrittenBackup.Error()),
+			Remedy: healthcheck.Say("Fix the cause; the server tries again within ten minutes"),
+		})
 	case r.NewestFile.IsZero() && e.Uptime >= 2*backup.CheckInterval:
 		warn(BackupOld, healthcheck.Say("hsm.backup_dir has no manifest for %s", r.Name), remedy)
 	case !r.NewestFile.IsZero() && e.Now.Sub(r.NewestFile) >= 2*backup.Interval:

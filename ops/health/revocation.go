@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/keyless"
 	"chancery/feature/healthcheck"
@@ -129,7 +130,7 @@ func (e revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	f.Public = "the CRL " + name + " is not being renewed, and ends at " + ends
 	o := e.keyObstacle(i.Key)
 	if o == nil && (e.Unwritten != nil || e.Unread != nil) {
-		o = &healthcheck.Obstacle{Why: healthcheck.Say("nothing can be recorded"), Remedy: "chancery doctor"}
+		o = &healthcheck.Obstacle{Why: healthcheck.Say("nothing can be recorded"), Remedy: "chancery doctor", Err: audit.ErrUnavailable}
 	}
 
 	// CRLs are renewed when half of their validity has passed.
@@ -160,6 +161,7 @@ func (e revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 		f.Public = "" // routine for an offline key
 	}
 	f.Remedy = o.Remedy
+	f.Err = o.Err
 	e.add(f)
 }
 
@@ -190,13 +192,13 @@ func (e revocationChecks) responders() {
 		switch {
 		case stop != nil:
 			e.add(healthcheck.Finding{
-				Kind: Responder, Severity: healthcheck.Broken, Subject: i.Name, Remedy: stop.Remedy,
+				Kind: Responder, Severity: healthcheck.Broken, Subject: i.Name, Remedy: stop.Remedy, Err: stop.Err,
 				Text:   healthcheck.Say("No OCSP responses are signed for %s: %s", i.Name, stop.Why),
 				Public: "no OCSP responses are signed for the issuer " + i.Name,
 			})
 		case renewal != nil && e.within(horizonOf(renewal), ends):
 			e.add(healthcheck.Finding{
-				Kind: Responder, Severity: healthcheck.Warning, Subject: i.Name, Remedy: renewal.Remedy, Ends: ends,
+				Kind: Responder, Severity: healthcheck.Warning, Subject: i.Name, Remedy: renewal.Remedy, Err: renewal.Err, Ends: ends,
 				Text: healthcheck.Say("OCSP for %s stops at %s, because the certificate of its responder cannot be renewed: %s",
 					i.Name, healthcheck.Date(ends), renewal.Why),
 				Public: "the certificate of the OCSP responder of " + i.Name + " ends at " + healthcheck.Date(ends),

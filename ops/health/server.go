@@ -94,8 +94,8 @@ var (
 		Name: "disk-low", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "room for {subject} at {node}",
 	}
 
-	// NoHSM reports that no HSM can sign on this node. If all HSMs failed together, check that the signer is running, with `sudo
-	// systemctl status chancery-hsm`. See docs/operating/troubleshooting.md#hsms-and-keys.
+	// NoHSM reports that no HSM can sign on this node, because the signer is not available or the HSMs are unreachable. See
+	// docs/operating/troubleshooting.md#hsms-and-keys.
 	NoHSM = &healthcheck.Kind{Name: "no-hsm", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "HSMs at {node}"}
 
 	// HSMDown reports that an HSM is down, fenced or still starting. See docs/operating/hsms.md.
@@ -121,6 +121,7 @@ func (e serverChecks) readiness() {
 		case a.Closed:
 			explained = true
 			f.Kind, f.Part = LedgerClosed, "ledger"
+			f.Explains = append([]error{audit.ErrTampered}, withoutAuditLog...)
 			f.Text = healthcheck.Say("The audit log is closed, and nothing is signed: %s", a)
 			f.Public = "the ledger is closed, nothing is signed: " + a.String()
 		case a.Promise == "P4":
@@ -148,12 +149,11 @@ func (e serverChecks) readiness() {
 	for _, d := range e.Disks {
 		if d.Err != nil {
 			explained = true
-			e.add(healthcheck.Finding{
-				Kind: DiskFull, Severity: healthcheck.Broken, Subject: d.Use, Part: "ledger",
-				Text:   healthcheck.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
-				Remedy: healthcheck.Say("Free up space on that disk, or repair it; never delete or shorten a journal"),
-				Err:    fmt.Errorf("%w: nothing can be recorded in %s: %w", audit.ErrUnavailable, d.Dir, d.Err),
-			})
+			f := e.fullDisk(d)
+			f.Part = "ledger"
+			f.Err = fmt.Errorf("%w: nothing can be recorded in %s: %w", audit.ErrUnavailable, d.Dir, d.Err)
+			f.Explains = append(f.Explains, withoutAuditLog...)
+			e.add(f)
 		}
 	}
 
@@ -162,25 +162,66 @@ func (e serverChecks) readiness() {
 	}
 
 	if !e.HSMsReady && !slices.ContainsFunc(e.Disks, func(d Disk) bool { return d.Err != nil }) { // workers stop on a full disk
-		e.add(healthcheck.Finding{
-			Kind: NoHSM, Severity: healthcheck.Broken, Subject: "HSMs", Part: "hsm",
-			Text:   healthcheck.Say("No HSM can sign for an issuer or for the audit log"),
-			Remedy: e.noHSMRemedy(),
-			Err:    fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
-		})
+		e.noHSM()
 	}
 }
 
-func (e serverChecks) noHSMRemedy() string {
-	if slices.ContainsFunc(e.HSMs, func(m hsmstore.HSMStatus) bool { return errors.Is(m.Err, protocol.ErrSigner) }) {
-		return healthcheck.Say("The signer is not available. Start or restart the service chancery-hsm, and read its log")
+// The errors that other checks see while nothing can be recorded, and while no HSM can sign.
+var (
+	withoutAuditLog = []error{audit.ErrUnavailable, verify.ErrOverdue}
+	withoutHSMs     = []error{hsmstore.ErrUnavailable, protocol.ErrSigner, verify.ErrOverdue}
+)
+
+func (e serverChecks) fullDisk(d Disk) healthcheck.Finding {
+	f := healthcheck.Finding{
+		Kind: DiskFull, Severity: healthcheck.Broken, Subject: d.Use, Explains: []error{audit.ErrDiskFull},
+		Text:   healthcheck.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
+		Remedy: healthcheck.Say("Free up space on that disk, or repair it; never delete or shorten a journal"),
 	}
-	return healthcheck.Say("%s shows the cause. If every HSM is permanently lost: %s", "chancery doctor", "chancery hsm replace --help")
+	if !e.HSMsReady {
+		f.Explains = append(f.Explains, withoutHSMs...)
+	}
+	return f
+}
+
+// noHSM reports that no HSM can sign, with the cause as far as the server can see it.
+func (e serverChecks) noHSM() {
+	f := healthcheck.Finding{
+		Kind: NoHSM, Severity: healthcheck.Broken, Subject: "HSMs", Part: "hsm", Explains: withoutHSMs,
+		Text:   healthcheck.Say("No HSM can sign for an issuer or for the audit log"),
+		Remedy: healthcheck.Say("%s shows the cause. If every HSM is permanently lost: %s", "chancery doctor", "chancery recover --help"),
+		Err:    fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
+	}
+
+	// The server may not write to the signer's folder, so only the free space and the workers show that it is full.
+	signerDisk := slices.IndexFunc(e.Disks, func(d Disk) bool {
+		return d.Use == "signer" && (d.Size > 0 && d.Free == 0 || e.someHSMFailsWith(audit.ErrDiskFull))
+	})
+
+	switch {
+	case signerDisk >= 0:
+		d := e.Disks[signerDisk]
+		d.Err = audit.ErrDiskFull
+		cause := e.fullDisk(d)
+		cause.Part = f.Part
+		cause.Err = fmt.Errorf("%w: %w", f.Err, d.Err)
+		e.add(cause)
+		f.Explains = nil
+	case e.someHSMFailsWith(protocol.ErrSigner):
+		f.Text = healthcheck.Say("The signer is not available, so no HSM can sign")
+		f.Remedy = healthcheck.Say("Read its log, then: %s", "sudo systemctl restart chancery-hsm")
+	}
+
+	e.add(f)
+}
+
+func (e serverChecks) someHSMFailsWith(target error) bool {
+	return slices.ContainsFunc(e.HSMs, func(m hsmstore.HSMStatus) bool { return m.State != hsmstore.Up && errors.Is(m.Err, target) })
 }
 
 func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 	f := healthcheck.Finding{
-		Kind: Database, Severity: healthcheck.Broken, Subject: "database",
+		Kind: Database, Severity: healthcheck.Broken, Subject: "database", Explains: withoutAuditLog,
 		Text:   healthcheck.Say("Health could not be read from the database, so this report may be out of date: %s", err),
 		Remedy: healthcheck.Say("Check the database and its network connection, then: %s", "chancery doctor"),
 		Public: "the database cannot be read",
@@ -202,7 +243,7 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 
 func alarmFinding(a verify.Alarm) healthcheck.Finding {
 	f := healthcheck.Finding{
-		Kind: LedgerAlarm, Severity: healthcheck.Warning, Subject: a.Promise,
+		Kind: LedgerAlarm, Severity: healthcheck.Warning, Subject: a.Promise, Err: a.Err,
 		Text:   healthcheck.Say("The audit log has an alarm: %s", a),
 		Remedy: "chancery audit verify",
 		Public: a.String(),
@@ -259,11 +300,15 @@ const minFree = 1 << 30
 func (e serverChecks) disks() {
 	for _, d := range e.Disks {
 		if d.Err == nil && d.Size > 0 && d.Free < max(min(minFree, d.Size/2), d.Size/20) {
-			e.add(healthcheck.Finding{
+			f := healthcheck.Finding{
 				Kind: DiskLow, Severity: healthcheck.Warning, Subject: d.Use,
 				Text:   healthcheck.Say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
 				Remedy: healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal"),
-			})
+			}
+			if d.Free == 0 || e.hasFinding(DiskFull, d.Use) { // a folder on the disk that is reported as full
+				f.Err = audit.ErrDiskFull
+			}
+			e.add(f)
 		}
 	}
 }
@@ -275,6 +320,12 @@ func (e serverChecks) hsms() {
 			Text:   healthcheck.Say("The HSMs are at their limit, so some clients are told to try later"),
 			Remedy: healthcheck.Say("Slow down the client that sends the most requests, or add an HSM"),
 		})
+	}
+
+	// HSMs that are all down have a common cause. An HSM that is fenced or drained needs its own command in any case.
+	var outage error
+	if !slices.ContainsFunc(e.HSMs, func(m hsmstore.HSMStatus) bool { return m.State == hsmstore.Up }) {
+		outage = hsmstore.ErrUnavailable
 	}
 
 	up := 0
@@ -292,11 +343,13 @@ func (e serverChecks) hsms() {
 			f.Remedy = "chancery hsm admit " + m.Name + " --reason TEXT"
 		case hsmstore.Starting:
 			f.Text = healthcheck.Say("HSM %s is starting", m.Name)
+			f.Err = cmp.Or(outage, m.Err)
 		case hsmstore.Fenced:
 			f.Text = healthcheck.Say("HSM %s is fenced and needs an operator", m.Name)
 			f.Remedy += "; chancery hsm admit " + m.Name + " --reason TEXT"
 		default:
 			f.Text = healthcheck.Say("HSM %s is down", m.Name)
+			f.Err = cmp.Or(outage, m.Err)
 		}
 
 		if m.Err != nil {

@@ -60,7 +60,8 @@ func (e backupChecks) databaseBackups() {
 
 func (e backupChecks) destination(st sets.State) {
 	warn := func(kind *healthcheck.Kind, text, remedy string) {
-		e.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: st.Name, Text: text, Remedy: remedy})
+		e.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: st.Name, Text: text, Remedy: remedy,
+			Err: cmp.Or(st.Err, st.UpdateErr)})
 	}
 	remedy := healthcheck.Say("Fix the cause, then: %s", "chancery backup")
 

@@ -61,7 +61,7 @@ func (e serverChecks) witnesses() {
 			e.add(healthcheck.Finding{
 				Kind: WitnessUnavailable, Severity: healthcheck.Warning, Subject: w.Name,
 				Text:   healthcheck.Say("The witness %s does not cosign new checkpoints: %s", w.Name, w.Failure),
-				Remedy: witnessRemedy(w.Failure),
+				Remedy: witnessRemedy(w.Failure), Err: w.Failure,
 			})
 		}
 	}

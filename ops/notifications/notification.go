@@ -69,6 +69,8 @@ type Trouble struct {
 	Help    string // a URL
 	// Fatal trouble is reported immediately, other trouble once it has lasted a while.
 	Fatal bool
+	// Cause is the event of the trouble that this one is a consequence of, or "".
+	Cause event.Type
 }
 
 // PutTrouble records a trouble. If no node has recorded it before, Then commits with it.

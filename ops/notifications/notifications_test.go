@@ -359,3 +359,30 @@ func TestTroubles(t *testing.T) {
 	r.look(time.Minute, "ledger.alarm P9 true")
 	r.look(time.Minute)
 }
+
+func TestAConsequenceIsReportedOnlyIfItOutlastsItsCause(t *testing.T) {
+	r := newRoom(t)
+	r.wrong = []notifications.Trouble{
+		{Event: event.ServerProblem, Subject: "HSMs"},
+		{Event: event.HSMMember, Subject: "alpha", Cause: event.ServerProblem},
+	}
+	r.look(0)
+	r.look(time.Minute, "server.problem HSMs false")
+	r.look(time.Minute)
+
+	r.wrong = []notifications.Trouble{{Event: event.HSMMember, Subject: "alpha"}}
+	r.look(time.Second, "server.problem HSMs true")
+	r.look(time.Minute, "hsm.member-down alpha false")
+
+	// A trouble that becomes a consequence is not over.
+	r.wrong[0].Cause = event.ServerProblem
+	r.look(time.Minute)
+}
+
+func TestATargetThatMissesTheCauseGetsTheConsequence(t *testing.T) {
+	r := newRoom(t)
+	unsubscribed := event.Subscribable[0]
+	r.wrong = []notifications.Trouble{{Event: event.HSMMember, Subject: "alpha", Cause: unsubscribed}}
+	r.look(0)
+	r.look(time.Minute, "hsm.member-down alpha false")
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/audit"
@@ -37,7 +38,9 @@ func (s *Service) troubles(ctx context.Context) error {
 	stands := map[string]bool{}
 	for _, t := range wrong {
 		stands[t.key()] = true
-		if _, known := s.first[t.key()]; !known {
+
+		// A consequence may outlast its cause by a moment, so its waiting time begins only then.
+		if _, known := s.first[t.key()]; !known || s.isCoveredByCause(t) {
 			s.first[t.key()] = now
 		}
 
@@ -84,6 +87,15 @@ func (s *Service) troubles(ctx context.Context) error {
 	}
 
 	return err
+}
+
+// isCoveredByCause reports whether every target that would be notified of a trouble is notified of its cause. Otherwise the trouble is
+// reported as usual, so that a target which subscribes to few events misses nothing.
+func (s *Service) isCoveredByCause(t Trouble) bool {
+	missesCause := func(target Target) bool {
+		return slices.Contains(target.Events, t.Event) && !slices.Contains(target.Events, t.Cause)
+	}
+	return t.Cause != "" && !slices.ContainsFunc(s.cfg.Targets, missesCause)
 }
 
 func resolvedNotification(e event.Type, subject, text string, since, now time.Time) Notification {

@@ -255,7 +255,7 @@ exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s
 	}
 
 	await.Until(t, "no worker has room", func() bool {
-		return strings.Count(s.Command(1, "status"), "worker ended: the disk is full") == 2
+		return strings.Count(s.Command(1, "status", "--all"), "worker ended: the disk is full") == 2
 	})
 
 	_, err = s.Issue(client, token, "full.example.org")
@@ -265,6 +265,7 @@ exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s
 	if got := findings(s, 1); got[0] != "disk-full journal" || slices.Contains(got, "no-hsm HSMs") {
 		t.Errorf("the findings are %q, want disk-full first and no no-hsm", got)
 	}
+	expect.Equal(t, "the findings that status shows as broken", strings.Count(s.Command(1, "status"), "BROKEN"), 1)
 	if err := inside.Remove("ballast"); err != nil {
 		t.Fatal(err)
 	}

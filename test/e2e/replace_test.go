@@ -321,7 +321,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	}
 
 	out, _ := program.Run(t, nil, program.Chancery, "dev", "--dir", p.Dir, "--config", p.OverlayFile)
-	if strings.Contains(out, "hsm add") || !strings.Contains(out, "chancery hsm replace") {
+	if strings.Contains(out, "hsm add") || !strings.Contains(out, "chancery recover") {
 		t.Errorf("a start before the replacement:\n%s", out)
 	}
 

@@ -85,6 +85,15 @@ func TestASignerIsNotToldThatAllIsWellWhileAKeyIsStopped(t *testing.T) {
 	Lacks(t, Has(t, f.As(t, "eve").Get("/console/live"), 200, "Part of the CA is not working"), "All is well", "k9")
 }
 
+func TestOverviewShowsACauseWithoutItsConsequences(t *testing.T) {
+	f := Filled(t)
+	f.Findings = []healthcheck.Finding{
+		{Kind: health.NoHSM, Severity: healthcheck.Broken, Text: "the signer has stopped"},
+		{Kind: health.IssuerStopped, Severity: healthcheck.Broken, Text: "lab signs nothing", Cause: health.NoHSM},
+	}
+	Lacks(t, Has(t, f.As(t, "ada").Get("/console/live"), 200, "the signer has stopped"), "lab signs nothing")
+}
+
 func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	f := Filled(t)
 	f.Findings = []healthcheck.Finding{

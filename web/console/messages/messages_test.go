@@ -58,7 +58,7 @@ func TestEveryEntry(t *testing.T) {
 var (
 	wrapping = regexp.MustCompile(`^(?:%w: |; )|: %w$`)
 	prose    = regexp.MustCompile(`[a-z]{2} [a-z]{2}`)
-	command  = regexp.MustCompile(`^(?:chancery|sudo chancery-hsm|pkcs11-tool|free|timedatectl) `)
+	command  = regexp.MustCompile(`^(?:chancery|sudo chancery-hsm|sudo systemctl|pkcs11-tool|free|timedatectl) `)
 )
 
 // wording returns a string literal, or a sum that has one, as a format string.

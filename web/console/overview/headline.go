@@ -54,7 +54,7 @@ func isPubliclyBroken(f healthcheck.Finding) bool {
 
 // troubles says what needs attention now, the worst first.
 func troubles(v *kit.View, report *health.Report) (sentences []string) {
-	if slices.ContainsFunc(report.Findings, func(f healthcheck.Finding) bool { return f.Kind == health.LedgerAlarm }) {
+	if slices.ContainsFunc(report.Causes(), func(f healthcheck.Finding) bool { return f.Kind == health.LedgerAlarm }) {
 		sentences = append(sentences, v.Lang.Text("status.alarm"))
 	}
 

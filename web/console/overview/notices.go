@@ -92,7 +92,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 		return nil
 	}
 
-	for _, f := range report.Shown() {
+	for _, f := range report.Causes() {
 		if !concernsTheCA(f) {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,11 +31,12 @@ const notReady = "not-ready"
 // Command returns chancery status.
 func Command() *cobra.Command {
 	var v client.View
+	var all bool
 	c := &cobra.Command{
 		Use: "status", Short: "Show whether the CA is healthy, what expires soon, and what to fix", Args: command.NoArgs,
 		Long: "Asks one node about issuance, CRLs and OCSP, keys, backups, credentials, and its own database, HSMs, clock and disks.\n" +
 			"Nothing is signed. The exit code is 0 unless something is broken now; warnings, such as a missing backup, do not change\n" +
-			"it.",
+			"it. Findings that are consequences of another are only named, unless you specify --all or --json.",
 		Example: "  chancery status\n  chancery status --json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			reply, err := fetch(c.Context(), &v.API)
@@ -42,7 +44,7 @@ func Command() *cobra.Command {
 				return err
 			}
 
-			if err := v.Print(c, reply, show); err != nil {
+			if err := v.Print(c, reply, func(w io.Writer, s api.Status) { show(w, s, all) }); err != nil {
 				return err
 			}
 
@@ -51,6 +53,7 @@ func Command() *cobra.Command {
 	}
 
 	v.Flags(c)
+	c.Flags().BoolVar(&all, "all", false, "also list the findings that are consequences of another")
 	return command.Needs(c, rbac.ReadSettings)
 }
 
@@ -71,6 +74,14 @@ func fetch(ctx context.Context, r *client.Remote) (client.Reply[api.Status], err
 		Job: "server", Check: notReady, Severity: broken, Text: unready.Error(),
 		Remedy: "Check the database and the disks, then run on the server: chancery doctor",
 	}
+
+	// The cause may not be public, and the made-up finding stands for it.
+	for i, f := range unready.Findings {
+		if f.Cause != "" {
+			unready.Findings[i].Cause = notReady
+		}
+	}
+
 	reply.Value = api.Status{
 		State: broken, At: time.Now().UTC().Truncate(time.Second), Ends: []api.End{},
 		Jobs:     []api.Job{{Name: "server", State: broken, Summary: "it cannot check credentials, so it tells only what is public"}},
@@ -80,7 +91,8 @@ func fetch(ctx context.Context, r *client.Remote) (client.Reply[api.Status], err
 	return reply, err
 }
 
-func show(w io.Writer, s api.Status) {
+// show prints a status. Unless all is set, consequences are folded into their cause.
+func show(w io.Writer, s api.Status, all bool) {
 	line := func(format string, args ...any) { plaintext.Printf(w, format+"\n", args...) }
 
 	remedyLabel := "cure" // as released, for scripts
@@ -93,10 +105,22 @@ func show(w io.Writer, s api.Status) {
 		line("%s\t%s\t%s", j.Name, j.State, j.Summary)
 	}
 
+	consequences := map[string][]string{} // their checks, by the check of the cause
 	for _, f := range s.Findings {
+		consequences[f.Cause] = append(consequences[f.Cause], f.Check)
+	}
+
+	for _, f := range s.Findings {
+		if f.Cause != "" && !all {
+			continue
+		}
+
 		line("\n%s (%s): %s", strings.ToUpper(f.Severity), f.Job, f.Text)
 		if len(f.Affects) > 0 {
 			line("  affects: %s", strings.Join(f.Affects, ", "))
+		}
+		if checks := consequences[f.Check]; checks != nil && !all {
+			line("  consequences: %s (--all lists them)", strings.Join(slices.Compact(slices.Sorted(slices.Values(checks))), ", "))
 		}
 		if f.Remedy != "" {
 			line("  %s: %s", remedyLabel, doclink.AsCommands(f.Remedy))
