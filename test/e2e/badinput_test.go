@@ -162,7 +162,7 @@ func TestHSMsAtTheStart(t *testing.T) {
 	}
 	fail(s, 6, "alpha", "CKR_PIN_INCORRECT")
 	fail(s, 6, "alpha", "not tried again", "chancery hsm retry-pin alpha")
-	if out := s.Command(0, "doctor", "--no-login", "--dir", s.Dir); !strings.Contains(out, "chancery hsm retry-pin alpha") {
+	if out := s.Command(6, "doctor", "--no-login", "--dir", s.Dir); !strings.Contains(out, "chancery hsm retry-pin alpha") {
 		t.Errorf("doctor does not name the remembered rejection:\n%s", out)
 	}
 	for _, want := range []string{"tries the PIN of alpha once", "No rejected PIN is recorded"} {

@@ -143,11 +143,11 @@ func TestDoctor(whole *testing.T) {
 		runDoctor(3, "--config", bad)
 	})
 
-	t.Step("without a database it lists the keys", func() {
+	t.Step("without its database it fails, and lists the keys", func() {
 		if err := os.Rename(filepath.Join(s.Dir, "chancery.db"), filepath.Join(s.Dir, "away.db")); err != nil {
 			t.Fatal(err)
 		}
-		if out := runDoctor(0, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "the database cannot be read") ||
+		if out := runDoctor(1, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "the database cannot be read") ||
 			!strings.Contains(out, "chancery:issuer:root") {
 			t.Errorf("without the database:\n%s", out)
 		}

@@ -162,11 +162,14 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		p.StopSigner(syscall.SIGKILL)
 		awaitAll(p, "down")
 		expect.Contains(t, "hsm info", p.Run(0, "hsm", "info", "alpha"), "chancery-hsm")
-		expect.Contains(t, "doctor", asRoot(p, 0, "doctor", "--hsm", "alpha"), "the signer does not answer")
+		expect.Contains(t, "doctor", asRoot(p, 8, "doctor", "--hsm", "alpha"), "✗ signer")
 		await.Until(t, "the status names the signer", func() bool {
 			status, _ := p.Try("status")
 			return strings.Contains(status, "The signer is not available")
 		})
+		status := p.Run(1, "status")
+		expect.Equal(t, "the findings that are broken", strings.Count(status, "BROKEN"), 1)
+		expect.Lacks(t, "the status", status, "chancery doctor")
 
 		p.StartSigner()
 		awaitAll(p, "up")

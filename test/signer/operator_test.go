@@ -225,7 +225,7 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 		site.SecretFile(t, p.TokenFile("beta", ""), "pin", "mistyped")
 		giveTokensTo(p, "sync")
 		asRoot(p, 6, p.InitArguments()...)
-		expect.Contains(t, "doctor", asRoot(p, 0, "doctor", "--no-login"), "chancery hsm retry-pin beta")
+		expect.Contains(t, "doctor", asRoot(p, 6, "doctor", "--no-login"), "chancery hsm retry-pin beta")
 
 		site.SecretFile(t, p.TokenFile("beta", ""), "pin", "user-pin")
 		giveTokensTo(p, "sync")
@@ -255,7 +255,7 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 		before := signerFiles(p)
 
 		asRoot(p, 0, "config", "check")
-		asRoot(p, 0, "doctor")
+		asRoot(p, 8, "doctor") // the signer is stopped
 		asRoot(p, 0, "hsm", "rehearse", "--manifest", filepath.Join(p.Dir, "manifests"), "--ledger", ledger, "--out", p.Dir+"/report.md")
 
 		profile := filepath.Join(p.Dir, "alpha.profile")

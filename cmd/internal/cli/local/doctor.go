@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -32,7 +35,8 @@ func doctorCommand() *cobra.Command {
 			"It works with or without a running server, and writes\nnothing. A PIN is tried once; " +
 			"if the token says that one more wrong PIN locks it, only with\n--force-login. Each failure comes with the PKCS#11 function, " +
 			"its return code in words, the likely\ncause and the next command. Run it as the server's user; with a signer, as root. " +
-			"Exit code 6 if an HSM has a problem.",
+			"It also checks the signer and the database.\n" +
+			"The exit code is 6 if an HSM has a problem, 8 if the signer has one, and 1 if the database cannot be read.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c) },
 	}
@@ -58,8 +62,17 @@ type doctorFlags struct {
 // diagnoses is the command's findings.
 type diagnoses struct {
 	OK    bool               `json:"ok"`
-	Notes []string           `json:"notes,omitempty"`
+	Notes []string           `json:"notes,omitempty"` // as released; they only repeat steps
 	HSMs  []doctor.Diagnosis `json:"members"`
+	Steps []protocol.Step    `json:"steps"` // about what the server needs besides the HSMs
+}
+
+func (d *diagnoses) add(s protocol.Step) {
+	d.Steps = append(d.Steps, s)
+	d.OK = d.OK && !s.Failed()
+	if !s.OK {
+		d.Notes = append(d.Notes, s.Detail)
+	}
 }
 
 func (d *doctorFlags) run(c *cobra.Command) error {
@@ -84,17 +97,11 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 
 	out := diagnoses{OK: true}
 	if cfg.HSM.Signer != "" {
-		if err := protocol.Ping(cfg.HSM.Signer); err != nil {
-			out.Notes = append(out.Notes, fmt.Sprintf("the signer does not answer as it should, so the server reaches no HSM, whatever "+
-				"is found below: %v; start or restart the service chancery-hsm", err))
-		}
+		out.add(signerStep(cfg))
 	}
 
 	keys, enrolled, err := enrolment(c.Context(), cfg)
-	if err != nil {
-		out.Notes = append(out.Notes,
-			fmt.Sprintf("the database cannot be read, so enrolled keys and serial numbers are not compared: %v", err))
-	}
+	out.add(databaseStep(cfg, err))
 
 	if d.hsm != "" && !slices.ContainsFunc(hsms, func(m hsmstore.HSMConfig) bool { return m.Name == d.hsm }) {
 		return exit.Errorf(exit.Usage, "--hsm %q: hsm.members of %s names no such HSM", d.hsm, d.at.name(c))
@@ -111,15 +118,17 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 			return c.Context().Err()
 		}
 
-		if hasFailedLogin(m.Signer, m.JournalPath) {
-			out.Notes = append(out.Notes, fmt.Sprintf("this server remembers a failed login to %s, and may not try the PIN again; "+
-				"once the PIN is right: chancery hsm retry-pin %[1]s", m.Name))
-		}
-
 		o := d.options
 		o.Keys = keys
 		o.Progress = func(what string) { p.Show("HSM %s: %s", m.Name, what) }
 		diagnosis := server.Diagnose(c.Context(), m, o, enrolled)
+		if hasFailedLogin(m.Signer, m.JournalPath) {
+			step := failedLoginStep(m.Name)
+			diagnosis.OK = false
+			diagnosis.Steps = append(diagnosis.Steps, step)
+			out.Notes = append(out.Notes, step.Detail+"; "+step.Next)
+		}
+
 		out.OK = out.OK && diagnosis.OK
 		out.HSMs = append(out.HSMs, diagnosis)
 	}
@@ -141,7 +150,73 @@ func (d diagnoses) err() error {
 			return exit.Errorf(exit.HSM, "HSM %s: %s", m.HSM, strings.Join(strings.Fields(s.Name+": "+s.Call+" "+s.Code), " "))
 		}
 	}
+
+	for _, s := range d.Steps {
+		switch {
+		case !s.Failed():
+		case s.Name == stepSigner: // the exit code of chancery-hsm status
+			return exit.Errorf(exit.Unavailable, "%s", s.Detail)
+		default:
+			return errors.New(s.Detail)
+		}
+	}
+
 	return nil
+}
+
+const stepSigner = "signer"
+
+func signerStep(cfg *config.Config) protocol.Step {
+	var disk unix.Statfs_t
+	if unix.Statfs(cfg.WorkerFolder(), &disk) == nil && disk.Blocks > 0 && disk.Bavail == 0 {
+		return protocol.Step{
+			Name:   stepSigner,
+			Detail: "the disk of " + cfg.WorkerFolder() + " is full",
+			Cause:  "the signer records each signature there first",
+			Next:   "free up space on that disk; never delete or shorten a journal",
+		}
+	}
+
+	err := protocol.Ping(cfg.HSM.Signer)
+	if err == nil {
+		return protocol.Step{Name: stepSigner, OK: true, Detail: "answers at " + cfg.HSM.Signer}
+	}
+
+	return protocol.Step{
+		Name:   stepSigner,
+		Detail: fmt.Sprintf("the signer does not answer as it should, so the server reaches no HSM: %v", err),
+		Cause:  "the service chancery-hsm is stopped or has a different version, or hsm.signer is wrong",
+		Next:   "sudo systemctl restart chancery-hsm",
+	}
+}
+
+// databaseStep reports the outcome of [enrolment].
+func databaseStep(cfg *config.Config, err error) protocol.Step {
+	if err == nil {
+		return protocol.Step{Name: "database", OK: true, Detail: "can be read"}
+	}
+
+	// HSMs are also examined before there is a CA, and so a database. A CA that has run here has left a journal.
+	_, journalErr := os.Stat(cfg.Ledger.Journal)
+	s := protocol.Step{
+		Name:    "database",
+		Skipped: cfg.Database == "" || errors.Is(journalErr, fs.ErrNotExist),
+		Detail:  fmt.Sprintf("the database cannot be read, so enrolled keys and serial numbers are not compared: %v", err),
+	}
+	if s.Failed() {
+		s.Cause = "the database is stopped, unreachable or lost"
+		s.Next = "check the database and its network connection; if it is permanently lost: chancery recover --help"
+	}
+	return s
+}
+
+func failedLoginStep(hsm string) protocol.Step {
+	return protocol.Step{
+		Name:   "earlier login",
+		Detail: fmt.Sprintf("this server remembers a failed login to %s, and may not try the PIN again", hsm),
+		Cause:  "the token rejected a PIN, or a login was interrupted",
+		Next:   "once the PIN is right: chancery hsm retry-pin " + hsm,
+	}
 }
 
 // enrolment reads what the database knows of keys and HSMs, beside a running server.
@@ -171,16 +246,17 @@ func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, [
 
 // printDiagnoses writes a result in human-readable form.
 func printDiagnoses(w io.Writer, d diagnoses) {
-	for _, n := range d.Notes {
-		plaintext.Printf(w, "note: %s\n", n)
-	}
 	for _, m := range d.HSMs {
 		plaintext.Printf(w, "HSM %s\n", m.HSM)
 		printSteps(w, m.Steps)
-		if m.OK { // a running server may have fenced it before the cause was fixed
+		if d.OK { // a running server may have fenced it before the cause was fixed
 			plaintext.Printf(w, "  if chancery hsm list still shows it as fenced: chancery hsm admit %s\n", m.HSM)
 		}
 	}
+
+	// These steps come last, so that a failure is still on the screen.
+	plaintext.Printf(w, "Server\n")
+	printSteps(w, d.Steps)
 }
 
 func printSteps(w io.Writer, steps []protocol.Step) {
@@ -195,7 +271,7 @@ func printSteps(w io.Writer, steps []protocol.Step) {
 		case s.OK:
 			plaintext.Printf(w, "  ✓ %-16s %s\n", s.Name, s.Detail)
 		default:
-			plaintext.Printf(w, "  ✗ %-16s %s\n", s.Name, strings.Join(strings.Fields(s.Call+" "+s.Code), ": ")+": "+s.Detail)
+			plaintext.Printf(w, "  ✗ %-16s %s\n", s.Name, strings.Join(append(strings.Fields(s.Call+" "+s.Code), s.Detail), ": "))
 			plaintext.Printf(w, "      cause:         %s\n      next:          %s\n", s.Cause, s.Next)
 		}
 	}
