@@ -130,8 +130,8 @@ func (a Action) obsolete(ctx context.Context, rec Record) error {
 	return a.Recheck(ctx, rec.Parameters)
 }
 
-// maxListed is the maximum number of proposals in a list.
-const maxListed = 200
+// MaxListed is the maximum number of proposals in a list.
+const MaxListed = 200
 
 // List returns the newest proposals in a state, or in all ("").
 func (b *Approvals) List(ctx context.Context, state State) ([]*Approval, error) {
@@ -139,7 +139,7 @@ func (b *Approvals) List(ctx context.Context, state State) ([]*Approval, error) 
 		return nil, refusal.New(refusal.BadProposal, "state", "there is no such state; allowed: %v", States)
 	}
 
-	recs, err := b.cfg.Storage.Proposals(ctx, state, maxListed)
+	recs, err := b.cfg.Storage.Proposals(ctx, state, MaxListed)
 	if err != nil {
 		return nil, fmt.Errorf("listing proposals: %w", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api"
@@ -23,6 +24,7 @@ type Planner struct {
 	Authority *ca.Authority
 	HSM       *hsmstore.Store
 	Policies  *policy.Book
+	Requests  admin.Storage
 }
 
 // Rotation returns what chancery ca rotate ISSUER --plan shows.
@@ -113,14 +115,19 @@ func (c Planner) policies(ctx context.Context) (now []adminapi.Policy, err error
 	return now, nil
 }
 
-// snapshot returns the current issuers, keys and HSMs.
+// snapshot returns the current issuers, keys and HSMs, and the rotations that have failed.
 func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 	issuers, err := c.Authority.Registry.Issuers(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	h := &Snapshot{}
+	failed, err := c.failedRotations(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	h := &Snapshot{Failed: failed}
 	for _, i := range issuers {
 		cert, err := certfile.Parse(i.DER)
 		if err != nil {

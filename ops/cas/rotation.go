@@ -198,8 +198,12 @@ func numbered(name, between string) string {
 	return name + between + strconv.Itoa(n+1)
 }
 
-// successorName names an issuer's successor: the next number that is free or still issues.
+// successorName names an issuer's successor: the CA that a failed rotation has left, or the next number that is free or still issues.
 func successorName(h *Snapshot, old api.Issuer) (name, commonName string, err error) {
+	if name, commonName = h.unfinishedSuccessor(old); name != "" {
+		return name, commonName, nil
+	}
+
 	cert, err := ParseCertificate(old.Certificate)
 	if err != nil {
 		return "", "", err

@@ -29,6 +29,7 @@ type Snapshot struct {
 	HSMs    []hsmapi.HSM
 
 	Policies adminapi.PolicyList `json:"-"` // only if [Ceremony.NeedsPolicies]
+	Failed   FailedRotations     `json:"-"` // only for planning a rotation
 }
 
 // OfflineHSMs returns the offline HSMs that a step needs: where its key is to be generated, or where the signing key is.

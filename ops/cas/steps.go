@@ -23,6 +23,7 @@ const (
 	StepRevokeOutside = "%s revokes the certificate of %s"
 
 	StepRoot       = "new root %s, cross-signed by %s where possible"
+	StepRootExists = "the existing root %s is cross-signed by %s where possible, and becomes its successor"
 	StepDistribute = "every client trusts %s before %s expires on %s; issuers move to it as they are replaced"
 	StepTrustNow   = "every client trusts %s now, as the key of %s was lost; then replace the issuers below it"
 

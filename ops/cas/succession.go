@@ -113,6 +113,9 @@ func PlanSuccession(h *Snapshot, policies []adminapi.Policy, name, to, commonNam
 		p.Reason = fmt.Sprintf("The key of root %s was lost. Its successor %s is created without a cross-certificate, so every client "+
 			"must trust it before issuers move to it.", name, to)
 	}
+	if p.Exists {
+		p.Reason += " An earlier request has already created " + to + "."
+	}
 	p.Reason += widening(cert, issuer, policies)
 	_, crossed, err := h.hasCrossCertificate(name, to)
 
@@ -121,7 +124,7 @@ func PlanSuccession(h *Snapshot, policies []adminapi.Policy, name, to, commonNam
 	return p, err
 }
 
-// checkSuccessor refuses a successor of another rank, and an existing successor that is out of service or not as the request describes it.
+// checkSuccessor refuses a successor of another rank, and one that cannot take over.
 func (h *Snapshot) checkSuccessor(old api.Issuer, p requests.RotationParameters) error {
 	root := old.Parent == old.Name
 	if root != (p.Issuer.Parent == p.Successor) || p.CrossSign && !root {
@@ -134,6 +137,11 @@ func (h *Snapshot) checkSuccessor(old api.Issuer, p requests.RotationParameters)
 	if err := h.checkNotLost(p.Issuer.Parent); err != nil && !p.Exists {
 		return err
 	}
+	return h.checkTakesOver(p)
+}
+
+// checkTakesOver refuses an existing successor that is out of service or not as the request describes it.
+func (h *Snapshot) checkTakesOver(p requests.RotationParameters) error {
 	if next, there := h.Issuer(p.Successor); there && (next.Revoked || next.Lost || next.Closed || next.Unusable != "") {
 		return fmt.Errorf("%s signs no certificates, so it cannot be a successor", plaintext.Visible(p.Successor))
 	}
@@ -196,9 +204,13 @@ func (h *Snapshot) replaceable(name string) (api.Issuer, *x509.Certificate, erro
 	return old, cert, err
 }
 
-// freeName names an issuer's successor: the next number that is free, or that belongs to an issuer which an interrupted rotation
-// left. Others with such a name, as team-2 beside team-1, have nothing to do with it.
+// freeName names an issuer's successor: the CA that a failed rotation has left, or else the next number that is free or was
+// created since the issuer became due. Others with such a name, as team-2 beside team-1, have nothing to do with it.
 func (h *Snapshot) freeName(old api.Issuer, cert *x509.Certificate) (name, commonName string) {
+	if name, commonName = h.unfinishedSuccessor(old); name != "" {
+		return name, commonName
+	}
+
 	name, commonName = old.Name, cert.Subject.CommonName
 	for {
 		name, commonName = numbered(name, "-"), numbered(commonName, " ")
@@ -277,6 +289,7 @@ func (h *Snapshot) checkParent(old api.Issuer, parent string, policies []adminap
 func planRollover(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, commonName string) (*Rotation, error) {
 	r := &Rotation{Old: old.Name, New: old.Successor}
 	var act Step
+	first := StepRoot
 	if old.Successor == "" {
 		p, err := PlanSuccession(h, policies, old.Name, to, commonName)
 		if err != nil {
@@ -284,9 +297,12 @@ func planRollover(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, c
 		}
 		r.New = p.Successor
 		act = Step{Action: admin.RotateIssuer, Parameters: p}
+		if p.Exists {
+			first = StepRootExists
+		}
 	}
 
-	r.add(fmt.Sprintf(StepRoot, r.New, old.Name), old.Successor != "", act, nil)
+	r.add(fmt.Sprintf(first, r.New, old.Name), old.Successor != "", act, nil)
 	ends := old.NotAfter.UTC()
 	over := old.Successor != "" && time.Now().After(ends)
 	distribute := fmt.Sprintf(StepDistribute, r.New, old.Name, ends.Format(time.DateOnly))

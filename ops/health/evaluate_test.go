@@ -378,6 +378,7 @@ func TestJudge(t *testing.T) {
 		{"own certificate overdue", func(f *facts) { f.HTTPS.NotBefore = f.Now.Add(-year); f.HTTPS.NotAfter = f.Now.Add(day) },
 			"https-certificate n1"},
 		{"own certificate expired", func(f *facts) { f.HTTPS.NotAfter = f.Now.Add(-time.Hour) }, "https-certificate n1!"},
+		{"rotation failed halfway", func(f *facts) { f.Unfinished = map[string]string{"root": "root-2"} }, "rotation-unfinished root"},
 		{"HSM down", func(f *facts) { f.HSMs[1].State = hsmstore.Down }, "hsm-down beta"},
 		{"no HSM", func(f *facts) { f.HSMsReady, f.Keys[release].Ready = false, nil }, "no-hsm HSMs!"},
 		{"HSMs at their limit", func(f *facts) { f.HSMsBusy = true }, "hsm-busy HSMs"},

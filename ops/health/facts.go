@@ -87,6 +87,7 @@ type Disk struct {
 // Stored are the facts that come from the database or depend on it.
 type Stored struct {
 	Issuers         []Issuer
+	Unfinished      map[string]string // by issuer: the successor that a failed rotation has left, or ""
 	Routes          []healthcheck.Route
 	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster expires
 	Rotated         []Rotated

@@ -66,6 +66,7 @@ type Parts struct {
 	Protection   func() Protection
 	Witnesses    func() []witness.State
 	Needs        func() []successors.Need
+	Unfinished   func(context.Context) (map[string]string, error) // see [Stored.Unfinished]
 	Clock        func() (jump, mismatch string)
 	Synchronized func() error // nil: the clock is not evaluated
 	LoadSettings func() error // reads the configuration file as a start would
@@ -156,6 +157,10 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	}
 	s.Begun = genesis.Time
 	s.Settings = p.LoadSettings()
+
+	if s.Unfinished, err = p.Unfinished(ctx); err != nil {
+		return s, err
+	}
 
 	for _, read := range []func(context.Context, *Stored) error{
 		p.readIssuers, p.readRecipients, p.readSetup, p.readRetried, p.readSchedules, p.readPolicyMistakes, p.readSigningLimits,

@@ -15,6 +15,13 @@ var (
 	// requested. See docs/certificates/authorities.md.
 	SuccessorDue = &healthcheck.Kind{Name: "successor-due", Job: healthcheck.Certificates, Event: event.SuccessorDue}
 
+	// RotationUnfinished reports that a request to replace a CA failed after it had created the successor. Repeat the rotation, which
+	// continues with that successor. To abandon the successor instead, set `closed: true` in its policy. See
+	// docs/certificates/authorities.md.
+	RotationUnfinished = &healthcheck.Kind{
+		Name: "rotation-unfinished", Job: healthcheck.Certificates, Event: event.SuccessorDue, NotificationSubject: "rotation of {subject}",
+	}
+
 	// RootRetires reports that a root CA that has been replaced expires within 180 days. See docs/certificates/authorities.md.
 	RootRetires = &healthcheck.Kind{
 		Name: "root-retires", Job: healthcheck.Certificates, Event: event.IssuerExpiring, NotificationSubject: "trust in {subject}",
@@ -110,6 +117,20 @@ func (e issuerChecks) successors() {
 				Public: "the root " + i.Name + " ends at " + healthcheck.Date(i.NotAfter) + "; its successor is " + i.Successor,
 			})
 		}
+	}
+}
+
+func (e issuerChecks) unfinishedRotations() {
+	for _, i := range e.Issuers {
+		successor := e.Unfinished[i.Name]
+		if successor == "" {
+			continue
+		}
+
+		e.add(healthcheck.Finding{
+			Kind: RotationUnfinished, Severity: healthcheck.Warning, Subject: i.Name, Remedy: e.successorRemedy(&i),
+			Text: healthcheck.Say("The rotation of %s is unfinished: %s was created, but has not taken over", i.Name, successor),
+		})
 	}
 }
 

@@ -180,11 +180,9 @@ func (a Rotations) rotate(ctx context.Context, g *admin.Grant, p RotationParamet
 	return result, nil
 }
 
-// unfinishedRotation says how to continue with a successor that exists. Before the old CA is due, nothing tells that successor from an
-// unrelated CA with the next number, so a request that does not name it would create another.
+// unfinishedRotation says how to continue with a successor that exists.
 func unfinishedRotation(p RotationParameters, cause error) error {
-	return fmt.Errorf("%s exists but has not taken over, so ask again with --one-vote, --to %[1]s and its --common-name: %w",
-		p.Successor, cause)
+	return fmt.Errorf("%s exists but has not taken over, so continue with chancery ca rotate %s --one-vote: %w", p.Successor, p.Name, cause)
 }
 
 // withSuccessor returns the parameters as they are once the successor exists.

@@ -29,7 +29,6 @@ import (
 	"chancery/api"
 	"chancery/formats/timestamp"
 	"chancery/hsmstore/protocol/rates"
-	"chancery/ops/cas"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/kit/await"
@@ -365,7 +364,7 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 		})
 	})
 
-	t.Step("the rotation of a root that fails halfway says how to continue", func() {
+	t.Step("the rotation of a root that fails halfway continues with the same successor", func() {
 		act(p, apply(p, "issuers/root", `{"ceiling": {"per_hour": 10}}`)...)
 		rotate := func(root string, flags ...string) []string {
 			return slices.Concat([]string{"ca", "rotate", root}, flags, as(p, "carol"))
@@ -380,14 +379,18 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 			spendRate(p, old)
 			outcome = p.Approve(ask(p, rotate(old)...))
 		}
-		expect.Contains(t, "the reason", outcome.Reason, "--one-vote, --to "+next+" and its --common-name: the key has reached its hourly")
+		expect.Contains(t, "the reason", outcome.Reason, "chancery ca rotate "+old+" --one-vote: the key has reached its hourly")
 
 		act(p, apply(p, "issuers/"+old, `{"ceiling": {"per_hour": 1000}}`)...)
-		var all api.IssuerList
-		must(p.S.API(p.S.Client(), p.S.Token(), "GET", "/api/v1/issuers", nil, &all))
-		at := slices.IndexFunc(all.Issuers, func(i api.Issuer) bool { return i.Name == next })
-		commonName := must(cas.ParseCertificate(all.Issuers[at].Certificate)).Subject.CommonName
-		act(p, rotate(old, "--one-vote", "--to", next, "--common-name", commonName)...)
+		unfinished := "The rotation of " + old + " is unfinished: " + next
+		status, _ := p.Try("status")
+		expect.Contains(t, "the status", status, unfinished)
+		expect.Contains(t, "the plan", p.Run(0, rotate(old, "--plan")...), "the existing root "+next+" is cross-signed")
+
+		act(p, rotate(old)...)
+		status, _ = p.Try("status")
+		expect.Lacks(t, "the status after the second request", status, unfinished)
+		expect.Contains(t, "the plan after the second request", p.Run(0, rotate(old, "--plan")...), "new root "+next)
 	})
 
 	t.Step("the signer has refused nothing, and the ledger verifies", func() {

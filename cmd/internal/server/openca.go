@@ -140,7 +140,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 	s.revoker = revocation.NewRevoker(s.authority, s.crls, caConfig)
 	s.drill = drill.New(s.authority, caConfig)
 	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Revocations: s.db.CA().AccessRevocations, Now: time.Now}
-	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
+	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies, Requests: s.db.Users()}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
 
 	// The server finishes what a command of root's leaves open, behind workers that check the signed approval themselves.

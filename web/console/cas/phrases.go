@@ -26,6 +26,7 @@ var phrases = map[string]string{
 	"phrase.revokeOutside":  cas.StepRevokeOutside,
 	"phrase.trustNow":       cas.StepTrustNow,
 	"phrase.root":           cas.StepRoot,
+	"phrase.rootExists":     cas.StepRootExists,
 	"phrase.distribute":     cas.StepDistribute,
 	"phrase.broken":         cas.DrillBroken,
 	"phrase.crowded":        cas.DrillCrowded,

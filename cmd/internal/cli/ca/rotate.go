@@ -2,9 +2,11 @@ package ca
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -53,6 +55,10 @@ func caRotateCommand() *cobra.Command {
 
 			now, err := g.API.Get(c.Context(), adminapi.ListPolicies)
 			if err != nil {
+				return err
+			}
+
+			if h.Failed, err = fetchFailedRotations(c.Context(), &g.API); err != nil {
 				return err
 			}
 
@@ -111,6 +117,18 @@ func caRotateCommand() *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("to", "compromised") // the server counts what the issuer with the next number has signed
 	return command.Needs(c, rbac.ReadCertificates, rbac.RevokeCertificates, rbac.ReadHSM, rbac.ReadKeys, rbac.ReadPolicies,
 		rbac.ReadApprovals, rbac.Propose, rbac.ManageHSM)
+}
+
+func fetchFailedRotations(ctx context.Context, r *client.Remote) (failed cas.FailedRotations, err error) {
+	list, err := r.Get(ctx, adminapi.ListApprovals.Where(url.Values{"state": {string(admin.Failed)}}))
+	if err != nil {
+		return nil, err
+	}
+
+	for _, a := range list.Approvals {
+		failed.Add(a.Action, a.Parameters)
+	}
+	return failed, nil
 }
 
 // requestSuccession asks the officers to replace an issuer in one vote, unless the server has asked already.
