@@ -78,6 +78,8 @@ func TestP14AdoptionTakesNoRowThatContradictsTheLedger(t *testing.T) {
 	s.SQL("CREATE TABLE kept AS SELECT requester FROM certificate" + newest)
 	s.SQL("UPDATE certificate SET requester = 'officer:bob', tag = NULL" + newest)
 	expect.Contains(t, "with a false requester", auditCommand(t, s, 7, "adopt", "--reason", "a dump"), "contradicts its audit log")
+	out := auditCommand(t, s, 7, "adopt", "--reason", "a dump", "--accept-loss")
+	expect.Contains(t, "with --accept-loss", out, "signing stays stopped")
 
 	s.SQL("UPDATE certificate SET requester = (SELECT requester FROM kept)" + newest)
 	expect.Contains(t, "with only a bad tag", auditCommand(t, s, 7, "verify"), "tables of the database: certificate")

@@ -64,7 +64,8 @@ func auditAdoptCommand() *cobra.Command {
 			"  chancery audit adopt --reason \"a new secret\" --previous-secret file:old-secret",
 		Long: "Use this if the database secret is lost or must be changed, or if audit repair cannot repair some tables. Run audit\n" +
 			"repair first. Without --previous-secret, the rows of those tables are then trusted, no matter who wrote them. With\n" +
-			"--accept-loss, all rows are trusted. The audit log records the reason. Stop every server first.",
+			"--accept-loss, all rows are trusted. The audit log records the reason. Stop every server first. Exit code 7 if the\n" +
+			"database contradicts its audit log, so that signing stays stopped.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if strings.TrimSpace(asked.Reason) == "" {
@@ -81,9 +82,15 @@ func auditAdoptCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if asked.Previous == nil && !asked.AcceptLoss {
-				if err := refuseContradiction(c.Context(), cfg); err != nil {
-					return err
+
+			// An adoption would make contradicting rows count, and the sweeper would still stop all signing. A node that has lost or
+			// changed its secret must adopt first even so, because a repair needs a secret. The adoption knows the remedies for whatever
+			// else keeps the database from being read.
+			mustAdopt := asked.Previous != nil || asked.AcceptLoss
+			if !mustAdopt {
+				if violation, contradicts := errors.AsType[*audit.Violation](verifyServable(c.Context(), cfg)); contradicts {
+					return exit.Errorf(exit.Verify, "the database contradicts its audit log, which audit adopt cannot fix: %w. "+
+						"Nothing was changed. Run chancery audit repair; see %s", violation, health.ProtectionPage)
 				}
 			}
 
@@ -99,7 +106,14 @@ func auditAdoptCommand() *cobra.Command {
 				b.WriteString("Their secrets could not be read: " + server.LostWithSecret + ".\n")
 			}
 			writeList(&b, "Look through", adopted.ToReview)
-			return plaintext.Printf(c.OutOrStdout(), "%s", plaintext.Verbatim(b.String()))
+			if err := plaintext.Printf(c.OutOrStdout(), "%s", plaintext.Verbatim(b.String())); err != nil {
+				return err
+			}
+
+			if !mustAdopt {
+				return nil
+			}
+			return checkCanSign(c.Context(), cfg, "Run chancery audit repair")
 		},
 	}
 
@@ -112,26 +126,34 @@ func auditAdoptCommand() *cobra.Command {
 	return command.NeedsNone(c, "works on a database that no server uses, with the database secret")
 }
 
-// refuseContradiction refuses a database whose rows contradict its audit log. An adoption would make those rows count, and the sweeper
-// would still stop all signing. Whatever else keeps the database from being read is left to the adoption, which knows the remedies.
-func refuseContradiction(ctx context.Context, cfg *config.Config) error {
+// verifyServable returns an [audit.Violation] if the database of a stopped node contradicts its audit log.
+func verifyServable(ctx context.Context, cfg *config.Config) error {
 	snapshot, err := database.OpenSnapshot(ctx, cfg)
 	if err != nil {
-		return nil //nolint:nilerr // the adoption opens it again
+		return err
 	}
 	defer snapshot.Close()
 
 	command.Stderr.Show("verifying the database")
 	defer command.Stderr.End()
 	_, err = verify.Servable(ctx, snapshot.VerifySource())
+	return err
+}
 
+// checkCanSign ends a command that has written to the database. It fails if a contradiction remains, and then names the remedy.
+func checkCanSign(ctx context.Context, cfg *config.Config, remedy string) error {
+	err := verifyServable(ctx, cfg)
 	violation, contradicts := errors.AsType[*audit.Violation](err)
 	if !contradicts {
-		return nil
+		return err
 	}
-	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which audit adopt cannot fix: %w. Nothing was changed. "+
-		"If chancery audit repair cannot repair that table, restore its rows, or recover from a backup; see %s",
-		violation, health.ProtectionPage)
+
+	effect := "signing stays stopped"
+	if violation.Table == "opening" { // the sweeper does not read personal data
+		effect = "audit verify will fail"
+	}
+	return exit.Errorf(exit.Verify, "%s, because the database still contradicts its audit log: %w. %s; see %s",
+		effect, violation, remedy, health.ProtectionPage)
 }
 
 // stoppedNode reads the configuration, and becomes the server's user.
