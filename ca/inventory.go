@@ -54,6 +54,17 @@ type PutInventory struct {
 	Rows  []InventoryRow
 }
 
+// NewPutInventory returns the row change that adds some certificates.
+func NewPutInventory(after uint64, certificates []StoredCertificate) (put PutInventory, err error) {
+	put = PutInventory{After: after, Rows: make([]InventoryRow, len(certificates))}
+	for i := range certificates {
+		if put.Rows[i], err = inventoryRow(&certificates[i]); err != nil {
+			return PutInventory{}, err
+		}
+	}
+	return put, nil
+}
+
 // Unlisted holds the certificates that the inventory does not have yet.
 type Unlisted struct {
 	After        uint64              // done entry of the newest certificate that it has
@@ -136,14 +147,12 @@ func (inv *Inventory) addBatch(ctx context.Context) (added int, err error) {
 		return 0, nil
 	}
 
-	rows := make([]InventoryRow, len(u.Certificates))
-	for i := range rows {
-		if rows[i], err = inventoryRow(&u.Certificates[i]); err != nil {
-			return 0, err
-		}
+	put, err := NewPutInventory(u.After, u.Certificates)
+	if err != nil {
+		return 0, err
 	}
 
-	err = inv.cfg.Ledger.Write(ctx, PutInventory{After: u.After, Rows: rows})
+	err = inv.cfg.Ledger.Write(ctx, put)
 	if errors.Is(err, audit.ErrConflict) {
 		return 0, nil // another node has added this batch
 	}
@@ -151,7 +160,7 @@ func (inv *Inventory) addBatch(ctx context.Context) (added int, err error) {
 		return inventoryBatch, err
 	}
 
-	return len(rows), err
+	return len(put.Rows), err
 }
 
 // RunInventory keeps the inventory up to date until ctx is done. It retries after a failure, and meanwhile searches examine the

@@ -92,6 +92,9 @@ func (r *records) add(c replica.Change) {
 	r.growth += c.Growth()
 }
 
+// upsertRecord overwrites a row that somebody has put in its place, which must not block a revocation.
+const upsertRecord = "INSERT INTO protected_change (seq, data) VALUES (?, ?) ON CONFLICT (seq) DO UPDATE SET data = excluded.data"
+
 // appendRecords adds to the log, and advances the state that the head row will get.
 func (pt *protectedTx) appendRecords(r records) error {
 	state := &pt.head
@@ -103,9 +106,7 @@ func (pt *protectedTx) appendRecords(r records) error {
 			return err
 		}
 
-		// A row that somebody has put in this place must not block a revocation.
-		const insert = "INSERT INTO protected_change (seq, data) VALUES (?, ?) ON CONFLICT (seq) DO UPDATE SET data = excluded.data"
-		if err := pt.tx.Put(insert, int64(state.Next), record); err != nil {
+		if err := pt.tx.Put(upsertRecord, int64(state.Next), record); err != nil {
 			return err
 		}
 

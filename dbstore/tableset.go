@@ -24,6 +24,10 @@ type TableSet struct {
 	// and returns [NotAdopted] unless that vouches for the very values that it tags.
 	Tag func(t *Tx, previous *dbkey.Key) error
 
+	// Restorable and Derived list the tables that a repair takes from a backup, and those that it computes.
+	Restorable []Restorable
+	Derived    []Derived
+
 	// Caches lists everything that the store keeps in memory. They are emptied after a row change whose effect is not declared.
 	Caches []Cache
 }
@@ -132,7 +136,9 @@ func ledgerTableSet() TableSet {
 			{Table: "archive_key", Intact: archiveKeysIntact},
 			{Table: "ledger_lasting", Intact: decisionsIntact},
 		},
-		Tag: tagLedger,
+		Tag:        tagLedger,
+		Restorable: []Restorable{restorableDecisions},
+		Derived:    []Derived{{Table: "ledger_open", Rebuild: rebuildOpenIntents}, {Table: "kept_notes", Rebuild: rebuildKeptNotes}},
 	}
 }
 

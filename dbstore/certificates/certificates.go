@@ -28,11 +28,13 @@ func NewCache() Cache {
 // TableSet declares the row changes that this package stores, and what each does to the cache.
 func TableSet(c Cache) dbstore.TableSet {
 	return dbstore.TableSet{
-		Protected: protectedTables,
-		Checks:    tableChecks(),
-		Adopt:     adopt,
-		Tag:       tagAll,
-		Caches:    []dbstore.Cache{c.blocked},
+		Protected:  protectedTables,
+		Checks:     tableChecks(),
+		Adopt:      adopt,
+		Tag:        tagAll,
+		Restorable: restorable(),
+		Derived:    []dbstore.Derived{{Table: "crl", Rebuild: rebuildCRLs}},
+		Caches:     []dbstore.Cache{c.blocked},
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(reserveSerial).KeepsCache(),
 			dbstore.WriteAt(putCertificate).KeepsCache(),

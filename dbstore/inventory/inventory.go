@@ -44,6 +44,7 @@ type writer struct{ index *Index }
 func TableSet(index *Index) dbstore.TableSet {
 	w := writer{index: index}
 	return dbstore.TableSet{
+		Derived: []dbstore.Derived{{Table: "inventory", Sources: []string{"certificate", "foreign_certificate"}, Rebuild: w.rebuild}},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putInventory).KeepsCache(),
 			dbstore.Write(w.putForeign).KeepsCache(),

@@ -27,8 +27,9 @@ func TableSet() dbstore.TableSet {
 		Protected: []dbstore.Table{
 			{Name: "signing_check"},
 		},
-		Checks: []dbstore.TableCheck{signatureTable.Check()},
-		Tag:    signatureTable.TagAll,
+		Checks:     []dbstore.TableCheck{signatureTable.Check()},
+		Restorable: []dbstore.Restorable{signatureTable.Restorable("done")},
+		Tag:        signatureTable.TagAll,
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(beginSignature).KeepsCache(),
 			dbstore.WriteAt(putSignature).KeepsCache(),

@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore"
+	"chancery/dbstore/dbkey"
 	"chancery/sshca"
 )
 
@@ -26,7 +27,17 @@ func TableSet() dbstore.TableSet {
 		Checks:    []dbstore.TableCheck{{Table: table, Intact: allAuthentic}},
 		Adopt:     adoptRevocations,
 		Tag:       tagCertificates,
+		Restorable: []dbstore.Restorable{{
+			Table: table, Columns: "tag, " + columns, Keys: []string{"serial"}, Belongs: isKept,
+			Tag: func(key *dbkey.Key, values ...any) []byte { return key.Tag(tagLabel, values...) },
+		}},
 	}
+}
+
+// isKept reports whether a certificate is too recent to have been removed.
+func isKept(_ context.Context, _ *dbstore.DB, row dbstore.Row) (bool, error) {
+	ends, _ := row["ends"].(int64)
+	return time.Since(time.Unix(ends, 0)) < sshca.KeptAfterEnd, nil
 }
 
 // Reader implements [sshca.Storage].

@@ -21,7 +21,8 @@ func TableSet() dbstore.TableSet {
 			{Name: "signing_count"},
 			{Name: "key_action"},
 		},
-		Adopt: adoptActions,
+		Adopt:   adoptActions,
+		Derived: []dbstore.Derived{{Table: "key_use", Rebuild: rebuildIndex}, {Table: "key_use_day", Rebuild: resetDays}},
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(indexUses).KeepsCache(),
 			dbstore.Write(countUses).KeepsCache(),
@@ -78,9 +79,11 @@ func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 			return err
 		}
 
+		// In a rebuild, a sum that has stayed includes this intent already.
 		if _, err := t.Exec(`INSERT INTO key_use_hour (key_spki, hour, action, requester, n, first_intent, last_intent, last_at)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (key_spki, hour, action, requester) DO UPDATE
-			SET n = key_use_hour.n + excluded.n, last_intent = excluded.last_intent, last_at = excluded.last_at`,
+			SET n = key_use_hour.n + excluded.n, last_intent = excluded.last_intent, last_at = excluded.last_at
+			WHERE key_use_hour.last_intent < excluded.last_intent`,
 			p.Key[:], p.At.Unix()/3600, who[0], who[1], n, intent, intent, p.At.Unix()); err != nil {
 			return err
 		}

@@ -44,7 +44,7 @@ func (e serverChecks) damagedTables() {
 		return
 	}
 
-	finding.Remedy = healthcheck.Say("Find out who can write to the database, then follow %s", ProtectionPage)
+	finding.Remedy = healthcheck.Say("Find out who can write to the database. Then stop this node, and run %s", "chancery audit repair")
 	e.add(finding)
 }
 

@@ -67,6 +67,36 @@ func TestP14RepairUndoesAForeignWrite(t *testing.T) {
 	s.AuditVerify()
 }
 
+func TestP14RepairTakesLostRowsFromABackup(t *testing.T) {
+	t.Parallel()
+	key := filepath.Join(t.TempDir(), "recovery.key")
+	program.Must(t, nil, program.Chancery, "backup", "new-key", "--out", key)
+
+	s := site.New(t)
+	s.Alarms = true
+	s.Overlay(fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [%s]\n", key, toFolder(t.TempDir())))
+	s.Start()
+	lost, err := s.Issue(s.Client(), s.Token(), "lost.localhost")
+	expect.ErrorIs(t, "Issue", err, nil)
+	s.Command(0, "backup")
+	s.Command(0, "cert", "revoke", lost.Serial, "--reason", "keyCompromise")
+	expectIssues(t, "after the backup", s, s.Token())
+	s.Stop()
+
+	s.SQL("DELETE FROM certificate WHERE names LIKE '%lost.localhost%'")
+	expect.Contains(t, "without a backup", auditCommand(t, s, 7, "repair"), "chancery audit repair --key")
+
+	rawdb.Write(t, "sqlite:"+s.DatabaseFile(), func(x *rawdb.Tx) { x.Exec("DELETE FROM ledger_leaf WHERE idx IN (0, 3)") })
+	expect.Contains(t, "without a backup and entries", auditCommand(t, s, 7, "repair"), "chancery audit repair --key")
+	out := s.Command(0, append([]string{"audit", "repair", "--key", key}, s.Args...)...)
+	expect.Contains(t, "with a backup", out, "Repaired these tables: certificate, ledger_leaf")
+
+	s.Start()
+	expectIssues(t, "after the repair", s, s.Token())
+	s.AwaitRevoked(lost.Serial)
+	s.AuditVerify()
+}
+
 func TestP14AdoptionTakesNoRowThatContradictsTheLedger(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)

@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/internal/exit"
-	"chancery/ops/health"
 )
 
 // onLedger runs the audit log of a stopped node, without its HSMs.
@@ -30,35 +32,84 @@ func (s *storage) onLedger(ctx context.Context, work func() error) error {
 	return errors.Join(err, s.close())
 }
 
-// RepairRows undoes what somebody else has done to the protected tables. It returns the tables that it has repaired, and the damaged tables
-// of which there is no second copy.
-func RepairRows(ctx context.Context, cfg *config.Config, o Options) (repaired, left []string, err error) {
+// Repaired is the result of [RepairRows].
+type Repaired struct {
+	Tables  []string // were damaged, and are sound now
+	Rebuilt []string // derived tables, which are written again whether or not they were damaged
+	Left    []string // are still damaged
+}
+
+// repair is a run of [RepairRows].
+type repair struct {
+	Repaired
+	backups []*dbstore.DB
+}
+
+// RepairRows undoes what somebody else has done to the database. backups are SQLite files with copies of it, from which missing and
+// modified rows are taken. They are not trusted.
+func RepairRows(ctx context.Context, cfg *config.Config, o Options, backups []string) (Repaired, error) {
 	n, err := newNode(cfg, o)
 	if err != nil {
-		return nil, nil, err
+		return Repaired{}, err
 	}
 
-	s := &storage{node: n}
-	err = s.onLedger(ctx, func() (err error) {
-		if !s.db.Protection().Protected() {
-			return exit.Errorf(exit.Config, "the database is not protected, so there is nothing to repair it from; see %s",
-				health.ProtectionPage)
+	r := &repair{}
+	for _, path := range backups {
+		backup, err := tables.OpenSnapshot(ctx, "sqlite:"+path)
+		if err != nil {
+			return Repaired{}, fmt.Errorf("opening a backup: %w", err)
 		}
-		if repaired, err = s.db.DamagedProtected(ctx); err != nil {
+		defer backup.Close()
+		r.backups = append(r.backups, backup.DB())
+	}
+
+	s := &storage{node: n, repair: r}
+	err = s.onLedger(ctx, func() error { return s.repairTables(ctx) })
+	return r.Repaired, err
+}
+
+// repairLogs comes before the audit log and the protected tables are loaded, which a missing row would prevent.
+func (s *storage) repairLogs(ctx context.Context) error {
+	secret, err := s.cfg.DatabaseSecret()
+	if err != nil {
+		return err
+	}
+	s.repair.Tables, err = s.db.RepairLogs(ctx, secret, s.repair.backups)
+	return err
+}
+
+// repairTables takes the other steps; dbstore/repair.go lists them.
+func (s *storage) repairTables(ctx context.Context) error {
+	r := s.repair
+	for _, backup := range r.backups {
+		restored, err := s.db.RestoreRows(ctx, backup)
+		if err != nil { // another backup may have the rows, and the caller finds out what is left
+			s.log.Warn("a backup cannot be used", "err", err)
+		}
+		r.Tables = append(r.Tables, restored...)
+	}
+
+	damaged, err := s.db.Damaged(ctx)
+	if err != nil {
+		return err
+	}
+
+	found := slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Tables, damaged))))
+	if len(found) > 0 && s.db.Protection().Protected() {
+		rows := audit.RepairRows{Tables: found}
+		if _, err := s.ledger.Append(ctx, rows.Entry(s.cfg.NodeID), rows); err != nil {
 			return err
 		}
+	}
 
-		if len(repaired) > 0 {
-			repair := audit.RepairRows{Tables: repaired}
-			if _, err := s.ledger.Append(ctx, repair.Entry(cfg.NodeID), repair); err != nil {
-				return err
-			}
-		}
-
-		left, err = s.db.Damaged(ctx)
+	if r.Rebuilt, err = s.db.RebuildDerived(ctx, damaged); err != nil {
 		return err
-	})
+	}
+	if r.Left, err = s.db.Damaged(ctx); err != nil {
+		return err
+	}
 
-	repaired = slices.DeleteFunc(repaired, func(table string) bool { return slices.Contains(left, table) })
-	return repaired, left, err
+	r.Tables = slices.DeleteFunc(found, func(table string) bool { return slices.Contains(r.Left, table) })
+	r.Left = slices.DeleteFunc(r.Left, func(table string) bool { return table == "crl" }) // the next start replaces a lost CRL
+	return nil
 }

@@ -40,6 +40,7 @@ type storage struct {
 
 	secret        []byte    // of the database; nil: this node has none
 	adoption      *Adoption // the operator has the database taken as it is; nil: not so
+	repair        *repair   // the operator has the database repaired; nil: not so
 	afterDisaster bool      // the officers have decided to continue, even if the folder of the journals is lost
 
 	// dependsOnKey says what in the CA still needs a key. The cluster asks that and the CA needs the cluster, so the CA sets it.
@@ -87,6 +88,11 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 
 	if s.journal, err = audit.OpenJournal(s.cfg.Ledger.Journal); err != nil {
 		return err
+	}
+	if s.repair != nil {
+		if err := s.repairLogs(ctx); err != nil {
+			return err
+		}
 	}
 	if err := s.protectDatabase(ctx); err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore"
+	"chancery/dbstore/dbkey"
 )
 
 const (
@@ -100,6 +101,15 @@ func Complete(ctx context.Context, db *dbstore.DB, column []byte) ([]byte, error
 		return nil, ErrNoEnding
 	}
 	return record, nil
+}
+
+// Restorable declares that a repair takes endings from a backup. The ID serves as the tag.
+func Restorable() dbstore.Restorable {
+	tag := func(_ *dbkey.Key, values ...any) []byte {
+		ending, _ := values[0].([]byte)
+		return idOf(ending)
+	}
+	return dbstore.Restorable{Table: table, Columns: "id, text", Keys: []string{"id"}, Tag: tag}
 }
 
 // Check returns the check that no record lacks its ending.

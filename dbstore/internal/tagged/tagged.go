@@ -49,19 +49,9 @@ func emptyAsNull(values []any) []any {
 	return out
 }
 
-// scanValues scans the first columns into first, and returns the others.
-func scanValues(rows *sql.Rows, first ...any) ([]any, error) {
-	names, err := rows.Columns()
-	if err != nil {
-		return nil, err
-	}
-
-	values := make([]any, len(names)-len(first))
-	dest := append(make([]any, 0, len(names)), first...)
-	for i := range values {
-		dest = append(dest, &values[i])
-	}
-	return values, rows.Scan(dest...)
+// Restorable declares that a repair takes the rows from a backup. keys are the columns of the unique indexes.
+func (tb Table) Restorable(keys ...string) dbstore.Restorable {
+	return dbstore.Restorable{Table: tb.Name, Columns: "tag, " + tb.Columns, Keys: keys, Tag: tb.Tag}
 }
 
 // Check returns the check that every row has its tag.
@@ -71,7 +61,7 @@ func (tb Table) Check() dbstore.TableCheck {
 		intact := true
 		err := snap.Each(ctx, func(rows *sql.Rows) error {
 			var tag []byte
-			values, err := scanValues(rows, &tag)
+			values, err := dbstore.ScanValues(rows, &tag)
 			if err != nil {
 				return err
 			}
@@ -107,7 +97,7 @@ func tagPage[Place any](
 	err = t.Each(func(rows *sql.Rows) error {
 		var place Place
 		var oldTag []byte
-		values, err := scanValues(rows, &place, &oldTag)
+		values, err := dbstore.ScanValues(rows, &place, &oldTag)
 		if err != nil {
 			return err
 		}

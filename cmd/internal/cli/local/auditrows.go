@@ -18,41 +18,6 @@ import (
 	"chancery/ops/health"
 )
 
-func auditRepairCommand() *cobra.Command {
-	var at snapshotFlags
-	c := &cobra.Command{
-		Use:     "repair [--dir DIR | --config FILE]",
-		Short:   "Undo unauthorized changes to the database",
-		Example: "  chancery audit repair",
-		Long: "Rewrites the tables that grant and revoke access from the copy that the database secret protects, and records\n" +
-			"that in the audit log. Stop this node's server first. Exit code 7 if damaged tables remain that have no such copy.",
-		Args: command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, options, err := at.stoppedNode(c)
-			if err != nil {
-				return err
-			}
-			repaired, left, err := server.RepairRows(c.Context(), cfg, options)
-			if err != nil {
-				return err
-			}
-
-			if len(repaired) > 0 {
-				plaintext.Printf(c.OutOrStdout(), "Repaired these tables: %s\n", strings.Join(repaired, ", "))
-			}
-			if len(left) > 0 {
-				return exit.Errorf(exit.Verify, "these tables cannot be repaired: %s; see %s",
-					strings.Join(left, ", "), health.ProtectionPage)
-			}
-			return plaintext.Printf(c.OutOrStdout(), "The tables that grant access are as the servers wrote them.\n"+
-				"This has not checked the audit log's own tables: run chancery audit verify.\n")
-		},
-	}
-
-	at.flags(c)
-	return command.NeedsNone(c, "works on the database of a stopped node, with the database secret")
-}
-
 func auditAdoptCommand() *cobra.Command {
 	var at snapshotFlags
 	var asked server.Adoption
