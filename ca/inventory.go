@@ -244,6 +244,30 @@ func ParseNext(s string) (int64, error) {
 // maxUnindexed bounds the certificates without a row in the inventory that one page examines.
 const maxUnindexed = 2000
 
+// ErrIncomplete means that damaged rows could hide a certificate from a search.
+var ErrIncomplete = errors.New("the table inventory does not match the certificates")
+
+// InventoryCheck remembers what has been checked for a search; see [Query.Exhaustive]. It is not safe for concurrent use.
+type InventoryCheck struct{ rows, names bool }
+
+// checkFor checks the columns on which an exhaustive query relies, unless that has been done.
+func (inv *Inventory) checkFor(ctx context.Context, q Query) error {
+	withNames := slices.ContainsFunc(q.Terms, func(t certsearch.Term) bool {
+		return t.Key == certsearch.ByName || t.Key == certsearch.BySAN || t.Key == certsearch.ByCN || t.Key == certsearch.ByOwner
+	})
+
+	checked := q.Exhaustive
+	if checked == nil || checked.names || checked.rows && !withNames {
+		return nil
+	}
+	if err := inv.cfg.Storage.Inventory.CheckInventory(ctx, withNames); err != nil {
+		return err
+	}
+
+	*checked = InventoryCheck{rows: true, names: withNames}
+	return nil
+}
+
 // Certificates finds certificates, newest first.
 func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 	if q.At.IsZero() {
@@ -258,6 +282,10 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 				Allowed: strings.Join(inv.registry.issuerNames(), ", "),
 			}
 		}
+	}
+
+	if err := inv.checkFor(ctx, q); err != nil {
+		return Page{}, err
 	}
 
 	// A plain listing needs no index. It reads one row more than the page holds, to learn whether there is a next page.

@@ -179,6 +179,10 @@ type Query struct {
 	Within []Scope           // what the caller may see; nil means everything, and an empty list nothing
 
 	Devices *Devices // if set, only the current certificate of each device is found
+
+	// Exhaustive, if set, makes the search fail with [ErrIncomplete] rather than miss a certificate. Every search that leads to
+	// revocations sets it. Queries that share the value share one check of the inventory.
+	Exhaustive *InventoryCheck
 }
 
 // Scope is an issuer, a profile, or their intersection; "" matches any.

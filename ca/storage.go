@@ -73,6 +73,8 @@ type InventoryRows interface {
 	Certificates(ctx context.Context, q Query) (found []StoredCertificate, next int64, err error)
 	// Newest lists the certificates whose done entries are above after and, unless it is 0, below before.
 	Newest(ctx context.Context, before, after uint64, limit int) ([]StoredCertificate, error)
+	// CheckInventory returns [ErrIncomplete] unless the inventory follows from the certificates. Names are compared only on request.
+	CheckInventory(ctx context.Context, withNames bool) error
 	// InventoryMark returns the inventory's high-water mark: it has every certificate up to this done entry. It is 0 at first.
 	InventoryMark(ctx context.Context) (uint64, error)
 	// NotInInventory returns up to limit certificates above that mark.

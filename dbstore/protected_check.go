@@ -15,7 +15,7 @@ import (
 
 // TableCheck finds out whether somebody else has written to a table that is too large to be protected in memory.
 //
-// Not every loss is reported. A certificate or ACME account that was deleted from the database or its indexes is missed by searches and
+// Not every loss is reported. A deleted ACME account or SSH certificate is missed by searches, a deleted certificate is missed
 // by fresh_key, and a closed CRL shard without its certificates is no longer renewed. A writer can drop or repeat queued notifications
 // and uploads, change ACME's rate limits and renewal advice, and empty the memory of ECDSA nonces. If a stored signature is deleted, a
 // repeated request has the same file signed again.

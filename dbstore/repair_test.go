@@ -16,9 +16,11 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/ca/san"
 	"chancery/dbstore"
 	"chancery/dbstore/certificates"
+	"chancery/dbstore/inventory"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/rawdb"
@@ -277,4 +279,57 @@ func TestRebuildRestoresTheIndexOfUses(t *testing.T) {
 	n.tamper("DELETE FROM key_use WHERE intent = (SELECT max(intent) FROM key_use); UPDATE key_use_hour SET n = 99")
 	n.rebuild()
 	n.expectUnchanged(before, "key_use", "key_use_hour")
+}
+
+func TestDamagedInventoryIsReportedAndRebuilt(t *testing.T) {
+	n := newIssuingNode(t)
+	n.commit(ca.RevokeSerial{Issuer: repairIssuer, Serial: []byte{2}, Reason: ca.CertificateHold, At: time.Now()})
+	n.issue(4, time.Now().Add(time.Hour)) // the inventory may lag
+	n.expectDamaged()
+
+	for statement, needsNames := range map[string]bool{
+		"DELETE FROM inventory WHERE done > 0":                   false,
+		"DELETE FROM inventory WHERE done < 0":                   false,
+		"UPDATE inventory SET requester = 'x' WHERE done > 0":    false,
+		"UPDATE inventory SET profile = 'x' WHERE done > 0":      false,
+		"UPDATE inventory SET issuer = serial WHERE done > 0":    false,
+		"UPDATE inventory SET issuer = serial WHERE done < 0":    false,
+		"UPDATE inventory SET not_after = 1 WHERE done > 0":      false,
+		"UPDATE inventory SET not_after = 1 WHERE done < 0":      false,
+		"UPDATE inventory SET revoked = 1 WHERE done < 0":        false,
+		"UPDATE inventory SET revoked = 1 WHERE revoked IS NULL": false,
+		"UPDATE inventory SET revoked = 1 WHERE revoked = 6":     false,
+		"UPDATE inventory_mark SET done = 0":                     false,
+		"DELETE FROM inventory_mark":                             false,
+		"UPDATE inventory SET names = 'x'":                       true,
+		"UPDATE inventory SET cn = ''":                           true,
+		"UPDATE inventory SET chain = serial":                    true,
+	} {
+		n.tamper(statement)
+		n.expectDamaged("inventory")
+		expect.ErrorIs(t, statement, n.store.Inventory().CheckInventory(t.Context(), needsNames), ca.ErrIncomplete)
+
+		n.rebuild()
+		n.expectDamaged()
+		n.must(n.store.Inventory().CheckInventory(t.Context(), true))
+	}
+}
+
+func TestExhaustiveSearchMissesNothing(t *testing.T) {
+	n := newIssuingNode(t)
+	n.store.Inventory().ScaleDown(inventory.Steps{First: 1, AtOnce: 1, Round: 1, Time: time.Minute, SegmentBits: 14})
+	terms, err := certsearch.Parse("host1 expires:<1d", time.Now())
+	n.must(err)
+	terms[1].From = time.Now().Add(-24 * time.Hour)
+	q := ca.Query{Limit: 10, Terms: terms, At: time.Now(), Exhaustive: &ca.InventoryCheck{}}
+
+	n.tamper("DELETE FROM expiry; UPDATE inventory_mark SET text = done")
+	if !n.store.Shared() {
+		n.tamper("INSERT INTO inventory_text (inventory_text) VALUES ('delete-all')")
+	}
+	expect.Equal(t, "the results without the unchecked indexes", len(findAll(t, n.store, q)), 1)
+
+	n.tamper("UPDATE certificate SET tag = NULL")
+	_, _, err = n.store.Inventory().Certificates(t.Context(), q)
+	expect.ErrorIs(t, "a search that meets a forged certificate", err, ca.ErrIncomplete)
 }

@@ -26,6 +26,8 @@ var table = []struct {
 		"a key that the request needs has reached its hourly signing limit; try again in the next hour"},
 	{hsmstore.ErrUnwitnessed, Unavailable,
 		"the key signs only what its witnesses have seen, and too few of them answer; chancery status shows an operator which witnesses"},
+	{ca.ErrIncomplete, Unavailable,
+		"the search could miss certificates, because the database is damaged; an operator must run chancery audit repair"},
 	{ca.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its certificate"},
 
 	// These two also wrap the error of a context when the other side has not answered in time.

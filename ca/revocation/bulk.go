@@ -191,6 +191,7 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q ca.Query) 
 
 	q.Before = 0
 	q.Limit = bulkPage
+	q.Exhaustive = cmp.Or(q.Exhaustive, &ca.InventoryCheck{})
 	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
 		for {
 			page, err := rev.inventory.Certificates(ctx, q)

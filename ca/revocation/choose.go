@@ -68,6 +68,7 @@ func Choose(
 			certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Revoked)})
 	}
 	q.Limit = 501 // one page shows whether there are more than the 500 that the console counts at first
+	q.Exhaustive = &ca.InventoryCheck{}
 	out.Query = q
 
 	for more := len(terms) > 0; more; more = q.Before != 0 {

@@ -8,6 +8,9 @@
 // Each row holds a hash of both, and the older row holds its successor's done entry, so "overdue" is an index lookup. The view
 // inventory_link says when a revoked certificate counts as a successor.
 //
+// Damage to the inventory could hide a certificate from a search. So it is compared with the certificates in the background, and before a
+// search that revokes (check.go). Such a search does without the index of names and the counts by expiry, which nothing checks.
+//
 // Searches are bounded in time rather than left to the database's planner, because any combination of terms is
 // allowed and some have no good index; search.go describes the three steps. Pages are keysets by done entry.
 // Access limits are part of the query, so pages are exact.
@@ -20,6 +23,7 @@
 package inventory
 
 import (
+	"context"
 	"sync/atomic"
 
 	"chancery/dbstore"
@@ -44,6 +48,9 @@ type writer struct{ index *Index }
 func TableSet(index *Index) dbstore.TableSet {
 	w := writer{index: index}
 	return dbstore.TableSet{
+		Checks: []dbstore.TableCheck{{Table: "inventory", Intact: func(ctx context.Context, snap *dbstore.DB) (bool, error) {
+			return isIntact(ctx, snap, true)
+		}}},
 		Derived: []dbstore.Derived{{Table: "inventory", Sources: []string{"certificate", "foreign_certificate"}, Rebuild: w.rebuild}},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putInventory).KeepsCache(),

@@ -57,6 +57,7 @@ type plan struct {
 	lists       []condition // each selects the done index of all certificates that may match one term
 	from, until int64       // results expire in [from, until), in seconds
 	unrenewed   bool        // all results are in the index inventory_lapsed
+	exhaustive  bool        // see [ca.Query.Exhaustive]
 	never       bool        // nothing can be found
 }
 
@@ -89,6 +90,9 @@ func (s *Reader) Certificates(ctx context.Context, q ca.Query) (out []ca.StoredC
 	}
 
 	out, err = s.readResults(ctx, hits)
+	if err == nil && p.exhaustive && len(out) < len(hits) { // the row of a certificate is not authentic
+		return nil, 0, ca.ErrIncomplete
+	}
 	return out, before, err
 }
 
@@ -268,7 +272,7 @@ func (s *Reader) upperBound(ctx context.Context, p *plan, before int64) (int64, 
 		}
 	}
 
-	if p.limited() { // each day records its newest certificate; the index would have to be scanned
+	if p.limited() && !p.exhaustive { // each day records its newest certificate; the index would have to be scanned
 		if err := newest(false, "SELECT max(newest) FROM expiry WHERE day >= ? AND day <= ?",
 			p.from/secondsOfDay, p.until/secondsOfDay); err != nil {
 			return 0, err
@@ -280,7 +284,7 @@ func (s *Reader) upperBound(ctx context.Context, p *plan, before int64) (int64, 
 
 // plan translates a query to SQL. User input never appears in the statement text.
 func (s *Reader) plan(ctx context.Context, q *ca.Query) (*plan, error) {
-	p := &plan{until: noEnd}
+	p := &plan{until: noEnd, exhaustive: q.Exhaustive != nil}
 	for _, t := range q.Terms {
 		if from, until, ok := expiryRange(&t, q.At.Unix()); ok && !t.Not {
 			p.from, p.until = max(p.from, from), min(p.until, until)
@@ -292,7 +296,7 @@ func (s *Reader) plan(ctx context.Context, q *ca.Query) (*plan, error) {
 			return nil, err
 		}
 
-		if forms := formsOf(&t); !t.Not && len(forms) > 0 {
+		if forms := formsOf(&t); !t.Not && len(forms) > 0 && !p.exhaustive {
 			p.words = append(p.words, forms)
 		}
 		if c.sql == "" { // matches nothing

@@ -94,7 +94,7 @@ func (f *search) eachOfRequester(ctx context.Context, pattern string, fn func(*c
 }
 
 func (f *search) each(ctx context.Context, terms []certsearch.Term, fn func(*ca.Certificate) error) error {
-	q := ca.Query{Terms: terms, At: f.now, Limit: pageSize}
+	q := ca.Query{Terms: terms, At: f.now, Limit: pageSize, Exhaustive: &f.inventoryCheck}
 	for {
 		page, err := f.Certificates.Certificates(ctx, q)
 		if err != nil {

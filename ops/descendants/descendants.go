@@ -68,6 +68,8 @@ type search struct {
 	since time.Time
 	now   time.Time
 
+	inventoryCheck ca.InventoryCheck
+
 	// indirect matches the certificates whose requester does not say who is behind them: renewals, and some of the features.
 	indirect []string
 

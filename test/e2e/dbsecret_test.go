@@ -97,6 +97,34 @@ func TestP14RepairTakesLostRowsFromABackup(t *testing.T) {
 	s.AuditVerify()
 }
 
+func TestP14DamagedInventoryStopsRevocationBySearch(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Alarms = true
+	s.Start()
+	issued, err := s.Issue(s.Client(), newIssuingAccount(t, s), "leaked.localhost")
+	expect.ErrorIs(t, "Issue", err, nil)
+	await.Until(t, "the inventory has all certificates", func() bool {
+		dump := rawdb.Read(t, "sqlite:"+s.DatabaseFile())
+		return len(dump["inventory"].Rows) == len(dump["certificate"].Rows)
+	})
+
+	s.SQL("UPDATE inventory SET requester = 'nobody'")
+	trace := []string{"trace", "machine:shop", "--revoke", "--yes", "--reason", "a leak"}
+	for _, args := range [][]string{trace, {"cert", "revoke", "--search", "leaked", "--yes", "--reason", "superseded"}} {
+		out, _ := s.Try(args...)
+		expect.Contains(t, args[0], out, "the search could miss certificates")
+	}
+	awaitStatusSays(t, s, "tables of the database: inventory")
+	s.Stop()
+
+	expect.Contains(t, "audit repair", auditCommand(t, s, 0, "repair"), "Repaired these tables: inventory")
+	s.Start()
+	s.Command(0, "service-account", "revoke", "shop", "--reason", "a leak")
+	s.Command(0, trace...)
+	s.AwaitRevoked(issued.Serial)
+}
+
 func TestP14AdoptionTakesNoRowThatContradictsTheLedger(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
