@@ -55,6 +55,8 @@ type Ledger struct {
 	head         Head     // the newest that this process knows to be committed
 	broken       error    // why the audit log is closed; see [Ledger.Broken]
 	halted       bool     // see [Ledger.Halt]
+	faults       int      // how often it has been closed
+	crlsContinue bool     // see [Ledger.ContinueCRLs]
 
 	onForeign []func(uint64, Leaf) // see [Ledger.OnForeign]
 
@@ -366,7 +368,7 @@ func (l *Ledger) Origin() string {
 	return l.origin
 }
 
-// Broken returns why the audit log is closed and refuses every write, or nil.
+// Broken returns why the audit log is closed, or nil. It then refuses every write, except after [Ledger.ContinueCRLs].
 func (l *Ledger) Broken() error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

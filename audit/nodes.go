@@ -185,7 +185,7 @@ func (l *Ledger) pollHead() error {
 	if err != nil {
 		return nil // the next write reports a database that does not answer
 	}
-	if l.edge.Equal(head) || l.Broken() != nil {
+	if l.edge.Equal(head) || l.refusal(OpCRL) != nil {
 		return nil
 	}
 

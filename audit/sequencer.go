@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -93,7 +94,7 @@ func (l *Ledger) Run(ctx context.Context) error {
 // confirmLastBatch records the final size in the intent journal. A batch counts as committed there only once another line follows
 // it, so without this a rollback of the last batch would go unnoticed.
 func (l *Ledger) confirmLastBatch() error {
-	if l.opt.Journal == nil || l.Broken() != nil {
+	if l.opt.Journal == nil || l.refusal(OpCRL) != nil {
 		return nil
 	}
 	return l.opt.Journal.confirm(l.Head().Size)
@@ -113,13 +114,16 @@ func (it *item) fail(err error) { it.err = err; close(it.finished) }
 // commit makes one batch durable and answers its callers. They learn the outcome only after both the database and the intent journal are on
 // disk. The error of a batch goes to its callers; commit itself returns an error only if the sequencer must stop.
 func (l *Ledger) commit(batch []*item) error {
-	if len(batch) == 0 {
-		return nil
-	}
 	if l.isHalted() {
-		for _, it := range batch {
-			it.fail(fmt.Errorf("%w: %w", ErrUnavailable, l.Broken()))
-		}
+		batch = slices.DeleteFunc(batch, func(it *item) bool {
+			refused := l.refusal(it.content.Op)
+			if refused != nil {
+				it.fail(fmt.Errorf("%w: %w", ErrUnavailable, refused))
+			}
+			return refused != nil
+		})
+	}
+	if len(batch) == 0 {
 		return nil
 	}
 
@@ -162,7 +166,7 @@ func (l *Ledger) commit(batch []*item) error {
 // storeBatch stores a batch in one transaction and returns the new edge of the tree. After an error nothing of the batch was
 // committed, unless the error wraps ErrDisk: then the outcome is unknown, and the next start closes any open intents.
 func (l *Ledger) storeBatch(batch []*item) (next *Edge, err error) {
-	if err := l.Broken(); err != nil {
+	if err := l.refusal(OpCRL); err != nil {
 		return nil, err
 	}
 
@@ -427,6 +431,9 @@ func (l *Ledger) advance(next *Edge) {
 func (l *Ledger) fence(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	l.faults++
+	l.crlsContinue = false
 	if l.broken == nil {
 		l.broken = err
 		l.opt.Log.Error("ALARM: the audit log is closed until a restart; nothing is signed", "err", err)
@@ -446,6 +453,26 @@ func (l *Ledger) Halt(err error) {
 	l.halted = true
 	l.mu.Unlock()
 	l.fence(err)
+}
+
+// ContinueCRLs lets a halted audit log accept the entries of CRLs, and nothing else. It is for the caller of [Ledger.Halt] that has found
+// only damaged rows, on which no CRL depends. Any other fault, before or afterwards, closes the audit log for CRLs too. It reports
+// whether they continue.
+func (l *Ledger) ContinueCRLs() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.crlsContinue = l.halted && l.faults == 1
+	return l.crlsContinue
+}
+
+// refusal returns why the audit log refuses the entries of an operation, or nil.
+func (l *Ledger) refusal(op Op) error {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if l.crlsContinue && op == OpCRL {
+		return nil
+	}
+	return l.broken
 }
 
 func (l *Ledger) isHalted() bool {
@@ -491,7 +518,7 @@ func (it *item) store(tx Tx) (err error) {
 // submit queues an item and waits for its outcome. If ctx is done while the item is still queued, as behind a database that hangs, it is
 // cancelled. Once the sequencer has claimed it, submit waits regardless of ctx, because the caller must learn whether it was written.
 func (l *Ledger) submit(ctx context.Context, it *item) error {
-	if broken := l.Broken(); broken != nil {
+	if broken := l.refusal(it.content.Op); broken != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, broken)
 	}
 	if err := ctx.Err(); err != nil {

@@ -49,6 +49,20 @@ func (s *Store) RebuildDerived(ctx context.Context, damaged []string) (rebuilt [
 	return rebuilt, nil
 }
 
+// OnlyRowsDamaged reports whether a violation lies in rows that a repair restores, and not in the logs. The revocations in memory are then
+// authentic, and so the content of every CRL is known. In a database that is not protected, it is not.
+func (s *Store) OnlyRowsDamaged(ctx context.Context, v *audit.Violation) bool {
+	damaged, err := s.DamagedProtected(ctx)
+	logsDamaged := slices.Contains(damaged, "ledger_head") || slices.Contains(damaged, "protected_change")
+	if err != nil || logsDamaged || !s.Protection().Protected() {
+		return false
+	}
+
+	// A violation in the mirror of a protected table does not name the table.
+	inMirror := v.Table == "" && len(damaged) > 0
+	return inMirror || slices.Contains([]string{"certificate", "serial", "key_use", "ledger_open"}, v.Table)
+}
+
 // updateLocked runs a transaction under the lock on the head, so that no other node writes meanwhile.
 func (s *Store) updateLocked(ctx context.Context, fn func(*Tx) error) error {
 	return s.Update(ctx, func(tx audit.Tx) error {

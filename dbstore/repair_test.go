@@ -333,3 +333,45 @@ func TestExhaustiveSearchMissesNothing(t *testing.T) {
 	_, _, err = n.store.Inventory().Certificates(t.Context(), q)
 	expect.ErrorIs(t, "a search that meets a forged certificate", err, ca.ErrIncomplete)
 }
+
+func TestOnlyCRLsContinueAndOnlyAfterOneFault(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	begin := func(op audit.Op) error {
+		_, err := n.ledger.Begin(t.Context(), audit.Intent{Op: op})
+		return err
+	}
+
+	expect.Equal(t, "ContinueCRLs of an open audit log", n.ledger.ContinueCRLs(), false)
+	n.ledger.Halt(audit.ErrTampered)
+	expect.ErrorIs(t, "a CRL after Halt", begin(audit.OpCRL), audit.ErrTampered)
+
+	expect.Equal(t, "ContinueCRLs", n.ledger.ContinueCRLs(), true)
+	expect.ErrorIs(t, "a CRL", begin(audit.OpCRL), nil)
+	expect.ErrorIs(t, "a certificate", begin(audit.OpCertificate), audit.ErrTampered)
+	expect.ErrorIs(t, "a new account", n.ledger.Write(t.Context(), tokenAccount("other")), audit.ErrTampered)
+
+	n.ledger.Halt(audit.ErrLost)
+	expect.Equal(t, "ContinueCRLs after a second fault", n.ledger.ContinueCRLs(), false)
+	expect.ErrorIs(t, "a CRL after a second fault", begin(audit.OpCRL), audit.ErrTampered)
+}
+
+func TestOnlyRowsDamaged(t *testing.T) {
+	for _, c := range []struct {
+		secret           []byte
+		statement, table string
+		want             bool
+	}{
+		{nodeSecret, "SELECT 1", "certificate", true},
+		{nodeSecret, "DELETE FROM machine", "", true},
+		{nodeSecret, "SELECT 1", "", false},
+		{nodeSecret, "DELETE FROM machine", "ledger_leaf", false},
+		{nodeSecret, "DELETE FROM protected_change", "certificate", false},
+		{nodeSecret, "UPDATE ledger_head SET protection = NULL", "certificate", false},
+		{nil, "SELECT 1", "certificate", false},
+	} {
+		n := newProtectedNode(t, c.secret)
+		n.tamper(c.statement)
+		got := n.store.OnlyRowsDamaged(t.Context(), &audit.Violation{Table: c.table})
+		expect.Equal(t, fmt.Sprintf("OnlyRowsDamaged(%q) after %s", c.table, c.statement), got, c.want)
+	}
+}

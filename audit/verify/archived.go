@@ -211,7 +211,8 @@ func (v *verifier) readKept(ctx context.Context, s archive.Segment) (kept []audi
 		return nil, nil, withPromise("P3", err)
 	}
 	if !slices.Equal(unexpired(days.sums(), newest.Horizon), unexpired(s.Summary.Expiring, newest.Horizon)) {
-		return nil, nil, withPromise("P3", violate(s.From, "the certificates in the database are not those of the archived %s", s))
+		return nil, nil, withPromise("P3", violate(s.From, "the certificates in the database are not those of the archived %s", s).
+			In("certificate"))
 	}
 
 	return kept, arts, nil

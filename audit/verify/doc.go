@@ -12,8 +12,9 @@
 // starts again from entry 0, about a thousand entries at a time, so it finds old entries that were changed; it ends by
 // checking the rows. Each step reads one snapshot of the database, and so never mistakes a batch in progress for a violation.
 //
-// A violation closes the audit log, because nothing may be signed on top of it. The server stays up to say why. Faults that heal
-// automatically (a stale CRL), or that would let an outsider stop the CA (a count in a file), only raise an alarm.
+// A violation closes the audit log, because nothing may be signed on top of it. The server stays up to say why, and goes on signing
+// CRLs if only rows are damaged. Faults that heal automatically (a stale CRL), or that would let an outsider stop the CA (a count in a
+// file), only raise an alarm.
 //
 // # Which checkpoint keys count
 //

@@ -28,6 +28,7 @@ type LiveLedger interface {
 	Options() audit.Options
 	Broken() error
 	Halt(error)
+	ContinueCRLs() bool
 }
 
 // CRLs repairs what the sweeper finds wrong with the CRLs. Package ca implements it.
@@ -50,17 +51,20 @@ type SweepOptions struct {
 	CRLs  CRLs
 	// Counts gives the HSMs' signature counts; it may be nil. lost are the intents that a crash left open.
 	Counts func(lost map[uint64]bool) (CountsReading, error)
-	Log    *slog.Logger
+	// OnlyRows reports whether a violation is damage to rows that leaves the content of CRLs known. It may be nil.
+	OnlyRows func(context.Context, *audit.Violation) bool
+	Log      *slog.Logger
 }
 
 // Alarm is a promise that is currently broken.
 type Alarm struct {
-	Promise string // a promise's number (see withPromise), "surplus", or "sweep" if the sweeper itself cannot work
-	Index   uint64 // audit.NoIndex if it is not about one entry
-	What    string
-	Since   time.Time
-	Closed  bool  // the audit log is closed because of this finding
-	Err     error // set if an outage would explain the alarm: [audit.ErrUnavailable] or [ErrOverdue]
+	Promise  string // a promise's number (see withPromise), "surplus", or "sweep" if the sweeper itself cannot work
+	Index    uint64 // audit.NoIndex if it is not about one entry
+	What     string
+	Since    time.Time
+	Closed   bool  // the audit log is closed because of this finding
+	OnlyRows bool  // it is still open for CRLs, and a repair is the remedy
+	Err      error // set if an outage would explain the alarm: [audit.ErrUnavailable] or [ErrOverdue]
 }
 
 // ErrOverdue means that a checkpoint or CRL that is due has not been signed, as when no HSM can sign.
@@ -824,6 +828,13 @@ func (s *Sweeper) handleViolation(ctx context.Context, job sweepJob, v *audit.Vi
 	}
 	s.raise(a)
 	s.ledger.Halt(fmt.Errorf("%w: %s", audit.ErrTampered, a))
+
+	// Clients reject every certificate once its CRL has expired, which would turn one lost row into an outage.
+	if s.opt.OnlyRows != nil && s.opt.OnlyRows(ctx, v) && s.ledger.ContinueCRLs() {
+		s.mu.Lock()
+		s.state.Alarms[len(s.state.Alarms)-1].OnlyRows = true
+		s.mu.Unlock()
+	}
 	return true
 }
 

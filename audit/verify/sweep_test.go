@@ -277,6 +277,7 @@ func (idleLedger) Head() audit.Head         { return audit.Head{} }
 func (l idleLedger) Node() string           { return l.opt.Node }
 func (l idleLedger) Options() audit.Options { return l.opt }
 func (idleLedger) Broken() error            { return nil }
+func (idleLedger) ContinueCRLs() bool       { return false }
 func (idleLedger) Halt(err error)           { panic(err) }
 
 // sizedLedger has nothing but a size.

@@ -21,7 +21,8 @@ type serverChecks struct{ *evaluation }
 var (
 	// LedgerClosed reports that the audit log is inconsistent, and all signing has stopped. The server checks new entries at the
 	// interval `ledger.sweep`, and once a day it checks all entries with their database rows. It has found an entry, tree hash,
-	// checkpoint or row that breaks one of the promises P1, P3, P4, P7, P8 or P9.
+	// checkpoint or row that breaks one of the promises P1, P3, P4, P7, P8 or P9. If only rows are damaged, CRLs are still signed, and
+	// `chancery audit repair` is the remedy.
 	//
 	// `/readyz` names the entry, and the log has a line that begins with `ALARM:`. Run `chancery audit verify` before you restart the
 	// server. After a restart, the server signs again until its check reaches that entry.
@@ -124,6 +125,10 @@ func (e serverChecks) readiness() {
 			f.Explains = append([]error{audit.ErrTampered}, withoutAuditLog...)
 			f.Text = healthcheck.Say("The audit log is closed, and nothing is signed: %s", a)
 			f.Public = "the ledger is closed, nothing is signed: " + a.String()
+			if a.OnlyRows {
+				f.Text = healthcheck.Say("Rows of the database are damaged, and only CRLs are signed: %s", a)
+				f.Remedy = healthcheck.Say("Stop this node, and run %s", "chancery audit repair")
+			}
 		case a.Promise == "P4":
 			f.Kind, f.Part = CRLWrong, "ca"
 			f.Text = healthcheck.Say("An issuer signs no certificates until its CRL is reissued: %s", a)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
@@ -123,6 +124,32 @@ func TestP14DamagedInventoryStopsRevocationBySearch(t *testing.T) {
 	s.Command(0, "service-account", "revoke", "shop", "--reason", "a leak")
 	s.Command(0, trace...)
 	s.AwaitRevoked(issued.Serial)
+}
+
+func TestP14CRLsContinueWhileRowsAreDamaged(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Alarms = true
+	s.UseMovableClock()
+	s.Start()
+	revoked, err := s.Issue(s.Client(), s.Token(), "lost.localhost")
+	expect.ErrorIs(t, "Issue", err, nil)
+	s.Command(0, "cert", "revoke", revoked.Serial, "--reason", "keyCompromise")
+	s.AwaitRevoked(revoked.Serial)
+
+	s.SQL("DELETE FROM certificate WHERE names LIKE '%lost.localhost%'; DELETE FROM revocation")
+	awaitStatusSays(t, s, "only CRLs are signed")
+	if _, err := s.Issue(s.Client(), s.Token(), "shop.localhost"); err == nil {
+		t.Error("a certificate was issued while rows are damaged")
+	}
+
+	// The second CRL comes after the hourly work of the server has been refused.
+	for range 2 {
+		before := s.CRL("issuing")
+		s.Pass(18 * time.Hour)
+		await.Until(t, "the CRL is renewed", func() bool { return s.CRL("issuing").Number.Cmp(before.Number) > 0 })
+		expect.Equal(t, "the new CRL lists the revocation", s.OnCRL("issuing", revoked.Serial), true)
+	}
 }
 
 func TestP14AdoptionTakesNoRowThatContradictsTheLedger(t *testing.T) {

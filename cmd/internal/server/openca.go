@@ -168,8 +168,9 @@ func (s *openCA) buildLedgerCare(context.Context) error {
 		return err
 	}
 
-	s.sweeper = verify.NewSweeper(s.ledger, s.db,
-		verify.SweepOptions{Every: s.cfg.SweepInterval(), CRLs: s.crls, Counts: s.countsReader(), Log: s.log})
+	s.sweeper = verify.NewSweeper(s.ledger, s.db, verify.SweepOptions{
+		Every: s.cfg.SweepInterval(), CRLs: s.crls, Counts: s.countsReader(), OnlyRows: s.db.OnlyRowsDamaged, Log: s.log,
+	})
 
 	s.archiver, err = s.newArchiver()
 	return err
