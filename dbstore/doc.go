@@ -38,6 +38,9 @@
 // request reads it. Memory and startup time grow with the protected rows. Adopting the rows is one transaction, during which no node issues
 // anything. A recovery repairs only the protected tables, and stops if a trigger or constraint rejects a revocation that it repeats.
 //
+// A store also declares which of its tables a repair computes again ([Derived]), and which it takes from a backup ([Restorable]). The
+// steps of a repair are in repair.go.
+//
 // # PostgreSQL and mixed versions
 //
 // On PostgreSQL, nodes take turns writing under the lock on the head row. The committing connection also holds its node's advisory lock,
