@@ -54,6 +54,8 @@ type cluster struct {
 
 func (c *cluster) hasPostgres() bool { return c.postgres != nil }
 
+func (c *cluster) hasSQLite() bool { return c.postgres == nil }
+
 func (c *cluster) hasDisks() bool { return len(c.disks) > 0 }
 
 func (c *cluster) hasSigners() bool { return c.users == 2 }
@@ -81,6 +83,8 @@ func newCluster(t *testing.T, nodes, users int) *cluster {
 	c.makeDisks(nodes)
 	c.check(os.Mkdir(filepath.Join(c.dir, "archive", "files"), 0o700))
 	c.linkArchive("files")
+	c.check(os.Mkdir(c.backups(), 0o700))
+	program.Must(t, nil, program.Chancery, "backup", "new-key", "--out", c.recoveryKey())
 	if nodes > 1 {
 		c.postgres = pgcluster.New(t, fmt.Sprint("max_connections=", 50*nodes))
 		c.postgres.MoveTo(filepath.Join(c.dir, "database"))
@@ -177,6 +181,7 @@ database: %[7]s
 ledger: {journal: %[8]s/journal/intents, sweep: 1s}
 archive: {after: 5s, folder: %[9]s/archive-link}
 sealing: {timeout: 30s}
+backup: {encrypt_to: [%[9]s/recovery.key.pub], to: [{name: other-site, folder: %[9]s/backups}]}
 hsm:
   members:
 `
@@ -300,7 +305,7 @@ func (c *cluster) copyFirstNodeTo(n *node) {
 
 // moveBehindSigners gives each node its own signer, which shares its disk and its clock.
 func (c *cluster) moveBehindSigners() {
-	program.Must(c.t, nil, "chown", "-R", site.ServerUser, filepath.Join(c.dir, "archive", "files"))
+	program.Must(c.t, nil, "chown", "-R", site.ServerUser, filepath.Join(c.dir, "archive", "files"), c.backups())
 	for _, name := range hsms {
 		program.Must(c.t, nil, "chown", site.SignerUser, c.controlFile(name))
 	}

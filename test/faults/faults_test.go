@@ -27,6 +27,8 @@ type fault struct {
 const (
 	powerCut  = "power cut"
 	clockJump = "clock jump"
+
+	disasterLayer = 3
 )
 
 var faults = []*fault{
@@ -45,7 +47,9 @@ var faults = []*fault{
 	{name: "absent archive", cards: 1, begin: removeArchive},
 	{name: "failpoint", cards: 2, begin: armFailpoint, layer: 1},
 	{name: "rotation", cards: 1, begin: rotateKey, layer: 2},
-	{name: "recovery", cards: 1, begin: loseDatabase, layer: 3},
+	{name: "recovery", cards: 1, begin: loseDatabase, layer: disasterLayer},
+	{name: "recovery from backups", cards: 1, begin: recoverFromBackups, layer: disasterLayer},
+	{name: "reverted machine", cards: 1, possible: (*cluster).hasSQLite, begin: revertMachine, layer: disasterLayer},
 }
 
 // cutPower cuts the power of a node, of the database, or of the whole site with its archive. The HSMs have their own.

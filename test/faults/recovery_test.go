@@ -3,6 +3,7 @@ package faults
 import (
 	"os"
 	"path/filepath"
+	"slices"
 
 	"chancery/audit"
 	"chancery/audit/archive"
@@ -36,15 +37,18 @@ func loseDatabase(c *cluster, d drawn) (heal func()) {
 		c.putDatabaseBack(copied)
 		c.recover(c.nodes[d.node], choose(d, "", "recovery-begun:1", "recovery-recorded:1"))
 		c.history.Lost(from, c.history.Now())
+		c.forgetSignatures(signedBefore, attempts)
+	}
+}
 
-		// The manual says to start counting again after a recovery. Leaving out the lost time does that, and keeps the rest. Of the
-		// keys for checkpoints and probes only the proofs are lost: the journals, which stay, count all their other uses.
-		for key, count := range c.signatures() {
-			if key.exempt {
-				c.lostSignatures[key] += attempts[key.key]
-			} else {
-				c.lostSignatures[key] += count - signedBefore[key]
-			}
+// forgetSignatures leaves out the signatures since some counts, as the manual says to start counting again after a recovery. Of the keys
+// for checkpoints and probes only the proofs are lost: the journals, which stay, count all their other uses.
+func (c *cluster) forgetSignatures(before map[keyOnHSM]uint64, attempts map[[32]byte]uint64) {
+	for key, count := range c.signatures() {
+		if key.exempt {
+			c.lostSignatures[key] += attempts[key.key]
+		} else {
+			c.lostSignatures[key] += count - before[key]
 		}
 	}
 }
@@ -108,13 +112,17 @@ func (c *cluster) recover(on *node, failpoint string) {
 		}
 	}
 	on.Command(0, ask...)
+	c.signAndCarryOut(on, request, failpoint, "audit", "recover")
+}
 
+// signAndCarryOut has the officers sign a request, and runs its command on every node.
+func (c *cluster) signAndCarryOut(on *node, request, failpoint string, command ...string) {
 	for _, name := range officers {
 		key := filepath.Join(on.Dir, "officers", name+".pem")
 		program.Must(c.t, nil, on.Program, "approve", "sign", "--file", request, "--officer", name, "--officer-key", key)
 	}
 
-	carryOut := []string{"audit", "recover", "--warrant", request}
+	carryOut := slices.Concat(command, []string{"--warrant", request})
 	if failpoint != "" {
 		c.report.note("the recovery is killed at %s", failpoint)
 		program.Run(c.t, []string{"CHANCERY_FAILPOINT=" + failpoint}, on.Program, append(carryOut, "--dir", on.Dir)...)

@@ -101,7 +101,7 @@ func deal(c *cluster, random *rand.Rand) (episodes []episode) {
 	random.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
 
 	for len(deck) > 0 {
-		size := min(len(deck), 1+random.IntN(4))
+		size := withOneDisaster(deck[:min(len(deck), 1+random.IntN(4))])
 		e := episode{faults: deck[:size], before: upTo(2 * time.Second), hold: upTo(time.Second)}
 		deck = deck[size:]
 
@@ -113,6 +113,18 @@ func deal(c *cluster, random *rand.Rand) (episodes []episode) {
 	}
 
 	return episodes
+}
+
+// withOneDisaster returns how many of the faults can share an episode. Each disaster begins with a copy that an earlier one would outdate.
+func withOneDisaster(faults []drawn) int {
+	seen := false
+	for i, d := range faults {
+		if d.layer == disasterLayer && seen {
+			return i
+		}
+		seen = seen || d.layer == disasterLayer
+	}
+	return len(faults)
 }
 
 // play carries out an episode. Its pauses choose the moments of faults, and wait for nothing.

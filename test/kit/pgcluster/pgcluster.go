@@ -420,18 +420,24 @@ func (c *Cluster) Dump(url, file string) {
 	c.pipe("pg_dump", nil, file, "-Fc", databaseOf(url))
 }
 
-// Restore replaces a database by what a dump holds.
-func (c *Cluster) Restore(url, file string) {
+// Empty replaces a database with an empty one.
+func (c *Cluster) Empty(url string) {
 	c.t.Helper()
 	name := databaseOf(url)
 	c.SQL("postgres", "DROP DATABASE "+name+" WITH (FORCE)")
 	c.SQL("postgres", "CREATE DATABASE "+name+" OWNER "+name)
+}
+
+// Restore replaces a database by what a dump holds.
+func (c *Cluster) Restore(url, file string) {
+	c.t.Helper()
+	c.Empty(url)
 	f, err := os.Open(file)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	defer f.Close()
-	c.pipe("pg_restore", f, "", "--exit-on-error", "-d", name)
+	c.pipe("pg_restore", f, "", "--exit-on-error", "-d", databaseOf(url))
 }
 
 func databaseOf(url string) string {
