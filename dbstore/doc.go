@@ -15,6 +15,9 @@
 // On SQLite a store may answer its most frequent reads from memory, with package cache. Each writer says which cached rows it changes, and
 // a writer that does not say empties all caches; see [WriterOf].
 //
+// If there are backups, each transaction also appends its statements to a redo log (redo.go). So a statement that only PostgreSQL
+// understands needs a portable twin; see [Tx.WithShortcut].
+//
 // # Protection against those who can write to the database
 //
 // The database stores who may do what, and is never the source of it. That rests on a secret which only the nodes have.

@@ -87,10 +87,24 @@ func (t *Tx) writeRedo() error {
 	}
 
 	t.redo.Recorder = redolog.Recorder{Before: record.After}
+	return t.appendRedo(data)
+}
 
+func (t *Tx) appendRedo(data []byte) error {
 	// A row that somebody has put there must not block a revocation.
 	const insert = `INSERT INTO redo_log (seq, data) VALUES (` + newestRedo + ` + 1, ?) ON CONFLICT DO NOTHING`
 	return t.inMode(runOnly, func() error { return t.putStored(insert, data) })
+}
+
+// InterruptRedo leaves a gap in the redo log, so that each backup begins with a new snapshot. It is for a command that changes rows
+// without recording that, and without an entry in the audit log.
+func (s *Store) InterruptRedo(ctx context.Context) error {
+	return s.Update(ctx, func(tx audit.Tx) error {
+		if _, err := tx.Head(); err != nil { // takes the lock
+			return err
+		}
+		return tx.(*Tx).appendRedo([]byte{})
+	})
 }
 
 // newestRedo is the number of the newest record. The limit keeps the next number from overflowing.

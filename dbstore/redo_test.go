@@ -131,6 +131,10 @@ func TestRedoLogShowsItsGaps(t *testing.T) {
 			r.must(r.start())
 			r.must(r.createAccount("b"))
 		},
+		"a repair": func(r *recording) {
+			r.since = r.position()
+			r.must(r.store.InterruptRedo(r.t.Context()))
+		},
 		"another schema": func(r *recording) { r.since.Schema-- },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -76,6 +76,7 @@ func TestP12RecoveryCombinesDamagedBackups(whole *testing.T) {
 	b.happen(b.machineRevoked())
 
 	t.Step("a backup of a damaged database is written, and does not count", func() {
+		b.Alarms = true
 		b.SQL("DELETE FROM certificate WHERE names LIKE '%first.localhost%'")
 		await.Until(t, "the server has noticed", func() bool {
 			status, _ := b.Try("status")
@@ -85,8 +86,12 @@ func TestP12RecoveryCombinesDamagedBackups(whole *testing.T) {
 		expect.Contains(t, "a rehearsal", b.recoverOn(b.KMS, 7, "--key", b.key, "--rehearse"), "is damaged")
 	})
 
-	t.Step("the machine is lost, and a bad byte is in an update", func() {
+	t.Step("a repair takes the row from the older backup's updates", func() {
 		b.Stop()
+		expect.Contains(t, "the repair", b.Command(0, "audit", "repair", "--config", b.OverlayFile, "--key", b.key), "certificate")
+	})
+
+	t.Step("the machine is lost before the next backup, and a bad byte is in an update", func() {
 		b.remove(b.KMS, "chancery.db*", "journal")
 		flipByte(must1(filepath.Glob(filepath.Join(sound, "update-*")))[0])
 	})

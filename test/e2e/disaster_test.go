@@ -94,6 +94,15 @@ func (b *backedUp) remove(node *site.KMS, patterns ...string) {
 	}
 }
 
+// removeUpdates leaves only the snapshots in a folder of backups, as if everything since had happened in the last seconds.
+func removeUpdates(t testing.TB, folder string) {
+	for _, pattern := range []string{"*/update-*", "*/copies/update-*"} {
+		for _, file := range must1(filepath.Glob(filepath.Join(folder, pattern))) {
+			expect.ErrorIs(t, "removing an update", os.Remove(file), nil)
+		}
+	}
+}
+
 func TestP12SiteLost(whole *testing.T) {
 	tier.Real(whole)
 	whole.Parallel()
@@ -291,7 +300,8 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 	tier.Real(whole)
 	whole.Parallel()
 	t := story.Of(whole)
-	b := newBackedUp(t, "", 1, toFolder(t.TempDir()))
+	folder := t.TempDir()
+	b := newBackedUp(t, "", 1, toFolder(folder))
 
 	b.Decided("ssh", "create", "lab", "--hosts", "lab.example", "--users", "officer:*")
 	lost := must1(b.Issue(b.Client(), b.Token(), "lost.localhost"))
@@ -312,6 +322,7 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 	b.Command(0, "key", "disable", "issuing", "--reason", "it may be stolen")
 	b.Stop()
 	b.remove(b.KMS, "chancery.db*")
+	removeUpdates(t, folder)
 
 	t.Step("a wrong PIN is named, and its HSM is not taken to be away", func() {
 		file := filepath.Join(b.Dir, "hsm", "alpha", "pin")

@@ -105,6 +105,9 @@ func (s *storage) repairTables(ctx context.Context) error {
 	if r.Rebuilt, err = s.db.RebuildDerived(ctx, damaged); err != nil {
 		return err
 	}
+	if err := s.db.InterruptRedo(ctx); err != nil {
+		return err
+	}
 	if r.Left, err = s.db.Damaged(ctx); err != nil {
 		return err
 	}

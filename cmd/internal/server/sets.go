@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,7 +69,9 @@ func (s *openCA) newestCheckpoint(ctx context.Context) (string, error) {
 
 // damage returns what the background checks have found in the database. A recovery would refuse its snapshot, or miss rows in it.
 func (s *openCA) damage() error {
-	if tables, _ := s.tables.findings(); len(tables) > 0 {
+	tables, _ := s.tables.findings()
+	tables = slices.DeleteFunc(tables, func(table string) bool { return table == "inventory" }) // a repair rebuilds it
+	if len(tables) > 0 {
 		return fmt.Errorf("somebody else has written to these tables of the database: %s", strings.Join(tables, ", "))
 	}
 

@@ -49,7 +49,7 @@ func auditRepairCommand() *cobra.Command {
 				const remedy = "To take the rows from a backup, run chancery audit repair --key FILE with the recovery key"
 				return repairDatabase(c, cfg, options, nil, remedy)
 			}
-			return withBackups(c, cfg, inputs.Search{Paths: paths, Keys: keys}, func(backups []string) error {
+			return withBackups(c, cfg, inputs.Search{Paths: paths, Keys: keys, OnlyNamed: true}, func(backups []string) error {
 				return repairDatabase(c, cfg, options, backups, "Name a backup that has the rows, or run chancery recover")
 			})
 		},
@@ -92,7 +92,7 @@ func repairDatabase(c *cobra.Command, cfg *config.Config, options server.Options
 	return plaintext.Printf(out, "The database agrees with its audit log. Restart all nodes.\n")
 }
 
-// withBackups calls fn with SQLite copies of the database: those that the operator has named, or else the newest backup.
+// withBackups calls fn with SQLite copies of the database: those that the operator has named, or else the newest sound backup.
 func withBackups(c *cobra.Command, cfg *config.Config, search inputs.Search, fn func(backups []string) error) (err error) {
 	ctx := c.Context()
 	if search.Ledger, err = ledgerID(ctx, cfg); err != nil {
@@ -118,12 +118,18 @@ func withBackups(c *cobra.Command, cfg *config.Config, search inputs.Search, fn 
 		}
 	}
 
-	for _, why := range found.Unused {
-		plaintext.Printf(c.ErrOrStderr(), "note: %s\n", why)
-	}
 	var backups []string
 	if found.Backup != nil {
+		if err := found.PreferSound(ctx); err != nil {
+			return err
+		}
+		if err := found.Update(ctx); err != nil {
+			return err
+		}
 		backups = append(backups, found.Backup.Path)
+	}
+	for _, why := range found.Unused {
+		plaintext.Printf(c.ErrOrStderr(), "note: %s\n", why)
 	}
 	for _, named := range found.Copies {
 		backups = append(backups, named.Path)

@@ -212,6 +212,19 @@ func (r *Set) NextBackup(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
+// PreferSound replaces a backup whose database was known to be damaged with the newest other one, if there is any.
+func (r *Set) PreferSound(ctx context.Context) error {
+	if !r.Backup.set.Damaged {
+		return nil
+	}
+
+	for _, c := range r.candidates {
+		r.rejected[c.String()] = r.rejected[c.String()] || c.Damaged
+	}
+	_, err := r.NextBackup(ctx)
+	return err
+}
+
 // Update applies the transactions from all opened backups to the backup's database.
 func (r *Set) Update(ctx context.Context) error {
 	b := r.Backup
