@@ -74,7 +74,9 @@ func withRecordedRoots(ctx context.Context, cfg *config.Config, network *egress.
 
 	// The bucket may have its certificate from this CA, and is read before the CA is open, or without it. A damaged database must
 	// still open, to be verified or recovered: the bucket then has to be trusted by the system's roots.
-	if cfg.Archive.S3 != nil || len(cfg.Backup.To) > 0 {
+	mayUseBucket := cfg.Archive.S3 != nil || len(cfg.Backup.To) > 0
+	hasTables := db.DB().HasArchive() // on PostgreSQL, a query that fails would end the snapshot
+	if mayUseBucket && hasTables {
 		if issuers, err := db.CA().Issuers(ctx); err == nil {
 			_ = network.Trust(recordedRoots(issuers))
 		}
