@@ -29,8 +29,8 @@ func Copy(ctx context.Context, database, file string) error {
 // fromPostgres is the user_version of a copy that was made of a PostgreSQL database.
 const fromPostgres = 1
 
-// CopiedFromPostgres reports whether [Copy] made a file from a PostgreSQL database. The two kinds index names differently, so a copy
-// goes back only into its own kind.
+// CopiedFromPostgres reports whether [Copy] made a file from a PostgreSQL database. Such a copy lacks SQLite's index of names, so it
+// can be restored only into PostgreSQL.
 func CopiedFromPostgres(ctx context.Context, file string) (bool, error) {
 	db, err := sql.Open("sqlite3", sqliteFile(file)+"?mode=ro")
 	if err != nil {

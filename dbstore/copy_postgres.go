@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -196,12 +197,25 @@ func (r tableRows) Values() ([]any, error) {
 // ErrNotEmpty means that a database which was to be loaded has an audit log.
 var ErrNotEmpty = errors.New("the database is not empty")
 
-// LoadPostgres fills a PostgreSQL database that has no audit log from a file that [Copy] made, completely or not at all. It brings both
-// schemas up to date first. without is as in [Open].
-func LoadPostgres(ctx context.Context, dsn, file string, without ...string) error {
+// Conversion builds the rows that PostgreSQL has in another form than SQLite. It runs in the transaction of [LoadPostgres], after the
+// tables are loaded.
+type Conversion func(ctx context.Context, from *sql.DB, to pgx.Tx) error
+
+// notConverted lists the tables that are not loaded from a SQLite database: the index of names, which only PostgreSQL has in this form,
+// and the redo log, so that no backup of the SQLite database is continued with PostgreSQL's transactions.
+var notConverted = []string{"inventory_part", "redo_log", "redo_reader"}
+
+// LoadPostgres fills a PostgreSQL database that has no audit log, completely or not at all. The file is a [Copy] of either kind of
+// database, or a SQLite database that nobody writes to. Both schemas are brought up to date first. without is as in [Open].
+func LoadPostgres(ctx context.Context, dsn, file string, convert Conversion, without ...string) error {
 	if err := migrateFile(ctx, file); err != nil {
 		return err
 	}
+	sameKind, err := CopiedFromPostgres(ctx, file)
+	if err != nil {
+		return err
+	}
+
 	migrated, err := openPostgres(ctx, dsn, without)
 	if err != nil {
 		return err
@@ -225,15 +239,27 @@ func LoadPostgres(ctx context.Context, dsn, file string, without ...string) erro
 	if err != nil {
 		return err
 	}
+	if !sameKind {
+		tables = slices.DeleteFunc(tables, func(table string) bool { return slices.Contains(notConverted, table) })
+	}
+
+	load := func(tx pgx.Tx) error {
+		if err := fillPostgres(ctx, copied, tx, tables); err != nil {
+			return err
+		}
+		if sameKind {
+			return nil
+		}
+		return convert(ctx, copied, tx)
+	}
+
 	conn, err := pool.Conn(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 
-	return conn.Raw(func(driver any) error {
-		return pgx.BeginFunc(ctx, driver.(*stdlib.Conn).Conn(), func(tx pgx.Tx) error { return fillPostgres(ctx, copied, tx, tables) })
-	})
+	return conn.Raw(func(driver any) error { return pgx.BeginFunc(ctx, driver.(*stdlib.Conn).Conn(), load) })
 }
 
 func fillPostgres(ctx context.Context, from *sql.DB, to pgx.Tx, tables []string) error {

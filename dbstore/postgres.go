@@ -33,12 +33,12 @@ func postgresDialect() dialect {
 		name:   "postgres",
 		begin:  "BEGIN",
 		head:   "SELECT size, nodes, protection, needs FROM ledger_head WHERE id = 1 FOR UPDATE",
-		rebind: numberPlaceholders,
+		rebind: NumberPlaceholders,
 	}
 }
 
-// numberPlaceholders writes ? as $1, $2 …. No statement here holds a question mark otherwise.
-func numberPlaceholders(query string) string {
+// NumberPlaceholders writes ? as $1, $2 …. No statement here holds a question mark otherwise.
+func NumberPlaceholders(query string) string {
 	var b strings.Builder
 	for n := 1; ; n++ {
 		before, after, found := strings.Cut(query, "?")

@@ -70,6 +70,9 @@ func open(ctx context.Context, database string, without []string) (*Store, error
 	kind, rest, _ := strings.Cut(database, ":")
 	switch kind {
 	case "sqlite":
+		if err := CheckNotMoved(rest); err != nil {
+			return nil, err
+		}
 		return openSQLite(ctx, rest)
 	case "postgres", "postgresql":
 		return openPostgres(ctx, database, without)

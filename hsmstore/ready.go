@@ -72,7 +72,7 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 		needed = slices.DeleteFunc(slices.Clone(hsms), func(m *hsm) bool { return m != origin && m.cfg.WeakUnwrap })
 	}
 
-	return errors.Join(lc.cluster.checkSOs(ctx, effort, needed...), lc.backups.CheckRecipients(ctx, effort, recipients...))
+	return pincheck.Join(lc.cluster.checkSOs(ctx, effort, needed...), lc.backups.CheckRecipients(ctx, effort, recipients...))
 }
 
 // ReadyToImport reports what [Imports.FinishImport] lacks.
@@ -170,7 +170,7 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg H
 	token := pincheck.Token{Launcher: joining.cfg, Serial: serial, Outside: true}
 	receivesWithSO := len(sources) > 0 && !cfg.WeakUnwrap
 	token.SO = cfg.Role == RoleOffline || receivesWithSO
-	return errors.Join(ms.cluster.checkSOs(ctx, effort, sources...), ms.cluster.logins.Check(ctx, effort, token))
+	return pincheck.Join(ms.cluster.checkSOs(ctx, effort, sources...), ms.cluster.logins.Check(ctx, effort, token))
 }
 
 // ReadyToSplit reports what [Custody.SplitSOPIN] lacks.

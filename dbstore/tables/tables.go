@@ -110,6 +110,11 @@ func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
 	return &Store{Store: core, readers: readers{db: core.DB(), index: inventory.NewIndex()}}, nil
 }
 
+// LoadPostgres is [dbstore.LoadPostgres] with what the stores must convert.
+func LoadPostgres(ctx context.Context, dsn, file string, without ...string) error {
+	return dbstore.LoadPostgres(ctx, dsn, file, inventory.NewIndex().ConvertToPostgres, without...)
+}
+
 // UserListRows implements [audit.Storage]: the audit log checks a recovery against the officers of its time.
 func (s *Store) UserListRows(ctx context.Context) ([]audit.UserListRow, error) {
 	return s.Users().UserListRows(ctx)

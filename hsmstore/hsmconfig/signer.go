@@ -3,7 +3,10 @@ package hsmconfig
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
+	"io/fs"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"chancery/hsmstore/protocol"
@@ -105,6 +108,11 @@ func (c HSM) ReadPIN(of protocol.PINOf) (pin string, source protocol.PINSource, 
 	name, _ := pinValues.LoadOrStore(sha256.Sum256([]byte(pin)), rand.Text())
 	source.Value = name.(string)
 	return pin, source, nil
+}
+
+// AwaitsSOPIN reports whether an error of reading the SO PIN means only that its file has not been supplied.
+func (c HSM) AwaitsSOPIN(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) && c.SOPINSource != nil && strings.HasPrefix(c.SOPINSource().Name, "file:")
 }
 
 // pinValues has the [protocol.PINSource.Value] of each PIN that this process has read, by its hash.

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -58,11 +57,12 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 			"hsm backup far":                                          "alpha far",
 		} {
 			var named []string
-			for _, m := range regexp.MustCompile(`the SO PIN of (\w+)`).FindAllStringSubmatch(s.Command(5, strings.Fields(line)...), -1) {
-				named = append(named, m[1])
+			asked := s.Command(5, strings.Fields(line)...)
+			for _, m := range regexp.MustCompile(`SO PINs are needed for (.*?);`).FindAllStringSubmatch(asked, -1) {
+				named = append(named, strings.ReplaceAll(m[1], ",", ""))
 			}
-			if !slices.Equal(named, strings.Fields(want)) {
-				t.Errorf("%s needs the SO PINs of %v, want %q", line, named, want)
+			if strings.Join(named, "; ") != want {
+				t.Errorf("%s needs the SO PINs of %q, want %q in one message", line, named, want)
 			}
 		}
 	})
@@ -73,7 +73,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		for _, officer := range []string{"officer-1", "officer-2"} {
 			last = s.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: s}.Officer(officer)...)...)
 		}
-		if !strings.Contains(last, "pending, 2 of 2 approvals\nIt cannot run yet: the SO PIN of alpha") {
+		if !strings.Contains(last, "pending, 2 of 2 approvals\nIt cannot run yet: SO PINs are needed for alpha") {
 			t.Errorf("the last officer reads:\n%s", last)
 		}
 

@@ -135,6 +135,22 @@ func TestSignerService(whole *testing.T) {
 		mustRun(t, m, "sudo rm -r /etc/chancery/pins; sudo mv right-pins /etc/chancery/pins; sudo systemctl start chancery")
 		awaitIssuing(t, m)
 	})
+	t.Step("hsm prepare corrects what was copied from another machine", func() {
+		mustRun(t, m, `sudo systemctl stop chancery chancery-hsm
+			sudo gpasswd --delete chancery-hsm softhsm; sudo gpasswd --add chancery softhsm
+			sudo sh -c 'chown -R root:root /var/lib/softhsm/tokens/*; chmod 644 /etc/chancery/pins/*; chown admin /etc/chancery/pins/*'
+			sudo mkdir /var/lib/softhsm/tokens/other
+			sudo mv /etc/chancery/pins/far-pin .`)
+		expect.Contains(t, "hsm prepare", mustRun(t, m, "sudo chancery hsm prepare"), "to do: put the user PIN of far")
+
+		mustRun(t, m, "sudo mv far-pin /etc/chancery/pins/")
+		expect.Lacks(t, "hsm prepare", mustRun(t, m, "sudo chancery hsm prepare"), "to do")
+		expect.Equal(t, "the owner of another token", mustRun(t, m, "sudo stat -c %U /var/lib/softhsm/tokens/other"), "root\n")
+
+		mustRun(t, m, "sudo rmdir /var/lib/softhsm/tokens/other; sudo systemctl start chancery-hsm chancery")
+		awaitIssuing(t, m)
+		checkSeparated(t, m)
+	})
 	t.Step("an upgrade restarts both, and gives the server nothing back", func() {
 		before := map[string]string{"chancery": mainPID(t, m, "chancery"), "chancery-hsm": mainPID(t, m, "chancery-hsm")}
 		reinstall(t, m)
@@ -195,10 +211,18 @@ func TestMoveToSigner(t *testing.T) {
 			awaitIssuing(t, m)
 			expect.Equal(t, "the signer's process after an upgrade with one user", mainPID(t, m, "chancery-hsm"), "0")
 
+			expect.Contains(t, "the check before an upgrade", mustRun(t, m, "sudo chancery config check --upgrade"), "no extra steps")
+
+			// A refusal leaves the installation as it is.
+			wrong := strings.Repeat("0", 64)
+			_, code := m.Run("sudo chancery hsm trust --add-signer --ledger " + wrong + " --officers " + wrong)
+			expect.Equal(t, "the exit code for another audit log", code, 7)
+			mustRun(t, m, "! sudo grep '^ *signer:' /etc/chancery/chancery.yaml && sudo test -e /etc/chancery/credentials/alpha-pin")
+
 			follow(t, m, &reader, moveSteps)
 			awaitIssuing(t, m)
 			checkSeparated(t, m)
-			mustRun(t, m, "sudo chancery audit verify; sudo chancery-hsm status")
+			mustRun(t, m, "sudo chancery audit verify; sudo chancery config check --upgrade; sudo chancery-hsm status")
 		})
 	}
 }

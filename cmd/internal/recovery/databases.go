@@ -271,9 +271,7 @@ func (s *Site) checkFits(ctx context.Context, db *candidateDatabase, occupied bo
 		return err
 	case fromPostgres && !isPostgres(s.cfg):
 		return exit.Errorf(exit.Config, "%s is of a PostgreSQL database; name an empty one in the setting database", db.from)
-	case !fromPostgres && isPostgres(s.cfg):
-		return exit.Errorf(exit.Config, "%s is of a SQLite database; write sqlite:PATH in the setting database", db.from)
-	case fromPostgres && occupied:
+	case isPostgres(s.cfg) && occupied:
 		return exit.Errorf(exit.Config, "the configured PostgreSQL database is damaged or older than %s, "+
 			"and nothing in it is ever overwritten. Rename it, create an empty one in its place, and run this again", db.from)
 	}
@@ -285,6 +283,9 @@ func (s *Site) makeDatabaseFolder() error {
 	file, isSQLite := strings.CutPrefix(s.cfg.Database, "sqlite:")
 	if !isSQLite {
 		return nil
+	}
+	if err := dbstore.CheckNotMoved(file); err != nil {
+		return err
 	}
 
 	folder := filepath.Dir(file)

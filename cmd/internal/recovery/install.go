@@ -16,6 +16,7 @@ import (
 	"chancery/cmd/internal/recovery/inputs"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/internal/safefile"
 	"chancery/ops/archiver"
 )
@@ -176,7 +177,7 @@ func (in installer) installDatabase(ctx context.Context, db *candidateDatabase) 
 	done = []string{"The database is that of " + db.from + "."}
 	target, isSQLite := strings.CutPrefix(in.cfg.Database, "sqlite:")
 	if !isSQLite {
-		return done, dbstore.LoadPostgres(ctx, in.cfg.Database, db.file, in.cfg.DatabaseWithout...)
+		return done, tables.LoadPostgres(ctx, in.cfg.Database, db.file, in.cfg.DatabaseWithout...)
 	}
 
 	fresh, err := safefile.Temp(target)

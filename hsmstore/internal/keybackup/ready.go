@@ -23,7 +23,7 @@ func (s *Service) CheckRecipients(ctx context.Context, effort admin.Effort, reci
 		}
 		missing = append(missing, err)
 	}
-	return errors.Join(missing...)
+	return pincheck.Join(missing...)
 }
 
 // ReadyToDesignate reports what [Service.Designate] lacks.
@@ -61,5 +61,5 @@ func (s *Service) readyToWrap(ctx context.Context, effort admin.Effort, to recor
 	for _, m := range from {
 		sources = append(sources, pincheck.Token{Launcher: m.Launcher, Serial: m.Serial, SO: true})
 	}
-	return errors.Join(s.cfg.Logins.Check(ctx, effort, sources...), s.CheckRecipients(ctx, effort, to))
+	return pincheck.Join(s.cfg.Logins.Check(ctx, effort, sources...), s.CheckRecipients(ctx, effort, to))
 }

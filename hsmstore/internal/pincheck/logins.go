@@ -106,7 +106,7 @@ func (c *Checker) Check(ctx context.Context, effort admin.Effort, tokens ...Toke
 		all = append(all, c.checkToken(t, ask))
 	}
 
-	return errors.Join(append(all, busy)...)
+	return Join(append(all, busy)...)
 }
 
 // Admit reports why the user must not log in on a token outside the cluster. It is for work that needs no approval, and does not
@@ -194,7 +194,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 		}
 	}
 
-	return errors.Join(all...)
+	return Join(all...)
 }
 
 // login is an attempt together with its token and its PIN.
@@ -220,13 +220,21 @@ func newLogin(t Token, of protocol.PINOf) login {
 
 	// The server does not see the PINs of a signer, and tells them apart by the random name that the signer has for each.
 	var value string
+	var absent bool
 	var err error
 	if t.Signer.IsRemote() {
 		q := protocol.ServiceRequest{HSM: t.Name, Backup: t.Backup, PINs: l.pins()}
 		err = process.AskService(t.Signer, protocol.OpNamePIN, q, &value)
+		absent = err == nil && value == ""
 	} else {
 		value, err = (*read)()
+		absent = t.AwaitsSOPIN(err)
 		*read = func() (string, error) { return value, nil } // the file may change before the login
+	}
+
+	if l.so && absent {
+		l.missing = absentSOPINs{t.Name}
+		return l
 	}
 	if err != nil {
 		l.missing = fmt.Errorf("the %s of %s is needed, and cannot be read: %w", l.name, t.Name, err)

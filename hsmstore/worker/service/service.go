@@ -202,7 +202,8 @@ func (s *service) answer(conn *net.UnixConn, op byte, q protocol.ServiceRequest)
 	return protocol.WriteJSON(conn, 1, protocol.StatusOK, reply)
 }
 
-// namePIN tells the server that a PIN is there, and whether it is the same as before.
+// namePIN tells the server that a PIN is there, and whether it is the same as before. An SO PIN that has not been
+// supplied has the name "".
 func (s *service) namePIN(q protocol.ServiceRequest) (string, error) {
 	m, err := s.current().token(q.HSM, q.Backup)
 	if err != nil {
@@ -213,10 +214,13 @@ func (s *service) namePIN(q protocol.ServiceRequest) (string, error) {
 	remedy := "it reads a new credential only at its start"
 	if q.PINs.SO {
 		of = protocol.PINOfSO
-		remedy = "supply the file with install -o chancery-hsm -m 600, and do not restart the signer"
+		remedy = "see docs/operating/hsms.md#so-pins"
 	}
 
 	_, source, err := m.ReadPIN(of)
+	if q.PINs.SO && m.AwaitsSOPIN(err) {
+		return "", nil
+	}
 	if err != nil {
 		return "", protocol.Faultf(protocol.ExitUnread, "%w; %s", err, remedy)
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 func configCommand() *cobra.Command {
-	c := &cobra.Command{Use: "config", Short: "Show and check the configuration"}
-	c.AddCommand(configShow(), configCheck())
+	c := &cobra.Command{Use: "config", Short: "Show, check and change the configuration"}
+	c.AddCommand(configShow(), configCheck(), moveDatabaseCommand())
 	return c
 }
 
@@ -60,9 +60,14 @@ func configShow() *cobra.Command {
 
 func configCheck() *cobra.Command {
 	var file string
+	var beforeUpgrade bool
 	c := &cobra.Command{
 		Use: "check", Short: "Check whether a server would start with a file; exit code 3 if not",
-		Example: "  chancery config check --config new.yaml && cp new.yaml /etc/chancery/chancery.yaml", Args: command.NoArgs,
+		Example: "  chancery config check --config new.yaml && cp new.yaml /etc/chancery/chancery.yaml\n" +
+			"  chancery config check --upgrade",
+		Long: "With --upgrade, run the new version's program as root before you install it. It also reads the database, whether or not\n" +
+			"the server is running, and lists the steps that apply to this CA. It changes nothing. Exit code 3 if a step must come first.",
+		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := config.LoadChecked(file)
 			if err != nil {
@@ -84,10 +89,14 @@ func configCheck() *cobra.Command {
 				}
 			}
 
+			if beforeUpgrade {
+				return checkUpgrade(c.Context(), c.OutOrStdout(), cfg)
+			}
 			return plaintext.Printf(c.OutOrStdout(), "%s is good\n", file)
 		},
 	}
 
+	c.Flags().BoolVar(&beforeUpgrade, "upgrade", false, "also list what an upgrade to this program needs")
 	c.Flags().StringVar(&file, "config", config.InstalledFile, "configuration `FILE`")
 	return command.NeedsNone(c, "reads the configuration of this machine")
 }

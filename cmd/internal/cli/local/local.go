@@ -30,6 +30,7 @@ func Commands() []*cobra.Command {
 func HSMCommands() []*cobra.Command {
 	return []*cobra.Command{
 		hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand(), hsmRestoreCommand(), hsmRetryPINCommand(), hsmTrustCommand(),
+		hsmSupplyCommand(), hsmPrepareCommand(),
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/exec"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,7 +26,7 @@ import (
 func hsmTrustCommand() *cobra.Command {
 	var t trust
 	c := &cobra.Command{
-		Use:   "trust --ledger ID [--officers DIGEST]",
+		Use:   "trust --ledger ID [--officers DIGEST] [--add-signer]",
 		Short: "Tell this machine's signer which CA it serves",
 		Example: "  chancery hsm trust --ledger 4f2a…\n" +
 			"  chancery hsm trust --ledger 4f2a… --officers 9c41…",
@@ -32,7 +34,9 @@ func hsmTrustCommand() *cobra.Command {
 			"it as root. Because the server can write to the database, you must confirm both the audit log ID and the current\n" +
 			"officers. Without --officers, the command shows the officers and their digest, changes nothing, and exits with code 2.\n\n" +
 			"The first run also copies any HSM journals from the server's folder to the signer's folder; stop the server first. The\n" +
-			"CA must have signing limits. The command is safe to repeat. After chancery init or chancery recover, it is not needed.",
+			"CA must have signing limits. The command is safe to repeat. After chancery init or chancery recover, it is not needed.\n\n" +
+			"With --add-signer, it first moves a packaged installation behind the signer: it adds hsm.signer to the configuration\n" +
+			"file, and does what chancery hsm prepare does. Nothing is changed until the CA and the officers are confirmed.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return t.run(c.Context(), c.OutOrStdout()) },
 	}
@@ -40,22 +44,35 @@ func hsmTrustCommand() *cobra.Command {
 	c.Flags().StringVar(&t.file, "config", config.InstalledFile, "configuration `FILE`")
 	c.Flags().StringVar(&t.ledger, "ledger", "", "the CA's audit log `ID`, 64 hex digits, from your own records: chancery init printed it")
 	c.Flags().StringVar(&t.officers, "officers", "", "`DIGEST` of the officers in force, 64 hex digits, once you have compared them")
+	c.Flags().BoolVar(&t.addSigner, "add-signer", false, "first move this installation behind the signer")
+	c.Flags().BoolVar(&t.onlyChecks, "only-check", false, "")
+	c.Flags().Lookup("only-check").Hidden = true
 	return command.NeedsNone(c, "writes the files of this machine's signer, as root")
 }
 
 // trust runs chancery hsm trust.
-type trust struct{ file, ledger, officers string }
+type trust struct {
+	file, ledger, officers string
+	addSigner              bool
+	onlyChecks             bool // this is the child process of [trust.checkInChild]
+}
 
 func (t *trust) run(ctx context.Context, out io.Writer) error {
 	if err := t.checkFlags(); err != nil {
 		return err
 	}
 
+	if t.addSigner {
+		if err := t.moveBehindSigner(ctx, out); err != nil {
+			return err
+		}
+	}
+
 	cfg, err := config.LoadChecked(t.file)
 	if err != nil {
 		return err
 	}
-	if cfg.HSM.Signer == "" {
+	if cfg.HSM.Signer == "" && !t.onlyChecks {
 		return exit.Errorf(exit.Config,
 			"config: %s has no hsm.signer, so there is no signer to tell; see docs/operating/upgrade.md#move-to-the-signer", t.file)
 	}
@@ -76,6 +93,10 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 
+	if t.onlyChecks {
+		return checkStopped(cfg)
+	}
+
 	// The journals come first. Once the signer serves an audit log it takes nothing more from the server's folder.
 	copied, err := recovery.TakeOverJournals(cfg)
 	if err != nil {
@@ -94,6 +115,58 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 	}
 
 	return plaintext.Printf(out, "The signer serves this CA.\n\n  Ledger ID  %s\n  Officers   %s\n", t.ledger, t.officers)
+}
+
+// moveBehindSigner changes the configuration file and the machine. Each step can be repeated.
+func (t *trust) moveBehindSigner(ctx context.Context, out io.Writer) error {
+	if err := checkRoot(); err != nil {
+		return err
+	}
+	if err := t.checkInChild(ctx, out); err != nil {
+		return err
+	}
+
+	editor := config.OpenEditor(t.file)
+	defer editor.Close()
+	if err := editor.Apply(config.AddSigner()); err != nil {
+		return exit.Errorf(exit.Config, "%s was not changed: %w. Add \"signer: %s\" to its section hsm, move each so_pin to %s, "+
+			"and run this again", t.file, err, config.PackagedSocket, config.SignerSOPINs)
+	}
+
+	cfg, err := config.LoadChecked(t.file)
+	if err != nil {
+		return err
+	}
+	return prepareMachine(ctx, out, cfg)
+}
+
+// checkInChild runs the checks in another process. Reading the database means giving up root's rights, which the move still needs.
+func (t *trust) checkInChild(ctx context.Context, out io.Writer) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+
+	var refusal strings.Builder
+	child := exec.CommandContext(ctx, self,
+		"hsm", "trust", "--only-check", "--config", t.file, "--ledger", t.ledger, "--officers="+t.officers)
+	child.Stdout = out
+	child.Stderr = &refusal
+
+	err = child.Run()
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok && failed.Exited() {
+		_, reason, _ := strings.Cut(strings.TrimSpace(refusal.String()), ": ") // after the program's name
+		return exit.With(failed.ExitCode(), errors.New(reason))
+	}
+	return err
+}
+
+func checkStopped(cfg *config.Config) error {
+	journal, err := lockStoppedServer(cfg)
+	if err != nil {
+		return err
+	}
+	return journal.Close()
 }
 
 func (t *trust) checkFlags() error {

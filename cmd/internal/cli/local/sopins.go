@@ -1,0 +1,175 @@
+package local
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/config"
+	"chancery/dbstore/tables"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+)
+
+func hsmSupplyCommand() *cobra.Command {
+	var s soPINSupply
+	c := &cobra.Command{
+		Use: "supply-so-pins REQUEST --from FOLDER", Short: "Supply the SO PINs until a request has run, and then remove them",
+		Example: "  chancery hsm supply-so-pins 4f2a9c07d1e35b68 --from /media/safe",
+		Long: "Run this as root on the server, after the last vote. For each token with so_pin: file:PATH, it copies the file of\n" +
+			"the same name from FOLDER to PATH. It removes the copies when the request has ended, after --timeout, or on a signal.\n" +
+			"It never changes a file that is already at PATH. Exit code 5 if the request is still waiting, and 1 if it has failed.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || s.folder == "" {
+				return exit.Errorf(exit.Usage, "give the ID of one request, and --from FOLDER with the files of the SO PINs")
+			}
+			s.request = args[0]
+
+			var err error
+			if s.cfg, err = s.at.config(c); err != nil {
+				return err
+			}
+
+			// The PINs must also be removed if the terminal or the pipe to it is closed.
+			ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGHUP, syscall.SIGPIPE)
+			defer stop()
+			return s.run(ctx, c.OutOrStdout())
+		},
+	}
+
+	s.at.flags(c)
+	c.Flags().StringVar(&s.folder, "from", "", "`FOLDER` with the files of the SO PINs")
+	cmdline.Duration(c.Flags(), &s.timeout, "timeout", 15*time.Minute, "how long to wait for the request")
+	return command.NeedsNone(c, "writes the SO PINs' files on this machine, as root")
+}
+
+// soPINSupply runs chancery hsm supply-so-pins.
+type soPINSupply struct {
+	at      snapshotFlags
+	cfg     *config.Config
+	request string
+	folder  string
+	timeout time.Duration
+}
+
+func (s *soPINSupply) run(ctx context.Context, out io.Writer) (err error) {
+	pins, err := s.readPINs()
+	if err != nil {
+		return err
+	}
+
+	// Root does not write into a folder in which another user could put a link.
+	if err := s.cfg.BecomeOperator(); err != nil {
+		return err
+	}
+	asReader := s.cfg.Signer().AsItsUser
+
+	if ended, err := s.reportEnd(ctx, out); ended || err != nil {
+		return err
+	}
+
+	for _, path := range slices.Sorted(maps.Keys(pins)) {
+		// A file that this command has not written may be the only copy of its PIN.
+		failure := asReader(func() error { return safefile.WriteNew(path, pins[path], 0o600) })
+		if errors.Is(failure, fs.ErrExist) {
+			plaintext.Printf(out, "warning: %s is already there, and will not be removed\n", path)
+			continue
+		}
+		if failure != nil {
+			return fmt.Errorf("supplying an SO PIN: %w; check that the services are running", failure)
+		}
+
+		defer func() { err = errors.Join(err, asReader(func() error { return os.RemoveAll(path) })) }()
+	}
+
+	plaintext.Printf(out, "The SO PINs are supplied until %s has run.\n", s.request)
+	return s.awaitEnd(ctx, out)
+}
+
+// readPINs returns the PINs that the folder has, by the paths at which they are expected.
+func (s *soPINSupply) readPINs() (map[string][]byte, error) {
+	pins := map[string][]byte{}
+	for _, m := range slices.Concat(s.cfg.HSM.Members, s.cfg.HSM.Backups) {
+		path, isFile := strings.CutPrefix(m.SOPIN, "file:")
+		if !isFile {
+			continue
+		}
+
+		pin, err := os.ReadFile(filepath.Join(s.folder, filepath.Base(path)))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // the request may not need this token
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		// One token's PIN would count as a wrong PIN on the other.
+		for other := range pins {
+			if other != path && filepath.Base(other) == filepath.Base(path) {
+				return nil, exit.Errorf(exit.Config, "config: the so_pin files %s and %s have the same name; rename one", other, path)
+			}
+		}
+		pins[path] = pin
+	}
+
+	if len(pins) == 0 {
+		return nil, exit.Errorf(exit.Usage, "%s has no file with the name of a token's so_pin file", s.folder)
+	}
+	return pins, nil
+}
+
+func (s *soPINSupply) awaitEnd(ctx context.Context, out io.Writer) error {
+	deadline := time.After(s.timeout)
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-deadline:
+			return exit.Errorf(exit.Pending, "%s has not run; chancery approve show %[1]s says what it waits for", s.request)
+		case <-time.After(time.Second):
+		}
+
+		if ended, err := s.reportEnd(ctx, out); ended || err != nil {
+			return err
+		}
+	}
+}
+
+// reportEnd prints the request's result if it has ended. It reads the database, because root has no login at the server.
+func (s *soPINSupply) reportEnd(ctx context.Context, out io.Writer) (ended bool, err error) {
+	db, err := tables.OpenSnapshot(ctx, s.cfg.Database)
+	if err != nil {
+		return false, err
+	}
+	defer db.Close()
+
+	request, err := db.Users().Proposal(ctx, s.request)
+	switch {
+	case errors.Is(err, audit.ErrNotFound):
+		return false, exit.Errorf(exit.Usage, "there is no request %s; chancery approve list shows the IDs", s.request)
+	case err != nil:
+		return false, err
+	case request.State == admin.Pending, request.State == admin.Approved:
+		return false, nil
+	case request.State == admin.Done:
+		return true, plaintext.Printf(out, "%s: done, %s\n", s.request, request.Result)
+	}
+	return true, fmt.Errorf("%s: %s; chancery approve show %[1]s has the reason", s.request, request.State)
+}
