@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,7 +18,6 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
-	"chancery/ops/backup/sets"
 )
 
 func moveDatabaseCommand() *cobra.Command {
@@ -149,7 +147,7 @@ func (m databaseMove) move(ctx context.Context, file string) (entries uint64, er
 		return 0, unfinishedMove(exit.Errorf(exit.Verify, "the PostgreSQL database has another audit log than %s", file), marker)
 	}
 
-	return source.Size, m.requireNewBackup()
+	return source.Size, nil // the redo log was not copied, so the server begins with a new backup
 }
 
 // lockStoppedServer takes the lock of the intent journal, which shows that the server is stopped, and keeps it from starting.
@@ -175,17 +173,4 @@ func hasAuditLog(ctx context.Context, cfg *config.Config) (bool, error) {
 
 	head, err := db.Head(ctx)
 	return head.Size > 0, err
-}
-
-// requireNewBackup has the next start write a backup, because the existing backups are of the SQLite database.
-func (m databaseMove) requireNewBackup() error {
-	network, err := m.from.Network(true)
-	if err != nil {
-		return err
-	}
-	destinations, err := m.from.BackupDestinations(network)
-	if err != nil {
-		return err
-	}
-	return sets.RequireNewSet(destinations, filepath.Dir(m.from.Ledger.Journal), m.from.NodeID)
 }
