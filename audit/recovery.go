@@ -56,6 +56,9 @@ type LostSerial struct {
 	IfUnknown bool      `json:"if_unknown,omitzero"` // the serial number was assigned, and stays valid if its certificate was restored
 }
 
+// WasIssued reports whether the lost entry issued the certificate, rather than revoking it or only assigning its serial number.
+func (s LostSerial) WasIssued() bool { return s.Reason == "" && !s.IfUnknown }
+
 // Loss describes the entries that the witnesses (the journals and the anchor) know and the database lacks.
 type Loss struct {
 	Ledger     LedgerID

@@ -18,8 +18,9 @@ func (e RollbackError) Error() string {
 	return fmt.Sprintf("a signed checkpoint of %d audit log entries that differ from those in the database", e.Signed)
 }
 
-// CheckContinues compares the audit log with a checkpoint from anywhere. It returns a [RollbackError] if the checkpoint is authentic, the
-// log does not continue it, and no approved recovery has abandoned it. Any other error proves nothing.
+// CheckContinues compares the audit log with a checkpoint from anywhere. It returns a [RollbackError] if the checkpoint is authentic and the
+// log does not continue it. Any other error proves nothing. A recovery abandons checkpoints, so the caller must know that this one was
+// signed after the last recovery.
 func (l *Ledger) CheckContinues(ctx context.Context, note string) error {
 	checkpoint, err := OpenCheckpoint(note, l.Origin(), l.checkpointKeys())
 	if err != nil {
@@ -36,18 +37,6 @@ func (l *Ledger) CheckContinues(ctx context.Context, note string) error {
 		return err
 	}
 	if continues {
-		return nil
-	}
-
-	at, err := l.st.Recoveries(ctx)
-	if err != nil {
-		return err
-	}
-	recoveries, err := l.verifiedRecoveries(ctx, head, at)
-	if err != nil {
-		return err
-	}
-	if GaveUp(recoveries, checkpoint.Size) {
 		return nil
 	}
 	return RollbackError{Signed: checkpoint.Size, Size: head.Size}

@@ -210,7 +210,7 @@ func (t *Tx) Head() (audit.Head, error) {
 	}
 
 	if t.protected.began == nil {
-		t.redo.Before = redolog.HeadOf(row.Nodes)
+		t.redo.Before = redolog.HeadOf(row.Nodes, row.Protection)
 	}
 	if err := t.protected.begin(row, known); err != nil {
 		return audit.Head{}, err

@@ -27,6 +27,7 @@ type protectedTx struct {
 	began *sighting // the head row as it was locked; nil before that
 	head  sighting  // the new head
 	nodes []byte    // the nodes of that head
+	mac   []byte    // the head row's column protection
 
 	open    bool // the working copy is in a transaction
 	changes []replica.Change
@@ -56,7 +57,7 @@ func (pt *protectedTx) begin(row protection.Head, known *sighting) error {
 		}
 	}
 
-	*pt = protectedTx{tx: pt.tx, began: seen, head: *seen, nodes: row.Nodes}
+	*pt = protectedTx{tx: pt.tx, began: seen, head: *seen, nodes: row.Nodes, mac: row.Protection}
 	return nil
 }
 
@@ -159,6 +160,7 @@ func (pt *protectedTx) writeHead() error {
 		authenticated = pt.tx.s.db.protector.secret.Authenticate(int64(head.size), pt.nodes, head.State)
 	}
 
+	pt.mac = authenticated
 	err := pt.tx.Swap("UPDATE ledger_head SET size = ?, nodes = ?, protection = ? WHERE id = 1",
 		int64(head.size), pt.nodes, authenticated)
 	if errors.Is(err, audit.ErrConflict) {

@@ -77,7 +77,7 @@ func (t *Tx) writeRedo() error {
 	}
 
 	record := t.redo.Record
-	record.After = redolog.HeadOf(t.protected.nodes)
+	record.After = redolog.HeadOf(t.protected.nodes, t.protected.mac)
 	data := []byte{}
 	if !t.redo.incomplete {
 		var err error
@@ -108,7 +108,12 @@ func (s *Store) InterruptRedo(ctx context.Context) error {
 }
 
 // newestRedo is the number of the newest record. The limit keeps the next number from overflowing.
-const newestRedo = "(SELECT coalesce(max(seq), 0) FROM redo_log WHERE seq < 4611686018427387904)"
+const newestRedo = "(SELECT coalesce(max(seq), 0) FROM redo_log WHERE seq > 0 AND seq < 4611686018427387904)"
+
+const selectRedoPosition = "SELECT " + newestRedo + ", nodes, protection FROM ledger_head WHERE id = 1"
+
+// dropStrayRedo deletes rows that somebody has put there so that the numbers run out. It leaves room for all later records.
+const dropStrayRedo = "DELETE FROM redo_log WHERE seq >= 1152921504606846976 AND " + newestRedo + " >= 2305843009213693952"
 
 // encodeRedo encrypts a record, so that a writer of the database can put no statement into a backup.
 func encodeRedo(record redolog.Record, key *dbkey.Key) ([]byte, error) {
@@ -134,12 +139,12 @@ func decodeRedo(data []byte, key *dbkey.Key) (record redolog.Record, err error) 
 // RedoPosition returns the end of the redo log.
 func (s *Store) RedoPosition(ctx context.Context) (redolog.Position, error) {
 	at := redolog.Position{Schema: s.schema.newest()}
-	var nodes []byte
-	if err := s.db.One(ctx, []any{&at.Seq, &nodes}, "SELECT "+newestRedo+", nodes FROM ledger_head WHERE id = 1"); err != nil {
+	var nodes, mac []byte
+	if err := s.db.One(ctx, []any{&at.Seq, &nodes, &mac}, selectRedoPosition); err != nil {
 		return at, err
 	}
 
-	at.Head = redolog.HeadOf(nodes)
+	at.Head = redolog.HeadOf(nodes, mac)
 	return at, nil
 }
 
@@ -196,6 +201,10 @@ func (s *Store) ReadRedo(ctx context.Context, after redolog.Position, limit int)
 func (s *Store) KeepRedo(ctx context.Context, node string, seq uint64, until time.Time) error {
 	return s.Update(ctx, func(tx audit.Tx) error {
 		t := tx.(*Tx)
+		if err := t.Put(dropStrayRedo); err != nil {
+			return err
+		}
+
 		const note = `INSERT INTO redo_reader (node, seq, until) VALUES (?, ?, ?)
 			ON CONFLICT (node) DO UPDATE SET seq = excluded.seq, until = excluded.until`
 		if err := t.Put(note, node, int64(seq), until.Unix()); err != nil {

@@ -90,9 +90,9 @@ func (r *replayer) readPosition(ctx context.Context) error {
 		return nil
 	}
 
-	var nodes []byte
-	err := r.tx.QueryRowContext(ctx, "SELECT "+newestRedo+", nodes FROM ledger_head WHERE id = 1").Scan(&r.at.Seq, &nodes)
-	r.at.Head = redolog.HeadOf(nodes)
+	var nodes, mac []byte
+	err := r.tx.QueryRowContext(ctx, selectRedoPosition).Scan(&r.at.Seq, &nodes, &mac)
+	r.at.Head = redolog.HeadOf(nodes, mac)
 	return err
 }
 
@@ -107,7 +107,7 @@ func (r *replayer) applyOrUndo(ctx context.Context, record redolog.Record) error
 	case err == nil:
 		r.at = redolog.Position{Seq: record.Seq, Head: record.After}
 		r.applied++
-	case ctx.Err() != nil, isLocalFailure(err):
+	case ctx.Err() != nil, IsLocalFailure(err):
 		return err
 	default:
 		r.rejected = fmt.Errorf("transaction %d: %w", record.Seq, err)
@@ -165,7 +165,8 @@ func (r *replayer) exec(ctx context.Context, statement string, args ...any) (err
 	return err
 }
 
-func isLocalFailure(err error) bool {
+// IsLocalFailure reports whether SQLite has failed because of this machine's disk or memory, which says nothing about the file.
+func IsLocalFailure(err error) bool {
 	failure, ok := errors.AsType[sqlite3.Error](err)
 	return ok && (failure.Code == sqlite3.ErrFull || failure.Code == sqlite3.ErrIoErr || failure.Code == sqlite3.ErrNomem)
 }

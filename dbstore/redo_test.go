@@ -120,6 +120,11 @@ func TestReplayStopsAtWhatDoesNotContinueTheSnapshot(t *testing.T) {
 func TestRedoLogShowsItsGaps(t *testing.T) {
 	for name, interfere := range map[string]func(*recording){
 		"a deleted record": func(r *recording) { r.outsiderRuns("DELETE FROM redo_log") },
+		"a deleted record without an entry": func(r *recording) {
+			r.since = r.position()
+			r.must(r.ledger.Write(r.t.Context(), tokenAccount("b")))
+			r.outsiderRuns("DELETE FROM redo_log WHERE seq = (SELECT max(seq) FROM redo_log)")
+		},
 		"a record without the secret": func(r *recording) {
 			forged, err := r.records()[0].Encode()
 			r.must(err)
@@ -152,6 +157,19 @@ func TestRedoLogCannotBlockAWrite(t *testing.T) {
 	r := newRecording(t)
 	r.outsiderRuns("INSERT INTO redo_log (seq, data) VALUES (9223372036854775807, ''), (4611686018427387904, ''), (4611686018427387903, '')")
 	r.must(r.createAccount("a"))
+}
+
+func TestRedoLogContinuesAfterStrayRows(t *testing.T) {
+	for _, seq := range []string{"4611686018427387903", "-1000"} {
+		r := newRecording(t)
+		r.outsiderRuns("DELETE FROM redo_log")
+		r.outsiderRuns("INSERT INTO redo_log (seq, data) VALUES (" + seq + ", '')")
+		r.must(r.store.KeepRedo(t.Context(), "node", r.position().Seq, time.Now().Add(time.Minute)))
+
+		r.since = r.position()
+		r.must(r.createAccount("a"))
+		expect.Equal(t, "records after row "+seq, len(r.records()), 1)
+	}
 }
 
 func TestRecordsStayUntilNoNodeNeedsThem(t *testing.T) {

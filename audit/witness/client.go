@@ -125,15 +125,23 @@ func (w Witness) LastCosigned(ctx context.Context, client *http.Client, origin s
 	if err != nil {
 		return "", at, fmt.Errorf("reading its answer: %w", err)
 	}
-	opened, err := note.Open(answer, note.VerifierList(w.Key))
-	if err != nil {
+	if at, err = w.CosignedAt(string(answer)); err != nil {
 		return "", at, fmt.Errorf("its answer (status %d) is not a checkpoint with its cosignature", response.StatusCode)
+	}
+	return string(answer), at, nil
+}
+
+// CosignedAt verifies the witness's cosignature on a note, and returns its time.
+func (w Witness) CosignedAt(signed string) (time.Time, error) {
+	opened, err := note.Open([]byte(signed), note.VerifierList(w.Key))
+	if err != nil {
+		return time.Time{}, err
 	}
 
 	// A cosignature that verifies begins with the key's ID and the time (C2SP tlog-cosignature).
 	raw, err := base64.StdEncoding.DecodeString(opened.Sigs[0].Base64)
 	if err != nil {
-		return "", at, err
+		return time.Time{}, err
 	}
-	return string(answer), time.Unix(int64(binary.BigEndian.Uint64(raw[4:])), 0), nil
+	return time.Unix(int64(binary.BigEndian.Uint64(raw[4:])), 0), nil
 }

@@ -15,17 +15,18 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/fxamacker/cbor/v2"
 )
 
-// Head identifies a state of the audit log. It shows where a transaction was not recorded, and keeps two histories apart.
+// Head identifies a state of the database. It shows where a transaction was not recorded, and keeps two histories apart.
 type Head [16]byte
 
-// HeadOf returns the Head for the nodes in the audit log's head row.
-func HeadOf(nodes []byte) Head {
-	sum := sha256.Sum256(nodes)
+// HeadOf returns the Head for the head row, which has the audit log's nodes and a MAC that changes with every protected row.
+func HeadOf(nodes, protection []byte) Head {
+	sum := sha256.Sum256(slices.Concat(nodes, protection))
 	return Head(sum[:])
 }
 

@@ -31,7 +31,7 @@ func Evaluate(f *Facts) *Report {
 		issuers.successors, issuers.unfinishedRotations,
 		revocation.crls, revocation.responders, revocation.deliveries,
 		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
-		backups.restore, backups.archive,
+		backups.recoveryLosses, backups.restore, backups.archive,
 		access.https, access.credentials, access.policyMistakes, access.endpoints,
 		j.qualifySummaries, features.unusedFeatures, server.oneUser, server.signingLimits, server.protection,
 	} {

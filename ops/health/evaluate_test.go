@@ -253,6 +253,7 @@ func TestJudge(t *testing.T) {
 		{"version without backup", func(f *facts) { f.Encryption[0].Waiting = "orders.v2" }, "key-needs-backup orders"},
 		{"no backup", func(f *facts) { f.Recipients = nil }, "no-backup backup"},
 		{"first backup in progress", func(f *facts) { f.Recipients, f.FirstBackup = nil, true }, ""},
+		{"losses of a recovery", func(f *facts) { f.Losses.Lines = []string{"service account ci"} }, "recovery-losses recovery"},
 		{"database not backed up", func(f *facts) { f.WantsSets = true }, "database-not-backed-up database"},
 		{"backup fails", func(f *facts) { f.Sets = []sets.State{{Name: "osaka", Err: errors.New("403")}} }, "backup-failed osaka"},
 		{"backup three days old", func(f *facts) {

@@ -47,7 +47,8 @@ type Live struct {
 	Drift           []drift.Finding
 	Copies          []backup.CopyState
 	Sets            []sets.State
-	WantsSets       bool             // nothing else backs the database up
+	WantsSets       bool // nothing else backs the database up
+	Losses          Losses
 	Uploads         map[string]error // why this node's uploads of CRLs fail, by the keys of their jobs
 	Archive         archiver.State
 	Protection      Protection

@@ -60,6 +60,7 @@ type Parts struct {
 	Disks        []Disk
 	SignerFolder protocol.SignerFolder // "" in an installation without a separate signer
 	BackupDir    string
+	LossesFile   string
 	WantsSets    bool // nothing else backs the database up
 	HTTPS        func() OwnCertificate
 	Archive      func() archiver.State
@@ -110,6 +111,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Copies = p.Copies.States()
 	l.Sets = p.Sets.States()
 	l.WantsSets = p.WantsSets
+	l.Losses = readLosses(p.LossesFile)
 	l.Uploads = p.Uploads.Failures()
 
 	if err := p.UnwrittenBackup.Load(); err != nil {

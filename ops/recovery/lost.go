@@ -186,7 +186,7 @@ func (r *run) reportSerials() {
 		switch {
 		case s.Reason != "":
 			revoked = append(revoked, fmt.Sprintf("%x (%s)", s.Serial, audit.Text(s.Reason, 32)))
-		case !s.IfUnknown:
+		case s.WasIssued():
 			issued = append(issued, hex.EncodeToString(s.Serial))
 		}
 	}

@@ -307,6 +307,7 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 	lost := must1(b.Issue(b.Client(), b.Token(), "lost.localhost"))
 	b.Command(0, "backup")
 	b.Generate("later", "code", "P-256")
+	unsaved := must1(b.Issue(b.Client(), b.Token(), "unsaved.localhost"))
 
 	// Anybody can write a host's list, even one that revokes the CA itself.
 	stolen := filepath.Join(t.TempDir(), "stolen")
@@ -360,6 +361,17 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 		b.AwaitRevoked(lost.Serial)
 		b.ExpectProtected()
 		b.AuditVerify()
+	})
+
+	t.Step("status keeps the losses until their list is deleted", func() {
+		status, _ := b.Try("status")
+		expect.Contains(t, "status", status, "issued certificates (1), which are revoked")
+
+		files := must1(filepath.Glob(filepath.Join(b.Dir, "journal", "*.losses")))
+		expect.Equal(t, "lists", len(files), 1)
+		expect.Contains(t, "the list", b.ReadFile(files[0]), strings.TrimLeft(unsaved.Serial, "0"))
+		b.Check(os.Remove(files[0]))
+		await.Until(t, "the finding is gone", func() bool { return len(b.FindingsOf("recovery-losses")) == 0 })
 	})
 }
 

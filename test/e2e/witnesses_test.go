@@ -165,9 +165,10 @@ func TestWitnessProvesARollback(t *testing.T) {
 	copyAll(t, image, journals)
 	fail(s, 7, "witness one.example has a signed checkpoint")
 
-	// No journal explains the witness's checkpoint, but it is older than the officers' decision.
+	// No journal explains the witness's checkpoint, so the request says what is missing.
 	request := filepath.Join(t.TempDir(), "request.json")
-	auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the machine was reverted", "--old-copy")
+	plan := auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the machine was reverted")
+	expect.Contains(t, "the plan", plan, "WARNING: the CA had signed a checkpoint")
 	signAsOfficers(t, s, request)
 	auditCommand(t, s, 0, "recover", "--warrant", request)
 	s.Start()

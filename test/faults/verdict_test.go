@@ -148,7 +148,7 @@ func (c *cluster) checkLogs() {
 	}
 }
 
-// findings returns what status says on any node, except that a clock has jumped, if one has: that is reported for an hour.
+// findings returns what status says on any node, except what recalls the past: the losses of a recovery, and a real jump of the clock.
 func (c *cluster) findings() (all error) {
 	for _, n := range c.nodes {
 		var status api.Status
@@ -159,7 +159,8 @@ func (c *cluster) findings() (all error) {
 
 		for _, f := range status.Findings {
 			recallsJump := f.Check == "clock-jumped" || f.Check == "clock-ran-ahead"
-			if !recallsJump || c.report.byKind[clockJump] == 0 {
+			recallsLosses := f.Check == "recovery-losses"
+			if !recallsLosses && (!recallsJump || c.report.byKind[clockJump] == 0) {
 				all = errors.Join(all, fmt.Errorf("status of %s: %s", n, strings.Join([]string{f.Check, f.Text, f.Remedy}, ": ")))
 			}
 		}

@@ -21,6 +21,9 @@ func (c *Config) SecretFile() string { return c.Ledger.Journal + SecretSuffix }
 // MarkFile returns the file in which this node notes the newest change of access that it has seen.
 func (c *Config) MarkFile() string { return c.Ledger.Journal + ".mark" }
 
+// LossesFile returns the file in which a recovery lists what it could not bring back.
+func (c *Config) LossesFile() string { return c.Ledger.Journal + ".losses" }
+
 // DatabaseSecret returns the secret that protects the database, or nil if this node has none.
 func (c *Config) DatabaseSecret() ([]byte, error) {
 	if c.databaseSecret != nil {

@@ -98,9 +98,9 @@ var (
 	targetURL       = regexp.MustCompile(`^((notices|publish)\.targets|hsm\.backup_copies)\[\d+\]\.url$`)
 )
 
-// databaseName returns the URL of a database without passwords. A URL that cannot be parsed, or has its user in an unusual place, may be
+// DatabaseName returns the URL of a database without passwords. A URL that cannot be parsed, or has its user in an unusual place, may be
 // malformed because of its password.
-func databaseName(value string) string {
+func DatabaseName(value string) string {
 	kind, _, _ := strings.Cut(value, ":")
 	if kind == "sqlite" {
 		return value
@@ -130,7 +130,7 @@ func hostOf(value string) string {
 func redact(key, value string) string {
 	switch {
 	case key == "database":
-		return databaseName(value)
+		return DatabaseName(value)
 	case targetURL.MatchString(key):
 		return hostOf(value)
 	case strings.HasSuffix(key, ".uri"):

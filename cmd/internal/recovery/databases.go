@@ -149,7 +149,9 @@ func (s *Site) databases(ctx context.Context) (all []*candidateDatabase, occupie
 }
 
 // isNotDamage reports whether an error says nothing about the database, so that it is no reason to use older data.
-func isNotDamage(ctx context.Context, err error) bool { return ctx.Err() != nil || sets.IsLocal(err) }
+func isNotDamage(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || sets.IsLocal(err) || dbstore.IsLocalFailure(err)
+}
 
 // withRanked adds a database, which may be nil, and sorts the best first. A recovery abandons entries, so the database that has gone
 // through more of them is the newer one, even if it is shorter.

@@ -96,8 +96,14 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 	result.LocalBack = replayed.Back
 	result.LocalNotBack = slices.DeleteFunc(replayed.NotBack, func(line string) bool { return slices.Contains(a.decided.NotBack, line) })
 
-	if result.Revoked, result.WithoutIssuer, err = a.revoke(ctx, append(local.Serials, a.signed.Serials...)); err != nil {
+	serials := slices.Concat(local.Serials, a.signed.Serials)
+	if result.Revoked, result.WithoutIssuer, err = a.revoke(ctx, serials); err != nil {
 		return nil, err
+	}
+	if result.EntriesLost || len(result.LocalNotBack) > 0 {
+		if err := keepLosses(a.cfg.LossesFile(), slices.Concat(a.decided.NotBack, result.LocalNotBack), serials); err != nil {
+			return nil, fmt.Errorf("listing the losses: %w", err)
+		}
 	}
 	audit.Failpoint("recovery-recorded")
 

@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/recovery/inputs"
+	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 	replay "chancery/ops/recovery"
 	"chancery/ops/requests"
@@ -95,6 +96,16 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 	for _, other := range losses[1:] {
 		p.loss.Common = min(p.loss.Common, other.Common)
 		p.loss.Known = max(p.loss.Known, other.Known)
+	}
+
+	proved, err := r.loss(ctx, r.journal, server.RollbackProof(r.cfg), 0)
+	if err != nil {
+		return p, err
+	}
+	if proved.Known > p.loss.Known {
+		options.caveats = append(options.caveats, fmt.Sprintf("WARNING: the CA had signed a checkpoint of %d entries, and nothing that "+
+			"was found has those from %d on. Look for a newer backup, or repeat their revocations", proved.Known, p.loss.Known))
+		p.loss.Known = proved.Known
 	}
 
 	if !p.provesLoss() && options.Loss == LossMustBeProven {

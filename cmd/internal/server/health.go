@@ -29,7 +29,7 @@ func (s *servingCA) newHealth() healthViews {
 		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,
 		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External, FirstBackup: s.shortcuts.firstBackup(),
 		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State, Protection: s.protectionFacts,
-		Witnesses: s.witnesses.States, Unfinished: s.planner.Unfinished,
+		Witnesses: s.witnesses.States, Unfinished: s.planner.Unfinished, LossesFile: s.cfg.LossesFile(),
 		LoadSettings: func() error {
 			_, err := s.reload()
 			return err

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -36,14 +37,14 @@ type keptCheckpoint struct{ note, from string }
 // lastRecovery describes the recoveries of the audit log. The officers have given up what was signed before the last one.
 type lastRecovery struct {
 	number int
-	at     time.Time
+	entry  uint64
 }
 
 // checkpointSource returns the newest checkpoints that a destination or a witness has got since the last recovery.
 type checkpointSource func(context.Context, lastRecovery) ([]keptCheckpoint, error)
 
 func (s *storage) backupSource(d sets.Destination) checkpointSource {
-	watcher := sets.NewWatcher(d.Place, fmt.Sprintf("%x", [32]byte(s.ledger.ID())))
+	watcher := sets.NewWatcher(d.Place, fmt.Sprintf("%x", [32]byte(s.ledger.ID())), s.secret)
 	return func(ctx context.Context, last lastRecovery) (kept []keptCheckpoint, err error) {
 		found, err := watcher.Newest(ctx, last.number)
 		for _, c := range found {
@@ -59,11 +60,29 @@ func (s *storage) witnessSource(w witness.Witness, client *http.Client) checkpoi
 		if err != nil {
 			return nil, err
 		}
-		if !cosigned.After(last.at) {
-			return nil, nil
+
+		// Anybody can have a witness cosign an abandoned checkpoint again, until it has accepted the recovery.
+		if last.number > 0 {
+			accepted, err := s.acceptedRecovery(ctx, w, last)
+			if err != nil || !cosigned.After(accepted) {
+				return nil, err
+			}
 		}
 		return []keptCheckpoint{{note, "witness " + w.Key.Name()}}, nil
 	}
+}
+
+// acceptedRecovery returns a time at which a witness has cosigned a checkpoint that includes the last recovery.
+func (s *storage) acceptedRecovery(ctx context.Context, w witness.Witness, last lastRecovery) (time.Time, error) {
+	notes := witness.Notes{Storage: s.db.Witnesses(), Origin: s.ledger.Origin(), Keys: []*witness.Key{w.Key}}
+	stored, err := notes.Best(ctx, last.entry+1)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if err := s.ledger.CheckContinues(ctx, stored.Note); err != nil {
+		return time.Time{}, fmt.Errorf("witness %s has not accepted the last recovery: %v", w.Key.Name(), err)
+	}
+	return w.CosignedAt(stored.Note)
 }
 
 func (s *storage) findCheckpointSources() error {
@@ -82,12 +101,13 @@ func (s *storage) findCheckpointSources() error {
 	return err
 }
 
-// rollbackProof names the file that keeps such a checkpoint, so that the next start is refused even if it cannot reach the source.
-func rollbackProof(cfg *config.Config) string { return cfg.Ledger.Journal + ".rolled-back" }
+// RollbackProof names the file that keeps such a checkpoint, so that the next start is refused even if it cannot reach the source. It has
+// the format of an anchor.
+func RollbackProof(cfg *config.Config) string { return cfg.Ledger.Journal + ".rolled-back" }
 
 // ForgetRollback lets the server start once the officers have approved a recovery.
 func ForgetRollback(cfg *config.Config) error {
-	if err := os.Remove(rollbackProof(cfg)); !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(RollbackProof(cfg)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -99,11 +119,11 @@ func (s *storage) checkForRollback(ctx context.Context) error {
 		return nil
 	}
 
-	note, err := os.ReadFile(rollbackProof(s.cfg))
+	note, err := os.ReadFile(RollbackProof(s.cfg))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := s.refuseIfProved(ctx, keptCheckpoint{string(note), rollbackProof(s.cfg)}); err != nil {
+	if err := s.refuseIfProved(ctx, keptCheckpoint{strings.TrimSuffix(string(note), "\n"), RollbackProof(s.cfg)}); err != nil {
 		return err
 	}
 
@@ -154,9 +174,7 @@ func (s *storage) lastRecovery(ctx context.Context) (lastRecovery, error) {
 	if len(entries) == 0 {
 		return lastRecovery{}, nil
 	}
-
-	entry, err := s.ledger.Leaf(ctx, slices.Max(entries))
-	return lastRecovery{number: len(entries), at: entry.Time}, err
+	return lastRecovery{number: len(entries), entry: slices.Max(entries)}, nil
 }
 
 func (s *storage) compareWith(ctx context.Context, source checkpointSource, last lastRecovery) error {
@@ -168,7 +186,7 @@ func (s *storage) compareWith(ctx context.Context, source checkpointSource, last
 	for _, checkpoint := range found {
 		if proof := s.refuseIfProved(ctx, checkpoint); proof != nil {
 			s.ledger.Halt(proof)
-			return errors.Join(proof, safefile.Write(rollbackProof(s.cfg), []byte(checkpoint.note), 0o600))
+			return errors.Join(proof, safefile.Write(RollbackProof(s.cfg), []byte(checkpoint.note+"\n"), 0o600))
 		}
 	}
 	return nil

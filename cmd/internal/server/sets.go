@@ -61,9 +61,11 @@ func (s *openCA) buildSets(context.Context) error {
 	return nil
 }
 
-// newestCheckpoint returns a note whose signature it has verified, so that a writer of the database cannot spoil an update with it.
+// newestCheckpoint returns a note that is proved to be of this audit log, so that a writer of the database can neither spoil an update
+// with it nor feign a rollback.
 func (s *openCA) newestCheckpoint(ctx context.Context) (string, error) {
-	newest, err := s.checkpoint.Newest(ctx)
+	log := witnessedLedger{Ledger: s.ledger, stored: s.db, checkpoints: s.checkpoint}
+	newest, err := log.Newest(ctx)
 	return newest.Note, err
 }
 

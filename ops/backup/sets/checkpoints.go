@@ -2,26 +2,31 @@ package sets
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 )
 
 // Each set and each update comes with the audit log's newest checkpoint, which is not encrypted. The server cannot read its own backups,
 // but it can verify these signatures. So it can tell a backup that proves a later history from a file that anybody could have written.
+//
+// The checkpoints that a recovery has abandoned are authentic too. So the file begins with a line that binds its checkpoint to the number
+// of recoveries before it, with a MAC under the database secret.
 
 const checkpointsFolder = "checkpoints"
 
-// putCheckpoint stores the checkpoint that goes with the nth update of a set, or with the set itself if n is 0.
-func putCheckpoint(ctx context.Context, place Place, set string, n int, note string) error {
-	if note == "" {
-		return nil
-	}
-	return putChecked(ctx, place, checkpointName(set, n), []byte(note))
+func checkpointFile(note string, recoveries int, secret []byte) []byte {
+	mac := hmac.New(sha256.New, secret)
+	fmt.Fprintf(mac, "chancery backup checkpoint\n%d\n%s", recoveries, note)
+	return fmt.Appendf(nil, "%x\n%s", mac.Sum(nil), note)
 }
 
+// checkpointName names the checkpoint that goes with the nth update of a set, or with the set itself if n is 0.
 func checkpointName(set string, n int) string {
 	return path.Join(set, checkpointsFolder, fmt.Sprintf("%06d", n))
 }
@@ -35,20 +40,21 @@ type Checkpoint struct {
 // Watcher reads the newest checkpoints of one audit log at a destination. It is not safe for concurrent use.
 type Watcher struct {
 	ledger string
+	secret []byte // nil: the database is not protected
 	place  Place
 	labels map[string]Label // they never change
 }
 
 // NewWatcher returns a watcher for an audit log's ID in hex. It contacts nothing.
-func NewWatcher(place Place, ledger string) *Watcher {
-	return &Watcher{ledger: ledger, place: &withTimeout{place: place, limit: answerTime}}
+func NewWatcher(place Place, ledger string, secret []byte) *Watcher {
+	return &Watcher{ledger: ledger, secret: secret, place: &withTimeout{place: place, limit: answerTime}}
 }
 
 // watched is how many of the newest sets a [Watcher] looks at.
 const watched = 32
 
-// Newest returns the newest checkpoint of each node. It leaves out the sets from before the audit log's last recovery, whose history
-// the officers have given up.
+// Newest returns the newest checkpoint of each node. It leaves out those that are not known to follow the audit log's last recovery,
+// because the officers may have given them up.
 func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoint, err error) {
 	all, err := names(ctx, w.place)
 	if err != nil {
@@ -65,14 +71,19 @@ func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoin
 		}
 		seen[label.Node] = true
 
-		note, err := w.newestOf(ctx, set)
+		file, err := w.newestOf(ctx, set)
 		if errors.Is(err, fs.ErrNotExist) { // a set of 0.4.0
 			continue
 		}
 		if err != nil {
 			return found, err
 		}
-		found = append(found, Checkpoint{Note: note, Set: set})
+
+		_, note, _ := strings.Cut(string(file), "\n")
+		isAuthentic := w.secret != nil && hmac.Equal(file, checkpointFile(note, label.Recoveries, w.secret))
+		if recoveries == 0 || isAuthentic {
+			found = append(found, Checkpoint{Note: note, Set: set})
+		}
 	}
 	return found, nil
 }
@@ -90,17 +101,16 @@ func (w *Watcher) readLabels(ctx context.Context, sets []string) {
 	}
 }
 
-func (w *Watcher) newestOf(ctx context.Context, set string) (string, error) {
+func (w *Watcher) newestOf(ctx context.Context, set string) ([]byte, error) {
 	folder := path.Join(set, checkpointsFolder)
 	files, err := w.place.List(ctx, folder)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 
 	files = slices.DeleteFunc(files, func(name string) bool { return name < "0" || name > "9999999" }) // temporary files
 	if len(files) == 0 {
-		return "", fs.ErrNotExist
+		return nil, fs.ErrNotExist
 	}
-	note, err := w.place.Get(ctx, path.Join(folder, slices.Max(files)))
-	return string(note), err
+	return w.place.Get(ctx, path.Join(folder, slices.Max(files)))
 }

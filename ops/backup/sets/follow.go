@@ -148,8 +148,10 @@ func (k *Keeper) putUpdate(ctx context.Context, s *site, has progress, g growth,
 			return err
 		}
 	}
-	if err := putCheckpoint(ctx, s.place, has.Set, has.Updates, g.checkpoint); err != nil {
-		return err
+	if g.checkpoint != "" {
+		if err := putChecked(ctx, s.place, checkpointName(has.Set, has.Updates), g.checkpointFile); err != nil {
+			return err
+		}
 	}
 
 	has.Sent = g.positions

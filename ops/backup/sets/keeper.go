@@ -295,7 +295,8 @@ func (k *Keeper) send(ctx context.Context, all []*delivery, made time.Time) (pro
 	if err := parts.flush(); err != nil {
 		return progress{}, err
 	}
-	if err := store(func(set string) string { return checkpointName(set, 0) }, []byte(checkpoint)); err != nil {
+	proof := checkpointFile(checkpoint, disasters.Recoveries, source.Secret)
+	if err := store(func(set string) string { return checkpointName(set, 0) }, proof); err != nil {
 		return progress{}, err
 	}
 

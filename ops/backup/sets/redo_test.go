@@ -230,11 +230,27 @@ func TestWatcherFindsTheNewestCheckpointOfEachNode(t *testing.T) {
 	second := n.backUp()
 
 	newest := func(ledger string, recoveries int) []Checkpoint {
-		found, err := NewWatcher(InFolder(n.folder), ledger).Newest(t.Context(), recoveries)
+		found, err := NewWatcher(InFolder(n.folder), ledger, nil).Newest(t.Context(), recoveries)
 		expect.Outcome(t, "Newest", err, "")
 		return found
 	}
 	expect.Equal(t, "the checkpoints", newest("4f2a", 0), []Checkpoint{{"note 3", second.Name}, {"note 2", first.Name}})
 	expect.Equal(t, "checkpoints after a recovery", len(newest("4f2a", 1)), 0)
 	expect.Equal(t, "checkpoints of another CA", len(newest("51", 0)), 0)
+}
+
+func TestWatcherTrustsOnlyTheSecretAfterARecovery(t *testing.T) {
+	n := newNode(t)
+	n.cfg.Source.Secret = []byte("the database secret")
+	n.cfg.Source.Disasters = func(context.Context) (Disasters, error) { return Disasters{Recoveries: 1}, nil }
+	n.restart()
+	n.backUp()
+	n.redo.commit(1)
+	n.flush()
+
+	for secret, want := range map[string]int{"the database secret": 1, "another secret": 0} {
+		found, err := NewWatcher(InFolder(n.folder), "4f2a", []byte(secret)).Newest(t.Context(), 1)
+		expect.Outcome(t, "Newest", err, "")
+		expect.Equal(t, "checkpoints with "+secret, len(found), want)
+	}
 }

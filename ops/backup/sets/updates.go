@@ -60,7 +60,8 @@ func updatesAmong(files []string) []string {
 
 // growth is what a place lacks.
 type growth struct {
-	checkpoint string // it covers nothing that the tails lack
+	checkpoint     string // it covers nothing that the tails lack
+	checkpointFile []byte
 
 	redo         []redolog.Record
 	redoPosition redolog.Position // afterwards
@@ -86,6 +87,7 @@ func (s Source) growthSince(ctx context.Context, has progress) (growth, error) {
 	reading, cancel := context.WithTimeout(ctx, followInterval/2)
 	defer cancel()
 	g.checkpoint, _ = s.Checkpoint(reading) // the next update brings another
+	g.checkpointFile = checkpointFile(g.checkpoint, has.Disasters.Recoveries, s.Secret)
 	g.addRedo(reading, s.Redo, has.Redo)
 
 	for _, f := range s.followed() {

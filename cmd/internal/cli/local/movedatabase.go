@@ -95,7 +95,7 @@ func (m databaseMove) run(ctx context.Context, out io.Writer) error {
 	plaintext.Printf(out, "The CA is now in PostgreSQL, with all %d entries of its audit log. The copy has been verified.\n", entries)
 
 	if err := editor.Apply(config.SetDatabase(m.url, m.without)); err != nil {
-		lines := plaintext.Verbatim(config.DatabaseLines(m.url, m.without))
+		lines := plaintext.Verbatim(config.DatabaseLines(config.DatabaseName(m.url), m.without))
 		plaintext.Printf(out, "Before you start the server, set this in %s:\n\n%s\n\n", configFile, lines)
 		return exit.Errorf(exit.Config, "the configuration file was not changed: %w", err)
 	}

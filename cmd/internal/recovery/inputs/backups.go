@@ -237,7 +237,7 @@ func (r *Set) Update(ctx context.Context) error {
 	switch {
 	case err == nil:
 		return nil
-	case ctx.Err() != nil, sets.IsLocal(err):
+	case ctx.Err() != nil, sets.IsLocal(err), dbstore.IsLocalFailure(err):
 		return r.localFailure(b.set, err)
 	}
 
