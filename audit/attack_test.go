@@ -413,7 +413,7 @@ func TestAttack_AUD_13_SecondServer(t *testing.T) {
 	if err == nil {
 		j.Close()
 	}
-	expect.Error(t, "opening the journal a second time", err, "is another server using it?")
+	expect.Error(t, "opening the journal a second time", err, "if a server is using it")
 }
 
 // The tail is cut with all that belongs to it, as a DBA would: the witnesses outside the database reveal it.

@@ -18,8 +18,8 @@ func (e RollbackError) Error() string {
 	return fmt.Sprintf("a signed checkpoint of %d audit log entries that differ from those in the database", e.Signed)
 }
 
-// CheckContinues compares the audit log with a checkpoint from anywhere. It returns a [RollbackError] if the checkpoint is authentic and the
-// log does not continue it. Any other error proves nothing. A recovery abandons checkpoints, so the caller must know that this one was
+// CheckContinues compares the audit log with a checkpoint from anywhere. It returns a [RollbackError] if the checkpoint is authentic and
+// the log does not continue it. Any other error proves nothing. A recovery abandons checkpoints, so the caller must know that this one was
 // signed after the last recovery.
 func (l *Ledger) CheckContinues(ctx context.Context, note string) error {
 	checkpoint, err := OpenCheckpoint(note, l.Origin(), l.checkpointKeys())

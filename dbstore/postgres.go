@@ -78,6 +78,9 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 		return err
 	}
 	s.risks = append(s.risks, Exposed(dsn)...)
+	if err := checkNotSuperuser(ctx, s.db.rwdb); err != nil {
+		return err
+	}
 
 	// seconds, attempts: nodes that start together wait for the first
 	locker, err := lock.NewPostgresSessionLocker(lock.WithLockTimeout(1, 300))
@@ -286,8 +289,8 @@ func checkSession(ctx context.Context, db *sql.DB) error {
 	return nil
 }
 
-// checkRole refuses a role that could change what is in the audit log.
-func checkRole(ctx context.Context, db *sql.DB) error {
+// checkNotSuperuser runs before the migrations, whose tables would otherwise belong to the refused role.
+func checkNotSuperuser(ctx context.Context, db *sql.DB) error {
 	var super bool
 	if err := db.QueryRowContext(ctx, "SELECT rolsuper FROM pg_roles WHERE rolname = current_user").Scan(&super); err != nil {
 		return err
@@ -297,7 +300,11 @@ func checkRole(ctx context.Context, db *sql.DB) error {
 			"the role is a superuser, who can change the audit log; make one for the service: CREATE ROLE chancery LOGIN; " +
 				createDatabase)
 	}
+	return nil
+}
 
+// checkRole refuses a role that could change what is in the audit log.
+func checkRole(ctx context.Context, db *sql.DB) error {
 	for _, table := range []string{"ledger_leaf", "ledger_tile"} {
 		for _, right := range []string{"UPDATE", "DELETE", "TRUNCATE"} {
 			var has bool

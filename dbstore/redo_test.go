@@ -155,7 +155,9 @@ func TestRedoLogShowsItsGaps(t *testing.T) {
 
 func TestRedoLogCannotBlockAWrite(t *testing.T) {
 	r := newRecording(t)
-	r.outsiderRuns("INSERT INTO redo_log (seq, data) VALUES (9223372036854775807, ''), (4611686018427387904, ''), (4611686018427387903, '')")
+	for _, seq := range []string{"9223372036854775807", "4611686018427387904", "4611686018427387903"} {
+		r.outsiderRuns("INSERT INTO redo_log (seq, data) VALUES (" + seq + ", '')")
+	}
 	r.must(r.createAccount("a"))
 }
 

@@ -48,9 +48,10 @@ func (e backupChecks) recoveryLosses() {
 		lines = append(lines[:shown:shown], "…")
 	}
 
+	remove := "sudo rm " + plaintext.ShellQuote(e.Losses.File)
 	e.add(healthcheck.Finding{
 		Kind: RecoveryLosses, Severity: healthcheck.Warning, Subject: "recovery",
 		Text:   healthcheck.Say("Lost in a recovery: %s", strings.Join(lines, "; ")),
-		Remedy: healthcheck.Say("Deal with each loss in this list, then delete the list: %s", "sudo rm "+plaintext.ShellQuote(e.Losses.File)),
+		Remedy: healthcheck.Say("Deal with each loss in this list, then delete the list: %s", remove),
 	})
 }

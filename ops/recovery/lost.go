@@ -184,6 +184,8 @@ func (r *run) reportSerials() {
 	var revoked, issued []string
 	for _, s := range r.lost.Serials {
 		switch {
+		case s.WasIssued() && r.isRevoked(s): // the journals keep what an earlier recovery has lost
+			r.Revoked--
 		case s.Reason != "":
 			revoked = append(revoked, fmt.Sprintf("%x (%s)", s.Serial, audit.Text(s.Reason, 32)))
 		case s.WasIssued():
@@ -197,6 +199,12 @@ func (r *run) reportSerials() {
 	if len(issued) > 0 {
 		r.notBack("issued certificates (%d), which are revoked; ACME clients are told to renew: %s", len(issued), firstOf(issued))
 	}
+}
+
+// isRevoked reports whether the database is known to have revoked a serial for good.
+func (r *run) isRevoked(s audit.LostSerial) bool {
+	state, err := r.db.CA.SerialState(r.ctx, s.Issuer, s.Serial)
+	return err == nil && state.Revoked != nil && state.Revoked.Reason != ca.CertificateHold
 }
 
 // firstOf joins as many serials as fit into a line of the report.

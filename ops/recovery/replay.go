@@ -45,6 +45,7 @@ type Database struct {
 	CA interface {
 		Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
 		BlockedKey(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error)
+		SerialState(ctx context.Context, issuer [32]byte, serial []byte) (ca.SerialState, error)
 	}
 	Features []feature.Stored
 }

@@ -372,6 +372,9 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 		expect.Contains(t, "the list", b.ReadFile(files[0]), strings.TrimLeft(unsaved.Serial, "0"))
 		b.Check(os.Remove(files[0]))
 		await.Until(t, "the finding is gone", func() bool { return len(b.FindingsOf("recovery-losses")) == 0 })
+
+		b.Stop()
+		expect.Lacks(t, "a later plan", b.recoverOn(b.KMS, 0, "--key", b.key, "--request", b.request+".later"), "issued certificates")
 	})
 }
 

@@ -107,12 +107,16 @@ func (p *past) rotation(on *site.KMS) check {
 	on.Decided("sealing", "rotate", "orders")
 	p.manifest()
 	p.version++
+
+	// The next rotation may be planned on any node.
 	var sealed []byte
-	await.Until(p.T, "the new version seals", func() bool {
-		sealed = at(p.app, on).Do("Encrypt", site.ToEncrypt).CiphertextBlob
-		h, _ := blob.Parse(sealed)
-		return h.Version == p.version
-	})
+	for _, node := range p.nodes {
+		await.Until(p.T, "the new version seals", func() bool {
+			sealed = at(p.app, node).Do("Encrypt", site.ToEncrypt).CiphertextBlob
+			h, _ := blob.Parse(sealed)
+			return h.Version == p.version
+		})
+	}
 	return func(s *site.KMS) { at(p.app, s).Opens(sealed) }
 }
 

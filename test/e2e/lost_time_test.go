@@ -98,7 +98,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 
 	said := p.recover()
 	t.Log(said)
-	back, _, _ := strings.Cut(said, "Does not come back")
+	back, _, _ := strings.Cut(said, "Will be lost")
 	for _, word := range []string{"intruder", "doubtful", "sealing orders", "swapped", "unsigned"} {
 		if strings.Contains(back, word) {
 			t.Errorf("ATTACK WORKED: %s comes back", word)

@@ -74,7 +74,7 @@ var only = []struct{ imported, by, why string }{
 	{"chancery/test", "", "it is for tests"},
 	{"gorm.io", "dbstore", "all SQL is in one room"},
 	{"github.com/mattn/go-sqlite3", "dbstore", "all SQL is in one room"},
-	{"database/sql", "dbstore", "all SQL is in one room"},
+	{"database/sql", "dbstore internal/redolog", "all SQL is in one room"},
 	{"github.com/prometheus/client_golang", "cmd/internal/server", "rooms count in plain values; the server decides how to show them"},
 	{"github.com/go-webauthn/webauthn/webauthn", "web/console/passkey", "passkey ceremonies are in one room"},
 	{"github.com/coreos/go-oidc", "admin/oidc", "one room decides who signs in"},

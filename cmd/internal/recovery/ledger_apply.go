@@ -100,7 +100,8 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 	if result.Revoked, result.WithoutIssuer, err = a.revoke(ctx, serials); err != nil {
 		return nil, err
 	}
-	if result.EntriesLost || len(result.LocalNotBack) > 0 {
+	hasWarning := slices.ContainsFunc(a.decided.NotBack, func(line string) bool { return strings.HasPrefix(line, "WARNING") })
+	if result.EntriesLost || len(result.LocalNotBack) > 0 || hasWarning {
 		if err := keepLosses(a.cfg.LossesFile(), slices.Concat(a.decided.NotBack, result.LocalNotBack), serials); err != nil {
 			return nil, fmt.Errorf("listing the losses: %w", err)
 		}

@@ -38,6 +38,7 @@ type keptCheckpoint struct{ note, from string }
 type lastRecovery struct {
 	number int
 	entry  uint64
+	at     time.Time
 }
 
 // checkpointSource returns the newest checkpoints that a destination or a witness has got since the last recovery.
@@ -48,6 +49,10 @@ func (s *storage) backupSource(d sets.Destination) checkpointSource {
 	return func(ctx context.Context, last lastRecovery) (kept []keptCheckpoint, err error) {
 		found, err := watcher.Newest(ctx, last.number)
 		for _, c := range found {
+			// A recovery from an older backup can repeat the number of an earlier recovery.
+			if c.Made.Before(last.at.Truncate(time.Second)) {
+				continue
+			}
 			kept = append(kept, keptCheckpoint{c.Note, fmt.Sprintf("backup %s in %s", c.Set, d.Name)})
 		}
 		return kept, err
@@ -174,7 +179,10 @@ func (s *storage) lastRecovery(ctx context.Context) (lastRecovery, error) {
 	if len(entries) == 0 {
 		return lastRecovery{}, nil
 	}
-	return lastRecovery{number: len(entries), entry: slices.Max(entries)}, nil
+
+	index := slices.Max(entries)
+	entry, err := s.ledger.Leaf(ctx, index)
+	return lastRecovery{number: len(entries), entry: index, at: entry.Time}, err
 }
 
 func (s *storage) compareWith(ctx context.Context, source checkpointSource, last lastRecovery) error {

@@ -10,19 +10,20 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Each set and each update comes with the audit log's newest checkpoint, which is not encrypted. The server cannot read its own backups,
 // but it can verify these signatures. So it can tell a backup that proves a later history from a file that anybody could have written.
 //
-// The checkpoints that a recovery has abandoned are authentic too. So the file begins with a line that binds its checkpoint to the number
-// of recoveries before it, with a MAC under the database secret.
+// The checkpoints that a recovery has abandoned are authentic too. So the file begins with a line that binds its checkpoint to the time of
+// its set and the number of recoveries before that, with a MAC under the database secret.
 
 const checkpointsFolder = "checkpoints"
 
-func checkpointFile(note string, recoveries int, secret []byte) []byte {
+func checkpointFile(note string, recoveries int, made time.Time, secret []byte) []byte {
 	mac := hmac.New(sha256.New, secret)
-	fmt.Fprintf(mac, "chancery backup checkpoint\n%d\n%s", recoveries, note)
+	fmt.Fprintf(mac, "chancery backup checkpoint\n%d %d\n%s", recoveries, made.Unix(), note)
 	return fmt.Appendf(nil, "%x\n%s", mac.Sum(nil), note)
 }
 
@@ -35,6 +36,7 @@ func checkpointName(set string, n int) string {
 type Checkpoint struct {
 	Note string
 	Set  string
+	Made time.Time // of the set
 }
 
 // Watcher reads the newest checkpoints of one audit log at a destination. It is not safe for concurrent use.
@@ -80,9 +82,9 @@ func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoin
 		}
 
 		_, note, _ := strings.Cut(string(file), "\n")
-		isAuthentic := w.secret != nil && hmac.Equal(file, checkpointFile(note, label.Recoveries, w.secret))
+		isAuthentic := w.secret != nil && hmac.Equal(file, checkpointFile(note, label.Recoveries, label.Made, w.secret))
 		if recoveries == 0 || isAuthentic {
-			found = append(found, Checkpoint{Note: note, Set: set})
+			found = append(found, Checkpoint{Note: note, Set: set, Made: label.Made})
 		}
 	}
 	return found, nil
@@ -102,15 +104,24 @@ func (w *Watcher) readLabels(ctx context.Context, sets []string) {
 }
 
 func (w *Watcher) newestOf(ctx context.Context, set string) ([]byte, error) {
-	folder := path.Join(set, checkpointsFolder)
-	files, err := w.place.List(ctx, folder)
+	name, err := newestCheckpoint(ctx, w.place, set)
 	if err != nil {
 		return nil, err
+	}
+	return w.place.Get(ctx, name)
+}
+
+// newestCheckpoint returns the name of a set's newest checkpoint.
+func newestCheckpoint(ctx context.Context, place Place, set string) (string, error) {
+	folder := path.Join(set, checkpointsFolder)
+	files, err := place.List(ctx, folder)
+	if err != nil {
+		return "", err
 	}
 
 	files = slices.DeleteFunc(files, func(name string) bool { return name < "0" || name > "9999999" }) // temporary files
 	if len(files) == 0 {
-		return nil, fs.ErrNotExist
+		return "", fs.ErrNotExist
 	}
-	return w.place.Get(ctx, path.Join(folder, slices.Max(files)))
+	return path.Join(folder, slices.Max(files)), nil
 }

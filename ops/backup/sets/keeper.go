@@ -230,11 +230,19 @@ func (k *Keeper) write(ctx context.Context, to []*site) {
 		}
 
 		// The previous set's updates then reach beyond the new snapshot, and a recovery can pass over that if it is damaged.
-		if d.err == nil && d.newest().continuesAs(written) {
+		continues := d.newest().continuesAs(written)
+		if d.err == nil && continues {
 			k.update(ctx, d.site, true)
 		}
+
+		// No update leads across a recovery, so one damaged snapshot would lose all that follows. A second one is due at once.
+		begun := written
+		begun.Stale = !continues && written.Disasters.Recoveries > 0
 		if d.err == nil {
-			d.err = d.begin(d.set, written)
+			d.err = d.begin(d.set, begun)
+		}
+		if d.err == nil && begun.Stale {
+			k.wake()
 		}
 		k.noteOutcome(ctx, d.site, d.err)
 		k.cleanUp(ctx, d, made)
@@ -295,7 +303,7 @@ func (k *Keeper) send(ctx context.Context, all []*delivery, made time.Time) (pro
 	if err := parts.flush(); err != nil {
 		return progress{}, err
 	}
-	proof := checkpointFile(checkpoint, disasters.Recoveries, source.Secret)
+	proof := checkpointFile(checkpoint, disasters.Recoveries, made, source.Secret)
 	if err := store(func(set string) string { return checkpointName(set, 0) }, proof); err != nil {
 		return progress{}, err
 	}

@@ -234,7 +234,8 @@ func TestWatcherFindsTheNewestCheckpointOfEachNode(t *testing.T) {
 		expect.Outcome(t, "Newest", err, "")
 		return found
 	}
-	expect.Equal(t, "the checkpoints", newest("4f2a", 0), []Checkpoint{{"note 3", second.Name}, {"note 2", first.Name}})
+	want := []Checkpoint{{"note 3", second.Name, second.Made}, {"note 2", first.Name, first.Made}}
+	expect.Equal(t, "the checkpoints", newest("4f2a", 0), want)
 	expect.Equal(t, "checkpoints after a recovery", len(newest("4f2a", 1)), 0)
 	expect.Equal(t, "checkpoints of another CA", len(newest("51", 0)), 0)
 }
@@ -253,4 +254,31 @@ func TestWatcherTrustsOnlyTheSecretAfterARecovery(t *testing.T) {
 		expect.Outcome(t, "Newest", err, "")
 		expect.Equal(t, "checkpoints with "+secret, len(found), want)
 	}
+}
+
+func TestARecoveryIsFollowedByTwoSets(t *testing.T) {
+	n := newNode(t)
+	n.cfg.Source.Disasters = func(context.Context) (Disasters, error) { return Disasters{Recoveries: 1}, nil }
+	n.restart()
+	for range 3 {
+		n.keeper.writeDue(t.Context(), time.Now())
+	}
+
+	all, err := names(t.Context(), InFolder(n.folder))
+	expect.Outcome(t, "listing the sets", err, "")
+	expect.Equal(t, "sets", len(all), 2)
+}
+
+func TestUnpackMissesTheLastUpdate(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	n.redo.commit(1)
+	n.flush()
+	update := n.updates(set)[0]
+	for _, file := range []string{update, filepath.Join(filepath.Dir(update), copiesFolder, filepath.Base(update))} {
+		expect.Outcome(t, "removing the update", os.Remove(file), "")
+	}
+
+	_, unpacked := n.unpacked(set, Intents)
+	expect.Equal(t, "what is missing", len(unpacked.Lacks), 1)
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strconv"
 	"time"
 
 	"filippo.io/age"
@@ -186,6 +187,8 @@ type updater struct {
 // applyUpdatesOf notes an update that is damaged or missing together with its copy, which ends the files that it continued. An update
 // that cannot be fetched is an error, because another attempt may get it.
 func (u *updater) applyUpdatesOf(ctx context.Context, set Set) error {
+	// A checkpoint is written after its update, and a server may be writing both, so this order lists the update of every checkpoint.
+	checkpoint, _ := newestCheckpoint(ctx, set.Place, set.Name) // a set of 0.4.0 has none
 	all, err := set.updates(ctx)
 	if err != nil {
 		return fmt.Errorf("listing its updates: %w", err)
@@ -208,7 +211,21 @@ func (u *updater) applyUpdatesOf(ctx context.Context, set Set) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
+
+	if !reported && lacksUpdateOf(checkpoint, all) {
+		u.Lacks = append(u.Lacks, errors.New("its last update is missing"))
+	}
 	return nil
+}
+
+// lacksUpdateOf reports whether a checkpoint is of a later update than all those listed.
+func lacksUpdateOf(checkpoint string, updates []string) bool {
+	n, err := strconv.Atoi(path.Base(checkpoint))
+	if err != nil || n == 0 {
+		return false
+	}
+	wanted := fmt.Sprintf("%s%06d", updatePrefix, n-1) // their names count from 0
+	return len(updates) == 0 || slices.Max(updates) < wanted
 }
 
 // updates lists the updates of which the set has at least one copy.

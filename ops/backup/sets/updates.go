@@ -87,7 +87,7 @@ func (s Source) growthSince(ctx context.Context, has progress) (growth, error) {
 	reading, cancel := context.WithTimeout(ctx, followInterval/2)
 	defer cancel()
 	g.checkpoint, _ = s.Checkpoint(reading) // the next update brings another
-	g.checkpointFile = checkpointFile(g.checkpoint, has.Disasters.Recoveries, s.Secret)
+	g.checkpointFile = checkpointFile(g.checkpoint, has.Disasters.Recoveries, has.Made, s.Secret)
 	g.addRedo(reading, s.Redo, has.Redo)
 
 	for _, f := range s.followed() {

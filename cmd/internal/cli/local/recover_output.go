@@ -88,7 +88,7 @@ func formatLedgerPlan(p *recovery.LedgerPlan) string {
 	}
 
 	writeList(&b, "Comes back", p.Back)
-	writeList(&b, "Does not come back from the lost time", p.NotBack)
+	writeList(&b, "Will be lost", p.NotBack)
 	return b.String()
 }
 
@@ -100,9 +100,9 @@ func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 
 	var b strings.Builder
 	writeList(&b, "Came back", r.Back)
-	writeList(&b, "Did not come back from the lost time", r.NotBack)
+	writeList(&b, "Lost", r.NotBack)
 	writeList(&b, "Came back from this node's journal", r.LocalBack)
-	writeList(&b, "Did not come back from this node's journal", r.LocalNotBack)
+	writeList(&b, "Lost, according to this node's journal", r.LocalNotBack)
 
 	plaintext.Printf(&b, "\nThe audit log continues after entry %d. %d serials were revoked.\n", r.LastEntry, r.Revoked)
 	if r.WithoutIssuer > 0 {
