@@ -147,7 +147,7 @@ bench: bench-peers bin/foreign bin/foreign-pq
 # Every part, as ratios to its limit and with its goal: docs/developing/testing.md#benchmarks.
 bench-all: bench-peers bin/foreign bin/foreign-pq
 	@mkdir -p bin
-	go test -run '^$$' -bench . -skip 'Pages|Peers|HSMLimit|MassRevocation|TwoUsers|Protect|Evidence|Growth|Nodes|LedgerLimit' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
+	go test -run '^$$' -bench . -skip 'Pages|Peers|Backups|HSMLimit|MassRevocation|TwoUsers|Protect|Evidence|Growth|Nodes|LedgerLimit' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
 	go test -run '^$$' -bench Pages -benchtime 1x -timeout 60m ./test/bench | tee -a bin/bench.txt
 	go test -short -run '^$$' -bench Search -benchtime 1s -timeout 30m ./dbstore | tee -a bin/bench.txt
 	go run ./test/ratios bin/bench.txt

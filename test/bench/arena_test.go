@@ -129,6 +129,7 @@ func (a *arena) enrol(c *contender, directory string, nodes ...*site.Site) {
 type figures [7]float64
 
 const (
+	figureRate    = 0
 	figureP99     = 2
 	figureCPU     = 3
 	figureDirtied = 4
