@@ -93,10 +93,11 @@ func TestWatch(test *testing.T) {
 	issue := func(name string) (serial string) { return must1(s.Issue(s.Client(), s.Token(), name)).Serial }
 	origin, _, _ := strings.Cut(s.SignedHead(), "\n")
 
+	asWitness := site.WitnessSettings(map[string]string{key: "http://" + address})
 	t.Step("it outlasts a restart of the server, and is its witness", func() {
 		s.Stop()
 		w.output.Await(t, "the server fails")
-		s.AddSettings(site.WitnessSettings(map[string]string{key: "http://" + address}))
+		s.AddSettings(asWitness)
 		s.Start()
 
 		bundle := s.TempFile("proof.json", s.AwaitCosignedProof(".json", witness))
@@ -195,6 +196,9 @@ func TestWatch(test *testing.T) {
 		s.Stop()
 		s.Check(os.RemoveAll(s.Dir))
 		program.Must(t, nil, "cp", "-a", older, s.Dir)
+
+		// A server that asks its witness would not start.
+		s.Check(os.WriteFile(s.OverlayFile, []byte(strings.Replace(s.ReadFile(s.OverlayFile), asWitness, "", 1)), 0o600))
 		s.Start()
 
 		expect.Equal(t, "the exit code", await.Receive(t, "the end of the watch", w.exited), 7)

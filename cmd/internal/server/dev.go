@@ -393,6 +393,12 @@ func (d *DevCA) officers() (userList quorum.UserList, err error) {
 	userList.Quorum = devQuorum
 	for _, name := range devOfficerNames {
 		path := d.path("officers", name+".pem")
+		if info, err := os.Stat(path); err == nil && info.Size() == 0 { // a crash leaves this; see [safefile.WriteNew]
+			if err := os.Remove(path); err != nil {
+				return userList, err
+			}
+		}
+
 		k, err := admin.LoadOfficerKey(name, path)
 		if errors.Is(err, fs.ErrNotExist) {
 			if k, err = admin.NewOfficerKey(name); err != nil {
