@@ -142,7 +142,7 @@ func TestWitnesses(test *testing.T) {
 			otherRoot := base64.StdEncoding.EncodeToString(make([]byte, 32))
 			s.SQL("UPDATE ledger_checkpoint SET note = replace(note, ?, ?)", lines[2], otherRoot)
 
-			out, _ := s.Try("status")
+			out, _ := s.Try("status", "--all") // with the consequences of the audit log's own alarm
 			return strings.Contains(out, "The cause is in the audit log, and not at the witness")
 		})
 	})
