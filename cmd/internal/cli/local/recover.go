@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery/admin/quorum"
+	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
@@ -52,8 +53,11 @@ func recoverCommand() *cobra.Command {
 			}
 
 			err := f.run(c, args)
-			if errors.Is(err, quorum.ErrNotGranted) {
+			switch {
+			case errors.Is(err, quorum.ErrNotGranted):
 				return exit.With(exit.Auth, err)
+			case audit.IsDiskFull(err):
+				return fmt.Errorf("%w. If %s is full, set TMPDIR to a larger folder", err, os.TempDir())
 			}
 			return err
 		},

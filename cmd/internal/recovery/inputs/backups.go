@@ -297,7 +297,7 @@ func (r *Set) laterThan(c candidate) (later []sets.Set) {
 // localFailure stops the recovery for a cause that the operator can remove. Continuing would lose what the backup has.
 func (r *Set) localFailure(c candidate, err error) error {
 	if audit.IsDiskFull(err) {
-		return exit.Errorf(exit.Failure, "there is no room in %s to unpack %s, which needs about %d MiB: %w. Set TMPDIR to a larger folder",
+		return exit.Errorf(exit.Failure, "there is no room in %s to unpack %s, which needs about %d MiB: %w",
 			filepath.Dir(r.Dir), c, unpackedPerByte*c.Size>>20+1, err)
 	}
 	return fmt.Errorf("%s cannot be read: %w. Fix that and try again, or move this backup away if it will never be readable", c, err)
