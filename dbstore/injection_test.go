@@ -129,6 +129,10 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 				return true
 			}
 
+			if pkg, ok := f.X.(*ast.Ident); ok && pkg.Name == "cmp" { // cmp.Or is not gorm's
+				return true
+			}
+
 			at := set.Position(call.Pos())
 			word, isWord := call.Args[0].(*ast.Ident)
 			switch {
