@@ -94,7 +94,7 @@ func (c *check) from010() {
 }
 
 func (c *check) from020() {
-	add(&c.Before, c.cfg.Listen.Admin != "", "With listen.admin, whoever has a server certificate's key can now renew it. "+
+	add(&c.Before, c.cfg.Listen.Admin != "", "With listen.admin, anyone with a server certificate's key can now renew it. "+
 		"To forbid that, give the profile requesters without renewal:*")
 	add(&c.Before, c.Purposes[audit.PurposeTimestamp] && c.cfg.Signing.TSAPolicy == "",
 		"The default timestamp policy changes. To keep the old policy, set signing.tsa_policy")
