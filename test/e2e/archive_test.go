@@ -76,8 +76,8 @@ func (a *archiving) app() site.KMSClient {
 
 // encrypt returns the ciphertexts of one request, which are bound to a customer.
 func encrypt(app site.KMSClient, n int, customer string) (ciphertexts []string, err error) {
-	item := hsms{"plaintext": []byte("text"), "associated_data": []byte(customer)}
-	got, err := app.Send("transit/encrypt/orders", hsms{"batch_input": slices.Repeat([]hsms{item}, n)})
+	item := members{"plaintext": []byte("text"), "associated_data": []byte(customer)}
+	got, err := app.Send("transit/encrypt/orders", members{"batch_input": slices.Repeat([]members{item}, n)})
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func archiveStory(whole *testing.T, database string) {
 	revoked := must1(a.Issue(a.Client(), a.Token(), "revoked.example.lab"))
 	sealed := app.Seals(1)
 	app.Opens(sealed)
-	app.Do("Encrypt", site.ButWith(site.ToEncrypt, "EncryptionContext", hsms{"customer": "customer-17"}))
+	app.Do("Encrypt", site.ButWith(site.ToEncrypt, "EncryptionContext", members{"customer": "customer-17"}))
 	sealedFile := a.TempFile("sealed", base64.StdEncoding.EncodeToString(sealed))
 	why := a.local(0, "audit", "why", ordered)
 	withoutProof := func(text string) string { before, _, _ := strings.Cut(text, "\nproof "); return before }
@@ -198,7 +198,7 @@ func archiveStory(whole *testing.T, database string) {
 			t.Errorf("%d personal values and uses are still in the database", n)
 		}
 
-		must1(a.API(a.Client(), a.Token(), "POST", "/api/v1/certificates/"+revoked.Serial+"/revoke", hsms{"reason": "superseded"}, nil))
+		must1(a.API(a.Client(), a.Token(), "POST", "/api/v1/certificates/"+revoked.Serial+"/revoke", members{"reason": "superseded"}, nil))
 		a.AwaitRevoked(revoked.Serial)
 		program.Must(t, nil, "sh", "-c", `cd "$0" && sha256sum --quiet -c SHA256SUMS`, filepath.Dir(a.file("SHA256SUMS")))
 	})

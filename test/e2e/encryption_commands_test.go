@@ -64,7 +64,7 @@ func TestEncryptionCommands(whole *testing.T) {
 
 	var lines []string
 	for range 20 {
-		lines = append(lines, app.Do("transit/encrypt/orders", hsms{"plaintext": "aGk="}).Data["ciphertext"].(string))
+		lines = append(lines, app.Do("transit/encrypt/orders", members{"plaintext": "aGk="}).Data["ciphertext"].(string))
 	}
 	bound := app.Seals(1)
 	s.Decided("sealing", "rotate", "orders")

@@ -85,33 +85,33 @@ func awsOperations(s *site.KMS, app site.KMSClient) {
 		}
 	}
 	open := func(blob []byte) []byte {
-		return app.Do("Decrypt", hsms{"CiphertextBlob": blob, "EncryptionContext": hsms{}}).Plaintext
+		return app.Do("Decrypt", members{"CiphertextBlob": blob, "EncryptionContext": members{}}).Plaintext
 	}
-	if k := app.Do("GenerateDataKey", hsms{"KeyId": id, "KeySpec": "AES_128"}); len(k.Plaintext) != 16 ||
+	if k := app.Do("GenerateDataKey", members{"KeyId": id, "KeySpec": "AES_128"}); len(k.Plaintext) != 16 ||
 		!bytes.Equal(open(k.CiphertextBlob), k.Plaintext) {
 		t.Errorf("GenerateDataKey = %s, want 16 bytes and a ciphertext of them", k.Raw)
 	}
-	if k := app.Do("GenerateDataKeyWithoutPlaintext", hsms{"KeyId": id, "NumberOfBytes": 1024}); k.Plaintext != nil ||
+	if k := app.Do("GenerateDataKeyWithoutPlaintext", members{"KeyId": id, "NumberOfBytes": 1024}); k.Plaintext != nil ||
 		len(open(k.CiphertextBlob)) != 1024 {
 		t.Errorf("GenerateDataKeyWithoutPlaintext = %s, want only a ciphertext of 1024 bytes", k.Raw)
 	}
-	pair := app.Do("GenerateDataKeyPair", hsms{"KeyId": id, "KeyPairSpec": "ECC_NIST_P256"})
+	pair := app.Do("GenerateDataKeyPair", members{"KeyId": id, "KeyPairSpec": "ECC_NIST_P256"})
 	_, err := x509.ParsePKCS8PrivateKey(open(pair.PrivateKeyCiphertextBlob))
 	s.Check(err)
-	moved := app.Do("ReEncrypt", hsms{
+	moved := app.Do("ReEncrypt", members{
 		"CiphertextBlob": sealed.CiphertextBlob, "SourceEncryptionContext": site.EncryptionContext, "DestinationKeyId": "alias/other",
 	})
 	if !bytes.Equal(open(moved.CiphertextBlob), site.Plaintext) ||
-		len(app.Do("GenerateRandom", hsms{"NumberOfBytes": 7}).Plaintext) != 7 {
+		len(app.Do("GenerateRandom", members{"NumberOfBytes": 7}).Plaintext) != 7 {
 		t.Error("ReEncrypt or GenerateRandom gives the wrong bytes")
 	}
-	first := app.Do("ListKeys", hsms{"Limit": 2})
-	if rest := app.Do("ListAliases", hsms{"Marker": first.NextMarker}).Raw; !strings.Contains(first.Raw, id) ||
+	first := app.Do("ListKeys", members{"Limit": 2})
+	if rest := app.Do("ListAliases", members{"Marker": first.NextMarker}).Raw; !strings.Contains(first.Raw, id) ||
 		strings.Contains(rest, id) || !strings.Contains(rest, "alias/wallet") {
 		t.Errorf("the pages of aliases are %s and %s; want orders on the first alone, and wallet on the second", first.Raw, rest)
 	}
 
-	sign := hsms{"KeyId": "alias/wallet", "Message": site.Plaintext, "SigningAlgorithm": "ECDSA_SHA_256"}
+	sign := members{"KeyId": "alias/wallet", "Message": site.Plaintext, "SigningAlgorithm": "ECDSA_SHA_256"}
 	public, dir := app.Do("GetPublicKey", sign), t.TempDir()
 	var sig []byte
 	for range 16 {
@@ -142,19 +142,19 @@ func awsErrors(s *site.KMS, app, backup site.KMSClient) {
 		changed[at] ^= 4
 		app.Fails("InvalidCiphertext", "Decrypt", site.ToDecrypt(changed))
 	}
-	app.Fails("InvalidCiphertext", "Decrypt", site.ButWith(open, "EncryptionContext", hsms{"customer": "jane-canary", "ab": "c"}))
+	app.Fails("InvalidCiphertext", "Decrypt", site.ButWith(open, "EncryptionContext", members{"customer": "jane-canary", "ab": "c"}))
 	app.Fails("IncorrectKey", "Decrypt", site.ButWith(open, "KeyId", "alias/other"))
-	app.Fails("Validation", "Decrypt", site.ButWith(open, "Recipient", hsms{}))
+	app.Fails("Validation", "Decrypt", site.ButWith(open, "Recipient", members{}))
 	app.Fails("DryRunOperation", "Decrypt", site.ButWith(open, "DryRun", true))
 	app.Fails("InvalidKeyUsage", "Encrypt", site.ButWith(site.ToEncrypt, "KeyId", "alias/wallet"))
 	for _, plaintext := range []any{nil, 7, "*", make([]byte, 4097), make([]byte, 64<<10)} {
 		app.Fails("Validation", "Encrypt", site.ButWith(site.ToEncrypt, "Plaintext", plaintext))
 	}
-	app.Fails("Validation", "GenerateDataKey", hsms{"KeyId": "alias/orders", "NumberOfBytes": -1})
-	app.Fails("AccessDenied", "CreateKey", hsms{})
-	app.Fails("UnsupportedOperation", "DeriveSharedSecret", hsms{})
+	app.Fails("Validation", "GenerateDataKey", members{"KeyId": "alias/orders", "NumberOfBytes": -1})
+	app.Fails("AccessDenied", "CreateKey", members{})
+	app.Fails("UnsupportedOperation", "DeriveSharedSecret", members{})
 	backup.Fails("AccessDenied", "Decrypt", open)
-	backup.Fails("AccessDenied", "ReEncrypt", hsms{
+	backup.Fails("AccessDenied", "ReEncrypt", members{
 		"CiphertextBlob": sealed, "SourceEncryptionContext": site.EncryptionContext, "DestinationKeyId": "alias/orders",
 	})
 
@@ -162,9 +162,9 @@ func awsErrors(s *site.KMS, app, backup site.KMSClient) {
 	unknown, wrong, late := app, app, app
 	unknown.Credentials.AccessKeyID, wrong.Credentials.SecretAccessKey, late.Clock = "CHANCERYAAAAAAAAAAAAA", "wrong", -20*time.Minute
 	if message(unknown.Fails("InvalidSignature", "Encrypt", site.ToEncrypt)) != message(wrong.Fails("InvalidSignature", "Encrypt",
-		hsms{"KeyId": "x"})) ||
-		message(backup.Fails("NotFound", "DescribeKey", hsms{"KeyId": "alias/other"})) != message(backup.Fails("NotFound", "DescribeKey",
-			hsms{"KeyId": "x"})) {
+		members{"KeyId": "x"})) ||
+		message(backup.Fails("NotFound", "DescribeKey", members{"KeyId": "alias/other"})) != message(backup.Fails("NotFound", "DescribeKey",
+			members{"KeyId": "x"})) {
 		s.T.Error("an answer shows which credentials or keys exist")
 	}
 	if got := late.Fails("InvalidSignature", "Encrypt", site.ToEncrypt); !strings.Contains(got.Raw, "Signature expired") {
@@ -173,21 +173,21 @@ func awsErrors(s *site.KMS, app, backup site.KMSClient) {
 }
 
 func vaultOperations(s *site.KMS, app, backup site.KMSClient) {
-	item := hsms{"plaintext": "aGk=", "context": "/w==", "associated_data": "YQ=="}
-	results := backup.Do("transit/encrypt/orders", hsms{"batch_input": []hsms{{"plaintext": ""}, item}}).Data["batch_results"].([]any)
-	item = site.ButWith(item, "ciphertext", results[1].(hsms)["ciphertext"])
+	item := members{"plaintext": "aGk=", "context": "/w==", "associated_data": "YQ=="}
+	results := backup.Do("transit/encrypt/orders", members{"batch_input": []members{{"plaintext": ""}, item}}).Data["batch_results"].([]any)
+	item = site.ButWith(item, "ciphertext", results[1].(members)["ciphertext"])
 	item["ciphertext"] = backup.Do("transit/rewrap/orders", item).Data["ciphertext"]
 	if got := app.Do("transit/decrypt/orders", item); got.Data["plaintext"] != "aGk=" {
 		s.T.Errorf("decrypt after rewrap = %s, want the plaintext aGk=", got.Raw)
 	}
-	if got := app.Do("transit/datakey/wrapped/orders", hsms{}); got.Data["plaintext"] != nil {
+	if got := app.Do("transit/datakey/wrapped/orders", members{}); got.Data["plaintext"] != nil {
 		s.T.Errorf("a wrapped data key = %s, want no plaintext", got.Raw)
 	}
 
 	app.Fails("400", "transit/decrypt/orders", site.ButWith(item, "associated_data", "Yg=="))
 	app.Fails("400", "transit/decrypt/orders", site.ButWith(item, "context", nil))
 	app.Fails("400", "transit/decrypt/other", item)
-	app.Fails("403", "transit/keys/orders/rotate", hsms{})
+	app.Fails("403", "transit/keys/orders/rotate", members{})
 	app.Fails("404", "orders/data/1?version=9", nil)
 	backup.Fails("403", "transit/decrypt/orders", item)
 	backup.Fails("403", "orders/data/1", nil)
@@ -200,7 +200,7 @@ func provesWhoOpened(s *site.KMS, app, backup site.KMSClient) {
 	_, err := site.Concurrently(8, 8, func() error { _, err := app.Send("Decrypt", site.ToDecrypt(sealed)); return err })
 	s.Check(err)
 
-	app.Fails("InvalidCiphertext", "Decrypt", hsms{"CiphertextBlob": sealed})
+	app.Fails("InvalidCiphertext", "Decrypt", members{"CiphertextBlob": sealed})
 	events, story := history(s, sealed), ""
 	for _, e := range events {
 		story += fmt.Sprintln(e.Action, e.Outcome, strings.TrimSuffix(e.Requester, "/"+quorum.AdminToken))
@@ -241,14 +241,14 @@ func prove(s *site.KMS, e kms.Event, code int, says string, replace ...string) {
 // sharesBatch returns ciphertexts that one large batch has sealed, each for a customer of its own.
 func sharesBatch(s *site.KMS, app site.KMSClient) (shared [][]byte) {
 	await.Until(s.T, "eight uses share a batch", func() bool {
-		var items []hsms
+		var items []members
 		for range 24 {
-			items = append(items, hsms{"plaintext": "", "context": []byte(rand.Text())})
+			items = append(items, members{"plaintext": "", "context": []byte(rand.Text())})
 		}
 
 		batches := map[uint64][][]byte{}
-		for _, r := range app.Do("transit/encrypt/orders", hsms{"batch_input": items}).Data["batch_results"].([]any) {
-			sealed := []byte(r.(hsms)["ciphertext"].(string))
+		for _, r := range app.Do("transit/encrypt/orders", members{"batch_input": items}).Data["batch_results"].([]any) {
+			sealed := []byte(r.(members)["ciphertext"].(string))
 			intent := history(s, sealed)[0].Intent
 			if batches[intent] = append(batches[intent], sealed); len(batches[intent]) == 8 {
 				shared = batches[intent]
@@ -328,7 +328,7 @@ func losesMember(s *site.KMS, app site.KMSClient) {
 
 func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 	old, left := app.Seals(1), app.Seals(1)
-	derived := func(path string) any { return app.Do("orders/data/"+path, nil).Data["data"].(hsms)["data"] }
+	derived := func(path string) any { return app.Do("orders/data/"+path, nil).Data["data"].(members)["data"] }
 	first := derived("1")
 	s.Decided("sealing", "rotate", "orders")
 	app.Opens(old)
@@ -336,7 +336,7 @@ func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 		s.T.Error("a derived key does not follow from name and version")
 	}
 
-	moved := backup.Do("ReEncrypt", hsms{"CiphertextBlob": old, "DestinationKeyId": "alias/orders",
+	moved := backup.Do("ReEncrypt", members{"CiphertextBlob": old, "DestinationKeyId": "alias/orders",
 		"SourceEncryptionContext": site.EncryptionContext, "DestinationEncryptionContext": site.EncryptionContext}).CiphertextBlob
 	pending := s.Command(0, "sealing", "pending", "orders", "--version", "1")
 	if strings.Contains(pending, blob.Find(old)[0]) || !strings.Contains(pending, blob.Find(left)[0]) ||
@@ -358,7 +358,7 @@ func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 	app.Opens(moved)
 	app.Seals(2)
 	app.Fails("KMSInvalidState", "Decrypt", site.ToDecrypt(old))
-	app.Fails("AccessDenied", "Encrypt", site.ButWith(site.ToEncrypt, "EncryptionContext", hsms{"customer": "joan"}))
+	app.Fails("AccessDenied", "Encrypt", site.ButWith(site.ToEncrypt, "EncryptionContext", members{"customer": "joan"}))
 	backup.Fails("AccessDenied", "Encrypt", site.ToEncrypt)
 	spendsQuota(s, app, "other")
 }
@@ -387,7 +387,7 @@ func TestEncryptionSurvives(t *testing.T) {
 
 	database.Stop(syscall.SIGINT)
 	app.Fails("DependencyTimeout", "Decrypt", site.ToDecrypt(first))
-	app.Fails("503", "transit/encrypt/orders", hsms{"plaintext": ""})
+	app.Fails("503", "transit/encrypt/orders", members{"plaintext": ""})
 	database.Start()
 	await.Until(t, "it opens again", func() bool { _, err := app.Send("Decrypt", site.ToDecrypt(second)); return err == nil })
 	await.Until(t, "the history is read again", func() bool {

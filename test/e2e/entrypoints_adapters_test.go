@@ -122,7 +122,7 @@ var (
 
 func (v *visit) certify(key crypto.Signer, token, profile string) (*x509.Certificate, error) {
 	var got site.Issued
-	if err := v.post(token, "/api/v1/certificates", hsms{"csr": v.csrPEM(key), "profile": profile}, &got); err != nil {
+	if err := v.post(token, "/api/v1/certificates", members{"csr": v.csrPEM(key), "profile": profile}, &got); err != nil {
 		return nil, err
 	}
 	return firstCertificate(got.Certificate), nil
@@ -142,8 +142,8 @@ func (v *visit) askCfssl(token, operation string, request any) error {
 	return nil
 }
 
-func (v *visit) cfsslRequest() hsms {
-	return hsms{"certificate_request": v.csrPEM(v.key), "profile": v.profile}
+func (v *visit) cfsslRequest() members {
+	return members{"certificate_request": v.csrPEM(v.key), "profile": v.profile}
 }
 
 func issueByCfssl(v *visit) error { return v.askCfssl(v.token, "sign", v.cfsslRequest()) }
@@ -152,7 +152,7 @@ func issueByCfsslAuth(v *visit) error {
 	request := must1(json.Marshal(v.cfsslRequest()))
 	mac := hmac.New(sha256.New, must1(admin.MACKey(v.token)))
 	mac.Write(request)
-	return v.askCfssl("", "authsign", hsms{"request": request, "token": mac.Sum(nil)})
+	return v.askCfssl("", "authsign", members{"request": request, "token": mac.Sum(nil)})
 }
 
 // --- ACME. The names are preapproved, as no rule of the table is about challenges.
@@ -163,7 +163,7 @@ func getExternalKeys(v *visit) error {
 			KID string
 			Key string `json:"hmac_key"`
 		}
-		request := hsms{"provisioner": "doors", "group": "ours", "lifetime": 3600}
+		request := members{"provisioner": "doors", "group": "ours", "lifetime": 3600}
 		if err := v.post(v.inviter, "/api/v1/acme/eab", request, &got); err != nil {
 			return err
 		}
@@ -218,7 +218,7 @@ func orderByACME(v *visit) error {
 
 func (v *visit) askMount(path string) error {
 	var got vaultAnswer
-	if err := v.post(v.token, path, hsms{"csr": v.csrPEM(v.key)}, &got); err != nil {
+	if err := v.post(v.token, path, members{"csr": v.csrPEM(v.key)}, &got); err != nil {
 		return err
 	}
 	v.issued = got.certificate()
@@ -315,7 +315,7 @@ func getOwnCertificate(v *visit) (err error) {
 }
 
 func renewItself(v *visit) error {
-	body := must1(json.Marshal(hsms{"csr": v.csrPEM(v.key)}))
+	body := must1(json.Marshal(members{"csr": v.csrPEM(v.key)}))
 	request := newPost(urlAt(v.ca.listeners.admin, "/api/v1/renew"), "", "application/json", body)
 	var got site.Issued
 	if err := send(v.presenting(v.certificate), request, &got); err != nil {
@@ -349,7 +349,7 @@ func signSSHByVault(v *visit) (err error) {
 		}
 	}
 
-	request := hsms{"public_key": sshLine(v.key), "valid_principals": v.principal}
+	request := members{"public_key": sshLine(v.key), "valid_principals": v.principal}
 	if err := v.post(v.token, "/v1/ssh/sign/default", request, &got); err != nil {
 		return err
 	}
@@ -387,13 +387,13 @@ func renewHost(v *visit) error {
 // --- Logins
 
 // shortToken returns the token that a path of Vault's API answers with.
-func (v *visit) shortToken(token, path string, request hsms) (string, error) {
+func (v *visit) shortToken(token, path string, request members) (string, error) {
 	var got vaultAnswer
 	err := v.post(token, "/v1/auth/"+path, request, &got)
 	return got.Auth.Token, err
 }
 
-func (v *visit) logInAndSign(token, path string, request hsms) error {
+func (v *visit) logInAndSign(token, path string, request members) error {
 	short, err := v.shortToken(token, path, request)
 	if err != nil {
 		return err
@@ -403,11 +403,11 @@ func (v *visit) logInAndSign(token, path string, request hsms) error {
 
 func logInAsPod(v *visit) error {
 	v.ca.provider.Claims = idp.Pod(podAudience, "shop", "api")
-	return v.logInAndSign("", "k8s/login", hsms{"role": v.name, "jwt": v.ca.provider.Token()})
+	return v.logInAndSign("", "k8s/login", members{"role": v.name, "jwt": v.ca.provider.Token()})
 }
 
 func logInAsBuild(v *visit) error {
-	v.ca.provider.Claims = hsms{"aud": podAudience, "sub": v.name}
+	v.ca.provider.Claims = members{"aud": podAudience, "sub": v.name}
 	form := url.Values{
 		"grant_type":         {"urn:ietf:params:oauth:grant-type:token-exchange"},
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},
@@ -425,17 +425,17 @@ func logInAsBuild(v *visit) error {
 	return v.signFileWith(got.Token)
 }
 
-func (v *visit) appRole() hsms { return hsms{"role_id": v.name, "secret_id": v.token} }
+func (v *visit) appRole() members { return members{"role_id": v.name, "secret_id": v.token} }
 
 func logInByAppRole(v *visit) error { return v.logInAndSign("", "approle/login", v.appRole()) }
 
-func createChildToken(v *visit) error { return v.logInAndSign(v.token, "token/create", hsms{}) }
+func createChildToken(v *visit) error { return v.logInAndSign(v.token, "token/create", members{}) }
 
 // startLogin does what chancery login does first. The token works once the code is confirmed.
 func (v *visit) startLogin() (token, code string, err error) {
 	token = "chl_" + rand.Text()
 	var got api.LoginCode
-	err = v.post("", "/api/v1/logins", hsms{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(token)))}, &got)
+	err = v.post("", "/api/v1/logins", members{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(token)))}, &got)
 	return token, got.Code, err
 }
 
@@ -495,13 +495,13 @@ func signWithSpare(v *visit) error {
 // --- Encryption. The entry points that know no tenant keys use the key of their family.
 
 func sealByREST(v *visit) error {
-	return v.post(v.token, "/api/v1/sealing/seal", hsms{"key": v.tenant + "-key", "plaintext": site.Plaintext}, nil)
+	return v.post(v.token, "/api/v1/sealing/seal", members{"key": v.tenant + "-key", "plaintext": site.Plaintext}, nil)
 }
 
 // sealByVault sends a batch that is too large for the room that every request has.
 func sealByVault(v *visit) error {
-	item := hsms{"plaintext": make([]byte, 24<<10)}
-	return v.post(v.token, "/v1/transit/encrypt/"+v.tenant+"-key", hsms{"batch_input": slices.Repeat([]hsms{item}, 4)}, nil)
+	item := members{"plaintext": make([]byte, 24<<10)}
+	return v.post(v.token, "/v1/transit/encrypt/"+v.tenant+"-key", members{"batch_input": slices.Repeat([]members{item}, 4)}, nil)
 }
 
 func getAccessKey(v *visit) error {
@@ -513,13 +513,13 @@ func getAccessKey(v *visit) error {
 }
 
 func sealByAWS(v *visit) error {
-	_, err := v.aws.Send("Encrypt", hsms{"KeyId": "alias/" + v.tenant + "-key", "Plaintext": site.Plaintext})
+	_, err := v.aws.Send("Encrypt", members{"KeyId": "alias/" + v.tenant + "-key", "Plaintext": site.Plaintext})
 	return err
 }
 
 func sealByXKS(v *visit) error {
-	body := must1(json.Marshal(hsms{
-		"requestMetadata": hsms{
+	body := must1(json.Marshal(members{
+		"requestMetadata": members{
 			"kmsRequestId": "1", "kmsOperation": "Encrypt",
 			"awsPrincipalArn": "arn:aws:iam::123456789012:role/app", "kmsKeyArn": "arn:aws:kms:eu-west-1:123456789012:key/1",
 		},
@@ -563,11 +563,11 @@ func (v *visit) signFileWith(token string) error {
 func signFile(v *visit) error { return v.signFileWith(v.token) }
 
 func signByVault(v *visit) error {
-	return v.post(v.token, "/v1/transit/sign/digests", hsms{"input": []byte(rand.Text())}, nil)
+	return v.post(v.token, "/v1/transit/sign/digests", members{"input": []byte(rand.Text())}, nil)
 }
 
 func signByAWS(v *visit) error {
-	_, err := v.aws.Send("Sign", hsms{"KeyId": "alias/digests", "Message": []byte(rand.Text()), "SigningAlgorithm": "ECDSA_SHA_256"})
+	_, err := v.aws.Send("Sign", members{"KeyId": "alias/digests", "Message": []byte(rand.Text()), "SigningAlgorithm": "ECDSA_SHA_256"})
 	return err
 }
 

@@ -81,11 +81,11 @@ func (p *person) createPasskey(options string) string {
 	counterAndAAGUID := make([]byte, 4+16)
 	data := slices.Concat(rp[:], []byte{presentVerifiedAttested}, counterAndAAGUID, []byte{0, byte(len(id))}, id, es256)
 
-	attestation := must1(webauthncbor.Marshal(hsms{"fmt": "none", "attStmt": hsms{}, "authData": data}))
-	client := must1(json.Marshal(hsms{"type": "webauthn.create", "challenge": o.Challenge, "origin": p.base}))
-	return string(must1(json.Marshal(hsms{
+	attestation := must1(webauthncbor.Marshal(members{"fmt": "none", "attStmt": members{}, "authData": data}))
+	client := must1(json.Marshal(members{"type": "webauthn.create", "challenge": o.Challenge, "origin": p.base}))
+	return string(must1(json.Marshal(members{
 		"id": idp.B64(id), "rawId": idp.B64(id), "type": "public-key",
-		"response": hsms{"clientDataJSON": idp.B64(client), "attestationObject": idp.B64(attestation)},
+		"response": members{"clientDataJSON": idp.B64(client), "attestationObject": idp.B64(attestation)},
 	})))
 }
 

@@ -364,7 +364,7 @@ func (c *fullCA) change(patches map[string]string) {
 }
 
 func patched(document, patch string) string {
-	var into, from hsms
+	var into, from members
 	if json.Unmarshal([]byte(document), &into) != nil || json.Unmarshal([]byte(patch), &from) != nil {
 		return patch // only objects are merged
 	}

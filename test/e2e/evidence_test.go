@@ -33,7 +33,7 @@ type laptop struct {
 
 func newLaptop(s *site.Site, name, role string) laptop {
 	var made struct{ Token string }
-	account := hsms{"name": name, "roles": []string{role}, "lifetime": 86400}
+	account := members{"name": name, "roles": []string{role}, "lifetime": 86400}
 	must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/machines", account, &made))
 
 	token := site.SecretFile(s.T, s.T.TempDir(), "token", made.Token)

@@ -173,22 +173,22 @@ func TestNoSharedRouteUsesAKeyOfAFeatureThatIsOff(t *testing.T) {
 	}
 
 	restartWith("[vault, signing]")
-	refused("encryption", "POST", "/v1/transit/encrypt/orders", hsms{"plaintext": ""})
-	refused("encryption", "POST", "/v1/transit/verify/orders", hsms{"input": "", "hmac": "vault:v1:AAAA"})
-	refused("ssh", "POST", "/v1/ssh/sign/default", hsms{})
+	refused("encryption", "POST", "/v1/transit/encrypt/orders", members{"plaintext": ""})
+	refused("encryption", "POST", "/v1/transit/verify/orders", members{"input": "", "hmac": "vault:v1:AAAA"})
+	refused("ssh", "POST", "/v1/ssh/sign/default", members{})
 
-	refused("encryption", "POST", "/api/v1/sealing/tenant-keys/recover", hsms{})
+	refused("encryption", "POST", "/api/v1/sealing/tenant-keys/recover", members{})
 	for _, act := range []string{"disable", "destroy", "enable"} { // the last calls a destruction off
-		_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/sealing/tenant-keys/"+act, hsms{"key": "none", "reason": "a test"}, nil)
+		_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/sealing/tenant-keys/"+act, members{"key": "none", "reason": "a test"}, nil)
 		if err == nil || strings.Contains(err.Error(), "is disabled on this server") {
 			t.Errorf("%s of a tenant key that does not exist = %v, want the answer of its handler", act, err)
 		}
 	}
 
 	restartWith("[vault, encryption]")
-	refused("signing", "POST", "/v1/transit/sign/release", hsms{"input": "AAAA"})
-	refused("signing", "POST", "/api/v1/keys/document/certificate-request", hsms{})
-	refused("signing", "POST", "/api/v1/token", hsms{})
+	refused("signing", "POST", "/v1/transit/sign/release", members{"input": "AAAA"})
+	refused("signing", "POST", "/api/v1/keys/document/certificate-request", members{})
+	refused("signing", "POST", "/api/v1/token", members{})
 }
 
 func TestAProvisionerThatCanIssueNothingStoresNothing(t *testing.T) {

@@ -19,7 +19,7 @@ func TestTheDatabasesSecretMakesNoToken(t *testing.T) {
 	t.Parallel()
 	s := site.NewKMS(t, "", "")
 	web := s.Client()
-	child := writeVault(web, s.URL(""), s.Token(), "auth/token/create", hsms{})
+	child := writeVault(web, s.URL(""), s.Token(), "auth/token/create", members{})
 	s.Check(child.failure())
 
 	// Only a copy from before the protection has this secret in clear.

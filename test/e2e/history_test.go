@@ -123,7 +123,7 @@ func (p *past) rotation(on *site.KMS) check {
 func (p *past) decryptKey(on *site.KMS) check {
 	on.Generate("inbox", "decrypt", "RSA-OAEP-2048")
 	p.manifest()
-	oaep := hsms{"KeyId": "alias/inbox", "EncryptionAlgorithm": "RSAES_OAEP_SHA_256"}
+	oaep := members{"KeyId": "alias/inbox", "EncryptionAlgorithm": "RSAES_OAEP_SHA_256"}
 	sealed := at(p.app, on).Do("Encrypt", site.ButWith(oaep, "Plaintext", site.Plaintext)).CiphertextBlob
 	return func(s *site.KMS) {
 		if got := at(p.app, s).Do("Decrypt", site.ButWith(oaep, "CiphertextBlob", sealed)).Plaintext; !bytes.Equal(got, site.Plaintext) {
@@ -132,8 +132,8 @@ func (p *past) decryptKey(on *site.KMS) check {
 	}
 }
 
-func toSign(key string) hsms {
-	return hsms{"KeyId": "alias/" + key, "Message": site.Plaintext, "SigningAlgorithm": "ECDSA_SHA_256"}
+func toSign(key string) members {
+	return members{"KeyId": "alias/" + key, "Message": site.Plaintext, "SigningAlgorithm": "ECDSA_SHA_256"}
 }
 
 // signs checks that a key is the same one afterwards.
@@ -201,7 +201,7 @@ func (p *past) machineRevoked() incident {
 		on.Command(0, "machine", "revoke", strings.Split(leaked.Token, "_")[1], "--reason", "the token leaked")
 		return func(s *site.KMS) {
 			at(leaked, s).Fails("InvalidSignature", "Encrypt", site.ToEncrypt)
-			at(leaked, s).Fails("403", "transit/encrypt/orders", hsms{"plaintext": ""})
+			at(leaked, s).Fails("403", "transit/encrypt/orders", members{"plaintext": ""})
 		}
 	}
 }
@@ -283,7 +283,7 @@ func (p *past) compromise() incident {
 	csr, err := site.NewCSR("stolen.localhost")
 	p.Check(err)
 
-	request := hsms{"csr": csr, "profile": "tls-server"}
+	request := members{"csr": csr, "profile": "tls-server"}
 	var stolen site.Issued
 	_, err = p.API(p.Client(), p.Token(), "POST", "/api/v1/certificates", request, &stolen)
 	p.Check(err)
@@ -319,10 +319,10 @@ func (p *past) revokedWithoutCRL() incident {
 }
 
 func (p *past) denial(on *site.KMS) check {
-	var profile hsms
+	var profile members
 	p.Check(json.Unmarshal([]byte(on.Command(0, "profile", "show", "tls-server")), &profile))
 
-	profile["names"].(hsms)["deny"] = []string{"dns:bank.localhost"}
+	profile["names"].(members)["deny"] = []string{"dns:bank.localhost"}
 	text, err := json.Marshal(profile)
 	p.Check(err)
 

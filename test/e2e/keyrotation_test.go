@@ -174,7 +174,7 @@ func TestKeysRotate(whole *testing.T) {
 	})
 	t.Step("the API brings a key back to all HSMs", func() {
 		var asked adminapi.Approval
-		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/keys/tls/rotate", hsms{"all_hsms": true}, &asked))
+		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/keys/tls/rotate", members{"all_hsms": true}, &asked))
 		s.Approve(asked.ID)
 		k := key("tls")
 		expect.Equal(t, "the key tls: Current", k.Current, 4)

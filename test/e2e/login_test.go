@@ -106,7 +106,7 @@ func (p *past) loginThing() thing {
 			tokens[name] = "chl_" + rand.Text()
 			var code api.LoginCode
 			must1(p.API(p.Client(), "", "POST", "/api/v1/logins",
-				hsms{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(tokens[name]))), "device": name}, &code))
+				members{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(tokens[name]))), "device": name}, &code))
 			post := p.signedIn(p.nodes[1], "lee")
 			shown := post(url.Values{"code": {code.Code}})
 			ids[name] = regexp.MustCompile(`name="confirm" value="(\w+)"`).FindStringSubmatch(shown)[1]

@@ -90,7 +90,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 			hashes(sha256.Sum256(ours), sha256.Sum256(theirs))
 		}
 
-		line, err := json.Marshal(hsms{"entry": e})
+		line, err := json.Marshal(members{"entry": e})
 		p.Check(err)
 		forged = append(append(forged, line...), '\n')
 	}
@@ -104,7 +104,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s comes back", word)
 		}
 	}
-	intruder.Fails("403", "transit/encrypt/orders", hsms{"plaintext": ""})
+	intruder.Fails("403", "transit/encrypt/orders", members{"plaintext": ""})
 	for _, key := range []string{"swapped", "unsigned"} {
 		p.app.Fails("NotFound", "GetPublicKey", toSign(key))
 	}

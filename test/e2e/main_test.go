@@ -24,7 +24,7 @@ func must1[T any](v T, err error) T {
 	return v
 }
 
-type hsms = map[string]any
+type members = map[string]any
 
 // broken expects chancery-verify to name an entry and to say something.
 func broken(t testing.TB, index uint64, says string, args ...string) {

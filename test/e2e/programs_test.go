@@ -59,7 +59,7 @@ func (a vaultAnswer) certificate() *x509.Certificate {
 	return must1(x509.ParseCertificate(must1(certfile.Certificates([]byte(a.Data.Certificate)))[0]))
 }
 
-func writeVault(c *http.Client, base, token, path string, in hsms) (a vaultAnswer) {
+func writeVault(c *http.Client, base, token, path string, in members) (a vaultAnswer) {
 	r := must1(http.NewRequest(http.MethodPut, base+"/v1/"+path, bytes.NewReader(must1(json.Marshal(in)))))
 	r.Header.Set("X-Vault-Token", token)
 	response, err := c.Do(r)
@@ -126,7 +126,7 @@ func (p *programs) jwt(namespace, account string) string {
 }
 
 // write ends the test unless the answer has that status.
-func (p *programs) write(status int, token, path string, in hsms) vaultAnswer {
+func (p *programs) write(status int, token, path string, in members) vaultAnswer {
 	p.T.Helper()
 	a := writeVault(p.http, p.URL(""), token, path, in)
 	if a.Status != status {
@@ -136,7 +136,7 @@ func (p *programs) write(status int, token, path string, in hsms) vaultAnswer {
 }
 
 func (p *programs) logIn(namespace, account string) string {
-	return p.write(200, "", "auth/k8s/login", hsms{"role": "web", "jwt": p.jwt(namespace, account)}).Auth.Token
+	return p.write(200, "", "auth/k8s/login", members{"role": "web", "jwt": p.jwt(namespace, account)}).Auth.Token
 }
 
 func (p *programs) contains(text string, parts ...string) {
@@ -166,14 +166,14 @@ func TestProgramsLogInAndEnrol(whole *testing.T) {
 
 func (p *programs) namesStayInTheirNamespace() {
 	token := p.logIn("shop", "api")
-	asks := func(namespace string) map[string]hsms {
+	asks := func(namespace string) map[string]members {
 		host, own := "db."+namespace+".svc", []string{"api.shop.svc"}
 		uri, mailbox := "spiffe://example.org/ns/"+namespace+"/sa/api", "a@"+namespace+".example"
 		address := map[string]string{"shop": "10.0.0.1", "blog": "192.0.2.1"}[namespace]
 		email := []pkix.AttributeTypeAndValue{{Type: []int{1, 2, 840, 113549, 1, 9, 1}, Value: mailbox}}
 		organization := pkix.Name{Organization: []string{namespace}}
 		csr := func(r x509.CertificateRequest) string { return csrOf(p.T, r) }
-		return map[string]hsms{
+		return map[string]members{
 			"common_name":         {"common_name": host},
 			"only in the subject": {"common_name": host, "alt_names": own, "exclude_cn_from_sans": true},
 			"in capitals":         {"common_name": strings.ToUpper(host), "alt_names": own, "exclude_cn_from_sans": "true"},
@@ -218,24 +218,24 @@ func (p *programs) namesStayInTheirNamespace() {
 
 	csr := csrOf(p.T, x509.CertificateRequest{DNSNames: []string{"db.blog.svc"}})
 	for _, path := range []string{"pki/k8s/sign/web/../csr", "pki/k8s/sign/web/%2e%2e/csr", "pki/k8s/./sign/csr"} {
-		if writeVault(p.http, p.URL(""), token, path, hsms{"csr": csr}).Status == 200 { // a proxy may allow only the role web
+		if writeVault(p.http, p.URL(""), token, path, members{"csr": csr}).Status == 200 { // a proxy may allow only the role web
 			p.T.Errorf("ATTACK WORKED: %s reaches the role csr", path)
 		}
 	}
 
-	p.write(403, token, "pki/k8s/sign-verbatim", hsms{"csr": csr})
-	p.write(403, token, "pki/k8s/root/sign-intermediate", hsms{"csr": csr})
-	p.write(400, token, "pki/k8s/issue/web", hsms{"common_name": "a.shop.svc", "other_sans": "1.3.6.1.4.1.311.20.2.3;UTF8:a@blog"})
-	p.write(400, token, "pki/k8s/issue/csr", hsms{"common_name": "a.shop.svc"})
-	p.write(403, p.Machine("other", "enroller", "sealer").Token, "pki/k8s/sign/csr", hsms{"csr": csr})
-	if status, _ := p.API(p.http, token, "POST", "/api/v1/certificates", hsms{"profile": "workload", "csr": csr}, nil); status != 403 {
+	p.write(403, token, "pki/k8s/sign-verbatim", members{"csr": csr})
+	p.write(403, token, "pki/k8s/root/sign-intermediate", members{"csr": csr})
+	p.write(400, token, "pki/k8s/issue/web", members{"common_name": "a.shop.svc", "other_sans": "1.3.6.1.4.1.311.20.2.3;UTF8:a@blog"})
+	p.write(400, token, "pki/k8s/issue/csr", members{"common_name": "a.shop.svc"})
+	p.write(403, p.Machine("other", "enroller", "sealer").Token, "pki/k8s/sign/csr", members{"csr": csr})
+	if status, _ := p.API(p.http, token, "POST", "/api/v1/certificates", members{"profile": "workload", "csr": csr}, nil); status != 403 {
 		p.T.Errorf("ATTACK WORKED: the REST API answers an enroller with %d", status)
 	}
 }
 
 func (p *programs) lifetimeOfACertificate() {
 	token := p.logIn("shop", "api")
-	a := p.write(200, token, "pki/k8s/issue/web", hsms{"common_name": "api.shop.svc", "ttl": "2160h0m0s"})
+	a := p.write(200, token, "pki/k8s/issue/web", members{"common_name": "api.shop.svc", "ttl": "2160h0m0s"})
 	cert := a.certificate()
 	if life := time.Until(cert.NotAfter); life > 30*day || life < 30*day-time.Minute || len(a.Warnings) != 1 {
 		p.T.Errorf("it lasts %s, with the warnings %q", life, a.Warnings)
@@ -246,7 +246,7 @@ func (p *programs) lifetimeOfACertificate() {
 	must1(p.API(p.http, p.Token(), "GET", "/api/v1/certificates/"+serial+"/evidence", nil, &evidence))
 	p.contains(string(evidence), "login:k8s/web/shop/api", "pod=api-1", "generated by the server")
 	p.contains(p.Command(0, "audit", "why", serial, "--config", p.OverlayFile), "pod=api-1")
-	if p.write(200, token, "pki/k8s/issue/web", hsms{"common_name": "10.0.0.1"}).certificate().IPAddresses == nil {
+	if p.write(200, token, "pki/k8s/issue/web", members{"common_name": "10.0.0.1"}).certificate().IPAddresses == nil {
 		p.T.Error("an address as the common name is not among the names")
 	}
 	p.contains(p.Command(0, "cert", "list", "acct:login:k8s/web/*", "--json"), serial)
@@ -263,9 +263,9 @@ func (p *programs) lifetimeOfACertificate() {
 	}
 
 	p.cannotRenewItself(a)
-	p.write(403, p.logIn("blog", "api"), "pki/k8s/revoke", hsms{"serial_number": a.Data.Serial})
-	p.write(200, token, "pki/k8s/revoke/", hsms{"serial_number": a.Data.Serial})
-	p.write(200, token, "pki/k8s/revoke", hsms{"certificate": a.Data.Certificate})
+	p.write(403, p.logIn("blog", "api"), "pki/k8s/revoke", members{"serial_number": a.Data.Serial})
+	p.write(200, token, "pki/k8s/revoke/", members{"serial_number": a.Data.Serial})
+	p.write(200, token, "pki/k8s/revoke", members{"certificate": a.Data.Certificate})
 	p.AwaitRevoked(serial)
 	other := must1(p.Issue(p.http, p.Token(), "private.example.org"))
 	if status, _ := p.Get(p.http, "/v1/pki/k8s/cert/"+other.Serial); status != 404 {
@@ -278,7 +278,7 @@ func (p *programs) cannotRenewItself(a vaultAnswer) {
 	config := &tls.Config{RootCAs: certfile.Pool([]byte(p.Read("root.pem"))), ServerName: "localhost"}
 	config.Certificates = []tls.Certificate{must1(tls.X509KeyPair([]byte(a.Data.Certificate), []byte(a.Data.Key)))}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
-	body := must1(json.Marshal(hsms{"csr": csrOf(p.T, x509.CertificateRequest{DNSNames: a.certificate().DNSNames})}))
+	body := must1(json.Marshal(members{"csr": csrOf(p.T, x509.CertificateRequest{DNSNames: a.certificate().DNSNames})}))
 	renew := func() string {
 		header := http.Header{"Content-Type": {"application/json"}}
 		return fmt.Sprint(exchange(client, "POST", "https://"+p.admin+"/api/v1/renew", body, header))
@@ -297,16 +297,16 @@ func (p *programs) outageIsRiddenOut() {
 	for _, pid := range p.Workers() {
 		p.Check(syscall.Kill(pid, syscall.SIGKILL))
 	}
-	p.write(200, token, "pki/k8s/issue/web", hsms{"common_name": "api.shop.svc"})
+	p.write(200, token, "pki/k8s/issue/web", members{"common_name": "api.shop.svc"})
 }
 
 func (p *programs) meshGetsANarrowCA() {
 	key := newECDSA(p.T)
-	ask := func(uri string) hsms { // as SPIRE does
+	ask := func(uri string) members { // as SPIRE does
 		der := must1(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
 			Subject: pkix.Name{Country: []string{"US"}, Organization: []string{"SPIFFE"}}, URIs: []*url.URL{must1(url.Parse(uri))},
 		}, key))
-		return hsms{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})),
+		return members{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})),
 			"common_name": "", "organization": "SPIFFE", "country": "US", "uri_sans": uri, "ttl": "8640000"}
 	}
 
@@ -355,7 +355,7 @@ func (p *programs) oneTokenForAllAPIs() {
 	token := strings.TrimSpace(program.Must(p.T, nil, program.Chancery, logIn...))
 	p.contains(p.Command(0, "whoami", "--token-file", p.TempFile("token", token)), "login:k8s/web/shop/api")
 
-	p.write(200, token, "tenants/encrypt/orders", hsms{"plaintext": "aGk="})
+	p.write(200, token, "tenants/encrypt/orders", members{"plaintext": "aGk="})
 	var credentials aws.Credentials
 	p.Check(json.Unmarshal([]byte(program.Must(p.T, nil, program.Chancery, append(logIn, "--aws")...)), &struct {
 		AccessKeyID                   *string `json:"AccessKeyId"`
@@ -366,20 +366,20 @@ func (p *programs) oneTokenForAllAPIs() {
 	client.Seals(1)
 	p.Command(1, "auth", "revoke", "machine:nobody", "--reason", "leaked")
 	p.Command(0, "auth", "revoke", "login:k8s/web", "--reason", "leaked")
-	p.write(403, token, "transit/encrypt/orders", hsms{"plaintext": "aGk="})
-	_, err := client.Send("Encrypt", hsms{"KeyId": "orders", "Plaintext": "aGk="})
+	p.write(403, token, "transit/encrypt/orders", members{"plaintext": "aGk="})
+	_, err := client.Send("Encrypt", members{"KeyId": "orders", "Plaintext": "aGk="})
 	expect.Error(p.T, "a revoked token at the AWS API", err, "revoked")
 
 	token = p.logIn("shop", "api")
 	for _, namespaces := range []string{`"blog"`, `"*"`} { // it stays ended when the change is undone
 		p.PutInForce(map[string]string{"logins/k8s": loginOf(p.cluster, namespaces)})
-		p.write(403, token, "transit/encrypt/orders", hsms{"plaintext": "aGk="})
+		p.write(403, token, "transit/encrypt/orders", members{"plaintext": "aGk="})
 	}
 
 	token = p.logIn("shop", "api")
 	p.Generate("aws-access", "secret", "HMAC-256")
-	p.write(403, token, "transit/encrypt/orders", hsms{"plaintext": "aGk="}) // the database's secret no longer suffices
-	p.write(200, p.logIn("shop", "api"), "transit/encrypt/orders", hsms{"plaintext": "aGk="})
+	p.write(403, token, "transit/encrypt/orders", members{"plaintext": "aGk="}) // the database's secret no longer suffices
+	p.write(200, p.logIn("shop", "api"), "transit/encrypt/orders", members{"plaintext": "aGk="})
 }
 
 func (p *programs) certificateLogsIn() {
@@ -396,23 +396,23 @@ func (p *programs) certificateLogsIn() {
 	own, file := holder("app")
 	other, _ := holder("second")
 	p.contains(fmt.Sprint(writeVault(own, p.URL(""), "", "auth/cert/login", nil).failure()), "400", "listen.programs")
-	p.contains(fmt.Sprint(writeVault(other, base, "", "auth/cert/login", hsms{"name": "app"}).failure()), "400")
+	p.contains(fmt.Sprint(writeVault(other, base, "", "auth/cert/login", members{"name": "app"}).failure()), "400")
 
-	a := writeVault(own, base, "", "auth/cert/login", hsms{"name": "app"})
+	a := writeVault(own, base, "", "auth/cert/login", members{"name": "app"})
 	p.Check(a.failure())
-	p.Check(writeVault(p.http, base, a.Auth.Token, "transit/encrypt/orders", hsms{"plaintext": "aGk="}).failure())
+	p.Check(writeVault(p.http, base, a.Auth.Token, "transit/encrypt/orders", members{"plaintext": "aGk="}).failure())
 	p.Check(writeVault(own, base, a.Auth.Token, "auth/token/renew-self", nil).failure())
 	p.contains(fmt.Sprint(writeVault(other, base, a.Auth.Token, "auth/token/renew-self", nil).failure()), "400")
 
 	p.Command(0, "cert", "revoke", file, "--reason", "superseded")
-	p.write(403, a.Auth.Token, "transit/encrypt/orders", hsms{"plaintext": "aGk="})
+	p.write(403, a.Auth.Token, "transit/encrypt/orders", members{"plaintext": "aGk="})
 	p.contains(fmt.Sprint(writeVault(own, base, "", "auth/cert/login", nil).failure()), "400")
 }
 
 func (p *programs) refusalsAreExplained() {
 	var id []string
 	await.Until(p.T, "a refusal is kept, which not all of a burst are", func() bool {
-		a := p.write(400, "", "auth/k8s/login", hsms{"role": "wbe", "jwt": p.jwt("shop", "api")})
+		a := p.write(400, "", "auth/k8s/login", members{"role": "wbe", "jwt": p.jwt("shop", "api")})
 		id = regexp.MustCompile(`chancery workload refusals ([\w-]+)`).FindStringSubmatch(a.Errors[0])
 		return id != nil
 	})
@@ -429,8 +429,8 @@ func (p *programs) refusalsAreExplained() {
 		out, _ := p.Try("status")
 		return strings.Contains(out, "The login away cannot get the keys")
 	})
-	p.write(400, "", "auth/k8s/login", hsms{"jwt": strings.Repeat("x", 70000)})
-	p.write(400, "", "auth/k8s/login", hsms{"jwt": json.RawMessage(strings.Repeat("[", 5000) + strings.Repeat("]", 5000))})
+	p.write(400, "", "auth/k8s/login", members{"jwt": strings.Repeat("x", 70000)})
+	p.write(400, "", "auth/k8s/login", members{"jwt": json.RawMessage(strings.Repeat("[", 5000) + strings.Repeat("]", 5000))})
 }
 
 func (p *programs) doomedPolicies() {
@@ -462,7 +462,7 @@ func (p *past) programThings() []thing {
 	cluster.Claims["exp"] = time.Now().AddDate(3, 0, 0).Unix()
 
 	logIn := func(on *site.KMS, name string) vaultAnswer {
-		return writeVault(on.Client(), on.URL(""), "", "auth/"+name+"/login", hsms{"role": "web", "jwt": cluster.Token()})
+		return writeVault(on.Client(), on.URL(""), "", "auth/"+name+"/login", members{"role": "web", "jwt": cluster.Token()})
 	}
 	mount := func(name, requester string) {
 		p.PutInForce(map[string]string{"mounts/pki-" + name: `{"roles": {"web": {"requesters": ["` + requester + `"], "names": ["*"],
@@ -482,7 +482,7 @@ func (p *past) programThings() []thing {
 		kind: "mount", covers: []string{"mount"},
 		create: func(name string) { mount(name, "admin-token") },
 		works: func(on *site.KMS, name string) error {
-			return writeVault(on.Client(), on.URL(""), on.Token(), "pki-"+name+"/issue/web", hsms{"common_name": "a"}).failure()
+			return writeVault(on.Client(), on.URL(""), on.Token(), "pki-"+name+"/issue/web", members{"common_name": "a"}).failure()
 		},
 		doomed: p.applying("mounts/odd", `{"roles": {"web": {"profile": "root", "requesters": ["*"], "names": ["*"]}}}`),
 		ends:   never,

@@ -156,7 +156,7 @@ func everyClient(s *site.KMS) map[string]func() error {
 			if err != nil {
 				return err
 			}
-			return api("POST", "/api/v1/certificates/"+c.Serial+"/revoke", hsms{"reason": "superseded"})
+			return api("POST", "/api/v1/certificates/"+c.Serial+"/revoke", members{"reason": "superseded"})
 		},
 		"lists": func() error {
 			return errors.Join(api("GET", "/api/v1/certificates?q=www", nil), api("GET", "/api/v1/keys", nil), api("GET", "/readyz", nil))
@@ -167,8 +167,8 @@ func everyClient(s *site.KMS) map[string]func() error {
 		},
 		"signatures": func() error {
 			statement := formats.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
-			return errors.Join(api("POST", "/api/v1/sign/attributes", hsms{"key": "document", "statement": statement}),
-				api("POST", "/api/v1/sign/batched", hsms{"key": "tls", "hash": "sha256", "digests": [][]byte{digest}}))
+			return errors.Join(api("POST", "/api/v1/sign/attributes", members{"key": "document", "statement": statement}),
+				api("POST", "/api/v1/sign/batched", members{"key": "tls", "hash": "sha256", "digests": [][]byte{digest}}))
 		},
 		"AWS KMS": func() error {
 			answer, err := app.Send("Encrypt", site.ToEncrypt)
@@ -179,7 +179,7 @@ func everyClient(s *site.KMS) map[string]func() error {
 			return err
 		},
 		"Vault": func() error {
-			_, err := app.Send("transit/encrypt/orders", hsms{"batch_input": []hsms{{"plaintext": "aGk="}, {"plaintext": ""}}})
+			_, err := app.Send("transit/encrypt/orders", members{"batch_input": []members{{"plaintext": "aGk="}, {"plaintext": ""}}})
 			return err
 		},
 		"logins and PKI mounts": func() error { return signAfterLogin(app) },
@@ -227,21 +227,21 @@ func ocspRequest(c site.Issued) []byte {
 }
 
 func signAfterLogin(app site.KMSClient) error {
-	login, err := app.Send("auth/approle/login", hsms{"role_id": "app", "secret_id": app.Token})
+	login, err := app.Send("auth/approle/login", members{"role_id": "app", "secret_id": app.Token})
 	if err != nil {
 		return err
 	}
 	app.Token = login.Auth.Token
-	if _, err := app.Send("pki/sign/default", hsms{"csr": must1(site.NewCSR("pod.example.lab"))}); err != nil {
+	if _, err := app.Send("pki/sign/default", members{"csr": must1(site.NewCSR("pod.example.lab"))}); err != nil {
 		return err
 	}
-	_, err = app.Send("auth/token/renew-self", hsms{})
+	_, err = app.Send("auth/token/renew-self", members{})
 	return err
 }
 
 func xksEncrypt(app site.KMSClient) error {
-	body := must1(json.Marshal(hsms{
-		"requestMetadata": hsms{
+	body := must1(json.Marshal(members{
+		"requestMetadata": members{
 			"kmsRequestId": "4112f4d6-db54-4af4-ae30-c55a22a8dfae", "kmsOperation": "Encrypt",
 			"awsPrincipalArn": "arn:aws:iam::123456789012:role/app", "kmsKeyArn": "arn:aws:kms:eu-west-1:123456789012:key/1",
 		},

@@ -105,7 +105,7 @@ func (p *past) issueUnder(issuer string, key *ecdsa.PrivateKey) (one site.Issued
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"under.localhost"}}, key)
 	p.Check(err)
 	csr := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
-	body := hsms{"csr": string(csr), "profile": "tls-server", "issuer": issuer}
+	body := members{"csr": string(csr), "profile": "tls-server", "issuer": issuer}
 	_, err = p.API(p.Client(), p.Token(), "POST", "/api/v1/certificates", body, &one)
 	return one, err
 }
@@ -141,9 +141,9 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 func (p *past) withOtherKey(request string) string {
 	w, err := requests.ReadSignedApprovalFile(request)
 	p.Check(err)
-	var parameters hsms
+	var parameters members
 	p.Check(json.Unmarshal(w.Parameters, &parameters))
-	parameters["checkpoint_key"].(hsms)["spki"], err = x509.MarshalPKIXPublicKey(newECDSA(p.T).Public())
+	parameters["checkpoint_key"].(members)["spki"], err = x509.MarshalPKIXPublicKey(newECDSA(p.T).Public())
 	p.Check(err)
 	w.Parameters, err = json.Marshal(parameters)
 	p.Check(err)

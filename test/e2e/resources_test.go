@@ -283,7 +283,7 @@ func (p *past) subordinateThing() thing {
 func (p *past) policyThings() []thing {
 	var aws struct{ Token string }
 	must1(p.API(p.Client(), p.Token(), "POST", "/api/v1/machines",
-		hsms{"name": "aws", "roles": []string{"sealer", "opener"}, "lifetime": 365 * 86400}, &aws))
+		members{"name": "aws", "roles": []string{"sealer", "opener"}, "lifetime": 365 * 86400}, &aws))
 
 	proxy := p.ClientOf(aws.Token)
 	put := func(name, text string) { p.PutInForce(map[string]string{name: text}) }

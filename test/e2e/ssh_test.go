@@ -119,7 +119,7 @@ func (d sshDesk) signedOn() string {
 	}
 	token := "chl_" + rand.Text()
 	var code api.LoginCode
-	must1(d.API(d.web, "", "POST", "/api/v1/logins", hsms{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(token)))}, &code))
+	must1(d.API(d.web, "", "POST", "/api/v1/logins", members{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(token)))}, &code))
 	read(browser.Get(d.URL("/console/oidc/start")))
 
 	form := url.Values{"code": {code.Code}, "form_token": field(read(browser.Get(d.URL("/console/cli"))), "form_token")}
@@ -173,9 +173,9 @@ func TestSSH_AccountsOfDomainsAndOptionsOfVendors(t *testing.T) {
 				Key string `json:"signed_key"`
 			} `json:"data"`
 		}
-		_, err = d.API(d.web, token, "POST", "/v1/ssh/sign/default", hsms{
-			"public_key": sshapi.Line(key), "valid_principals": name, "critical_options": hsms{"verify-required": ""},
-			"extensions": hsms{"permit-pty": "", "permit-user-rc": "", "login@github.com": login},
+		_, err = d.API(d.web, token, "POST", "/v1/ssh/sign/default", members{
+			"public_key": sshapi.Line(key), "valid_principals": name, "critical_options": members{"verify-required": ""},
+			"extensions": members{"permit-pty": "", "permit-user-rc": "", "login@github.com": login},
 		}, &answer)
 		return answer.Data.Key, err
 	}

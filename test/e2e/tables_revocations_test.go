@@ -120,7 +120,7 @@ func withoutNonces(c *acme.Client) *acme.Client {
 }
 
 func (c *exposedCA) revoke(certificate *x509.Certificate) {
-	c.call("POST", "certificates/"+hexSerial(certificate)+"/revoke", hsms{"reason": "cessationOfOperation"}, nil)
+	c.call("POST", "certificates/"+hexSerial(certificate)+"/revoke", members{"reason": "cessationOfOperation"}, nil)
 	c.revoked = append(c.revoked, certificate)
 }
 
@@ -128,7 +128,7 @@ func (c *exposedCA) logOut(v *visit) {
 	var list api.LoginList
 	must1(c.front.API(c.web, v.token, "GET", "/api/v1/logins", nil, &list))
 	own := slices.IndexFunc(list.Logins, func(l api.Login) bool { return l.Current })
-	c.check(v.post(v.token, "/api/v1/logins/"+list.Logins[own].ID+"/revoke", hsms{}, nil))
+	c.check(v.post(v.token, "/api/v1/logins/"+list.Logins[own].ID+"/revoke", members{}, nil))
 }
 
 func (c *exposedCA) grantShortToken(string) access {
@@ -143,7 +143,7 @@ func (c *exposedCA) grantInvitation(string) access {
 	var got api.Invitation
 	c.call("POST", "enrol/invitations", api.InvitationRequest{Provisioner: "doors", Names: []string{v.host}}, &got)
 	v.passwords = []string{got.Password}
-	return access{v.knockAfresh, func() { c.call("POST", "enrol/invitations/"+got.ID+"/revoke", hsms{}, nil) }}
+	return access{v.knockAfresh, func() { c.call("POST", "enrol/invitations/"+got.ID+"/revoke", members{}, nil) }}
 }
 
 func (c *exposedCA) grantAuthorization(string) access {
@@ -201,7 +201,7 @@ func (c *exposedCA) grantSigningKey(name string) access {
 	v := c.newVisit(nil, c.desk)
 	return access{
 		use: func() error {
-			return v.post(v.token, "/v1/transit/sign/"+key, hsms{"input": []byte(rand.Text())}, nil)
+			return v.post(v.token, "/v1/transit/sign/"+key, members{"input": []byte(rand.Text())}, nil)
 		},
 		withdraw: func() { c.Run(0, "key", "disable", key, "--reason", "misused") },
 	}
@@ -326,7 +326,7 @@ func (c *exposedCA) useEverything() {
 	c.enact("ca", "sign", "elsewhere", "--csr", csr, "--issuer", "root", "--validity", "360d")
 
 	v := c.newVisit(nil, c.desk)
-	body := must1(json.Marshal(hsms{"csr": v.csrPEM(v.key), "profile": v.profile}))
+	body := must1(json.Marshal(members{"csr": v.csrPEM(v.key), "profile": v.profile}))
 	request := newPost(c.front.URL("/api/v1/certificates"), v.token, "application/json", body)
 	request.Header.Set("Idempotency-Key", rand.Text())
 	var held site.Issued

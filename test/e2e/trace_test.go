@@ -78,7 +78,7 @@ func (l *leak) obtain(account string) *haul {
 
 func (l *leak) obtainCertificates(h *haul, name string) {
 	var issued struct{ Certificate string }
-	l.post(h.token, "/api/v1/certificates", hsms{"profile": "mtls", "csr": l.csr(name)}, &issued)
+	l.post(h.token, "/api/v1/certificates", members{"profile": "mtls", "csr": l.csr(name)}, &issued)
 	h.renewed = parsePEM(issued.Certificate)
 	h.note(lineage.CertificateKind, hexSerial(h.renewed))
 
@@ -103,7 +103,7 @@ func (l *leak) renew(old *x509.Certificate) (*x509.Certificate, error) {
 	config.Certificates = []tls.Certificate{{Certificate: [][]byte{old.Raw}, PrivateKey: l.key}}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 
-	body := must1(json.Marshal(hsms{"csr": l.csr(old.DNSNames[0])}))
+	body := must1(json.Marshal(members{"csr": l.csr(old.DNSNames[0])}))
 	answer, err := client.Post("https://"+l.admin+"/api/v1/renew", "application/json", strings.NewReader(string(body)))
 	if err != nil {
 		return nil, err
@@ -250,11 +250,11 @@ func TestTraceAfterALeak(whole *testing.T) {
 
 	t.Step("an older account that renews its own token is not taken for its owner's doing", func() {
 		var made adminapi.ServiceAccount
-		account := hsms{"name": "own", "roles": []string{"signer"}, "lifetime": 86400, "token_lifetime": 3600}
+		account := members{"name": "own", "roles": []string{"signer"}, "lifetime": 86400, "token_lifetime": 3600}
 		l.post(l.Token(), "/api/v1/machines", account, &made)
 		since := made.Created.Add(time.Second)
 		await.Until(t, "the second of its creation is over", func() bool { return time.Now().After(since) })
-		l.post(made.Token, "/api/v1/token/renew", hsms{}, new(json.RawMessage))
+		l.post(made.Token, "/api/v1/token/renew", members{}, new(json.RawMessage))
 
 		var found opsapi.Descendants
 		_, err := l.API(l.web, l.Token(), "GET", "/api/v1/descendants?of=admin-token&since="+since.UTC().Format(time.RFC3339), nil, &found)
@@ -321,16 +321,16 @@ func TestTraceAfterALeak(whole *testing.T) {
 			"mounts/pki": `{"roles": {"app": {"profile": "mtls", "requesters": ["machine:pod/*"], "names": ["dns:*.example.org"]}}}`,
 		})
 		bound := string(certfile.PEM(innocent.renewed.Raw))
-		account := hsms{"name": "bound", "roles": []string{"signer"}, "lifetime": 86400, "certificate": bound}
+		account := members{"name": "bound", "roles": []string{"signer"}, "lifetime": 86400, "certificate": bound}
 		l.post(l.Token(), "/api/v1/machines", account, new(json.RawMessage))
 
 		pod := l.Machine("pod", "enroller").Token
 		request := device.CSR(l.key, x509.CertificateRequest{DNSNames: []string{"pod.example.org"}}, "")
 		csr := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: request}))
-		signed := writeVault(l.web, l.URL(""), pod, "pki/sign/app", hsms{"csr": csr, "common_name": "pod.example.org"})
+		signed := writeVault(l.web, l.URL(""), pod, "pki/sign/app", members{"csr": csr, "common_name": "pod.example.org"})
 		l.Check(signed.failure())
 
-		revoked := writeVault(l.web, l.URL(""), pod, "pki/revoke", hsms{"serial_number": signed.Data.Serial})
+		revoked := writeVault(l.web, l.URL(""), pod, "pki/revoke", members{"serial_number": signed.Data.Serial})
 		l.wantError(revoked.failure(), "another service account")
 	})
 

@@ -184,10 +184,10 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 
 	t.Step("the other form of an ECDSA signature is the same use of the key", func() {
 		path := d.signedFile("notes.txt", "twin", "--key", "release", "--format", "dsse", "--field", asText)
-		var envelope hsms
+		var envelope members
 		d.Check(json.Unmarshal([]byte(d.ReadFile(path+".dsse.json")), &envelope))
 
-		signature := envelope["signatures"].([]any)[0].(hsms)
+		signature := envelope["signatures"].([]any)[0].(members)
 		var rs struct{ R, S *big.Int }
 		must1(asn1.Unmarshal(must1(base64.StdEncoding.DecodeString(signature["sig"].(string))), &rs))
 		rs.S.Sub(elliptic.P256().Params().N, rs.S)
@@ -200,7 +200,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 		d.PutInForce(map[string]string{"signing/digests": `{"formats": ["digest"]}`})
 
 		envelope := func(payload string, signature []byte) string {
-			e := hsms{"payloadType": "text/plain", "payload": []byte(payload), "signatures": []hsms{{"sig": signature}}}
+			e := members{"payloadType": "text/plain", "payload": []byte(payload), "signatures": []members{{"sig": signature}}}
 			return d.TempFile("own.dsse.json", string(must1(json.Marshal(e))))
 		}
 		digest := func(payload string) []byte {
@@ -209,7 +209,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 		}
 
 		var batch struct{ Signatures []struct{ Signature []byte } }
-		request := hsms{"key": "digests", "hash": "sha256", "digests": [][]byte{digest("first"), digest("second")}}
+		request := members{"key": "digests", "hash": "sha256", "digests": [][]byte{digest("first"), digest("second")}}
 		must1(d.API(d.Client(), d.Token(), "POST", "/api/v1/sign/batched", request, &batch))
 		d.why(0, envelope("second", batch.Signatures[1].Signature), "sent only a digest", ", use 1, ", "key          digests")
 	})

@@ -34,7 +34,7 @@ func (c *Clients) acme() (revisit func() error, err error) {
 		KID string
 		Key string `json:"hmac_key"`
 	}
-	create := c.asAdmin("/api/v1/acme/eab", hsms{"provisioner": "bound", "group": "ours", "lifetime": 86400})
+	create := c.asAdmin("/api/v1/acme/eab", members{"provisioner": "bound", "group": "ours", "lifetime": 86400})
 	if err := c.ask(model.Call{Kind: "ACME: external account key"}, create, &external); err != nil {
 		return nil, err
 	}

@@ -24,8 +24,8 @@ import (
 	"chancery/test/kit/await"
 )
 
-// hsms is a JSON object.
-type hsms = map[string]any
+// members is a JSON object.
+type members = map[string]any
 
 // node sends requests to one node, under the CA's public URL, as a load balancer would.
 type node struct {

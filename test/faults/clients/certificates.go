@@ -19,7 +19,7 @@ import (
 // certificate asks for a certificate several times under one idempotency key, and revokes every other one.
 func (c *Clients) certificate() (revisit func() error, err error) {
 	name := c.newName("host")
-	order := c.asAdmin("/api/v1/certificates", hsms{"csr": must(site.NewCSR(name + ".example.org")), "profile": "tls-server"})
+	order := c.asAdmin("/api/v1/certificates", members{"csr": must(site.NewCSR(name + ".example.org")), "profile": "tls-server"})
 	order.idempotencyKey = name
 
 	issued := make(chan *x509.Certificate, contenders)
@@ -47,7 +47,7 @@ func (c *Clients) certificate() (revisit func() error, err error) {
 		return ask, ask()
 	}
 
-	revoke := c.asAdmin("/api/v1/certificates/"+serialOf(certificate)+"/revoke", hsms{"reason": "superseded"})
+	revoke := c.asAdmin("/api/v1/certificates/"+serialOf(certificate)+"/revoke", members{"reason": "superseded"})
 	err = c.ask(model.Call{Kind: "certificate: revoke", Object: objectOf(certificate), Op: model.Stop}, revoke, nil)
 	return func() error { return errors.Join(ask(), c.lookInCRL(certificate)) }, errors.Join(err, ask())
 }

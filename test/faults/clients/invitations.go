@@ -18,7 +18,7 @@ type enrolment func(n *node, call *model.Call, host, password string, contender 
 func (c *Clients) contendForInvitation(protocol, path string, enrol enrolment) (revisit func() error, err error) {
 	host := c.newName("device") + ".example.org"
 	var invitation api.Invitation
-	if err := c.ask(model.Call{Kind: protocol + ": invite"}, c.asAdmin(path, hsms{"names": []string{host}}), &invitation); err != nil {
+	if err := c.ask(model.Call{Kind: protocol + ": invite"}, c.asAdmin(path, members{"names": []string{host}}), &invitation); err != nil {
 		return nil, err
 	}
 

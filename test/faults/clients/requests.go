@@ -18,7 +18,7 @@ const requestLifetime = 180
 // request asks the officers to raise the limit of the key "limited". One officer votes at several nodes at once, and must count
 // once. The other's vote sometimes races with a cancellation.
 func (c *Clients) request() (revisit func() error, err error) {
-	raised := hsms{"kind": "signing", "name": "limited", "document": hsms{"total": c.total.Add(totalStep)}}
+	raised := members{"kind": "signing", "name": "limited", "document": members{"total": c.total.Add(totalStep)}}
 	asked, err := c.askForPolicies(raised)
 	if err != nil {
 		return nil, err
@@ -44,12 +44,12 @@ func (c *Clients) request() (revisit func() error, err error) {
 			return c.vote(asked, 1)
 		}
 		call := model.Call{Kind: "request: cancel", Object: "request " + asked.ID, Op: model.Show, Value: "cancelled", Volatile: true}
-		return c.ask(call, c.asAdmin("/api/v1/approvals/"+asked.ID+"/cancel", hsms{}), nil)
+		return c.ask(call, c.asAdmin("/api/v1/approvals/"+asked.ID+"/cancel", members{}), nil)
 	})
 }
 
-func (c *Clients) askForPolicies(changes ...hsms) (asked adminapi.Approval, err error) {
-	proposal := hsms{"action": admin.ChangePolicy, "parameters": hsms{"changes": changes}, "lifetime": requestLifetime}
+func (c *Clients) askForPolicies(changes ...members) (asked adminapi.Approval, err error) {
+	proposal := members{"action": admin.ChangePolicy, "parameters": members{"changes": changes}, "lifetime": requestLifetime}
 	err = c.ask(model.Call{Kind: "request: policy"}, c.asAdmin("/api/v1/approvals", proposal), &asked)
 	return asked, err
 }
@@ -104,7 +104,7 @@ func (c *Clients) awaitDone(asked adminapi.Approval) error {
 // any error but [ErrNeverEnds].
 func (c *Clients) Rotate(key string) (awaitDone func() error, err error) {
 	var asked adminapi.Approval
-	rotate := c.asAdmin("/api/v1/keys/"+key+"/rotate", hsms{"lifetime": requestLifetime})
+	rotate := c.asAdmin("/api/v1/keys/"+key+"/rotate", members{"lifetime": requestLifetime})
 	if err := c.ask(model.Call{Kind: "request: rotation"}, rotate, &asked); err != nil {
 		return nil, err
 	}
@@ -113,8 +113,8 @@ func (c *Clients) Rotate(key string) (awaitDone func() error, err error) {
 
 func (c *Clients) liftLimits() error {
 	asked, err := c.askForPolicies(
-		hsms{"kind": "signing", "name": "limited", "document": hsms{}},
-		hsms{"kind": "signing", "name": "hourly", "document": hsms{}})
+		members{"kind": "signing", "name": "limited", "document": members{}},
+		members{"kind": "signing", "name": "hourly", "document": members{}})
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ type signature struct {
 
 func (c *Clients) signingRequest(key, text string) request {
 	digest := sha256.Sum256([]byte(text))
-	return c.asAdmin("/api/v1/sign/digest", hsms{"key": key, "hash": "sha256", "digest": digest[:]})
+	return c.asAdmin("/api/v1/sign/digest", members{"key": key, "hash": "sha256", "digest": digest[:]})
 }
 
 // repeatedSignature asks for one signature several times under one idempotency key. A second signature would differ, because ECDSA
@@ -60,14 +60,14 @@ func (c *Clients) switchedKey() (revisit func() error, err error) {
 	}
 	signed := race(sign)
 
-	disable := c.asAdmin("/api/v1/keys/switched/disable", hsms{"reason": "a test"})
+	disable := c.asAdmin("/api/v1/keys/switched/disable", members{"reason": "a test"})
 	disabled := c.ask(model.Call{Kind: "key: disable", Object: switchedKey, Op: model.Stop}, disable, nil)
 	_ = race(sign) // likewise
 	return nil, errors.Join(signed, disabled)
 }
 
 func (c *Clients) enableKey() error {
-	enable := c.asAdmin("/api/v1/keys/switched/enable", hsms{"reason": "a test"})
+	enable := c.asAdmin("/api/v1/keys/switched/enable", members{"reason": "a test"})
 	err := c.ask(model.Call{Kind: "key: enable", Object: switchedKey, Op: model.Start}, enable, nil)
 	return ignoring(err, http.StatusConflict) // it is enabled already
 }

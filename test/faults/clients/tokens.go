@@ -24,7 +24,7 @@ func (c *Clients) tokens() (revisit func() error, err error) {
 		}
 	}
 	for i := range logins {
-		login := request{path: "/v1/auth/approle/login", body: hsms{"role_id": name, "secret_id": account.Token}}
+		login := request{path: "/v1/auth/approle/login", body: members{"role_id": name, "secret_id": account.Token}}
 		if err := c.ask(model.Call{Kind: "Vault: log in"}, login, &logins[i]); err != nil {
 			return nil, err
 		}
@@ -44,7 +44,7 @@ func (c *Clients) tokens() (revisit func() error, err error) {
 }
 
 func (c *Clients) revokeToken(object, token string) (revisit func() error, err error) {
-	revoke := request{path: "/v1/auth/token/revoke-self", token: token, body: hsms{}}
+	revoke := request{path: "/v1/auth/token/revoke-self", token: token, body: members{}}
 	return useAndStop(
 		func(int) error { return c.encryptByVault(object, token) },
 		func() error {
@@ -53,6 +53,6 @@ func (c *Clients) revokeToken(object, token string) (revisit func() error, err e
 }
 
 func (c *Clients) encryptByVault(object, token string) error {
-	encrypt := request{path: "/v1/transit/encrypt/data", token: token, body: hsms{"plaintext": []byte("x")}}
+	encrypt := request{path: "/v1/transit/encrypt/data", token: token, body: members{"plaintext": []byte("x")}}
 	return c.ask(model.Call{Kind: "Vault: encrypt", Object: object, Op: model.Use}, encrypt, nil)
 }

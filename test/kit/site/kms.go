@@ -59,7 +59,7 @@ type KMSClient struct {
 func (s *KMS) Machine(name string, roles ...string) KMSClient {
 	s.T.Helper()
 	var made struct{ Token string }
-	_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/machines", hsms{"name": name, "roles": roles, "lifetime": 86400}, &made)
+	_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/machines", members{"name": name, "roles": roles, "lifetime": 86400}, &made)
 	s.Check(err)
 	return s.ClientOf(made.Token)
 }
@@ -78,7 +78,7 @@ type KMSAnswer struct {
 	KeyID, KeySpec, NextMarker                      string
 	Plaintext, CiphertextBlob, Signature, PublicKey []byte
 	PrivateKeyPlaintext, PrivateKeyCiphertextBlob   []byte
-	Data                                            hsms
+	Data                                            members
 	Auth                                            struct {
 		Token string `json:"client_token"`
 	}
@@ -87,7 +87,7 @@ type KMSAnswer struct {
 }
 
 // Send calls an AWS operation, or a Vault path; that by GET if there is no body.
-func (c KMSClient) Send(operation string, in hsms) (out KMSAnswer, err error) {
+func (c KMSClient) Send(operation string, in members) (out KMSAnswer, err error) {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return out, err
@@ -126,7 +126,7 @@ func (c KMSClient) Send(operation string, in hsms) (out KMSAnswer, err error) {
 	return out, err
 }
 
-func (c KMSClient) Do(operation string, in hsms) KMSAnswer {
+func (c KMSClient) Do(operation string, in members) KMSAnswer {
 	c.T.Helper()
 	out, err := c.Send(operation, in)
 	if err != nil {
@@ -136,7 +136,7 @@ func (c KMSClient) Do(operation string, in hsms) KMSAnswer {
 }
 
 // Fails expects the name of an AWS error, or the status of one from Vault.
-func (c KMSClient) Fails(want, operation string, in hsms) KMSAnswer {
+func (c KMSClient) Fails(want, operation string, in members) KMSAnswer {
 	c.T.Helper()
 	out, _ := c.Send(operation, in)
 	if out.Type != want+"Exception" && strconv.Itoa(out.status) != want {
@@ -147,15 +147,15 @@ func (c KMSClient) Fails(want, operation string, in hsms) KMSAnswer {
 
 var (
 	Plaintext         = []byte("the-plaintext-canary")
-	EncryptionContext = hsms{"customer": "jane-canary", "a": "bc"}
-	ToEncrypt         = hsms{"KeyId": "alias/orders", "Plaintext": Plaintext, "EncryptionContext": EncryptionContext}
+	EncryptionContext = members{"customer": "jane-canary", "a": "bc"}
+	ToEncrypt         = members{"KeyId": "alias/orders", "Plaintext": Plaintext, "EncryptionContext": EncryptionContext}
 )
 
-func ToDecrypt(blob []byte) hsms {
-	return hsms{"CiphertextBlob": blob, "EncryptionContext": EncryptionContext}
+func ToDecrypt(blob []byte) members {
+	return members{"CiphertextBlob": blob, "EncryptionContext": EncryptionContext}
 }
 
-func ButWith(m hsms, name string, value any) hsms {
+func ButWith(m members, name string, value any) members {
 	m = maps.Clone(m)
 	m[name] = value
 	return m

@@ -68,13 +68,13 @@ func (s *Site) MoveBehindSigner() {
 	}
 
 	settings := s.settings()
-	hsm := settings["hsm"].(hsms)
+	hsm := settings["hsm"].(members)
 	hsm["signer"] = filepath.Join(run, "socket")
 	hsm["signer_folder"] = string(s.SignerFolder())
 	for _, list := range []string{"members", "backups"} {
 		tokens, _ := hsm[list].([]any) // there may be no backup token
 		for _, token := range tokens {
-			s.giveTokenToSigner(token.(hsms), run)
+			s.giveTokenToSigner(token.(members), run)
 		}
 	}
 	s.writeSettingsOfRoot(settings)
@@ -145,10 +145,10 @@ func (s *Site) giveFolderToServer() {
 }
 
 // giveTokenToSigner changes the owner of a token and its user PIN. Nodes share these, but each signer gets its own file of the SO PIN.
-func (s *Site) giveTokenToSigner(settings hsms, soPINs string) {
+func (s *Site) giveTokenToSigner(settings members, soPINs string) {
 	s.T.Helper()
 
-	dir := filepath.Dir(settings["env"].(hsms)["SOFTHSM2_CONF"].(string))
+	dir := filepath.Dir(settings["env"].(members)["SOFTHSM2_CONF"].(string))
 	program.Must(s.T, nil, "chown", "-R", SignerUser, dir)
 	program.Must(s.T, nil, "chown", "root", filepath.Dir(dir))
 	s.openWayTo(dir)
@@ -159,10 +159,10 @@ func (s *Site) giveTokenToSigner(settings hsms, soPINs string) {
 }
 
 // settings returns those with which the server starts. The signer and root's commands need them in one file.
-func (s *Site) settings() hsms {
+func (s *Site) settings() members {
 	s.T.Helper()
 
-	var own, overlay hsms
+	var own, overlay members
 	err := errors.Join(yaml.Unmarshal([]byte(s.Read("chancery.yaml")), &own), yaml.Unmarshal([]byte(s.ReadFile(s.OverlayFile)), &overlay))
 	if err != nil {
 		s.T.Fatal(err)
@@ -175,10 +175,10 @@ func (s *Site) settings() hsms {
 }
 
 // layOver merges maps, and replaces all other values.
-func layOver(base, overlay hsms) {
+func layOver(base, overlay members) {
 	for name, value := range overlay {
-		below, wasMap := base[name].(hsms)
-		above, isMap := value.(hsms)
+		below, wasMap := base[name].(members)
+		above, isMap := value.(members)
 		if wasMap && isMap {
 			layOver(below, above)
 		} else {
@@ -187,7 +187,7 @@ func layOver(base, overlay hsms) {
 	}
 }
 
-func (s *Site) writeSettingsOfRoot(settings hsms) {
+func (s *Site) writeSettingsOfRoot(settings members) {
 	s.T.Helper()
 
 	if err := os.Remove(s.Signer.config); err != nil { // the server's user owns it

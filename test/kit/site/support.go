@@ -19,7 +19,7 @@ func must1[T any](v T, err error) T {
 	return v
 }
 
-type hsms = map[string]any
+type members = map[string]any
 
 var tested = regexp.MustCompile("(?ms)^```[a-z]+ ([a-z0-9-]+)\n(.*?)^```$")
 
