@@ -10,7 +10,15 @@ import (
 	"syscall"
 
 	"chancery/audit"
+	"chancery/cmd/internal/config"
 )
+
+// With CHANCERY_SHORT_RETENTION=1 a production server may archive after seconds, so that faults strike while it archives.
+func init() {
+	if os.Getenv("CHANCERY_SHORT_RETENTION") == "1" {
+		config.MinRetention = 0
+	}
+}
 
 // With CHANCERY_FAILPOINT=name:n the process ends as by kill -9, the n-th time that it reaches the failpoint of that name.
 // With name:hold, only the goroutine that reaches it stops, for good.

@@ -14,12 +14,10 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
-	"chancery/test/fake/device"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/faults/clients"
 	"chancery/test/faults/model"
 	"chancery/test/faults/planted"
-	"chancery/test/kit/await"
 	"chancery/test/kit/disk"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/ports"
@@ -28,12 +26,17 @@ import (
 	"chancery/test/kit/tier"
 )
 
+const (
+	backupHSM      = "far"
+	shortRetention = "CHANCERY_SHORT_RETENTION=1" // see cmd/chancery/failpoint.go
+)
+
 var (
 	hsms     = []string{"alpha", "beta"}
 	officers = [2]string{"officer-1", "officer-2"}
 )
 
-// cluster is the CA of one run, with its clients. It is in development mode, because only that archives after seconds.
+// cluster is the CA of one run, with its clients. It runs in production mode, but archives after seconds.
 type cluster struct {
 	t   *testing.T
 	dir string // has all that a failure keeps
@@ -154,7 +157,8 @@ func (c *cluster) linkArchive(folder string) {
 func (c *cluster) addNode(name string) {
 	n := &node{Site: site.NewOn(c.t, c.database), c: c, name: name, est: ports.Addr(c.t)}
 	n.Dir = filepath.Join(c.dir, name, "data")
-	n.OwnGenesis = true
+	n.UseProductionMode(c.tokens())
+	n.Env = []string{shortRetention}
 	n.Args = []string{"--clock-is-right"} // the newest entry may be from a clock that had jumped
 	if *otherProgram == "" {
 		n.UseMovableClock()
@@ -183,14 +187,14 @@ archive: {after: 5s, folder: %[9]s/archive-link}
 sealing: {timeout: 30s}
 backup: {encrypt_to: [%[9]s/recovery.key.pub], to: [{name: other-site, folder: %[9]s/backups}]}
 hsm:
-  members:
+  backup_dir: %[8]s/manifests
 `
 
 const hsmSettings = `    - name: %[1]s
       module: %[2]s
-      token: chancery-dev-%[1]s
+      token: %[1]s
       pin: file:%[3]s/pin
-      so_pin: file:%[3]s/so-pin
+      so_pin: file:%[5]s/%[1]s/so-pin
       env: {SOFTHSM2_CONF: %[3]s/softhsm2.conf, %[4]s}
 `
 
@@ -216,55 +220,45 @@ func (c *cluster) create() clients.CA {
 	// The signer's user cannot reach the cache in which the module is built.
 	module := filepath.Join(c.dir, "hsmfault.so")
 	program.Must(c.t, nil, "install", hsmfault.Build(c.t), module)
+	text += "  members:\n"
 	for _, name := range hsms {
 		c.hsms[name] = hsmfault.New(c.t, c.controlFile(name))
-		control := strings.Replace(c.hsms[name].Env()[0], "=", ": ", 1)
-		text += fmt.Sprintf(hsmSettings, name, module, filepath.Join(first.Dir, "hsm", name), control)
+		text += c.newToken(name, module, strings.Replace(c.hsms[name].Env()[0], "=", ": ", 1))
 	}
+	text += "  backups:\n" + c.newToken(backupHSM, site.SoftHSMModule, "")
 	c.check(os.Mkdir(first.Dir, 0o700))
 	c.check(os.WriteFile(filepath.Join(first.Dir, "chancery.yaml"), []byte(text), 0o600))
 
-	// Until the clients come, the development officers approve everything.
-	usual := first.Args
-	first.Args = []string{"--approve"}
-	first.Start()
+	first.Init("--designate", backupHSM)
 	c.setUpFeatures(first)
-	if c.hasSigners() {
-		first.ApproveSigningLimits()
-	}
+	first.ApproveSigningLimits()
+	c.writeManifest()
 	ca := c.describe(first)
 	first.Stop()
-	first.Args = usual
-
-	// The tokens leave the node's disk, as HSMs are machines of their own.
-	tokens := filepath.Join(c.dir, "hsm")
-	program.Must(c.t, nil, "mv", filepath.Join(first.Dir, "hsm"), tokens)
-	c.check(os.Symlink(tokens, filepath.Join(first.Dir, "hsm")))
-	site.ReplacePath(c.t, first.Dir, filepath.Join(first.Dir, "hsm"), tokens)
 	return ca
+}
+
+// tokens returns the folder of all tokens. It is on no node's disk, as HSMs are machines of their own.
+func (c *cluster) tokens() string { return filepath.Join(c.dir, "hsm") }
+
+// newToken initializes a token, and returns its entry in the configuration.
+func (c *cluster) newToken(name, module, env string) string {
+	dir := filepath.Join(c.tokens(), name)
+	site.SoftHSM(c.t, dir, name)
+	site.SecretFile(c.t, dir, "pin", "user-pin")
+	site.SecretFile(c.t, dir, "so-pin", "so-pin")
+	return fmt.Sprintf(hsmSettings, name, module, dir, env, c.nodes[0].SOPINFolder())
 }
 
 func (c *cluster) controlFile(member string) string { return filepath.Join(c.dir, member+".control") }
 
 func (c *cluster) setUpFeatures(n *node) {
 	for _, name := range slices.Sorted(maps.Keys(clients.Keys)) {
-		n.Command(0, "key", "generate", name, "--purpose", clients.Keys[name][0], "--algorithm", clients.Keys[name][1])
+		n.Decided("key", "generate", name, "--purpose", clients.Keys[name][0], "--algorithm", clients.Keys[name][1])
 	}
-	n.Command(0, "ssh", "create", "--file", n.TempFile("ssh.json", clients.SSHPolicy))
-
-	// Development mode generates the key of SCEP at its first use, which may take longer than a request is allowed.
-	c.await(func() error {
-		_, err := device.RA(await.Client, "http://"+n.HTTP+"/scep/default")
-		return err
-	})
-
-	policies := c.t.TempDir()
-	for name, text := range clients.Policies {
-		file := filepath.Join(policies, name+".json")
-		c.check(os.MkdirAll(filepath.Dir(file), 0o700))
-		c.check(os.WriteFile(file, []byte(text), 0o600))
-	}
-	n.Command(0, "apply", "-f", policies)
+	n.Decided("ssh", "create", "--file", n.TempFile("ssh.json", clients.SSHPolicy))
+	n.Decided("enrol", "create", "default", "--names", "example.org", "--protocols", "est,scep")
+	n.PutInForce(clients.Policies)
 }
 
 // describe collects what the clients must know, and gives them a service account.
@@ -294,7 +288,7 @@ func (c *cluster) describe(n *node) clients.CA {
 func (c *cluster) copyFirstNodeTo(n *node) {
 	first := c.nodes[0]
 	c.check(os.Mkdir(n.Dir, 0o700))
-	for _, name := range []string{"admin.token", "officers", "hsm", "backups"} {
+	for _, name := range []string{"admin.token", "officers", "root.pem", "so-pins", "manifests"} {
 		program.Must(c.t, nil, "cp", "-a", filepath.Join(first.Dir, name), n.Dir)
 	}
 

@@ -282,7 +282,7 @@ func (c *cluster) repeatRotation(key string) {
 // writeManifest is what an operator does after a rotation. Only then does a new version encrypt.
 func (c *cluster) writeManifest() {
 	c.await(func() error {
-		out, code := c.nodes[0].Try("hsm", "backup", "dev-backup", "--out", filepath.Join(c.dir, "manifests"))
+		out, code := c.nodes[0].Try("hsm", "backup", backupHSM, "--out", filepath.Join(c.dir, "manifests"))
 		if code != 0 {
 			return fmt.Errorf("hsm backup exits with %d: %s", code, out)
 		}

@@ -65,7 +65,7 @@ func (n *node) launch() {
 	if n.running() {
 		return
 	}
-	n.Env = []string{"CHANCERY_FAILPOINT=" + n.failpoint}
+	n.Env = []string{shortRetention, "CHANCERY_FAILPOINT=" + n.failpoint}
 	n.ready = n.Launch()
 }
 

@@ -149,6 +149,7 @@ func (c *cluster) checkLogs() {
 }
 
 // findings returns what status says on any node, except what recalls the past: the losses of a recovery, and a real jump of the clock.
+// The test's machine need not have a time service.
 func (c *cluster) findings() (all error) {
 	for _, n := range c.nodes {
 		var status api.Status
@@ -159,8 +160,8 @@ func (c *cluster) findings() (all error) {
 
 		for _, f := range status.Findings {
 			recallsJump := f.Check == "clock-jumped" || f.Check == "clock-ran-ahead"
-			recallsLosses := f.Check == "recovery-losses"
-			if !recallsLosses && (!recallsJump || c.report.byKind[clockJump] == 0) {
+			expected := f.Check == "recovery-losses" || f.Check == "clock-unsynchronized" || recallsJump && c.report.byKind[clockJump] > 0
+			if !expected {
 				all = errors.Join(all, fmt.Errorf("status of %s: %s", n, strings.Join([]string{f.Check, f.Text, f.Remedy}, ": ")))
 			}
 		}

@@ -79,9 +79,12 @@ func (c *ArchiveConfig) check() error {
 	return err
 }
 
+// MinRetention is the shortest archive.after in production. Only the build for fault injection lowers it.
+var MinRetention = 24 * time.Hour
+
 // CheckProduction refuses a time that only dev may have.
 func (c *ArchiveConfig) CheckProduction() error {
-	if after, _ := c.Retention(); after > 0 && after < 24*time.Hour {
+	if after, _ := c.Retention(); after > 0 && after < MinRetention {
 		return exit.Errorf(exit.Config, "config: archive.after: %s is less than a day; m stands for minutes, so write three months as 90d",
 			c.After)
 	}

@@ -23,35 +23,21 @@ import (
 func (s *Site) Launch() (ready <-chan struct{}) {
 	s.T.Helper()
 
+	if s.inProduction {
+		return s.launchInProduction()
+	}
 	if s.likeTemplate() {
 		s.copyTemplate()
 	}
-	s.giveDatabaseSecret()
 
-	server := []string{cmp.Or(s.Program, program.Chancery), "dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP, "--log", "info"}
-	command := slices.Concat(s.Under, server, s.Args)
-	s.Cmd = exec.Command(command[0], command[1:]...)
+	s.prepareServer("dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP, "--log", "info")
 	out, err := s.Cmd.StdoutPipe()
 	if err != nil {
 		s.T.Fatal(err)
 	}
-
-	if s.Log == nil {
-		s.Log = &program.Output{}
-	}
-	s.Cmd.Stderr, s.launched = s.Log.File(), time.Now()
-	s.Cmd.Env = append(os.Environ(), s.Env...)
-	if s.Signer != nil {
-		s.Cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credentialOf(s.T, ServerUser)}
-	}
-	if err := s.Cmd.Start(); err != nil {
-		s.Cmd = nil // there is nothing to stop
-		s.T.Fatalf("starting the server: %v", err)
-	}
+	s.startServer()
 
 	is := make(chan struct{})
-	s.Exited = make(chan error, 1)
-
 	go func(cmd *exec.Cmd, exited chan<- error) {
 		sc := bufio.NewScanner(out)
 		var text strings.Builder
@@ -67,6 +53,35 @@ func (s *Site) Launch() (ready <-chan struct{}) {
 	}(s.Cmd, s.Exited)
 
 	return is
+}
+
+// prepareServer sets Cmd to a command of chancery.
+func (s *Site) prepareServer(args ...string) {
+	s.T.Helper()
+	s.giveDatabaseSecret()
+
+	command := slices.Concat(s.Under, []string{cmp.Or(s.Program, program.Chancery)}, args, s.Args)
+	s.Cmd = exec.Command(command[0], command[1:]...)
+	s.Cmd.Env = append(os.Environ(), s.Env...)
+	if s.Signer != nil {
+		s.Cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credentialOf(s.T, ServerUser)}
+	}
+
+	if s.Log == nil {
+		s.Log = &program.Output{}
+	}
+	s.Cmd.Stderr = s.Log.File()
+}
+
+func (s *Site) startServer() {
+	s.T.Helper()
+
+	s.launched = time.Now()
+	s.Exited = make(chan error, 1)
+	if err := s.Cmd.Start(); err != nil {
+		s.Cmd = nil // there is nothing to stop
+		s.T.Fatalf("starting the server: %v", err)
+	}
 }
 
 // Start starts the server and waits until it is ready.

@@ -151,7 +151,16 @@ func awaitReadiness(t testing.TB, l *net.UnixConn, log *program.Output) {
 
 func saysReady(t testing.TB, l *net.UnixConn) bool {
 	_ = l.SetReadDeadline(await.Deadline(t))
+
+	// A service that waits for its database sends its status first.
 	buf := make([]byte, 64)
-	n, err := l.Read(buf)
-	return err == nil && strings.HasPrefix(string(buf[:n]), "READY=1")
+	for {
+		n, err := l.Read(buf)
+		if err != nil {
+			return false
+		}
+		if strings.HasPrefix(string(buf[:n]), "READY=1") {
+			return true
+		}
+	}
 }

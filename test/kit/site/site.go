@@ -42,6 +42,9 @@ type Site struct {
 	Exited   chan error
 	Signer   *SignerService // nil: there is one user
 
+	inProduction bool   // the server is chancery serve
+	soPINs       string // the folder to which [Site.SOPINFolder] leads
+
 	clockProgram string        // for the server and commands; "": they have the machine's clock
 	ahead        time.Duration // of their clock
 	passed       time.Duration // the part of it that timers have seen
