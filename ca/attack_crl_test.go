@@ -579,6 +579,24 @@ func TestRunMakesCRLs(t *testing.T) {
 	listed(p.Serial())
 }
 
+// After a recovery the stored CRL lacks revocations that were published, so a server replaces it before it answers.
+func TestFirstRoundReplacesTheCRLOfAnEarlierStart(t *testing.T) {
+	h := home(t)
+	h.fresh(t)
+	c := h.Issue(t, h.Authority, csrtest.Good())
+	h.Revoke(t, c.Serial, ca.Superseded)
+
+	h.Advance(time.Second)
+	restarted := h.Another(t, "issuing", h.Now, h.DB.CA())
+	stop := catest.Background(restarted.Publisher.Run)
+	defer stop()
+	restarted.Publisher.AwaitFirstRound(t.Context())
+
+	_, entries := h.crl(t)
+	_, listed := entries[c.Serial]
+	expect.Equal(t, "the revocation is listed", listed, true)
+}
+
 // An issuer whose CRL the sweeper found wrong signs no certificates, not even one that was
 // prepared before; it makes a new CRL and then continues.
 func TestHaltedIssuer(t *testing.T) {

@@ -37,6 +37,9 @@ type Publisher struct {
 	cache  *crlcache.Cache
 	future aheadCRLs
 
+	firstRound     chan struct{} // closed when [Publisher.Run] has ended its first round
+	firstRoundOnce sync.Once
+
 	statesMu sync.Mutex
 	states   map[string]*crlState // by the name of the issuer
 }
@@ -73,6 +76,7 @@ func (pub *Publisher) Run(ctx context.Context) error {
 
 	for {
 		next, err := pub.reissueDue(ctx, true)
+		pub.firstRoundOnce.Do(func() { close(pub.firstRound) })
 		if err != nil && ctx.Err() == nil {
 			// Every node runs this loop. A conflict only means that another node got there first.
 			if !errors.Is(err, audit.ErrConflict) {
@@ -87,6 +91,15 @@ func (pub *Publisher) Run(ctx context.Context) error {
 		case <-pub.registry.CRLWanted():
 		case <-time.After(next):
 		}
+	}
+}
+
+// AwaitFirstRound waits until [Publisher.Run] has tried to replace the CRLs from before this start, or ctx is done. After a recovery those
+// lack revocations that were already published.
+func (pub *Publisher) AwaitFirstRound(ctx context.Context) {
+	select {
+	case <-pub.firstRound:
+	case <-ctx.Done():
 	}
 }
 
@@ -192,10 +205,12 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	return next, errors.Join(errs...)
 }
 
-// isUrgent reports whether a CRL must not wait for more revocations: it is the shard's first, or its time for renewal has
-// come, or its issuer is halted until a wrong CRL is replaced.
+// isUrgent reports whether a CRL must not wait for more revocations: it is the shard's first or from before this start, or its time for
+// renewal has come, or its issuer is halted until a wrong CRL is replaced.
 func (pub *Publisher) isUrgent(is *ca.Issuer, r ca.CRLRecord) bool {
-	if r.Number == 0 {
+	numbers := &pub.stateOf(is).numbers
+	ofEarlierStart := numbers.hasOlderCRLs && r.Number <= numbers.floorAtStart(r.Number)
+	if r.Number == 0 || ofEarlierStart {
 		return true
 	}
 	return !pub.cfg.Now().Before(r.Renew) || is.Halted()

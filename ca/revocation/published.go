@@ -22,7 +22,7 @@ const crlCacheSize = 64 << 20
 func NewPublisher(reg *ca.Registry, cfg ca.Config) *Publisher {
 	cfg = cfg.WithDefaults()
 	cache := crlcache.New(crlcache.Config{Source: storedCRLs{cfg.Storage.CRLs}, Bytes: crlCacheSize, Log: cfg.Log, Now: cfg.Now})
-	return &Publisher{cfg: &cfg, registry: reg, cache: cache, states: map[string]*crlState{}}
+	return &Publisher{cfg: &cfg, registry: reg, cache: cache, firstRound: make(chan struct{}), states: map[string]*crlState{}}
 }
 
 // CRL returns the newest CRL of a shard, or its delta CRL, for a relying party. While the database is unavailable, that is the newest CRL

@@ -298,9 +298,6 @@ func (d *DevCA) open(ctx context.Context, n *node) (*openCA, error) {
 		return nil, err
 	}
 
-	if err := opened.crls.FreshCRLs(ctx); err != nil {
-		n.log.Warn("CRL not renewed at start", "err", err)
-	}
 	n.rootsFile = d.path("root.pem")
 	return opened, nil
 }

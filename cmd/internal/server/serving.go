@@ -67,6 +67,9 @@ type servingCA struct {
 	unwrittenBackup atomic.Pointer[error] // from the daily backup, for health
 }
 
+// crlPatience is how long a start waits for new CRLs. If no HSM answers, the old CRLs are better than none.
+const crlPatience = 5 * time.Second
+
 // serve runs the CA until ctx is done, then finishes what is in flight. It calls ready when the listeners answer.
 func (s *openCA) serve(ctx context.Context, l listeners, page landing.Page, shortcuts *devShortcuts, ready func()) error {
 	s.adoptRows(ctx)
@@ -227,6 +230,11 @@ func (s *servingCA) run(ctx context.Context, console feature.Loop, ready func())
 	for _, loop := range s.loops() {
 		g.Go(func() error { return loop(back) })
 	}
+
+	// Clients wait in the listeners' queues meanwhile.
+	forCRLs, stopWaiting := context.WithTimeout(ctx, crlPatience)
+	s.crls.AwaitFirstRound(forCRLs)
+	stopWaiting()
 
 	front, stopFront := context.WithCancel(ctx)
 	defer stopFront()
