@@ -3,12 +3,9 @@ package dbstore
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"iter"
 	"strings"
-
-	"github.com/mattn/go-sqlite3"
 
 	"chancery/audit"
 	"chancery/internal/redolog"
@@ -163,10 +160,4 @@ func (r *replayer) exec(ctx context.Context, statement string, args ...any) (err
 	}
 	_, err = r.prepared[statement].ExecContext(context.WithoutCancel(ctx), args...)
 	return err
-}
-
-// IsLocalFailure reports whether SQLite has failed because of this machine's disk or memory, which says nothing about the file.
-func IsLocalFailure(err error) bool {
-	failure, ok := errors.AsType[sqlite3.Error](err)
-	return ok && (failure.Code == sqlite3.ErrFull || failure.Code == sqlite3.ErrIoErr || failure.Code == sqlite3.ErrNomem)
 }

@@ -80,12 +80,19 @@ func shortened(lines []string) []string {
 	return lines
 }
 
+// FitsInRequest reports whether a request holds a list of changes without cutting it.
+func FitsInRequest(lines []string) bool { return slices.Equal(shortened(lines), lines) }
+
 // notIn returns the lines that a request's list lacks, unless that says itself that it was cut.
 func notIn(list, lines []string) []string {
 	if slices.ContainsFunc(list, isCut) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(list, line) })
+	return without(lines, list)
+}
+
+func without(lines, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(others, line) })
 }
 
 func isCut(line string) bool {

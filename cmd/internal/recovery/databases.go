@@ -78,7 +78,7 @@ func (db *candidateDatabase) measure(ctx context.Context, cfg *config.Config, le
 		return err
 	}
 	if fmt.Sprintf("%x", id[:]) != ledger {
-		return exit.Errorf(exit.Verify, "%s holds %w than --ledger names; check the ID against your records. "+
+		return exit.Errorf(exit.Verify, "%s holds %w, not the one that --ledger names; check the ID against your records. "+
 			"If a new CA was created here by mistake, move its database and journals elsewhere", db.from, errOtherLedger)
 	}
 
@@ -131,10 +131,10 @@ func (s *Site) databases(ctx context.Context) (all []*candidateDatabase, occupie
 			all = append(all, db)
 		case errors.Is(err, errNoLedger) && db.inPlace():
 			continue
-		case errors.Is(err, errOtherLedger), isNotDamage(ctx, err):
-			return nil, false, err
 		case unreachable:
 			return nil, false, fmt.Errorf("%w. If PostgreSQL has lost the database, create an empty one", err)
+		case errors.Is(err, errOtherLedger), isNotDamage(ctx, err):
+			return nil, false, err
 		default:
 			s.warnings = append(s.warnings, fmt.Sprintf("%s cannot be read: %v", db.from, err))
 		}
@@ -150,7 +150,7 @@ func (s *Site) databases(ctx context.Context) (all []*candidateDatabase, occupie
 
 // isNotDamage reports whether an error says nothing about the database, so that it is no reason to use older data.
 func isNotDamage(ctx context.Context, err error) bool {
-	return ctx.Err() != nil || sets.IsLocal(err) || dbstore.IsLocalFailure(err)
+	return ctx.Err() != nil || errors.Is(err, fs.ErrPermission) || sets.IsLocal(err) || dbstore.IsLocalFailure(err)
 }
 
 // withRanked adds a database, which may be nil, and sorts the best first. A recovery abandons entries, so the database that has gone
@@ -272,7 +272,7 @@ func (s *Site) checkFits(ctx context.Context, db *candidateDatabase, occupied bo
 	case err != nil:
 		return err
 	case fromPostgres && !isPostgres(s.cfg):
-		return exit.Errorf(exit.Config, "%s is of a PostgreSQL database; name an empty one in the setting database", db.from)
+		return exit.Errorf(exit.Config, "%s comes from PostgreSQL; name an empty PostgreSQL database in the `database` setting", db.from)
 	case isPostgres(s.cfg) && occupied:
 		return exit.Errorf(exit.Config, "the configured PostgreSQL database is damaged or older than %s, "+
 			"and nothing in it is ever overwritten. Rename it, create an empty one in its place, and run this again", db.from)

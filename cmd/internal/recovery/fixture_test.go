@@ -2,6 +2,12 @@ package recovery
 
 import (
 	"context"
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+
 	"encoding/hex"
 	"log/slog"
 	"os"
@@ -9,10 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/mod/sumdb/note"
+	"golang.org/x/mod/sumdb/tlog"
+
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/internal/exit"
@@ -91,6 +101,8 @@ type node struct {
 	cfg      *config.Config
 	database string
 	ledger   string
+
+	checkpointKey crypto.Signer
 }
 
 func newNode(t *testing.T) *node {
@@ -99,8 +111,11 @@ func newNode(t *testing.T) *node {
 	n.cfg = &config.Config{NodeID: "node", Database: readydb.SQLite(t, n.database)}
 	n.cfg.Ledger.Journal = filepath.Join(dir, "intents")
 
+	n.checkpointKey = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+
 	check(t, n.serve(func(ledger *audit.Ledger) {
 		genesis := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", UserList: n.userList.Digest(), Acts: []string{"x"}}
+		genesis.CheckpointKeys = [][]byte{must(x509.MarshalPKIXPublicKey(n.checkpointKey.Public()))}
 		check(t, ledger.Genesis(t.Context(), genesis))
 		check(t, ledger.Write(t.Context(), admin.PutUserList{History: admin.History{Base: n.userList}}))
 
@@ -162,4 +177,24 @@ func (n *node) planLedger(loss LossEvidence) (*Plan, error) {
 
 func (n *node) applyLedger(approval Approval) (*LedgerResult, error) {
 	return ApplyLedger(n.t.Context(), testEnv, n.cfg, approval)
+}
+
+// noteSigner signs any text with the checkpoint key.
+type noteSigner struct {
+	note.Verifier
+	key crypto.Signer
+}
+
+func (s noteSigner) Sign(body []byte) ([]byte, error) {
+	return crypto.SignMessage(s.key, rand.Reader, body, crypto.SHA256)
+}
+
+// proveRollback leaves the file of a server that has found a checkpoint of another history. size must be a power of two.
+func (n *node) proveRollback(size uint64) {
+	check(n.t, n.serve(func(ledger *audit.Ledger) {
+		verifier := must(audit.NoteVerifier(ledger.Origin(), must(x509.MarshalPKIXPublicKey(n.checkpointKey.Public()))))
+		other := audit.Head{Size: size, Range: []tlog.Hash{{1}}}
+		signed := must(note.Sign(&note.Note{Text: string(other.Body(ledger.Origin()))}, noteSigner{verifier, n.checkpointKey}))
+		check(n.t, os.WriteFile(server.RollbackProof(n.cfg), append(signed, '\n'), 0o600))
+	}))
 }

@@ -93,18 +93,18 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 	if err != nil {
 		return nil, err
 	}
-	result.LocalBack = replayed.Back
-	result.LocalNotBack = slices.DeleteFunc(replayed.NotBack, func(line string) bool { return slices.Contains(a.decided.NotBack, line) })
+	result.LocalBack = without(replayed.Back, a.decided.Back)
+	result.LocalNotBack = without(replayed.NotBack, a.decided.NotBack)
 
 	serials := slices.Concat(local.Serials, a.signed.Serials)
-	if result.Revoked, result.WithoutIssuer, err = a.revoke(ctx, serials); err != nil {
-		return nil, err
-	}
 	hasWarning := slices.ContainsFunc(a.decided.NotBack, func(line string) bool { return strings.HasPrefix(line, "WARNING") })
 	if result.EntriesLost || len(result.LocalNotBack) > 0 || hasWarning {
-		if err := keepLosses(a.cfg.LossesFile(), slices.Concat(a.decided.NotBack, result.LocalNotBack), serials); err != nil {
+		if err := a.keepLosses(ctx, slices.Concat(a.decided.NotBack, result.LocalNotBack), serials); err != nil {
 			return nil, fmt.Errorf("listing the losses: %w", err)
 		}
+	}
+	if result.Revoked, result.WithoutIssuer, err = a.revoke(ctx, serials); err != nil {
+		return nil, err
 	}
 	audit.Failpoint("recovery-recorded")
 

@@ -49,7 +49,12 @@ func (r *session) checkApproval(ctx context.Context, approval Approval) (*approv
 	if err != nil {
 		return nil, approval.refuse(exit.Verify, err)
 	}
-	if a.loss, err = r.loss(ctx, r.journal, r.anchor, a.decided.Size-a.decided.Replayed); err != nil {
+
+	at := a.decided.Size - a.decided.Replayed
+	if a.loss, err = r.loss(ctx, r.journal, r.anchor, at); err != nil {
+		return nil, err
+	}
+	if _, err := r.addRollbackProof(ctx, &a.loss, at); err != nil {
 		return nil, err
 	}
 	if a.recorded, err = a.isRecorded(ctx); err != nil {
@@ -202,7 +207,7 @@ func (a *approvedRecovery) checkWords(plan *replay.Outcome) error {
 	}
 	for _, line := range a.decided.Back {
 		if !slices.Contains(plan.Back, line) && !isCut(line) && !strings.HasPrefix(line, replay.NotChecked) {
-			return fmt.Errorf("%w: the request tells the officers %q, which would not come back. %s", quorum.ErrNotGranted, line, again)
+			return fmt.Errorf("%w: the request tells the officers %q, which would not be restored. %s", quorum.ErrNotGranted, line, again)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json/v2"
@@ -98,14 +99,13 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 		p.loss.Known = max(p.loss.Known, other.Known)
 	}
 
-	proved, err := r.loss(ctx, r.journal, server.RollbackProof(r.cfg), 0)
+	unexplained, err := r.addRollbackProof(ctx, &p.loss, 0)
 	if err != nil {
 		return p, err
 	}
-	if proved.Known > p.loss.Known {
-		options.caveats = append(options.caveats, fmt.Sprintf("WARNING: the CA had signed a checkpoint of %d entries, and nothing that "+
-			"was found has those from %d on. Look for a newer backup, or repeat their revocations", proved.Known, p.loss.Known))
-		p.loss.Known = proved.Known
+	if unexplained {
+		options.caveats = append(options.caveats, "WARNING: the CA signed a checkpoint of entries that were not found. Look for a newer "+
+			"backup, or repeat the revocations from that period")
 	}
 
 	if !p.provesLoss() && options.Loss == LossMustBeProven {
@@ -123,8 +123,8 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 
 	p.notBack = slices.Concat(options.caveats, blindSpots(p.loss.Common, losses), p.NotBack)
 	if lost := p.loss.Known - p.loss.Common; lost > 0 {
-		p.notBack = append(p.notBack, fmt.Sprintf("the audit log's last entries (%d), and other changes of that time that are not listed "+
-			"as coming back, such as new ACME accounts", lost))
+		p.notBack = append(p.notBack, fmt.Sprintf("the audit log's last entries (%d), and changes from that period that are not listed "+
+			"as restored, such as new ACME accounts", lost))
 	}
 	if r.unchecked != "" { // first, as the list may be cut
 		p.notBack = slices.Insert(p.notBack, 0, r.unchecked)
@@ -133,6 +133,20 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 		p.notBack = append(p.notBack, unknownLoss)
 	}
 	return p, r.checkOfficers(p.loss, p.Outcome)
+}
+
+// addRollbackProof widens a loss by the checkpoint that has stopped this node, if there is one. It reports whether that changed the loss.
+func (r *session) addRollbackProof(ctx context.Context, loss *audit.Loss, at uint64) (widened bool, err error) {
+	proved, err := r.loss(ctx, r.journal, server.RollbackProof(r.cfg), at)
+	if err != nil {
+		return false, err
+	}
+
+	widened = proved.Common < loss.Common || proved.Known > loss.Known
+	loss.Common = min(loss.Common, proved.Common)
+	loss.Known = max(loss.Known, proved.Known)
+	loss.Checkpoint = cmp.Or(loss.Checkpoint, proved.Checkpoint)
+	return widened, nil
 }
 
 // request returns the request for the plan. lists describes the revocation lists to import.

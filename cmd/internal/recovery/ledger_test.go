@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
 	"chancery/test/kit/expect"
@@ -105,4 +106,24 @@ func TestOnlyACutListMayOmitLines(t *testing.T) {
 
 	expect.Equal(t, "what a cut list omits", len(notIn(cut, []string{"y"})), 0)
 	expect.Equal(t, "what a whole list omits", notIn(lines, []string{lines[0], "y"}), []string{"y"})
+}
+
+// A reverted node may have outgrown the checkpoint that proves its rollback.
+func TestOfficersAreToldOfAProvenRollback(t *testing.T) {
+	for _, size := range []uint64{4, 16} {
+		n := newNode(t)
+		n.appendEntries(8)
+		earlier := n.approve(must(n.planLedger(LossAssumed)).Request)
+		n.proveRollback(size)
+
+		_, err := n.applyLedger(earlier)
+		expectExit(t, "an approval from before the proof", err, exit.Auth, "Ask them again")
+
+		plan := must(n.planLedger(LossMustBeProven))
+		expect.Contains(t, "the losses", plan.Ledger.NotBack[0], "WARNING: the CA signed a checkpoint")
+
+		must(n.applyLedger(n.approve(plan.Request)))
+		_, err = os.Stat(server.RollbackProof(n.cfg))
+		expect.ErrorIs(t, "the proof after the recovery", err, os.ErrNotExist)
+	}
 }

@@ -116,7 +116,7 @@ func (ap *applier) finish(ctx context.Context, lists server.KeptLists) (done []s
 		if imported.Unpublished {
 			outcome = "they are recorded, but not all are on a CRL yet."
 		}
-		done = append(done, fmt.Sprintf("The lists had %d revocations that were missing; %s", imported.Revoked, outcome))
+		done = append(done, fmt.Sprintf("Missing revocations found in the lists: %d; %s", imported.Revoked, outcome))
 	}
 	for _, warning := range imported.Warnings {
 		done = append(done, "WARNING: "+warning)

@@ -152,7 +152,7 @@ func (r *replacer) verifyDatabase(ctx context.Context, configName string) (*tabl
 
 	if !strings.EqualFold(r.ledger, verified.Ledger) {
 		db.Close()
-		return nil, exit.Errorf(exit.Verify, "the database holds another audit log than %s; check both against your records", r.ledger)
+		return nil, exit.Errorf(exit.Verify, "the database does not hold the audit log %s; check both against your records", r.ledger)
 	}
 	return db, nil
 }
@@ -233,7 +233,7 @@ func newestSignedBy(ctx context.Context, db *tables.Store, origin string, keys [
 		return "", err
 	}
 	if newest.Note == "" {
-		return "", exit.Errorf(exit.Verify, "the database has no checkpoint by a key of entry 0; restore a manifest instead")
+		return "", exit.Errorf(exit.Verify, "the database has no checkpoint signed by an original key; restore a manifest instead")
 	}
 	return newest.Note, nil
 }

@@ -45,7 +45,7 @@ type lastRecovery struct {
 type checkpointSource func(context.Context, lastRecovery) ([]keptCheckpoint, error)
 
 func (s *storage) backupSource(d sets.Destination) checkpointSource {
-	watcher := sets.NewWatcher(d.Place, fmt.Sprintf("%x", [32]byte(s.ledger.ID())), s.secret)
+	watcher := sets.NewWatcher(d.Place, fmt.Sprintf("%x", [32]byte(s.ledger.ID())), s.secret, s.ledger.HasSigned)
 	return func(ctx context.Context, last lastRecovery) (kept []keptCheckpoint, err error) {
 		found, err := watcher.Newest(ctx, last.number)
 		for _, c := range found {

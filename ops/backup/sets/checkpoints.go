@@ -1,6 +1,7 @@
 package sets
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -32,7 +33,7 @@ func checkpointName(set string, n int) string {
 	return path.Join(set, checkpointsFolder, fmt.Sprintf("%06d", n))
 }
 
-// Checkpoint is a signed note that a backup holds. It is not verified yet.
+// Checkpoint is a signed note that a backup holds.
 type Checkpoint struct {
 	Note string
 	Set  string
@@ -41,28 +42,36 @@ type Checkpoint struct {
 
 // Watcher reads the newest checkpoints of one audit log at a destination. It is not safe for concurrent use.
 type Watcher struct {
-	ledger string
-	secret []byte // nil: the database is not protected
-	place  Place
-	labels map[string]Label // they never change
+	ledger   string
+	secret   []byte // nil: the database is not protected
+	isSigned func(note string) bool
+	place    Place
+	labels   map[string]Label // they never change
 }
 
-// NewWatcher returns a watcher for an audit log's ID in hex. It contacts nothing.
-func NewWatcher(place Place, ledger string, secret []byte) *Watcher {
-	return &Watcher{ledger: ledger, secret: secret, place: &withTimeout{place: place, limit: answerTime}}
+// NewWatcher returns a watcher for an audit log's ID in hex. isSigned verifies the audit log's signature. It contacts nothing.
+func NewWatcher(place Place, ledger string, secret []byte, isSigned func(note string) bool) *Watcher {
+	return &Watcher{ledger: ledger, secret: secret, isSigned: isSigned, place: &withTimeout{place: place, limit: answerTime}}
 }
 
-// watched is how many of the newest sets a [Watcher] looks at.
-const watched = 32
+// A [Watcher] looks at so many of the newest sets, and at so many of the newest checkpoints of a set.
+const (
+	watchedSets        = 32
+	watchedCheckpoints = 8
+)
 
-// Newest returns the newest checkpoint of each node. It leaves out those that are not known to follow the audit log's last recovery,
-// because the officers may have given them up.
-func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoint, err error) {
+// Newest returns the newest authentic checkpoint of each node, so that a damaged file hides no rollback. It leaves out those that are not
+// known to follow the audit log's last recovery, because the officers may have given them up. It may return both checkpoints and an error.
+func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoint, failure error) {
+	if recoveries > 0 && w.secret == nil {
+		return nil, nil
+	}
+
 	all, err := names(ctx, w.place)
 	if err != nil {
 		return nil, err
 	}
-	all = all[:min(len(all), watched)]
+	all = all[:min(len(all), watchedSets)]
 	w.readLabels(ctx, all)
 
 	seen := map[string]bool{}
@@ -71,23 +80,15 @@ func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoin
 		if !isComplete || label.Ledger != w.ledger || label.Recoveries < recoveries || seen[label.Node] {
 			continue
 		}
-		seen[label.Node] = true
 
-		file, err := w.newestOf(ctx, set)
-		if errors.Is(err, fs.ErrNotExist) { // a set of 0.4.0
-			continue
-		}
-		if err != nil {
-			return found, err
-		}
-
-		_, note, _ := strings.Cut(string(file), "\n")
-		isAuthentic := w.secret != nil && hmac.Equal(file, checkpointFile(note, label.Recoveries, label.Made, w.secret))
-		if recoveries == 0 || isAuthentic {
+		note, err := w.newestOf(ctx, set, recoveries > 0)
+		failure = cmp.Or(failure, err)
+		if note != "" {
+			seen[label.Node] = true
 			found = append(found, Checkpoint{Note: note, Set: set, Made: label.Made})
 		}
 	}
-	return found, nil
+	return found, failure
 }
 
 // readLabels reads the labels that it does not know yet. One that cannot be read is tried again the next time.
@@ -103,25 +104,41 @@ func (w *Watcher) readLabels(ctx context.Context, sets []string) {
 	}
 }
 
-func (w *Watcher) newestOf(ctx context.Context, set string) ([]byte, error) {
-	name, err := newestCheckpoint(ctx, w.place, set)
-	if err != nil {
-		return nil, err
-	}
-	return w.place.Get(ctx, name)
-}
-
-// newestCheckpoint returns the name of a set's newest checkpoint.
-func newestCheckpoint(ctx context.Context, place Place, set string) (string, error) {
-	folder := path.Join(set, checkpointsFolder)
-	files, err := place.List(ctx, folder)
+// newestOf returns the newest authentic note of a set, or "", and the first error that it has met.
+func (w *Watcher) newestOf(ctx context.Context, set string, needsMAC bool) (note string, failure error) {
+	files, err := checkpointsOf(ctx, w.place, set)
 	if err != nil {
 		return "", err
 	}
 
-	files = slices.DeleteFunc(files, func(name string) bool { return name < "0" || name > "9999999" }) // temporary files
-	if len(files) == 0 {
-		return "", fs.ErrNotExist
+	label := w.labels[set]
+	for _, name := range files[:min(len(files), watchedCheckpoints)] {
+		file, err := w.place.Get(ctx, name)
+		failure = cmp.Or(failure, err)
+
+		_, note, _ := strings.Cut(string(file), "\n")
+		hasMAC := hmac.Equal(file, checkpointFile(note, label.Recoveries, label.Made, w.secret))
+		if (hasMAC || !needsMAC) && w.isSigned(note) {
+			return note, failure
+		}
 	}
-	return path.Join(folder, slices.Max(files)), nil
+	return "", failure
+}
+
+// checkpointsOf returns the names of a set's checkpoints, newest first. A set of 0.4.0 has none.
+func checkpointsOf(ctx context.Context, place Place, set string) (names []string, err error) {
+	folder := path.Join(set, checkpointsFolder)
+	files, err := place.List(ctx, folder)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+
+	slices.Sort(files)
+	for _, name := range slices.Backward(files) {
+		isTemporary := name < "0" || name > "9999999"
+		if !isTemporary {
+			names = append(names, path.Join(folder, name))
+		}
+	}
+	return names, nil
 }

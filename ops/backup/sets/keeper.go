@@ -230,14 +230,20 @@ func (k *Keeper) write(ctx context.Context, to []*site) {
 		}
 
 		// The previous set's updates then reach beyond the new snapshot, and a recovery can pass over that if it is damaged.
-		continues := d.newest().continuesAs(written)
+		previous := d.newest()
+		continues := previous.continuesAs(written)
 		if d.err == nil && continues {
 			k.update(ctx, d.site, true)
 		}
 
-		// No update leads across a recovery, so one damaged snapshot would lose all that follows. A second one is due at once.
+		// No update leads across a recovery, a new key or a gap in the redo log, so one damaged snapshot would lose all that follows. A
+		// second one is then due at once, but not a third.
+		isBridged := continues && d.state().UpdateErr == nil
+		isFirstEver := previous.Set == "" && written.Disasters.Recoveries == 0
 		begun := written
-		begun.Stale = !continues && written.Disasters.Recoveries > 0
+		begun.Alone = !isBridged && !isFirstEver
+		isSecond := continues && previous.Alone
+		begun.Stale = begun.Alone && !isSecond
 		if d.err == nil {
 			d.err = d.begin(d.set, begun)
 		}

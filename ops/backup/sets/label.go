@@ -133,13 +133,27 @@ func readLabel(ctx context.Context, place Place, file string) (Label, error) {
 	if err != nil {
 		return Label{}, err
 	}
-	return parseLabel(text)
+
+	label, err := parseLabel(text)
+	if err != nil {
+		return Label{}, badLabel{err}
+	}
+	return label, nil
 }
+
+// badLabel is the error for a label that was fetched, and cannot be used.
+type badLabel struct{ error }
+
+func (e badLabel) Unwrap() error { return e.error }
+
+// ErrUnfetched means that a place lists a set, but fails to supply its label. That may pass, so it is no reason to use an older set.
+var ErrUnfetched = errors.New("its label cannot be fetched")
 
 // searched is how many of the newest sets [Find] looks at. A bucket may keep years of sets.
 const searched = 256
 
-// Find returns the complete sets of a place, newest first, and why it could not read the labels of recent ones.
+// Find returns the complete sets of a place, newest first, and why it cannot use the labels of recent ones. Errors:
+// [ErrUnfetched], and those of the place.
 func Find(ctx context.Context, place Place) (found []Set, unread []error, err error) {
 	all, err := names(ctx, place)
 	if err != nil {
@@ -148,13 +162,16 @@ func Find(ctx context.Context, place Place) (found []Set, unread []error, err er
 
 	for _, name := range all[:min(len(all), searched)] {
 		set, err := Read(ctx, place, name)
+		_, isBad := errors.AsType[badLabel](err)
 		switch {
 		case err == nil:
 			found = append(found, set)
 		case allRenewed(found):
 			// Newer sets have made it needless.
-		case !errors.Is(err, fs.ErrNotExist):
+		case isBad:
 			unread = append(unread, fmt.Errorf("set %s: %w", name, err))
+		case !errors.Is(err, fs.ErrNotExist):
+			return nil, nil, fmt.Errorf("set %s: %w: %w", name, ErrUnfetched, err)
 		case hasUpdates(ctx, place, name):
 			unread = append(unread, fmt.Errorf("set %s has lost its %s, so its updates are lost too", name, labelFile))
 		}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -214,6 +215,57 @@ func TestFailingPlaceIsNotDamage(t *testing.T) {
 	_, err := set.Unpack(t.Context(), UnpackOptions{Keys: n.keys, Folder: t.TempDir()})
 	expect.ErrorIs(t, "Unpack", err, unix.ESTALE)
 	expect.Equal(t, "it counts as damage", errors.Is(err, ErrDamaged), false)
+
+	_, _, err = Find(t.Context(), set.Place)
+	expect.ErrorIs(t, "Find", err, ErrUnfetched)
+}
+
+func isNote(text string) bool { return strings.HasPrefix(text, "note ") }
+
+func TestDamagedCheckpointHidesNoEarlierOne(t *testing.T) {
+	n := newNode(t)
+	older := n.backUp()
+	n.redo.commit(1)
+	newer := n.backUp()
+	n.redo.commit(1)
+	n.flush()
+
+	for i, want := range []Set{newer, older} {
+		expect.Outcome(t, "damaging a checkpoint", os.Truncate(filepath.Join(n.folder, checkpointName(newer.Name, 1-i)), 10), "")
+		found, err := NewWatcher(InFolder(n.folder), "4f2a", nil, isNote).Newest(t.Context(), 0)
+		expect.Outcome(t, "Newest", err, "")
+		expect.Equal(t, "the checkpoints", found, []Checkpoint{{"note 1", want.Name, want.Made}})
+	}
+}
+
+func TestCheckpointIsBoundToItsSet(t *testing.T) {
+	secret, made := []byte("the database secret"), time.Unix(1000, 0)
+	file := string(checkpointFile("note", 1, made, secret))
+	expect.Equal(t, "the same after another recovery", string(checkpointFile("note", 2, made, secret)) == file, false)
+	expect.Equal(t, "the same in a later set", string(checkpointFile("note", 1, made.Add(time.Second), secret)) == file, false)
+}
+
+func TestRepeatedUpdateDoesNotShortenAJournal(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	n.decide("decision 2\n")
+	n.decide("decision 3\n")
+	expect.Outcome(t, "repeating an update", os.Link(n.updates(set)[0], filepath.Join(n.folder, updateName(set.Name, 999999))), "")
+
+	decisions, _ := n.unpacked(set, Decisions)
+	expect.Equal(t, "the decisions", decisions, "decision 1\ndecision 2\ndecision 3\n")
+}
+
+func TestAGapIsFollowedByTwoSets(t *testing.T) {
+	n := newNode(t)
+	n.backUp()
+	n.redo.fail = redolog.ErrGap
+	n.flush()
+
+	n.backUp()
+	expect.Equal(t, "a second set is due", n.isDue(0), true)
+	n.backUp()
+	expect.Equal(t, "a third set is due", n.isDue(0), false)
 }
 
 func TestWatcherFindsTheNewestCheckpointOfEachNode(t *testing.T) {
@@ -230,7 +282,7 @@ func TestWatcherFindsTheNewestCheckpointOfEachNode(t *testing.T) {
 	second := n.backUp()
 
 	newest := func(ledger string, recoveries int) []Checkpoint {
-		found, err := NewWatcher(InFolder(n.folder), ledger, nil).Newest(t.Context(), recoveries)
+		found, err := NewWatcher(InFolder(n.folder), ledger, nil, isNote).Newest(t.Context(), recoveries)
 		expect.Outcome(t, "Newest", err, "")
 		return found
 	}
@@ -250,7 +302,7 @@ func TestWatcherTrustsOnlyTheSecretAfterARecovery(t *testing.T) {
 	n.flush()
 
 	for secret, want := range map[string]int{"the database secret": 1, "another secret": 0} {
-		found, err := NewWatcher(InFolder(n.folder), "4f2a", []byte(secret)).Newest(t.Context(), 1)
+		found, err := NewWatcher(InFolder(n.folder), "4f2a", []byte(secret), isNote).Newest(t.Context(), 1)
 		expect.Outcome(t, "Newest", err, "")
 		expect.Equal(t, "checkpoints with "+secret, len(found), want)
 	}

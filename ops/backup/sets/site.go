@@ -33,7 +33,8 @@ type progress struct {
 	Updated time.Time           `json:"updated"`
 	Sent    map[string]position `json:"sent"`
 	Redo    redolog.Position    `json:"redo"`
-	Stale   bool                `json:"stale"` // a new set is due
+	Stale   bool                `json:"stale"`          // a new set is due
+	Alone   bool                `json:"alone,omitzero"` // the updates of no older set lead to this one
 }
 
 // continuesAs reports whether another set is of the same history, and for the same recovery keys.

@@ -188,7 +188,10 @@ type updater struct {
 // that cannot be fetched is an error, because another attempt may get it.
 func (u *updater) applyUpdatesOf(ctx context.Context, set Set) error {
 	// A checkpoint is written after its update, and a server may be writing both, so this order lists the update of every checkpoint.
-	checkpoint, _ := newestCheckpoint(ctx, set.Place, set.Name) // a set of 0.4.0 has none
+	checkpoints, err := checkpointsOf(ctx, set.Place, set.Name)
+	if err != nil {
+		return fmt.Errorf("listing its checkpoints: %w", err)
+	}
 	all, err := set.updates(ctx)
 	if err != nil {
 		return fmt.Errorf("listing its updates: %w", err)
@@ -212,7 +215,7 @@ func (u *updater) applyUpdatesOf(ctx context.Context, set Set) error {
 		}
 	}
 
-	if !reported && lacksUpdateOf(checkpoint, all) {
+	if !reported && len(checkpoints) > 0 && lacksUpdateOf(checkpoints[0], all) {
 		u.Lacks = append(u.Lacks, errors.New("its last update is missing"))
 	}
 	return nil
@@ -290,7 +293,7 @@ func (u *updater) apply(opened update, name string) error {
 		}
 	}
 
-	if len(u.ended) == 0 {
+	if len(u.ended) == 0 && opened.Made.After(u.Updated) {
 		u.Updated = opened.Made
 	}
 	return nil

@@ -194,6 +194,12 @@ func (t tail) apply(root *os.Root) error {
 		}
 	}
 
+	// Anybody who can write to the place could store an old update again under a later name. That must not cut the journal short.
+	present := make([]byte, len(t.Bytes))
+	if _, err := f.ReadAt(present, t.Offset); err == nil && bytes.Equal(present, t.Bytes) {
+		return nil
+	}
+
 	if _, err := f.WriteAt(t.Bytes, t.Offset); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,7 +50,7 @@ func (r *Set) find(ctx context.Context, place sets.Place, in string) (out []cand
 func checkNamed(s Search, all []candidate) error {
 	switch {
 	case len(ofLedger(all, s.Ledger)) == 0:
-		return exit.Errorf(exit.Verify, "no backup in %s is of the audit log that --ledger names; "+
+		return exit.Errorf(exit.Verify, "no backup in %s belongs to the audit log that --ledger names; "+
 			"check both against your records", all[0].in)
 	case len(s.Keys) == 0:
 		return exit.Errorf(exit.Usage, "backups are encrypted; give the recovery key with --key FILE")
@@ -71,6 +72,9 @@ func (r *Set) AddDestinations(ctx context.Context, destinations []sets.Destinati
 
 		found, err := r.find(ctx, d.Place, d.Name)
 		switch {
+		case errors.Is(err, sets.ErrUnfetched), errors.Is(err, fs.ErrPermission), sets.IsLocal(err):
+			return fmt.Errorf("the backups in %s cannot be read: %w. Fix that and try again, or remove the destination from "+
+				"backup.to if it will never be readable", d.Name, err)
 		case err != nil:
 			r.noteUnused("the backups in %s cannot be read: %v", d.Name, err)
 		case len(found) == 0 && r.Backup == nil:
@@ -82,7 +86,7 @@ func (r *Set) AddDestinations(ctx context.Context, destinations []sets.Destinati
 	ours := ofLedger(all, r.search.Ledger)
 	switch {
 	case len(ours) == 0 && len(all) > 0:
-		r.noteUnused("the backups in %s are of another audit log than --ledger names", all[0].in)
+		r.noteUnused("the backups in %s do not belong to the audit log that --ledger names", all[0].in)
 	case len(ours) == 0:
 	case len(r.search.Keys) == 0:
 		r.Locked = true
