@@ -100,7 +100,7 @@ func TestPermitNeedsTheRecordedApprovalOfARelease(t *testing.T) {
 		{"cancelled", func(rec *admin.Record) { rec.State = admin.Cancelled }, "only an approved release"},
 		{"another action", func(rec *admin.Record) { rec.Proposal = r.propose("k1").Proposal }, "there is no request"},
 		{"another key", func(rec *admin.Record) { rec.Parameters = []byte(`{"key":"stable"}`) }, "not those that were signed"},
-		{"a release without votes", func(rec *admin.Record) { rec.Proposal = pending.Proposal }, "0 approvals, 2 needed"},
+		{"a release without votes", func(rec *admin.Record) { rec.Proposal = pending.Proposal }, "has 0 of 2 approvals"},
 		{"the grant of another release", func(rec *admin.Record) { rec.GrantLeaf = another.GrantLeaf }, "no such grant"},
 		{"an entry that is not a grant", func(rec *admin.Record) { rec.GrantLeaf = rec.EndLeaf }, "no such grant"},
 	} {

@@ -85,8 +85,8 @@ func TestSignedApprovalCheck(t *testing.T) {
 		led  audit.LedgerID
 		says string
 	}{
-		"no vote":   {edit: func(w *quorum.SignedApproval) { w.Votes = nil }, says: "0 approvals, 2 needed"},
-		"M-1 votes": {edit: func(w *quorum.SignedApproval) { w.Votes = w.Votes[:1] }, says: "1 approvals, 2 needed"},
+		"no vote":   {edit: func(w *quorum.SignedApproval) { w.Votes = nil }, says: "has 0 of 2 approvals"},
+		"M-1 votes": {edit: func(w *quorum.SignedApproval) { w.Votes = w.Votes[:1] }, says: "has 1 of 2 approvals"},
 		"quorum 1":  {edit: func(w *quorum.SignedApproval) { w.UserList.Quorum, w.Votes = 1, w.Votes[:1] }, says: "quorum of 1"},
 		"quorum of others": {
 			edit: func(w *quorum.SignedApproval) {

@@ -93,7 +93,7 @@ func OpenJournal(path string) (*Journal, error) {
 	}
 	if err := safefile.LockWithin(f, journalWait); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("locking the intent journal %s: %w; if a server is using it, stop that first", path, err)
+		return nil, fmt.Errorf("locking the intent journal %s: %w; if a server is using it, stop the server first", path, err)
 	}
 
 	j, err := loadJournal(f)

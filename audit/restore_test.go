@@ -295,7 +295,7 @@ func TestAttackRestored(t *testing.T) {
 			s.follow(from.change(from.ledger.ID()))
 			s.voters = from.officers[1:]
 		}, "not from an officer"},
-		"one officer": {func(s *successor) { s.voters = s.voters[:1] }, "1 approvals, 2 needed"},
+		"one officer": {func(s *successor) { s.voters = s.voters[:1] }, "has 1 of 2 approvals"},
 		"one officer twice": {func(s *successor) {
 			s.voters = []*admin.OfficerKey{s.voters[0], s.voters[0]}
 		}, "is a duplicate"},

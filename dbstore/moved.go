@@ -25,6 +25,6 @@ func CheckNotMoved(file string) error {
 		return err
 	}
 
-	return exit.Errorf(exit.Config, "the database %s %w; put PostgreSQL's URL in the setting database. If the move was interrupted, "+
+	return exit.Errorf(exit.Config, "the database %s %w; put PostgreSQL's URL in the database setting. If the move was interrupted, "+
 		"repeat chancery config move-database, or delete %s to stay on SQLite", file, ErrMoved, file+MovedSuffix)
 }

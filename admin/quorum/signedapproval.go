@@ -130,4 +130,4 @@ func (w *SignedApproval) Evidence() [][]byte {
 }
 
 // ErrNotGranted is wrapped by every refusal of an act.
-var ErrNotGranted = errors.New("act is not granted")
+var ErrNotGranted = errors.New("the operation is not approved")

@@ -130,12 +130,12 @@ func TestApprovalNeedsAQuorumOfDistinctVoters(t *testing.T) {
 		reason string
 	}{
 		{voters: "ada bob"},
-		{voters: "ada", reason: "1 approvals, 2 needed"},
+		{voters: "ada", reason: "has 1 of 2 approvals"},
 		{voters: "ada ada", reason: "approved twice"},
 		{voters: "ada eve", reason: `no voting officer "eve"`},
 		{voters: "ada mallory", reason: `no voting officer "mallory"`},
 		{voters: "bob cy", panel: panel},
-		{voters: "bob", panel: panel, reason: "1 approvals, 2 needed"},
+		{voters: "bob", panel: panel, reason: "has 1 of 2 approvals"},
 		{voters: "bob ada", panel: panel, reason: `no voting officer "ada"`},
 		{voters: "ada cy", groups: group},
 		{voters: "ada bob", groups: group, reason: "0 approvals of group security"},
@@ -188,7 +188,7 @@ func TestResolutionNeedsTheSignedParameters(t *testing.T) {
 		{"the signed parameters", w, "{}", ""},
 		{"other parameters", w, `{"a":1}`, "not those that were signed"},
 		{"no parameters", w, "", "not those that were signed"},
-		{"one vote", approve(userList, proposalFor(userList), "ada"), "{}", "2 needed"},
+		{"one vote", approve(userList, proposalFor(userList), "ada"), "{}", "1 of 2 approvals"},
 		{"no proposal", quorum.SignedApproval{UserList: userList}, "{}", "invalid proposal"},
 	} {
 		_, err := quorum.Resolution{SignedApproval: c.signedApproval, Parameters: []byte(c.parameters)}.Check(ledger, userList.Digest())

@@ -329,7 +329,7 @@ func (r UserList) Enrolled() bool {
 // approved with a CLI key.
 func (r UserList) checkQuorum(approved []string, cli int) error {
 	if len(approved) < r.Quorum {
-		return fmt.Errorf("%d approvals, %d needed", len(approved), r.Quorum)
+		return fmt.Errorf("it has %d of %d approvals", len(approved), r.Quorum)
 	}
 	if cli < r.CLI {
 		return fmt.Errorf("%d approvals by a CLI key, %d needed", cli, r.CLI)

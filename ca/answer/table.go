@@ -43,7 +43,7 @@ var table = []struct {
 		"and will serve again once it is upgraded; use another node"},
 	{audit.ErrUnavailable, Unavailable, "the audit log cannot be written at the moment, so nothing is signed; try again later"},
 	{audit.ErrTampered, Unavailable,
-		"the audit log is closed until its operator has investigated, so nothing is signed; try again later"},
+		"the audit log is closed because stored data is damaged, so nothing is signed; an operator must run chancery status"},
 	{audit.ErrIntentClosed, Unavailable, "this node stalled, and another node cancelled the request; nothing was released; try again"},
 
 	{hsmstore.ErrUnavailable, Unavailable, noHSM},

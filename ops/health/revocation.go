@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/keyless"
 	"chancery/feature/healthcheck"
@@ -129,7 +130,8 @@ func (e revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	f := healthcheck.Finding{Kind: CRLOld, Severity: healthcheck.Warning, Subject: name, Ends: c.NextUpdate}
 	f.Public = "the CRL " + name + " is not being renewed, and ends at " + ends
 	o := e.keyObstacle(i.Key)
-	if o == nil && (e.Unwritten != nil || e.Unread != nil) {
+	stillSignsCRLs := slices.ContainsFunc(e.Alarms, func(a verify.Alarm) bool { return a.OnlyRows })
+	if o == nil && !stillSignsCRLs && (e.Unwritten != nil || e.Unread != nil) {
 		o = &healthcheck.Obstacle{Why: healthcheck.Say("nothing can be recorded"), Remedy: "chancery doctor", Err: audit.ErrUnavailable}
 	}
 

@@ -224,7 +224,7 @@ func (r *run) adoptedIssuer(e *entry) (recoverypolicy.Change, error) {
 
 	spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	if !slices.ContainsFunc(r.keys, func(k *key) bool { return k.Name == p.Key && k.hash == spki }) {
-		return recoverypolicy.Change{}, fmt.Errorf("key %s of CA %s did not come back", p.Key, p.Name)
+		return recoverypolicy.Change{}, fmt.Errorf("key %s of CA %s was not restored", p.Key, p.Name)
 	}
 
 	this, _ := e.Uint(audit.TagThisUpdate)

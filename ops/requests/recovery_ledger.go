@@ -26,7 +26,19 @@ func recoverActs(p admin.RecoverParameters) ([]string, error) {
 }
 
 func describeRecovery(p admin.RecoverParameters) request.Description {
-	return request.Irreversible(phrase.Of("continue the audit log from an older database"),
+	d := request.Irreversible(phrase.Of("continue the audit log from an older database"),
 		phrase.Of("Entries that are given up: %s. Certificates that are revoked because their entries are lost: %s.",
 			int(p.Known-min(p.Known, p.Common)), p.Serials))
+
+	d.Rows = []request.Row{request.Fact("Reason", p.Reason)}
+	for _, line := range p.NotBack {
+		d.Rows = append(d.Rows, request.Fact("Lost", line))
+	}
+	for _, line := range p.Back {
+		d.Rows = append(d.Rows, request.Fact("Restored", line))
+	}
+	for _, line := range p.Lists {
+		d.Rows = append(d.Rows, request.Fact("Imported", line))
+	}
+	return d
 }

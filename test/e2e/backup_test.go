@@ -243,7 +243,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		}
 		sign(0, "officer-1")
 		sign(4, "officer-1")
-		if text := bare(4, restore...); !strings.Contains(text, "1 approvals, 2 needed") {
+		if text := bare(4, restore...); !strings.Contains(text, "has 1 of 2 approvals") {
 			t.Errorf("restored by one officer: %s", text)
 		}
 		sign(0, "officer-2")

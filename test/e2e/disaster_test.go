@@ -351,7 +351,7 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 
 	t.Step("a repetition imports them, except for the CA's own key", func() {
 		said := b.carryOut(0, crl, list)
-		expect.Contains(t, "the result", said, "The lists had 1 revocations that were missing; they are recorded, but not all")
+		expect.Contains(t, "the result", said, "Missing revocations found in the lists: 1; they are recorded, but not all")
 		expect.Contains(t, "the result", said, "revokes the SSH CA's own key")
 		expect.Contains(t, "the result", said, "the key of issuing is disabled")
 		expect.Contains(t, "a further repetition, which needs no lists", b.carryOut(0), "already carried out")
@@ -403,7 +403,7 @@ func TestP12RecoverFromManifestAndLists(t *testing.T) {
 	expect.Contains(t, "without a list", b.recoverOn(b.KMS, 2, append(slices.Delete(slices.Clone(left), 1, 2), "--warrant", b.request)...),
 		"the officers signed for a CRL of issuing")
 	said := b.recoverOn(b.KMS, 0, append(left, "--warrant", b.request)...)
-	expect.Contains(t, "the result", said, "The lists had 2 revocations that were missing")
+	expect.Contains(t, "the result", said, "Missing revocations found in the lists: 2")
 	expect.Contains(t, "the result", said, "The previous journals are in")
 
 	b.Start()

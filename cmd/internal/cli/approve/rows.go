@@ -43,6 +43,7 @@ func (a *Proposal) printContent(b *bytes.Buffer) error {
 		if err := a.printUserList(b); err != nil {
 			return err
 		}
+	case a.onTerminal && a.Action == admin.RecoverLedger: // the description has all parameters but the digests
 	case d.ReplacesParameters:
 		printPiped(b, "", rows)
 		rows = nil

@@ -128,10 +128,10 @@ witnesses    %d entries of the intent journal and %d anchored checkpoints agree
 	}
 
 	if rep.Recovered > 0 {
-		plaintext.Printf(w, "recovered    %d times the officers let the ledger continue from an older database\n", rep.Recovered)
+		plaintext.Printf(w, "recovered    %d (the officers approved continuing from an older database)\n", rep.Recovered)
 	}
 	if rep.Replaced > 0 {
-		plaintext.Printf(w, "replaced     %d times the officers replaced lost HSMs and named a new checkpoint key\n", rep.Replaced)
+		plaintext.Printf(w, "replaced     %d (the officers replaced lost HSMs and named a new checkpoint key)\n", rep.Replaced)
 	}
 
 	for _, x := range rep.Exported {

@@ -26,7 +26,7 @@ func moveDatabaseCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "move-database URL", Short: "Move a stopped CA from SQLite to an empty PostgreSQL database",
 		Example: "  chancery config move-database 'postgres://chancery@db.example/chancery?sslmode=verify-full'",
-		Long: "Verifies the SQLite database, copies it, verifies the copy, and changes the setting database. Nothing is lost, and no\n" +
+		Long: "Verifies the SQLite database, copies it, verifies the copy, and changes the database setting. Nothing is lost, and no\n" +
 			"vote is needed. The server then refuses the SQLite file. Stop the server first, and run this as root. If it is\n" +
 			"interrupted, run it again.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -47,7 +47,7 @@ func moveDatabaseCommand() *cobra.Command {
 	}
 
 	at.flags(c)
-	c.Flags().StringSliceVar(&without, "without", nil, "PostgreSQL `SETTING` that may be off, as in the setting database_without")
+	c.Flags().StringSliceVar(&without, "without", nil, "PostgreSQL `SETTING` that may be off, as in the database_without setting")
 	return command.NeedsNone(c, "copies the database of this machine")
 }
 
@@ -144,7 +144,7 @@ func (m databaseMove) move(ctx context.Context, file string) (entries uint64, er
 		return 0, unfinishedMove(err, marker)
 	}
 	if copied.Size != source.Size || copied.Root != source.Root {
-		return 0, unfinishedMove(exit.Errorf(exit.Verify, "the PostgreSQL database has another audit log than %s", file), marker)
+		return 0, unfinishedMove(exit.Errorf(exit.Verify, "the PostgreSQL database holds a different audit log from %s", file), marker)
 	}
 
 	return source.Size, nil // the redo log was not copied, so the server begins with a new backup

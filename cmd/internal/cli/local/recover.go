@@ -193,7 +193,7 @@ func (f *recoverFlags) plan(ctx context.Context, site *recovery.Site, again stri
 	}
 
 	text := formatSitePlan(plan, f.howToSign(plan.Request))
-	return f.print(fmt.Sprintf("%s\nThen:\n\n  %s --warrant %s\n", text, again, plaintext.ShellQuote(f.request)))
+	return f.print(fmt.Sprintf("%sThen run:\n  %s --warrant %s\n", text, again, plaintext.ShellQuote(f.request)))
 }
 
 func (f *recoverFlags) apply(c *cobra.Command, site *recovery.Site) error {

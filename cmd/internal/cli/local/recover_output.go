@@ -27,7 +27,9 @@ func formatSitePlan(p *recovery.Plan, howToSign string) string {
 		return strings.TrimPrefix(b.String(), "\n")
 	}
 
-	b.WriteString("\n" + formatLedgerPlan(p.Ledger))
+	short := *p.Ledger
+	short.Back = abridged(short.Back)
+	b.WriteString("\n" + formatLedgerPlan(&short))
 	if p.Replacement != nil {
 		b.WriteString("\n" + formatReplacement(p.Replacement, "would become"))
 		b.WriteString("\nThe lost HSMs are removed for good. If they are only unreachable, connect them and run this again instead.\n")
@@ -50,7 +52,9 @@ func formatSiteResult(r recovery.Result) string {
 	}
 
 	if r.Ledger != nil {
-		b.WriteString(formatLedgerResult(r.Ledger, ""))
+		short := *r.Ledger
+		short.Back = abridged(short.Back)
+		b.WriteString(formatLedgerResult(&short, ""))
 	}
 	if r.Replacement != nil {
 		b.WriteString("\n" + formatReplaced(r.Replacement))
@@ -81,13 +85,13 @@ func formatRehearsal(r *recovery.Rehearsal) string {
 func formatLedgerPlan(p *recovery.LedgerPlan) string {
 	var b strings.Builder
 	if p.LossProven {
-		plaintext.Printf(&b, "The database holds %d entries, and lacks the journals' entries from %d on. "+
-			"%d certificates that these issued or revoked would be revoked.\n", p.Size, p.Common, p.Revoked)
+		plaintext.Printf(&b, "The database holds %d entries, and lacks the journals' entries from %d on. Certificates to revoke: %d.\n",
+			p.Size, p.Common, p.Revoked)
 	} else {
 		plaintext.Printf(&b, "The database holds %d entries, and the journals record no others.\n", p.Size)
 	}
 
-	writeList(&b, "Comes back", p.Back)
+	writeList(&b, "Will be restored", p.Back)
 	writeList(&b, "Will be lost", p.NotBack)
 	return b.String()
 }
@@ -99,14 +103,14 @@ func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 	}
 
 	var b strings.Builder
-	writeList(&b, "Came back", r.Back)
+	writeList(&b, "Restored", r.Back)
 	writeList(&b, "Lost", r.NotBack)
-	writeList(&b, "Came back from this node's journal", r.LocalBack)
+	writeList(&b, "Restored from this node's journal", r.LocalBack)
 	writeList(&b, "Lost, according to this node's journal", r.LocalNotBack)
 
-	plaintext.Printf(&b, "\nThe audit log continues after entry %d. %d serials were revoked.\n", r.LastEntry, r.Revoked)
+	plaintext.Printf(&b, "\nThe audit log continues after entry %d. Certificates revoked: %d.\n", r.LastEntry, r.Revoked)
 	if r.WithoutIssuer > 0 {
-		plaintext.Printf(&b, "%d serials belong to issuers that did not come back: they cannot be revoked here.\n", r.WithoutIssuer)
+		plaintext.Printf(&b, "Certificates that cannot be revoked, because their issuers were lost: %d.\n", r.WithoutIssuer)
 	}
 	if aside := r.SetAside; aside.Checkpoints > 0 {
 		plaintext.Printf(&b, "This node knew %d entries, the request %d. The audit log does not explain %d checkpoints between these "+
@@ -151,7 +155,7 @@ func formatRestorePlan(p *recovery.RestorePlan, howToSign string) string {
 	var b strings.Builder
 	plaintext.Printf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
 		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.ServiceAccounts), m.Count(feature.ACME))
-	writeList(&b, "Does not come back", p.NotBack)
+	writeList(&b, "Will be lost", p.NotBack)
 	plaintext.Printf(&b, "\nrequest %s\n", plaintext.Verbatim(howToSign))
 	return b.String()
 }
@@ -164,9 +168,19 @@ func formatRestored(r *recovery.Restored) string {
 		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
 		r.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.ServiceAccounts), m.Count(feature.ACME),
 		server.Fingerprint(r.Root), r.AdminTokenFile)
-	writeList(&b, "Did not come back", r.NotBack)
+	writeList(&b, "Lost", r.NotBack)
 	b.WriteString("\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n")
 	return b.String()
+}
+
+// abridged shortens a list of changes that are restored, so that the losses stand out. A list that is too long for the request is left
+// whole, because the officers do not see all of it there.
+func abridged(restored []string) []string {
+	const shown = 2
+	if len(restored) <= shown+1 || !recovery.FitsInRequest(restored) {
+		return restored
+	}
+	return append(restored[:shown:shown], fmt.Sprintf("%d more changes, which chancery approve sign lists", len(restored)-shown))
 }
 
 // writeList writes a heading and its lines, unless there are none.

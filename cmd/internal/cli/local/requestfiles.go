@@ -159,7 +159,7 @@ func (r *requestFiles) save(w *requests.SignedApprovalFile) error {
 
 // howToSign ends the output of a request.
 func (r *requestFiles) howToSign(w *requests.SignedApprovalFile) string {
-	return fmt.Sprintf("%s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --officer-key FILE",
+	return fmt.Sprintf("%s waits for %d officers. Each of them runs:\n  %s approve sign --file %s --officer NAME --officer-key FILE",
 		r.request, w.SignedApproval.UserList.Quorum, command.Program(), plaintext.ShellQuote(r.request))
 }
 

@@ -197,7 +197,7 @@ func (t *trust) readDecisions(ctx context.Context, cfg *config.Config) (server.D
 	}
 	if decisions.Ledger() != t.ledger {
 		return server.Decisions{}, exit.Errorf(exit.Verify,
-			"the database holds another audit log than --ledger names; check the ID against your records. Nothing was changed")
+			"the database does not hold the audit log that --ledger names; check the ID against your records. Nothing was changed")
 	}
 
 	finished, err := server.GenesisFinished(ctx, db)
