@@ -61,7 +61,10 @@ func Check(ctx context.Context, cfg *config.Config, db *tables.Store) (plan Plan
 	if c.users, err = db.Users().UserLists(ctx); err != nil {
 		return plan, err
 	}
+	return c.plan(), nil
+}
 
+func (c *check) plan() Plan {
 	for _, release := range releases {
 		if c.Migration > release.migration {
 			continue
@@ -71,7 +74,7 @@ func Check(ctx context.Context, cfg *config.Config, db *tables.Store) (plan Plan
 		}
 		release.steps(c)
 	}
-	return c.Plan, nil
+	return c.Plan
 }
 
 func add(list *[]string, applies bool, format string, args ...any) {

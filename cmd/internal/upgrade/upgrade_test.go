@@ -1,0 +1,43 @@
+package upgrade
+
+import (
+	"strings"
+	"testing"
+
+	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/test/kit/expect"
+)
+
+// stepsOf returns the steps from a migration on, for an installation that change describes.
+func stepsOf(migration int, change func(*check)) Plan {
+	c := &check{cfg: &config.Config{Database: "sqlite:chancery.db"}}
+	c.Migration = migration
+	change(c)
+	return c.plan()
+}
+
+func TestOnlyLaterReleasesHaveSteps(t *testing.T) {
+	withSOPIN := func(c *check) { c.cfg.HSM.Members = []config.HSMConfig{{Name: "alpha", SOPIN: "credential:so"}} }
+
+	oldest := stepsOf(47, withSOPIN)
+	expect.Equal(t, "the release of migration 47", oldest.From, "0.1.0")
+	expect.Contains(t, "its required steps", strings.Join(oldest.Required, "\n"), "Move the SO PIN of alpha")
+	expect.Contains(t, "the steps of later releases", strings.Join(oldest.After, "\n"), "Move to the signer")
+
+	expect.Equal(t, "the plan for 0.4.0", stepsOf(281, withSOPIN), Plan{From: "0.4.0"})
+	expect.Equal(t, "the plan for a newer database", stepsOf(300, withSOPIN), Plan{})
+}
+
+func TestStepsDependOnWhatTheCAUses(t *testing.T) {
+	for step, use := range map[string]func(*check){
+		"build machines": func(c *check) { c.Purposes = map[audit.Purpose]bool{audit.PurposeCode: true} },
+		"server/names":   func(c *check) { c.Policies = map[string]bool{"server/names": true} },
+		"do not renew":   func(c *check) { c.ACMEAccounts = true },
+	} {
+		plan := stepsOf(281, use)
+		steps := append(plan.Before, plan.After...)
+		expect.Equal(t, "the number of steps for "+step, len(steps), 1)
+		expect.Contains(t, "the steps", strings.Join(steps, "\n"), step)
+	}
+}
