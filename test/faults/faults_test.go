@@ -28,6 +28,8 @@ const (
 	powerCut  = "power cut"
 	clockJump = "clock jump"
 
+	repeatedRotation = "rotations that were repeated"
+
 	disasterLayer = 3
 )
 
@@ -261,7 +263,7 @@ func rotateKey(c *cluster, d drawn) (heal func()) {
 		if err == nil {
 			c.report.event("rotations that succeeded")
 		} else {
-			c.report.event("rotations that were repeated")
+			c.report.event(repeatedRotation)
 			c.repeatRotation(key)
 		}
 		c.writeManifest()

@@ -148,8 +148,7 @@ func (c *cluster) checkLogs() {
 	}
 }
 
-// findings returns what status says on any node, except what recalls the past: the losses of a recovery, and a real jump of the clock.
-// The test's machine need not have a time service.
+// findings returns what status says on any node, except what is expected.
 func (c *cluster) findings() (all error) {
 	for _, n := range c.nodes {
 		var status api.Status
@@ -159,12 +158,23 @@ func (c *cluster) findings() (all error) {
 		all = errors.Join(all, err)
 
 		for _, f := range status.Findings {
-			recallsJump := f.Check == "clock-jumped" || f.Check == "clock-ran-ahead"
-			expected := f.Check == "recovery-losses" || f.Check == "clock-unsynchronized" || recallsJump && c.report.byKind[clockJump] > 0
-			if !expected {
+			if !c.isExpected(f) {
 				all = errors.Join(all, fmt.Errorf("status of %s: %s", n, strings.Join([]string{f.Check, f.Text, f.Remedy}, ": ")))
 			}
 		}
 	}
 	return all
+}
+
+// isExpected reports whether a finding truly recalls a fault of the run, or concerns the test's machine.
+func (c *cluster) isExpected(f api.Finding) bool {
+	switch f.Check {
+	case "recovery-losses", "clock-unsynchronized":
+		return true
+	case "clock-jumped", "clock-ran-ahead":
+		return c.report.byKind[clockJump] > 0
+	case "key-drift": // a ceremony was killed after it had generated a key, and before that was recorded
+		return strings.Contains(f.Text, "unknown object") && c.report.events[repeatedRotation] > 0
+	}
+	return false
 }
