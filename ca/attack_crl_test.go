@@ -586,7 +586,6 @@ func TestFirstRoundReplacesTheCRLOfAnEarlierStart(t *testing.T) {
 	c := h.Issue(t, h.Authority, csrtest.Good())
 	h.Revoke(t, c.Serial, ca.Superseded)
 
-	h.Advance(time.Second)
 	restarted := h.Another(t, "issuing", h.Now, h.DB.CA())
 	stop := catest.Background(restarted.Publisher.Run)
 	defer stop()

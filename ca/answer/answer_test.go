@@ -27,7 +27,7 @@ func TestErrorsGetTheAnswerOfTheirCause(t *testing.T) {
 		{hsmstore.ErrBusy, 503, 1, "waiting for the HSMs"},
 		{ca.ErrBusy, 503, 1, "waiting for the processor"},
 		{hsmstore.ErrPIN, 503, 5, "no HSM can sign"},
-		{audit.ErrTampered, 503, 5, "the audit log is closed"},
+		{errors.Join(audit.ErrUnavailable, audit.ErrTampered), 503, 5, "the audit log is closed"},
 		{audit.ErrConflict, 409, 0, "changed by another request"},
 		{own, 503, 1, "wait for a slot"},
 		{errors.Join(own, audit.ErrUnavailable), 503, 5, "the audit log cannot be written"},

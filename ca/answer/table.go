@@ -41,9 +41,9 @@ var table = []struct {
 
 	{audit.ErrSchema, Unavailable, "this node runs a different version of Chancery from the one that migrated the database, " +
 		"and will serve again once it is upgraded; use another node"},
-	{audit.ErrUnavailable, Unavailable, "the audit log cannot be written at the moment, so nothing is signed; try again later"},
 	{audit.ErrTampered, Unavailable,
 		"the audit log is closed because stored data is damaged, so nothing is signed; an operator must run chancery status"},
+	{audit.ErrUnavailable, Unavailable, "the audit log cannot be written at the moment, so nothing is signed; try again later"},
 	{audit.ErrIntentClosed, Unavailable, "this node stalled, and another node cancelled the request; nothing was released; try again"},
 
 	{hsmstore.ErrUnavailable, Unavailable, noHSM},

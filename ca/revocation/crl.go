@@ -103,6 +103,15 @@ func (pub *Publisher) AwaitFirstRound(ctx context.Context) {
 	}
 }
 
+func (pub *Publisher) isStarting() bool {
+	select {
+	case <-pub.firstRound:
+		return false
+	default:
+		return true
+	}
+}
+
 // FreshCRLs reissues each CRL that needs it: there is none yet, half of its validity has passed, or something was revoked
 // since. A closed shard that has had its last CRL needs none; see renewalTime.
 func (pub *Publisher) FreshCRLs(ctx context.Context) error {
@@ -205,12 +214,10 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	return next, errors.Join(errs...)
 }
 
-// isUrgent reports whether a CRL must not wait for more revocations: it is the shard's first or from before this start, or its time for
+// isUrgent reports whether a CRL must not wait for more revocations: it is the shard's first, or the server is starting, or its time for
 // renewal has come, or its issuer is halted until a wrong CRL is replaced.
 func (pub *Publisher) isUrgent(is *ca.Issuer, r ca.CRLRecord) bool {
-	numbers := &pub.stateOf(is).numbers
-	ofEarlierStart := numbers.hasOlderCRLs && r.Number <= numbers.floorAtStart(r.Number)
-	if r.Number == 0 || ofEarlierStart {
+	if r.Number == 0 || pub.isStarting() {
 		return true
 	}
 	return !pub.cfg.Now().Before(r.Renew) || is.Halted()

@@ -40,12 +40,14 @@ func readLosses(file string) Losses {
 
 func (e backupChecks) recoveryLosses() {
 	const shown = 5
-	lines := e.Losses.Lines
+	lines := slices.Clone(e.Losses.Lines)
 	if len(lines) == 0 {
 		return
 	}
+
+	slices.Reverse(lines) // the last recovery comes first
 	if len(lines) > shown {
-		lines = append(lines[:shown:shown], "…")
+		lines = append(lines[:shown], "… ("+e.Losses.File+")")
 	}
 
 	remove := "sudo rm " + plaintext.ShellQuote(e.Losses.File)

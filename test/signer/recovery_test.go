@@ -1,6 +1,7 @@
 package signer
 
 import (
+	"crypto/x509"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -126,6 +127,22 @@ func TestRecoveriesWithASigner(whole *testing.T) {
 		b.resume(2)
 		b.Act("key", "generate", "later", "--purpose", "document", "--algorithm", "P-256")
 		asRoot(b.WithSigner, 0, "audit", "verify")
+	})
+
+	t.Step("the first CRL after a further recovery has the last revocation", func() {
+		c, err := b.S.Issue(b.S.Client(), b.S.Token(), "revoked.example.lab")
+		expect.ErrorIs(t, "issuing a certificate", err, nil)
+		b.Run(0, "backup")
+		b.Run(0, "cert", "revoke", c.Serial, "--cause", "superseded", "--yes")
+		b.S.Kill()
+		b.StopSigner(syscall.SIGTERM)
+		b.lose("database/*")
+		b.recover()
+
+		b.StartSigner()
+		b.S = b.Serve()
+		crl := must(x509.ParseRevocationList(b.S.Published("/crl/issuing.crl")))
+		expect.Equal(t, "the CRL lists it", site.Revokes(crl, c.Serial), true)
 	})
 
 	t.Step("the backup token takes the place of lost HSMs", func() {

@@ -33,6 +33,9 @@ func checkpointName(set string, n int) string {
 	return path.Join(set, checkpointsFolder, fmt.Sprintf("%06d", n))
 }
 
+// copySuffix names the second copy of an update's checkpoint, which may be the only proof of a rollback.
+const copySuffix = "-copy"
+
 // Checkpoint is a signed note that a backup holds.
 type Checkpoint struct {
 	Note string
@@ -57,7 +60,7 @@ func NewWatcher(place Place, ledger string, secret []byte, isSigned func(note st
 // A [Watcher] looks at so many of the newest sets, and at so many of the newest checkpoints of a set.
 const (
 	watchedSets        = 32
-	watchedCheckpoints = 8
+	watchedCheckpoints = 16
 )
 
 // Newest returns the newest authentic checkpoint of each node, so that a damaged file hides no rollback. It leaves out those that are not

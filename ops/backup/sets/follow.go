@@ -149,8 +149,11 @@ func (k *Keeper) putUpdate(ctx context.Context, s *site, has progress, g growth,
 		}
 	}
 	if g.checkpoint != "" {
-		if err := putChecked(ctx, s.place, checkpointName(has.Set, has.Updates), g.checkpointFile); err != nil {
-			return err
+		name := checkpointName(has.Set, has.Updates)
+		for _, name := range []string{name, name + copySuffix} {
+			if err := putChecked(ctx, s.place, name, g.checkpointFile); err != nil {
+				return err
+			}
 		}
 	}
 

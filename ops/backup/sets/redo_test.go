@@ -230,11 +230,18 @@ func TestDamagedCheckpointHidesNoEarlierOne(t *testing.T) {
 	n.redo.commit(1)
 	n.flush()
 
-	for i, want := range []Set{newer, older} {
-		expect.Outcome(t, "damaging a checkpoint", os.Truncate(filepath.Join(n.folder, checkpointName(newer.Name, 1-i)), 10), "")
+	for _, c := range []struct {
+		damaged string
+		want    Checkpoint
+	}{
+		{checkpointName(newer.Name, 1) + copySuffix, Checkpoint{"note 2", newer.Name, newer.Made}},
+		{checkpointName(newer.Name, 1), Checkpoint{"note 1", newer.Name, newer.Made}},
+		{checkpointName(newer.Name, 0), Checkpoint{"note 1", older.Name, older.Made}},
+	} {
+		expect.Outcome(t, "damaging a checkpoint", os.Truncate(filepath.Join(n.folder, c.damaged), 10), "")
 		found, err := NewWatcher(InFolder(n.folder), "4f2a", nil, isNote).Newest(t.Context(), 0)
 		expect.Outcome(t, "Newest", err, "")
-		expect.Equal(t, "the checkpoints", found, []Checkpoint{{"note 1", want.Name, want.Made}})
+		expect.Equal(t, "the checkpoints without "+c.damaged, found, []Checkpoint{c.want})
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"filippo.io/age"
@@ -223,7 +224,7 @@ func (u *updater) applyUpdatesOf(ctx context.Context, set Set) error {
 
 // lacksUpdateOf reports whether a checkpoint is of a later update than all those listed.
 func lacksUpdateOf(checkpoint string, updates []string) bool {
-	n, err := strconv.Atoi(path.Base(checkpoint))
+	n, err := strconv.Atoi(strings.TrimSuffix(path.Base(checkpoint), copySuffix))
 	if err != nil || n == 0 {
 		return false
 	}
