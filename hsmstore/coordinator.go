@@ -124,7 +124,7 @@ func (co *coordinator) onForeignEntry(_ uint64, l audit.Leaf) {
 	case audit.OpKeyState, audit.OpKeyDestroy:
 		if hash, ok := l.Hash(audit.TagKey); ok {
 			if k := co.keys.withSPKIHash(hash); k != nil {
-				k.applyForeignState(KeyState(state))
+				k.applyRecordedState(KeyState(state))
 			}
 		}
 	case audit.OpHSMState:
@@ -144,9 +144,9 @@ func (cl *cluster) requestSync() {
 	}
 }
 
-// applyForeignState applies a state that another node has recorded, by a compare-and-swap that never overwrites a quarantine. A key that
-// becomes usable is left to the sync, which also reads its HSMs.
-func (k *Key) applyForeignState(to KeyState) {
+// applyRecordedState applies a state that the audit log has just recorded, by a compare-and-swap that never overwrites a quarantine. A key
+// that becomes usable is left to the sync, which also reads its HSMs.
+func (k *Key) applyRecordedState(to KeyState) {
 	for to != KeyUsable {
 		if old := k.state.Load(); *old == KeyQuarantined || k.state.CompareAndSwap(old, &to) {
 			return

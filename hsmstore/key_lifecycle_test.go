@@ -262,6 +262,23 @@ func TestPaddingIsBoundOnToken(t *testing.T) {
 	}
 }
 
+// While the entry is written, a node may still be applying that another node had enabled the key.
+func TestDisableOutlastsAnEarlierSync(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	k := c.Key(t, "ocsp")
+
+	c.DB.Mu.Lock()
+	c.DB.Refuse = func(audit.RowChange) error {
+		hsmstore.SetStateForTest(k, hsmstore.KeyUsable)
+		return nil
+	}
+	c.DB.Mu.Unlock()
+
+	expect.Outcome(t, "Disable", c.Store.Lifecycle.Disable(t.Context(), "ocsp", "a test"), "")
+	expect.Equal(t, "the state", k.State(), hsmstore.KeyDisabled)
+}
+
 // A key is disabled and enabled in the ledger, described, and found.
 func TestDisableEnableDescribeFind(t *testing.T) {
 	t.Parallel()

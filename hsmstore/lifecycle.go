@@ -104,8 +104,11 @@ func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState,
 		return fmt.Errorf("recording that key %q is %s: %w", k.name, to, err)
 	}
 
-	// The compare-and-swap loses against a concurrent quarantine, which must stay.
-	k.state.CompareAndSwap(old, &to)
+	// Other nodes' earlier entries may have changed the state meanwhile. That must not keep a key in use, whereas enabling it can wait
+	// for the sync.
+	if !k.state.CompareAndSwap(old, &to) {
+		k.applyRecordedState(to)
+	}
 	lc.cluster.requestSync() // another node may have recorded a later decision
 	lc.log.Warn("state of a key changed", "key", k.name, "from", from, "to", to, "reason", reason)
 	return nil

@@ -134,6 +134,9 @@ func (s StoreHooks) MarkDrift(hsmName, key, why string) {
 // SetPinnedForTest makes the store expect the signatures of another key.
 func SetPinnedForTest(k *Key, pub crypto.PublicKey) { k.pub = pub }
 
+// SetStateForTest changes a key's state in memory, as a sync does.
+func SetStateForTest(k *Key, to KeyState) { k.setState(to) }
+
 // SignJobForTest returns a pointer to a request for one signature, and the function that verifies the answer to it.
 func SignJobForTest(alg *keyalg.Algorithm, pub crypto.PublicKey, digest []byte) (job any, verify func([]byte) bool) {
 	j := &signJob{key: &Key{alg: alg, pub: pub}, digest: digest}
@@ -180,7 +183,7 @@ func (n NodeHooks) Lock(ctx context.Context) (unlock func(), err error) {
 func (n NodeHooks) SetKeyState(to KeyState) { n.key.setState(to) }
 
 // HearKeyState changes the state of the key as another node's decision.
-func (n NodeHooks) HearKeyState(to KeyState) { n.key.applyForeignState(to) }
+func (n NodeHooks) HearKeyState(to KeyState) { n.key.applyRecordedState(to) }
 
 // Fence fences the HSM as this node's decision.
 func (n NodeHooks) Fence(cause error) {
