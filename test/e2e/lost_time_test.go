@@ -133,7 +133,7 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 			d.Back = slices.DeleteFunc(d.Back, func(line string) bool { return strings.HasPrefix(line, "sealing") })
 		},
 		`does not tell the officers "service account unsigned`: func(d *admin.RecoverParameters) { d.NotBack = nil },
-		"which would not come back": func(d *admin.RecoverParameters) {
+		"which would not be restored": func(d *admin.RecoverParameters) {
 			d.Back = append(d.Back, "service account thief is revoked")
 		},
 	} {
