@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
@@ -165,14 +166,22 @@ func (s *Service) RunDaily(
 	}
 
 	for {
-		if err := job.run(ctx, time.Now()); err != nil && ctx.Err() == nil {
+		err := job.run(ctx, time.Now())
+		if err != nil && ctx.Err() == nil {
 			log.Error("ALARM: backup failed", "err", err)
 		}
 		unwritten.Store(new(job.unwritten))
+
+		// The finding should end with an outage of the database.
+		pause := CheckInterval
+		if errors.Is(err, audit.ErrUnavailable) {
+			pause = time.Minute
+		}
+
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(CheckInterval):
+		case <-time.After(pause):
 		}
 	}
 }

@@ -21,8 +21,10 @@ import (
 const (
 	// Interval is the time between two sets.
 	Interval = 24 * time.Hour
-	// checkInterval is how often a place is looked at, and a set that has failed is tried again.
+	// checkInterval is how often a place is looked at.
 	checkInterval = 10 * time.Minute
+	// firstRetry is how soon a set that has failed is tried again. The pause doubles, because each attempt copies the database.
+	firstRetry = 15 * time.Second
 	// alwaysKept is how many sets outlast their age, so that a clock which jumps ahead does not delete them all.
 	alwaysKept = 7
 )
@@ -107,15 +109,29 @@ func (k *Keeper) Run(ctx context.Context) error {
 		every(ctx, func() { _ = k.trimRedo(ctx, time.Now()) }) // other checks report a database that fails
 	})
 
-	for {
+	for failures := 0; ; {
 		k.writeDue(ctx, time.Now())
+		if slices.ContainsFunc(k.States(), func(s State) bool { return s.Err != nil }) {
+			failures++
+		} else {
+			failures = 0
+		}
+
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-k.needsSet:
-		case <-time.After(checkInterval):
+		case <-time.After(pauseAfter(failures)):
 		}
 	}
+}
+
+// pauseAfter returns the time until the next check, after so many failures in a row.
+func pauseAfter(failures int) time.Duration {
+	if failures == 0 {
+		return checkInterval
+	}
+	return min(firstRetry<<min(failures-1, 10), checkInterval)
 }
 
 // WriteNow writes a set to every destination. Their states say how it went.

@@ -3,6 +3,7 @@ package sets
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -340,4 +341,11 @@ func TestUnpackMissesTheLastUpdate(t *testing.T) {
 
 	_, unpacked := n.unpacked(set, Intents)
 	expect.Equal(t, "what is missing", len(unpacked.Lacks), 1)
+}
+
+// While a set is due because of a gap, no update keeps the backup current.
+func TestFailedSetIsSoonTriedAgain(t *testing.T) {
+	for failures, want := range map[int]time.Duration{0: checkInterval, 1: firstRetry, 2: 2 * firstRetry, 100: checkInterval} {
+		expect.Equal(t, fmt.Sprint("the pause after failures: ", failures), pauseAfter(failures), want)
+	}
 }
