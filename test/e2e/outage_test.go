@@ -115,7 +115,8 @@ func TestDatabaseComesBack(t *testing.T) {
 			t.Errorf("%s: want the database down, two HSMs up and the ends of CRLs in the metrics: %v", what, m)
 		}
 
-		if text := s.Command(1, "status", "--token-file", watcher); !strings.Contains(text, "the CRL issuing.crl is not being renewed") {
+		text = s.Command(1, "status", "--all", "--token-file", watcher)
+		if !strings.Contains(text, "the CRL issuing.crl is not being renewed") {
 			t.Errorf("%s: status must say that issuing.crl is not being renewed: %s", what, text)
 		}
 		if l := s.CRL("issuing"); l.Number.Cmp(known.Number) != 0 {

@@ -101,7 +101,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		defer program.Must(t, nil, "mv", pin+".away", pin)
 
 		shown := p.Run(5, "key", "generate", "forgotten", "--purpose", "document", "--algorithm", "P-256")
-		expect.Contains(t, "the request", shown, "the signer has not been given it")
+		expect.Contains(t, "the request", shown, "SO PINs are needed for beta")
 	})
 
 	t.Step("an HSM joins, and neither service restarts", func() {

@@ -103,7 +103,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 
 		short := in.signedApprovalBy(in.officers, admin.CrossSign, forLab)
 		short.Votes.Votes = short.Votes.Votes[:1]
-		in.refused("one vote", in.signUnder(w, "root", labCA, short), "not granted")
+		in.refused("one vote", in.signUnder(w, "root", labCA, short), "1 of 2 approvals")
 	})
 
 	t.Step("a warrant is for nothing but its certificate", func() {

@@ -174,7 +174,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 	t.Step("nothing else founds the signer", func() {
 		other := strings.Repeat("0", 64)
 		expect.Contains(t, "other officers", trust(7, "--officers", other), "not those that --officers names")
-		expect.Contains(t, "another ledger", trust(7, "--officers", officers, "--ledger", other), "another audit log")
+		expect.Contains(t, "another ledger", trust(7, "--officers", officers, "--ledger", other), "does not hold the audit log")
 		expect.Contains(t, "a running server", trust(1, "--officers", officers), "stop the server first")
 
 		p.S.Stop()
