@@ -13,7 +13,7 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// TestSearch is make faults. Without options it has a fixed seed and one deck of faults, which take about a minute.
+// TestSearch is make faults. Without options it has a fixed seed and one deck of faults, which take a few minutes.
 func TestSearch(t *testing.T) {
 	tier.Long(t)
 
