@@ -1,4 +1,4 @@
-package dbstore
+package dbstore_test
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"github.com/mattn/go-sqlite3"
 
 	"chancery/audit"
+	"chancery/dbstore"
 	"chancery/test/kit/expect"
 )
 
@@ -29,6 +30,6 @@ func TestOnlyDamageIsNotALocalFailure(t *testing.T) {
 		"a truncated entry":   {io.ErrUnexpectedEOF, false},
 		"a changed audit log": {audit.ErrTampered, false},
 	} {
-		expect.Equal(t, what, IsLocalFailure(fmt.Errorf("verifying: %w", c.err)), c.isLocal)
+		expect.Equal(t, what, dbstore.IsLocalFailure(fmt.Errorf("verifying: %w", c.err)), c.isLocal)
 	}
 }
