@@ -62,13 +62,11 @@ func TestOnlyAnAuthenticCheckpointProvesARollback(t *testing.T) {
 }
 
 func TestDamagedTileProvesNoRollback(t *testing.T) {
+	onlySQLite(t)
 	b := newLedger(t)
 	b.fill(20)
 	earlier := b.checkpoint()
 	b.fill(150)
-	if b.db.Shared() {
-		t.Skip("changes the SQLite file")
-	}
 
 	b.exec("DROP TRIGGER ledger_tile_keep_u; UPDATE ledger_tile SET data = zeroblob(8192) WHERE level = 0 AND n = 0")
 	expect.ErrorIs(t, "CheckContinues", b.ledger.CheckContinues(t.Context(), earlier), audit.ErrTampered)
