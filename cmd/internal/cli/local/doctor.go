@@ -184,7 +184,7 @@ func signerStep(cfg *config.Config) protocol.Step {
 
 	return protocol.Step{
 		Name:   stepSigner,
-		Detail: fmt.Sprintf("the signer is not responding correctly, so the server reaches no HSM: %v", err),
+		Detail: fmt.Sprintf("the signer does not answer, or answers incorrectly, so the server reaches no HSM: %v", err),
 		Cause:  "the service chancery-hsm is stopped or has a different version, or hsm.signer is wrong",
 		Next:   "sudo systemctl restart chancery-hsm",
 	}
