@@ -672,11 +672,11 @@ func TestTrimming(t *testing.T) {
 	if rep := b.report(); rep.Journaled < rep.Size-1282 {
 		t.Errorf("verify compared %d of %d entries with the journal, want all but at most 1282", rep.Journaled, rep.Size)
 	}
-	_, err := audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil)
+	_, err := audit.FindLoss(context.Background(), b.db, b.journal, audit.AnchorFile{}, 100, nil)
 	expect.Error(t, "FindLoss without the beginning of the journal", err, "which are archived")
 
 	must(0, b.journal.Extend(100, func(digest [32]byte) ([]byte, error) { return pieces[digest], nil }))
-	must(audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil))
+	must(audit.FindLoss(context.Background(), b.db, b.journal, audit.AnchorFile{}, 100, nil))
 	must(0, os.Truncate(b.path("anchor"), 10))
 	b.await("a truncation by others is still an alarm", func() bool { return len(s.State().Alarms) > 0 })
 }

@@ -51,7 +51,7 @@ func TestFindLoss(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		l, err := audit.FindLoss(context.Background(), b.db, j, b.path("anchor"), 0, nil)
+		l, err := audit.FindLoss(context.Background(), b.db, j, audit.AnchorFile{Path: b.path("anchor")}, 0, nil)
 		j.Close()
 		b.stop()
 		if err != nil || l.Size != 21 || l.Common != c.common || l.Known != c.known || l.Begun != c.begun {
@@ -90,10 +90,10 @@ func TestFindLossProvesTheEntriesThatItCompares(t *testing.T) {
 	defer j.Close()
 	expect.ErrorIs(t, "opening the database", b.open(), nil)
 
-	honest := must(audit.FindLoss(t.Context(), b.db, j, "", 0, nil))
+	honest := must(audit.FindLoss(t.Context(), b.db, j, audit.AnchorFile{}, 0, nil))
 	expect.Equal(t, "the common entries", honest.Common, 15)
 
-	_, err := audit.FindLoss(t.Context(), lyingLeaves{RecoveryReader: b.db, at: 15}, j, "", 0, nil)
+	_, err := audit.FindLoss(t.Context(), lyingLeaves{RecoveryReader: b.db, at: 15}, j, audit.AnchorFile{}, 0, nil)
 	expect.ErrorIs(t, "FindLoss with a false entry", err, audit.ErrTampered)
 }
 
@@ -128,7 +128,7 @@ func TestLostShard(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	l, err := audit.FindLoss(context.Background(), b.db, j, "", 0, nil)
+	l, err := audit.FindLoss(context.Background(), b.db, j, audit.AnchorFile{}, 0, nil)
 	if err != nil || len(l.Serials) != 1 || l.Serials[0].Shard != 12 || string(l.Serials[0].Serial) != "\x4f\x01" {
 		t.Errorf("%+v, %v in\n%s", l.Serials, err, text)
 	}

@@ -87,11 +87,19 @@ type RecoveryReader interface {
 // ErrNoLedger means that a recovery was given an empty database.
 var ErrNoLedger = fmt.Errorf("%w: the database is empty: there is no audit log to recover", ErrTampered)
 
-// FindLoss compares a database that no server is using with the journals and the anchor file ("" for none). It changes nothing.
+// AnchorFile is a file of checkpoints for [FindLoss]. The zero value means none.
+type AnchorFile struct {
+	Path string
+
+	// AfterRecoveries says that its checkpoints were signed after all earlier recoveries, so that none of those can excuse them.
+	AfterRecoveries bool
+}
+
+// FindLoss compares a database that no server is using with the journals and the anchor file. It changes nothing.
 //
 // at is the size from which the recovery continues: 0 for the size of the head, or the size of an unfinished recovery to resume it.
 // keyEntries are the indexes of the entries that generated checkpoint keys.
-func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, at uint64, keyEntries []uint64) (Loss, error) {
+func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor AnchorFile, at uint64, keyEntries []uint64) (Loss, error) {
 	head, err := r.Head(ctx)
 	if err != nil {
 		return Loss{}, fmt.Errorf("reading the head: %w", err)
@@ -298,12 +306,14 @@ func parseJournalSerial(issuerField, serialField string) (s LostSerial, ok bool)
 }
 
 // readAnchors looks in the anchor file for checkpoints that the database does not continue. It leaves out those up to the size above.
-func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, path, origin string, keys [][]byte, above uint64) error {
-	if path == "" {
+func (l *Loss) readAnchors(
+	ctx context.Context, r RecoveryReader, head Head, anchor AnchorFile, origin string, keys [][]byte, above uint64,
+) error {
+	if anchor.Path == "" {
 		return nil
 	}
 
-	f, err := os.Open(path)
+	f, err := os.Open(anchor.Path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -315,6 +325,10 @@ func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, pat
 	places, err := r.Recoveries(ctx)
 	if err != nil {
 		return fmt.Errorf("reading recoveries: %w", err)
+	}
+	if anchor.AfterRecoveries {
+		// Only the recovery that is being resumed remains.
+		places = slices.DeleteFunc(slices.Clone(places), func(index uint64) bool { return index < l.Size })
 	}
 	before, err := ReadRecovered(ctx, r, places)
 	if err != nil {

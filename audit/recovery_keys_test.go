@@ -222,7 +222,7 @@ func TestLossByLaterKey(t *testing.T) {
 		births []uint64
 		known  uint64
 	}{{nil, size}, {[]uint64{0, birth}, size + 9}} {
-		l, err := audit.FindLoss(ctx, db, j, b.path("anchor"), 0, c.births)
+		l, err := audit.FindLoss(ctx, db, j, audit.AnchorFile{Path: b.path("anchor")}, 0, c.births)
 		if err != nil || l.Known != c.known || (l.Checkpoint != "") != (c.known > size) {
 			t.Errorf("births %v: %d entries are known, want %d: %v", c.births, l.Known, c.known, err)
 		}

@@ -277,7 +277,7 @@ func TestFindLossRefusesADamagedLog(t *testing.T) {
 	find := func(s *plainStorage) func() error {
 		journal := must(audit.OpenJournal(filepath.Join(t.TempDir(), "journal")))
 		return func() error {
-			_, err := audit.FindLoss(t.Context(), s, journal, "", 0, nil)
+			_, err := audit.FindLoss(t.Context(), s, journal, audit.AnchorFile{}, 0, nil)
 			return errors.Join(err, journal.Close())
 		}
 	}
@@ -297,7 +297,7 @@ func TestCheckpointKeysNeedIntactEntries(t *testing.T) {
 	expect.Outcome(t, "CheckpointKeys", err, "")
 
 	s.leaves[1] = nil
-	_, err = audit.FindLoss(t.Context(), s, journal, "", 0, []uint64{1})
+	_, err = audit.FindLoss(t.Context(), s, journal, audit.AnchorFile{}, 0, []uint64{1})
 	expect.Error(t, "FindLoss", err, "reading the entry of a checkpoint key")
 
 	s.leaves[0] = s.leaves[2]

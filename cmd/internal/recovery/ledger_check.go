@@ -51,7 +51,7 @@ func (r *session) checkApproval(ctx context.Context, approval Approval) (*approv
 	}
 
 	at := a.decided.Size - a.decided.Replayed
-	if a.loss, err = r.loss(ctx, r.journal, r.anchor, at); err != nil {
+	if a.loss, err = r.loss(ctx, r.journal, audit.AnchorFile{Path: r.anchor}, at); err != nil {
 		return nil, err
 	}
 	if _, err := r.addRollbackProof(ctx, &a.loss, at); err != nil {

@@ -137,7 +137,8 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 
 // addRollbackProof widens a loss by the checkpoint that has stopped this node, if there is one. It reports whether that changed the loss.
 func (r *session) addRollbackProof(ctx context.Context, loss *audit.Loss, at uint64) (widened bool, err error) {
-	proved, err := r.loss(ctx, r.journal, server.RollbackProof(r.cfg), at)
+	proof := audit.AnchorFile{Path: server.RollbackProof(r.cfg), AfterRecoveries: true}
+	proved, err := r.loss(ctx, r.journal, proof, at)
 	if err != nil {
 		return false, err
 	}
@@ -193,7 +194,7 @@ func (p plannedRecovery) summary() *LedgerPlan {
 
 // allLosses returns what this node knows to be lost, and then what the other journals know.
 func (r *session) allLosses(ctx context.Context, others []inputs.Journals) ([]audit.Loss, error) {
-	own, err := r.loss(ctx, r.journal, r.anchor, 0)
+	own, err := r.loss(ctx, r.journal, audit.AnchorFile{Path: r.anchor}, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +206,7 @@ func (r *session) allLosses(ctx context.Context, others []inputs.Journals) ([]au
 			return nil, exit.With(exit.Usage, err)
 		}
 
-		loss, err := r.loss(ctx, j, other.Anchor, own.Size)
+		loss, err := r.loss(ctx, j, audit.AnchorFile{Path: other.Anchor}, own.Size)
 		if err := errors.Join(err, j.Close()); err != nil {
 			return nil, fmt.Errorf("%s: %w", other.From, err)
 		}

@@ -127,3 +127,15 @@ func TestOfficersAreToldOfAProvenRollback(t *testing.T) {
 		expect.ErrorIs(t, "the proof after the recovery", err, os.ErrNotExist)
 	}
 }
+
+// The new history passes through the same sizes as the history that the earlier recovery has abandoned.
+func TestEarlierRecoveryDoesNotExcuseAProvenRollback(t *testing.T) {
+	n := newNode(t)
+	n.loseEntries(40)
+	must(n.applyLedger(n.approve(must(n.planLedger(LossMustBeProven)).Request)))
+	n.proveRollback(32)
+
+	plan := must(n.planLedger(LossMustBeProven))
+	expect.Contains(t, "the losses", plan.Ledger.NotBack[0], "WARNING: the CA signed a checkpoint")
+	expect.Equal(t, "entries were lost", must(n.applyLedger(n.approve(plan.Request))).EntriesLost, true)
+}

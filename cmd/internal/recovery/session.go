@@ -74,7 +74,7 @@ func withSession(ctx context.Context, env Env, cfg *config.Config, work func(*se
 }
 
 // loss returns what the database lacks according to a journal; at as in [audit.FindLoss].
-func (r *session) loss(ctx context.Context, j *audit.Journal, anchor string, at uint64) (audit.Loss, error) {
+func (r *session) loss(ctx context.Context, j *audit.Journal, anchor audit.AnchorFile, at uint64) (audit.Loss, error) {
 	keys, err := r.db.Cluster().Keys(ctx)
 	if err != nil {
 		return audit.Loss{}, fmt.Errorf("reading keys: %w", err)
