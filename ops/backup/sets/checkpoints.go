@@ -61,9 +61,12 @@ func NewWatcher(place Place, ledger string, secret []byte, isSigned func(note st
 const (
 	watchedSets        = 32
 	watchedCheckpoints = 16
+
+	// setsPerNode includes the previous set, which gets the updates while a snapshot is written, and so can have the later checkpoint.
+	setsPerNode = 2
 )
 
-// Newest returns the newest authentic checkpoint of each node, so that a damaged file hides no rollback. It leaves out those that are not
+// Newest returns the newest authentic checkpoints of each node, so that a damaged file hides no rollback. It leaves out those that are not
 // known to follow the audit log's last recovery, because the officers may have given them up. It may return both checkpoints and an error.
 func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoint, failure error) {
 	if recoveries > 0 && w.secret == nil {
@@ -74,31 +77,35 @@ func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoin
 	if err != nil {
 		return nil, err
 	}
-	all = all[:min(len(all), watchedSets)]
 	w.readLabels(ctx, all)
 
-	seen := map[string]bool{}
+	seen := map[string]int{}
 	for _, set := range all {
 		label, isComplete := w.labels[set]
-		if !isComplete || label.Ledger != w.ledger || label.Recoveries < recoveries || seen[label.Node] {
+		if !isComplete || label.Ledger != w.ledger || label.Recoveries < recoveries || seen[label.Node] == setsPerNode {
 			continue
 		}
 
 		note, err := w.newestOf(ctx, set, recoveries > 0)
 		failure = cmp.Or(failure, err)
 		if note != "" {
-			seen[label.Node] = true
+			seen[label.Node]++
 			found = append(found, Checkpoint{Note: note, Set: set, Made: label.Made})
 		}
 	}
 	return found, failure
 }
 
-// readLabels reads the labels that it does not know yet. One that cannot be read is tried again the next time.
+// readLabels reads the labels of the newest sets, unless it knows them. A label that cannot be read is tried again the next time.
 func (w *Watcher) readLabels(ctx context.Context, sets []string) {
 	known := w.labels
 	w.labels = map[string]Label{}
-	for _, name := range sets {
+	for i, name := range sets {
+		// Failed attempts stay in a bucket, and any number of them can follow the set that gets the updates.
+		if i >= watchedSets && len(w.labels) > 0 {
+			return
+		}
+
 		if label, ok := known[name]; ok {
 			w.labels[name] = label
 		} else if set, err := Read(ctx, w.place, name); err == nil {

@@ -255,11 +255,11 @@ func (k *Keeper) write(ctx context.Context, to []*site) {
 		// No update leads across a recovery, a new key or a gap in the redo log, so one damaged snapshot would lose all that follows. A
 		// second one is then due at once, but not a third.
 		isBridged := continues && d.state().UpdateErr == nil
-		isFirstEver := previous.Set == "" && written.Disasters.Recoveries == 0
-		begun := written
-		begun.Alone = !isBridged && !isFirstEver
+		isFirstEver := previous.Set == "" && numberOf(d.set) == 1 && written.Disasters.Recoveries == 0
 		isSecond := continues && previous.Alone
-		begun.Stale = begun.Alone && !isSecond
+		begun := written
+		begun.Alone = !isBridged && !isFirstEver && !isSecond
+		begun.Stale = begun.Alone
 		if d.err == nil {
 			d.err = d.begin(d.set, begun)
 		}

@@ -122,10 +122,20 @@ func Read(ctx context.Context, place Place, name string) (Set, error) {
 		return Set{Label: label, Name: name, Place: place}, nil
 	}
 
-	if copied, copyErr := readLabel(ctx, place, copyOf(file)); copyErr == nil {
+	copied, copyErr := readLabel(ctx, place, copyOf(file))
+	if copyErr == nil {
 		return Set{Label: copied, Name: name, Place: place}, nil
 	}
+	if isUnfetched(copyErr) {
+		return Set{}, copyErr
+	}
 	return Set{}, err
+}
+
+// isUnfetched reports whether an error of [readLabel] is the place's fault, so that the label may well be intact.
+func isUnfetched(err error) bool {
+	_, isBad := errors.AsType[badLabel](err)
+	return !isBad && !errors.Is(err, fs.ErrNotExist)
 }
 
 func readLabel(ctx context.Context, place Place, file string) (Label, error) {
@@ -149,7 +159,8 @@ func (e badLabel) Unwrap() error { return e.error }
 // ErrUnfetched means that a place lists a set, but fails to supply its label. That may pass, so it is no reason to use an older set.
 var ErrUnfetched = errors.New("its label cannot be fetched")
 
-// searched is how many of the newest sets [Find] looks at. A bucket may keep years of sets.
+// searched is how many of the newest sets [Find] looks at, unless too few of them are complete. A bucket may keep years of sets, and
+// every failed attempt.
 const searched = 256
 
 // Find returns the complete sets of a place, newest first, and why it cannot use the labels of recent ones. Errors:
@@ -160,18 +171,21 @@ func Find(ctx context.Context, place Place) (found []Set, unread []error, err er
 		return nil, nil, err
 	}
 
-	for _, name := range all[:min(len(all), searched)] {
+	for i, name := range all {
+		if i >= searched && allRenewed(found) {
+			break
+		}
+
 		set, err := Read(ctx, place, name)
-		_, isBad := errors.AsType[badLabel](err)
 		switch {
 		case err == nil:
 			found = append(found, set)
 		case allRenewed(found):
 			// Newer sets have made it needless.
-		case isBad:
-			unread = append(unread, fmt.Errorf("set %s: %w", name, err))
-		case !errors.Is(err, fs.ErrNotExist):
+		case isUnfetched(err):
 			return nil, nil, fmt.Errorf("set %s: %w: %w", name, ErrUnfetched, err)
+		case !errors.Is(err, fs.ErrNotExist):
+			unread = append(unread, fmt.Errorf("set %s: %w", name, err))
 		case hasUpdates(ctx, place, name):
 			unread = append(unread, fmt.Errorf("set %s has lost its %s, so its updates are lost too", name, labelFile))
 		}

@@ -202,22 +202,38 @@ func TestDamagedDatabaseIsBackedUpButDoesNotCount(t *testing.T) {
 }
 
 // unreadable is a share whose server fails.
-type unreadable struct{ Place }
+type unreadable struct {
+	Place
+	prefix string // of the files that fail
+}
 
-func (unreadable) Get(context.Context, string) ([]byte, error) {
+func (u unreadable) Get(ctx context.Context, name string) ([]byte, error) {
+	if !strings.HasPrefix(name, u.prefix) {
+		return u.Place.Get(ctx, name)
+	}
 	return nil, &fs.PathError{Op: "read", Err: unix.ESTALE}
 }
 
 func TestFailingPlaceIsNotDamage(t *testing.T) {
 	n := newNode(t)
 	set := n.backUp()
-	set.Place = unreadable{set.Place}
+	set.Place = unreadable{Place: set.Place}
 
 	_, err := set.Unpack(t.Context(), UnpackOptions{Keys: n.keys, Folder: t.TempDir()})
 	expect.ErrorIs(t, "Unpack", err, unix.ESTALE)
 	expect.Equal(t, "it counts as damage", errors.Is(err, ErrDamaged), false)
 
 	_, _, err = Find(t.Context(), set.Place)
+	expect.ErrorIs(t, "Find", err, ErrUnfetched)
+}
+
+func TestUnfetchedCopyOfALabelIsNotDamage(t *testing.T) {
+	n := newNode(t)
+	n.backUp()
+	label := n.backUp().Name + "/" + labelFile
+	expect.Outcome(t, "damaging the label", os.Truncate(filepath.Join(n.folder, label), 5), "")
+
+	_, _, err := Find(t.Context(), unreadable{Place: InFolder(n.folder), prefix: copyOf(label)})
 	expect.ErrorIs(t, "Find", err, ErrUnfetched)
 }
 
@@ -242,7 +258,7 @@ func TestDamagedCheckpointHidesNoEarlierOne(t *testing.T) {
 		expect.Outcome(t, "damaging a checkpoint", os.Truncate(filepath.Join(n.folder, c.damaged), 10), "")
 		found, err := NewWatcher(InFolder(n.folder), "4f2a", nil, isNote).Newest(t.Context(), 0)
 		expect.Outcome(t, "Newest", err, "")
-		expect.Equal(t, "the checkpoints without "+c.damaged, found, []Checkpoint{c.want})
+		expect.Equal(t, "the checkpoints without "+c.damaged, found[0], c.want)
 	}
 }
 
@@ -268,17 +284,57 @@ func TestAGapIsFollowedByTwoSets(t *testing.T) {
 	n := newNode(t)
 	n.backUp()
 	n.redo.fail = redolog.ErrGap
-	n.flush()
 
-	n.backUp()
+	for range 2 {
+		n.flush()
+		n.backUp()
+		expect.Equal(t, "a second set is due", n.isDue(0), true)
+		n.backUp()
+		expect.Equal(t, "a third set is due", n.isDue(0), false)
+	}
+}
+
+func TestALostPartIsFollowedByTwoSets(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	expect.Outcome(t, "removing a part", os.Remove(filepath.Join(n.folder, partName(set.Name, 0))), "")
+
+	n.keeper.writeDue(t.Context(), time.Now())
 	expect.Equal(t, "a second set is due", n.isDue(0), true)
-	n.backUp()
-	expect.Equal(t, "a third set is due", n.isDue(0), false)
+}
+
+func TestFailedAttemptsHideNoSet(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	for i := range searched {
+		attempt := fmt.Sprintf("%06d-20270101T000000Z-0000", i+2)
+		expect.Outcome(t, "leaving an incomplete set", os.Mkdir(filepath.Join(n.folder, attempt), 0o700), "")
+	}
+
+	found, err := NewWatcher(InFolder(n.folder), "4f2a", nil, isNote).Newest(t.Context(), 0)
+	expect.Outcome(t, "Newest", err, "")
+	expect.Equal(t, "the checkpoints", found, []Checkpoint{{"note 0", set.Name, set.Made}})
+	expect.Equal(t, "the complete sets", len(n.found()), 1)
+}
+
+func TestNewSetHidesNoCheckpointFromDuringItsSnapshot(t *testing.T) {
+	n := newNode(t)
+	previous := n.backUp()
+	n.keeper.cfg.Source.CopyDatabase = func(_ context.Context, file string) error {
+		n.redo.commit(5)
+		return os.WriteFile(file, nil, 0o600)
+	}
+	newest := n.backUp()
+
+	found, err := NewWatcher(InFolder(n.folder), "4f2a", nil, isNote).Newest(t.Context(), 0)
+	expect.Outcome(t, "Newest", err, "")
+	expect.Equal(t, "the checkpoints", found, []Checkpoint{{"note 0", newest.Name, newest.Made}, {"note 5", previous.Name, previous.Made}})
 }
 
 func TestWatcherFindsTheNewestCheckpointOfEachNode(t *testing.T) {
 	n := newNode(t)
 	n.backUp()
+	previous := n.backUp()
 	first := n.backUp()
 	n.redo.commit(2)
 	n.flush()
@@ -294,7 +350,7 @@ func TestWatcherFindsTheNewestCheckpointOfEachNode(t *testing.T) {
 		expect.Outcome(t, "Newest", err, "")
 		return found
 	}
-	want := []Checkpoint{{"note 3", second.Name, second.Made}, {"note 2", first.Name, first.Made}}
+	want := []Checkpoint{{"note 3", second.Name, second.Made}, {"note 2", first.Name, first.Made}, {"note 0", previous.Name, previous.Made}}
 	expect.Equal(t, "the checkpoints", newest("4f2a", 0), want)
 	expect.Equal(t, "checkpoints after a recovery", len(newest("4f2a", 1)), 0)
 	expect.Equal(t, "checkpoints of another CA", len(newest("51", 0)), 0)

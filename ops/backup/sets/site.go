@@ -34,7 +34,7 @@ type progress struct {
 	Sent    map[string]position `json:"sent"`
 	Redo    redolog.Position    `json:"redo"`
 	Stale   bool                `json:"stale"`          // a new set is due
-	Alone   bool                `json:"alone,omitzero"` // the updates of no older set lead to this one
+	Alone   bool                `json:"alone,omitzero"` // no older set leads to this one, so it needs a second snapshot
 }
 
 // continuesAs reports whether another set is of the same history, and for the same recovery keys.
