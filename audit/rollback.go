@@ -45,6 +45,11 @@ func (l *Ledger) CheckContinues(ctx context.Context, note string) error {
 		return rollback
 	}
 
+	// The head needs no tile, so a damaged tile cannot hide this difference.
+	if checkpoint.Size == head.Size && checkpoint.Root != head.Root() {
+		return rollback
+	}
+
 	root, err := tlog.TreeHash(int64(checkpoint.Size), hashReader(ctx, l.st, head.Size))
 	if err != nil {
 		return fmt.Errorf("computing the tree of %d entries: %w", checkpoint.Size, err)

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,4 +71,17 @@ func TestDamagedTileProvesNoRollback(t *testing.T) {
 
 	b.exec("DROP TRIGGER ledger_tile_keep_u; UPDATE ledger_tile SET data = zeroblob(8192) WHERE level = 0 AND n = 0")
 	expect.ErrorIs(t, "CheckContinues", b.ledger.CheckContinues(t.Context(), earlier), audit.ErrTampered)
+}
+
+func TestDamagedTileHidesNoForkAtTheHead(t *testing.T) {
+	onlySQLite(t)
+	b := newLedger(t)
+	b.fill(170)
+	forked := b.ledger.Head()
+	forked.Range = slices.Clone(forked.Range)
+	forked.Range[0][0] ^= 1
+
+	b.exec("DROP TRIGGER ledger_tile_keep_u; UPDATE ledger_tile SET data = x'00'")
+	_, proved := errors.AsType[audit.RollbackError](b.ledger.CheckContinues(t.Context(), b.signedNote(forked)))
+	expect.Equal(t, "the rollback is proved", proved, true)
 }

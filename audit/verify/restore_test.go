@@ -1,12 +1,14 @@
 package verify
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"testing"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // signedApproval returns the fields of an entry that bob and carol approved offline.
@@ -104,6 +106,29 @@ func TestUnapprovedRecoveriesAreReported(t *testing.T) {
 			l.recoveries[0] = l.event("", audit.OpRecovery, tagsOf(first.Fields).with(tags{audit.TagWarrant: nil}))
 		}),
 	})
+}
+
+// unreadableRecovery lists a recovery at an index that it fails to read.
+type unreadableRecovery struct{ *database }
+
+func (unreadableRecovery) Recoveries(context.Context) ([]uint64, error) { return []uint64{7}, nil }
+
+func (u unreadableRecovery) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+	if from == 7 {
+		return audit.ErrUnavailable
+	}
+	return u.database.Leaves(ctx, from, to, fn)
+}
+
+// A recovery passes over a database with a violation, and would then use older data.
+func TestFailureToReadARecoveryIsNoViolation(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	source := l.source()
+	source.Ledger = unreadableRecovery{&l.database}
+
+	_, err := Ledger(t.Context(), source, nil, nil)
+	expect.ErrorIs(t, "Ledger", err, audit.ErrUnavailable)
 }
 
 func (l *testLog) replaceHSMs(spki []byte) {

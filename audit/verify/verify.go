@@ -184,8 +184,12 @@ func (v *verifier) verifyAll(ctx context.Context, journal io.Reader, anchors []i
 	if err != nil {
 		return v.report, fmt.Errorf("reading recoveries: %w", err)
 	}
-	if v.recovered, err = audit.ReadRecovered(ctx, src.Ledger, at); err != nil {
+	v.recovered, err = audit.ReadRecovered(ctx, src.Ledger, at)
+	if errors.Is(err, audit.ErrTampered) {
 		return v.report, violate(0, "%v", err)
+	}
+	if err != nil {
+		return v.report, fmt.Errorf("reading recoveries: %w", err)
 	}
 
 	if err := v.readWitnesses(ctx, journal, anchors); err != nil {
