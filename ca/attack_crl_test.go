@@ -9,6 +9,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -579,6 +580,19 @@ func TestRunMakesCRLs(t *testing.T) {
 	listed(p.Serial())
 }
 
+// failsOnce fails the first round of CRLs.
+type failsOnce struct {
+	*certificates.Reader
+	hasFailed atomic.Bool
+}
+
+func (f *failsOnce) DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error) {
+	if !f.hasFailed.Swap(true) {
+		return nil, audit.ErrUnavailable
+	}
+	return f.Reader.DueCRLs(ctx, now)
+}
+
 // After a recovery the stored CRL lacks revocations that were published, so a server replaces it before it answers.
 func TestFirstRoundReplacesTheCRLOfAnEarlierStart(t *testing.T) {
 	h := home(t)
@@ -586,7 +600,7 @@ func TestFirstRoundReplacesTheCRLOfAnEarlierStart(t *testing.T) {
 	c := h.Issue(t, h.Authority, csrtest.Good())
 	h.Revoke(t, c.Serial, ca.Superseded)
 
-	restarted := h.Another(t, "issuing", h.Now, h.DB.CA())
+	restarted := h.Another(t, "issuing", h.Now, &failsOnce{Reader: h.DB.CA()})
 	stop := catest.Background(restarted.Publisher.Run)
 	defer stop()
 	restarted.Publisher.AwaitFirstRound(t.Context())

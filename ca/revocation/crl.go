@@ -67,6 +67,9 @@ func (pub *Publisher) stateOf(is *ca.Issuer) *crlState {
 // another node closes an orphan, and must still be on a CRL within ten seconds (P4).
 const crlTick = 5 * time.Second
 
+// firstRoundAttempts is how often a failing first round is tried before clients get the old CRLs. An issuer can be broken for good.
+const firstRoundAttempts = 3
+
 // Run keeps the CRLs of all issuers fresh until ctx is done.
 func (pub *Publisher) Run(ctx context.Context) error {
 	var following sync.WaitGroup
@@ -74,9 +77,11 @@ func (pub *Publisher) Run(ctx context.Context) error {
 	following.Go(func() { pub.followCRLs(ctx) })
 	defer following.Wait()
 
-	for {
+	for round := 1; ; round++ {
 		next, err := pub.reissueDue(ctx, true)
-		pub.firstRoundOnce.Do(func() { close(pub.firstRound) })
+		if err == nil || round == firstRoundAttempts {
+			pub.firstRoundOnce.Do(func() { close(pub.firstRound) })
+		}
 		if err != nil && ctx.Err() == nil {
 			// Every node runs this loop. A conflict only means that another node got there first.
 			if !errors.Is(err, audit.ErrConflict) {
