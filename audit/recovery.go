@@ -30,7 +30,7 @@ import (
 //  5. The HSMs are told, since their workers refuse to sign a smaller tree than before, and [Journal.EndRecovery] marks the end.
 
 // recoverCommand is the command that starts a recovery request.
-const recoverCommand = "chancery audit recover --help"
+const recoverCommand = "chancery recover --help"
 
 // rollbackRemedy tells the operator what to do about a database that was rolled back.
 const rollbackRemedy = "Restore the newer database (a copy of SQLite's may only lack its -wal file); " +

@@ -31,7 +31,7 @@ func TestDumpIsPutBack(t *testing.T) {
 	lost := issue("lost.example.lab")
 	s.Stop()
 	c.Restore(s.DatabaseURL, dump)
-	fail(s, 7, "it was rolled back", "chancery audit recover")
+	fail(s, 7, "it was rolled back", "chancery recover")
 
 	request := filepath.Join(t.TempDir(), "request.json")
 	s.Command(0, "audit", "recover", "--config", s.OverlayFile, "--request", request, "--reason", "the disk died")

@@ -82,7 +82,7 @@ func TestFailoverLosesEntries(t *testing.T) {
 	if log := s.Log.String(); !strings.Contains(log, "the database lost entries that it had committed") {
 		t.Errorf("the log does not say what happened:\n%s", program.Tail(log, 3000))
 	}
-	fail(s, 7, "it was rolled back", "chancery audit recover")
+	fail(s, 7, "it was rolled back", "chancery recover")
 
 	// The officers decide to continue: it is revoked, and the CA issues again.
 	line := site.CommandLine{T: t, S: s}

@@ -75,7 +75,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		note = s.SignedHead()
 		s.Stop()
 		back()
-		fail(s, 7, "it was rolled back", "-wal", "chancery audit recover")
+		fail(s, 7, "it was rolled back", "-wal", "chancery recover")
 	})
 
 	var request string

@@ -86,6 +86,10 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 		result.NotBack = replayed.NotBack
 	}
 
+	// The warnings ask for steps after the recovery, so the result repeats them.
+	warnings := slices.DeleteFunc(slices.Clone(a.decided.NotBack), func(line string) bool { return !strings.HasPrefix(line, "WARNING") })
+	result.NotBack = slices.Concat(warnings, without(result.NotBack, warnings))
+
 	// 4. What only this node knows, and the serials.
 	local := policies().Gather(a.loss)
 	local.Skip(a.signed)
@@ -97,8 +101,7 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 	result.LocalNotBack = without(replayed.NotBack, a.decided.NotBack)
 
 	serials := slices.Concat(local.Serials, a.signed.Serials)
-	hasWarning := slices.ContainsFunc(a.decided.NotBack, func(line string) bool { return strings.HasPrefix(line, "WARNING") })
-	if result.EntriesLost || len(result.LocalNotBack) > 0 || hasWarning {
+	if result.EntriesLost || len(result.LocalNotBack) > 0 || len(warnings) > 0 {
 		if err := a.keepLosses(ctx, slices.Concat(a.decided.NotBack, result.LocalNotBack), serials); err != nil {
 			return nil, fmt.Errorf("listing the losses: %w", err)
 		}

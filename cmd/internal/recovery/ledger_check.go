@@ -15,6 +15,10 @@ import (
 	replay "chancery/ops/recovery"
 )
 
+// errApprovalUsed refuses the approval of an earlier recovery after a new loss.
+var errApprovalUsed = fmt.Errorf("%w: this signed approval was already used, and a new loss needs a new request. "+
+	"Run the command without --warrant", quorum.ErrNotGranted)
+
 // approvedRecovery is a recovery that the officers have signed, as one node sees it.
 type approvedRecovery struct {
 	*session
@@ -216,9 +220,10 @@ func (a *approvedRecovery) checkWords(plan *replay.Outcome) error {
 // checkLoss refuses a loss other than the one that the officers saw. Of several nodes, one may have written after the node that made the
 // request.
 func (a *approvedRecovery) checkLoss() error {
+	lostAgain := !a.recorded || a.journal.Base() > a.ledger.Head().Size
 	switch done := a.isApplied(); {
-	case done && !a.recorded:
-		return fmt.Errorf("%w: this signed approval was already used. Ask the officers again: --request", quorum.ErrNotGranted)
+	case done && lostAgain:
+		return errApprovalUsed
 	case !done && (a.loss.Common < a.decided.Common || a.loss.Known > a.decided.Known && !a.db.Shared()):
 		return fmt.Errorf(
 			"%w: the officers signed that entries %d to %d are abandoned; here it would be %d to %d. Ask them again: --request",

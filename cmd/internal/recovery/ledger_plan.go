@@ -105,7 +105,7 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 	}
 	if unexplained {
 		options.caveats = append(options.caveats, "WARNING: the CA signed a checkpoint of entries that were not found. Look for a newer "+
-			"backup, or repeat the revocations from that period")
+			"backup, or revoke again the certificates and credentials that were revoked in that period")
 	}
 
 	if !p.provesLoss() && options.Loss == LossMustBeProven {
@@ -123,8 +123,8 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 
 	p.notBack = slices.Concat(options.caveats, blindSpots(p.loss.Common, losses), p.NotBack)
 	if lost := p.loss.Known - p.loss.Common; lost > 0 {
-		p.notBack = append(p.notBack, fmt.Sprintf("the audit log's last entries (%d), and changes from that period that are not listed "+
-			"as restored, such as new ACME accounts", lost))
+		p.notBack = append(p.notBack, fmt.Sprintf("the audit log's last entries (at least %d), and changes from that period that are not "+
+			"listed as restored, such as new ACME accounts", lost))
 	}
 	if r.unchecked != "" { // first, as the list may be cut
 		p.notBack = slices.Insert(p.notBack, 0, r.unchecked)

@@ -33,6 +33,23 @@ func TestRecoveryLetsARolledBackNodeStart(t *testing.T) {
 	expect.Equal(t, "AlreadyApplied the second time", must(n.applyLedger(approval)).AlreadyApplied, true)
 }
 
+func TestApprovalDoesNotServeASecondLoss(t *testing.T) {
+	n := newNode(t)
+	n.loseEntries(3)
+	approval := n.approve(must(n.planLedger(LossMustBeProven)).Request)
+	must(n.applyLedger(approval))
+
+	copied := n.copyDatabase()
+	must(setAsideSQLite(n.database))
+	_, err := n.openSite(copied).Apply(t.Context(), approval, Files{})
+	expectExit(t, "Apply without a database", err, exit.Auth, "a new loss needs a new request")
+
+	check(t, os.Rename(copied, n.database))
+	n.loseEntries(3)
+	_, err = n.applyLedger(approval)
+	expectExit(t, "ApplyLedger on an older database", err, exit.Auth, "a new loss needs a new request")
+}
+
 func TestRecoveryWithoutAProvenLoss(t *testing.T) {
 	n := newNode(t)
 	_, err := n.planLedger(LossMustBeProven)
@@ -122,7 +139,8 @@ func TestOfficersAreToldOfAProvenRollback(t *testing.T) {
 		plan := must(n.planLedger(LossMustBeProven))
 		expect.Contains(t, "the losses", plan.Ledger.NotBack[0], "WARNING: the CA signed a checkpoint")
 
-		must(n.applyLedger(n.approve(plan.Request)))
+		result := must(n.applyLedger(n.approve(plan.Request)))
+		expect.Equal(t, "the first loss in the result", result.NotBack[0], plan.Ledger.NotBack[0])
 		_, err = os.Stat(server.RollbackProof(n.cfg))
 		expect.ErrorIs(t, "the proof after the recovery", err, os.ErrNotExist)
 	}

@@ -148,6 +148,11 @@ func (ap *applier) checkStaged(
 	}
 
 	err = withApproved(ctx, ap.env, staged, ap.approval, func(a *approvedRecovery) error {
+		// A complete recovery has put its database in place.
+		if a.isApplied() && !db.inPlace() {
+			return ap.approval.refuse(exit.Auth, errApprovalUsed)
+		}
+
 		issuers, err := issuersIn(ctx, a.db)
 		if err != nil {
 			return err

@@ -99,7 +99,7 @@ func formatLedgerPlan(p *recovery.LedgerPlan) string {
 // formatLedgerResult puts the note before the closing instructions.
 func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 	if r.AlreadyApplied {
-		return "This recovery was already carried out here; the HSMs were told again.\n"
+		return "This recovery was already carried out on this node; start the server.\n"
 	}
 
 	var b strings.Builder
