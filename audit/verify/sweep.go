@@ -61,6 +61,7 @@ type Alarm struct {
 	Promise  string // a promise's number (see withPromise), "surplus", or "sweep" if the sweeper itself cannot work
 	Index    uint64 // audit.NoIndex if it is not about one entry
 	What     string
+	Table    string // of the database, in which the fault lies; "": not known
 	Since    time.Time
 	Closed   bool  // the audit log is closed because of this finding
 	OnlyRows bool  // it is still open for CRLs, and a repair is the remedy
@@ -70,12 +71,14 @@ type Alarm struct {
 // ErrOverdue means that a checkpoint or CRL that is due has not been signed, as when no HSM can sign.
 var ErrOverdue = errors.New("a signature is overdue")
 
-func (a Alarm) String() string {
-	s := a.Promise + ": "
-	if a.Index != audit.NoIndex {
-		s += fmt.Sprintf("entry %d: ", a.Index)
+func (a Alarm) String() string { return a.Promise + ": " + a.Describe() }
+
+// Describe says what is wrong, without the promise's number, which means nothing to an operator.
+func (a Alarm) Describe() string {
+	if a.Index == audit.NoIndex {
+		return a.What
 	}
-	return s + a.What
+	return fmt.Sprintf("entry %d: %s", a.Index, a.What)
 }
 
 // Sweep is the sweeper's progress.
@@ -822,7 +825,7 @@ func (s *Sweeper) handleViolation(ctx context.Context, job sweepJob, v *audit.Vi
 		}
 	}
 
-	a := Alarm{Promise: v.Promise, Index: v.Index, What: v.Finding(), Closed: true}
+	a := Alarm{Promise: v.Promise, Index: v.Index, What: v.Finding(), Table: v.Table, Closed: true}
 	if a.Promise == "" {
 		a.Promise = "P9"
 	}

@@ -56,6 +56,10 @@ func TestOneCauseGivesOneFinding(t *testing.T) {
 			f.Disks = append(f.Disks, full)
 			f.Disks[0].Err = audit.ErrDiskFull
 		}, "disk-full journal!", "Free up space"},
+		"a certificate's row lost": {func(f *facts) {
+			f.Protection.Damaged = []string{"certificate", "inventory"}
+			f.Alarms = []verify.Alarm{{Promise: "P3", Index: 3, Table: "certificate", Closed: true, OnlyRows: true}}
+		}, "ledger-closed P3 entry 3!", "chancery audit repair --key FILE"},
 		"audit log closed": {func(f *facts) {
 			f.Unwritten = audit.ErrUnavailable
 			f.Alarms = []verify.Alarm{{Promise: "P9", Index: 3, Closed: true}}
@@ -105,4 +109,16 @@ func TestProgramsStillGetTheConsequences(t *testing.T) {
 	for _, trouble := range r.Troubles("https://ca.example")[1:] {
 		expect.Equal(t, fmt.Sprintf("the cause of %s", trouble.Subject), trouble.Cause, event.ServerProblem)
 	}
+}
+
+func TestAlarmIsDescribedWithoutItsPromise(t *testing.T) {
+	f := sound(year)
+	f.Alarms = []verify.Alarm{{Promise: "P3", Index: 7, What: "a row is missing"}}
+	expect.Equal(t, "the text", f.report().Findings[0].Text, "The audit log has an alarm: entry 7: a row is missing")
+}
+
+func TestLossesBeginWithWarningsAndTheLastRecovery(t *testing.T) {
+	f := sound(year)
+	f.Losses = health.Losses{File: "losses", Lines: []string{"a", "b", "WARNING: c", "d", "e", "f", "g", "h"}}
+	expect.Equal(t, "the text", f.report().Findings[0].Text, "Lost in a recovery: WARNING: c; h; g; f; e; … (losses)")
 }

@@ -31,21 +31,37 @@ func readLosses(file string) Losses {
 	for line := range strings.Lines(string(text)) {
 		isDetail := strings.HasPrefix(line, " ")
 		line = strings.TrimSpace(line)
-		if !isDetail && line != "" && !slices.Contains(losses.Lines, line) {
-			losses.Lines = append(losses.Lines, line)
+		if isDetail || line == "" {
+			continue
 		}
+
+		// A repeated line counts for the later recovery.
+		losses.Lines = slices.DeleteFunc(losses.Lines, func(earlier string) bool { return earlier == line })
+		losses.Lines = append(losses.Lines, line)
 	}
 	return losses
 }
 
+// byUrgency returns the warnings and then the other lines, each beginning with the last recovery.
+func (l Losses) byUrgency() []string {
+	var warnings, others []string
+	for _, line := range slices.Backward(l.Lines) {
+		if strings.HasPrefix(line, "WARNING") {
+			warnings = append(warnings, line)
+		} else {
+			others = append(others, line)
+		}
+	}
+	return append(warnings, others...)
+}
+
 func (e backupChecks) recoveryLosses() {
 	const shown = 5
-	lines := slices.Clone(e.Losses.Lines)
+	lines := e.Losses.byUrgency()
 	if len(lines) == 0 {
 		return
 	}
 
-	slices.Reverse(lines) // the last recovery comes first
 	if len(lines) > shown {
 		lines = append(lines[:shown], "… ("+e.Losses.File+")")
 	}

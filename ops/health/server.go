@@ -123,15 +123,22 @@ func (e serverChecks) readiness() {
 			explained = true
 			f.Kind, f.Part = LedgerClosed, "ledger"
 			f.Explains = append([]error{audit.ErrTampered}, withoutAuditLog...)
-			f.Text = healthcheck.Say("The audit log is closed, and nothing is signed: %s", a)
+			f.Text = healthcheck.Say("The audit log is closed, and nothing is signed: %s", a.Describe())
 			f.Public = "the ledger is closed, nothing is signed: " + a.String()
 			if a.OnlyRows {
-				f.Text = healthcheck.Say("Rows of the database are damaged, and only CRLs are signed: %s", a)
+				f.Text = healthcheck.Say("Rows of the database are damaged, and only CRLs are signed: %s", a.Describe())
 				f.Remedy = healthcheck.Say("Stop this node, and run %s", "chancery audit repair")
+			}
+
+			// The key is kept off site, and the node still signs CRLs while somebody fetches it.
+			needsBackup := a.Table == "certificate" || a.Table == "serial"
+			if a.OnlyRows && needsBackup {
+				f.Remedy = healthcheck.Say("Fetch the recovery key. Then stop this node, and run %s", "chancery audit repair --key FILE")
+				f.Explains = append(f.Explains, errDamagedTables)
 			}
 		case a.Promise == "P4":
 			f.Kind, f.Part = CRLWrong, "ca"
-			f.Text = healthcheck.Say("An issuer signs no certificates until its CRL is reissued: %s", a)
+			f.Text = healthcheck.Say("An issuer signs no certificates until its CRL is reissued: %s", a.Describe())
 			f.Public = "an issuer cannot sign certificates: " + a.String()
 		default:
 			continue
@@ -249,7 +256,7 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 func alarmFinding(a verify.Alarm) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: LedgerAlarm, Severity: healthcheck.Warning, Subject: a.Promise, Err: a.Err,
-		Text:   healthcheck.Say("The audit log has an alarm: %s", a),
+		Text:   healthcheck.Say("The audit log has an alarm: %s", a.Describe()),
 		Remedy: "chancery audit verify",
 		Public: a.String(),
 	}
