@@ -199,8 +199,12 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 	}
 
 	// As at startup, a key that cannot be loaded does not hold up the other keys and the HSMs.
+	loaded := make(chan struct{})
+	defer close(loaded)
 	for _, r := range keys {
-		if err := co.syncKey(r, was.keys[r.Name]); err != nil {
+		if k := co.keys.lookup(r.Name); k != nil {
+			co.syncKey(k, r, was.keys[r.Name])
+		} else if err := co.addKey(r, loaded); err != nil {
 			co.log.Error(unloadableKey, "key", r.Name, "err", err)
 		}
 	}
@@ -249,19 +253,24 @@ func (co *coordinator) snapshot() syncSnapshot {
 
 const unloadableKey = "ALARM: a key of the database cannot be loaded and signs nothing"
 
-// syncKey applies the row of one key. was is the key's state in the snapshot, or nil if the key was unknown then.
-func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
-	k := co.keys.lookup(r.Name)
-	if k == nil {
-		k, err := newKey(co.signingPath, r)
-		if err != nil {
-			return err
-		}
-		co.keys.put(k)
-		co.log.Info("loaded a key created by another node", "key", r.Name, "state", r.State)
-		return nil
+// addKey adds a key that another node has created. loaded is closed once the workers have been told of it.
+func (co *coordinator) addKey(r KeyRecord, loaded <-chan struct{}) error {
+	k, err := newKey(co.signingPath, r)
+	if err != nil {
+		return err
 	}
 
+	// The sync may itself wait for a signature of the HSMs' own keys.
+	if !isHSMsOwn(k.purpose) {
+		k.loaded = loaded
+	}
+	co.keys.put(k)
+	co.log.Info("loaded a key created by another node", "key", r.Name, "state", r.State)
+	return nil
+}
+
+// syncKey applies the row of one key. was is the key's state in the snapshot, or nil if the key was unknown then.
+func (co *coordinator) syncKey(k *Key, r KeyRecord, was *KeyState) {
 	if !slices.Equal(k.HSMs(), r.Members) {
 		k.setHSMs(r.Members)
 	}
@@ -270,13 +279,11 @@ func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 
 	// No row lifts a quarantine. The compare-and-swap fails if the state has changed here since the snapshot.
 	if was == nil || *was == KeyQuarantined {
-		return nil
+		return
 	}
 	if *was != r.State && k.state.CompareAndSwap(was, &r.State) {
 		co.log.Warn("state of a key changed by another node", "key", r.Name, "from", *was, "to", r.State)
 	}
-
-	return nil
 }
 
 // syncHSM follows a decision about an HSM that another node has recorded. It acts only if the standing has changed, so an old row does

@@ -41,6 +41,9 @@ type Key struct {
 	paces         sync.Map      // *member -> time.Duration of one signature in its module
 
 	description atomic.Pointer[string]
+
+	// loaded is closed once this node's workers have been told of a key that another node has created. It is nil for other keys.
+	loaded <-chan struct{}
 }
 
 func newKey(dr *signingPath, r KeyRecord) (*Key, error) {

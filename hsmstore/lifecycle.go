@@ -46,11 +46,8 @@ func (lc *Lifecycle) Refresh(ctx context.Context) error {
 	for _, row := range rows {
 		old := was.keys[row.Name]
 		switched := old != nil && *old != row.State && slices.Contains(switchable, *old) && slices.Contains(switchable, row.State)
-		if !switched {
-			continue
-		}
-		if err := co.syncKey(row, old); err != nil {
-			return err
+		if k := co.keys.lookup(row.Name); switched && k != nil {
+			co.syncKey(k, row, old)
 		}
 	}
 	return nil

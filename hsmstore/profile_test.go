@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -214,8 +215,26 @@ func TestKeyOfAnotherNode(t *testing.T) {
 	m, enrolled := f.HSMs[0], f.DB.HSMs()[:1]
 	m.JournalPath, enrolled[0].Replication = m.JournalPath+"-second", hsmstore.ReplicateNative
 
+	// A request can find the key before the worker has been told of it. It must then wait, instead of failing.
+	var second *hsmstore.Store
+	early := make(chan error, 1)
+	signWhenLoaded := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Value.String() != "loaded a key created by another node" {
+			return a
+		}
+		impatient, giveUp := context.WithCancel(t.Context())
+		giveUp()
+		k, err := second.Key("theirs")
+		if err == nil {
+			_, err = hsmstore.ForTest(second).SignRaw(impatient, k, 7, []byte("a message"))
+		}
+		early <- err
+		return a
+	}
+	log := slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: signWhenLoaded}))
+
 	second, err := hsmstore.Open(t.Context(), hsmstore.Config{
-		HSMs: []hsmstore.HSMConfig{m}, Ledger: f.Ledger, Keys: f.DB.Keys(), Enrolled: enrolled, Log: slog.New(slog.DiscardHandler),
+		HSMs: []hsmstore.HSMConfig{m}, Ledger: f.Ledger, Keys: f.DB.Keys(), Enrolled: enrolled, Log: log,
 		Nodes: &hsmstore.Nodes{
 			Rows: func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.HSMRecord, error) {
 				return f.DB.Keys(), enrolled, nil
@@ -232,4 +251,5 @@ func TestKeyOfAnotherNode(t *testing.T) {
 	if d, err := second.Drift.Verify(t.Context()); err != nil || len(d.Findings) > 0 || len(second.Find("theirs")[0].Ready) != 1 {
 		t.Errorf("on the second node: %v, %v", d.Findings, err)
 	}
+	expect.ErrorIs(t, "a signature before the worker knew the key", <-early, context.Canceled)
 }

@@ -117,6 +117,10 @@ const retryPause = 2 * time.Millisecond
 // its request, but its late answer is discarded, so at most one signature comes back. The error wraps ErrRefused if the worker would not
 // sign the message, and otherwise ErrUnavailable.
 func (dr *signingPath) sign(ctx context.Context, job *signJob) ([]byte, error) {
+	if err := dr.awaitLoaded(ctx, job.key); err != nil {
+		return nil, err
+	}
+
 	var last *hsm
 	var err error
 	for i := range job.maxAttempts {
@@ -169,6 +173,27 @@ func (dr *signingPath) sign(ctx context.Context, job *signJob) ([]byte, error) {
 	}
 
 	return nil, dr.withDiskFull(fmt.Errorf("%w: %d attempts with key %s: %w", ErrUnavailable, job.maxAttempts, job.key.name, err))
+}
+
+// awaitLoaded waits until the workers know a key that another node has just created. An HSM that hangs can delay that, so after
+// Config.SignTimeout the other HSMs are tried anyway.
+func (dr *signingPath) awaitLoaded(ctx context.Context, k *Key) error {
+	if k.loaded == nil {
+		return nil
+	}
+	select {
+	case <-k.loaded:
+		return nil
+	default:
+	}
+
+	select {
+	case <-k.loaded:
+	case <-time.After(dr.cluster.signTimeout):
+	case <-ctx.Done():
+		return fmt.Errorf("%w: key %s: %w", ErrUnavailable, k.name, ctx.Err())
+	}
+	return nil
 }
 
 // withDiskFull adds audit.ErrDiskFull to ErrUnavailable if a worker has exited because there is no disk space for its journal. The operator
