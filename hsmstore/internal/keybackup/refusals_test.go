@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chancery/admin/quorum"
+	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/protocol"
@@ -46,6 +47,13 @@ func TestBackupHSMIsUsedOnlyAsDesignated(t *testing.T) {
 	var second error
 	expect.Outcome(t, "the first verification", verifyWith(func(*hsmstore.HSMConfig) { second = verifyWith(unchanged) }), "")
 	expect.Error(t, "a second verification meanwhile", second, "already being verified")
+
+	c.DB.FailWith(audit.ErrUnavailable)
+	expect.ErrorIs(t, "a verification without the audit log", verifyWith(unchanged), audit.ErrUnavailable)
+	c.DB.FailWith(nil)
+	statuses, err := c.Store.Backups.RecipientStatuses(ctx)
+	must(err)
+	expect.Equal(t, "the failure of the backup HSM", statuses[0].Failure, "")
 
 	err = verifyWith(func(m *hsmstore.HSMConfig) { m.TokenSerial = "other" })
 	expect.Error(t, "another serial number", err, "the configuration names other")

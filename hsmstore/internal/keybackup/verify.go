@@ -50,6 +50,8 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	switch {
 	case ctx.Err() != nil:
 		// A caller who gave up has learned nothing about the token.
+	case errors.Is(err, audit.ErrUnavailable):
+		// Nor has a caller whose proof could not be recorded.
 	case isUnavailable(err):
 		// Nor has a caller who asked while the token was in its safe.
 		return nil, unavailableError{err}
