@@ -273,7 +273,8 @@ func (r *Set) unpack(ctx context.Context, c candidate) (Journals, *Backup, error
 	}
 
 	for _, why := range unpacked.Lacks {
-		r.noteUnused("%s lacks changes after %s: %v", c, unpacked.Updated.Format(time.RFC3339), why)
+		r.noteUnused("%s lacks changes after %s, so repeat later revocations that are not listed as restored: %v",
+			c, unpacked.Updated.Format(time.RFC3339), why)
 	}
 
 	journals := Journals{
