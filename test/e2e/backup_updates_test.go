@@ -79,8 +79,7 @@ func TestP12RecoveryCombinesDamagedBackups(whole *testing.T) {
 		b.Alarms = true
 		b.SQL("DELETE FROM certificate WHERE names LIKE '%first.localhost%'")
 		await.Until(t, "the server has noticed", func() bool {
-			status, _ := b.Try("status")
-			return strings.Contains(status, "written to these tables")
+			return len(b.FindingsOf("database-rows")) > 0
 		})
 		expect.Contains(t, "backup", b.Command(1, "backup"), "cannot be restored without an older one")
 		expect.Contains(t, "a rehearsal", b.recoverOn(b.KMS, 7, "--key", b.key, "--rehearse"), "is damaged")

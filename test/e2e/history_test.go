@@ -179,8 +179,19 @@ func (p *past) neverSigns(key string) check {
 	}
 }
 
+// generateForAllNodes generates a signing key, and waits until every node has loaded it.
+func (p *past) generateForAllNodes(key string) {
+	p.Generate(key, "digest", "P-256")
+	for _, node := range p.nodes {
+		await.Until(p.T, "the node knows the key", func() bool {
+			_, code := node.Try("key", "show", key)
+			return code == 0
+		})
+	}
+}
+
 func (p *past) disabling() incident {
-	p.Generate("doubtful", "digest", "P-256")
+	p.generateForAllNodes("doubtful")
 	return func(on *site.KMS) check {
 		on.Command(0, "key", "disable", "doubtful", "--reason", "misused")
 		return p.neverSigns("doubtful")
@@ -188,7 +199,7 @@ func (p *past) disabling() incident {
 }
 
 func (p *past) destruction() incident {
-	p.Generate("old", "digest", "P-256")
+	p.generateForAllNodes("old")
 	return func(on *site.KMS) check {
 		on.Decided("key", "destroy", "old")
 		return p.neverSigns("old")

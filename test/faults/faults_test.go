@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -277,9 +279,19 @@ func (c *cluster) repeatRotation(key string) {
 		if err != nil {
 			return err
 		}
-		return awaitDone()
+
+		err = awaitDone()
+		if taken := takenVersion.FindStringSubmatch(fmt.Sprint(err)); taken != nil {
+			version, _ := strconv.Atoi(taken[1])
+			c.report.event("versions that were skipped")
+			return c.clients.CreateVersion(key, version+1)
+		}
+		return err
 	})
 }
+
+// takenVersion matches the refusal of a version that a killed ceremony has left in an HSM. It advises creating the next version.
+var takenVersion = regexp.MustCompile(`\.v(\d+)": HSM \S+ already holds a key of that name`)
 
 // writeManifest is what an operator does after a rotation. Only then does a new version encrypt.
 func (c *cluster) writeManifest() {

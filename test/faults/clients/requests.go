@@ -9,6 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
+	"chancery/kms"
 	"chancery/test/faults/model"
 )
 
@@ -109,6 +110,21 @@ func (c *Clients) Rotate(key string) (awaitDone func() error, err error) {
 		return nil, err
 	}
 	return func() error { return c.awaitDone(asked) }, c.approve(asked)
+}
+
+// CreateVersion has the officers approve a particular version of a key, and waits until it exists.
+func (c *Clients) CreateVersion(key string, version int) error {
+	var asked adminapi.Approval
+	create := c.asAdmin("/api/v1/keys", members{
+		"name": kms.VersionName(key, version), "purpose": Keys[key][0], "algorithm": Keys[key][1], "lifetime": requestLifetime,
+	})
+	if err := c.ask(model.Call{Kind: "request: rotation"}, create, &asked); err != nil {
+		return err
+	}
+	if err := c.approve(asked); err != nil {
+		return err
+	}
+	return c.awaitDone(asked)
 }
 
 func (c *Clients) liftLimits() error {
