@@ -263,8 +263,12 @@ func (k *Keeper) write(ctx context.Context, to []*site) {
 		if d.err == nil {
 			d.err = d.begin(d.set, begun)
 		}
-		if d.err == nil && begun.Stale {
-			k.wake()
+		if d.err == nil {
+			// A place that seems to lose every set must not get them without a pause.
+			if begun.Alone && !d.wroteAlone {
+				k.wake()
+			}
+			d.wroteAlone = begun.Alone
 		}
 		k.noteOutcome(ctx, d.site, d.err)
 		k.cleanUp(ctx, d, made)

@@ -303,6 +303,22 @@ func TestALostPartIsFollowedByTwoSets(t *testing.T) {
 	expect.Equal(t, "a second set is due", n.isDue(0), true)
 }
 
+func TestPlaceThatLosesEverySetGetsAPause(t *testing.T) {
+	n := newNode(t)
+	n.backUp()
+
+	for _, wantsWake := range []int{1, 0} {
+		set := n.keeper.States()[0].Set
+		expect.Outcome(t, "removing a part", os.Remove(filepath.Join(n.folder, partName(set, 0))), "")
+		n.keeper.writeDue(t.Context(), time.Now())
+
+		expect.Equal(t, "requests for an immediate set", len(n.keeper.needsSet), wantsWake)
+		if wantsWake > 0 {
+			<-n.keeper.needsSet
+		}
+	}
+}
+
 func TestFailedAttemptsHideNoSet(t *testing.T) {
 	n := newNode(t)
 	set := n.backUp()

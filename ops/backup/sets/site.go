@@ -78,6 +78,8 @@ type site struct {
 	// removing has a limit of its own, so that updates continue while a large folder is slowly pruned.
 	removing withTimeout
 
+	wroteAlone bool // the last set needed a second snapshot; guarded by Keeper.writing
+
 	sending     sync.Mutex // is held while the progress changes
 	askedForSet time.Time  // guarded by sending
 
