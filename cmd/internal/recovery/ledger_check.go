@@ -11,6 +11,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 	replay "chancery/ops/recovery"
 )
@@ -165,7 +166,7 @@ func (a *approvedRecovery) check(ctx context.Context) (state *replay.Outcome, er
 		err = a.checkWords(state)
 	}
 	if err == nil {
-		err = a.checkLoss()
+		err = a.checkLoss(ctx)
 	}
 	if err == nil {
 		err = a.checkToldOfRows()
@@ -219,8 +220,15 @@ func (a *approvedRecovery) checkWords(plan *replay.Outcome) error {
 
 // checkLoss refuses a loss other than the one that the officers saw. Of several nodes, one may have written after the node that made the
 // request.
-func (a *approvedRecovery) checkLoss() error {
-	lostAgain := !a.recorded || a.journal.Base() > a.ledger.Head().Size
+func (a *approvedRecovery) checkLoss(ctx context.Context) error {
+	proof, err := server.ReadRollbackProof(a.cfg)
+	if err != nil {
+		return err
+	}
+
+	// A complete recovery has removed its own proof.
+	_, isRolledBack := errors.AsType[audit.RollbackError](a.ledger.CheckContinues(ctx, proof))
+	lostAgain := !a.recorded || isRolledBack || a.journal.Base() > a.ledger.Head().Size
 	switch done := a.isApplied(); {
 	case done && lostAgain:
 		return errApprovalUsed

@@ -150,8 +150,12 @@ func TestOfficersAreToldOfAProvenRollback(t *testing.T) {
 func TestEarlierRecoveryDoesNotExcuseAProvenRollback(t *testing.T) {
 	n := newNode(t)
 	n.loseEntries(40)
-	must(n.applyLedger(n.approve(must(n.planLedger(LossMustBeProven)).Request)))
+	earlier := n.approve(must(n.planLedger(LossMustBeProven)).Request)
+	must(n.applyLedger(earlier))
 	n.proveRollback(32)
+
+	_, err := n.applyLedger(earlier)
+	expectExit(t, "the earlier approval", err, exit.Auth, "a new loss needs a new request")
 
 	plan := must(n.planLedger(LossMustBeProven))
 	expect.Contains(t, "the losses", plan.Ledger.NotBack[0], "WARNING: the CA signed a checkpoint")

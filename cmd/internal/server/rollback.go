@@ -110,6 +110,15 @@ func (s *storage) findCheckpointSources() error {
 // the format of an anchor.
 func RollbackProof(cfg *config.Config) string { return cfg.Ledger.Journal + ".rolled-back" }
 
+// ReadRollbackProof returns the checkpoint in that file, which is not verified yet, or "" if there is none.
+func ReadRollbackProof(cfg *config.Config) (note string, err error) {
+	text, err := os.ReadFile(RollbackProof(cfg))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return strings.TrimSuffix(string(text), "\n"), err
+}
+
 // ForgetRollback lets the server start once the officers have approved a recovery.
 func ForgetRollback(cfg *config.Config) error {
 	if err := os.Remove(RollbackProof(cfg)); !errors.Is(err, fs.ErrNotExist) {
@@ -124,11 +133,11 @@ func (s *storage) checkForRollback(ctx context.Context) error {
 		return nil
 	}
 
-	note, err := os.ReadFile(RollbackProof(s.cfg))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	note, err := ReadRollbackProof(s.cfg)
+	if err != nil {
 		return err
 	}
-	if err := s.refuseIfProved(ctx, keptCheckpoint{strings.TrimSuffix(string(note), "\n"), RollbackProof(s.cfg)}); err != nil {
+	if err := s.refuseIfProved(ctx, keptCheckpoint{note, RollbackProof(s.cfg)}); err != nil {
 		return err
 	}
 
