@@ -122,3 +122,10 @@ func TestLossesBeginWithWarningsAndTheLastRecovery(t *testing.T) {
 	f.Losses = health.Losses{File: "losses", Lines: []string{"a", "b", "WARNING: c", "d", "e", "f", "g", "h"}}
 	expect.Equal(t, "the text", f.report().Findings[0].Text, "Lost in a recovery: WARNING: c; h; g; f; e; … (losses)")
 }
+
+func TestLostCertificateHidesNoOtherDamagedTable(t *testing.T) {
+	f := sound(year)
+	f.Protection.Damaged = []string{"certificate", "machine"}
+	f.Alarms = []verify.Alarm{{Promise: "P3", Index: 3, Table: "certificate", Closed: true, OnlyRows: true}}
+	expect.Contains(t, "the causes", found(&health.Report{Findings: f.report().Causes()}), "database-rows")
+}

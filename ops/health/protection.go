@@ -2,6 +2,7 @@ package health
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,15 +34,22 @@ type Protection struct {
 // reviewTime is how long the administrators are reminded to look through the rows.
 const reviewTime = 14 * 24 * time.Hour
 
-// errDamagedTables links the list of damaged tables to an alarm that names the complete remedy.
-var errDamagedTables = errors.New("tables of the database are damaged")
+// errDamagedTables links the list of damaged tables to the alarm about a lost certificate, which names the complete remedy.
+var errDamagedTables = errors.New("the tables of certificates are damaged")
+
+// isOtherTable reports whether a lost certificate does not explain damage to a table.
+func isOtherTable(table string) bool {
+	return !slices.Contains([]string{"certificate", "serial", "inventory"}, table)
+}
 
 func (e serverChecks) damagedTables() {
 	finding := healthcheck.Finding{Kind: DatabaseRows, Severity: healthcheck.Broken, Subject: "database"}
 	switch p := e.Protection; {
 	case len(p.Damaged) > 0:
 		finding.Text = healthcheck.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
-		finding.Err = errDamagedTables
+		if !slices.ContainsFunc(p.Damaged, isOtherTable) {
+			finding.Err = errDamagedTables
+		}
 	case p.Unchecked != nil:
 		finding.Text = healthcheck.Say("The tables of the database cannot be checked: %s", p.Unchecked)
 		finding.Err = p.Unchecked
