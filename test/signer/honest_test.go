@@ -161,7 +161,13 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		awaitAll(p, "up")
 		p.StopSigner(syscall.SIGKILL)
 		awaitAll(p, "down")
-		expect.Contains(t, "hsm info", p.Run(0, "hsm", "info", "alpha"), "chancery-hsm")
+
+		// The server first sees only that a worker has ended. It learns the cause when it tries to start the next one.
+		for _, member := range []string{"alpha", "beta", "gamma"} {
+			await.Until(t, "hsm info names the signer", func() bool {
+				return strings.Contains(p.Run(0, "hsm", "info", member), "chancery-hsm")
+			})
+		}
 		expect.Contains(t, "doctor", asRoot(p, 8, "doctor", "--hsm", "alpha"), "✗ signer")
 		await.Until(t, "the status names the signer", func() bool {
 			status, _ := p.Try("status")
