@@ -129,3 +129,14 @@ func TestLostCertificateHidesNoOtherDamagedTable(t *testing.T) {
 	f.Alarms = []verify.Alarm{{Promise: "P3", Index: 3, Table: "certificate", Closed: true, OnlyRows: true}}
 	expect.Contains(t, "the causes", found(&health.Report{Findings: f.report().Causes()}), "database-rows")
 }
+
+func TestLostCertificateNamesTheTablesThatSomebodyChanged(t *testing.T) {
+	f := sound(year)
+	f.Protection.Damaged = []string{"certificate", "inventory"}
+	f.Alarms = []verify.Alarm{{Promise: "P3", Index: 3, What: "a row is missing", Table: "certificate", Closed: true, OnlyRows: true}}
+
+	causes := f.report().Causes()
+	expect.Equal(t, "the number of causes", len(causes), 1)
+	expect.Contains(t, "the text", causes[0].Text, "somebody else has written to these tables of the database: certificate, inventory")
+	expect.Contains(t, "the text", causes[0].Text, "entry 3: a row is missing")
+}

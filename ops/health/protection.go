@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/api"
+	"chancery/audit/verify"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 )
@@ -40,6 +41,19 @@ var errDamagedTables = errors.New("the tables of certificates are damaged")
 // isOtherTable reports whether a lost certificate does not explain damage to a table.
 func isOtherTable(table string) bool {
 	return !slices.Contains([]string{"certificate", "serial", "inventory"}, table)
+}
+
+// describeLostCertificate completes the finding of an alarm that only a backup can repair. It takes the place of the finding about
+// damaged tables, so it names them too.
+func (e serverChecks) describeLostCertificate(f *healthcheck.Finding, alarm verify.Alarm) {
+	// The key is kept off site, and the node still signs CRLs while somebody fetches it.
+	f.Remedy = healthcheck.Say("Fetch the recovery key. Then stop this node, and run %s", "chancery audit repair --key FILE")
+	f.Explains = append(f.Explains, errDamagedTables)
+
+	if damaged := e.Protection.Damaged; len(damaged) > 0 {
+		f.Text = healthcheck.Say("Only CRLs are signed, because somebody else has written to these tables of the database: %s (%s)",
+			strings.Join(damaged, ", "), alarm.Describe())
+	}
 }
 
 func (e serverChecks) damagedTables() {

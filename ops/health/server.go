@@ -130,11 +130,9 @@ func (e serverChecks) readiness() {
 				f.Remedy = healthcheck.Say("Stop this node, and run %s", "chancery audit repair")
 			}
 
-			// The key is kept off site, and the node still signs CRLs while somebody fetches it.
 			needsBackup := a.Table == "certificate" || a.Table == "serial"
 			if a.OnlyRows && needsBackup {
-				f.Remedy = healthcheck.Say("Fetch the recovery key. Then stop this node, and run %s", "chancery audit repair --key FILE")
-				f.Explains = append(f.Explains, errDamagedTables)
+				e.describeLostCertificate(&f, a)
 			}
 		case a.Promise == "P4":
 			f.Kind, f.Part = CRLWrong, "ca"
