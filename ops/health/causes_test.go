@@ -138,5 +138,5 @@ func TestLostCertificateNamesTheTablesThatSomebodyChanged(t *testing.T) {
 	causes := f.report().Causes()
 	expect.Equal(t, "the number of causes", len(causes), 1)
 	expect.Contains(t, "the text", causes[0].Text, "somebody else has written to these tables of the database: certificate, inventory")
-	expect.Contains(t, "the text", causes[0].Text, "entry 3: a row is missing")
+	expect.Contains(t, "the text", causes[0].Text, "only CRLs are signed: entry 3: a row is missing")
 }

@@ -138,7 +138,7 @@ func TestP14CRLsContinueWhileRowsAreDamaged(t *testing.T) {
 	s.AwaitRevoked(revoked.Serial)
 
 	s.SQL("DELETE FROM certificate WHERE names LIKE '%lost.localhost%'; DELETE FROM revocation")
-	awaitStatusSays(t, s, "CRLs are signed")
+	awaitStatusSays(t, s, "only CRLs are signed")
 	if _, err := s.Issue(s.Client(), s.Token(), "shop.localhost"); err == nil {
 		t.Error("a certificate was issued while rows are damaged")
 	}
