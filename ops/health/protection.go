@@ -51,7 +51,8 @@ func (e serverChecks) describeLostCertificate(f *healthcheck.Finding, alarm veri
 	f.Explains = append(f.Explains, errDamagedTables)
 
 	if damaged := e.Protection.Damaged; len(damaged) > 0 {
-		f.Text = healthcheck.Say("Rows are damaged, and only CRLs are signed: %s; somebody else has written to these tables of the database: %s",
+		f.Text = healthcheck.Say(
+			"Rows are damaged, and only CRLs are signed: %s; somebody else has written to these tables of the database: %s",
 			alarm.Describe(), strings.Join(damaged, ", "))
 	}
 }
