@@ -92,6 +92,8 @@ var tagNames = map[Tag]string{
 	TagApprovers:      "approvers",
 	TagEarlierRoster:  "earlier-roster",
 	TagChecked:        "checked",
+	TagApproval:       "approval",
+	TagSignerReport:   "signer_report",
 	TagNotes:          "notes",
 	TagResults:        "results",
 	TagWithheld:       "withheld",

@@ -341,6 +341,10 @@ const (
 	TagSSHCAs    Tag = 33033 // list of SPKI DER: the keys of SSH CAs for which a revocation holds
 	// text: who besides the requester derived the signed digest from the file: `server`, `approvers`, or `builder` and a requester
 	TagChecked Tag = 33060
+	// of an intent under a signed approval: the proposal's hash ‖ u64, the position among its certificates or signatures
+	TagApproval Tag = 33061
+	// of an entry of counts: a signer's report (docs/reference/encodings.md), as a list of statement, SPKI DER and signature
+	TagSignerReport Tag = 33070
 
 	TagListedUntil Tag = 33050 // u64: seconds since 1970: until when CRLs list a revocation, if that is after its certificate's end
 )
@@ -442,6 +446,8 @@ var tagShapes = map[Tag]shape{
 	TagApprovers:      shapeBytes,
 	TagEarlierRoster:  shapeHash,
 	TagChecked:        shapeText,
+	TagApproval:       shapeBytes,
+	TagSignerReport:   shapeBytes,
 	TagUses:           shapeBytes,
 	TagCallers:        shapeBytes,
 	TagNotesRoot:      shapeHash,

@@ -309,6 +309,8 @@ const (
 	TagSSHKey         Tag = 33032
 	TagSSHCAs         Tag = 33033
 	TagChecked        Tag = 33060
+	TagApproval       Tag = 33061
+	TagSignerReport   Tag = 33070
 	TagListedUntil    Tag = 33050
 )
 
@@ -423,6 +425,8 @@ var shapes = map[Tag]shape{
 	TagApprovers:      octets,
 	TagEarlierRoster:  hash,
 	TagChecked:        text,
+	TagApproval:       octets,
+	TagSignerReport:   octets,
 	TagNotes:          hash,
 	TagResults:        octets,
 	TagWithheld:       octets,
