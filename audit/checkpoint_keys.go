@@ -50,7 +50,7 @@ func (l *Ledger) addCheckpointKey(ctx context.Context, index uint64) (spki []byt
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if spki = generatedCheckpointKey(leaf, l.genesisGrant); spki == nil {
+	if spki = GeneratedCheckpointKey(leaf, l.genesisGrant); spki == nil {
 		return nil, fmt.Errorf("%w: leaf %d does not record the generation of a checkpoint key under a grant of the officers",
 			ErrTampered, index)
 	}
@@ -79,9 +79,9 @@ func (l *Ledger) Replaced() uint64 {
 	return l.replaced
 }
 
-// generatedCheckpointKey returns the checkpoint key (SPKI DER) that an entry generated under a grant of the officers, or nil if
+// GeneratedCheckpointKey returns the checkpoint key (SPKI DER) that an entry generated under a grant of the officers, or nil if
 // the entry says anything else. The grant of genesis does not count, because no officer signed it.
-func generatedCheckpointKey(leaf Leaf, genesis [32]byte) []byte {
+func GeneratedCheckpointKey(leaf Leaf, genesis [32]byte) []byte {
 	spki, _ := leaf.Get(TagSPKI)
 	hash, _ := leaf.Hash(TagKey)
 	purpose, _ := leaf.Uint(TagPurpose)
@@ -126,7 +126,7 @@ func CheckpointKeys(ctx context.Context, r Reader, keyEntries []uint64) (id Ledg
 			if err != nil {
 				return err
 			}
-			if spki := generatedCheckpointKey(leaf, genesis); spki != nil {
+			if spki := GeneratedCheckpointKey(leaf, genesis); spki != nil {
 				keys = append(keys, bytes.Clone(spki))
 			}
 			return nil

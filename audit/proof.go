@@ -152,6 +152,10 @@ type Bundle struct {
 	Proof       string          `json:"proof"`
 	Use         *UseProof       `json:"use,omitempty"`         // of one use of the batch that the entry closes
 	Replacement json.RawMessage `json:"replacement,omitempty"` // an admin.Replacement, once lost HSMs were replaced
+
+	// Keys are tlog-proofs of the entries that generated later checkpoint keys, oldest first, each in a checkpoint that an earlier key has
+	// signed. Only the proof of a request has them, and chancery-verify ignores them.
+	Keys []string `json:"keys,omitempty"`
 }
 
 // Encode returns its JSON.

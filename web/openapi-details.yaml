@@ -1702,6 +1702,16 @@ paths:
         - {name: brief, in: query, description: Add the request in words., schema: {type: boolean}}
       responses:
         '200': {description: The proposal., content: {application/json: {schema: {$ref: '#/components/schemas/Approval'}}}}
+  /api/v1/approvals/{id}/proof.json:
+    parameters: [{$ref: '#/components/parameters/Approval'}]
+    get:
+      tags: [approvals]
+      description: |
+        The proof bundle of the request's closing entry. No checkpoint follows the retirement of the cluster, so that request has the
+        proof of an HSM's retirement instead. `keys` is present if only HSMs that were added later have signed the checkpoint.
+      responses:
+        '200': {description: Entry 0 and the proof., content: {application/json: {schema: {type: object, required: [version, genesis, proof], properties: {version: {type: integer}, genesis: {type: string, format: byte}, proof: {type: string, description: C2SP tlog-proof}, replacement: {type: object}, keys: {type: array, items: {type: string, description: C2SP tlog-proof of the generation of a checkpoint key}}}}}}}
+        '409': {$ref: '#/components/responses/Problem'}
   /api/v1/approvals/{id}/votes:
     parameters: [{$ref: '#/components/parameters/Approval'}]
     post:

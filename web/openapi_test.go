@@ -657,6 +657,8 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"approvals by name", Call{Path: approvals + "?name=x"}, nil, 400, "bad-parameter"},
 		{"approvals without token", Call{Path: approvals, NoToken: true}, nil, 401, "unauthorized"},
 		{"approval", Call{Path: approvals + "/" + ApprovalID}, nil, 200, ""},
+		{"proof of an approval", Call{Path: approvals + "/" + ApprovalID + "/proof.json"}, nil, 200, ""},
+		{"proof of no approval", Call{Path: approvals + "/00/proof.json"}, nil, 404, "not-found"},
 		{"no approval", Call{Path: approvals + "/00"}, nil, 404, "not-found"},
 		{"vote", Call{Method: post, Path: approvals + "/" + ApprovalID + "/votes", Body: voteBody}, nil, 200, ""},
 		{"vote of nobody", Call{

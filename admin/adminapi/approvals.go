@@ -20,6 +20,8 @@ var (
 	AddTerms = api.Post[Draft, Draft]("/api/v1/approvals/terms", rbac.Propose, api.ReadOnly).UpTo(MaxPolicyBody)
 	// ShowApproval shows one request with its votes and its outcome.
 	ShowApproval = api.Get[Approval]("/api/v1/approvals/{id}", rbac.ReviewApprovals)
+	// ProveApproval returns the proof that a signed checkpoint covers the end of a request.
+	ProveApproval = api.Get[api.Raw]("/api/v1/approvals/{id}/proof.json", rbac.ReviewApprovals)
 	// CastVote casts an officer's vote, which is final.
 	CastVote = api.Post[VoteRequest, Approval]("/api/v1/approvals/{id}/votes", rbac.Vote)
 	// CancelApproval cancels a pending request.

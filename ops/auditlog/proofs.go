@@ -15,7 +15,7 @@ import (
 
 // Bundle returns the proof of an entry with entry 0, for chancery-verify.
 func (s *Service) Bundle(ctx context.Context, index uint64) ([]byte, error) {
-	return s.bundleWith(ctx, index, nil)
+	return s.bundleWith(ctx, index, audit.Bundle{})
 }
 
 // UseBundle returns the proof of one use of the batch that a done entry closes.
@@ -44,7 +44,7 @@ func (s *Service) UseBundle(ctx context.Context, index uint64, position int) ([]
 		return nil, audit.ErrNotFound
 	}
 
-	return s.bundleWith(ctx, index, new(uses.Prove(position)))
+	return s.bundleWith(ctx, index, audit.Bundle{Use: new(uses.Prove(position))})
 }
 
 // FreshUseBundle is UseBundle for a browser, which would not ask again: it has a missing checkpoint signed.
@@ -58,18 +58,17 @@ func (s *Service) FreshUseBundle(ctx context.Context, index uint64, position int
 	return bundle, err
 }
 
-func (s *Service) bundleWith(ctx context.Context, index uint64, use *audit.UseProof) ([]byte, error) {
+// bundleWith completes a bundle with the proof of an entry.
+func (s *Service) bundleWith(ctx context.Context, index uint64, b audit.Bundle) ([]byte, error) {
 	proof, err := s.LeafProof(ctx, index)
 	if err != nil {
 		return nil, err
 	}
 
-	genesis, err := s.genesis(ctx)
-	if err != nil {
+	b.Proof = string(proof)
+	if b.Genesis, err = s.genesis(ctx); err != nil {
 		return nil, err
 	}
-
-	b := audit.Bundle{Genesis: genesis, Proof: string(proof), Use: use}
 	if b.Replacement, err = s.Replacement(ctx); err != nil {
 		return nil, err
 	}

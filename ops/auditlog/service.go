@@ -9,6 +9,7 @@ import (
 	"chancery/audit/archive"
 	"chancery/audit/witness"
 	"chancery/ca"
+	"chancery/hsmstore"
 )
 
 // Service reads the audit log, and erases personal data from it.
@@ -21,6 +22,9 @@ type Service struct {
 	Users       admin.UserListSource
 	Issuers     interface {
 		Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
+	}
+	Cluster interface {
+		Keys(ctx context.Context) ([]hsmstore.KeyRecord, error)
 	}
 	History interface {
 		Span(ctx context.Context, from, to uint64) (archive.Span, error)

@@ -159,7 +159,7 @@ var Kinds = []Kind{
 		"Operators: chancery doctor names the cause. Clients: wait.", 5},
 	{diskFull, 507, "No room for the file", "The disk that holds files while they are signed or examined is full. Nothing was signed.",
 		"Operators: free up space in signing.spool. Clients: chancery-sign signs files locally.", answer.NoRoom.RetryAfter()},
-	{proofPending, 503, "Proof not made yet", "The certificate is in the audit log, but no signed checkpoint covers it yet.",
+	{proofPending, 503, "Proof not made yet", "The entry is in the audit log, but no signed checkpoint covers it yet.",
 		"Ask again after the time in Retry-After.", 2},
 }
 

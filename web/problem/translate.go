@@ -95,7 +95,7 @@ func For(err error) *Problem {
 		p.Part = ready.Part
 		return p
 	case errors.Is(err, audit.ErrProofPending):
-		return New(proofPending, "the next checkpoint, due within seconds, will cover this certificate; ask again")
+		return New(proofPending, "the next checkpoint, due within seconds, will cover this entry; ask again")
 	}
 
 	told := answer.For(err)

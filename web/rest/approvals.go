@@ -35,6 +35,7 @@ func (s *API) approvalRoutes() []web.Route {
 		web.Action(adminapi.AddTerms, s.addTerms),
 		web.Query(adminapi.ShowLimits, s.signingLimits),
 		web.Query(adminapi.ShowApproval, s.approval),
+		web.Custom(adminapi.ProveApproval.Operation, s.proveApproval),
 		web.Action(adminapi.CastVote, s.vote),
 		web.Action(adminapi.CancelApproval, s.cancelApproval),
 	}
@@ -201,6 +202,20 @@ func (s *API) reviewed(c web.Context) (*admin.Approval, error) {
 		return nil, admin.ErrNoRequest
 	}
 	return a, nil
+}
+
+// proveApproval handles [adminapi.ProveApproval]. Whoever may see a request gets its proof, even without access to the audit log.
+func (s *API) proveApproval(c web.Context) error {
+	a, err := s.reviewed(c)
+	if err != nil {
+		return err
+	}
+
+	bundle, err := s.AuditLog.EndBundle(c.Request().Context(), a)
+	if err != nil {
+		return err
+	}
+	return web.ServeBytes(c, "application/json", bundle, time.Time{}, 0)
 }
 
 func (s *API) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest) (none adminapi.Approval, _ error) {

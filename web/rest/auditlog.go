@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"chancery/admin"
 	"chancery/api"
 	"chancery/api/whyapi"
 	"chancery/audit"
@@ -30,6 +31,7 @@ type AuditLog interface {
 	Bundle(ctx context.Context, index uint64) ([]byte, error)
 	PublicBundle(ctx context.Context, serial string) ([]byte, error)
 	UseBundle(ctx context.Context, done uint64, position int) ([]byte, error)
+	EndBundle(ctx context.Context, a *admin.Approval) ([]byte, error)
 	Find(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
 	Records(ctx context.Context, from, to uint64) (auditlog.Records, error)
 	Authorities(ctx context.Context) (auditlog.Authorities, error)

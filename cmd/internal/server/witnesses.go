@@ -26,7 +26,7 @@ func (s *openCA) buildWitnesses() error {
 	s.checkpoint.OnSigned = s.witnesses.Wake
 	s.auditLog = &auditlog.Service{
 		Ledger: s.ledger, Search: s.db.Searched(), Inventory: s.authority.Inventory,
-		Users: s.db.Users(), Issuers: s.db.CA(), History: s.db.History(),
+		Users: s.db.Users(), Issuers: s.db.CA(), Cluster: s.db.Cluster(), History: s.db.History(),
 		Checkpoints: s.checkpoint,
 		Cosigned:    witness.Notes{Storage: s.db.Witnesses(), Origin: s.ledger.Origin(), Keys: witness.Keys(witnesses)},
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/ops/auditlog"
 )
@@ -83,6 +84,10 @@ func (a FakeAuditLog) PublicBundle(ctx context.Context, _ string) ([]byte, error
 
 func (a FakeAuditLog) UseBundle(ctx context.Context, done uint64, _ int) ([]byte, error) {
 	return a.Bundle(ctx, done)
+}
+
+func (a FakeAuditLog) EndBundle(ctx context.Context, request *admin.Approval) ([]byte, error) {
+	return a.Bundle(ctx, request.EndLeaf)
 }
 
 func (FakeAuditLog) Records(_ context.Context, from, _ uint64) (auditlog.Records, error) {
