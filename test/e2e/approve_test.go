@@ -79,6 +79,15 @@ func TestApprove(whole *testing.T) {
 		if out := cli(0, append([]string{"approve", "sign", id, "--wait"}, key("officer-2")...)...); !strings.Contains(out, id+": done") {
 			t.Errorf("the last vote:\n%s", out)
 		}
+		if out := cli(0, "approve", "show", id); !strings.Contains(out, id+", done") || strings.Contains(out, "Warning") {
+			t.Errorf("approve show must verify the proof without a warning:\n%s", out)
+		}
+
+		var bundle json.RawMessage
+		if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals/"+id+"/proof.json", nil, &bundle); err != nil {
+			t.Fatal(err)
+		}
+		program.Must(t, nil, program.Verifier(t), s.TempFile("proof.json", string(bundle)))
 
 		var shown struct {
 			State, Reason string
@@ -117,6 +126,9 @@ func TestApprove(whole *testing.T) {
 		}
 
 		third = propose("third")
+		if status, _ := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals/"+third+"/proof.json", nil, nil); status != 409 {
+			t.Errorf("the proof of a pending request has status %d, want 409", status)
+		}
 		cli(0, "approve", "cancel", third)
 		cli(1, append([]string{"approve", "sign", third}, key("officer-1")...)...)
 	})

@@ -188,6 +188,8 @@ func archiveStory(whole *testing.T, database string) {
 	why := a.local(0, "audit", "why", ordered)
 	withoutProof := func(text string) string { before, _, _ := strings.Cut(text, "\nproof "); return before }
 	trace := a.Command(0, "encryption", "trace", sealedFile)
+	cancelled := a.Asked("people", "quorum", "--cli-votes", "1")
+	a.Command(0, "approve", "cancel", cancelled)
 
 	t.Step("entries leave, and valid certificates stay", func() {
 		a.archiveAll(app)
@@ -230,6 +232,10 @@ func archiveStory(whole *testing.T, database string) {
 
 		if got := a.Command(0, "encryption", "trace", sealedFile); got != trace || !strings.Contains(got, "jane-canary") {
 			t.Errorf("the trace:\n%s\nbefore:\n%s", got, trace)
+		}
+
+		if out := a.Command(0, "approve", "show", cancelled); strings.Contains(out, "Warning") {
+			t.Errorf("an archived cancellation must have a proof:\n%s", out)
 		}
 
 		a.proves("/api/v1/certificates/"+serial+"/proof.json", ordered)

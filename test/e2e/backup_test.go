@@ -516,7 +516,11 @@ func TestBackupAndRestore(whole *testing.T) {
 
 		startWithCopies(t, s, append([]string{"hsm", "rehearse", "--config", config}, id...))
 		client, adminToken = s.Client(), s.Token()
-		cli.Approve(nil, "hsm", "retire", "--reason", "restored elsewhere")
+		retirement := s.Asked("hsm", "retire", "--reason", "restored elsewhere")
+		s.Approve(retirement)
+		if out := cli.Run(0, "approve", "show", retirement); strings.Contains(out, "Warning") {
+			t.Errorf("the last checkpoint must prove the retirement:\n%s", out)
+		}
 		if _, err := s.Issue(client, adminToken, "late.example"); err == nil || !strings.Contains(err.Error(), "503") {
 			t.Errorf("a retired cluster signs: %v", err)
 		}

@@ -163,6 +163,13 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 		cli.Run(0, "hsm", "fence", "beta", "--reason", "its token is gone") // an entry
 		w.checkpoint("checkpoint-gamma")
 
+		// The proof of a cancellation leads from entry 0 to the late key.
+		id := s.Asked("people", "quorum", "--cli-votes", "1")
+		out := cli.Run(0, "approve", "cancel", id)
+		if !strings.Contains(out, id+": cancelled") || !strings.Contains(out, "only HSMs that were added later") {
+			t.Errorf("approve cancel must succeed, and warn of the late key:\n%s", out)
+		}
+
 		goOn()
 		s.ExportVerify()
 		pocket("pocket", "tokens")

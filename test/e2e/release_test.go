@@ -292,7 +292,8 @@ func TestApproversCheckARelease(whole *testing.T) {
 	})
 
 	t.Step("one approval signs the files, the content of packages, and the packages", func() {
-		s.runAs(0, "rita", "approve", "sign", id, "--file", copies, "--wait")
+		vote := s.runAs(0, "rita", "approve", "sign", id, "--file", copies, "--wait")
+		expect.Lacks(t, "the vote of an approver, who cannot read the audit log", vote, "not proved")
 		expect.Contains(t, "the report", s.sign(0, "build-a", command...), "Signed 5 files and 2 inside packages")
 		s.Command(0, "verify", dir)
 

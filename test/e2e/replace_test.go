@@ -221,13 +221,18 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	// The cluster grows again, and loses its HSMs a second time.
 	spare, near := site.NewBackupToken(t, "spare"), site.NewBackupToken(t, "near")
 	p.configureHSMs(p.token+spare, near)
-	p.Decided("hsm", "add", "spare")
+	joining := p.Asked("hsm", "add", "spare")
+	p.Approve(joining)
+	if out := p.Command(0, "approve", "show", joining); strings.Contains(out, "Warning") {
+		t.Errorf("the key of the replacement must prove a request:\n%s", out)
+	}
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
 	p.Command(0, "hsm", "verify")
 	p.happen(p.newIssuer)
 	p.provesCeremony(ledger, said) // before the drain, during which only spare signs checkpoints
 	p.Command(0, "hsm", "drain", "far", "--reason", "it is to leave")
+	p.Command(0, "approve", "show", joining)
 	if out := p.Command(1, "hsm", "remove", "far"); !strings.Contains(out, "last checkpoint key") {
 		t.Errorf("hsm remove:\n%s", out)
 	}
@@ -290,6 +295,8 @@ func TestP12RecoveryAfterReplacement(t *testing.T) {
 	site.CopyDatabase(t, database, older)
 	p.Start()
 	p.happen(p.signingKey, p.denial)
+	replayed := p.Asked("key", "generate", "replayed", "--purpose", "document", "--algorithm", "P-256")
+	p.Approve(replayed)
 	p.Stop()
 	site.CopyDatabase(t, older+".before", database)
 
@@ -301,6 +308,9 @@ func TestP12RecoveryAfterReplacement(t *testing.T) {
 	site.CopyDatabase(t, older, database)
 	p.recover()
 	p.holds(p.KMS)
+	if out := p.Command(0, "approve", "show", replayed); !strings.Contains(out, ", done") || strings.Contains(out, "Warning") {
+		t.Errorf("a replayed request must have a proof:\n%s", out)
+	}
 }
 
 // A former backup token lacks the newest version of a sealing key.

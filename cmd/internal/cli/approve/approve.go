@@ -155,6 +155,9 @@ func approveShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := a.verifyState(c, &r, id, a.Proposal); err != nil {
+				return err
+			}
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
@@ -226,6 +229,9 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := a.verifyState(c, &r, id, a.Proposal); err != nil {
+				return err
+			}
 
 			a.introduce(c.Context(), c.ErrOrStderr(), &r)
 			if err := a.print(c.ErrOrStderr(), p); err != nil {
@@ -257,11 +263,18 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 				return err
 			}
 
+			// The proof must be for the request that the officer has signed, whichever request the server returns.
 			after := Proposal{Approval: reply.Value}
+			after.ID = id
+			after.Proposal = a.Proposal
 			if wait && after.State != admin.Done { // a request that has ended in another way is a failure, with its reason
 				plaintext.Printf(c.ErrOrStderr(), "%s", plaintext.Verbatim(after.waitNote()))
 				follower := Request{API: r, JSON: asJSON}
 				return follower.Await(c, &after)
+			}
+
+			if err := after.verifyState(c, &r, id, a.Proposal); err != nil {
+				return err
 			}
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
@@ -304,6 +317,11 @@ func approveCancel() *cobra.Command {
 
 			after, err := r.Post(c.Context(), adminapi.CancelApproval.For(id), api.Empty{})
 			if err != nil {
+				return err
+			}
+
+			// Every state needs a proof here, because an officer would also take "expired" to mean that the request cannot run.
+			if err := VerifyEnd(c, &r, id, after.Proposal, after.State); err != nil {
 				return err
 			}
 

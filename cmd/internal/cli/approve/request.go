@@ -208,15 +208,18 @@ func (g *Request) Follow(c *cobra.Command, id string) error {
 	if err != nil {
 		return err
 	}
+
+	a.ID = id // the proof must be for the request that the user named
 	if a.State == admin.Pending && !g.Wait {
 		return exit.Errorf(exit.Pending, "%s %s", plaintext.Visible(a.ID), g.stage(c.Context(), a))
 	}
 	return g.Await(c, a)
 }
 
-// Await follows a proposal to its end.
+// Await follows a proposal to its end, which the server must prove.
 func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 	id := a.ID
+	proposal := a.Proposal // later responses cannot replace it
 	var raw json.RawMessage
 	var err error
 	p := command.ProgressOf(c)
@@ -243,6 +246,10 @@ func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 		if a, raw, err = fetchApproval(c.Context(), &g.API, id); err != nil {
 			return err
 		}
+	}
+
+	if err := a.verifyState(c, &g.API, id, proposal); err != nil {
+		return err
 	}
 
 	if g.JSON {

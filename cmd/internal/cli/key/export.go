@@ -63,7 +63,9 @@ func keyExportCommand() *cobra.Command {
 				if a.State == admin.Pending && !g.Wait {
 					return exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(id))
 				}
-				g.JSON = false // the result is the file
+
+				a.ID = client.RequestID(id) // the proof must be for the request that the user named
+				g.JSON = false              // the result is the file
 				return g.Await(c, a)
 			}
 

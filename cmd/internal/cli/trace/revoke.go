@@ -13,6 +13,7 @@ import (
 	"chancery/api"
 	"chancery/ca"
 	"chancery/cmd/features"
+	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/feature/lineage"
@@ -37,6 +38,8 @@ type revocation struct {
 	tried    map[lineage.Kind]map[string]bool
 	revoked  int
 	failures []error
+
+	cancelled []adminapi.Approval // as the server reports them
 }
 
 // revokeAll revokes what was found, and searches again until nothing new turns up.
@@ -54,6 +57,14 @@ func (t *tracer) revokeAll(c *cobra.Command, search api.Query[opsapi.Descendants
 	for _, failure := range r.failures {
 		plaintext.Printf(c.ErrOrStderr(), "%s\n", failure.Error())
 	}
+
+	// The proofs come last, so that waiting for one delays no revocation.
+	for _, request := range r.cancelled {
+		if unproved := approve.VerifyEnd(c, r.api, request.ID, request.Proposal, request.State); unproved != nil {
+			return errors.Join(unproved, err)
+		}
+	}
+
 	plaintext.Printf(c.OutOrStdout(), "%d revoked, %d could not be\n", r.revoked, len(r.failures)+found.HiddenAccounts)
 
 	if err != nil {
@@ -182,16 +193,17 @@ func (r *revocation) revokeOne(ctx context.Context, d lineage.Descendant) error 
 
 // cancel cancels a request, unless the revocation of its service account has just done so.
 func (r *revocation) cancel(ctx context.Context, id string) error {
-	_, err := r.api.Post(ctx, adminapi.CancelApproval.For(id), api.Empty{})
-	if !isRefusal(err) {
+	request, err := r.api.Post(ctx, adminapi.CancelApproval.For(id), api.Empty{})
+	if isRefusal(err) {
+		request, _ = r.api.Get(ctx, adminapi.ShowApproval.For(id)) // if that fails too, the refusal is reported
+	}
+	if err != nil && request.State != admin.Cancelled {
 		return err
 	}
 
-	request, showErr := r.api.Get(ctx, adminapi.ShowApproval.For(id))
-	if showErr == nil && request.State == admin.Cancelled {
-		return nil
-	}
-	return err
+	request.ID = id
+	r.cancelled = append(r.cancelled, request)
+	return nil
 }
 
 func (r *revocation) revokeCertificates(ctx context.Context, serials []string) error {
