@@ -174,8 +174,8 @@ func ParseCheckpointOf(text, origin string) (Checkpoint, error) {
 	return c, nil
 }
 
-// Checkpointer signs the head of the tree when it has grown, at most once a second. Every checkpoint key whose HSM is up signs,
-// and one signature is enough.
+// Checkpointer signs the head of the tree when it has grown: at most once a second, unless somebody waits for a checkpoint (see
+// [Checkpointer.Expedite]). Every checkpoint key whose HSM is up signs, and one signature is enough.
 //
 // These signatures have no intent, because each entry would call for another checkpoint. Instead the body is stored before it is
 // signed, and an hourly entry records the number of checkpoints.
@@ -190,6 +190,8 @@ type Checkpointer struct {
 	logs   []*Syslog
 	log    *slog.Logger
 
+	awaited chan struct{} // holds a value if somebody waits for the next checkpoint
+
 	mu         sync.Mutex
 	last       uint64 // size of the head that was last signed
 	unanchored string // signed note that the anchor does not hold yet
@@ -201,7 +203,16 @@ type Checkpointer struct {
 // NewCheckpointer creates the checkpointer of l. Each signed note is also appended to the file anchor, unless that is "", and
 // sent to the logs that can be reached. A later note covers any that they miss.
 func NewCheckpointer(l *Ledger, st CheckpointStorage, s CheckpointSigner, anchor string, logs ...*Syslog) *Checkpointer {
-	return &Checkpointer{ledger: l, stored: st, signer: s, anchor: anchor, logs: logs, log: l.opt.Log}
+	return &Checkpointer{ledger: l, stored: st, signer: s, anchor: anchor, logs: logs, log: l.opt.Log, awaited: make(chan struct{}, 1)}
+}
+
+// Expedite makes Run sign the committed entries without its usual pause. It does not block. All calls that arrive while a checkpoint is
+// being signed share the next checkpoint.
+func (c *Checkpointer) Expedite() {
+	select {
+	case c.awaited <- struct{}{}:
+	default:
+	}
 }
 
 // Run signs checkpoints until ctx is done, and then a final checkpoint. When the audit log is closed nothing is signed any more; if that is
@@ -228,14 +239,23 @@ func (c *Checkpointer) Run(ctx context.Context) error {
 			return nil
 		}
 
+		// This checkpoint serves everybody who has asked so far.
+		select {
+		case <-c.awaited:
+		default:
+		}
+
+		awaited := c.awaited
 		if err := c.Sign(ctx); err != nil && ctx.Err() == nil {
 			c.log.Error("checkpoint not signed", "err", err)
 			c.retry()
+			awaited = nil // after a failure, nobody can shorten the pause
 		}
 
 		// Whatever is appended during this pause shares the next checkpoint.
 		select {
 		case <-time.After(time.Second):
+		case <-awaited:
 		case <-ctx.Done():
 		}
 	}

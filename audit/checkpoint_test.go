@@ -10,7 +10,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"chancery/audit"
 	"chancery/dbstore/tables"
@@ -247,4 +250,76 @@ func TestCheckpointerLeavesTheServerUp(t *testing.T) {
 	if b.ended != nil {
 		t.Errorf("the sequencer ended the server: %v", b.ended)
 	}
+}
+
+// countingSigner counts the checkpoints that it is asked to sign.
+type countingSigner struct {
+	softSigner
+	calls   atomic.Int64
+	failing atomic.Bool
+}
+
+func (s *countingSigner) SignCheckpoint(ctx context.Context, body []byte) ([]audit.CheckpointLine, error) {
+	s.calls.Add(1)
+	if s.failing.Load() {
+		return nil, errors.New("no HSM is up")
+	}
+	return s.softSigner.SignCheckpoint(ctx, body)
+}
+
+func TestOnlyAWaiterShortensThePauseBetweenCheckpoints(t *testing.T) {
+	onlySQLite(t) // the clock of the test cannot wait for a network
+	b := newLedger(t)
+	began := time.Now()
+
+	// The database has goroutines that never end, so only a second ledger on it runs under that clock.
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		ledger := must(audit.Open(ctx, b.db, audit.Options{
+			Node: "n", Build: "test", Journal: b.journal, Log: b.logger(), Now: func() time.Time { return began },
+		}))
+		signer := &countingSigner{softSigner: b.signer}
+		c := audit.NewCheckpointer(ledger, b.db, signer, "")
+
+		ended := make(chan error)
+		go func() { ended <- ledger.Run(ctx) }()
+		go func() { ended <- c.Run(ctx) }()
+
+		grow := func() { must(ledger.Append(ctx, audit.Event(audit.OpCounts, nil))) }
+		expectCalls := func(when string, want int64) {
+			t.Helper()
+			synctest.Wait()
+			expect.Equal(t, "the checkpoints "+when, signer.calls.Load(), want)
+		}
+
+		grow()
+		expectCalls("of the first entry", 1)
+
+		grow()
+		grow()
+		expectCalls("while nobody waits", 1)
+		c.Expedite()
+		expectCalls("once somebody waits", 2)
+
+		c.Expedite()
+		c.Expedite()
+		expectCalls("without a new entry", 2)
+
+		grow()
+		synctest.Wait()
+		grow()
+		expectCalls("after the waiters are served", 3)
+		time.Sleep(time.Second)
+		expectCalls("after the pause", 4)
+
+		signer.failing.Store(true)
+		grow()
+		c.Expedite()
+		synctest.Wait()
+		c.Expedite()
+		expectCalls("after a failure", 5)
+
+		stop()
+		expect.ErrorIs(t, "Run", errors.Join(<-ended, <-ended), nil)
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -142,6 +143,8 @@ func (h *hosts) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // scene is a log with two witnesses, the second with ML-DSA. It runs on the clock of synctest.
 type scene struct {
+	expedited atomic.Int64 // how often a waiter has asked for a checkpoint
+
 	t         *testing.T
 	log       *memoryLog
 	one, two  *fakewitness.Witness

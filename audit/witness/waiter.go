@@ -40,6 +40,8 @@ type Waiter struct {
 	Storage   Storage
 	// Prove returns the inclusion proof of an entry in the tree of a size.
 	Prove func(ctx context.Context, index, size uint64) (tlog.RecordProof, error)
+	// Expedite asks for a checkpoint of the committed entries without delay, and must not block.
+	Expedite func()
 }
 
 // Ready returns why a quorum would not cosign now, with the names of the witnesses that are unavailable, or nil.
@@ -64,6 +66,9 @@ func (w Waiter) checkReachable(q *cosign.Quorum, seen map[*Key]bool) error {
 func (w Waiter) Await(ctx context.Context, q *cosign.Quorum, e cosign.Entry) ([]cosign.Sighting, error) {
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
+
+	// The submitter sends each new checkpoint at once, but one request at a time, so a slow witness skips checkpoints.
+	w.Expedite()
 
 	found := sightings{seen: map[*Key]bool{}, tried: map[string]bool{}}
 	for {

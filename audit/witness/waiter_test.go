@@ -22,7 +22,7 @@ func (s *scene) waiter() witness.Waiter {
 		defer s.log.mu.Unlock()
 		return tlog.ProveRecord(int64(size), int64(index), s.log)
 	}
-	return witness.Waiter{Submitter: s.submitter, Storage: s.log, Prove: prove}
+	return witness.Waiter{Submitter: s.submitter, Storage: s.log, Prove: prove, Expedite: func() { s.expedited.Add(1) }}
 }
 
 func (s *scene) quorum(need int) *cosign.Quorum {
@@ -52,6 +52,9 @@ func TestEntryWaitsForACheckpointThatCoversIt(t *testing.T) {
 		s.checkpoint(3)
 		result := s.await(s.quorum(2))
 		expect.Equal(t, "the results before the next checkpoint", len(result), 0)
+
+		s.pass(time.Second)
+		expect.Equal(t, "the requests for a checkpoint", s.expedited.Load(), 1)
 
 		s.checkpoint(2)
 		expect.Equal(t, "the results right after it", len(result), 1)

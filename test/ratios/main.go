@@ -115,6 +115,7 @@ var goals = []struct {
 	{what: "OCSP answer from memory, GET ÷ bare net/http", name: "OCSP/get", unit: "share", atLeast: 0.6},
 	{what: "signing a file of 300 MB ÷ sha256sum", name: "SignFile/local", unit: "×sha256sum", atMost: 1.2},
 	{what: "signing 1,000 programs ÷ osslsigncode in a loop", name: "SignRelease", unit: "×osslsigncode", atMost: 1},
+	{what: "a release with a witness 20 ms away ÷ without", name: "SignReleaseWitnessed/latency=20ms", unit: "×ordinary", atMost: 2},
 	{what: "memory that an upload of 300 MB adds, MB", name: "SignFile/uploaded", unit: "added-MB", atMost: 30},
 	{what: "slowest kind of search in 10⁶ certificates, ms", name: "Search/sqlite/slowest", unit: "ms", atMost: 50},
 	{what: "a page in their middle, ms", name: "Search/sqlite/all-middle", unit: "ms", atMost: 5},

@@ -51,7 +51,7 @@ func (s *openCA) witnessWaiter() witness.Waiter {
 	prove := func(ctx context.Context, index, size uint64) (tlog.RecordProof, error) {
 		return audit.Proof(ctx, s.db, index, size)
 	}
-	return witness.Waiter{Submitter: s.witnesses, Storage: s.db.Witnesses(), Prove: prove}
+	return witness.Waiter{Submitter: s.witnesses, Storage: s.db.Witnesses(), Prove: prove, Expedite: s.checkpoint.Expedite}
 }
 
 // witnessedLedger implements [witness.Ledger].
