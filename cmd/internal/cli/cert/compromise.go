@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,39 +32,10 @@ const (
 	listedAsJSON = 1000
 )
 
-// printedLayouts are times as other programs print them: git log --date=iso, and OpenSSL.
-var printedLayouts = []string{"2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05 -07:00", "Jan 2 15:04:05 2006 GMT"}
-
-// parseAgo reads a duration, which may also be a number of weeks.
-func parseAgo(text string) (period.Duration, error) {
-	if number, isWeeks := strings.CutSuffix(text, "w"); isWeeks {
-		if weeks, err := strconv.ParseUint(number, 10, 16); err == nil {
-			text = fmt.Sprintf("%dd", 7*weeks)
-		}
-	}
-	return period.Parse(text)
-}
-
-// parseTime reads a date or a time, which is UTC unless it has a zone.
-func parseTime(text string) (time.Time, error) {
-	plain := strings.ToUpper(strings.Join(strings.Fields(text), " "))
-	for _, layout := range printedLayouts {
-		if t, err := time.Parse(layout, plain); err == nil {
-			return t, nil
-		}
-	}
-	return period.Start(strings.TrimSuffix(plain, " UTC"), time.UTC)
-}
-
 // parseSince reads a date or a time, or a duration that is counted back from now.
 func parseSince(text string, now time.Time) (time.Time, error) {
-	plain := strings.ToLower(strings.TrimSpace(text))
-	if ago, err := parseAgo(strings.TrimSuffix(plain, " ago")); err == nil && ago > 0 {
-		return now.Add(-ago.Std()).UTC().Truncate(time.Second), nil
-	}
-
 	// An empty text, as from a variable that is not set, must not turn into a compromise without a date.
-	since, err := parseTime(text)
+	since, err := period.Since(text, now)
 	if err != nil || since.IsZero() {
 		return since, exit.Errorf(exit.Usage,
 			"--since: write %q as 2027-01-31, \"2027-01-31 08:00\" (both UTC), 2027-01-31T08:00:00+01:00 or 36h", text)

@@ -109,23 +109,16 @@ func (t *tracer) run(c *cobra.Command, args []string) error {
 	return t.revokeAll(c, search, found)
 }
 
-// parseSince reads a date, a time with its zone, or a duration that is counted back from now.
+// parseSince reads a date, a time, or a duration that is counted back from now.
 func parseSince(text string, now time.Time) (time.Time, error) {
-	if ago, err := period.Parse(text); err == nil && ago > 0 {
-		return now.Add(-ago.Std()), nil
+	since, err := period.Since(text, now)
+	if err != nil || since.IsZero() {
+		return time.Time{}, exit.Errorf(exit.Usage, "--since: write %q as 2027-01-31, 2027-01-31T08:00:00+01:00 or 36h", text)
 	}
-
-	for _, layout := range []string{time.DateOnly, time.RFC3339} {
-		since, err := time.Parse(layout, text)
-		if err != nil {
-			continue
-		}
-		if since.After(now) {
-			return time.Time{}, exit.Errorf(exit.Usage, "--since: %s is in the future", since.UTC().Format(time.RFC3339))
-		}
-		return since, nil
+	if since.After(now) {
+		return time.Time{}, exit.Errorf(exit.Usage, "--since: %s is in the future", since.UTC().Format(time.RFC3339))
 	}
-	return time.Time{}, exit.Errorf(exit.Usage, "--since: write %q as 2027-01-31, 2027-01-31T08:00:00+01:00 or 36h", text)
+	return since, nil
 }
 
 func printRows(w io.Writer, rows []lineage.Descendant) {
