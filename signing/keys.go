@@ -26,6 +26,8 @@ type KeyView struct {
 	Policy    *Policy
 	// DER, its own certificate first; none for OpenPGP. For digests the certificate to sign programs with, if there is one
 	Chain [][]byte
+	// Witnessed says that each signature waits for witnesses. Only [Signer.Show] sets it.
+	Witnessed bool
 
 	versions versions.Signing
 }
@@ -70,9 +72,17 @@ func (s *Signer) Newest(ctx context.Context, before uint64, limit int, may func(
 // Show describes one key. Errors: ErrNoKey.
 func (s *Signer) Show(ctx context.Context, name string) (*KeyView, error) {
 	v, err := s.view(ctx, name)
-	if err != nil || v.Purpose == audit.PurposeOpenPGP {
-		return v, err
+	if err != nil {
+		return nil, err
 	}
+
+	v.Witnessed = slices.ContainsFunc(s.cfg.Keys.Keys(), func(k hsmstore.KeyInfo) bool {
+		return k.Name == v.versions.Current.Name() && k.Witnesses != nil
+	})
+	if v.Purpose == audit.PurposeOpenPGP {
+		return v, nil
+	}
+
 	p := &plan{key: v.versions.Current, versions: v.versions, policy: v.Policy, order: Order{Key: name}, at: s.cfg.Now()}
 	chain, err := s.certificate(ctx, p)
 	v.Chain = raw(chain)

@@ -4531,6 +4531,7 @@ components:
         chain: {type: string, description: 'PEM, its certificate first.'}
         openpgp: {type: string, description: 'Public key for OpenPGP, armored.'}
         caller: {type: string, description: The name that a visible signature shows for the one who asks.}
+        witnessed: {type: boolean, description: 'Each signature waits for witnesses, so send more requests at a time. Absent in lists.'}
     Policy:
       type: object
       additionalProperties: false

@@ -21,9 +21,10 @@ type Key struct {
 	Hash      string         `json:"hash"`                  // by which files are hashed for it
 	Formats   []string       `json:"formats"`
 	Policy    jsontext.Value `json:"policy"`
-	Chain     string         `json:"chain,omitempty"`   // PEM, its certificate first
-	OpenPGP   string         `json:"openpgp,omitempty"` // public key, armored
-	Caller    string         `json:"caller,omitempty"`  // the name that a visible signature shows for the requester
+	Chain     string         `json:"chain,omitempty"`    // PEM, its certificate first
+	OpenPGP   string         `json:"openpgp,omitempty"`  // public key, armored
+	Caller    string         `json:"caller,omitempty"`   // the name that a visible signature shows for the requester
+	Witnessed bool           `json:"witnessed,omitzero"` // each signature waits for witnesses
 }
 
 // KeyList is the response to GET /api/v1/sign/keys.

@@ -30,6 +30,15 @@ func (o *outcome) awaitsBuilder() (*awaitsBuilder, bool) { return errors.AsType[
 // concurrentFiles is how many files are in progress at a time. It is enough to let the server commit their entries together.
 const concurrentFiles = 12
 
+// concurrency returns how many signatures to request at a time. With a witnessed key, each request spends one or two round trips to the
+// witnesses idle, and all requests that wait share one checkpoint.
+func (s *session) concurrency() int {
+	if s.key.Witnessed {
+		return 4 * concurrentFiles
+	}
+	return concurrentFiles
+}
+
 // maxServerErrors ends a run whose server is unavailable or refuses everything.
 const maxServerErrors = 10
 
@@ -152,7 +161,7 @@ func (s *session) forEach(ctx context.Context, what string, files []*outcome, st
 
 	// The server takes only a few uploads from one caller at a time.
 	var group errgroup.Group
-	group.SetLimit(concurrentFiles)
+	group.SetLimit(s.concurrency())
 	if s.options.upload || s.options.inside {
 		group.SetLimit(concurrentFiles / 3)
 	}

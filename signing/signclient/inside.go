@@ -103,7 +103,7 @@ func (s *session) signContent(ctx context.Context, p *release.Package) (map[[32]
 
 	// A failure cancels no call, because another file with the same content may be waiting for its answer.
 	group, failed := errgroup.WithContext(ctx)
-	group.SetLimit(concurrentFiles / 2)
+	group.SetLimit(s.concurrency() / 2)
 	for i, inner := range p.Files {
 		if failed.Err() != nil {
 			break

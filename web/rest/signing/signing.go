@@ -338,5 +338,6 @@ func signingKeyOf(v signing.KeyView) (signapi.Key, error) {
 		Formats:   v.Formats,
 		Policy:    policy,
 		Chain:     web.PEMText(v.Chain...),
+		Witnessed: v.Witnessed,
 	}, nil
 }
