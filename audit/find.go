@@ -66,8 +66,8 @@ func (f *Filter) onlyEvents() bool {
 	return opIsEvent || f.HSM != ""
 }
 
-// matches reports whether an intent, an event or entry 0 is wanted.
-func (f *Filter) matches(l *Leaf) bool {
+// Matches reports whether an intent, an event or entry 0 is wanted.
+func (f *Filter) Matches(l *Leaf) bool {
 	// A search for an operation also finds its batched form.
 	sameOp := l.Op == f.Op || batchOps[l.Op] == f.Op
 	if f.Op != 0 && !sameOp {
@@ -128,7 +128,7 @@ func Find(ctx context.Context, st FindStorage, size, below uint64, f Filter, lim
 	s := search{st: st, size: size, filter: f, limit: limit, end: time.Now().Add(timeout), closed: map[uint64]Found{}}
 	below = min(below, size)
 	if !f.Until.IsZero() {
-		at, err := s.indexAfter(ctx, f.Until, below)
+		at, err := IndexAfter(ctx, st, f.Until, below)
 		if err != nil {
 			return s.page, err
 		}
@@ -155,14 +155,14 @@ type search struct {
 	page   FoundPage
 }
 
-// indexAfter returns an index above all entries dated up to until, by binary search. Clocks occasionally go back a little, so it
+// IndexAfter returns an index above all entries dated up to until, by binary search. Clocks occasionally go back a little, so it
 // allows a minute of slack.
-func (s *search) indexAfter(ctx context.Context, until time.Time, size uint64) (uint64, error) {
+func IndexAfter(ctx context.Context, st FindStorage, until time.Time, size uint64) (uint64, error) {
 	low, high := uint64(0), size
 	for low < high {
 		mid := low + (high-low)/2
 		var at time.Time
-		err := s.st.Leaves(ctx, mid, mid+1, func(_ uint64, leaf []byte) error {
+		err := st.Leaves(ctx, mid, mid+1, func(_ uint64, leaf []byte) error {
 			if l, err := DecodeLeaf(leaf); err == nil { // an undecodable entry counts as old
 				at = l.Time
 			}
@@ -202,7 +202,7 @@ func (s *search) visit(index uint64, raw []byte) (more bool) {
 		s.page.Next = 0
 		return false
 	}
-	if !s.filter.matches(&l) {
+	if !s.filter.Matches(&l) {
 		return true
 	}
 

@@ -2697,6 +2697,14 @@ paths:
         content: {application/json: {schema: {type: object, additionalProperties: false}}}
       responses:
         '200': {description: Discarded., content: {application/json: {schema: {type: object}}}}
+  /api/v1/ledger/events:
+    post:
+      tags: [ledger]
+      description: |
+        Changes nothing. A search has one event for each operation, newest first; while `more` is true, repeat it with the answer's
+        `before`, even after a page without events. With `follow`, the page has every entry from `cursor` on, oldest first; repeat it
+        with the answer's `cursor`. If the log does not continue that cursor, as after a recovery, `diverged` says so, and `cursor`
+        follows the entries that are known to be unchanged. docs/security/verifying.md explains the members of an event.
   /api/v1/ledger/why:
     post:
       tags: [ledger]

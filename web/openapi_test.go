@@ -440,6 +440,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 			nil, 400, "bad-parameter"},
 		{"why with a key alone", Call{Method: post, Path: "/api/v1/ledger/why", Body: `{"signature": {"key": "k"}}`},
 			nil, 400, "bad-parameter"},
+		{"events", Call{Method: post, Path: "/api/v1/ledger/events", Body: `{"follow": true, "cursor": {"next": 0}}`}, nil, 200, ""},
 		{"keys for why", Call{Path: "/api/v1/ledger/why/keys"}, nil, 200, ""},
 		{"erase an entry", Call{Method: post, Path: "/api/v1/ledger/erase", Body: `{"entry": 0, "reason": "asked for"}`}, nil, 200, ""},
 		{"erase a value", Call{Method: post, Path: "/api/v1/ledger/erase", Body: `{"value": "192.0.2.7", "reason": "asked for"}`}, nil, 200,

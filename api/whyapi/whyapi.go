@@ -1,6 +1,6 @@
-// Package whyapi has the types of the routes behind chancery audit why.
+// Package whyapi has the types of the routes behind chancery audit why and chancery audit list.
 //
-// An answer consists of records and draws no conclusion from them: it has the entries as they are hashed, what they commit to, and their
+// An [Answer] consists of records and draws no conclusion from them: it has the entries as they are hashed, what they commit to, and their
 // inclusion proofs. So the client can check them against the object that it asked about, and need not take the server's word.
 package whyapi
 

@@ -54,7 +54,7 @@ var arguments = map[string]string{
 	"ca show": "root", "auth revoke": "login:k8s --reason x", "workload revoke": "login:k8s --reason x", "trace": "machine:ci",
 	"cert issue": "--csr REQUEST --out OUT | --request 4f2a --out OUT", "cert look": "ENDPOINTS",
 	"cert show": "4f2a", "cert export": "state:good | 4f2a --format p7c",
-	"audit evidence": "--period all --out OUT", "audit export": "--out OUT", "audit why": "CERT | 4f2a",
+	"audit evidence": "--period all --out OUT", "audit export": "--out OUT", "audit why": "CERT | 4f2a", "audit list": "",
 	"audit erase": "--entry 7 --reason x", "hsm activate": "vault", "hsm deactivate": "vault --reason x", "hsm add": "gamma",
 	"hsm admit": "alpha --reason x", "hsm backup": "far | far --remove | near --verify | near --designate", "hsm drain": "alpha --reason x",
 	"hsm fence": "alpha --reason x",

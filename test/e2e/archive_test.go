@@ -25,6 +25,7 @@ import (
 	"chancery/audit"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -221,6 +222,13 @@ func archiveStory(whole *testing.T, database string) {
 		if a.count("certificate WHERE names = 'dns:revoked.example.lab'") != 1 {
 			t.Error("a revoked certificate has left")
 		}
+	})
+
+	t.Step("the audit log still names an archived certificate", func() {
+		found := a.local(0, "audit", "list", "--name", "jane.localhost", "--op", "certificate")
+		expect.Contains(t, "audit list", found, "jane.localhost")
+		expect.Contains(t, "audit list", found, " done ")
+		expect.Lacks(t, "the export", a.local(0, "audit", "export", "--format", "jsonl"), `"incomplete"`)
 	})
 
 	t.Step("everything is still provable", func() {

@@ -186,6 +186,9 @@ func TestSSH_AccountsOfDomainsAndOptionsOfVendors(t *testing.T) {
 	narrowed := must1(d.sign(token, key, sshapi.SignRequest{Principals: []string{name}, Extensions: []string{"permit-pty"}}))
 	expect.Equal(t, "the extensions that were asked for", narrowed.Extensions, map[string]string{"permit-pty": ""})
 	expect.Contains(t, "ssh list", d.Command(0, "ssh", "list", `corp\jörg`, "--json"), "login@github.com=jane")
+
+	logged := d.Command(0, "audit", "list", "--name", `corp\jörg`, "--actor", "jane", "--json", "--config", d.OverlayFile)
+	expect.Equal(t, "the certificates in audit list", strings.Count(logged, `"op": "ssh-user"`), 3)
 }
 
 // Threat (SSH): A person or program asks for another's principal. Defence: each principal is checked against the role, with the

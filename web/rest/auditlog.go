@@ -45,6 +45,7 @@ func (s *API) auditLogRoutes() []web.Route {
 		web.Query(api.FindEntries, s.findEntries),
 		web.Action(whyapi.FindRecords, s.why),
 		web.Query(whyapi.ListKeys, s.whyKeys),
+		web.Action(whyapi.ListEvents, s.listEvents),
 		web.Action(api.ErasePersonalData, s.erase),
 		web.Custom(api.Checkpoint.Operation, s.checkpoint),
 		web.Custom(api.Tile.Operation, s.tile),

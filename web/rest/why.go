@@ -15,6 +15,8 @@ type Why interface {
 	// Find returns a *refusal.Error for a question that it cannot read.
 	Find(ctx context.Context, q whyapi.Question) (whyapi.Answer, error)
 	Keys(ctx context.Context) (whyapi.KeyList, error)
+	// Events returns a *refusal.Error for a query that it cannot read.
+	Events(ctx context.Context, q whyapi.EventQuery) (whyapi.EventPage, error)
 }
 
 // why handles [whyapi.FindRecords]. It changes nothing, and is a POST only because a certificate does not fit into a URL.
@@ -60,4 +62,9 @@ func checkQuestion(q whyapi.Question) error {
 
 func (s *API) whyKeys(ctx context.Context, _ web.Context) (whyapi.KeyList, error) {
 	return s.Why.Keys(ctx)
+}
+
+// listEvents handles [whyapi.ListEvents]. It is a POST so that the names that are searched for stay out of the logs of proxies.
+func (s *API) listEvents(ctx context.Context, _ web.Context, q whyapi.EventQuery) (whyapi.EventPage, error) {
+	return s.Why.Events(ctx, q)
 }

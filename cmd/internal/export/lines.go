@@ -8,63 +8,33 @@ import (
 	"io"
 	"strings"
 
+	"chancery/api/whyapi"
 	"chancery/audit"
+	"chancery/cmd/internal/why"
 )
-
-// TimeFormat is RFC 3339 with microseconds, which RFC 5424 §6.2.3 accepts as well.
-const TimeFormat = "2006-01-02T15:04:05.000000Z07:00"
-
-// line is an entry for a log system.
-type line struct {
-	Index    uint64         `json:"index"`
-	TreeSize uint64         `json:"tree_size"` // of the newest signed checkpoint
-	Origin   string         `json:"origin"`
-	Time     string         `json:"time"`
-	Kind     string         `json:"kind"`
-	Op       string         `json:"op"`
-	OpID     string         `json:"op_id"`
-	Closes   *uint64        `json:"closes,omitempty"`
-	LeafHash string         `json:"leaf_hash"`
-	Fields   map[string]any `json:"fields"`
-	Stated   []string       `json:"stated,omitempty"` // the fields that are only the requester's statement
-}
-
-func newLine(origin string, index, size uint64, raw []byte) (line, audit.Leaf, error) {
-	l, err := audit.DecodeLeaf(raw)
-	if err != nil {
-		return line{}, l, unreadable(index, err)
-	}
-
-	h := audit.LeafHash(raw)
-	out := line{Index: index, TreeSize: size, Origin: origin, Time: l.Time.Format(TimeFormat), Kind: l.Kind.String(), Op: l.Op.String(),
-		OpID: fmt.Sprintf("%x", l.ID[:]), LeafHash: fmt.Sprintf("%x", h[:]), Fields: map[string]any{}, Stated: l.StatedFields()}
-	if l.Closes != audit.NoIndex {
-		out.Closes = &l.Closes
-	}
-
-	for _, f := range l.Fields {
-		out.Fields[f.Tag.String()] = f.Show()
-	}
-
-	return out, l, nil
-}
 
 // linesPage is how many entries are read at once.
 const linesPage = 4096
 
-// WriteLines writes one line per entry from..size-1, as JSON or RFC 5424.
+// WriteLines writes one line per entry from..size-1, as JSON with names or as RFC 5424.
 func (e *Snapshot) WriteLines(ctx context.Context, to io.Writer, format string, from uint64) error {
 	w := bufio.NewWriterSize(to, 1<<16)
+	records := why.In(e.st)
+	namer := records.Namer(ctx)
+
 	writeLine := func(index uint64, raw []byte) error {
-		l, leaf, err := newLine(e.Origin, index, e.Size, raw)
+		leaf, err := audit.DecodeLeaf(raw)
 		if err != nil {
-			return err
+			return unreadable(index, err)
 		}
+
+		l := why.NewEvent(e.Origin, index, e.Size, raw, leaf)
 		if format == FormatSyslog {
-			_, err = io.WriteString(w, l.syslog(leaf)+"\n")
+			_, err = io.WriteString(w, syslogLine(l, leaf)+"\n")
 			return err
 		}
 
+		l.Names = namer.Names(ctx, leaf)
 		b, err := json.Marshal(l)
 		if err != nil {
 			return err
@@ -76,9 +46,21 @@ func (e *Snapshot) WriteLines(ctx context.Context, to io.Writer, format string, 
 
 	for at := from; at < e.Size; at += linesPage {
 		e.progress(StepEntries, at, e.Size)
-		if err := e.st.Leaves(ctx, at, min(at+linesPage, e.Size), writeLine); err != nil {
+		leaves, err := records.Leaves(ctx, at, min(at+linesPage, e.Size))
+		if err != nil {
 			return err
 		}
+
+		for i, raw := range leaves {
+			if err := writeLine(at+uint64(i), raw); err != nil {
+				return err
+			}
+		}
+	}
+
+	// An interruption during the last page has left its lines without names.
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 	return w.Flush()
 }
@@ -89,9 +71,9 @@ const (
 	priWarning = 13*8 + 4
 )
 
-// syslog returns the line of RFC 5424. Its SD-ID is under the private enterprise number that RFC 5612 reserves for examples:
+// syslogLine returns the line of RFC 5424. Its SD-ID is under the private enterprise number that RFC 5612 reserves for examples:
 // the project has none of its own.
-func (l line) syslog(leaf audit.Leaf) string {
+func syslogLine(l whyapi.Event, leaf audit.Leaf) string {
 	pri := priInfo
 	if leaf.Kind == audit.KindFailed || leaf.Kind == audit.KindOrphan {
 		pri = priWarning

@@ -1,5 +1,6 @@
 // Package why finds the records of an item that a key may have made: a certificate, an SSH certificate, the signature of a file, or a
-// ciphertext. The server answers the API with it, and chancery audit why calls it directly where it reads the database.
+// ciphertext. The server answers the API with it, and chancery audit why calls it directly where it reads the database. In the same way,
+// [Records.Events] lists the log's entries with their names for chancery audit list.
 //
 // Tables only point to entries. Whether the entries record the item, and are part of the log, is checked by the caller: see package
 // cli/explain. Before a key of this CA is said to have made something that no entry records, the log itself is searched, except for X.509

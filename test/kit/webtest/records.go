@@ -16,3 +16,8 @@ func (noRecords) Find(context.Context, whyapi.Question) (whyapi.Answer, error) {
 func (noRecords) Keys(context.Context) (whyapi.KeyList, error) {
 	return whyapi.KeyList{Keys: []whyapi.Key{{Name: "document", SPKI: []byte{0x30, 0}}}}, nil
 }
+
+func (noRecords) Events(context.Context, whyapi.EventQuery) (whyapi.EventPage, error) {
+	event := whyapi.Event{Kind: "done", Op: "certificate", Fields: []byte("{}"), Names: whyapi.Names{Certificate: []string{"a.lab"}}}
+	return whyapi.EventPage{Events: []whyapi.Event{event}, Cursor: &whyapi.Cursor{Next: 1}}, nil
+}

@@ -2,8 +2,6 @@ package auditlog
 
 import (
 	"cmp"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -14,6 +12,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/ops/auditlog"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -99,7 +98,7 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 	case audit.TagCheckpoint:
 		return plain(string(value))
 	case audit.TagAlgorithm:
-		return plain(algorithmText(value))
+		return plain(auditlog.AlgorithmName(value))
 	case audit.TagSPKI:
 		h := kit.SPKIHash(value)
 		f.To = urls.Certificates.OfKey(hex.EncodeToString(h[:]))
@@ -174,29 +173,6 @@ func bigEndian(b []byte) uint64 {
 	var full [8]byte
 	copy(full[8-len(b):], b)
 	return binary.BigEndian.Uint64(full[:])
-}
-
-// algorithmNames are the signature algorithms that Chancery uses (RFC 5758 §3.2, RFC 8017 §A.2).
-var algorithmNames = map[string]string{
-	"1.2.840.10045.4.3.2":   "ecdsa-with-SHA256",
-	"1.2.840.10045.4.3.3":   "ecdsa-with-SHA384",
-	"1.2.840.10045.4.3.4":   "ecdsa-with-SHA512",
-	"1.2.840.113549.1.1.11": "sha256WithRSAEncryption",
-	"1.2.840.113549.1.1.12": "sha384WithRSAEncryption",
-	"1.2.840.113549.1.1.13": "sha512WithRSAEncryption",
-	"1.2.840.113549.1.1.10": "RSASSA-PSS",
-}
-
-func algorithmText(der []byte) string {
-	var id pkix.AlgorithmIdentifier
-	if rest, err := asn1.Unmarshal(der, &id); err != nil || len(rest) > 0 {
-		return hex.EncodeToString(der)
-	}
-	oid := id.Algorithm.String()
-	if name, ok := algorithmNames[oid]; ok {
-		return name
-	}
-	return oid
 }
 
 // AttemptsText says which HSMs a closing entry names as signers; attempts is its field audit.TagAttempts.

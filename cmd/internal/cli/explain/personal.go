@@ -1,75 +1,18 @@
 package explain
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
-	"chancery/api/whyapi"
 	"chancery/audit"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/plaintext"
+	"chancery/cmd/internal/why"
 )
-
-// Personal is the value behind a commitment of an entry.
-type Personal struct {
-	Name        string   `json:"name"`
-	Value       []string `json:"value"`                  // one per line; null: it was erased
-	RetainUntil string   `json:"retain_until,omitempty"` // day
-}
-
-func (p Personal) String() string {
-	if p.Value == nil {
-		return "erased; the commitment stays"
-	}
-
-	shown := make([]string, len(p.Value))
-	for i, v := range p.Value {
-		shown[i] = v
-		if strings.ContainsAny(v, ",()\"") || v != plaintext.Visible(v) { // a client wrote it, perhaps to look like several values
-			shown[i] = plaintext.Quote(v)
-		}
-	}
-
-	return fmt.Sprintf("%s (kept until %s)", strings.Join(shown, ", "), p.RetainUntil)
-}
-
-// Open opens the commitments of an entry as far as possible, and checks each value against its commitment.
-func Open(index uint64, l audit.Leaf, openings []whyapi.Opening) ([]Personal, error) {
-	opened := map[audit.Tag]Personal{}
-	for _, stored := range openings {
-		o := audit.Opening{Tag: audit.Tag(stored.Tag), Value: stored.Value}
-		copy(o.Salt[:], stored.Salt)
-
-		// After some notes of a batch were erased, the others are stored with the erasure. The intent has the root over all of them.
-		matches := o.Opens(l)
-		if stored.Entry != index {
-			uses, _ := l.Uses() // no notes fit an entry that lists no uses
-			matches = o.Tag == audit.TagNotes && uses.OpenNotes(o.Value)
-		}
-		if !matches {
-			return nil, tampered("the stored opening for %s of entry %d does not match its commitment", o.Tag, index)
-		}
-
-		opened[o.Tag] = Personal{Value: o.Lines(), RetainUntil: stored.RetainUntil.Format(time.DateOnly)}
-	}
-
-	var all []Personal
-	for _, f := range l.Fields {
-		if f.Tag.Committed() {
-			p := opened[f.Tag]
-			p.Name = f.Tag.String()
-			all = append(all, p)
-		}
-	}
-
-	return all, nil
-}
 
 // caller is who has asked for a use.
 type caller struct {
-	Requester string     `json:"requester"`
-	Personal  []Personal `json:"personal,omitempty"`
+	Requester string         `json:"requester"`
+	Personal  []why.Personal `json:"personal,omitempty"`
 }
 
 func (u *provedUse) caller() (caller, error) {
@@ -77,7 +20,7 @@ func (u *provedUse) caller() (caller, error) {
 		return u.callerInBatch()
 	}
 
-	personal, err := Open(u.Intent.Index, u.intent, u.Openings)
+	personal, err := why.Open(u.Intent.Index, u.intent, u.Openings)
 	return caller{Requester: textOf(u.intent, audit.TagRequester), Personal: personal}, err
 }
 
@@ -102,7 +45,7 @@ func (u *provedUse) callerInBatch() (caller, error) {
 		return caller{}, err
 	}
 
-	note := Personal{Name: "note"}
+	note := why.Personal{Name: "note"}
 	for _, o := range u.Openings {
 		if !uses.OpenNotes(o.Value) {
 			return caller{}, tampered("the stored notes of entry %d do not match it", u.Intent.Index)
@@ -114,10 +57,10 @@ func (u *provedUse) callerInBatch() (caller, error) {
 	c := caller{Requester: own.Requester}
 	switch {
 	case !uses.HasNote(u.Position):
-		c.Personal = []Personal{{Name: note.Name}}
+		c.Personal = []why.Personal{{Name: note.Name}}
 	case own.Note != "":
 		note.Value = strings.Split(strings.TrimSuffix(string(own.Note), "\n"), "\n")
-		c.Personal = []Personal{note}
+		c.Personal = []why.Personal{note}
 	}
 
 	return c, nil

@@ -15,7 +15,6 @@ import (
 	"chancery/api/whyapi"
 	"chancery/audit"
 	"chancery/cmd/internal/cmdline"
-	"chancery/cmd/internal/export"
 	"chancery/cmd/internal/why"
 )
 
@@ -144,9 +143,9 @@ func (u *provedUse) keyUse(revoked *whyapi.Revocation) keyUse {
 		Node:      textOf(u.intent, audit.TagNode),
 		Build:     textOf(u.intent, audit.TagBuild),
 		Intent:    u.Intent.Index,
-		Intended:  u.intent.Time.Format(export.TimeFormat),
+		Intended:  u.intent.Time.Format(why.TimeFormat),
 		Done:      u.Done.Index,
-		Recorded:  u.done.Time.Format(export.TimeFormat),
+		Recorded:  u.done.Time.Format(why.TimeFormat),
 		Leaf:      hex.EncodeToString(leafHash[:]),
 		Origin:    u.checkpoint.Origin,
 	}
@@ -155,7 +154,7 @@ func (u *provedUse) keyUse(revoked *whyapi.Revocation) keyUse {
 		k.Position = &u.Position
 	}
 	if revoked != nil {
-		k.Revoked = strings.TrimSuffix(revoked.At.Format(export.TimeFormat)+", "+revoked.Reason, ", ")
+		k.Revoked = strings.TrimSuffix(revoked.At.Format(why.TimeFormat)+", "+revoked.Reason, ", ")
 	}
 
 	if u.Done.Index < u.checkpoint.Size {

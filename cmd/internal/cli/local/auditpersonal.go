@@ -9,9 +9,7 @@ import (
 
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cli/explain"
 	"chancery/cmd/internal/database"
-	"chancery/cmd/internal/export"
 	"chancery/cmd/internal/why"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -61,7 +59,7 @@ func auditOpenCommand() *cobra.Command {
 				return err
 			}
 
-			values, err := explain.Open(entry, l, openings)
+			values, err := why.Open(entry, l, openings)
 			if err != nil {
 				return err
 			}
@@ -79,9 +77,9 @@ func auditOpenCommand() *cobra.Command {
 	return command.NeedsNone(c, "reads an export or the database")
 }
 
-func printPersonal(w io.Writer, entry uint64, l audit.Leaf, values []explain.Personal) error {
+func printPersonal(w io.Writer, entry uint64, l audit.Leaf, values []why.Personal) error {
 	var b strings.Builder
-	plaintext.Printf(&b, "entry   %d, %s of %s, %s\n", entry, l.Kind, l.Op, l.Time.Format(export.TimeFormat))
+	plaintext.Printf(&b, "entry   %d, %s of %s, %s\n", entry, l.Kind, l.Op, l.Time.Format(why.TimeFormat))
 	for _, p := range values {
 		plaintext.Printf(&b, "%-7s %s\n", p.Name, p.String())
 	}

@@ -33,7 +33,8 @@ func auditExportCommand() *cobra.Command {
 			"signed checkpoint to FOLDER in the layout of C2SP tlog-tiles, with certificates, CRLs and officers' public\n" +
 			"keys, so that chancery-verify can check them elsewhere. An export that was interrupted, or an older one, is\n" +
 			"resumed in the same folder. With --format jsonl or syslog (RFC 5424) one line per entry goes to standard\n" +
-			"output or the file --out instead.\n\nPersonal values (client addresses, requested names) appear in the entries as " +
+			"output or the file --out instead; JSON lines also name keys and certificates, like chancery audit list.\n\n" +
+			"Personal values (client addresses, requested names) appear in the entries as " +
 			"commitments and\nare not exported; --with-openings writes them to chancery/openings.bin. " +
 			"Treat such a folder accordingly.\n\n" + sourceHelp,
 		Args: command.NoArgs,

@@ -40,7 +40,7 @@ func BackupCommands() []*cobra.Command { return []*cobra.Command{backupSettingsC
 // AuditCommands returns the commands that belong below chancery audit.
 func AuditCommands() []*cobra.Command {
 	return []*cobra.Command{
-		auditEvidenceCommand(), auditVerifyCommand(), auditExportCommand(),
+		auditListCommand(), auditEvidenceCommand(), auditVerifyCommand(), auditExportCommand(),
 		auditWhyCommand(), auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(),
 		auditRecoverCommand(), auditRepairCommand(), auditAdoptCommand(),
 	}
