@@ -15,6 +15,7 @@ import (
 	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/mod/sumdb/tlog"
 
+	"chancery/signing/signapi"
 	"chancery/test/fake/fakewitness"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
@@ -146,6 +147,33 @@ func TestWitnesses(test *testing.T) {
 			return strings.Contains(out, "The cause is in the audit log, and not at the witness")
 		})
 	})
+}
+
+// The signing client keeps more files in progress for a key that is described as witnessed.
+func TestReleaseIsSignedWithAWitnessedKey(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	one := fakewitness.New("one.example")
+	s.AddSettings(listen(t, one))
+	s.Start()
+	introduce(s, one)
+
+	s.Decided("key", "generate", "release", "--purpose", "document", "--algorithm", "P-256")
+	s.ApproveSigningLimits()
+	s.AwaitCosignedProof("", "one.example")
+	s.PutInForce(map[string]string{"server/witnessed": fmt.Sprintf(`{"keys": {"release": {"witnesses": [%q]}}}`, one.Key())})
+
+	for name, want := range map[string]bool{"release": true, "document": false} {
+		var key signapi.Key
+		must1(s.API(s.Client(), s.Token(), "GET", signapi.ShowKey.For(name).Path, nil, &key))
+		expect.Equal(t, "whether "+name+" is witnessed", key.Witnessed, want)
+	}
+
+	sign := []string{"sign", "--key", "release"}
+	for i := range 60 {
+		sign = append(sign, s.TempFile(fmt.Sprint(i, ".txt"), fmt.Sprint(i)))
+	}
+	s.Command(0, sign...)
 }
 
 func TestWitnessProvesARollback(t *testing.T) {
