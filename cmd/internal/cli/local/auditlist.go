@@ -17,7 +17,6 @@ import (
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/why"
 	"chancery/internal/exit"
-	"chancery/internal/period"
 	"chancery/internal/plaintext"
 )
 
@@ -103,10 +102,10 @@ func (l *listFlags) readTimes(now time.Time) (err error) {
 		l.until = days.To.String()
 	}
 
-	if l.query.Since, err = period.Since(l.since, now); err != nil {
+	if l.query.Since, err = command.ParseSince(l.since, now); err != nil {
 		return err
 	}
-	until, err := period.Until(l.until, now)
+	until, err := command.ParseUntil(l.until, now)
 	if err != nil || until.IsZero() {
 		return err
 	}
