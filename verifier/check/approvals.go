@@ -14,6 +14,7 @@ import (
 // request is a parsed proposal: tags 1 to 10, each once and in order.
 type request struct {
 	ledger, userList   leaf.Hash
+	parameters         leaf.Hash
 	action, requester  string
 	targets            [][]byte
 	notBefore, expires int64 // seconds since 1970
@@ -41,6 +42,7 @@ func readRequest(b []byte) (q request, err error) {
 
 	q = request{ledger: leaf.Hash(values[1]), userList: leaf.Hash(values[6]), action: string(values[2]), requester: string(values[7]),
 		notBefore: int64(binary.BigEndian.Uint64(values[9])), expires: int64(binary.BigEndian.Uint64(values[10]))}
+	q.parameters = leaf.Hash(values[3])
 	q.targets, err = leaf.List(values[4])
 	return q, err
 }

@@ -398,7 +398,7 @@ func (v *verifier) dropLostNote(c checkpoint) {
 
 // checkEarlier checks a checkpoint below what was verified before against the current tree.
 func (v *verifier) checkEarlier(c checkpoint) error {
-	root, err := rootAt(v.f, c.size, v.newest.size, v.newest.root)
+	root, err := RootAt(v.f, c.size, v.newest.size, v.newest.root)
 	if err != nil {
 		return bad(v.s.Edge.Size, "the hash tiles do not lead from %s of %d entries to the newest: %v", c.from, c.size, err)
 	}

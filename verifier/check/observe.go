@@ -39,10 +39,11 @@ func (e Entry) IsDiscardedCRL() bool {
 
 // Request is a request to the officers.
 type Request struct {
-	Action    string
-	Requester string
-	Acts      []string
-	Approvers []string // only if the entry carries their votes
+	Action     string
+	Requester  string
+	Acts       []string
+	Parameters leaf.Hash // the digest of their JSON
+	Approvers  []string  // only if the entry carries their votes
 }
 
 // observe checks an entry, and then shows it to the observer.
@@ -126,7 +127,7 @@ func (v *verifier) requestIn(l *leaf.Leaf) *Request {
 		return nil
 	}
 
-	r := &Request{Action: q.action, Requester: q.requester}
+	r := &Request{Action: q.action, Requester: q.requester, Parameters: q.parameters}
 	for _, act := range q.targets {
 		r.Acts = append(r.Acts, string(act))
 	}

@@ -3,6 +3,7 @@ package check
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/verifier/leaf"
@@ -16,6 +17,9 @@ type Recovery struct {
 	Known uint64 `json:"known"` // entries that were known before
 	Why   string `json:"why,omitempty"`
 }
+
+// GaveUp reports whether a tree of a size may have entries that the recovery gave up.
+func (r Recovery) GaveUp(size uint64) bool { return size > r.Kept && size <= r.Known }
 
 // tree is the size and the root of the entries that a signed approval names.
 type tree struct {
@@ -129,10 +133,5 @@ func (s *State) raiseCRLNumber(index uint64, l *leaf.Leaf) error {
 
 // gaveUp reports whether a checkpoint of a size may cover entries that a recovery gave up.
 func (s *State) gaveUp(size uint64) bool {
-	for _, r := range s.Recoveries {
-		if size > r.Kept && size <= r.Known {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.Recoveries, func(r Recovery) bool { return r.GaveUp(size) })
 }

@@ -110,8 +110,8 @@ func (t tiles) ReadTiles(want []tlog.Tile) (data [][]byte, err error) {
 
 func (t tiles) SaveTiles([]tlog.Tile, [][]byte) {}
 
-// rootAt returns the root of the tree of the first n entries, proved by the root of a larger one.
-func rootAt(f *folder.Folder, n, size uint64, root leaf.Hash) (leaf.Hash, error) {
+// RootAt returns the root of the tree of the first n entries, proved by the root of a larger one.
+func RootAt(f *folder.Folder, n, size uint64, root leaf.Hash) (leaf.Hash, error) {
 	h, err := tlog.TreeHash(int64(n), tlog.TileHashReader(tlog.Tree{N: int64(size), Hash: tlog.Hash(root)}, tiles{f}))
 	return leaf.Hash(h), err
 }
