@@ -3,6 +3,7 @@ package dbstore
 import (
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"strings"
 
 	"chancery/audit"
@@ -22,6 +23,24 @@ func (s *Store) Setting(ctx context.Context, name string) ([]byte, error) {
 	var v []byte
 	err := s.db.Protected().One(ctx, []any{&v}, "SELECT value FROM setting WHERE name = ?", name)
 	return v, err
+}
+
+// Settings returns the values whose names begin with a prefix, by the rest of their names.
+func (s *Store) Settings(ctx context.Context, prefix string) (map[string][]byte, error) {
+	values := map[string][]byte{}
+	err := s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
+		var name string
+		var value []byte
+		if err := rows.Scan(&name, &value); err != nil {
+			return err
+		}
+
+		if rest, ok := strings.CutPrefix(name, prefix); ok {
+			values[rest] = value
+		}
+		return nil
+	}, "SELECT name, value FROM setting")
+	return values, err
 }
 
 // redactSetting keeps the server's own keys out of the table. Their names end in -key or -secret, and a server that lacks one

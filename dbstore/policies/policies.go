@@ -90,6 +90,11 @@ func (s *Reader) ActivePolicies(ctx context.Context) ([]policy.Document, error) 
 	return s.policies(ctx, policyColumns+"WHERE state = 'active'")
 }
 
+// ApprovedPolicies returns every version that is in force or has been.
+func (s *Reader) ApprovedPolicies(ctx context.Context) ([]policy.Document, error) {
+	return s.policies(ctx, policyColumns+"WHERE state <> 'draft'")
+}
+
 // PolicyVersions implements [policy.Storage].
 func (s *Reader) PolicyVersions(ctx context.Context, kind, name string) ([]policy.Document, error) {
 	if name != "" {
