@@ -100,6 +100,8 @@ type EvidenceSummary struct {
 	Until time.Time `json:"until,omitzero"`
 	// Misdated is the number of entries that are counted although their dates are outside the period.
 	Misdated uint64 `json:"misdated,omitzero"`
+	// Incidents is the number of alarms, repairs, adoptions of rows and recoveries in the period.
+	Incidents uint64 `json:"incidents,omitzero"`
 
 	Uses         uint64        `json:"uses"`
 	Certificates uint64        `json:"certificates"`
@@ -119,7 +121,7 @@ type KeyEvidence struct {
 
 // EvidenceGap is a reason why the log cannot account for all that a key did.
 type EvidenceGap struct {
-	Cause string `json:"cause"` // unknown, open or unnamed, with uses; exported or recovery, with an entry
+	Cause string `json:"cause"` // unknown, open or unnamed, with uses; exported, recovery, missing, other-log or bad-report, with an entry
 	Uses  uint64 `json:"uses,omitzero"`
 	Entry uint64 `json:"entry,omitzero"`
 	Text  string `json:"text"` // in English

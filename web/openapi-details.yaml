@@ -4628,6 +4628,7 @@ components:
             verdict: {type: string}
             until: {type: string, format: date-time, description: Set if the log ends before the period does.}
             misdated: {type: integer, description: Entries that are counted although their dates are outside the period.}
+            incidents: {type: integer, description: 'Alarms, repairs, adoptions of rows and recoveries in the period.'}
             uses: {type: integer}
             certificates: {type: integer}
             revocations: {type: integer}
@@ -4649,7 +4650,7 @@ components:
                       type: object
                       required: [cause, text]
                       properties:
-                        cause: {type: string, enum: [unknown, open, unnamed, exported, recovery]}
+                        cause: {type: string, enum: [unknown, open, unnamed, exported, recovery, missing, other-log, bad-report]}
                         uses: {type: integer}
                         entry: {type: integer}
                         text: {type: string}

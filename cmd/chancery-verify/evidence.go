@@ -176,6 +176,9 @@ func showPeriod(out io.Writer, p *evidence.Summary) {
 		fmt.Fprintf(out, "             %s: %s\n", printable(k.Name), k.Gaps)
 	}
 
+	if p.Incidents > 0 {
+		fmt.Fprintf(out, "incidents    %d; the report lists them first\n", p.Incidents)
+	}
 	fmt.Fprintf(out, "sample       %d of %d certificates, by the seed %q; the server states that %d have lint findings\n",
 		p.Sampled, p.Certificates, printable(p.Seed), p.Findings)
 	if p.Misdated > 0 {

@@ -61,16 +61,23 @@ type pack struct {
 
 func (l *made) evidence(t *testing.T, seed string) pack {
 	t.Helper()
+	return l.evidenceOf(t, evidence.Order{Manifest: evidence.Manifest{Seed: seed}})
+}
+
+// evidenceOf completes an order for [theDay], and writes its evidence.
+func (l *made) evidenceOf(t *testing.T, order evidence.Order) pack {
+	t.Helper()
 	dir := t.TempDir()
 	if err := os.CopyFS(filepath.Join(dir, evidence.LogFolder), os.DirFS(l.dir)); err != nil {
 		t.Fatal(err)
 	}
 
-	summary, err := evidence.Write(dir, evidence.Order{
-		Manifest: evidence.Manifest{From: theDay, To: theDay, Seed: seed},
-		Lint:     func([]byte, string) string { return "" },
-		Progress: func(_, _ uint64) error { return nil },
-	})
+	order.Manifest.From = theDay
+	order.Manifest.To = theDay
+	order.Lint = func([]byte, string) string { return "" }
+	order.Progress = func(_, _ uint64) error { return nil }
+
+	summary, err := evidence.Write(dir, order)
 	if err != nil {
 		t.Fatalf("Write: %v", err)
 	}

@@ -123,6 +123,14 @@ func auditWithoutAShell(test *testing.T, database string) {
 		expect.Equal(t, "the account", rowOf(t, file, "service-accounts.csv", "app")["Roles"], "sealer, opener")
 	})
 
+	t.Step("evidence names the rules and the devices", func() {
+		profile := rowOf(t, file, "policies.csv", "built-in profile tls-server")
+		expect.Contains(t, "the profile's file", inZip(t, file, profile["File"]), "serverAuth")
+
+		expect.Contains(t, "the HSM", rowOf(t, file, "hsms.csv", "alpha")["Manufacturer and model (stated by the server)"], "SoftHSM")
+		expect.Contains(t, "the key", rowOf(t, file, "keys.csv", "orders")["Ever in a software HSM (stated by the server)"], "YES: alpha")
+	})
+
 	t.Step("personal data is there only on request", func() {
 		personal := auditor.path("personal.zip")
 		auditor.run(0, "audit", "evidence", "--period", "all", "--with-personal-data", "--out", personal)

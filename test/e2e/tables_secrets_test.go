@@ -154,7 +154,7 @@ func (c *exposedCA) copyFiles() {
 }
 
 // publicSettings begin the names of the settings that a dump may show. The key of SCEP is encrypted under a key in the HSM.
-var publicSettings = []string{"admin-token", "ceilings-offered", "genesis", "public-url-", "scep-key/"}
+var publicSettings = []string{"admin-token", "ceilings-offered", "genesis", "hsm-model ", "public-url-", "scep-key/"}
 
 func (c *exposedCA) expectNoSecretInDumps() {
 	c.noteServerSecrets()

@@ -8,7 +8,7 @@
 // are made by the auditor's code, and the auditor never has to run any of the server's.
 //
 // The bytes of the files are a format. A change of a column or of a sentence needs a new [Version], and the earlier versions must still be
-// computed, or evidence that somebody has kept would look forged. TestVersion1IsFrozen guards that.
+// computed, or evidence that somebody has kept would look forged. TestVersion1IsFrozen and TestVersion2IsFrozen guard that.
 //
 // The log is read twice: once for the times of its entries, and once in full. Rows are written as their entries pass, so memory grows with
 // keys, users and requests, and by the 40 bytes that package check keeps for each certificate.

@@ -8,6 +8,7 @@ import (
 
 	"chancery/verifier/check"
 	"chancery/verifier/folder"
+	"chancery/verifier/leaf"
 )
 
 // Violation is a promise that the log breaks, or a file that does not follow from the log.
@@ -16,6 +17,9 @@ type Violation = check.Violation
 // Order is what [Write] needs besides the log.
 type Order struct {
 	Manifest Manifest // without its version and findings
+
+	// Texts has the JSON of policies, signing limits and requests, by the digests under which the log knows them.
+	Texts map[[32]byte][]byte
 
 	// Lint returns the findings about a certificate, or "". linter is the line of that name in the certificate's evidence, which
 	// says what was checked when it was issued.
@@ -42,7 +46,8 @@ func Write(dir string, order Order) (Summary, error) {
 		return findings
 	}
 
-	c := computation{manifest: m, out: toFolder(dir), lint: lint, progress: order.Progress}
+	texts := func(_ string, digest leaf.Hash) ([]byte, error) { return order.Texts[digest], nil }
+	c := computation{manifest: m, out: toFolder(dir), texts: texts, lint: lint, progress: order.Progress}
 
 	// Only an auditor can confirm the key that replaced lost HSMs, when the evidence is verified.
 	summary, _, err := c.run(os.DirFS(dir), check.Options{AnyReplacement: true})
@@ -65,7 +70,7 @@ func Verify(files fs.FS, opt check.Options) (Summary, check.Report, error) {
 	given := &comparison{files: files, computed: map[string]bool{}}
 	stated := func(entry uint64, _ []byte, _ string) string { return m.Stated.Findings[entry] }
 
-	c := computation{manifest: m, out: given, lint: stated, progress: func(_, _ uint64) error { return nil }}
+	c := computation{manifest: m, out: given, texts: given.text, lint: stated, progress: func(_, _ uint64) error { return nil }}
 	summary, report, err := c.run(files, opt)
 	if err != nil {
 		return Summary{}, report, err
@@ -81,6 +86,10 @@ func Verify(files fs.FS, opt check.Options) (Summary, check.Report, error) {
 		return Summary{}, report, &Violation{Index: report.Size, File: d.file, What: d.what}
 	}
 
+	if m.Version == 1 {
+		report.Notes = append(report.Notes,
+			"this evidence has version 1, which omits incidents, the signers' reports, policies and HSM models")
+	}
 	if n := len(given.ignored); n > 0 {
 		report.Notes = append(report.Notes,
 			fmt.Sprintf("files of a file manager are not evidence, and were ignored: %d, such as %.100q", n, given.ignored[0]))
@@ -92,6 +101,7 @@ func Verify(files fs.FS, opt check.Options) (Summary, check.Report, error) {
 type computation struct {
 	manifest Manifest
 	out      output
+	texts    textSource
 	lint     linter
 	progress func(done, of uint64) error
 }
@@ -128,7 +138,7 @@ func (c computation) run(files fs.FS, opt check.Options) (Summary, check.Report,
 		return Summary{}, report, err
 	}
 
-	t := newTables(c.out, c.manifest, entries, c.lint)
+	t := newTables(c, log, entries)
 	defer t.close()
 
 	opt.Observe = func(e check.Entry) error {
@@ -151,7 +161,10 @@ func (c computation) run(files fs.FS, opt check.Options) (Summary, check.Report,
 
 // finish writes what needs all entries.
 func (c computation) finish(t *tables, report check.Report) (Summary, error) {
-	summary := t.finish(report)
+	summary, err := t.finish(report)
+	if err != nil {
+		return Summary{}, err
+	}
 	if err := t.close(); err != nil {
 		return Summary{}, err
 	}

@@ -20,12 +20,31 @@ func TestVersion1IsFrozen(t *testing.T) {
 	}
 	defer z.Close()
 
-	summary, _, err := Verify(z, check.Options{})
+	summary, report, err := Verify(z, check.Options{})
 	if err != nil {
 		t.Fatalf("Verify(version1.zip) = %v, want nil", err)
 	}
 	if summary.Certificates == 0 || summary.Revocations == 0 {
 		t.Errorf("the summary is %+v, want certificates and revocations", summary)
+	}
+
+	// A server could write version 1 in order to hide an incident.
+	if notes := strings.Join(report.Notes, "\n"); !strings.Contains(notes, "omits incidents") {
+		t.Errorf("the notes are %q, want a note about what version 1 omits", notes)
+	}
+}
+
+// The same holds for version 2, once it is released. The file is the evidence of eventfulDay in the tests of chancery-verify.
+func TestVersion2IsFrozen(t *testing.T) {
+	z := must(zip.OpenReader("testdata/version2.zip"))
+	defer z.Close()
+
+	summary, _, err := Verify(z, check.Options{})
+	if err != nil {
+		t.Fatalf("Verify(version2.zip) = %v, want nil", err)
+	}
+	if summary.Incidents != 2 || len(summary.SignerGaps) != 1 {
+		t.Errorf("the summary is %+v, want 2 incidents and a signer's alarm", summary)
 	}
 }
 
@@ -67,7 +86,7 @@ func TestARecoveryIsAGapOfEachPeriodThatItTouches(t *testing.T) {
 
 func FuzzManifest(f *testing.F) {
 	f.Add([]byte(`{"version":1,"from":"2026-12-01","to":"2026-12-31","seed":"s","stated":{"findings":{"7":"e_x"}}}`))
-	f.Add([]byte(`{"version":2,"from":7}`))
+	f.Add([]byte(`{"version":3,"from":7}`))
 
 	f.Fuzz(func(t *testing.T, text []byte) {
 		m, err := parseManifest(text)

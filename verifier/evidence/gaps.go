@@ -17,6 +17,9 @@ const (
 	Exported       Cause = "exported"
 	Recovered      Cause = "recovery"
 	Unnamed        Cause = "unnamed"
+	MissingUse     Cause = "missing"
+	OtherLog       Cause = "other-log"
+	BadReport      Cause = "bad-report"
 )
 
 // Gap is one such reason, with the number of uses or the entry that it is about.
@@ -35,6 +38,12 @@ func (g Gap) String() string {
 		return "the log ends before the outcome of " + uses
 	case Unnamed:
 		return "no entry says where it came from, and it has " + uses
+	case MissingUse:
+		return fmt.Sprintf("in entry %d, a signer reports a key use that is missing from the log", g.Entry)
+	case OtherLog:
+		return fmt.Sprintf("entry %d shows that a signer was shown another log", g.Entry)
+	case BadReport:
+		return fmt.Sprintf("the signer's report in entry %d is invalid or incomplete", g.Entry)
 	case Exported:
 		return fmt.Sprintf("entry %d exported it, and the log does not see what that copy does", g.Entry)
 	}

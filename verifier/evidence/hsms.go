@@ -13,13 +13,15 @@ import (
 type hsms struct {
 	list *table
 
-	span   span
-	byName map[string]*hsm
-	all    []*hsm
+	span    span
+	devices map[string]Device // as the server states them
+	byName  map[string]*hsm
+	all     []*hsm
 }
 
 type hsm struct {
 	name, serial, state string
+	device              Device // zero if the server states none
 
 	joined    time.Time
 	removedBy uint64 // the entry; 0: it was not
@@ -27,11 +29,17 @@ type hsm struct {
 	tests, checkpoints uint64
 }
 
-func newHSMs(open opener, period span) *hsms {
+func newHSMs(open opener, period span, m Manifest) *hsms {
+	columns := []string{"HSM", "Token", "State", "Joined (UTC)", "Test signatures", "Checkpoint signatures"}
+	if m.Version > 1 {
+		columns = append(columns, "Manufacturer and model (stated by the server)")
+	}
+
 	return &hsms{
-		list:   open("hsms", "HSM", "Token", "State", "Joined (UTC)", "Test signatures", "Checkpoint signatures"),
-		span:   period,
-		byName: map[string]*hsm{},
+		list:    open("hsms", columns...),
+		devices: m.Stated.Devices,
+		span:    period,
+		byName:  map[string]*hsm{},
 	}
 }
 
@@ -42,6 +50,7 @@ func (hs *hsms) event(e check.Entry) {
 	switch {
 	case l.Op == leaf.OpHSMAdd:
 		h = &hsm{name: l.Text(leaf.TagMember), serial: l.Text(leaf.TagSerialNumber), state: "active", joined: timeOf(l)}
+		h.device = hs.devices[h.name+" "+h.serial]
 		hs.byName[h.name] = h
 		hs.all = append(hs.all, h)
 
@@ -68,10 +77,21 @@ func (hs *hsms) addCounts(l *leaf.Leaf) {
 	}
 }
 
+// deviceAt returns the device of the HSM that had a name at an entry. The first keys are generated before their HSMs have entries.
+func (hs *hsms) deviceAt(name string, entry uint64) Device {
+	for _, h := range hs.all {
+		if h.name == name && (h.removedBy == 0 || h.removedBy > entry) {
+			return h.device
+		}
+	}
+	return Device{}
+}
+
 func (hs *hsms) finish() {
 	for _, h := range hs.all {
 		if h.removedBy == 0 || h.removedBy >= hs.span.first {
-			hs.list.add(h.name, "serial "+h.serial, h.state, timeText(h.joined), number(h.tests), number(h.checkpoints))
+			hs.list.add(h.name, "serial "+h.serial, h.state, timeText(h.joined), number(h.tests), number(h.checkpoints),
+				cmp.Or(h.device.Model, "unknown"))
 		}
 	}
 }

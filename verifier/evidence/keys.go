@@ -23,6 +23,9 @@ type keys struct {
 	span   span
 	byHash map[leaf.Hash]*key
 	all    []*key // in the order in which the log first names them
+
+	hsms       *hsms
+	inSoftware uint64 // the keys of the period that have ever been in a software HSM
 }
 
 type key struct {
@@ -40,14 +43,27 @@ type key struct {
 
 	hsms    map[string]bool
 	backups map[string]time.Time // by the name of the backup HSM
+	copies  []keyCopy            // all that it has ever had
 
 	uses outcomes
 }
 
-func newKeys(open opener, period span) *keys {
+// keyCopy is an entry that has put a key into an HSM.
+type keyCopy struct {
+	hsm   string
+	entry uint64
+}
+
+func newKeys(open opener, period span, version int, devices *hsms) *keys {
+	columns := []string{"Key", "Purpose", "Algorithm", "State", "Origin", "In the HSMs since (UTC)", "Age in days", "HSMs", "Backups",
+		"SHA-256 of the public key"}
+	if version > 1 {
+		columns = append(columns, "Ever in a software HSM (stated by the server)")
+	}
+
 	return &keys{
-		list: open("keys", "Key", "Purpose", "Algorithm", "State", "Origin", "In the HSMs since (UTC)", "Age in days", "HSMs", "Backups",
-			"SHA-256 of the public key"),
+		list:   open("keys", columns...),
+		hsms:   devices,
 		span:   period,
 		byHash: map[leaf.Hash]*key{},
 	}
@@ -98,8 +114,9 @@ func (ks *keys) event(e check.Entry) {
 	switch l.Op {
 	case leaf.OpKeyGenerate, leaf.OpKeyAdopt, leaf.OpKeyImport, leaf.OpRestore:
 		ks.of(l).arrive(l)
+		ks.of(l).addCopy(e)
 	case leaf.OpKeyReplicate:
-		ks.of(l).hsms[l.Text(leaf.TagMember)] = true
+		ks.of(l).addCopy(e)
 	case leaf.OpBackup:
 		ks.of(l).backups[l.Text(leaf.TagRecipient)] = timeOf(l)
 	case leaf.OpKeyExport:
@@ -136,7 +153,12 @@ func (k *key) arrive(l *leaf.Leaf) {
 	k.created = timeOf(l)
 	k.state = cmp.Or(l.Text(leaf.TagState), "usable")
 	k.destroyedBy = 0
-	k.hsms[l.Text(leaf.TagMember)] = true
+}
+
+func (k *key) addCopy(e check.Entry) {
+	name := e.Leaf.Text(leaf.TagMember)
+	k.hsms[name] = true
+	k.copies = append(k.copies, keyCopy{name, e.Index})
 }
 
 func (k *key) become(state string, entry uint64) {
@@ -179,10 +201,36 @@ func (ks *keys) finish(end time.Time) {
 			backups = append(backups, token+" on "+dayText(k.backups[token]))
 		}
 
+		software, inSoftware := ks.softwareCopies(k)
+		if inSoftware {
+			ks.inSoftware++
+		}
+
 		hsms := list(slices.Sorted(maps.Keys(k.hsms)))
 		ks.list.add(k.name, k.purpose, k.algorithm, k.state, k.origin, timeText(k.created), age, cmp.Or(hsms, "none"),
-			cmp.Or(list(backups), "none"), k.hash.String())
+			cmp.Or(list(backups), "none"), k.hash.String(), software)
 	}
+}
+
+// softwareCopies says whether a key has ever been in a software HSM. Removing that HSM does not undo the exposure.
+func (ks *keys) softwareCopies(k *key) (text string, inSoftware bool) {
+	var software []string
+	allKnown := len(k.copies) > 0
+	for _, c := range k.copies {
+		device := ks.hsms.deviceAt(c.hsm, c.entry)
+		allKnown = allKnown && device.Model != ""
+		if device.Software {
+			software = append(software, c.hsm+" ("+device.Model+")")
+		}
+	}
+
+	switch {
+	case len(software) > 0:
+		return "YES: " + list(slices.Compact(software)), true
+	case allKnown:
+		return "no", false
+	}
+	return "unknown", false
 }
 
 // algorithms are the kinds of keys that have no parameters to read, by the DER of their OID. A secret key has a check value in place

@@ -13,7 +13,9 @@ import (
 )
 
 // Version is the version of the files that this program writes, and the highest that it verifies.
-const Version = 1
+//
+// Version 2 has added the incidents, the signers' reports, the policies, the signing limits, the HSMs' models and the witnesses.
+const Version = 2
 
 // The places of the manifest and of the export among the files.
 const (
@@ -43,6 +45,15 @@ type Stated struct {
 	Linter   string            `json:"linter"`           // the name and version of what linted the sample
 	Findings map[uint64]string `json:"findings"`         // by the done entry of a certificate in the sample
 	Accounts map[string]string `json:"service_accounts"` // names, by the digest of a credential in hex
+
+	Devices   map[string]Device `json:"hsms,omitempty"`      // by the name of an HSM, a space and its serial number
+	Witnesses []string          `json:"witnesses,omitempty"` // the names of the witnesses in the configuration file
+}
+
+// Device is what an HSM's PKCS#11 module has told the server.
+type Device struct {
+	Model    string `json:"model"` // with the manufacturer
+	Software bool   `json:"software"`
 }
 
 // period returns the first instant of the period, and the first after it.

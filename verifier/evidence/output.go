@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"chancery/verifier/leaf"
 )
 
 // output takes the files as they are computed. Several are open at once.
@@ -22,7 +24,12 @@ type output interface {
 type toFolder string
 
 func (dir toFolder) create(name string) (io.WriteCloser, error) {
-	f, err := os.OpenFile(filepath.Join(string(dir), name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	path := filepath.Join(string(dir), name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -67,6 +74,23 @@ func (c *comparison) create(name string) (io.WriteCloser, error) {
 	}
 
 	return &comparedFile{of: c, name: name, file: f, given: bufio.NewReaderSize(f, 64<<10), line: 1}, nil
+}
+
+// maxText is the limit of the file of a policy or a request in bytes. It leaves much room for indentation.
+const maxText = 16 << 20
+
+// text is the [textSource] of the files that were handed over.
+func (c *comparison) text(name string, _ leaf.Hash) ([]byte, error) {
+	f, err := c.files.Open(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	return io.ReadAll(io.LimitReader(f, maxText))
 }
 
 // comparedFile reads a given file alongside the bytes that it should have.

@@ -32,6 +32,9 @@ type reportData struct {
 	Begins               string
 	Succeeds             string
 
+	InSoftware   uint64 // keys
+	MissingTexts uint64 // of policies and signing limits
+
 	Tables map[string]excerpt
 }
 
@@ -76,6 +79,10 @@ func renderReport(t *tables, s Summary, log check.Report) ([]byte, error) {
 		Succeeds: log.Succeeds,
 		Tables:   map[string]excerpt{},
 	}
+	if t.manifest.Version > 1 {
+		data.InSoftware = t.keys.inSoftware
+		data.MissingTexts = t.rules.missing
+	}
 
 	for _, one := range t.all {
 		data.Tables[one.name] = one.excerpt()
@@ -107,6 +114,9 @@ func (s Summary) Verdict() string {
 		uses += " up to " + timeText(s.LogEnds) + " UTC"
 	}
 
+	if len(s.SignerGaps) > 0 {
+		return uses + "; the log cannot account for everything: " + s.SignerGaps.String() + "."
+	}
 	if n := len(s.WithGaps()); n > 0 {
 		return uses + "; for " + counted(uint64(n), "key", "keys") + ", the log cannot account for everything."
 	}

@@ -18,6 +18,7 @@ var ErrEmptyPeriod = errors.New("the audit log has no entry in this period")
 //
 // With entries dated Nov 30, Dec 1, Dec 31, 2099, 2020, Jan 1 and Jan 2, December is the second to the fifth.
 type span struct {
+	from, until time.Time // the first instant of the period, and the first after it
 	first, last uint64
 	size        uint64    // of the log
 	begins      time.Time // the time of entry 0
@@ -31,7 +32,6 @@ func (s span) has(index uint64) bool { return s.first <= index && index <= s.las
 // spanFinder is given the time of each entry in turn.
 type spanFinder struct {
 	span
-	from, until time.Time
 
 	dated         uint64    // entries that are dated in the period
 	nearestBefore time.Time // among the entries before the first of these
@@ -82,7 +82,7 @@ func findSpan(log *folder.Folder, from, until time.Time, progress func(done, of 
 	}
 
 	size := about.Size
-	finder := spanFinder{span: span{size: size}, from: from, until: until}
+	finder := spanFinder{span: span{from: from, until: until, size: size}}
 
 	var l leaf.Leaf
 	for first := uint64(0); first < size; first += folder.Width {

@@ -2,9 +2,11 @@ package evidence
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"chancery/verifier/check"
+	"chancery/verifier/folder"
 	"chancery/verifier/leaf"
 )
 
@@ -19,6 +21,10 @@ type Summary struct {
 	LogEnds time.Time `json:"log_ends"`
 	// Misdated is the number of entries that are counted although their dates are outside the period.
 	Misdated uint64 `json:"misdated,omitzero"`
+	// Incidents is the number of alarms, repairs, adoptions of rows and recoveries in the period.
+	Incidents uint64 `json:"incidents,omitzero"`
+	// SignerGaps are the gaps that follow from the signers' reports. Every key has them too.
+	SignerGaps Gaps `json:"signer_gaps,omitempty"`
 
 	Uses         uint64       `json:"uses"`
 	Failed       uint64       `json:"failed,omitzero"` // of these
@@ -56,27 +62,57 @@ type tables struct {
 	decisions    *decisions
 	controls     *table
 
+	// Version 1 has none of these.
+	incidents *incidents
+	signers   *signers
+	rules     *rules
+
 	all []*table
 }
 
-func newTables(out output, m Manifest, entries span, lint linter) *tables {
+func newTables(c computation, log *folder.Folder, entries span) *tables {
+	m := c.manifest
 	t := &tables{manifest: m, span: entries}
 	open := func(name string, columns ...string) *table {
-		one := newTable(out, name, columns...)
+		one := newTable(c.out, name, columns...)
 		t.all = append(t.all, one)
 		return one
 	}
 
-	t.keys = newKeys(open, entries)
-	t.hsms = newHSMs(open, entries)
+	t.hsms = newHSMs(open, entries, m)
+	t.keys = newKeys(open, entries, m.Version, t.hsms)
 	t.signatures = newSignatures(open, t.keys, m.PersonalData)
 	t.certificates = newCertificates(open, t.keys, m.PersonalData)
-	t.sample = newSample(open, m.Seed, lint)
+	t.sample = newSample(open, m.Seed, c.lint)
 	t.people = newUsers(open, entries)
 	t.accounts = newAccounts(open, entries, m.Stated.Accounts)
 	t.decisions = newDecisions(open, entries)
 	t.controls = controlsTable(open)
+	if m.Version == 1 {
+		return t
+	}
+
+	// The checks refuse a log whose checkpoint cannot be read, before any entry is observed.
+	note, _ := log.Checkpoint()
+	newest, _ := check.ReadCheckpoint(note)
+
+	t.incidents = newIncidents(open, entries)
+	t.signers = newSigners(open, entries, log, newest, t.incidents)
+	t.rules = newRules(open, entries, c.out, c.texts)
+	listWitnesses(open, m.Stated.Witnesses, note)
 	return t
+}
+
+// listWitnesses writes the table of witnesses. Their signatures can be verified only with keys that the auditor brings.
+func listWitnesses(open opener, names []string, note string) {
+	witnesses := open("witnesses", "Witness (stated by the server)", "Named among the signatures of log/checkpoint")
+	for _, name := range names {
+		signs := "no"
+		if strings.Contains(note, "\n— "+name+" ") { // C2SP signed-note, "Format"
+			signs = "yes"
+		}
+		witnesses.add(name, signs)
+	}
 }
 
 // opener begins a table.
@@ -85,6 +121,12 @@ type opener func(name string, columns ...string) *table
 func (t *tables) observe(e check.Entry) error {
 	if e.Leaf.Kind == leaf.Genesis && e.UserList == nil {
 		return &Violation{What: "the export does not have the people whom it names"}
+	}
+
+	if t.manifest.Version > 1 {
+		if err := t.observeSinceVersion2(e); err != nil {
+			return err
+		}
 	}
 
 	switch e.Leaf.Kind {
@@ -114,6 +156,24 @@ func (t *tables) observe(e check.Entry) error {
 	return nil
 }
 
+// observeSinceVersion2 hands an entry to the tables that version 2 has added.
+func (t *tables) observeSinceVersion2(e check.Entry) error {
+	l := e.Leaf
+	if l.Kind == leaf.Intent && t.span.has(e.Index) {
+		t.rules.intent(e)
+	}
+	if l.Kind != leaf.Event && l.Kind != leaf.Genesis {
+		return nil
+	}
+
+	if e.Index <= t.span.last {
+		proposal, _ := l.Hash(leaf.TagProposalHash)
+		t.rules.event(e, t.decisions.open[proposal])
+	}
+	t.incidents.event(e)
+	return t.signers.event(e)
+}
+
 // closeUse handles the outcome of an intent. A use belongs to the period of its intent, whenever its outcome was recorded.
 func (t *tables) closeUse(e check.Entry) error {
 	u, inPeriod := t.signatures.end(e)
@@ -132,20 +192,31 @@ func (t *tables) closeUse(e check.Entry) error {
 }
 
 // finish writes the rows that need all entries.
-func (t *tables) finish(report check.Report) Summary {
+func (t *tables) finish(report check.Report) (Summary, error) {
 	s := Summary{From: t.manifest.From, To: t.manifest.To, Over: t.span.goesOn, LogEnds: t.span.ends, Seed: t.manifest.Seed}
 	s.First = t.span.first
 	s.Last = t.span.last
 	s.Misdated = t.span.misdated
 
-	s.Keys = t.signatures.finish(gapsOfRecoveries(report.Recoveries, t.span))
+	if t.manifest.Version > 1 {
+		if err := t.rules.finish(); err != nil {
+			return Summary{}, err
+		}
+
+		t.signers.finish(report.Recoveries)
+		t.incidents.finish()
+		s.Incidents = t.incidents.list.rows
+		s.SignerGaps = t.incidents.gaps
+	}
+
+	s.Keys = t.signatures.finish(append(gapsOfRecoveries(report.Recoveries, t.span), s.SignerGaps...))
 	for _, k := range s.Keys {
 		s.Uses += k.Uses
 		s.Failed += k.Failed
 	}
 
 	// The tables end with the period, or with the log if that comes first.
-	from, end, _ := t.manifest.period() // The period was read before.
+	end := t.span.until
 	if !t.span.goesOn {
 		end = t.span.ends
 	}
@@ -155,14 +226,14 @@ func (t *tables) finish(report check.Report) Summary {
 	t.certificates.finish()
 	t.sample.finish()
 	t.people.finish()
-	t.accounts.finish(from)
+	t.accounts.finish(t.span.from)
 	t.decisions.finish()
 
 	s.Certificates = t.certificates.list.rows
 	s.Revocations = t.certificates.revoked
 	s.Sampled = t.sample.list.rows
 	s.Findings = t.sample.withFindings
-	return s
+	return s, nil
 }
 
 // close ends all tables. It may be called again.

@@ -66,6 +66,7 @@ type Snapshot struct {
 	head     uint64   // entries in the database
 	skipped  uint64   // entries that are left to the archive
 
+	witnesses []*witness.Key
 	// LacksCosignatures is the number of witnesses that have not cosigned that checkpoint.
 	LacksCosignatures int
 
@@ -101,7 +102,7 @@ func Open(
 			return nil, err
 		}
 
-		e := &Snapshot{st: st, progress: progress}
+		e := &Snapshot{st: st, progress: progress, witnesses: witnesses}
 		if err := e.begin(ctx); err != nil {
 			return nil, errors.Join(err, st.Close())
 		}

@@ -76,7 +76,11 @@ func (e *Snapshot) packEvidence(ctx context.Context, dir string, order api.Audit
 		return nil, err
 	}
 
-	accounts, err := e.accountNames(ctx)
+	stated, err := e.stated(ctx)
+	if err != nil {
+		return nil, err
+	}
+	texts, err := e.ruleTexts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +98,7 @@ func (e *Snapshot) packEvidence(ctx context.Context, dir string, order api.Audit
 		logPacked <- packed.addFolder(packing, dir, evidence.LogFolder, "", func(string, uint64, uint64) {})
 	}()
 
-	summary, err := e.writeTables(ctx, dir, order, accounts)
+	summary, err := e.writeTables(ctx, dir, order, stated, texts)
 	if err != nil {
 		stopPacking()
 		<-logPacked
@@ -109,7 +113,7 @@ func (e *Snapshot) packEvidence(ctx context.Context, dir string, order api.Audit
 
 // writeTables has the independent verifier's code check the export in a folder, and write the report and the tables beside it.
 func (e *Snapshot) writeTables(
-	ctx context.Context, dir string, order api.AuditOrder, accounts map[string]string,
+	ctx context.Context, dir string, order api.AuditOrder, stated evidence.Stated, texts map[[32]byte][]byte,
 ) (*api.EvidenceSummary, error) {
 	summary, err := evidence.Write(dir, evidence.Order{
 		Manifest: evidence.Manifest{
@@ -117,9 +121,10 @@ func (e *Snapshot) writeTables(
 			To:           order.To,
 			Seed:         order.Seed,
 			PersonalData: order.PersonalData,
-			Stated:       evidence.Stated{Linter: certprofile.Linter(), Accounts: accounts},
+			Stated:       stated,
 		},
-		Lint: lintAgain,
+		Texts: texts,
+		Lint:  lintAgain,
 		Progress: func(done, of uint64) error {
 			e.progress(StepTables, done, of)
 			return ctx.Err()
@@ -166,6 +171,7 @@ func summaryOf(s evidence.Summary) *api.EvidenceSummary {
 		Sampled:      s.Sampled,
 		Findings:     s.Findings,
 		Misdated:     s.Misdated,
+		Incidents:    s.Incidents,
 	}
 	if !s.Over {
 		out.Until = s.LogEnds

@@ -215,6 +215,9 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, err
 	}
 
+	// A server may not reach an offline HSM for years.
+	s.storeHSMModels(ctx)
+
 	if err := s.enforceFirstSigningLimits(ctx, f.UserList); err != nil {
 		return nil, err
 	}

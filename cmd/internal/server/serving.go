@@ -176,6 +176,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.tables.runTagged,
 		s.archiver.Run,
 		s.followRoots,
+		s.followHSMModels,
 		s.outbound.jobs.Run,
 		s.outbound.notifications.Run,
 		func(ctx context.Context) error { return s.endpoints.Run(ctx, s.log) },

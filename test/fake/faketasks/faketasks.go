@@ -52,11 +52,15 @@ func summary() *api.EvidenceSummary {
 		{Cause: "open", Uses: 1, Text: "one is open"},
 		{Cause: "exported", Entry: 77, Text: "it was exported"},
 		{Cause: "recovery", Entry: 99, Text: "entries were given up"},
+		{Cause: "missing", Entry: 101, Text: "a use is missing"},
+		{Cause: "other-log", Entry: 102, Text: "another log was shown"},
+		{Cause: "bad-report", Entry: 103, Text: "a report is invalid"},
 	}
 	return &api.EvidenceSummary{
-		Verdict: "3,099 uses of keys",
-		Until:   time.Date(2026, 12, 30, 12, 0, 0, 0, time.UTC),
-		Uses:    3099,
+		Verdict:   "3,099 uses of keys",
+		Until:     time.Date(2026, 12, 30, 12, 0, 0, 0, time.UTC),
+		Uses:      3099,
+		Incidents: 3,
 		Keys: []api.KeyEvidence{
 			{Name: "issuing", Uses: 3096},
 			{Name: "release", Uses: 3, Gaps: gaps},

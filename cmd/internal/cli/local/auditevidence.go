@@ -31,9 +31,10 @@ func auditEvidenceCommand() *cobra.Command {
 		Example: "  chancery audit evidence --from 2026-12-01 --to 2026-12-31 --out december.zip\n" +
 			"  chancery audit evidence --period 2026-Q4 --seed \"chosen by the auditor\" --out q4.zip",
 		Long: "Writes a zip file with a report to print, tables for a spreadsheet, and the audit log from which they are derived: each\n" +
-			"key's signatures and whether all are accounted for, certificates, revocations, roles, votes, ceremonies, keys, and a\n" +
-			"sample of certificates that were linted again. chancery-verify FILE.zip recomputes everything, offline. Days are in\n" +
-			"UTC, and the first and last day are included. Exit code 7 if the log does not verify.\n\n" + sourceHelp,
+			"key's signatures and whether all are accounted for, incidents, the signers' reports, policies, signing limits,\n" +
+			"certificates, revocations, roles, votes, ceremonies, keys, HSMs, witnesses, and a sample of certificates that were\n" +
+			"linted again. chancery-verify FILE.zip recomputes everything, offline. Days are in UTC, and the first and last day\n" +
+			"are included. Exit code 7 if the log does not verify.\n\n" + sourceHelp,
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if out == "" {
@@ -125,6 +126,9 @@ func showEvidence(w io.Writer, file string, order api.AuditOrder, e *api.Evidenc
 		}
 	}
 
+	if e.Incidents > 0 {
+		plaintext.Printf(w, "incidents    %d; the report lists them first\n", e.Incidents)
+	}
 	plaintext.Printf(w, "certificates %d issued, %d revoked (SSH included); %d linted again, %d with findings\n",
 		e.Certificates, e.Revocations, e.Sampled, e.Findings)
 	if e.Misdated > 0 {
