@@ -22,6 +22,7 @@ import (
 	"chancery/internal/crlentry"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
+	"chancery/internal/period"
 	"chancery/internal/plaintext"
 )
 
@@ -34,7 +35,7 @@ const (
 // parseSince reads a date or a time, or a duration that is counted back from now.
 func parseSince(text string, now time.Time) (time.Time, error) {
 	// An empty text, as from a variable that is not set, must not turn into a compromise without a date.
-	since, err := command.ParseSince(text, now)
+	since, err := period.ParseSince(text, now)
 	if err != nil || since.IsZero() {
 		return since, exit.Errorf(exit.Usage,
 			"--since: write %q as 2027-01-31, \"2027-01-31 08:00\" (both UTC), 2027-01-31T08:00:00+01:00 or 36h", text)

@@ -17,6 +17,7 @@ import (
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/why"
 	"chancery/internal/exit"
+	"chancery/internal/period"
 	"chancery/internal/plaintext"
 )
 
@@ -102,10 +103,10 @@ func (l *listFlags) readTimes(now time.Time) (err error) {
 		l.until = days.To.String()
 	}
 
-	if l.query.Since, err = command.ParseSince(l.since, now); err != nil {
+	if l.query.Since, err = period.ParseSince(l.since, now); err != nil {
 		return err
 	}
-	until, err := command.ParseUntil(l.until, now)
+	until, err := period.ParseUntil(l.until, now)
 	if err != nil || until.IsZero() {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/feature/lineage"
 	"chancery/internal/exit"
+	"chancery/internal/period"
 	"chancery/internal/plaintext"
 	"chancery/ops/opsapi"
 )
@@ -110,7 +111,7 @@ func (t *tracer) run(c *cobra.Command, args []string) error {
 
 // parseSince reads a date, a time, or a duration that is counted back from now.
 func parseSince(text string, now time.Time) (time.Time, error) {
-	since, err := command.ParseSince(text, now)
+	since, err := period.ParseSince(text, now)
 	if err != nil || since.IsZero() {
 		return time.Time{}, exit.Errorf(exit.Usage, "--since: write %q as 2027-01-31, 2027-01-31T08:00:00+01:00 or 36h", text)
 	}

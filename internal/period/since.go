@@ -1,4 +1,4 @@
-package command
+package period
 
 import (
 	"fmt"
@@ -6,22 +6,21 @@ import (
 	"strings"
 	"time"
 
-	"chancery/internal/period"
 	"chancery/internal/refusal"
 )
 
 // printedLayouts are times as other programs print them: git log --date=iso, and OpenSSL.
 var printedLayouts = []string{"2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05 -07:00", "Jan 2 15:04:05 2006 GMT"}
 
-// ParseSince reads the value of a flag such as --since: what [period.Start] reads in UTC, a time that another program has printed, or a
+// ParseSince reads the value of a flag such as --since: what [Start] reads in UTC, a time that another program has printed, or a
 // duration that is counted back from now, such as 36h or "2w ago".
 func ParseSince(text string, now time.Time) (time.Time, error) {
-	return parseTime(text, now, period.Start)
+	return parseTime(text, now, Start)
 }
 
 // ParseUntil is like [ParseSince], but reads a date as its last second.
 func ParseUntil(text string, now time.Time) (time.Time, error) {
-	return parseTime(text, now, period.End)
+	return parseTime(text, now, End)
 }
 
 func parseTime(text string, now time.Time, read func(string, *time.Location) (time.Time, error)) (time.Time, error) {
@@ -44,11 +43,11 @@ func parseTime(text string, now time.Time, read func(string, *time.Location) (ti
 }
 
 // parseAgo reads a duration, which may also be a number of weeks.
-func parseAgo(text string) (period.Duration, error) {
+func parseAgo(text string) (Duration, error) {
 	if number, isWeeks := strings.CutSuffix(text, "w"); isWeeks {
 		if weeks, err := strconv.ParseUint(number, 10, 16); err == nil {
 			text = fmt.Sprintf("%dd", 7*weeks)
 		}
 	}
-	return period.Parse(text)
+	return Parse(text)
 }

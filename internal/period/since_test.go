@@ -1,10 +1,10 @@
-package command_test
+package period_test
 
 import (
 	"testing"
 	"time"
 
-	"chancery/cmd/internal/cli/command"
+	"chancery/internal/period"
 	"chancery/test/kit/expect"
 )
 
@@ -16,13 +16,13 @@ func TestFlagsForTheEndsOfAPeriod(t *testing.T) {
 		"Jan 30 23:00:00 2027 GMT": {"2027-01-30T23:00:00Z", "2027-01-30T23:00:00Z"},
 		"1W ago":                   {"2027-01-25T12:00:00Z", "2027-01-25T12:00:00Z"},
 	} {
-		since, err := command.ParseSince(text, now)
+		since, err := period.ParseSince(text, now)
 		expect.Outcome(t, "Since of "+text, err, "")
-		until, err := command.ParseUntil(text, now)
+		until, err := period.ParseUntil(text, now)
 		expect.Outcome(t, "Until of "+text, err, "")
 		expect.Equal(t, "the ends of "+text, [2]string{since.UTC().Format(time.RFC3339), until.UTC().Format(time.RFC3339)}, want)
 	}
 
-	_, err := command.ParseSince("soon", now)
+	_, err := period.ParseSince("soon", now)
 	expect.Error(t, "Since of soon", err, `"soon" is not a time`)
 }
