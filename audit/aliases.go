@@ -1,6 +1,8 @@
 package audit
 
 import (
+	"crypto/x509"
+
 	"chancery/audit/base"
 	"chancery/internal/plaintext"
 )
@@ -57,3 +59,9 @@ func Origin(domain string, id LedgerID) string { return base.Origin(domain, id) 
 
 // ParseCheckpoint is [base.ParseCheckpoint].
 func ParseCheckpoint(text string) (Checkpoint, error) { return base.ParseCheckpoint(text) }
+
+// ShardOf is [base.ShardOf].
+func ShardOf(c *x509.Certificate) uint64 { return base.ShardOf(c) }
+
+// ShardOfCRL is [base.ShardOfCRL].
+func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) { return base.ShardOfCRL(l) }

@@ -56,6 +56,7 @@ type Intent struct {
 	Checked     CheckedBy // of a file, whose hash is the Evidence
 	Requester   string
 	Grant       [32]byte
+	Approval    []byte    // see [TagApproval]
 	MaxAttempts uint8     // for each message
 	Batch       uint64    // number of messages in a batch, whose [BatchRoot] is TBSHash; 0 for a single message
 	CRL         *CRLScope // for OpCRL
@@ -105,6 +106,7 @@ func (in Intent) entry(node, build string) Entry {
 	f.Hash(TagEvidence, in.Evidence)
 	f.Text(TagRequester, in.Requester)
 	f.Hash(TagGrant, in.Grant)
+	f.Bytes(TagApproval, in.Approval)
 	f.Uint8(TagMaxAttempts, in.MaxAttempts)
 	f.Text(TagNode, node)
 	f.Text(TagBuild, build)

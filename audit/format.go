@@ -17,6 +17,7 @@ const (
 	Format1 Format = 1 // 0.2.0
 	Format2 Format = 2 // 0.3.0
 	Format3 Format = 3 // 0.4.0
+	Format4 Format = 4 // 0.5.0
 )
 
 // laterForms lists each form of entry that a released verifier would call a violation. Anyone who adds an operation, a mandatory tag
@@ -33,6 +34,7 @@ var laterForms = []struct {
 	{Format3, namesApprovers},
 	{Format3, datesCompromise},
 	{Format3, namesEarlierUserList},
+	{Format4, Leaf.RevokesUnrecorded},
 }
 
 // Format returns the oldest format that has the entry.
@@ -74,6 +76,15 @@ func isSignedWithMLDSA(l Leaf) bool {
 func isAboutMount(l Leaf) bool {
 	kind, _ := l.Get(TagPolicyKind)
 	return string(kind) == "mount"
+}
+
+// StateUnrecorded is the TagState of the revocation of a certificate that a signer has signed, and that has no entry.
+const StateUnrecorded = "unrecorded"
+
+// RevokesUnrecorded reports whether the entry is a revocation with [StateUnrecorded].
+func (l Leaf) RevokesUnrecorded() bool {
+	state, _ := l.Get(TagState)
+	return l.Op == OpRevoke && string(state) == StateUnrecorded
 }
 
 func datesCompromise(l Leaf) bool {

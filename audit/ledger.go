@@ -35,6 +35,8 @@ type Options struct {
 	Shared  bool             // other nodes write to the same database
 	Recover bool             // for a recovery: Open does not compare the database with the journal and the anchor
 	Retain  time.Duration    // how long personal values are kept; default: DefaultRetain
+
+	KeepRecent bool // [Ledger.Next] will be called, and needs no database for new entries
 }
 
 // Ledger appends entries to the tree. A process has one Ledger, and all its writes go through that Ledger's queue. It is safe for
@@ -66,6 +68,7 @@ type Ledger struct {
 	newest  newestEntry   // used only by the sequencer
 	changed chan struct{} // wakes the checkpointer
 
+	recent  recentEntries
 	refused *refusals
 	proved  provedLeaves
 }

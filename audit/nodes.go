@@ -109,6 +109,7 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 		}
 
 		next.Add(LeafHash(b))
+		next.added = append(next.added, slices.Clone(b))
 		recs = append(recs, newJournalRecord(index, b, leaf))
 		leaves = append(leaves, leaf)
 		return nil

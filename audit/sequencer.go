@@ -361,6 +361,7 @@ func (l *Ledger) addToBatch(tx Tx, w *pendingBatch, it *item) error {
 
 	rec := newJournalRecord(it.leaf.Index, it.leaf.Bytes, it.content)
 	w.tiles = append(w.tiles, w.next.Add(rec.hash)...)
+	w.next.added = append(w.next.added, it.leaf.Bytes)
 	w.recs = append(w.recs, rec)
 	if w.first == nil {
 		w.first = it.leaf.Bytes
@@ -415,6 +416,11 @@ func (l *Ledger) resolveCommit(w *pendingBatch, cause error) error {
 
 // advance makes a committed edge the current edge, and wakes the checkpointer if the tree has grown.
 func (l *Ledger) advance(next *Edge) {
+	if l.opt.KeepRecent {
+		l.recent.add(next.Size(), next.added)
+	}
+	next.added = nil
+
 	l.mu.Lock()
 	grew := next.Size() > l.head.Size
 	l.edge, l.head = next, next.Head()

@@ -58,7 +58,9 @@ const (
 	OpKeyReplicate Op = 10 // a key was copied to another member, wrapped
 	OpKeyDestroy   Op = 11 // every copy of a key was destroyed
 	OpHSMAdd       Op = 12 // an HSM member joined the cluster
-	OpRevoke       Op = 13 // a certificate was revoked, RFC 5280 §5.3.1
+	// a certificate was revoked, RFC 5280 §5.3.1. If its issuance has no entry, `state` is `lost` in a recovery, or `unrecorded` if only
+	// a signer's journal has it
+	OpRevoke Op = 13
 	// counts of probe and checkpoint signatures for each HSM, with journal heads: hourly, or every two hours while the node signs
 	// nothing else
 	OpCounts Op = 14

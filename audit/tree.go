@@ -2,7 +2,6 @@ package audit
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/bits"
@@ -10,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/audit/base"
 )
 
 // TileWidth is the number of hashes in a full tile (C2SP tlog-tiles, height 8).
@@ -21,6 +22,8 @@ type Edge struct {
 	n     uint64
 	rng   []tlog.Hash   // compact range: one hash per set bit of n, largest first
 	tiles [][]tlog.Hash // tiles[L]: hashes of level L not yet in a full tile
+
+	added [][]byte // the entries since the edge was cloned; see [recentEntries]
 }
 
 // Size returns the number of leaves.
@@ -79,26 +82,14 @@ func (e *Edge) add(level int, h tlog.Hash) []Tile {
 	}
 }
 
-// appendRange adds a leaf to the compact range of n leaves: as in binary addition,
-// a node is joined with its left neighbour for each trailing one bit of n.
-func appendRange(rng []tlog.Hash, n uint64, h tlog.Hash) []tlog.Hash {
-	for ; n&1 == 1; n >>= 1 {
-		h = tlog.NodeHash(rng[len(rng)-1], h)
-		rng = rng[:len(rng)-1]
-	}
-	return append(rng, h)
-}
-
 // Root returns the tree hash of RFC 6962 §2.1.
-func (h Head) Root() tlog.Hash {
-	if len(h.Range) == 0 {
-		return tlog.Hash(emptyRoot)
-	}
-	r := h.Range[len(h.Range)-1]
-	for i := len(h.Range) - 2; i >= 0; i-- {
-		r = tlog.NodeHash(h.Range[i], r)
-	}
-	return r
+func (h Head) Root() tlog.Hash { return base.Tree(h).Root() }
+
+// appendRange adds a leaf to the compact range of n leaves.
+func appendRange(rng []tlog.Hash, n uint64, h tlog.Hash) []tlog.Hash {
+	tree := base.Tree{Size: n, Range: rng}
+	tree.Add(h)
+	return tree.Range
 }
 
 // rootOf returns the root of the tree whose lowest level is hs.
@@ -302,9 +293,6 @@ func nodeHash(ctx context.Context, r Reader, size uint64, level int, n uint64) (
 func Proof(ctx context.Context, r Reader, index, size uint64) (tlog.RecordProof, error) {
 	return tlog.ProveRecord(int64(size), int64(index), hashReader(ctx, r, size))
 }
-
-// emptyRoot is the tree hash of an empty list: SHA-256 of nothing (RFC 6962 §2.1).
-var emptyRoot = sha256.Sum256(nil)
 
 // TreeProof returns the consistency proof between the trees of the sizes old and size (RFC 6962 §2.1.2).
 func TreeProof(ctx context.Context, r Reader, old, size uint64) (tlog.TreeProof, error) {

@@ -221,12 +221,15 @@ func (r *rows) event(index uint64, l audit.Leaf) error {
 			return violate(index, "it has the date of a compromise, and revokes for another reason or with no time")
 		}
 
-		// There are three ways to revoke a certificate whose issuance this audit log does not record.
+		// There are four ways to revoke a certificate whose issuance this audit log does not record.
 		if text(audit.TagState) == stateLost {
 			// Its entry was abandoned by a recovery.
 			if _, granted := l.Hash(audit.TagGrant); !granted {
 				return violate(index, "it revokes what was lost, without a recovery")
 			}
+			now.issuedElsewhere = true
+		} else if l.RevokesUnrecorded() {
+			// An intruder has left it out, and a signer has noticed.
 			now.issuedElsewhere = true
 		} else if _, now.issuedElsewhere = l.Hash(audit.TagForeign); now.issuedElsewhere {
 			// An adopted issuer issued it before its adoption.

@@ -54,7 +54,7 @@ func Recover(
 			continue
 		}
 
-		err := revokeLost(ctx, ledger, st, grant, l, now, end)
+		err := revokeLost(ctx, ledger, st, stateLost, grant, l, end)
 		switch {
 		case err == nil:
 			revoked++
@@ -69,10 +69,41 @@ func Recover(
 
 var errStaysValid = errors.New("the certificate stays valid")
 
+// stateLost is the audit.TagState of the revocation of a serial whose entry a recovery has given up.
+const stateLost = "lost"
+
+// RevokeUnrecorded revokes a certificate that a signer has signed without an entry in the audit log. It returns ca.ErrAlreadyRevoked if
+// there is nothing to do.
+func RevokeUnrecorded(ctx context.Context, ledger *audit.Ledger, st ca.Storage, l audit.LostSerial) error {
+	issuers, err := st.Issuers.Issuers(ctx)
+	if err != nil {
+		return fmt.Errorf("reading issuers: %w", err)
+	}
+	at := slices.IndexFunc(issuers, func(i ca.IssuerRecord) bool { return i.SPKI == l.Issuer })
+	if at < 0 {
+		return errors.New("its key belongs to no CA")
+	}
+	issuer, err := certfile.Parse(issuers[at].DER)
+	if err != nil {
+		return fmt.Errorf("issuer %s: %w", issuers[at].Name, err)
+	}
+
+	// An intruder may have chosen the serial of a real certificate, even of a CA, in order to have it revoked.
+	l.IfUnknown = true
+	l.Reason = ca.KeyCompromise.String()
+	err = revokeLost(ctx, ledger, st, audit.StateUnrecorded, [32]byte{}, l, issuer.NotAfter)
+	if errors.Is(err, errStaysValid) {
+		return errors.New("a recorded certificate has the same serial number; revoking that one revokes both")
+	}
+	return err
+}
+
 // revokeLost revokes the serial of a lost entry. It returns ca.ErrAlreadyRevoked or errStaysValid if there is nothing to do.
 func revokeLost(
-	ctx context.Context, ledger *audit.Ledger, st ca.Storage, grant [32]byte, l audit.LostSerial, now, issuerEnds time.Time,
+	ctx context.Context, ledger *audit.Ledger, st ca.Storage, state string, grant [32]byte, l audit.LostSerial, issuerEnds time.Time,
 ) error {
+	now := time.Now().UTC().Truncate(time.Second)
+
 	// A revocation that the decision journal knows keeps its reason and its date.
 	reason := ca.Unspecified
 	if i := slices.IndexFunc(allowedReasons, func(r ca.Reason) bool { return r.String() == l.Reason }); i >= 0 {
@@ -103,7 +134,7 @@ func revokeLost(
 	case errors.Is(err, audit.ErrNotFound):
 		// Somebody may hold a certificate that the database does not know. Its expiry is unknown too, so the serial stays on
 		// the CRL until the issuer expires.
-		f.Text(audit.TagState, "lost")
+		f.Text(audit.TagState, state)
 		listedUntil = RetentionOfUnknown(reason, issuerEnds)
 		row = ca.LoseSerial{CarryRevocation: ca.CarryRevocation{
 			Issuer: l.Issuer, Serial: l.Serial, Shard: l.Shard, Reason: reason, At: at, NotAfter: issuerEnds,

@@ -315,6 +315,10 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r pendingRevocation, c 
 
 	r.shard = c.Shard
 	r.listedUntil = crlentry.RetainedUntil(c.DER)
+	if cert.IsCA && r.is.IsTop() {
+		// A signer holds a root's CRL to the revocations whose entries say how long they must be listed.
+		r.listedUntil = crlentry.ListedUntil(cert)
+	}
 	rows := []audit.RowChange{
 		ca.RevokeSerial{
 			Issuer: r.is.SPKI(), Serial: r.serial, Reason: r.reason, At: at, Since: r.since, ListedUntil: r.listedUntil,

@@ -155,6 +155,9 @@ func (s *State) crlIntent(index uint64, in *openIntent, l *leaf.Leaf) error {
 // stateLost is the state of a revocation of a serial whose entry was lost; see recovery.go.
 const stateLost = "lost"
 
+// stateUnrecorded is the state of a revocation of a serial that a signer has signed without an entry.
+const stateUnrecorded = "unrecorded"
+
 // revoke follows a revocation. A revocation of a predecessor's certificate comes with the restore, from the predecessor's CRL, or later
 // with the certificate's expiry time.
 func (s *State) revoke(index uint64, l *leaf.Leaf) error {
@@ -176,7 +179,7 @@ func (s *State) revoke(index uint64, l *leaf.Leaf) error {
 		return bad(index, "it names an impossible shard")
 	}
 
-	if l.Text(leaf.TagState) == stateLost {
+	if state := l.Text(leaf.TagState); state == stateLost || state == stateUnrecorded {
 		r.by = true
 	} else if _, foreign := l.Hash(leaf.TagForeign); foreign { // issued by an adopted issuer before its adoption
 		ends, _ := l.Uint(leaf.TagNotAfter)

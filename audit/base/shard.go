@@ -1,4 +1,4 @@
-package audit
+package base
 
 import (
 	"crypto/x509"
@@ -10,8 +10,8 @@ import (
 // An issuer may divide its certificates into shards, each with a CRL of its own. The audit log records the shard of every certificate,
 // revocation and CRL, and verifiers compare that with what the signed object itself says.
 
-// shardOfURL returns the shard that a CRL distribution point stands for: …/crl/ISSUER.crl is 0, and …/crl/ISSUER/N.crl is N.
-func shardOfURL(url string) (shard uint64, ok bool) {
+// ShardOfURL returns the shard that a CRL distribution point stands for: …/crl/ISSUER.crl is 0, and …/crl/ISSUER/N.crl is N.
+func ShardOfURL(url string) (shard uint64, ok bool) {
 	_, path, found := strings.Cut(url, "/crl/")
 	path, crl := strings.CutSuffix(path, ".crl")
 	if !found || !crl {
@@ -31,7 +31,7 @@ func shardOfURL(url string) (shard uint64, ok bool) {
 // without distribution points is in shard 0.
 func ShardOf(c *x509.Certificate) uint64 {
 	for _, url := range c.CRLDistributionPoints {
-		if n, ok := shardOfURL(url); ok {
+		if n, ok := ShardOfURL(url); ok {
 			return n
 		}
 	}
@@ -44,6 +44,16 @@ var oidIssuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
 // ShardOfCRL reads which shard a CRL covers from its issuingDistributionPoint (RFC 5280 §5.2.5); named is false if the CRL has no such
 // extension, as when its issuer has one shard only.
 func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) {
+	for _, url := range DistributionPoints(l) {
+		if shard, ok := ShardOfURL(url); ok {
+			return shard, true
+		}
+	}
+	return 0, false
+}
+
+// DistributionPoints returns the names in a CRL's issuingDistributionPoint. A name that is not a URL is "".
+func DistributionPoints(l *x509.RevocationList) (urls []string) {
 	for _, e := range l.Extensions {
 		if !e.Id.Equal(oidIssuingDistributionPoint) {
 			continue
@@ -57,16 +67,17 @@ func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) {
 		rest, err := asn1.Unmarshal(e.Value, &point)
 		wellFormed := err == nil && len(rest) == 0
 		if !wellFormed {
-			return 0, false
+			return nil
 		}
 
 		for _, n := range point.Name.Full {
 			const uniformResourceIdentifier = 6 // the tag of that kind of GeneralName
-			if shard, ok := shardOfURL(string(n.Bytes)); ok && n.Tag == uniformResourceIdentifier {
-				return shard, true
+			if n.Tag != uniformResourceIdentifier {
+				n.Bytes = nil
 			}
+			urls = append(urls, string(n.Bytes))
 		}
 	}
 
-	return 0, false
+	return urls
 }
