@@ -27,7 +27,8 @@ type certificate struct {
 	keyUsage    x509.KeyUsage
 	extKeyUsage []oid
 	names       []name
-	others      []oid // the extensions that have no member here
+	others      []oid  // the extensions that have no member here
+	crlPoints   []byte // the value of that extension
 
 	isCA        bool
 	hasPathLen  bool
@@ -169,11 +170,12 @@ var (
 	oidAltNames         = mustOID("2.5.29.17")
 	oidBasicConstraints = mustOID("2.5.29.19")
 	oidNameConstraints  = mustOID("2.5.29.30")
+	oidCRLPoints        = mustOID("2.5.29.31")
 	oidExtKeyUsage      = mustOID("2.5.29.37")
 	oidSIDExtension     = mustOID("1.3.6.1.4.1.311.25.2")
 
 	// pointers allow nothing: the two key identifiers, the CRL distribution points and the authority's information access.
-	pointers = []oid{mustOID("2.5.29.14"), mustOID("2.5.29.35"), mustOID("2.5.29.31"), mustOID("1.3.6.1.5.5.7.1.1")}
+	pointers = []oid{mustOID("2.5.29.14"), mustOID("2.5.29.35"), oidCRLPoints, mustOID("1.3.6.1.5.5.7.1.1")}
 )
 
 // maxExtensions keeps the search for a repeated one short.
@@ -214,6 +216,8 @@ func (c *certificate) readExtension(id oid, critical bool, value cryptobyte.Stri
 		return c.readNames(value)
 	case id == oidNameConstraints && critical: // a verifier may ignore any others
 		return c.readNameConstraints(value)
+	case id == oidCRLPoints:
+		c.crlPoints = value
 	case !slices.Contains(pointers, id):
 		c.others = append(c.others, id)
 	}

@@ -3,7 +3,8 @@
 // that have no intent. Only the worker writes it.
 //
 // The journals are kept with the audit log's other outside witnesses and not with the tokens, so that one folder on a different disk from
-// the database holds them all. journal.go has the format, uses.go the counting, and parts.go the rotation of full files.
+// the database holds them all. journal.go has the format, details.go and scan.go what was signed, uses.go the counting, and
+// parts.go the rotation of full files.
 package journal
 
 import (
@@ -54,6 +55,8 @@ const (
 	KindStarted     Kind = 9  // a worker has started; it is flushed, so that a KindEnded before it is never the last record again
 	KindEnded       Kind = 10 // that worker has exited, and all its records are before this one
 	KindInterrupted Kind = 11 // a worker has exited without saying so, and its last records may be lost
+
+	KindDetails Kind = 12 // a piece of the [Details] of the next record
 )
 
 // Record is one use of a key.

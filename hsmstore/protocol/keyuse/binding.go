@@ -66,7 +66,8 @@ type Parsed struct {
 	Serial []byte // of KindCertificate: INTEGER bytes without a leading zero
 	Size   uint64 // of KindCheckpoint
 
-	SSHSerial uint64
+	SSHSerial  uint64
+	Principals []string // of KindSSH
 }
 
 // parsers is the whole policy: what each purpose may sign besides the key proof. A purpose that is not listed signs nothing.

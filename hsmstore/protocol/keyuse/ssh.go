@@ -52,7 +52,7 @@ func parseSSH(certType uint32) func(*Binding, []byte) (Parsed, error) {
 			return Parsed{}, errors.New("the name of a host has no spaces")
 		}
 
-		return Parsed{Kind: KindSSH, SSHSerial: cert.Serial}, nil
+		return Parsed{Kind: KindSSH, SSHSerial: cert.Serial, Principals: cert.ValidPrincipals}, nil
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"chancery/admin/signlimit"
 	"chancery/audit/base"
 	"chancery/audit/cosign"
+	"chancery/hsmstore/protocol/logentry"
 )
 
 // Evidence travels with a signing request.
@@ -77,7 +78,7 @@ func check(witnesses *cosign.Quorum, q Request, e Evidence, clock signlimit.Cloc
 		return errors.New("the request has no cosigned checkpoint")
 	}
 
-	origin, err := originOf(q.Ledger, e.Genesis)
+	origin, err := logentry.Origin(q.Ledger, e.Genesis)
 	if err != nil {
 		return err
 	}
@@ -88,30 +89,30 @@ func check(witnesses *cosign.Quorum, q Request, e Evidence, clock signlimit.Cloc
 		return err
 	}
 
-	intent, err := readLeaf(e.Intent)
+	intent, err := logentry.Read(e.Intent)
 	if err != nil {
 		return err
 	}
-	if age := clock.Now.Sub(intent.time); age > window || age < -clock.Slack {
-		return fmt.Errorf("the intent is not current, but dated %s", intent.time.Format(time.RFC3339))
+	if age := clock.Now.Sub(intent.Time); age > window || age < -clock.Slack {
+		return fmt.Errorf("the intent is not current, but dated %s", intent.Time.Format(time.RFC3339))
 	}
 	return checkAnnounces(intent, q)
 }
 
 // checkAnnounces refuses an entry that is not the intent of exactly this use.
-func checkAnnounces(intent leaf, q Request) error {
+func checkAnnounces(intent logentry.Entry, q Request) error {
 	switch {
-	case intent.kind != kindIntent || intent.ledger != q.Ledger:
+	case intent.Kind != logentry.Intent || intent.Ledger != q.Ledger:
 		return errors.New("the entry is not an intent of this audit log")
-	case !slices.Equal(intent.fields[tagKey], q.SPKIHash[:]):
+	case !slices.Equal(intent.Get(logentry.TagKey), q.SPKIHash[:]):
 		return errors.New("the intent is for another key")
-	case !slices.Contains(opsOf[q.Form], intent.op):
+	case !slices.Contains(opsOf[q.Form], intent.Op):
 		return errors.New("the intent is for another operation")
 	}
 
-	announced := intent.messageHashes()
+	announced, size := intent.Digests()
 	for _, message := range q.Messages {
-		if !slices.Contains(announced, sha256.Sum256(message)) {
+		if digest := sha256.Sum256(message); !logentry.Announces(announced, digest[:], size) {
 			return errors.New("the intent is for another message")
 		}
 	}
