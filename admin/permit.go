@@ -58,8 +58,6 @@ func (b *Approvals) Permit(ctx context.Context, id string) (*Permit, error) {
 	case !b.cfg.Now().Before(ends):
 		return nil, refusal.New(refusal.Closed, "", "the approval of request %s expired at %s; make a new one",
 			id, ends.Format(time.RFC3339))
-	case !f.tenure.Includes(p.UserList):
-		return nil, refusal.New(refusal.Closed, "", "the officers or the quorum have changed since the request was made; make a new one")
 	}
 
 	w, err := b.verifyGrant(ctx, f, rec, p)
@@ -86,11 +84,20 @@ func (b *Approvals) verifyGrant(ctx context.Context, f inForce, rec Record, p qu
 
 	// These are the votes that the grant counted. Their time was checked when it was made.
 	approvals := slices.DeleteFunc(slices.Clone(votes), func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
-	userList, _ := f.userListOf(p)
-	deciding, _ := userList.Deciding(conditionsOf(p.Action, rec.Parameters).Panel).DecidingVotes(approvals)
-	w, err := b.signedApprovalOf(f, rec, p, deciding, p.NotBefore)
+	panel := conditionsOf(p.Action, rec.Parameters).Panel
+	asked := f
+	asked.userList, _ = f.history.WithDigest(p.UserList)
+	asked.digest = asked.userList.Digest()
+	asked.tenure = quorum.TenureOf(asked.digest)
+	deciding, _ := asked.userList.Deciding(panel).DecidingVotes(approvals)
+	w, err := b.signedApprovalOf(asked, rec, p, deciding, p.NotBefore)
 	if err != nil {
 		return nil, err
+	}
+
+	// The approval lasts while those who gave it are still a quorum.
+	if _, err := w.CheckUnder(f.userList, panel, b.cfg.Ledger.ID()); err != nil {
+		return nil, refusal.New(refusal.Closed, "", "the officers or the quorum have changed since the request was made; make a new one")
 	}
 
 	grant, _ := entry.Hash(audit.TagGrant)

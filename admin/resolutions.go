@@ -28,12 +28,6 @@ type Resolutions struct {
 	found []quorum.Resolution
 }
 
-// isResolution reports whether a signer keeps the effect of a request. Changes of the user list reach it as a chain of their own.
-func isResolution(p quorum.Proposal, parameters []byte) bool {
-	changesSigningLimits := terms.MayChangeSigningLimits(p.Action) && terms.In(parameters)
-	return changesSigningLimits || p.Action == AdoptKey || p.Action == RetireCluster
-}
-
 // All returns the resolutions in the order of their grants, up to the user list in force of h. Read h first: a user list that is newer than
 // the list could make a signer pass over a resolution of the officers before it.
 func (rs *Resolutions) All(ctx context.Context, h History) ([]quorum.Resolution, error) {
@@ -71,7 +65,7 @@ func (rs *Resolutions) add(ctx context.Context, h History, rec Record) (later bo
 	if err != nil {
 		return false, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
-	if !isResolution(p, rec.Parameters) {
+	if !terms.IsResolution(p.Action, rec.Parameters) {
 		return false, nil
 	}
 

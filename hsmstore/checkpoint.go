@@ -75,6 +75,17 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 		return nil, fmt.Errorf("%w: a proved key of purpose checkpoint", ErrNoKey)
 	}
 
+	// A signer signs only what it has read. Anything but another history is a passing failure, and must not close the audit log.
+	tree, err := audit.ParseCheckpoint(string(body))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	if err := c.signingPath.cluster.approvals.Follow(ctx, &tree); errors.Is(err, audit.ErrOtherHistory) {
+		return nil, err
+	} else if err != nil {
+		return nil, fmt.Errorf("%w: %v", ErrUnavailable, err)
+	}
+
 	up := map[*Key]bool{}
 	for _, k := range keys {
 		if m, _ := c.signingPath.choose(&signJob{key: k}, nil); m != nil {

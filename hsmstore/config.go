@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/signlimit"
 	"chancery/audit"
+	"chancery/hsmstore/protocol"
 )
 
 // Config configures a [Store].
@@ -23,6 +24,10 @@ type Config struct {
 	// UserLists reads the current and past officers. If it is nil they never change, and nobody holds shares.
 	UserLists   func(context.Context) (admin.History, error)
 	Resolutions ResolutionReader // for a signer; nil: there are none
+	// Request reads a request by its ID, and Start the point from which a signer of an earlier release follows the audit log. A separate
+	// signer needs both.
+	Request func(ctx context.Context, id string) (admin.Record, error)
+	Start   func(context.Context) (protocol.Start, error)
 	// SigningLimits reads the signing limits that entry 0 names. If it is nil, there are none.
 	SigningLimits func(context.Context) (signlimit.Entries, error)
 

@@ -79,6 +79,7 @@ func (s *Store) HourlyCounts(ctx context.Context) {
 
 	var f audit.Fields
 	f.List(audit.TagCounts, items...)
+	s.addSignerReport(ctx, &f)
 
 	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpCounts, f)); err != nil {
 		for _, c := range taken {

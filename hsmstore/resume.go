@@ -109,7 +109,8 @@ func (dr *signingPath) checkResumed(ctx context.Context, k *Key, req SignRequest
 	if req.SignedApproval, err = dr.signedApprovalOfGrant(ctx, grant); err != nil {
 		return nil, err
 	}
-	return dr.checkSignedApprovals(ctx, k, req, verdict)
+	approval, err := dr.checkSignedApprovals(ctx, k, req, verdict, o.Index)
+	return approval.encoded, err
 }
 
 // journalledAttempts counts by the HSMs' journals how often a key was used under an intent.

@@ -3,7 +3,6 @@ package hsmstore
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
@@ -11,24 +10,32 @@ import (
 	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/audit"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/spentapprovals"
-	"chancery/hsmstore/protocol/statelog"
 	"chancery/internal/refusal"
 )
 
 // This file is the server's side of the signed approvals. Like the signing limits, they are checked before the intent, with the signer's
 // own code.
 
+// approvalForSigner is a signed approval as a guarded worker and the intent get it. It is zero if none is to be sent.
+type approvalForSigner struct {
+	encoded []byte
+	name    []byte // see [terms.Use.Name]
+}
+
 // checkSignedApprovals refuses a request that lacks a signed approval which its verdict demands, and makes sure that a signer would accept
-// the request. It returns the approval as a guarded worker gets it, or nil if none is to be sent.
-func (dr *signingPath) checkSignedApprovals(ctx context.Context, k *Key, req SignRequest, v signlimit.Verdict) ([]byte, error) {
+// the request. intent is the index of a resumed intent, or audit.NoIndex.
+func (dr *signingPath) checkSignedApprovals(
+	ctx context.Context, k *Key, req SignRequest, v signlimit.Verdict, intent uint64,
+) (none approvalForSigner, err error) {
 	if len(v.SignedApprovals) == 0 {
-		return nil, nil
+		return none, nil
 	}
 
 	set, err := dr.signingLimits.enforced()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return none, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 
 	// The evaluation asks for a key only where a certificate depends on its being the signer's.
@@ -52,22 +59,22 @@ func (dr *signingPath) checkSignedApprovals(ctx context.Context, k *Key, req Sig
 	var use *terms.Use
 	for _, need := range v.SignedApprovals {
 		if use, err = evaluate.Check(k.name, need, req.messages()[need.Message], req.SignedApproval); err != nil {
-			return nil, refusalOfSignedApproval(req.Op, err)
+			return none, refusalOfSignedApproval(req.Op, err)
 		}
 	}
 
 	if !dr.cluster.approvals.Signer.IsRemote() {
-		return nil, nil
+		return none, nil
 	}
 	for _, own := range certified {
 		if err := dr.proveToSigner(ctx, own); err != nil {
-			return nil, err
+			return none, err
 		}
 	}
 	if use == nil {
-		return nil, nil
+		return none, nil
 	}
-	return dr.readySignedApproval(ctx, req, *use)
+	return dr.readySignedApproval(ctx, req, *use, intent)
 }
 
 func refusalOfSignedApproval(op audit.Op, err error) error {
@@ -95,50 +102,43 @@ func (dr *signingPath) proveToSigner(ctx context.Context, k *Key) error {
 	return dr.proveOn(ctx, nil, k, m)
 }
 
-// readySignedApproval encodes the signed approval of a request, unless the signer would refuse it for a reason that only the signer knows.
-func (dr *signingPath) readySignedApproval(ctx context.Context, req SignRequest, use terms.Use) ([]byte, error) {
-	err := dr.signersRecords().CheckUnspent(use)
-	if errors.Is(err, spentapprovals.ErrSpent) {
-		return nil, refusalOfSignedApproval(req.Op, err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-
-	known, err := dr.signerHasUserList(ctx, req.SignedApproval.Votes.UserList.Digest())
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	if !known {
-		return nil, refusalOfSignedApproval(req.Op, errors.New("the signer and the request have different officers"))
+// readySignedApproval encodes the signed approval of a request, unless the signer would refuse it for what it has read in the audit log.
+func (dr *signingPath) readySignedApproval(
+	ctx context.Context, req SignRequest, use terms.Use, intent uint64,
+) (none approvalForSigner, err error) {
+	shownFor := spentapprovals.Use{Intent: intent, IsSignature: opKinds[req.Op].Form() == signlimit.OfSignature}
+	if dr.checkAtSigner(req.SignedApproval, use, shownFor) != nil {
+		// The signer may not have read the grant yet.
+		if err := dr.cluster.updateSigner(ctx); err != nil {
+			return none, err
+		}
+		if err := dr.checkAtSigner(req.SignedApproval, use, shownFor); err != nil {
+			return none, refusalOfSignedApproval(req.Op, err)
+		}
 	}
 
 	encoded, err := json.Marshal(req.SignedApproval)
 	if err != nil {
-		return nil, fmt.Errorf("encoding the signed approval: %w", err)
+		return none, fmt.Errorf("encoding the signed approval: %w", err)
 	}
-	return encoded, nil
+	return approvalForSigner{encoded: encoded, name: use.Name()}, nil
 }
 
-// signerHasUserList reports whether the votes of a user list count at the signer, once the signer has been told of any change that it has
-// missed.
-func (dr *signingPath) signerHasUserList(ctx context.Context, userList [32]byte) (bool, error) {
-	path := dr.cluster.approvals.Signer.Folder.Authority()
-	a, err := statelog.Read(path)
-	if err != nil {
-		return false, err
+// checkAtSigner makes those checks of a guarded worker that depend on the signer's files.
+func (dr *signingPath) checkAtSigner(w *terms.SignedApproval, use terms.Use, shownFor spentapprovals.Use) error {
+	if err := dr.signersRecords().CheckUnspent(use); err != nil {
+		return err
 	}
-	if a.Tenure.Includes(userList) {
-		return true, nil
+	if err := dr.signersRecords().CheckInForce(use.Request, shownFor); err != nil {
+		return err
 	}
 
-	if err := dr.cluster.approvals.Deliver(ctx); err != nil {
-		return false, err
+	signers, _, err := follower.Evaluation(dr.cluster.approvals.Signer.Folder, nil, signlimit.Clock{})
+	if err != nil {
+		return err
 	}
-	if a, err = statelog.Read(path); err != nil {
-		return false, err
-	}
-	return a.Tenure.Includes(userList), nil
+	_, err = signers.CheckVotes(&w.Votes, use.Approvers, shownFor.IsSignature)
+	return err
 }
 
 // signedApprovalOfGrant finds the signed approval of a request that brings a new CA, by the hash of its grant. It returns nil if there is

@@ -8,12 +8,12 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 )
 
 // ResolutionReader reads the approved requests that a signer keeps, up to the user list in force of a history.
@@ -21,11 +21,12 @@ type ResolutionReader func(context.Context, admin.History) ([]quorum.Resolution,
 
 // Trust is an audit log that an operator has named to a signer.
 type Trust struct {
-	Ledger        audit.LedgerID
-	Genesis       audit.Leaf // entry 0; the caller has checked that the ledger ID is its hash
-	UserLists     admin.History
-	Resolutions   ResolutionReader
-	SigningLimits signlimit.Entries // the signing limits that entry 0 names
+	Ledger      audit.LedgerID
+	Genesis     audit.Leaf // entry 0; the caller has checked that the ledger ID is its hash
+	UserLists   admin.History
+	Resolutions ResolutionReader
+	Start       protocol.Start // of its delivery, only the signing limits that entry 0 names
+	Recovered   bool           // the officers have just let the audit log continue from an older database
 }
 
 // FoundSigner tells a signer which audit log it serves, and has it verify and record what the officers have decided since entry 0. Only an
@@ -37,7 +38,11 @@ func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
 
 	history := func(context.Context) (admin.History, error) { return t.UserLists, nil }
 	source := approvalcheck.Source{Signer: signer, History: history, Resolutions: t.Resolutions}
-	return source.Found(ctx, t.Ledger, t.Genesis, t.SigningLimits)
+	by := follower.ByOperator
+	if t.Recovered {
+		by = follower.ByRecovery
+	}
+	return source.Found(ctx, t.Ledger, t.Genesis, t.Start, by)
 }
 
 // DropJournalPart deletes a closed part of an HSM's journal, once it is in the archive. A signer keeps its own parts for a time that the

@@ -40,9 +40,8 @@ type signingLimits struct {
 	// retryAt is when a signature next waits for another attempt to catch up, in Unix nanoseconds.
 	retryAt atomic.Int64
 
-	reading   *semaphore.Weighted // guards the next two; not a mutex, so that waiting ends with the context
-	read      int                 // resolutions that are in approved
-	delivered int                 // how many of these resolutions the signer has
+	reading *semaphore.Weighted // guards read; not a mutex, so that waiting ends with the context
+	read    int                 // resolutions that are in approved
 
 	mu     sync.Mutex // guards the rest
 	hour   uint64
@@ -149,12 +148,12 @@ func (c *signingLimits) catchUp(ctx context.Context) error {
 		}
 	}
 
-	if c.delivered < c.read {
-		if err := c.cluster.approvals.Deliver(ctx); err != nil {
-			c.retryLater("the signer could not be told of the officers' decisions", err)
-			return nil
-		}
-		c.delivered = c.read
+	if grants == c.known.Load() {
+		return nil
+	}
+	if err := c.cluster.approvals.Deliver(ctx); err != nil {
+		c.retryLater("the signer could not be told of the officers' decisions", err)
+		return nil
 	}
 
 	c.known.Store(grants)

@@ -122,7 +122,10 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *hsm) (*Operati
 	if err != nil {
 		return nil, k.countRefusal(req.Op, err)
 	}
-	signedApproval, err := dr.checkSignedApprovals(ctx, k, req, verdict)
+	if err := dr.checkSignerAgrees(ctx, k, req); err != nil {
+		return nil, err
+	}
+	signedApproval, err := dr.checkSignedApprovals(ctx, k, req, verdict, audit.NoIndex)
 	if err != nil {
 		return nil, k.countRefusal(req.Op, err)
 	}
@@ -179,6 +182,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *hsm) (*Operati
 		Checked:     req.Checked,
 		Requester:   req.Requester,
 		Grant:       req.Grant,
+		Approval:    signedApproval.name,
 		MaxAttempts: req.MaxAttempts,
 		CRL:         req.CRL,
 		Private:     req.Private,
@@ -234,7 +238,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *hsm) (*Operati
 		ctx: ctx, key: k, req: req, opened: opened, witnesses: witnesses, queued: true,
 		job: signJob{
 			key: k, intent: opened.Index, message: req.Message, digest: digest, onlyOn: onlyOn, maxAttempts: req.MaxAttempts,
-			contents: dr.signingLimits.contentsToSend(req), signedApproval: signedApproval, checked: checked,
+			contents: dr.signingLimits.contentsToSend(req), signedApproval: signedApproval.encoded, checked: checked,
 		},
 	}, nil
 }

@@ -42,14 +42,16 @@ type Store struct {
 
 	reconciled atomic.Bool
 	closed     atomic.Bool
-	probing    sync.WaitGroup // probes and drift checks that Run has started
+	probing    sync.WaitGroup // the work that Run has started in the background
 }
 
 // newStore wires the parts together, each from those before it. It starts nothing.
 func newStore(ctx context.Context, cfg Config) *Store {
 	s := &Store{ledger: cfg.Ledger, log: cfg.Log}
 	s.keys = &keyring{byName: map[string]*Key{}}
-	approvals := &approvalcheck.Source{Ledger: s.ledger, History: cfg.UserLists, Resolutions: cfg.Resolutions}
+	approvals := &approvalcheck.Source{
+		Ledger: s.ledger, History: cfg.UserLists, Resolutions: cfg.Resolutions, Request: cfg.Request, Start: cfg.Start,
+	}
 	if len(cfg.HSMs) > 0 {
 		approvals.Signer = cfg.HSMs[0].Signer // all HSMs of a node have the same signer
 	}
@@ -143,6 +145,14 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		s.ledger.OnForeign(s.coordinator.onForeignEntry)
 		s.ledger.OnForeign(s.signingPath.signingLimits.onForeignEntry)
 		s.cluster.syncRequests <- struct{}{}
+	}
+
+	// After a long absence this takes longer than a worker may wait. Any other failure shows when the workers start, or at a signature.
+	if err := s.cluster.approvals.Follow(ctx, nil); errors.Is(err, audit.ErrOtherHistory) {
+		s.cluster.cancel()
+		return nil, err
+	} else if err != nil {
+		s.log.Warn("the signer cannot follow the audit log", "err", err)
 	}
 
 	var runs []*supervision
@@ -328,6 +338,10 @@ type KeyInfo struct {
 func (s *Store) Run(ctx context.Context) error {
 	if !s.reconciled.Load() {
 		return errors.New("the HSM store cannot run before it is reconciled")
+	}
+
+	if s.cluster.approvals.Signer.IsRemote() {
+		s.probing.Go(func() { s.keepSignerFollowing(ctx) })
 	}
 
 	s.Custody.recordCrashedActivations(ctx)

@@ -204,3 +204,6 @@ func (n NodeHooks) KeepsRestarting() bool {
 		return n.hsm.restarting()
 	}
 }
+
+// KindOfOpForTest returns the kind of message that the intent of an operation is for.
+func KindOfOpForTest(op audit.Op) keyuse.Kind { return opKinds[op] }

@@ -43,18 +43,10 @@ func (cl *cluster) broadcastCurrentUserLists(ctx context.Context) error {
 	return cl.broadcastUserLists(ctx, chain)
 }
 
-// tellSigner delivers what the officers have decided to the signer, before its workers are asked for something that depends on that.
-// A failure is only logged: the keys that the signer knows already must work while the database does not.
-//
-// A compromised server can withhold a change, so that a removed officer's votes still count at the signer. It can also deliver two
-// approved changes in a different order than the audit log has. No other votes count then, but that signer refuses the true history
-// from there on and learns of no later removal. The server reports this as tampering, and the remedy is "chancery hsm trust", as on a
-// new machine.
+// tellSigner brings the signer up to date before its workers are asked for something that depends on that. A failure is only logged: the
+// keys that the signer knows already must work while the database does not.
 func (cl *cluster) tellSigner(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, cl.signTimeout)
-	defer cancel()
-
-	if err := cl.approvals.Deliver(ctx); err != nil {
+	if err := cl.updateSigner(ctx); err != nil {
 		cl.log.Warn("the signer could not be told of the officers' decisions", "err", err)
 	}
 }

@@ -80,6 +80,20 @@ func (w *SignedApproval) CheckFor(panel *Panel, ledger base.LedgerID, userListDi
 	return p, nil
 }
 
+// CheckUnder is [SignedApproval.CheckFor] for a request of an earlier user list. Its voters must still have the same keys and be a quorum
+// under the user list in force. The current time is not checked.
+func (w *SignedApproval) CheckUnder(inForce UserList, panel *Panel, ledger base.LedgerID) (Proposal, error) {
+	p, _ := DecodeProposal(w.Proposal) // CheckFor refuses a proposal that cannot be read
+	p, err := w.CheckFor(panel, ledger, p.UserList, p.NotBefore)
+	if err != nil {
+		return Proposal{}, err
+	}
+	if err := w.checkVotes(p, inForce.Deciding(panel)); err != nil {
+		return Proposal{}, fmt.Errorf("%w: the officers or the quorum have changed: %w", ErrNotGranted, err)
+	}
+	return p, nil
+}
+
 // checkVotes requires every vote to be valid, and not only a quorum of them. The votes must be in the order of their entries,
 // which is the order in which the grant's hash covers them.
 func (w *SignedApproval) checkVotes(p Proposal, userList UserList) error {

@@ -2,8 +2,10 @@ package terms
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -32,11 +34,25 @@ type SignedApproval struct {
 
 // Use is one certificate or signature of a request, and the message on which it is spent.
 type Use struct {
-	Request [32]byte // the hash of the proposal
-	Index   int64    // among the certificates or the signatures of its terms
+	Request   [32]byte      // the hash of the proposal
+	Index     int64         // among the certificates or the signatures of its terms
+	Approvers *quorum.Panel // who has decided; nil: the officers
 
 	Message [32]byte  // SHA-256
 	Claimed time.Time // the time of signing that the message claims; zero: none
+}
+
+// Name returns how an intent names the use: the hash of the request, and the index as a u64.
+func (u Use) Name() []byte { return binary.BigEndian.AppendUint64(u.Request[:], uint64(u.Index)) }
+
+// ParseUse reads a [Use.Name], and the SHA-256 of its message.
+func ParseUse(name, message []byte) (u Use, ok bool) {
+	if len(name) != sha256.Size+8 || len(message) != sha256.Size {
+		return u, false
+	}
+
+	index := binary.BigEndian.Uint64(name[sha256.Size:])
+	return Use{Request: [32]byte(name), Index: int64(index), Message: [32]byte(message)}, index <= math.MaxInt32
 }
 
 // Evaluation decides on the messages for which [signlimit.Set.Check] demands a signed approval. It keeps nothing, so it cannot know of a
@@ -46,6 +62,7 @@ type Evaluation struct {
 	Clock         signlimit.Clock
 	Ledger        base.LedgerID
 	Tenure        quorum.Tenure
+	InForce       *quorum.UserList // the last user list of the tenure; may be nil
 	OwnKeys       signlimit.OwnKeys
 }
 
@@ -64,6 +81,7 @@ func (j Evaluation) Check(key string, need signlimit.NeededSignedApproval, messa
 	if err != nil {
 		return nil, fmt.Errorf("the signed approval does not let key %s sign this: %w", key, err)
 	}
+	use.Approvers = approversOf(need)
 	use.Request = quorum.ProposalHash(w.Votes.Proposal)
 	use.Message = sha256.Sum256(message)
 	return &use, nil
@@ -97,16 +115,21 @@ func isOfUserID(message []byte) bool {
 	return err == nil && trailer.Type == pgptrailer.Certification
 }
 
-func (j Evaluation) check(key string, need signlimit.NeededSignedApproval, message []byte, w *SignedApproval) (Use, error) {
-	isSignature := need.Allowance != nil && need.Allowance.Use == signlimit.Signatures
+func isForSignature(need signlimit.NeededSignedApproval) bool {
+	return need.Allowance != nil && need.Allowance.Use == signlimit.Signatures
+}
 
-	// The approvers come from the signing limit, so a request cannot bring its own approvers. They decide on no certificate.
-	var approvers *quorum.Panel
-	if isSignature {
-		approvers = need.Allowance.Approvers
+// approversOf takes the approvers from the signing limit, so a request cannot bring its own. They decide on no certificate.
+func approversOf(need signlimit.NeededSignedApproval) *quorum.Panel {
+	if isForSignature(need) {
+		return need.Allowance.Approvers
 	}
+	return nil
+}
 
-	p, err := j.verify(w, approvers)
+func (j Evaluation) check(key string, need signlimit.NeededSignedApproval, message []byte, w *SignedApproval) (Use, error) {
+	isSignature := isForSignature(need)
+	p, err := j.verify(w, approversOf(need), isSignature)
 	if err != nil {
 		return Use{}, err
 	}
@@ -125,7 +148,7 @@ func (j Evaluation) check(key string, need signlimit.NeededSignedApproval, messa
 }
 
 // verify returns the request of a signed approval that is valid now, and that the approvers or else the officers in force have signed.
-func (j Evaluation) verify(w *SignedApproval, approvers *quorum.Panel) (quorum.Proposal, error) {
+func (j Evaluation) verify(w *SignedApproval, approvers *quorum.Panel, isSignature bool) (quorum.Proposal, error) {
 	p, err := quorum.DecodeProposal(w.Votes.Proposal)
 	if err != nil {
 		return p, err
@@ -140,7 +163,19 @@ func (j Evaluation) verify(w *SignedApproval, approvers *quorum.Panel) (quorum.P
 	if tooEarly || tooLate {
 		return p, fmt.Errorf("it is valid from %s to %s", p.NotBefore.Format(time.RFC3339), ends.Format(time.RFC3339))
 	}
-	return w.Votes.CheckFor(approvers, j.Ledger, j.Tenure.Trusted(&w.Votes), p.NotBefore)
+	return j.CheckVotes(&w.Votes, approvers, isSignature)
+}
+
+// CheckVotes returns the request of votes that count for the approvers, or else for the officers in force. It does not check the time.
+func (j Evaluation) CheckVotes(w *quorum.SignedApproval, approvers *quorum.Panel, isSignature bool) (quorum.Proposal, error) {
+	p, _ := quorum.DecodeProposal(w.Proposal) // the checks refuse a proposal that cannot be read
+
+	// A release takes a while, and the removal of somebody who has not voted on it does not end it.
+	hasList := j.InForce != nil && j.InForce.Digest() == j.Tenure.InForce()
+	if isSignature && hasList && !j.Tenure.Includes(p.UserList) {
+		return w.CheckUnder(*j.InForce, approvers, j.Ledger)
+	}
+	return w.CheckFor(approvers, j.Ledger, j.Tenure.Trusted(w), p.NotBefore)
 }
 
 // saysChecked reports whether a request is a release whose files somebody besides the requester has checked. See admin.SignReleaseAct.

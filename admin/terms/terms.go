@@ -54,6 +54,11 @@ var mostCertificates = map[string]int{"make-issuer": 1, "rotate-issuer": 2, "cro
 // MayChangeSigningLimits reports whether the terms of an action may have signing limits.
 func MayChangeSigningLimits(action string) bool { return slices.Contains(changesSigningLimits, action) }
 
+// IsResolution reports whether a signer keeps the effect of a request. Changes of the user list reach it as a chain of their own.
+func IsResolution(action string, parameters []byte) bool {
+	return MayChangeSigningLimits(action) && In(parameters) || action == "adopt-key" || action == "retire-cluster"
+}
+
 // Check refuses terms that an action may not have, or that this version does not wholly understand.
 func (t Terms) Check(action string) error {
 	if len(t.SigningLimits) > 0 && !MayChangeSigningLimits(action) {

@@ -24,6 +24,8 @@ var table = []struct {
 	{ca.ErrBusy, Busy, "too many requests are waiting for the processor or the audit log; nothing was changed; try again"},
 	{hsmstore.ErrRate, Unavailable,
 		"a key that the request needs has reached its hourly signing limit; try again in the next hour"},
+	{hsmstore.ErrSignerStopped, Unavailable,
+		"the signer has stopped signing until it agrees with the audit log; sudo chancery-hsm status tells an operator why"},
 	{hsmstore.ErrUnwitnessed, Unavailable,
 		"the key signs only what its witnesses have seen, and too few of them answer; chancery status shows an operator which witnesses"},
 	{ca.ErrIncomplete, Unavailable,

@@ -29,11 +29,20 @@ const usage = `chancery-hsm is the signer: it holds the PINs of the HSMs, and do
 
 Usage:
   chancery-hsm serve [--config FILE]         run the service, as the signer's user
-  chancery-hsm status [--config FILE]        show whom it trusts and what it has refused; exit code 7 after a refusal
-  chancery-hsm acknowledge [--config FILE]   print the refusals, and clear them
+  chancery-hsm status [--config FILE]        show whom it trusts, and its alarms; exit code 7 after an alarm
+  chancery-hsm acknowledge [--config FILE]   print the alarms, clear them, and resume signing
+  chancery-hsm journal [--config FILE]       list what the keys have signed on this node
   chancery-hsm version
 
-The default FILE is ` + hsmconfig.InstalledFile + `. Run status and acknowledge as root or as the signer's user.
+Flags of journal, which can be combined:
+  --since TIME, --until TIME   a date in UTC, a time such as 2027-01-31T09:00:00Z, or a period before now such as 2h
+  --key NAME                   the key that signed
+  --name TEXT                  a part of one of a certificate's names
+  --serial NUMBER              a certificate's serial number
+  --digest HEX                 the SHA-256 of the bytes that were signed, or a part of it
+  --json                       print one line of JSON for each use
+
+The default FILE is ` + hsmconfig.InstalledFile + `. Run all commands but serve as root or as the signer's user.
 `
 
 func main() {
@@ -67,6 +76,9 @@ func run(args []string) error {
 		return withSettings(args[1:], status)
 	case "acknowledge":
 		return withSettings(args[1:], acknowledge)
+	case "journal":
+		var s search
+		return withSettings(args[1:], s.list, s.flags)
 	case "version", "--version":
 		fmt.Printf("%sbuilt with %s for %s/%s\n", spawn.VersionLine(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 		return nil
@@ -77,10 +89,14 @@ func run(args []string) error {
 }
 
 // withSettings reads a command's flags and the configuration file, and then runs the command.
-func withSettings(args []string, command func(*service.Settings) error) error {
+func withSettings(args []string, command func(*service.Settings) error, more ...func(*flag.FlagSet)) error {
 	flags := flag.NewFlagSet("chancery-hsm", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	file := flags.String("config", hsmconfig.InstalledFile, "")
+	for _, declare := range more {
+		declare(flags)
+	}
+
 	if err := flags.Parse(args); err != nil {
 		return exit.With(exit.Usage, err)
 	}

@@ -10,7 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/refusals"
 	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/service"
@@ -42,6 +44,11 @@ func status(settings *service.Settings) error {
 		return err
 	}
 
+	log, err := readLogState(settings.Folder)
+	if err != nil {
+		return err
+	}
+
 	unanswered := protocol.Ping(settings.Socket)
 	_, ofOtherVersion := errors.AsType[*protocol.Fault](unanswered)
 	running := unanswered == nil || ofOtherVersion
@@ -55,9 +62,13 @@ func status(settings *service.Settings) error {
 	fmt.Printf("Ledger ID    %s\n", cmp.Or(a.Ledger, "none"))
 	fmt.Printf("Officers     %s\n", cmp.Or(a.UserList, "none"))
 	fmt.Printf("Ceilings     %s\n", cmp.Or(signingLimits.Entries().Digest(), "none"))
+	log.print()
 	printRefusals(refused)
 
 	switch {
+	case len(log.missing) > 0:
+		return exit.Errorf(exit.Verify, "the audit log lacks key uses, so the server may have an intruder, and the signer signs only CRLs "+
+			"and checkpoints; stop the server, and run: sudo chancery audit revoke-missing")
 	case refused.Count > 0:
 		return exit.Errorf(exit.Verify, "the signer has refused the server, which may have an intruder; "+
 			"once you know the cause: chancery-hsm acknowledge")
@@ -65,6 +76,9 @@ func status(settings *service.Settings) error {
 		return exit.Errorf(exit.Config, "%s", statelog.NoLedger)
 	case !running:
 		return exit.Errorf(exit.Unavailable, "nothing answers at %s; start or restart the service chancery-hsm", settings.Socket)
+	case len(log.overdue) > 0:
+		return exit.Errorf(exit.Unavailable, "the signer is waiting for the audit log, and signs only CRLs and checkpoints until then; "+
+			"start the server. If it has not crashed, assume an intruder")
 	case ofOtherVersion:
 		return exit.Errorf(exit.Unavailable, "the service has a different version from this program; restart chancery-hsm and chancery")
 	}
@@ -77,12 +91,77 @@ func acknowledge(settings *service.Settings) error {
 		return err
 	}
 
+	missing, err := follower.Acknowledge(settings.Folder)
+	if err != nil {
+		return err
+	}
 	refused, err := refusals.Acknowledge(settings.Folder)
 	if err != nil {
 		return err
 	}
+
+	if len(missing) > 0 {
+		printUses("Missing", missing)
+		fmt.Println("The signer signs again. If you have not done so, revoke these: sudo chancery audit revoke-missing")
+	}
 	printRefusals(refused)
 	return nil
+}
+
+// logState is how far the signer has followed the audit log, and what it has not found there.
+type logState struct {
+	position         *follower.Position // nil: it has not started
+	missing, overdue []journal.Use
+}
+
+func readLogState(folder protocol.SignerFolder) (s logState, err error) {
+	s.position, err = follower.Read(folder)
+	if errors.Is(err, follower.ErrNotStarted) {
+		return s, nil
+	}
+	if err != nil {
+		return s, err
+	}
+
+	missing, acknowledged, err := follower.Missing(folder)
+	if err != nil {
+		return s, err
+	}
+	s.missing = missing[acknowledged:]
+
+	if follower.IsOverdue(folder) {
+		err = s.position.Unconfirmed(folder, func(_ uint64, u journal.Use) { s.overdue = append(s.overdue, u) })
+	}
+	return s, err
+}
+
+func (s logState) print() {
+	if s.position == nil {
+		fmt.Println("Audit log    not read yet")
+		return
+	}
+
+	fmt.Printf("Audit log    %d entries read, root %s\n", s.position.Tree.Size, s.position.Tree.Root())
+	fmt.Printf("Key uses     %d found in the audit log\n", s.position.Confirmed)
+	printUses("Missing", s.missing)
+	printUses("Overdue", s.overdue)
+}
+
+// maxPrinted keeps a flood of uses from hiding the rest of the status.
+const maxPrinted = 50
+
+func printUses(label string, uses []journal.Use) {
+	if len(uses) == 0 {
+		return
+	}
+
+	fmt.Printf("%-12s %d\n", label, len(uses))
+	for _, u := range uses[:min(len(uses), maxPrinted)] {
+		printUse(os.Stdout, "  ", u)
+	}
+	if len(uses) > maxPrinted {
+		fmt.Println("  … chancery audit revoke-missing lists all of them")
+	}
 }
 
 func printRefusals(r refusals.Record) {

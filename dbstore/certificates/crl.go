@@ -254,8 +254,21 @@ const stillListed = `(r.not_after >= ? OR r.listed_until >= ?
 
 // ListedRevocations calls fn for each revocation whose leaf is below size, and that CRLs list at a time. fn must not query.
 func (s *Reader) ListedRevocations(ctx context.Context, size uint64, at time.Time, fn func(verify.RevocationRow) error) error {
-	const query = `SELECT issuer, serial, leaf, reason, revoked_at, not_after, NULL, shard, shard, compromised_at, listed_until
-		FROM revocation r WHERE leaf < ? AND ` + stillListed + " ORDER BY leaf"
+	return s.protectedRevocations(ctx, fn, "leaf < ? AND "+stillListed, int64(size), at.Unix(), at.Unix(), at.Unix())
+}
+
+// RevocationsOf calls fn for each revocation of some issuers, also for those that CRLs no longer list. fn must not query.
+func (s *Reader) RevocationsOf(ctx context.Context, issuers [][32]byte, fn func(verify.RevocationRow) error) error {
+	for _, issuer := range issuers {
+		if err := s.protectedRevocations(ctx, fn, "issuer = ?", issuer[:]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Reader) protectedRevocations(ctx context.Context, fn func(verify.RevocationRow) error, where string, args ...any) error {
+	const columns = "issuer, serial, leaf, reason, revoked_at, not_after, NULL, shard, shard, compromised_at, listed_until"
 
 	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		row, err := revocationRow(rows.Scan)
@@ -263,7 +276,7 @@ func (s *Reader) ListedRevocations(ctx context.Context, size uint64, at time.Tim
 			return err
 		}
 		return fn(row)
-	}, query, int64(size), at.Unix(), at.Unix(), at.Unix())
+	}, "SELECT "+columns+" FROM revocation r WHERE "+where+" ORDER BY leaf", args...)
 }
 
 // Revocations implements [ca.CRLRows].

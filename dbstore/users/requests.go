@@ -92,6 +92,24 @@ func (s *Reader) Proposals(ctx context.Context, state admin.State, limit int) (o
 	return out, err
 }
 
+// FirstEntryInUse returns the index of the oldest entry that is an open intent, or a request that is running or expires after a time. It
+// returns size if there is none below that.
+func (s *Reader) FirstEntryInUse(ctx context.Context, size uint64, after time.Time) (uint64, error) {
+	lower := func(rows *sql.Rows) error {
+		var index uint64
+		err := rows.Scan(&index)
+		size = min(size, index)
+		return err
+	}
+
+	const requests = "SELECT leaf FROM proposal WHERE expires > ? OR state = ? ORDER BY leaf LIMIT 1"
+	if err := s.db.Protected().Each(ctx, lower, requests, after.Unix(), string(admin.Approved)); err != nil {
+		return 0, err
+	}
+	err := s.db.Each(ctx, lower, "SELECT idx FROM ledger_open ORDER BY idx LIMIT 1")
+	return size, err
+}
+
 // Granted implements [admin.GrantedStorage].
 func (s *Reader) Granted(ctx context.Context, after uint64, limit int) (out []admin.Record, err error) {
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {

@@ -35,7 +35,7 @@ type UserListChain struct {
 	Changes  []quorum.UserListChange `json:"changes,omitempty"` // the later changes, up to the user list in force
 }
 
-// Delivery is what the officers have decided, as the server presents it to a signer. statelog.Account.Receive checks it.
+// Delivery is what the officers have decided before a signer begins to follow the audit log. statelog.Account.Receive checks it.
 type Delivery struct {
 	UserListChain
 	Resolutions []quorum.Resolution `json:"resolutions,omitempty"` // in the order of their grants

@@ -22,9 +22,11 @@ const (
 	// byte, and is asked to exit if the connection closes.
 	OpLaunch   byte = 100
 	OpNamePIN  byte = 101 // -> the [PINSource.Value] of one PIN, if the signer can read it
-	OpDeliver  byte = 102 // -> nothing: the signer verifies and records a [Delivery]
+	OpFollow   byte = 102 // -> whether the signer has read the [Entries]; if not, their round is over
 	OpDropPart byte = 103 // -> whether a closed part of a journal was old enough to be deleted
 	OpPing     byte = 104 // -> nothing
+	OpStart    byte = 105 // -> nothing: a signer of release 0.4.0 begins to follow the audit log; see [Start]
+	OpReport   byte = 106 // -> the signer's report, for the audit log
 )
 
 // Ping returns nil if the signer at a socket answers within ten seconds. The error is a [*Fault] if it answers, but is of another version.
@@ -53,11 +55,12 @@ type ServiceRequest struct {
 	HSM    string `json:"member,omitempty"`
 	Backup bool   `json:"backup,omitempty"` // the token is a backup HSM, and not in the cluster
 
-	Command  string    `json:"command,omitempty"`  // of OpLaunch: WorkerCommand or CeremonyCommand
-	PINs     PINs      `json:"pins,omitzero"`      // of OpLaunch and OpNamePIN
-	Keeper   int       `json:"keeper,omitzero"`    // of OpLaunch: the ID of the process that lends the user PIN
-	Delivery *Delivery `json:"delivery,omitempty"` // of OpDeliver
-	Part     string    `json:"part,omitempty"`     // of OpDropPart: the file's name
+	Command string   `json:"command,omitempty"` // of OpLaunch: WorkerCommand or CeremonyCommand
+	PINs    PINs     `json:"pins,omitzero"`     // of OpLaunch and OpNamePIN
+	Keeper  int      `json:"keeper,omitzero"`   // of OpLaunch: the ID of the process that lends the user PIN
+	Entries *Entries `json:"entries,omitempty"` // of OpFollow
+	Start   *Start   `json:"start,omitempty"`   // of OpStart
+	Part    string   `json:"part,omitempty"`    // of OpDropPart: the file's name
 }
 
 // Launched answers [OpLaunch].

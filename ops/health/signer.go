@@ -4,6 +4,8 @@ import (
 	"chancery/api"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
+	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/refusals"
 	"chancery/internal/event"
 )
@@ -17,6 +19,12 @@ var (
 		Name: "signer-refused", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "signer of {node}",
 	}
 
+	// SignerStopped reports that the signer signs only CRLs and checkpoints, because the audit log lacks one of its key uses, or because
+	// the server has not shown it the audit log. See docs/operating/signer.md.
+	SignerStopped = &healthcheck.Kind{
+		Name: "signer-stopped", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "signer of {node}",
+	}
+
 	// SignerUnread reports that the server cannot read the signer's record of refused requests. See docs/operating/signer.md.
 	SignerUnread = &healthcheck.Kind{
 		Name: "signer-unread", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "signer of {node}",
@@ -27,6 +35,7 @@ var (
 type Signer struct {
 	Lacking bool            // a production CA has none
 	Refused refusals.Record // what no operator has acknowledged yet
+	Stopped bool            // it signs only CRLs and checkpoints
 	Unread  error           // why the signer's state is not known
 }
 
@@ -37,6 +46,7 @@ func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
 	}
 
 	s.Refused, s.Unread = refusals.Read(folder)
+	s.Stopped = s.Unread == nil && follower.Stopped(folder, keyuse.KindCertificate) != nil
 	return s
 }
 
@@ -49,6 +59,17 @@ func (e serverChecks) signer() {
 			Text:   healthcheck.Say("The server cannot see whether the signer has refused a request: %s", e.Signer.Unread),
 			Remedy: "sudo chancery-hsm status",
 		})
+	}
+
+	if e.Signer.Stopped {
+		e.add(healthcheck.Finding{
+			Kind: SignerStopped, Severity: healthcheck.Broken, Subject: "signer",
+			Text: healthcheck.Say("The signer has not found all of its key uses in the audit log, so this node may be compromised. " +
+				"It signs only CRLs and checkpoints"),
+			Remedy: healthcheck.Say("List the key uses with %s, and follow %s", "sudo chancery-hsm status",
+				"docs/operating/signer.md#respond-to-an-alarm"),
+		})
+		return
 	}
 
 	refused := e.Signer.Refused

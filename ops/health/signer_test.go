@@ -42,3 +42,14 @@ func TestOneUserIsOnlyANote(t *testing.T) {
 		t.Errorf("the note has changed the report: %+v", status)
 	}
 }
+
+func TestAStoppedSignerIsOneFinding(t *testing.T) {
+	f := sound(year)
+	f.Signer.Refused.Count = 1
+	f.Signer.Stopped = true
+	r := f.report()
+
+	expect.Equal(t, "the state", r.Status().State, "broken")
+	expect.Equal(t, "the findings", len(r.Findings), 1)
+	expect.Equal(t, "the check", r.Findings[0].Kind.Name, health.SignerStopped.Name)
+}

@@ -78,8 +78,8 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 		in.refused("their warrant", err, "not those in force")
 
 		delivery := protocol.Delivery{UserListChain: in.signedBy(strangers, "retire-cluster", nil, "x").UserListChain}
-		err = in.service().ask(protocol.OpDeliver, protocol.ServiceRequest{Delivery: &delivery}, nil)
-		in.refused("their roster", err, "older than those recorded for this token")
+		err = in.service().ask(protocol.OpStart, protocol.ServiceRequest{Start: &protocol.Start{Delivery: delivery}}, nil)
+		in.refused("a new start with their roster", err, "follows the audit log already")
 
 		w, _ := in.worker("alpha")
 		defer w.conn.Close()

@@ -91,6 +91,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	approved.Lifetime = period.Duration(365 * 24 * time.Hour)
 	forLab := terms.Terms{Certificates: []signlimit.Approved{approved}}
 	signedApproval := in.signedApprovalBy(in.officers, admin.CrossSign, forLab)
+	expect.Outcome(whole, "the grant", in.grant(&signedApproval.Votes, nil), "")
 
 	t.Step("no CA without a warrant", func() {
 		for _, issuer := range []string{"root", "issuing"} {
@@ -167,6 +168,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		must(tree.Add(attributesOf("two")))
 		release := in.signedApprovalBy(in.officers, admin.SignRelease, terms.Terms{Signatures: must(tree.Signatures("signing release"))})
 		first := must(tree.Prove(*release, 0))
+		expect.Outcome(t, "the grant", in.grant(&release.Votes, nil), "")
 
 		in.refused("an unapproved file", in.signOn(w, "release", attributesOf("evil")), "only with a signed approval")
 		in.refused("it under the approval of another", in.signUnder(w, "release", attributesOf("evil"), first), "not among the approved")

@@ -86,14 +86,12 @@ func forgedTimestamp(at time.Time) (attributes, info []byte) {
 	return must(asn1.MarshalWithParams([]attribute{contentType, messageDigest}, "set")), info
 }
 
-// deliverSigningLimits hands the signer a change for which these people have voted, after an edit of its parameters.
+// deliverSigningLimits shows the signer the grant of a change for which these people have voted, after an edit of its parameters.
 func (in *intruder) deliverSigningLimits(people []*admin.OfficerKey, change signlimit.Entries, edit func([]byte) []byte) error {
 	parameters := must(terms.With([]byte("{}"), terms.Terms{SigningLimits: change}))
 	m := in.signedBy(people, admin.SetSigningLimits, parameters, quorum.SetSigningLimitsAct())
 
-	d := protocol.Delivery{UserListChain: in.approved("none").UserListChain}
-	d.Resolutions = []quorum.Resolution{{SignedApproval: *m.SignedApproval, Parameters: edit(parameters)}}
-	return in.service().ask(protocol.OpDeliver, protocol.ServiceRequest{Delivery: &d}, nil)
+	return in.grant(m.SignedApproval, edit(parameters))
 }
 
 // Threat (HSMs and officers): An intruder in the server asks for 100 years or a foreign name. Defence: the signer enforces signing
@@ -185,10 +183,10 @@ func TestIntruderStaysBelowTheSigningLimits(whole *testing.T) {
 	raised := signlimit.Entries{"profile lab": {Version: 9, Allowances: wide["profile lab"].Allowances}}
 	t.Step("only the officers raise a ceiling", func() {
 		renumber := func([]byte) []byte { return must(terms.With([]byte("{}"), terms.Terms{SigningLimits: raised})) }
-		in.refused("an old ceiling with a new version", in.deliverSigningLimits(in.officers, wide, renumber), "not those that were signed")
+		in.refused("an old ceiling with a new version", in.deliverSigningLimits(in.officers, wide, renumber), "not shown the parameters")
 
 		strangers := []*admin.OfficerKey{must(admin.NewOfficerKey("alice")), must(admin.NewOfficerKey("bob"))}
-		_ = in.deliverSigningLimits(strangers, raised, unchanged) // the signer passes over the decisions of another roster
+		in.refused("the votes of strangers", in.deliverSigningLimits(strangers, raised, unchanged), "not those in force")
 		in.refused("three years", certificate(threeYears), "its end")
 	})
 

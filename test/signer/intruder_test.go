@@ -19,9 +19,11 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/spentapprovals"
 	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
 
@@ -180,9 +182,15 @@ func (in *intruder) ceremony(member string, m protocol.Approval) (*peer, error) 
 	return c, c.ask(protocol.CmdOpen, protocol.OpenCeremony{Approval: m}, nil)
 }
 
-// approved returns the approval of a request that the real officers have approved.
+// approved returns the approval of a request that the real officers have approved, and whose grant the signer has read. The test
+// puts that into the signer's folder, so that the real server can still continue its audit log.
 func (in *intruder) approved(acts ...string) protocol.Approval {
-	return in.signedBy(in.officers, "generate-key", nil, acts...)
+	m := in.signedBy(in.officers, "generate-key", nil, acts...)
+
+	granted := spentapprovals.Request{State: spentapprovals.Granted}
+	expect.ErrorIs(in.t, "the grant", spentapprovals.Of(in.Folder).SetRequest(quorum.ProposalHash(m.SignedApproval.Proposal), granted), nil)
+	program.Must(in.t, nil, "chown", "-R", "--reference", string(in.Folder), string(in.Folder))
+	return m
 }
 
 // signedBy returns the approval of a request for which all of these people have voted, as if they were the officers.

@@ -216,6 +216,9 @@ func (a *approvedRecovery) tellSigner(ctx context.Context, confirmedLedger strin
 	if err != nil {
 		return err
 	}
+	if !a.isApplied() {
+		decisions = decisions.AfterRecovery()
+	}
 	if confirmedLedger == "" {
 		return decisions.Deliver(ctx, a.cfg)
 	}

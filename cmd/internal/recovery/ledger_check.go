@@ -62,6 +62,9 @@ func (r *session) checkApproval(ctx context.Context, approval Approval) (*approv
 	if _, err := r.addRollbackProof(ctx, &a.loss, at); err != nil {
 		return nil, err
 	}
+	if err := r.addSignerLoss(ctx, &a.loss); err != nil {
+		return nil, err
+	}
 	if a.recorded, err = a.isRecorded(ctx); err != nil {
 		return nil, err
 	}

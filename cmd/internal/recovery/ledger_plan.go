@@ -199,6 +199,10 @@ func (r *session) allLosses(ctx context.Context, others []inputs.Journals) ([]au
 		return nil, err
 	}
 
+	if err := r.addSignerLoss(ctx, &own); err != nil {
+		return nil, err
+	}
+
 	losses := []audit.Loss{own}
 	for _, other := range others {
 		j, err := audit.InspectJournal(other.Intents)

@@ -18,6 +18,7 @@ import (
 	"chancery/cmd/internal/database"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
 	"chancery/internal/egress"
 	"chancery/ops/backup/sets"
 	"chancery/ops/recovery"
@@ -131,6 +132,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 		Log:                  s.log,
 		Shared:               s.db.Shared(),
 		Retain:               retain,
+		KeepRecent:           s.cfg.Signer().IsRemote(),
 	})
 	if err != nil {
 		return err
@@ -188,6 +190,8 @@ func (s *storage) openCluster(ctx context.Context) error {
 			Shares:        s.db.Cluster(),
 			UserLists:     s.db.Users().UserLists,
 			Resolutions:   resolutionsIn(s.db),
+			Request:       s.db.Users().Proposal,
+			Start:         func(ctx context.Context) (protocol.Start, error) { return readStart(ctx, s.db) },
 			SigningLimits: s.firstSigningLimits,
 			InUse:         s.keyInUse,
 			CeremonyOnly:  ceremonyKey,

@@ -5,10 +5,12 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"time"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/audit/verify"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
@@ -23,8 +25,7 @@ import (
 // Decisions are what the officers of an audit log have decided, as a database has it. Their chain from entry 0 is verified. But only people
 // can tell whether this is their audit log, and whether the chain is complete.
 //
-// A new signer trusts what former officers have decided, such as signing limits, and cannot tell whether the newest limits were left
-// out. Operators must compare the digests of "chancery-hsm status" with those of a trusted node. Moving an installation behind a
+// A new signer trusts the database about the decisions so far, and follows the audit log from then on. Moving an installation behind a
 // signer, and a recovery on a new machine, also trust the HSMs' files about the purposes of adopted keys, the sets of shares, the roles
 // of the tokens, and earlier recoveries and retirements.
 type Decisions struct {
@@ -43,6 +44,11 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 		return Decisions{}, fmt.Errorf("reading entry 0: %w", err)
 	}
 	t.Ledger = t.Genesis.Ledger
+
+	// The start is read first, so the decisions reach at least as far.
+	if t.Start, err = readStart(ctx, db); err != nil {
+		return Decisions{}, err
+	}
 
 	if t.UserLists, err = db.Users().UserLists(ctx); err != nil {
 		return Decisions{}, fmt.Errorf("reading the officers: %w", err)
@@ -64,7 +70,7 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 	}
 	t.Resolutions = func(context.Context, admin.History) ([]quorum.Resolution, error) { return resolutions, nil }
 
-	if t.SigningLimits, err = readFirstSigningLimits(ctx, db, t.Genesis); err != nil {
+	if t.Start.FirstSigningLimits, err = readFirstSigningLimits(ctx, db, t.Genesis); err != nil {
 		return Decisions{}, err
 	}
 	setsSigningLimits := func(r quorum.Resolution) bool {
@@ -72,7 +78,54 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 		return p.Action == admin.SetSigningLimits
 	}
 
-	return Decisions{trust: t, hasSigningLimits: t.SigningLimits != nil || slices.ContainsFunc(resolutions, setsSigningLimits)}, nil
+	hasSigningLimits := t.Start.FirstSigningLimits != nil || slices.ContainsFunc(resolutions, setsSigningLimits)
+	return Decisions{trust: t, hasSigningLimits: hasSigningLimits}, nil
+}
+
+// readStart returns the point from which a signer follows the audit log of a database, and what the roots have revoked.
+func readStart(ctx context.Context, db *tables.Store) (s protocol.Start, err error) {
+	head, err := db.Head(ctx)
+	if err != nil {
+		return s, fmt.Errorf("reading the head of the audit log: %w", err)
+	}
+	s.Size = head.Size
+
+	if s.Archived, err = db.History().Size(ctx); err != nil {
+		return s, err
+	}
+	from, err := db.Users().FirstEntryInUse(ctx, head.Size, time.Now().Add(-admin.PermitGrace))
+	if err != nil {
+		return s, fmt.Errorf("looking for requests that can still be used: %w", err)
+	}
+	if s.Tree, err = audit.TreeAt(ctx, db, head.Size, max(from, s.Archived)); err != nil {
+		return s, err
+	}
+
+	issuers, err := db.CA().Issuers(ctx)
+	if err != nil {
+		return s, fmt.Errorf("reading the CAs: %w", err)
+	}
+	for _, i := range issuers {
+		if i.Parent == i.Name && i.Adoption == nil {
+			s.Roots = append(s.Roots, i.SPKI)
+		}
+	}
+
+	err = db.CA().RevocationsOf(ctx, s.Roots, func(row verify.RevocationRow) error {
+		until := max(row.NotAfter.Unix(), row.ListedUntil.Unix())
+		s.Revocations = append(s.Revocations, protocol.Revocation{Issuer: row.Issuer, Serial: row.Serial, Shard: row.Shard, Until: until})
+		return nil
+	})
+	if err != nil {
+		return s, fmt.Errorf("reading the revocations of the roots: %w", err)
+	}
+	return s, nil
+}
+
+// AfterRecovery returns the decisions for a signer that must give up the history that it has read.
+func (d Decisions) AfterRecovery() Decisions {
+	d.trust.Recovered = true
+	return d
 }
 
 // HasSigningLimits reports whether the audit log began with signing limits, or its officers have approved any.

@@ -6,6 +6,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -19,9 +22,16 @@ type Source struct {
 	Ledger  *audit.Ledger
 	History func(context.Context) (admin.History, error) // nil: the officers never change
 
-	// These two are for an installation with a signer, and may be nil.
+	// These are for an installation with a signer, and may be nil without one.
 	Signer      *hsmconfig.Signer
 	Resolutions func(context.Context, admin.History) ([]quorum.Resolution, error)
+	Request     func(ctx context.Context, id string) (admin.Record, error)
+	Start       func(context.Context) (protocol.Start, error) // without its delivery
+
+	followOnce sync.Once
+	following  chan struct{} // a lock whose wait ends with the context; it guards forkShown
+	forkShown  uint64        // the size of the head with which the signer was told of a fork
+	followed   atomic.Pointer[time.Time]
 }
 
 // ForGrant returns the Approval for one use of a grant. All ceremonies of an operation must share it, because a ceremony process refuses a

@@ -5,19 +5,21 @@ import (
 	"fmt"
 
 	"chancery/admin/quorum"
-	"chancery/admin/signlimit"
 	"chancery/audit"
-	"chancery/hsmstore/hsmconfig"
-	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/statelog"
 )
 
-// Deliver tells the signer of the user lists and resolutions that it does not know yet. It does nothing without a separate signer, and
-// before there is an audit log.
+// Deliver brings a signer up to date. The server shows it the audit log. An operator's command gives it the user lists and resolutions
+// directly, because its ceremonies would teach the signer the newest user list before the decisions of earlier lists. It does nothing
+// without a separate signer, and before there is an audit log.
 func (s *Source) Deliver(ctx context.Context) error {
 	if s.Signer == nil || s.Ledger.Head().Size == 0 {
 		return nil
+	}
+	if s.Signer.IsRemote() {
+		return s.Follow(ctx, nil)
 	}
 
 	genesis, err := s.Ledger.Leaf(ctx, 0)
@@ -25,8 +27,8 @@ func (s *Source) Deliver(ctx context.Context) error {
 		return fmt.Errorf("reading entry 0: %w", err)
 	}
 
-	// An operator's command may found the signer with this entry, and the server's user can write to the database meanwhile.
-	if !s.Signer.IsRemote() && !genesis.IsGenesisOf(s.Ledger.ID()) {
+	// The command may found the signer with this entry, and the server's user can write to the database meanwhile.
+	if !genesis.IsGenesisOf(s.Ledger.ID()) {
 		return fmt.Errorf("%w: entry 0 is no longer that of this audit log", audit.ErrTampered)
 	}
 
@@ -34,18 +36,28 @@ func (s *Source) Deliver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return deliver(s.Signer, d)
+	return s.Signer.AsItsUser(func() error {
+		unlock, err := s.Signer.Folder.Lock(statelog.LockName)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		return statelog.Deliver(s.Signer.Folder, d, true)
+	})
 }
 
 // Found is [Source.Deliver] for an operator's command that need not have opened the audit log. It also delivers the signing limits that
-// entry 0 names. id must be the hash of genesis.
-func (s *Source) Found(ctx context.Context, id audit.LedgerID, genesis audit.Leaf, first signlimit.Entries) error {
-	d, err := s.delivery(ctx, id, genesis)
-	if err != nil {
+// entry 0 names, and lets the signer follow the audit log. id must be the hash of genesis.
+func (s *Source) Found(
+	ctx context.Context, id audit.LedgerID, genesis audit.Leaf, start protocol.Start, by follower.Authority,
+) (err error) {
+	first := start.FirstSigningLimits
+	if start.Delivery, err = s.delivery(ctx, id, genesis); err != nil {
 		return err
 	}
-	d.FirstSigningLimits = first
-	return deliver(s.Signer, d)
+
+	start.FirstSigningLimits = first
+	return s.Signer.AsItsUser(func() error { return follower.Start(s.Signer.Folder, start, by) })
 }
 
 // delivery reads all that the officers have decided since entry 0.
@@ -71,29 +83,6 @@ func (s *Source) delivery(ctx context.Context, id audit.LedgerID, genesis audit.
 		d.Genesis = append(d.Genesis, string(act))
 	}
 	return d, nil
-}
-
-func deliver(signer *hsmconfig.Signer, d protocol.Delivery) error {
-	if !signer.IsRemote() {
-		return signer.AsItsUser(func() error { return statelog.Deliver(signer.Folder, d, (*statelog.Account).Found) })
-	}
-
-	// The server can read the signer's state log, and so sends only what is new there.
-	a, err := statelog.Read(signer.Folder.Authority())
-	if err != nil {
-		return err
-	}
-	if err := a.CheckLedger(d.Ledger); err != nil {
-		return err
-	}
-	if d.Resolutions, err = a.Unknown(d); err != nil {
-		return fmt.Errorf("%w: %w", audit.ErrTampered, err)
-	}
-	if len(d.Resolutions) == 0 && a.UserList == d.Current() {
-		return nil
-	}
-
-	return process.AskService(signer, protocol.OpDeliver, protocol.ServiceRequest{Delivery: &d}, &struct{}{})
 }
 
 // AllResolutions reads what the officers have decided, in the order of the grants. Before there is an audit log there is nothing.

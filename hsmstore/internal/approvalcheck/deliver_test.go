@@ -2,7 +2,6 @@ package approvalcheck_test
 
 import (
 	"context"
-	"path/filepath"
 	"testing"
 
 	"chancery/admin"
@@ -12,6 +11,7 @@ import (
 	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/test/kit/expect"
 )
 
@@ -28,13 +28,11 @@ func TestSignerGetsNoDeliveryThatContradictsIt(t *testing.T) {
 	deliver := func(id audit.LedgerID, changes ...quorum.UserListChange) error {
 		history := admin.History{Base: officers.UserList, Changes: changes}
 		source := approvalcheck.Source{Signer: signer, History: func(context.Context) (admin.History, error) { return history, nil }}
-		return source.Found(t.Context(), id, genesis, nil)
+		return source.Found(t.Context(), id, genesis, protocol.Start{}, follower.ByOperator)
 	}
 	expect.ErrorIs(t, "an unapproved roster", deliver(officers.Ledger, forged), audit.ErrTampered)
 	check(t, deliver(officers.Ledger, change))
 
-	// Nothing listens on this socket: the server must decide from the signer's account.
-	signer.Socket = filepath.Join(t.TempDir(), "socket")
 	expect.Outcome(t, "the same state", deliver(officers.Ledger, change), "")
 	expect.Error(t, "another log", deliver(audit.LedgerID{8}, change), "the signer serves audit log")
 	expect.Error(t, "an older roster", deliver(officers.Ledger), "the database was rolled back")

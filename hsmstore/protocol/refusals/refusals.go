@@ -20,8 +20,9 @@ import (
 
 // An intruder chooses how often the signer refuses, and a part of each reason. These limits keep that from filling the disk.
 const (
-	maxListed = 50
-	maxReason = 500 // bytes
+	maxListed  = 50
+	maxReason  = 500 // bytes
+	maxHistory = 20  // a report must fit into an entry
 )
 
 // Record has the refusals that no operator has acknowledged yet.
@@ -29,6 +30,25 @@ type Record struct {
 	Count  uint64    `json:"count"`
 	Last   time.Time `json:"last,omitzero"`
 	Listed []Refusal `json:"listed"` // the first of each reason, oldest first; the others are only counted
+
+	History []Alarm `json:"history,omitempty"` // the newest listed refusals, also those that were acknowledged
+}
+
+// Alarm is a refusal as a signer's report has it (docs/reference/encodings.md).
+type Alarm struct {
+	Number uint64    `json:"number"`
+	Time   time.Time `json:"time"`
+	Kind   string    `json:"kind"` // "refusal", or "missing" for uses that the audit log lacks
+	HSM    string    `json:"hsm"`
+	Text   string    `json:"text"`
+}
+
+// AlarmCount returns how many alarms there have ever been.
+func (r Record) AlarmCount() uint64 {
+	if len(r.History) == 0 {
+		return 0
+	}
+	return r.History[len(r.History)-1].Number
 }
 
 // Refusal is one request that the signer did not carry out.
@@ -85,9 +105,16 @@ func readListed(folder protocol.SignerFolder) (r Record, err error) {
 
 // Report records a refusal, and writes it to standard error, which is the signer's log. A refusal that is only counted is logged at every
 // power of two, so that a flood cannot push the other messages out of the log.
-func Report(folder protocol.SignerFolder, hsm, reason string) {
+func Report(folder protocol.SignerFolder, hsm, reason string) { report(folder, "refusal", hsm, reason) }
+
+// ReportMissing is [Report] for uses of keys that the server has not shown in the audit log.
+func ReportMissing(folder protocol.SignerFolder, hsm, reason string) {
+	report(folder, "missing", hsm, reason)
+}
+
+func report(folder protocol.SignerFolder, kind, hsm, reason string) {
 	one := Refusal{Time: time.Now().UTC(), HSM: plaintext.Normalize(hsm, 64), Reason: plaintext.Normalize(reason, maxReason)}
-	count, listed, err := add(folder, one)
+	count, listed, err := add(folder, kind, one)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "ALARM: a refusal could not be recorded: %v\n", errors.Join(err, os.Truncate(lostMark(folder), 1)))
 	}
@@ -96,7 +123,7 @@ func Report(folder protocol.SignerFolder, hsm, reason string) {
 	}
 }
 
-func add(folder protocol.SignerFolder, one Refusal) (count uint64, listed bool, err error) {
+func add(folder protocol.SignerFolder, kind string, one Refusal) (count uint64, listed bool, err error) {
 	unlock, err := folder.Lock("refusals")
 	if err != nil {
 		return 0, false, err
@@ -116,11 +143,20 @@ func add(folder protocol.SignerFolder, one Refusal) (count uint64, listed bool, 
 		r.Listed = append(r.Listed, one)
 	}
 
+	// A flood of refusals must not hide a missing use.
+	if listed || kind == "missing" {
+		alarm := Alarm{Number: r.AlarmCount() + 1, Time: one.Time, Kind: kind, HSM: one.HSM, Text: one.Reason}
+		r.History = append(r.History[max(0, len(r.History)-maxHistory+1):], alarm)
+	}
+	return r.Count, listed, write(folder, r)
+}
+
+func write(folder protocol.SignerFolder, r Record) error {
 	text, err := json.Marshal(r)
 	if err != nil {
-		return 0, false, err
+		return err
 	}
-	return r.Count, listed, safefile.Write(path(folder), text, protocol.SharedMode)
+	return safefile.Write(path(folder), text, protocol.SharedMode)
 }
 
 // Acknowledge empties the record, and returns its entries.
@@ -136,7 +172,7 @@ func Acknowledge(folder protocol.SignerFolder) (Record, error) {
 		return r, err
 	}
 
-	for _, err := range []error{os.Remove(path(folder)), os.Truncate(lostMark(folder), 0)} {
+	for _, err := range []error{write(folder, Record{History: r.History}), os.Truncate(lostMark(folder), 0)} {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return r, err
 		}

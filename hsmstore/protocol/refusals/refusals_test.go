@@ -49,3 +49,19 @@ func TestAFloodIsCountedAndNotListed(t *testing.T) {
 	expect.ErrorIs(t, "Read", err, nil)
 	expect.Equal(t, "the count after an acknowledgement", r.Count, 0)
 }
+
+func TestAlarmsOutlastTheirAcknowledgementAndAFlood(t *testing.T) {
+	folder := protocol.SignerFolder(t.TempDir())
+	expect.ErrorIs(t, "creating the folder", folder.Create(), nil)
+	for i := range maxListed + 1 {
+		Report(folder, "alpha", fmt.Sprint("reason ", i))
+	}
+	ReportMissing(folder, "alpha", "a use")
+
+	_, err := Acknowledge(folder)
+	expect.ErrorIs(t, "Acknowledge", err, nil)
+	r, err := Read(folder)
+	expect.ErrorIs(t, "Read", err, nil)
+	expect.Equal(t, "the refusals and the alarms", []uint64{r.Count, r.AlarmCount()}, []uint64{0, maxListed + 1})
+	expect.Equal(t, "the last alarm", r.History[maxHistory-1].Kind, "missing")
+}

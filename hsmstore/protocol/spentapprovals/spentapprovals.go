@@ -1,9 +1,9 @@
-// Package spentapprovals keeps what a signer must remember in order to evaluate signed approvals: which of them are spent, and which keys
-// are its own.
+// Package spentapprovals keeps what a signer must remember in order to evaluate signed approvals: which requests are in force
+// (requests.go), which approvals are spent, and which keys are its own.
 //
-// Both are kept for the whole node, because the workers of all HSMs must know them. They are files in a folder that the workers write and
-// the server can read. They are not lines of the node's state log, since the state log is read as a whole, and one release can have ten
-// thousand signatures.
+// All this is kept for the whole node, because the workers of all HSMs must know it. It is in files that the signer writes and the server
+// can read. They are not lines of the node's state log, since the state log is read as a whole, and one release can have ten thousand
+// signatures.
 //
 // A record must not be deleted until it is eight days old, because its approval may be valid until then.
 //
@@ -11,8 +11,7 @@
 //
 // An attacker in the server can still:
 //
-//   - Use an approval once on each node, and once more on a signer that has lost its directory. Each result has the approved content.
-//   - Use the approval of a request that was cancelled after its last vote, or spend an approval so that the legitimate attempt fails.
+//   - Spend an approval so that the legitimate attempt fails, or use it on a second node before the audit log has its first result.
 //   - Choose or omit the serial number, key identifiers, and CRL and issuer URLs of an approved certificate.
 //   - Choose the key version of an approved signature, the certificate that it names, and its time between the request and now.
 //   - Choose the subject attributes other than the CN and email address, and the beginning of the URI, in a certificate for one of the
@@ -117,6 +116,17 @@ func (r Records) Spend(use terms.Use) error {
 	// The same message is written again, because a process may have died before it had flushed it.
 	if err := r.write(use); err != nil {
 		return fmt.Errorf("recording the use of a signed approval: %w", err)
+	}
+	return nil
+}
+
+// SpendElsewhere records a use that the audit log has, unless the signer has spent that approval itself.
+func (r Records) SpendElsewhere(use terms.Use) error {
+	if earlier, err := r.Spent(use.Request, use.Index); err != nil || earlier != nil {
+		return err
+	}
+	if err := r.Spend(use); !errors.Is(err, ErrSpent) {
+		return err
 	}
 	return nil
 }

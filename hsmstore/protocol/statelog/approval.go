@@ -11,6 +11,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/spentapprovals"
 )
 
 // signedApprovalLifetime is how long after its first use a signed approval opens further ceremonies of the same operation: one operation
@@ -22,7 +23,7 @@ const signedApprovalLifetime = 2 * time.Hour
 //
 // A spent approval is accepted again in the same session, for signedApprovalLifetime.
 func Accept(s protocol.Setup, m protocol.Approval, now time.Time) (protocol.Approval, error) {
-	// The user lists of an intruder are not even looked at. A signer learns of user lists with the resolutions, and so in their order.
+	// The user lists of an intruder are not even looked at. A signer learns of user lists from the audit log.
 	if s.Guarded() {
 		m.UserListChain = protocol.UserListChain{Ledger: m.Ledger}
 	}
@@ -81,6 +82,12 @@ func accept(s protocol.Setup, m protocol.Approval, now time.Time) error {
 	nonce, err := checkSignedApproval(m, a, learn, now)
 	if err != nil {
 		return err
+	}
+	if s.Guarded() {
+		request := quorum.ProposalHash(m.SignedApproval.Proposal)
+		if err := spentapprovals.Of(s.Folder).CheckInForce(request, spentapprovals.Use{Intent: base.NoIndex}); err != nil {
+			return err
+		}
 	}
 	if err := a.RecordUserLists(learn); err != nil {
 		return err

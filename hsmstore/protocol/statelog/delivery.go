@@ -2,7 +2,6 @@ package statelog
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,15 +14,12 @@ import (
 // NoLedger is what users are told about a signer to which no operator has named an audit log.
 const NoLedger = "it serves no CA yet; create one with chancery init, or name yours with chancery hsm trust"
 
-// Deliver hands a delivery to the state log of a signer's node, by [Account.Found] or [Account.Receive]. It keeps the service and an
-// operator's command from doing so at the same time.
-func Deliver(folder protocol.SignerFolder, d protocol.Delivery, by func(*Account, protocol.Delivery) error) error {
-	unlock, err := folder.Lock("deliveries")
-	if err != nil {
-		return err
-	}
-	defer unlock()
+// LockName is the name of the lock that keeps the service and an operator's command from changing a signer's state at the same time. The
+// callers of [Deliver], [Resolve] and [LearnUserLists] hold it.
+const LockName = "deliveries"
 
+// Deliver hands a delivery to the state log of a signer's node: by [Account.Found] for an operator, and otherwise by [Account.Receive].
+func Deliver(folder protocol.SignerFolder, d protocol.Delivery, byOperator bool) error {
 	if err := protocol.Share(folder.Authority()); err != nil {
 		return fmt.Errorf("creating the signer's account: %w", err)
 	}
@@ -31,7 +27,44 @@ func Deliver(folder protocol.SignerFolder, d protocol.Delivery, by func(*Account
 	if err != nil {
 		return err
 	}
-	return by(a, d)
+
+	if byOperator {
+		return a.Found(d)
+	}
+	return a.Receive(d)
+}
+
+// Resolve verifies and records a resolution that the audit log has just granted. Its officers must be those in force.
+func Resolve(folder protocol.SignerFolder, r quorum.Resolution) error {
+	a, err := Read(folder.Authority())
+	if err != nil {
+		return err
+	}
+	return a.recordResolution(a.Ledger, r, a.Tenure)
+}
+
+// LearnUserLists verifies and records a chain that ends with the user list of an entry.
+func LearnUserLists(folder protocol.SignerFolder, c protocol.UserListChain) error {
+	a, err := Read(folder.Authority())
+	if err != nil {
+		return err
+	}
+	if err := a.CheckLedger(c.Ledger); err != nil {
+		return err
+	}
+
+	// An operator's command may have taught the signer that list already. The last change is verified all the same, because the caller
+	// takes it for the request that has brought the list.
+	if last, _ := quorum.ParseHash(c.Current()); slices.Contains(a.userLists, last) {
+		_, err := new(Account).NewUserLists(c)
+		return err
+	}
+
+	learn, err := a.NewUserLists(c)
+	if err != nil {
+		return err
+	}
+	return a.RecordUserLists(learn)
 }
 
 // Found binds a signer's state log to an audit log, with everything that its officers have decided since entry 0. The first user list and
@@ -112,28 +145,6 @@ func whole(tenures []quorum.Tenure) (ends []quorum.Tenure) {
 	return ends
 }
 
-// Unknown returns the resolutions of a delivery that [Account.Receive] would record. So the server sends no more than is news.
-func (a *Account) Unknown(d protocol.Delivery) ([]quorum.Resolution, error) {
-	learn, err := a.NewUserLists(d.UserListChain)
-	if err != nil {
-		return nil, err
-	}
-
-	var unknown []quorum.Resolution
-	for _, tenure := range whole(append([]quorum.Tenure{a.Tenure}, learn...)) {
-		unknown = append(unknown, a.unknownOf(d, tenure)...)
-	}
-	return unknown, nil
-}
-
-// unknownOf returns the resolutions that the officers of one tenure have made, and that are not recorded yet.
-func (a *Account) unknownOf(d protocol.Delivery, tenure quorum.Tenure) []quorum.Resolution {
-	return slices.DeleteFunc(slices.Clone(d.Resolutions), func(r quorum.Resolution) bool {
-		p, _ := quorum.DecodeProposal(r.SignedApproval.Proposal) // a proposal that cannot be read belongs to no user list
-		return !tenure.Includes(p.UserList) || a.resolved[hex.EncodeToString(p.Nonce[:])]
-	})
-}
-
 // CheckLedger refuses any audit log but the audit log that a signer's state log was founded with.
 func (a *Account) CheckLedger(id string) error {
 	if a.Ledger == "" {
@@ -145,35 +156,45 @@ func (a *Account) CheckLedger(id string) error {
 	return nil
 }
 
-// recordResolutions verifies and records the new resolutions of one tenure. Each is marked after its effects, so a crash repeats it.
+// recordResolutions verifies and records the resolutions that the officers of one tenure have made.
 func (a *Account) recordResolutions(d protocol.Delivery, tenure quorum.Tenure) error {
-	ledger, err := parseDigest(d.Ledger)
+	for _, r := range d.Resolutions {
+		p, _ := quorum.DecodeProposal(r.SignedApproval.Proposal) // a proposal that cannot be read belongs to no user list
+		if !tenure.Includes(p.UserList) {
+			continue
+		}
+		if err := a.recordResolution(d.Ledger, r, tenure); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recordResolution does nothing for a resolution that is known. It marks a new one after its effects, so a crash repeats it.
+func (a *Account) recordResolution(ledgerID string, r quorum.Resolution, tenure quorum.Tenure) error {
+	ledger, err := parseDigest(ledgerID)
 	if err != nil {
 		return err
 	}
 
-	for _, r := range a.unknownOf(d, tenure) {
-		p, err := r.Check(base.LedgerID(ledger), tenure.Trusted(&r.SignedApproval))
-		if err != nil {
-			return err
-		}
-		nonce := hex.EncodeToString(p.Nonce[:])
-		if a.resolved[nonce] { // the delivery lists the resolution twice
-			continue
-		}
-
-		if err := a.recordActs(p.Acts); err != nil {
-			return err
-		}
-		if err := a.recordSigningLimits(p.Action, r.Parameters); err != nil {
-			return err
-		}
-		if err := a.Append("resolved %s", nonce); err != nil {
-			return err
-		}
-		a.resolved[nonce] = true
+	hash := quorum.HexHash(quorum.ProposalHash(r.SignedApproval.Proposal))
+	if a.resolved[hash] {
+		return nil
 	}
-	return nil
+
+	p, err := r.Check(base.LedgerID(ledger), tenure.Trusted(&r.SignedApproval))
+	if err != nil {
+		return err
+	}
+	if err := a.recordActs(p.Acts); err != nil {
+		return err
+	}
+	if err := a.recordSigningLimits(p.Action, r.Parameters); err != nil {
+		return err
+	}
+
+	a.resolved[hash] = true
+	return a.Append("resolved %s", hash)
 }
 
 // recordActs records the approved acts that the workers of every node must know: adoptions, recoveries and the retirement.

@@ -39,8 +39,8 @@ func newNode(t *testing.T) node {
 	return n
 }
 
-func (n node) found(d protocol.Delivery) error   { return Deliver(n.folder, d, (*Account).Found) }
-func (n node) receive(d protocol.Delivery) error { return Deliver(n.folder, d, (*Account).Receive) }
+func (n node) found(d protocol.Delivery) error   { return Deliver(n.folder, d, true) }
+func (n node) receive(d protocol.Delivery) error { return Deliver(n.folder, d, false) }
 
 func (n node) hasAdopted(name string) bool {
 	a, err := Read(n.folder.Authority())

@@ -27,7 +27,8 @@
 // # Behind a signer
 //
 // The server can only read a signer's state logs. User lists and spent approvals are then in one state log for the whole node, which an
-// operator founds with the ledger ID, so nothing is trusted on first use. That state log also has the officers' resolutions (delivery.go).
+// operator founds with the ledger ID, so nothing is trusted on first use. That state log also has the officers' resolutions (delivery.go),
+// which package follower takes from the audit log.
 // A guarded process needs an approval for every act, and counts those acts whose repetition would do harm. The signing limits that
 // resolutions bring are in a file beside that state log (signinglimits.go).
 //

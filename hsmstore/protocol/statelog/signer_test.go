@@ -7,6 +7,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/spentapprovals"
 	"chancery/test/kit/expect"
 )
 
@@ -28,6 +29,11 @@ func TestSignerAcceptsOnlyApprovalsForItsOwnLog(t *testing.T) {
 	expect.Error(t, "no approval", err, "needs the officers' signed approval")
 
 	m.SignedApproval = officers.SignedApproval(t, 1, "act")
+	_, err = Accept(setup, m, officers.Now)
+	expect.Error(t, "an approval that the audit log has not granted", err, "has no grant")
+
+	granted := spentapprovals.Request{State: spentapprovals.Granted}
+	check(t, spentapprovals.Of(n.folder).SetRequest(quorum.ProposalHash(m.SignedApproval.Proposal), granted))
 	_, err = Accept(setup, m, officers.Now)
 	expect.Outcome(t, "its own log", err, "")
 

@@ -35,7 +35,7 @@ import (
 //
 //	ledger <64 hex>                     the ledger that the operator has named; see delivery.go
 //	ceilings                            the file of the ceilings exists; see signinglimits.go
-//	resolved <nonce>                    a resolution of the officers was verified and recorded
+//	resolved <64 hex>                   the proposal's hash of a resolution that was verified and recorded; 0.4.0 wrote its nonce
 //	approved <64 hex>                   SHA-256 of an act of it that lasts
 //	used <64 hex>                       an act of a signed approval was carried out; see [Account.UseOnce]
 
@@ -58,7 +58,7 @@ type Account struct {
 
 	Ledger           string          // in a signer's state log: the ID of its audit log, in hex
 	HasSigningLimits bool            // in a signer's state log: the signer has been given signing limits, even if their file is lost
-	resolved         map[string]bool // by the resolution's nonce
+	resolved         map[string]bool // by the hash of the proposal
 	approved         map[string]bool
 	used             map[string]bool
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/spawn"
 	"chancery/hsmstore/protocol/statelog"
 )
@@ -77,6 +78,9 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 	}
 	if a.Ledger == "" {
 		return order, nil, unavailable("%s", statelog.NoLedger)
+	}
+	if _, err := follower.Read(s.folder); err != nil {
+		return order, nil, err
 	}
 
 	settings := s.current()

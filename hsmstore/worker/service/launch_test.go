@@ -1,6 +1,7 @@
 package service
 
 import (
+	"crypto/ecdsa"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -8,7 +9,10 @@ import (
 	"path/filepath"
 	"testing"
 
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
+	"chancery/hsmstore/protocol/refusals"
 	"chancery/test/kit/expect"
 )
 
@@ -43,6 +47,11 @@ func TestServerCanStartOnlyRestrictedProcesses(t *testing.T) {
 	type request = protocol.ServiceRequest
 	s := newService(t)
 
+	_, _, err := s.orderFor(request{Command: protocol.WorkerCommand, HSM: "alpha", PINs: protocol.PINs{User: true}})
+	expect.ErrorIs(t, "before the signer follows the audit log", err, follower.ErrNotStarted)
+	start := protocol.Start{Delivery: protocol.Delivery{UserListChain: protocol.UserListChain{Ledger: "01"}}}
+	expect.ErrorIs(t, "the start", follower.Start(s.folder, start, follower.ByServer), nil)
+
 	for name, c := range map[string]struct {
 		change func(*request)
 		reason string
@@ -68,4 +77,26 @@ func TestServerCanDeleteOnlyClosedJournalParts(t *testing.T) {
 
 	_, err = os.Stat(s.folder.Authority())
 	expect.Outcome(t, "the account afterwards", err, "")
+}
+
+func TestReportIsSignedByTheIdentityKey(t *testing.T) {
+	s := newService(t)
+	start := protocol.Start{Delivery: protocol.Delivery{UserListChain: protocol.UserListChain{Ledger: "01"}}}
+	expect.ErrorIs(t, "the start", follower.Start(s.folder, start, follower.ByServer), nil)
+	refusals.ReportMissing(s.folder, "alpha", "a use")
+
+	var err error
+	s.identity, err = Identity(s.folder)
+	expect.ErrorIs(t, "Identity", err, nil)
+	report, err := s.report()
+	expect.ErrorIs(t, "report", err, nil)
+	items, err := base.ParseList(report)
+	expect.ErrorIs(t, "its items", err, nil)
+
+	identity, spki, err := protocol.ParseIdentity(s.identity)
+	expect.ErrorIs(t, "ParseIdentity", err, nil)
+	digest := base.Digest("signer-report", items[0])
+	expect.Equal(t, "the key", items[1], spki)
+	expect.Equal(t, "whether the signature verifies", ecdsa.VerifyASN1(&identity.PublicKey, digest[:], items[2]), true)
+	expect.Contains(t, "the statement", string(items[0]), `"alarm_count":1,"alarms":[{"number":1,`)
 }

@@ -6,7 +6,8 @@
 // settings that the server cannot change, and every process is told to be on its guard (protocol.Guard). Anyone who can open the
 // socket is treated alike, and its mode gives that right to the signer's group.
 //
-// Begin with [Serve]. launch.go starts and supervises the processes, and settings.go reads the configuration file.
+// Begin with [Serve]. launch.go starts and supervises the processes, follow.go follows the audit log, and settings.go reads the
+// configuration file.
 package service
 
 import (
@@ -28,8 +29,8 @@ import (
 	"chancery/admin/quorum"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/refusals"
-	"chancery/hsmstore/protocol/statelog"
 )
 
 const (
@@ -47,6 +48,9 @@ type service struct {
 	folder   protocol.SignerFolder
 	secret   []byte // see [protocol.Guard]
 	identity []byte
+
+	following sync.Mutex // guards watch
+	watch     follower.Watch
 
 	mu       sync.Mutex
 	settings *Settings
@@ -71,6 +75,7 @@ func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func
 		folder:   settings.Folder,
 		secret:   make([]byte, 32),
 		identity: identity,
+		watch:    follower.Watch{Folder: settings.Folder},
 		settings: settings,
 		running:  map[int]*running{},
 	}
@@ -114,6 +119,8 @@ func (s *service) acceptAll(ctx context.Context, listener *net.UnixListener) err
 	defer handlers.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
+	handlers.Go(func() { s.watchUses(ctx) })
 
 	places := make(chan struct{}, maxConnections)
 	for {
@@ -189,8 +196,12 @@ func (s *service) answer(conn *net.UnixConn, op byte, q protocol.ServiceRequest)
 		reply, err = s.namePIN(q)
 	case op == protocol.OpDropPart:
 		reply, err = s.dropPart(q)
-	case op == protocol.OpDeliver && q.Delivery != nil:
-		err = statelog.Deliver(s.folder, *q.Delivery, (*statelog.Account).Receive)
+	case op == protocol.OpFollow && q.Entries != nil:
+		reply, err = s.follow(*q.Entries)
+	case op == protocol.OpStart && q.Start != nil:
+		err = follower.Start(s.folder, *q.Start, follower.ByServer)
+	case op == protocol.OpReport:
+		reply, err = s.report()
 	default:
 		err = refusal("request %d is unknown", op)
 	}

@@ -129,9 +129,9 @@ func (p *WithSigner) Start() {
 }
 
 // StartSigner is [SignerService.Start].
-func (p *WithSigner) StartSigner() {
+func (p *WithSigner) StartSigner(env ...string) {
 	p.T.Helper()
-	p.service.Start()
+	p.service.Start(env...)
 }
 
 // StopSigner is [SignerService.Stop].
@@ -141,10 +141,10 @@ func (p *WithSigner) StopSigner(by syscall.Signal) {
 }
 
 // Signer runs a command of chancery-hsm as root, and expects an exit code.
-func (p *WithSigner) Signer(want int, command string) string {
+func (p *WithSigner) Signer(want int, command ...string) string {
 	p.T.Helper()
 
-	out, code := p.service.try(command)
+	out, code := p.service.try(command...)
 	if code != want {
 		p.T.Fatalf("chancery-hsm %s: exit code %d, want %d\n%s", command, code, want, out)
 	}

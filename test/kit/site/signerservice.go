@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -31,7 +32,7 @@ type SignerService struct {
 }
 
 // Start starts the service and waits until it is ready. It must not find an SO PIN then, so those are the signer's only once it runs.
-func (s *SignerService) Start() {
+func (s *SignerService) Start(env ...string) {
 	s.t.Helper()
 
 	user := credentialOf(s.t, SignerUser)
@@ -43,6 +44,7 @@ func (s *SignerService) Start() {
 
 	cmd := exec.Command(s.Program, "serve", "--config", s.config)
 	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+l.LocalAddr().String())
+	cmd.Env = append(cmd.Env, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: user}
 	cmd.Stderr = s.Log.File()
 	if err := cmd.Start(); err != nil {
@@ -99,9 +101,9 @@ func (s *SignerService) Stop(by syscall.Signal) {
 }
 
 // try runs a command of chancery-hsm as root.
-func (s *SignerService) try(command string) (out string, code int) {
+func (s *SignerService) try(command ...string) (out string, code int) {
 	s.t.Helper()
-	return program.Run(s.t, nil, s.Program, command, "--config", s.config)
+	return program.Run(s.t, nil, s.Program, slices.Concat(command, []string{"--config", s.config})...)
 }
 
 // CheckNoRefusal expects that the signer has refused nothing, which is true of an honest server. The service need not run.

@@ -42,7 +42,7 @@ func AuditCommands() []*cobra.Command {
 	return []*cobra.Command{
 		auditListCommand(), auditEvidenceCommand(), auditVerifyCommand(), auditExportCommand(),
 		auditWhyCommand(), auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(),
-		auditRecoverCommand(), auditRepairCommand(), auditAdoptCommand(),
+		auditRecoverCommand(), auditRepairCommand(), auditRevokeMissingCommand(), auditAdoptCommand(),
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/pintries"
+	"chancery/hsmstore/protocol/spentapprovals"
 	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/token"
 )
@@ -55,7 +56,7 @@ func (d dispatcher) checkOffered(command byte) error {
 		return fmt.Errorf("%w: ceremony command %d came before the PIN from the shares was replaced", quorum.ErrNotGranted, command)
 	}
 
-	if err := d.ceremony.checkUserList(); err != nil {
+	if err := d.ceremony.checkStillInForce(); err != nil {
 		return err
 	}
 
@@ -70,8 +71,9 @@ func (d dispatcher) checkOffered(command byte) error {
 	return nil
 }
 
-// checkUserList makes a signed approval expire when the officers who gave it are replaced, even in a process that has already accepted it.
-func (c *ceremony) checkUserList() error {
+// checkStillInForce makes a signed approval expire when its request is done or the officers who gave it are replaced, even in a process
+// that has already accepted it. The process of a request that has failed may still clean up.
+func (c *ceremony) checkStillInForce() error {
 	if c.open.SignedApproval == nil {
 		return nil
 	}
@@ -82,6 +84,15 @@ func (c *ceremony) checkUserList() error {
 	}
 	if !a.Tenure.Includes(c.open.SignedApproval.UserList.Digest()) {
 		return fmt.Errorf("%w: the officers have changed since this ceremony began", quorum.ErrNotGranted)
+	}
+
+	hash := quorum.ProposalHash(c.open.SignedApproval.Proposal)
+	request, err := spentapprovals.Of(c.setup.Folder).Request(hash)
+	if err != nil {
+		return err
+	}
+	if request.State == spentapprovals.Done || request.State == spentapprovals.Cancelled {
+		return fmt.Errorf("%w: the audit log says that request %s is %s", quorum.ErrNotGranted, quorum.ProposalID(hash), request.State)
 	}
 	return nil
 }

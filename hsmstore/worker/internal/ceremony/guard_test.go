@@ -17,6 +17,7 @@ import (
 	"chancery/audit/base"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/spentapprovals"
 	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/keyops"
@@ -50,6 +51,9 @@ func newGuarded(t *testing.T, acts ...string) *guarded {
 	c.open.Approval = protocol.Approval{
 		Acts: acts, SignedApproval: officers.SignedApproval(t, 1, acts...), Session: "one", UserListChain: chain,
 	}
+
+	granted := spentapprovals.Request{State: spentapprovals.Granted}
+	check(t, spentapprovals.Of(folder).SetRequest(quorum.ProposalHash(c.open.SignedApproval.Proposal), granted))
 	return &guarded{c, t, officers}
 }
 
@@ -80,6 +84,11 @@ func afterUserListChange(g *guarded) {
 	a, err := statelog.Read(g.setup.Authority())
 	check(g.t, err)
 	check(g.t, a.RecordUserLists([]quorum.Tenure{quorum.TenureOf([32]byte{9})}))
+}
+
+func afterItsEnd(g *guarded) {
+	done := spentapprovals.Request{State: spentapprovals.Done}
+	check(g.t, spentapprovals.Of(g.setup.Folder).SetRequest(quorum.ProposalHash(g.open.SignedApproval.Proposal), done))
 }
 
 // checkVariants runs a command in a new ceremony for each variant.
@@ -142,6 +151,7 @@ func TestKeyIsGeneratedOnceAndWhereApproved(t *testing.T) {
 		"no act":          {noActs, notInGrant},
 		"no approval":     {noApproval, "needs the officers' signed approval"},
 		"former officers": {afterUserListChange, "the officers have changed"},
+		"request is done": {afterItsEnd, "is done"},
 		"other HSM":       {onOtherHSM, "belongs on m1,m3, not on m2"},
 		"checkpoint HSM":  {onCheckpointHSM, "accepts no keys for issuer"},
 		"offline HSM":     {onOfflineHSM, "must not be able to leave"},
@@ -215,7 +225,7 @@ func TestKeyIsExportedOnlyAsApproved(t *testing.T) {
 			signlimit.WitnessedEntry("k"): {Version: 1, Allowances: []signlimit.Allowance{{Keys: []string{"k"}, Witnessed: rule}}},
 		}}
 		d.Genesis = []string{quorum.FirstSigningLimitsAct(d.FirstSigningLimits.Digest())}
-		check(g.t, statelog.Deliver(g.setup.Folder, d, (*statelog.Account).Found))
+		check(g.t, statelog.Deliver(g.setup.Folder, d, true))
 	}
 	checkVariants(t, request.Act(), sending(protocol.CmdExport, request), map[string]variant{
 		"approved":      {unchanged, reachesLogin},

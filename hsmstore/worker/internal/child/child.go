@@ -19,6 +19,7 @@ import (
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/refusals"
+	"chancery/hsmstore/protocol/spentapprovals"
 	"chancery/hsmstore/worker/internal/token"
 )
 
@@ -34,7 +35,7 @@ type Process struct {
 
 // Refuse reports a request that an honest server never makes, if the process is guarded.
 func (c *Process) Refuse(reason error) {
-	if c.Setup.Guarded() {
+	if c.Setup.Guarded() && !errors.Is(reason, spentapprovals.ErrFailed) {
 		refusals.Report(c.Setup.Folder, c.Setup.HSM, reason.Error())
 	}
 }

@@ -48,11 +48,16 @@ func (w *worker) admitCheckpoint(f job, key [32]byte, origin string, size uint64
 	if err == nil {
 		err = checkContinues(last, origin, tlog.Tree{N: int64(size), Hash: root}, f.proof)
 	}
+	if err == nil && size > last.Size {
+		err = w.checkRead(tlog.Tree{N: int64(size), Hash: root})
+	}
 	if size < last.Size && f.arrived.Before(w.witness.arrived) {
 		err = errOvertaken
 	}
 
-	switch {
+	switch fault, isFault := errors.AsType[*protocol.Fault](err); {
+	case isFault:
+		w.fail(fault)
 	case errors.Is(err, errOvertaken):
 		w.reply(f.ID, protocol.StatusBusy, []byte(err.Error()))
 	case err != nil:

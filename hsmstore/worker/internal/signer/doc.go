@@ -17,7 +17,8 @@
 //  2. appends the key, the message's hash and the intent to its hash-chained journal;
 //  3. hashes the message and calls the HSM.
 //
-// It cannot read the audit log, so it does not know whether the intent exists. The journal lets that be checked later.
+// It does not know whether the intent exists. The signer's service checks that afterwards, from the journal (package follower), and tells
+// the workers what else the audit log says (auditlog.go).
 //
 // # What a crash leaves
 //

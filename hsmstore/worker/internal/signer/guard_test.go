@@ -6,11 +6,16 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin/quorum"
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/keyops"
@@ -139,4 +144,28 @@ func TestWorkerKeepsToTheRoleOfItsToken(t *testing.T) {
 	_, err := w.findKey(generateLabelled(t, w, "chancery:code:k", base.PurposeCode))
 	expect.Error(t, "loading a code key", err, "has the role checkpoint")
 	expect.Error(t, "starting with a code key", w.bindRole(bound, protocol.RoleCheckpoint), "needs a token of its own")
+}
+
+func TestWorkerSignsOnlyTheCheckpointThatTheSignerHasRead(t *testing.T) {
+	w := guardedWorker(t)
+	folder := w.child.Setup.Folder
+	check(t, os.WriteFile(folder.Authority(), []byte("ledger 01\n"), 0o600))
+
+	read := base.Tree{Size: 2, Range: []tlog.Hash{{1}}}
+	start := protocol.Start{Tree: read, Delivery: protocol.Delivery{UserListChain: protocol.UserListChain{Ledger: "01"}}}
+	check(t, follower.Start(folder, start, follower.ByServer))
+	shown := protocol.Entries{Round: 1, Checkpoint: &protocol.Continuation{Size: 2, Root: read.Root()}}
+	_, err := follower.Follow(folder, shown, time.Now())
+	check(t, err)
+
+	expect.Outcome(t, "that tree", w.checkRead(tlog.Tree{N: 2, Hash: read.Root()}), "")
+	expect.ErrorIs(t, "an earlier tree", w.checkRead(tlog.Tree{N: 1}), errOvertaken)
+	expect.Error(t, "another root", w.checkRead(tlog.Tree{N: 2}), "has not shown")
+	expect.Error(t, "a later tree", w.checkRead(tlog.Tree{N: 3, Hash: read.Root()}), "has not shown")
+}
+
+func TestCertificatesComeOneAtATime(t *testing.T) {
+	for _, kind := range []keyuse.Kind{keyuse.KindCertificate, keyuse.KindSSH, keyuse.KindCRL} {
+		expect.Error(t, "two of "+kind.String(), checkOneKind(nil, kind, [][]byte{{1}, {2}}), "a request of its own")
+	}
 }

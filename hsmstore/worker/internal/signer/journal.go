@@ -143,9 +143,9 @@ func (j *journalWriter) readRecords(from, n int64) ([]journal.Record, error) {
 	return out, nil
 }
 
-// append writes one record, and sets its Seq and Chain. It does not flush, so the record survives the end of this process but not
-// necessarily a power cut.
-func (j *journalWriter) append(r journal.Record) error {
+// append writes records with one system call, and sets their Seq and Chain. It does not flush, so they survive the end of this process but
+// not necessarily a power cut.
+func (j *journalWriter) append(records ...journal.Record) error {
 	if j.stopped != nil {
 		return j.stopped
 	}
@@ -153,15 +153,21 @@ func (j *journalWriter) append(r journal.Record) error {
 		return fmt.Errorf("closing a part of the worker journal: %w", err)
 	}
 
-	r.Seq = j.last.Seq + 1
-	b := r.Encode(j.last.Chain)
-	if _, err := j.f.Write(b[:]); err != nil {
-		// A part of the record may be written. The next worker can cut that off only if nothing follows it.
+	last := j.last
+	text := make([]byte, 0, len(records)*journal.RecordSize)
+	for _, r := range records {
+		r.Seq = last.Seq + 1
+		b := r.Encode(last.Chain)
+		text = append(text, b[:]...)
+		last = journal.Decode(b[:])
+	}
+
+	if _, err := j.f.Write(text); err != nil {
+		// A part of a record may be written. The next worker can cut that off only if nothing follows it.
 		j.stopped = fmt.Errorf("writing worker journal: %w", err)
 		return j.stopped
 	}
-	r.Chain = [32]byte(b[88:])
-	j.last = r
+	j.last = last
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
+	"chancery/admin/terms"
 	"chancery/audit/base"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
@@ -219,7 +220,8 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		w.refuse(f.ID, err)
 		return
 	}
-	if !w.admit(f, k, &b, p.Kind, intent, messages, contents) {
+	approvals, admitted := w.admit(f, k, &b, p.Kind, intent, messages, contents)
+	if !admitted {
 		return
 	}
 
@@ -230,6 +232,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		rec.SHA256 = base.BatchRoot(messages)
 	}
 
+	var details []journal.Record
 	switch p.Kind {
 	case keyuse.KindProbe:
 		rec.Kind = journal.KindProbe
@@ -243,10 +246,13 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		if !w.admitCheckpoint(f, b.SPKIHash, b.Origin, p.Size, messages[0]) {
 			return
 		}
+
+	default:
+		details = w.describe(k, p, messages, approvals)
 	}
 
 	// The record is written ahead of the signature. A worker that cannot write its journal exits without signing.
-	if err := w.recordUse(rec); err != nil {
+	if err := w.recordUse(rec, details...); err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return
 	}
@@ -277,16 +283,32 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	}
 }
 
+// describe returns the records that say what a request signs. Only a signer compares its journals with the audit log, and so needs them.
+func (w *worker) describe(k *workerKey, p keyuse.Parsed, messages [][]byte, approvals []terms.Use) []journal.Record {
+	if w.child.Setup.Folder == "" {
+		return nil
+	}
+
+	d := p.Details(messages)
+	d.Time = time.Now()
+	d.KeyName = k.name
+	d.ByRoot = !w.child.Setup.Guarded()
+	for _, use := range approvals {
+		d.Approval = append(d.Approval, use.Name()...)
+	}
+	return d.Records()
+}
+
 // recordUse writes a use of a key to the journal. A use without an intent is flushed, because nothing else counts it: if a power cut lost
 // its record, the HSM's own count would show a signature that nobody can explain.
-func (w *worker) recordUse(rec journal.Record) error {
+func (w *worker) recordUse(rec journal.Record, details ...journal.Record) error {
 	w.journalMu.Lock()
 	if rec.Kind == journal.KindProbe && rec.More == 0 {
 		defer w.journalMu.Unlock()
 		return w.journal.appendProbe(rec)
 	}
 
-	err := w.journal.append(rec)
+	err := w.journal.append(append(details, rec)...)
 	file := w.journal.f
 	w.journalMu.Unlock()
 	if err != nil {

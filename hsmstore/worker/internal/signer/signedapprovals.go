@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
 	"chancery/admin/terms"
-	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/spentapprovals"
-	"chancery/hsmstore/protocol/statelog"
+	"chancery/hsmstore/protocol/witnessed"
 )
 
 // approvedJob unwraps an [protocol.OpSignApproved]. A malformed frame becomes an empty request, which ends the worker.
@@ -23,30 +22,16 @@ func approvedJob(f protocol.Frame) job {
 	return job{Frame: protocol.Frame{ID: f.ID, Op: protocol.OpSign, Payload: request}, arrived: time.Now(), signedApproval: signedApproval}
 }
 
-// evaluate returns an evaluator that knows only what the signer has verified itself.
-func (w *worker) evaluate(set *signlimit.Set, clock signlimit.Clock) (terms.Evaluation, error) {
-	a, err := statelog.Read(w.child.Setup.Authority())
-	if err != nil {
-		return terms.Evaluation{}, err
-	}
-
-	// No proposal matches the zeros of a state log that lacks it.
-	ledger, _ := quorum.ParseHash(a.Ledger)
-	return terms.Evaluation{
-		SigningLimits: set, Clock: clock, Ledger: base.LedgerID(ledger), Tenure: a.Tenure, OwnKeys: w.signingLimits.signedApprovals.OwnKey,
-	}, nil
-}
-
 // checkSignedApprovals returns what the messages of a request would spend. encoded is the request's signed approval, or empty. An error
 // that is not a [protocol.Fault] is a refusal.
 func (w *worker) checkSignedApprovals(
-	set *signlimit.Set, clock signlimit.Clock, q signlimit.Request, needs []signlimit.NeededSignedApproval, encoded []byte,
+	set *signlimit.Set, clock signlimit.Clock, q witnessed.Request, needs []signlimit.NeededSignedApproval, encoded []byte,
 ) (uses []terms.Use, err error) {
 	if len(needs) == 0 {
 		return nil, nil
 	}
 
-	evaluate, err := w.evaluate(set, clock)
+	evaluate, usersSince, err := follower.Evaluation(w.child.Setup.Folder, set, clock)
 	if err != nil {
 		return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
@@ -61,11 +46,17 @@ func (w *worker) checkSignedApprovals(
 	for _, need := range needs {
 		use, err := evaluate.Check(q.Key, need, q.Messages[need.Message], signedApproval)
 		if err != nil {
+			return nil, overtakenByUsers(err, signedApproval, evaluate.Tenure, usersSince, clock.Now)
+		}
+		if use == nil {
+			continue
+		}
+
+		shownFor := spentapprovals.Use{Intent: q.Intent, IsSignature: q.Form == signlimit.OfSignature}
+		if err := w.signingLimits.signedApprovals.CheckInForce(use.Request, shownFor); err != nil {
 			return nil, err
 		}
-		if use != nil {
-			uses = append(uses, *use)
-		}
+		uses = append(uses, *use)
 	}
 	return uses, nil
 }

@@ -8,6 +8,7 @@ import (
 	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/rates"
 	"chancery/hsmstore/protocol/spentapprovals"
@@ -85,23 +86,32 @@ func (w *worker) unpack(b *keyuse.Binding, enclosed [][]byte) (messages, content
 	return keyuse.Unpack(b.Purpose, enclosed)
 }
 
-// admit reports whether a request is within the signing limits, and has the signed approval and the witnesses that it needs. If so, it has
-// counted the request and spent the approval. Otherwise it has answered the request. kind is the kind of its last message.
-func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, intent uint64, messages, contents [][]byte) bool {
+// admit reports whether a request is within the signing limits, agrees with the audit log, and has the signed approval and the witnesses
+// that it needs. If so, it has counted the request and spent the approval. Otherwise it has answered the request. kind is the kind of its
+// last message.
+func (w *worker) admit(
+	f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, intent uint64, messages, contents [][]byte,
+) (spent []terms.Use, ok bool) {
 	if w.signingLimits == nil {
-		return true
+		return nil, true
+	}
+
+	// The alarm has been raised already.
+	if err := follower.Stopped(w.child.Setup.Folder, kind); err != nil {
+		w.reply(f.ID, protocol.StatusRefused, []byte(err.Error()))
+		return nil, false
 	}
 
 	now, begunBy := w.signingLimits.clock.read()
 	set, begunUnder, err := w.signingLimits.current(now)
 	if err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
-		return false
+		return nil, false
 	}
 
 	if err := checkOneKind(b, kind, messages); err != nil {
 		w.refuse(f.ID, err)
-		return false
+		return nil, false
 	}
 
 	q := witnessed.Request{
@@ -111,27 +121,33 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 		Intent:   intent,
 	}
 	verdict, uses, err := w.checkUnder(set, signlimit.SignerClock(now), q, f)
+	if err == nil && kind == keyuse.KindCRL && set.IsRoot(k.name) {
+		err = w.checkRootCRL(b, messages[0], now)
+	}
 	if fault, isFault := errors.AsType[*protocol.Fault](err); isFault {
 		w.fail(fault)
-		return false
+		return nil, false
 	}
 	if err != nil {
-		// The request is refused either way. But a request that a change of the signing limits or the clock has overtaken is no sign of an
-		// intruder.
+		// The request is refused either way. But a request that a change of the signing limits, the clock or the audit log has overtaken is
+		// no sign of an intruder.
 		fitted := func(set *signlimit.Set, at time.Time) bool {
 			_, _, err := w.checkUnder(set, signlimit.SignerClock(at), q, f)
 			return err == nil
 		}
-		if fitted(begunUnder, now) || fitted(set, begunBy) {
+		_, overtaken := errors.AsType[overtakenError](err)
+		limitsChanged := begunUnder != set && fitted(begunUnder, now)
+		clockWasSet := !begunBy.Equal(now) && fitted(set, begunBy)
+		if overtaken || limitsChanged || clockWasSet {
 			w.reply(f.ID, protocol.StatusRefused, []byte(err.Error()))
-			return false
+			return nil, false
 		}
 		w.refuse(f.ID, err)
-		return false
+		return nil, false
 	}
 
 	// The signed approval is spent last, so that no other refusal wastes it.
-	return w.count(f.ID, verdict, len(messages), now, begunUnder != set) && w.spend(f.ID, uses)
+	return uses, w.count(f.ID, verdict, len(messages), now, begunUnder != set) && w.spend(f.ID, uses)
 }
 
 // checkUnder evaluates a request against a set of signing limits, and changes nothing.
@@ -144,12 +160,18 @@ func (w *worker) checkUnder(set *signlimit.Set, clock signlimit.Clock, q witness
 		return verdict, nil, err
 	}
 
-	uses, err := w.checkSignedApprovals(set, clock, q.Request, verdict.SignedApprovals, f.signedApproval)
+	uses, err := w.checkSignedApprovals(set, clock, q, verdict.SignedApprovals, f.signedApproval)
 	return verdict, uses, err
 }
 
 // checkOneKind keeps a message from being evaluated as the kind of another message in its request.
 func checkOneKind(b *keyuse.Binding, kind keyuse.Kind, messages [][]byte) error {
+	// The journal has one serial number for a request.
+	comesAlone := kind == keyuse.KindCertificate || kind == keyuse.KindSSH || kind == keyuse.KindCRL
+	if comesAlone && len(messages) > 1 {
+		return errors.New("each certificate and each CRL needs a request of its own")
+	}
+
 	for _, m := range messages[:len(messages)-1] {
 		p, err := b.Parse(m)
 		if err != nil {

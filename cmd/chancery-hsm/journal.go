@@ -1,0 +1,126 @@
+package main
+
+import (
+	"bufio"
+	"encoding/hex"
+	"encoding/json/v2"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/hsmstore/journal"
+	"chancery/hsmstore/worker/service"
+	"chancery/internal/exit"
+	"chancery/internal/period"
+	"chancery/internal/plaintext"
+	"chancery/internal/serial"
+)
+
+// search selects uses in the journals. Its zero value selects all.
+type search struct {
+	since, until      time.Time
+	key, name, digest string
+	serial            string
+	asJSON            bool
+}
+
+func (s *search) flags(flags *flag.FlagSet) {
+	flags.Func("since", "", func(text string) (err error) {
+		s.since, err = period.ParseSince(text, time.Now())
+		return err
+	})
+	flags.Func("until", "", func(text string) (err error) {
+		s.until, err = period.ParseUntil(text, time.Now())
+		return err
+	})
+	flags.StringVar(&s.key, "key", "", "")
+	flags.StringVar(&s.name, "name", "", "")
+	flags.StringVar(&s.serial, "serial", "", "")
+	flags.StringVar(&s.digest, "digest", "", "")
+	flags.BoolVar(&s.asJSON, "json", false, "")
+}
+
+func (s *search) selects(u journal.Use) bool {
+	inPeriod := !u.Time.Before(s.since) && (s.until.IsZero() || !u.Time.Truncate(time.Second).After(s.until))
+	hasKey := s.key == "" || strings.EqualFold(u.KeyName, s.key)
+	hasName := strings.Contains(strings.ToLower(strings.Join(u.Names, " ")), strings.ToLower(s.name))
+	hasDigest := s.digest == "" || strings.Contains(fmt.Sprintf("%x %x", u.Digest[:], u.Digests), strings.ToLower(s.digest))
+	return inPeriod && hasKey && hasName && hasDigest && s.hasSerial(u)
+}
+
+// hasSerial compares the serial number in any of its usual spellings.
+func (s *search) hasSerial(u journal.Use) bool {
+	if s.serial == "" || s.serial == u.Serial {
+		return true
+	}
+
+	wanted, _ := serial.Parse(s.serial) // list has checked it
+	recorded, _ := hex.DecodeString(u.Serial)
+	return len(recorded) > 0 && (slices.Equal(recorded, wanted.Octets) || slices.Equal(recorded, wanted.Decimal))
+}
+
+// list prints the selected uses of each HSM, oldest first, and then verifies the journals' hash chains.
+func (s *search) list(settings *service.Settings) error {
+	if s.serial != "" {
+		if _, err := serial.Parse(s.serial); err != nil {
+			return exit.Errorf(exit.Usage, "--serial: %w", err)
+		}
+	}
+	if err := becomeOwner(settings.Folder); err != nil {
+		return err
+	}
+	paths, err := journal.InFolder(settings.Folder.Journals())
+	if err != nil {
+		return err
+	}
+
+	out := bufio.NewWriter(os.Stdout)
+	var failures []error
+	found := false
+	for _, hsm := range slices.Sorted(maps.Keys(paths)) {
+		_, err := journal.Scan(paths[hsm], 0, journal.Visitor{Use: func(_ uint64, u journal.Use) {
+			u.HSM = hsm
+			if s.selects(u) {
+				found = true
+				s.print(out, u)
+			}
+		}})
+		failures = append(failures, err, journal.Check(paths[hsm]))
+	}
+
+	err = errors.Join(append(failures, out.Flush())...)
+	if errors.Is(err, journal.ErrDamaged) {
+		return exit.With(exit.Verify, err)
+	}
+	if err == nil && !found {
+		fmt.Fprintln(os.Stderr, "No key use matches.")
+	}
+	return err
+}
+
+// print leaves errors to the Flush of its writer.
+func (s *search) print(w io.Writer, u journal.Use) {
+	if !s.asJSON {
+		printUse(w, "", u)
+		return
+	}
+
+	_ = json.MarshalWrite(w, u)
+	fmt.Fprintln(w)
+}
+
+func printUse(w io.Writer, indent string, u journal.Use) {
+	if u.Kind == "" {
+		fmt.Fprintf(w, "%s%-20s  %s  entry %d  digest %x, recorded without details\n", indent, "-", u.HSM, u.Intent, u.Digest[:])
+		return
+	}
+
+	line := fmt.Sprintf("%s  %s  entry %d  %s  %s", u.Time.Format(time.RFC3339), u.HSM, u.Intent, u.Summary(), strings.Join(u.Names, " "))
+	fmt.Fprintf(w, "%s%s\n", indent, plaintext.Visible(strings.TrimSpace(line)))
+}

@@ -1,0 +1,107 @@
+package hsmstore
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/follower"
+	"chancery/hsmstore/protocol/keyuse"
+	"chancery/hsmstore/protocol/refusals"
+)
+
+// This file is the server's side of a signer that follows the audit log (package follower).
+
+// ErrSignerStopped means that the signer signs only CRLs and checkpoints for now. It comes together with [ErrUnavailable].
+var ErrSignerStopped = follower.ErrStopped
+
+const (
+	// followInterval is how often the signer is shown the new entries, besides at each checkpoint.
+	followInterval = time.Second
+
+	// maxUnfollowed is how long a node goes on signing if it cannot show its signer the audit log. It is far below the signer's deadline.
+	maxUnfollowed = 30 * time.Second
+)
+
+// keepSignerFollowing shows the signer the audit log until ctx is done. Each alarm of the signer is recorded there at once.
+func (s *Store) keepSignerFollowing(ctx context.Context) {
+	var logged string
+	var alarms uint64
+	for sleep(ctx, followInterval) == nil {
+		if err := s.cluster.approvals.Follow(ctx, nil); err != nil && ctx.Err() == nil && err.Error() != logged {
+			logged = err.Error()
+			s.log.Warn("the signer cannot follow the audit log", "err", err)
+		}
+
+		refused, _ := refusals.Read(s.cluster.approvals.Signer.Folder) // the health check reports the error
+		if refused.Count > 0 && refused.AlarmCount() > alarms {
+			alarms = refused.AlarmCount()
+			s.HourlyCounts(ctx)
+		}
+	}
+}
+
+// addSignerReport adds the signer's report to an entry of counts, if there is a signer and it answers.
+func (s *Store) addSignerReport(ctx context.Context, f *audit.Fields) {
+	signer := s.cluster.approvals.Signer
+	if !signer.IsRemote() {
+		return
+	}
+	s.cluster.tellSigner(ctx)
+
+	var report []byte
+	if err := process.AskService(signer, protocol.OpReport, protocol.ServiceRequest{}, &report); err != nil {
+		s.log.Warn("the signer's report is not recorded", "err", err)
+		return
+	}
+	f.Text(audit.TagNode, s.ledger.Node())
+	f.Bytes(audit.TagSignerReport, report)
+}
+
+// checkSignerAgrees refuses, before its intent, a request that the signer would refuse for what it has read in the audit log, or that it
+// could not find there in time.
+func (dr *signingPath) checkSignerAgrees(ctx context.Context, k *Key, req SignRequest) error {
+	source := dr.cluster.approvals
+	if !source.Signer.IsRemote() {
+		return nil
+	}
+
+	kind := opKinds[req.Op]
+	set, _ := dr.signingLimits.enforced() // the check of the signing limits has reported the error
+	isRootCRL := kind == keyuse.KindCRL && set.IsRoot(k.name)
+	if lags := !source.FollowedWithin(maxUnfollowed); isRootCRL || lags && kind != keyuse.KindCRL {
+		if err := dr.cluster.updateSigner(ctx); err != nil {
+			return err
+		}
+	}
+
+	if err := follower.Stopped(source.Signer.Folder, kind); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	if !isRootCRL {
+		return nil
+	}
+
+	revoked, _, err := follower.Revoked(source.Signer.Folder, k.spkiHash)
+	if err == nil {
+		err = follower.CheckCRL(req.Message, k.alg.Identifier, revoked, time.Now())
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return nil
+}
+
+// updateSigner brings the signer up to date, and waits no longer for that than for a signature.
+func (cl *cluster) updateSigner(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, cl.signTimeout)
+	defer cancel()
+
+	if err := cl.approvals.Deliver(ctx); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return nil
+}
