@@ -80,7 +80,7 @@ func (a *OCSP) evaluate(next time.Time, clock Clock) misfit {
 
 // timeOfStamp returns the genTime of a TSTInfo (RFC 3161 §2.4.2), if that is the content which the signed attributes name.
 func timeOfStamp(attributes, info []byte) (time.Time, error) {
-	if !isDigestOf(messageDigest(attributes), info) {
+	if !isDigestOf(MessageDigest(attributes), info) {
 		return time.Time{}, errors.New("a timestamp must come with its TSTInfo")
 	}
 
@@ -99,8 +99,8 @@ func timeOfStamp(attributes, info []byte) (time.Time, error) {
 
 var oidMessageDigest = mustOID("1.2.840.113549.1.9.4")
 
-// messageDigest returns the message digest of CMS signed attributes (RFC 5652 §11.2), or nil.
-func messageDigest(attributes []byte) []byte {
+// MessageDigest returns the message digest of CMS signed attributes (RFC 5652 §11.2), or nil.
+func MessageDigest(attributes []byte) []byte {
 	set, _ := only(attributes, tag.SET)
 	for {
 		var one cryptobyte.String

@@ -50,7 +50,7 @@ func (s *search) selects(u journal.Use) bool {
 	inPeriod := !u.Time.Before(s.since) && (s.until.IsZero() || !u.Time.Truncate(time.Second).After(s.until))
 	hasKey := s.key == "" || strings.EqualFold(u.KeyName, s.key)
 	hasName := strings.Contains(strings.ToLower(strings.Join(u.Names, " ")), strings.ToLower(s.name))
-	hasDigest := s.digest == "" || strings.Contains(fmt.Sprintf("%x %x", u.Digest[:], u.Digests), strings.ToLower(s.digest))
+	hasDigest := s.digest == "" || strings.Contains(fmt.Sprintf("%x %x %s", u.Digest[:], u.Digests, u.Names), strings.ToLower(s.digest))
 	return inPeriod && hasKey && hasName && hasDigest && s.hasSerial(u)
 }
 
@@ -60,17 +60,28 @@ func (s *search) hasSerial(u journal.Use) bool {
 		return true
 	}
 
-	wanted, _ := serial.Parse(s.serial) // list has checked it
+	wanted, _ := serial.Parse(s.serial) // check has refused any other
 	recorded, _ := hex.DecodeString(u.Serial)
 	return len(recorded) > 0 && (slices.Equal(recorded, wanted.Octets) || slices.Equal(recorded, wanted.Decimal))
 }
 
+func (s *search) check() error {
+	if _, err := serial.Parse(s.serial); err != nil && s.serial != "" {
+		return fmt.Errorf("--serial: %w", err)
+	}
+	if strings.Trim(strings.ToLower(s.digest), "0123456789abcdef") != "" {
+		return errors.New("--digest must be in hex, as sha256sum prints it")
+	}
+	if !s.until.IsZero() && s.until.Before(s.since) {
+		return errors.New("--until is before --since")
+	}
+	return nil
+}
+
 // list prints the selected uses of each HSM, oldest first, and then verifies the journals' hash chains.
 func (s *search) list(settings *service.Settings) error {
-	if s.serial != "" {
-		if _, err := serial.Parse(s.serial); err != nil {
-			return exit.Errorf(exit.Usage, "--serial: %w", err)
-		}
+	if err := s.check(); err != nil {
+		return exit.With(exit.Usage, err)
 	}
 	if err := becomeOwner(settings.Folder); err != nil {
 		return err
@@ -99,7 +110,8 @@ func (s *search) list(settings *service.Settings) error {
 		return exit.With(exit.Verify, err)
 	}
 	if err == nil && !found {
-		fmt.Fprintln(os.Stderr, "No key use matches.")
+		fmt.Fprintln(os.Stderr, "No key use matches on this node. Key names and serial numbers must be complete. "+
+			"A file has its own digest here only if it was signed as CMS or as a digest; for other formats, search by --key and --since.")
 	}
 	return err
 }

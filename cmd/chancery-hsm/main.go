@@ -39,7 +39,7 @@ Flags of journal, which can be combined:
   --key NAME                   the key that signed
   --name TEXT                  a part of one of a certificate's names
   --serial NUMBER              a certificate's serial number
-  --digest HEX                 the SHA-256 of the bytes that were signed, or a part of it
+  --digest HEX                 the digest of a file or of the bytes that were signed, or a part of it
   --json                       print one line of JSON for each use
 
 The default FILE is ` + hsmconfig.InstalledFile + `. Run all commands but serve as root or as the signer's user.
@@ -101,7 +101,7 @@ func withSettings(args []string, command func(*service.Settings) error, more ...
 		return exit.With(exit.Usage, err)
 	}
 	if flags.NArg() > 0 {
-		return exit.Errorf(exit.Usage, "%q is not expected; the configuration file goes after --config", flags.Arg(0))
+		return exit.Errorf(exit.Usage, "%q is not expected; give each value after its flag, such as --config or --name", flags.Arg(0))
 	}
 
 	settings, err := service.Load(*file)

@@ -105,6 +105,9 @@ func acknowledge(settings *service.Settings) error {
 		fmt.Println("The signer signs again. If you have not done so, revoke these: sudo chancery audit revoke-missing")
 	}
 	printRefusals(refused)
+	if refused.Count > 0 {
+		fmt.Println("These alarms are acknowledged.")
+	}
 	return nil
 }
 

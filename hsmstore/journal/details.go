@@ -23,7 +23,7 @@ type Details struct {
 	Kind     string    `json:"kind"`             // of the messages, such as "certificate"
 	Serial   string    `json:"serial,omitempty"` // of a certificate in hex, or of an SSH certificate in decimal
 	Shard    uint64    `json:"shard,omitzero"`   // the CRL shard of a certificate
-	Names    []string  `json:"names,omitempty"`  // of a certificate
+	Names    []string  `json:"names,omitempty"`  // of a certificate, or content: and the digest of a file
 	Digests  []byte    `json:"-"`                // identify the messages, as the audit log does; one after the other
 	Approval []byte    `json:"-"`                // the signed approval that was spent, as the intent must name it
 	ByRoot   bool      `json:"by_root,omitzero"` // an operator's command has signed, and not the server

@@ -160,6 +160,11 @@ func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 		}
 	})
 
+	t.Step("the signer's journal has the digest of the file", func() {
+		found := p.Signer(0, "journal", "--digest", fmt.Sprintf("%X", sha256.Sum256([]byte("cms"))))
+		expect.Contains(t, "chancery-hsm journal", found, "cms by key release")
+	})
+
 	t.Step("a package that is signed after its content is refused", func() {
 		digest := make([]byte, sha256.Size)
 		statement := &formats.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}

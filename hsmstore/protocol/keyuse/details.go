@@ -66,6 +66,12 @@ func (p Parsed) Details(messages [][]byte) journal.Details {
 	case KindCertificate:
 		d.Serial = hex.EncodeToString(p.Serial)
 		d.Names, d.Shard = signlimit.Describe(messages[0])
+	case KindAttributes:
+		d.Names = []string{"content:" + hex.EncodeToString(signlimit.MessageDigest(messages[0]))}
+	case KindDigest:
+		for _, m := range messages {
+			d.Names = append(d.Names, "content:"+hex.EncodeToString(m[len(digestMagic):]))
+		}
 	case KindSSH:
 		d.Serial = strconv.FormatUint(p.SSHSerial, 10)
 	}
