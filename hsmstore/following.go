@@ -3,6 +3,7 @@ package hsmstore
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"chancery/audit"
@@ -26,10 +27,10 @@ const (
 	maxUnfollowed = 30 * time.Second
 )
 
-// keepSignerFollowing shows the signer the audit log until ctx is done. Each alarm of the signer is recorded there at once.
+// keepSignerFollowing shows the signer the audit log until ctx is done. It records the signer's report at the start, and after each alarm.
 func (s *Store) keepSignerFollowing(ctx context.Context) {
 	var logged string
-	var alarms uint64
+	reported := uint64(math.MaxUint64) // the number of alarms in the last report
 	for sleep(ctx, followInterval) == nil {
 		if err := s.cluster.approvals.Follow(ctx, nil); err != nil && ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
@@ -37,8 +38,8 @@ func (s *Store) keepSignerFollowing(ctx context.Context) {
 		}
 
 		refused, _ := refusals.Read(s.cluster.approvals.Signer.Folder) // the health check reports the error
-		if refused.Count > 0 && refused.AlarmCount() > alarms {
-			alarms = refused.AlarmCount()
+		if refused.AlarmCount() != reported {
+			reported = refused.AlarmCount()
 			s.HourlyCounts(ctx)
 		}
 	}

@@ -26,7 +26,6 @@ type Trust struct {
 	UserLists   admin.History
 	Resolutions ResolutionReader
 	Start       protocol.Start // of its delivery, only the signing limits that entry 0 names
-	Recovered   bool           // the officers have just let the audit log continue from an older database
 }
 
 // FoundSigner tells a signer which audit log it serves, and has it verify and record what the officers have decided since entry 0. Only an
@@ -39,7 +38,7 @@ func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
 	history := func(context.Context) (admin.History, error) { return t.UserLists, nil }
 	source := approvalcheck.Source{Signer: signer, History: history, Resolutions: t.Resolutions}
 	by := follower.ByOperator
-	if t.Recovered {
+	if t.Start.Lost > 0 {
 		by = follower.ByRecovery
 	}
 	return source.Found(ctx, t.Ledger, t.Genesis, t.Start, by)

@@ -30,16 +30,18 @@ type Start struct {
 	Tree base.Tree `json:"tree"`
 	Size uint64    `json:"size"` // of the audit log; the delivery has all decisions up to there
 
-	Archived    uint64       `json:"-"`                     // how many entries are archived
+	Lost        uint64       `json:"-"`                     // the first entry that a recovery has given up; 0: none
 	Roots       [][32]byte   `json:"roots"`                 // SHA-256 of the SPKI of each
 	Revocations []Revocation `json:"revocations,omitempty"` // of the roots
 }
 
 // Revocation is what an audit log says about a serial number.
 type Revocation struct {
-	Issuer   [32]byte `json:"issuer"` // SHA-256 of the SPKI
-	Serial   []byte   `json:"serial"`
-	Shard    uint64   `json:"shard,omitzero"`
-	Until    int64    `json:"until,omitzero"` // CRLs must list it until then, in seconds since 1970; 0: unknown
-	Released bool     `json:"-"`              // its hold has ended
+	Issuer [32]byte `json:"issuer"` // SHA-256 of the SPKI
+	Serial []byte   `json:"serial"`
+	Shard  uint64   `json:"shard,omitzero"`
+	Until  int64    `json:"until,omitzero"` // CRLs must list it until then, in seconds since 1970; 0: unknown
+	Reason string   `json:"reason"`         // as RFC 5280 §5.3.1 names it; removeFromCRL ends a hold
+	At     int64    `json:"-"`              // in seconds since 1970
+	Entry  uint64   `json:"-"`              // the index of its entry; 0: it is from before the start, or of an orphan
 }

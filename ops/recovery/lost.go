@@ -122,7 +122,9 @@ func (l *Lost) collectSerials(table *Table, losses []audit.Loss) {
 
 	for _, loss := range losses {
 		for _, s := range loss.Serials {
-			find(s).unknown = true
+			// A signer knows why a serial is lost, and an intent journal does not.
+			found := find(s)
+			found.unknown = found.unknown || s.WasIssued()
 		}
 	}
 

@@ -260,3 +260,52 @@ func TestRestoreWithASigner(t *testing.T) {
 		t.Errorf("the signer still serves the predecessor, %s", served)
 	}
 }
+
+func TestRecoveryTakesFromTheSignerWhatAllJournalsHaveLost(t *testing.T) {
+	t.Parallel()
+	p := site.NewWithSigner(t)
+	p.Found()
+	revoked := must(p.S.Issue(p.S.Client(), p.S.Token(), "revoked.example.lab"))
+	p.S.Stop()
+
+	b := &backedUp{WithSigner: p, request: filepath.Join(p.Dir, "recovery.json")}
+	copies := t.TempDir()
+	program.Must(t, nil, "cp", "-a", filepath.Join(p.Dir, "database"), filepath.Join(p.Dir, "journal"), copies)
+	recoverFrom := func(folders ...string) {
+		for _, folder := range folders {
+			b.lose(folder)
+			program.Must(t, nil, "cp", "-a", filepath.Join(copies, folder), p.Dir)
+		}
+		b.lose("recovery.json")
+		asRoot(p, 0, "audit", "recover", "--request", b.request, "--reason", "a test")
+		b.signRequest()
+		asRoot(p, 0, "audit", "recover", "--warrant", b.request)
+		p.Start()
+	}
+
+	p.Start()
+	p.Run(0, "cert", "revoke", revoked.Serial, "--cause", "keyCompromise", "--yes")
+	lost := must(p.S.Issue(p.S.Client(), p.S.Token(), "lost.example.lab"))
+	p.S.Stop()
+
+	b.lose("database", "journal")
+	program.Must(t, nil, "cp", "-a", filepath.Join(copies, "database"), filepath.Join(copies, "journal"), p.Dir)
+	expect.Contains(t, "revoke-missing", asRoot(p, 7, "audit", "revoke-missing"), "run chancery recover")
+	recoverFrom()
+	expectOnCRL(p, revoked.Serial)
+	expectOnCRL(p, lost.Serial)
+
+	// A CA that the decision journal brings back is in the signer's journal too, and stays valid.
+	p.S.Stop()
+	program.Must(t, nil, "rm", "-r", filepath.Join(copies, "database"))
+	program.Must(t, nil, "cp", "-a", filepath.Join(p.Dir, "database"), copies)
+	p.Start()
+	decide(p, ceremonyOf(p, `intermediate: {name: lab, issuer: root, subject: {CN: Lab}}`)...)
+	p.S.Stop()
+	recoverFrom("database")
+
+	awaitCheckpoint(p, 2)
+	expect.Equal(t, "the revoked CAs", len(must(x509.ParseRevocationList(p.S.Published("/crl/root.crl"))).RevokedCertificateEntries), 0)
+	p.Signer(0, "status")
+	asRoot(p, 0, "audit", "verify")
+}

@@ -217,7 +217,7 @@ func (a *approvedRecovery) tellSigner(ctx context.Context, confirmedLedger strin
 		return err
 	}
 	if !a.isApplied() {
-		decisions = decisions.AfterRecovery()
+		decisions = decisions.AfterRecovery(a.decided.Common)
 	}
 	if confirmedLedger == "" {
 		return decisions.Deliver(ctx, a.cfg)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"time"
 
 	"chancery/audit"
 	"chancery/cmd/internal/server"
@@ -78,7 +79,41 @@ func (r *session) addSignerLoss(ctx context.Context, loss *audit.Loss) error {
 			loss.Serials = append(loss.Serials, audit.LostSerial{Issuer: u.SPKI, Serial: serial, Shard: u.Shard, IfUnknown: true})
 		}
 	}
+	return r.addSignerRevocations(ctx, loss, shared)
+}
+
+// addSignerRevocations adds the revocations that the signer has read from an entry on, and that the database lacks.
+func (r *session) addSignerRevocations(ctx context.Context, loss *audit.Loss, from uint64) error {
+	issuers, err := r.db.CA().Issuers(ctx)
+	if err != nil {
+		return err
+	}
+
+	var found []audit.LostSerial
+	for _, issuer := range issuers {
+		revoked, _, err := follower.Revoked(r.cfg.Signer().Folder, issuer.SPKI)
+		if err != nil {
+			return err
+		}
+
+		for _, serial := range slices.Sorted(maps.Keys(revoked)) {
+			v := revoked[serial]
+			if v.Entry < max(from, 1) || r.isRevoked(ctx, issuer.SPKI, v.Serial) {
+				continue
+			}
+			lost := audit.LostSerial{Issuer: issuer.SPKI, Serial: v.Serial, Shard: v.Shard, Reason: v.Reason, At: time.Unix(v.At, 0).UTC()}
+			found = append(found, lost)
+		}
+	}
+
+	// The first mention of a serial gives its reason.
+	loss.Serials = append(found, loss.Serials...)
 	return nil
+}
+
+func (r *session) isRevoked(ctx context.Context, issuer [32]byte, serial []byte) bool {
+	_, err := r.db.CA().RevocationRow(ctx, issuer, serial)
+	return err == nil
 }
 
 // newestOfSigner returns the newest certificates in a signer's journals, and the newest checkpoints by size.
@@ -121,10 +156,5 @@ func (r *session) recordsSerial(ctx context.Context, u journal.Use, serial []byt
 		found = leaf.Kind == audit.KindIntent && slices.Equal(recorded, serial)
 		return err
 	})
-	if found {
-		return true
-	}
-
-	_, err := r.db.CA().RevocationRow(ctx, u.SPKI, serial)
-	return err == nil
+	return found || r.isRevoked(ctx, u.SPKI, serial)
 }

@@ -72,6 +72,12 @@ func (s *storage) missingUses(ctx context.Context) ([]journal.Use, error) {
 		return nil, err
 	}
 
+	// Uses in a history that the database has lost count as found, so only a recovery can revoke them.
+	if _, _, err := s.ledger.Next(ctx, p.Tree, 0); errors.Is(err, audit.ErrOtherHistory) {
+		return nil, exit.Errorf(exit.Verify, "the signer has read entries that the database lacks, so nothing was revoked: %w. "+
+			"Restore the newer database, or run chancery recover, which revokes the lost certificates", err)
+	}
+
 	var unread error
 	err = p.Unconfirmed(folder, func(_ uint64, u journal.Use) {
 		var entry []byte

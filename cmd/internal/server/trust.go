@@ -90,14 +90,15 @@ func readStart(ctx context.Context, db *tables.Store) (s protocol.Start, err err
 	}
 	s.Size = head.Size
 
-	if s.Archived, err = db.History().Size(ctx); err != nil {
+	archived, err := db.History().Size(ctx)
+	if err != nil {
 		return s, err
 	}
 	from, err := db.Users().FirstEntryInUse(ctx, head.Size, time.Now().Add(-admin.PermitGrace))
 	if err != nil {
 		return s, fmt.Errorf("looking for requests that can still be used: %w", err)
 	}
-	if s.Tree, err = audit.TreeAt(ctx, db, head.Size, max(from, s.Archived)); err != nil {
+	if s.Tree, err = audit.TreeAt(ctx, db, head.Size, max(from, archived)); err != nil {
 		return s, err
 	}
 
@@ -112,8 +113,10 @@ func readStart(ctx context.Context, db *tables.Store) (s protocol.Start, err err
 	}
 
 	err = db.CA().RevocationsOf(ctx, s.Roots, func(row verify.RevocationRow) error {
-		until := max(row.NotAfter.Unix(), row.ListedUntil.Unix())
-		s.Revocations = append(s.Revocations, protocol.Revocation{Issuer: row.Issuer, Serial: row.Serial, Shard: row.Shard, Until: until})
+		s.Revocations = append(s.Revocations, protocol.Revocation{
+			Issuer: row.Issuer, Serial: row.Serial, Shard: row.Shard, Reason: row.Reason,
+			Until: max(row.NotAfter.Unix(), row.ListedUntil.Unix()),
+		})
 		return nil
 	})
 	if err != nil {
@@ -122,9 +125,9 @@ func readStart(ctx context.Context, db *tables.Store) (s protocol.Start, err err
 	return s, nil
 }
 
-// AfterRecovery returns the decisions for a signer that must give up the history that it has read.
-func (d Decisions) AfterRecovery() Decisions {
-	d.trust.Recovered = true
+// AfterRecovery returns the decisions for a signer that must give up the history that it has read from an entry on.
+func (d Decisions) AfterRecovery(lost uint64) Decisions {
+	d.trust.Start.Lost = lost
 	return d
 }
 

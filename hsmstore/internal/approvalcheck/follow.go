@@ -1,6 +1,7 @@
 package approvalcheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/logentry"
@@ -24,6 +26,9 @@ const (
 	maxEntries = 8192
 	maxBytes   = 8 << 20
 )
+
+// readTimeout bounds the reads for one request, which may be from the archive.
+const readTimeout = time.Minute
 
 // Follow shows a separate signer the audit log up to its end. checkpoint may be nil, and is a tree that the workers are to sign. The error
 // wraps [audit.ErrTampered] if the signer has read another history.
@@ -92,6 +97,10 @@ func (s *Source) checkServes() error {
 
 // showNext shows the signer the entries after its position, and reports whether it has all of them now.
 func (s *Source) showNext(ctx context.Context, p *follower.Position, checkpoint *audit.Checkpoint) (complete bool, err error) {
+	// A database that hangs must not hold up the entries that are in memory.
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+
 	leaves, head, err := s.Ledger.Next(ctx, p.Tree, maxEntries)
 	if errors.Is(err, audit.ErrOtherHistory) {
 		return false, s.showOtherHistory(p, head, err)
@@ -101,11 +110,14 @@ func (s *Source) showNext(ctx context.Context, p *follower.Position, checkpoint 
 	}
 
 	shown := protocol.Entries{Round: p.Round, Grants: map[uint64]quorum.Resolution{}, UserLists: map[uint64]protocol.UserListChain{}}
+	var unread error // why the entries end early
 	size := 0
 	for i, leaf := range leaves {
 		index := p.Tree.Size + uint64(i)
 		if err := s.addDecision(ctx, &shown, index, leaf); err != nil && index >= p.Known {
-			return false, fmt.Errorf("entry %d: %w", index, err)
+			unread = fmt.Errorf("entry %d: %w", index, err)
+			leaves = leaves[:i]
+			break
 		}
 		if size += len(leaf) + len(shown.Grants[index].Parameters); size >= maxBytes {
 			leaves = leaves[:i+1]
@@ -121,13 +133,18 @@ func (s *Source) showNext(ctx context.Context, p *follower.Position, checkpoint 
 			return false, err
 		}
 	}
-	if len(leaves) == 0 && p.Waiting == 0 && shown.Checkpoint == nil {
-		return true, nil
+	if len(leaves) == 0 && shown.Checkpoint == nil {
+		// A slow HSM may have signed since the last round.
+		hasUses := false
+		err := p.Unconfirmed(s.Signer.Folder, func(uint64, journal.Use) { hasUses = true })
+		if err != nil || unread != nil || !hasUses {
+			return shown.Complete, cmp.Or(unread, err)
+		}
 	}
 
 	var read bool
 	err = process.AskService(s.Signer, protocol.OpFollow, protocol.ServiceRequest{Entries: &shown}, &read)
-	return read && shown.Complete, err
+	return read && shown.Complete, cmp.Or(err, unread)
 }
 
 // proveCheckpoint checks its own proof, because tiles that somebody has changed must not look like a fork to the signer.

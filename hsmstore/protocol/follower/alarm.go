@@ -19,8 +19,35 @@ import (
 )
 
 // The file "missing" has a line of JSON for each use that the audit log lacks, and the line "acknowledged" after those that an operator has
-// seen. Workers sign little while one of two empty files exists, "stopped-missing" or "stopped-overdue".
+// seen.
 const acknowledged = "acknowledged\n"
+
+// stop is a reason for which the workers sign little. It holds while its file has a length of one byte. That takes neither a block nor an
+// inode of the disk, which an intruder may have filled.
+type stop string
+
+const (
+	stopMissing stop = "stopped-missing"
+	stopOverdue stop = "stopped-overdue"
+	stopRetired stop = "stopped-retired"
+)
+
+func (s stop) holds(folder protocol.SignerFolder) bool {
+	info, err := os.Lstat(path(folder, string(s)))
+	return err == nil && info.Size() > 0
+}
+
+func (s stop) set(folder protocol.SignerFolder, holds bool) error {
+	file := path(folder, string(s))
+	if err := protocol.Share(file); err != nil {
+		return err
+	}
+
+	if holds {
+		return os.Truncate(file, 1)
+	}
+	return os.Truncate(file, 0)
+}
 
 // ErrStopped is wrapped by the errors of [Stopped].
 var ErrStopped = errors.New("the signer signs only CRLs and checkpoints")
@@ -34,28 +61,18 @@ func Stopped(folder protocol.SignerFolder, kind keyuse.Kind) error {
 	}
 
 	switch {
-	case exists(path(folder, "stopped-missing")):
+	case stopMissing.holds(folder):
 		return fmt.Errorf("%w, because the audit log lacks a use of a key", ErrStopped)
-	case IsOverdue(folder):
+	case stopOverdue.holds(folder):
 		return fmt.Errorf("%w until the server shows it the audit log", ErrStopped)
+	case stopRetired.holds(folder):
+		return protocol.ErrRetired
 	}
 	return nil
 }
 
 // IsOverdue reports whether the signer has stopped because the server does not show it the audit log.
-func IsOverdue(folder protocol.SignerFolder) bool { return exists(path(folder, "stopped-overdue")) }
-
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return !errors.Is(err, fs.ErrNotExist)
-}
-
-func remove(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func IsOverdue(folder protocol.SignerFolder) bool { return stopOverdue.holds(folder) }
 
 // maxLogged is how many uses one alarm names in the signer's log.
 const maxLogged = 20
@@ -65,7 +82,7 @@ func raiseMissing(folder protocol.SignerFolder, uses []journal.Use) error {
 	if len(uses) == 0 {
 		return nil
 	}
-	stopErr := protocol.Share(path(folder, "stopped-missing"))
+	stopErr := stopMissing.set(folder, true)
 
 	var lines []byte
 	for _, u := range uses {
@@ -128,5 +145,5 @@ func Acknowledge(folder protocol.SignerFolder) ([]journal.Use, error) {
 			return nil, err
 		}
 	}
-	return uses[seen:], remove(path(folder, "stopped-missing"))
+	return uses[seen:], stopMissing.set(folder, false)
 }

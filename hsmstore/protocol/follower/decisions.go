@@ -1,8 +1,6 @@
 package follower
 
 import (
-	"encoding/json"
-	"fmt"
 	"os"
 	"time"
 
@@ -14,7 +12,6 @@ import (
 	"chancery/hsmstore/protocol/logentry"
 	"chancery/hsmstore/protocol/spentapprovals"
 	"chancery/hsmstore/protocol/statelog"
-	"chancery/internal/safefile"
 )
 
 // grant puts an approved request into force. The server must show which request it is, or it could hide a lower signing limit.
@@ -62,28 +59,45 @@ func (r *round) changeUsers(index uint64, e logentry.Entry) error {
 		return refuse("it changes the users, and the server has not shown how")
 	}
 
-	if err := keepUserList(r.folder, chain); err != nil {
-		return err
-	}
-	if err := statelog.LearnUserLists(r.folder, chain); err != nil {
-		return err
-	}
-
-	change := chain.Changes[len(chain.Changes)-1]
 	records := spentapprovals.Of(r.folder)
-	hash := quorum.ProposalHash(change.SignedApproval.Proposal)
+	hash := quorum.ProposalHash(chain.Changes[len(chain.Changes)-1].SignedApproval.Proposal)
 	request, err := records.Request(hash)
 	if err != nil {
 		return err
 	}
-	if request.State != spentapprovals.ChangingUsers {
+	isGranted := request.State == spentapprovals.ChangingUsers
+
+	if err := keepUserList(r.folder, chain); err != nil {
+		return err
+	}
+	if err := statelog.LearnUserList(r.folder, chain, isGranted); err != nil {
+		return err
+	}
+
+	if !isGranted {
 		return nil
 	}
 	return records.SetRequest(hash, spentapprovals.Request{State: spentapprovals.Granted, Entry: index})
 }
 
-// endRequest records the outcome of a request. Officers take a checkpoint over "done" as proof that the change is in force, so that outcome
-// is refused unless it is.
+// retire stops the workers at the entry that officers take as proof of the cluster's retirement.
+func (r *round) retire(e logentry.Entry) error {
+	if string(e.Get(logentry.TagState)) != "retired" {
+		return nil
+	}
+
+	a, err := statelog.Read(r.folder.Authority())
+	if err != nil {
+		return err
+	}
+	if !a.Approved(quorum.RetireAct()) {
+		return refuse("it retires the cluster, which the officers have not approved")
+	}
+	return stopRetired.set(r.folder, true)
+}
+
+// endRequest records the outcome of a request. Officers take a checkpoint over "done" as proof that the change is in force, and one over
+// "cancelled" as proof that it is not. So each is refused unless that is true.
 func (r *round) endRequest(index uint64, e logentry.Entry) error {
 	hash := e.Hash(logentry.TagProposalHash)
 	records := spentapprovals.Of(r.folder)
@@ -97,6 +111,8 @@ func (r *round) endRequest(index uint64, e logentry.Entry) error {
 	switch {
 	case outcome == earlier.State && earlier.HasEnded(): // this round repeats one that a crash has interrupted
 		return nil
+	case e.Op == logentry.OpProposalEnd && earlier.State != "" && earlier.State != spentapprovals.Cancelled:
+		return refuse("it ends request %s as if it were pending, but that is %s", quorum.ProposalID(hash), earlier.State)
 	case outcome == spentapprovals.Done && !wasGranted:
 		return refuse("it calls request %s done, but the log does not have its change", quorum.ProposalID(hash))
 	case outcome == spentapprovals.Done, outcome == spentapprovals.Failed && wasGranted:
@@ -112,18 +128,10 @@ func userListPath(folder protocol.SignerFolder, digest string) string {
 
 // keepUserList stores the last user list of a chain. It comes before the state log's record, so a worker finds any list that is in force.
 func keepUserList(folder protocol.SignerFolder, c protocol.UserListChain) error {
-	if len(c.Changes) == 0 || exists(userListPath(folder, c.Current())) {
+	if _, err := os.Stat(userListPath(folder, c.Current())); err == nil || len(c.Changes) == 0 {
 		return nil
 	}
-
-	text, err := json.Marshal(c.Changes[len(c.Changes)-1].UserList)
-	if err == nil {
-		err = safefile.Write(userListPath(folder, c.Current()), text, protocol.SharedMode)
-	}
-	if err != nil {
-		return fmt.Errorf("recording the list of users: %w", err)
-	}
-	return nil
+	return writeJSON(userListPath(folder, c.Current()), c.Changes[len(c.Changes)-1].UserList)
 }
 
 // Evaluation returns an evaluator of signed approvals that knows only what a signer has verified itself, and when the users last changed.
@@ -145,13 +153,8 @@ func Evaluation(folder protocol.SignerFolder, set *signlimit.Set, clock signlimi
 	if err != nil {
 		return e, since, nil
 	}
-
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = json.Unmarshal(text, &e.InForce)
-	}
-	if err != nil {
-		return e, since, fmt.Errorf("reading the list of users: %w", err)
+	if err := readJSON(file, &e.InForce); err != nil {
+		return e, since, err
 	}
 	return e, info.ModTime(), nil
 }

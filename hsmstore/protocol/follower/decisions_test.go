@@ -13,6 +13,7 @@ import (
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
+	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/spentapprovals"
 	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/expect"
@@ -131,6 +132,7 @@ func TestAReleaseLastsWhileItsVotersAreAQuorum(t *testing.T) {
 		s := newSigner(t)
 		votes := s.officers.SignedApproval(t, 1, "act")
 		change, _ := s.officers.Succeed(t, 2, officertest.Without(removed))
+		expect.ErrorIs(t, "its grant", s.grant(quorum.Resolution{SignedApproval: change.SignedApproval}), nil)
 		expect.ErrorIs(t, "the removal", s.changeUsers(change), nil)
 
 		evaluation, _, err := follower.Evaluation(s.folder, nil, terms.Evaluation{}.Clock)
@@ -171,17 +173,40 @@ func TestOnlyACheckpointOfWhatWasReadIsAccepted(t *testing.T) {
 	expect.Error(t, "a malformed entry", err, "malformed")
 }
 
-func TestEntriesFromBeforeTheStartAreNotRefusedUntilTheFirstCheckpoint(t *testing.T) {
+func TestEntriesFromBeforeTheStartAreNotRefusedUntilTheEndOfTheLog(t *testing.T) {
 	s := newSigner(t)
 	start := s.start()
 	start.Size = 100
-	expect.ErrorIs(t, "the start", follower.Start(s.folder, start, follower.ByOperator), nil)
+	expect.ErrorIs(t, "the start", follower.Start(s.folder, start, follower.ByRecovery), nil)
 
 	done := about(s.request(s.officers, 1, "other", "act").SignedApproval, audit.OpGrantResult, admin.Done)
-	expect.ErrorIs(t, "the end of an earlier request", s.show(done), nil)
-
-	read := s.position().Tree
-	checkpoint := protocol.Entries{Checkpoint: &protocol.Continuation{Size: read.Size, Root: read.Root()}}
-	expect.ErrorIs(t, "a checkpoint", s.showWith(checkpoint), nil)
+	expect.ErrorIs(t, "the end of an earlier request", s.show(audit.Event(audit.OpConfig, nil), done), nil)
+	expect.ErrorIs(t, "an operator's command", follower.Start(s.folder, start, follower.ByOperator), nil)
 	expect.Error(t, "the same afterwards", s.show(done), "does not have its change")
+}
+
+func TestACancellationIsTrue(t *testing.T) {
+	s := newSigner(t)
+	change, _ := s.officers.Succeed(t, 1, officertest.Without("ada"))
+	expect.Error(t, "a change of the users without a grant", s.changeUsers(change), "has not granted")
+	expect.ErrorIs(t, "its cancellation", s.show(about(change.SignedApproval, audit.OpProposalEnd, admin.Cancelled)), nil)
+	expect.Error(t, "the change afterwards", s.changeUsers(change), "has not granted")
+
+	granted := s.request(s.officers, 2, "other", "act")
+	expect.ErrorIs(t, "a grant", s.grant(granted), nil)
+	cancelled := about(granted.SignedApproval, audit.OpProposalEnd, admin.Cancelled)
+	expect.Error(t, "its cancellation", s.show(cancelled), "as if it were pending")
+}
+
+func TestTheEntryOfARetirementStopsTheSigner(t *testing.T) {
+	s := newSigner(t)
+	var f audit.Fields
+	f.Text(audit.TagState, "retired")
+	retired := audit.Event(audit.OpHSMState, f)
+
+	expect.Error(t, "without the officers", s.show(retired), "have not approved")
+	expect.ErrorIs(t, "their grant", s.grant(s.request(s.officers, 1, admin.RetireCluster, quorum.RetireAct())), nil)
+	expect.ErrorIs(t, "the entry", s.show(retired), nil)
+	expect.ErrorIs(t, "a certificate", follower.Stopped(s.folder, keyuse.KindCertificate), protocol.ErrRetired)
+	expect.ErrorIs(t, "the last checkpoint", follower.Stopped(s.folder, keyuse.KindCheckpoint), nil)
 }

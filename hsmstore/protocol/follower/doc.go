@@ -13,8 +13,8 @@
 //
 // # What a crash leaves
 //
-// A round records the effects of its entries first, then flushes the journals, and replaces the [Position] last. After a crash the server
-// shows the same entries again, and every effect can be repeated.
+// A round commits to its entries, records their effects, flushes the journals, and replaces the [Position] last. After a crash the server
+// must show the same entries again, and every effect can be repeated.
 //
 // # What it does not prevent
 //
@@ -22,5 +22,6 @@
 // forks from the database's. That signer can never follow the real log again: it raises an alarm as soon as it is shown it, and its
 // reports are missing from the log. Witnesses prevent such a fork for the keys that require them.
 //
-// The intent for OCSP responses that are signed in advance has only a root over all of them, so only the key of those uses is compared.
+// The intent for OCSP responses that are signed in advance has only a root over all of them, so only the key and the number of those uses
+// are compared.
 package follower

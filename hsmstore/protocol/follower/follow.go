@@ -1,8 +1,10 @@
 package follower
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"golang.org/x/mod/sumdb/tlog"
@@ -43,19 +45,57 @@ func Follow(folder protocol.SignerFolder, shown protocol.Entries, now time.Time)
 		return false, nil
 	}
 
+	leaves := protocol.SplitItems(shown.Leaves)
+	if err := p.commitTo(folder, leaves); err != nil {
+		return false, err
+	}
+
 	r := &round{Position: p, folder: folder, shown: shown, now: now, before: p.Tree.Size}
-	stopped := r.readEntries()
+	stopped := r.readEntries(leaves)
 	if stopped == nil {
 		stopped = r.acceptCheckpoint()
 	}
 
 	// The position is saved after a refusal too. Otherwise the effects of some entries would stay, and others could take their place.
 	r.shown.Complete = shown.Complete && stopped == nil
+	if r.shown.Complete {
+		r.Known = 0
+	}
 	return true, errors.Join(r.finish(), stopped)
 }
 
-func (r *round) readEntries() error {
-	for _, leaf := range protocol.SplitItems(r.shown.Leaves) {
+// commitment names the entries of a round before they take effect.
+type commitment struct {
+	Round   uint64       `json:"round"`
+	Entries int          `json:"entries"`
+	Hash    journal.Hash `json:"hash"`
+}
+
+// commitTo records the entries that this round is about to read. If an earlier attempt at the round has failed halfway, they must begin
+// with the entries of that attempt, because some of those have taken effect.
+func (p *Position) commitTo(folder protocol.SignerFolder, leaves [][]byte) error {
+	var earlier commitment
+	if err := readJSON(path(folder, "round"), &earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+
+	if earlier.Round == p.Round {
+		if len(leaves) < earlier.Entries {
+			return fmt.Errorf("%w: it must be shown %d entries again", protocol.ErrSigner, earlier.Entries)
+		}
+		if sha256.Sum256(protocol.JoinItems(leaves[:earlier.Entries])) != earlier.Hash {
+			return refuse("the server has shown other entries from %d on before", p.Tree.Size)
+		}
+	}
+
+	if len(leaves) == 0 {
+		return nil
+	}
+	return writeJSON(path(folder, "round"), commitment{p.Round, len(leaves), sha256.Sum256(protocol.JoinItems(leaves))})
+}
+
+func (r *round) readEntries(leaves [][]byte) error {
+	for _, leaf := range leaves {
 		index := r.Tree.Size
 		err := r.readEntry(index, leaf)
 
@@ -94,11 +134,10 @@ func (r *round) readEvent(index uint64, e logentry.Entry) error {
 		return r.changeUsers(index, e)
 	case logentry.OpGrantResult, logentry.OpProposalEnd:
 		return r.endRequest(index, e)
+	case logentry.OpHSMState:
+		return r.retire(e)
 	case logentry.OpRevoke, logentry.OpRelease:
-		r.revoked = append(r.revoked, protocol.Revocation{
-			Issuer: e.Hash(logentry.TagIssuer), Serial: e.Get(logentry.TagSerial), Shard: e.Number(logentry.TagShard),
-			Until: int64(e.Number(logentry.TagListedUntil)), Released: e.Op == logentry.OpRelease,
-		})
+		r.revoked = append(r.revoked, revocationIn(index, e))
 	}
 	return nil
 }
@@ -111,8 +150,8 @@ func (r *round) acceptCheckpoint() error {
 	}
 
 	if tlog.CheckTree(c.Proof, int64(r.Tree.Size), r.Tree.Root(), int64(c.Size), c.Root) != nil {
-		return refuse("a checkpoint of size %d does not fit the %d entries that the signer has read: "+
-			"the audit log has forked, or was rolled back", c.Size, r.Tree.Size)
+		return refuse("the audit log has forked, or was rolled back: the server's %d entries do not agree with the %d that the signer "+
+			"has read; see chancery recover --help", c.Size, r.Tree.Size)
 	}
 	r.Checkpoint = tlog.Tree{N: int64(c.Size), Hash: c.Root}
 	r.Known = 0

@@ -1,6 +1,8 @@
 package follower
 
 import (
+	"cmp"
+	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
@@ -26,7 +28,7 @@ type Position struct {
 	Tree       base.Tree `json:"tree"`
 	Checkpoint tlog.Tree `json:"checkpoint"` // the newest tree that the workers may sign
 
-	// Known is the size up to which the signer got the decisions at its start. It is 0 from the first checkpoint on.
+	// Known is the size up to which the signer got the decisions at its start. It is 0 once the server has shown all entries.
 	Known uint64 `json:"known,omitzero"`
 
 	Intents   map[uint64]*intent `json:"intents"`  // by index, those under which a worker may still sign
@@ -45,29 +47,41 @@ func path(folder protocol.SignerFolder, kind string) string {
 
 // Read returns the position of a signer, or [ErrNotStarted].
 func Read(folder protocol.SignerFolder) (*Position, error) {
-	text, err := os.ReadFile(path(folder, "position"))
+	p := &Position{}
+	err := readJSON(path(folder, "position"), p)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, ErrNotStarted
 	}
-
-	p := &Position{}
-	if err == nil {
-		err = json.Unmarshal(text, p)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the signer's position in the audit log: %w", err)
+		return nil, err
 	}
 	return p, nil
 }
 
 func (p *Position) save(folder protocol.SignerFolder) error {
 	p.Round++
-	text, err := json.Marshal(p)
+	return writeJSON(path(folder, "position"), p)
+}
+
+func readJSON(path string, into any) error {
+	text, err := os.ReadFile(path)
 	if err == nil {
-		err = safefile.Write(path(folder, "position"), text, protocol.SharedMode)
+		err = json.Unmarshal(text, into)
 	}
 	if err != nil {
-		return fmt.Errorf("writing the signer's position in the audit log: %w", err)
+		return fmt.Errorf("reading the signer's file %s: %w", filepath.Base(path), err)
+	}
+	return nil
+}
+
+// writeJSON replaces invalid UTF-8, so that no entry of an intruder's can make it fail.
+func writeJSON(path string, value any) error {
+	text, err := json.Marshal(value, jsontext.AllowInvalidUTF8(true))
+	if err == nil {
+		err = safefile.Write(path, text, protocol.SharedMode)
+	}
+	if err != nil {
+		return fmt.Errorf("writing the signer's file %s: %w", filepath.Base(path), err)
 	}
 	return nil
 }
@@ -80,7 +94,7 @@ const (
 	// ByServer is accepted once, by a signer that an earlier release has founded. Its workers still sign no checkpoint that does not
 	// continue their last one.
 	ByServer Authority = iota
-	// ByOperator leaves a signer that has started where it is, unless the entries that it needs next are archived.
+	// ByOperator only adds decisions to a signer that has started.
 	ByOperator
 	// ByRecovery starts again, and gives up the uses that are waiting. The recovery has revoked their certificates.
 	ByRecovery
@@ -113,25 +127,26 @@ func Start(folder protocol.SignerFolder, s protocol.Start, by Authority) error {
 	if err := statelog.Deliver(folder, s.Delivery, by != ByServer); err != nil {
 		return err
 	}
-	p.Known = s.Size
-
-	if isNew || by == ByRecovery {
-		if p.Journals, err = journalEnds(folder); err != nil {
-			return err
-		}
-		p.Waiting = 0
+	if !isNew && by == ByOperator {
+		return nil
 	}
 
-	if isNew || by == ByRecovery || p.Tree.Size < s.Archived {
-		p.Tree = s.Tree
-		p.Checkpoint = tlog.Tree{}
-		p.Intents = map[uint64]*intent{}
-		if err := spentapprovals.Of(folder).ForgetFrom(s.Tree.Size); err != nil {
-			return err
-		}
+	ends, err := journalEnds(folder)
+	if err != nil {
+		return err
 	}
+	p = &Position{Round: p.Round, Confirmed: p.Confirmed, Tree: s.Tree, Known: s.Size, Journals: ends}
 
+	if err := spentapprovals.Of(folder).ForgetFrom(min(s.Tree.Size, cmp.Or(s.Lost, s.Tree.Size))); err != nil {
+		return err
+	}
 	if err := replaceRevocations(folder, s.Roots, s.Revocations); err != nil {
+		return err
+	}
+
+	// The files of the stops are created now, while the disk has room. Only an operator's acknowledgement ends an alarm.
+	missing := stopMissing.holds(folder)
+	if err := errors.Join(stopMissing.set(folder, missing), stopOverdue.set(folder, false), stopRetired.set(folder, false)); err != nil {
 		return err
 	}
 	return p.save(folder)

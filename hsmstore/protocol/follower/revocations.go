@@ -6,6 +6,7 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -13,14 +14,33 @@ import (
 
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/logentry"
 	"chancery/internal/safefile"
 )
 
 // Each issuer has an append-only file with a line for each revocation and each end of a hold, because the signer cannot tell from an entry
 // whether its issuer is a root:
 //
-//	<serial in hex> <shard> <until> <released>
-const revocationLine = "%x %d %d %t\n"
+//	<serial in hex> <shard> <until> <reason> <time> <entry>
+const revocationLine = "%x %d %d %q %d %d\n"
+
+// The reasons that begin and end a hold (RFC 5280 §5.3.1).
+const (
+	hold    = "certificateHold"
+	release = "removeFromCRL"
+)
+
+func revocationIn(index uint64, e logentry.Entry) protocol.Revocation {
+	r := protocol.Revocation{
+		Issuer: e.Hash(logentry.TagIssuer), Serial: e.Get(logentry.TagSerial), Shard: e.Number(logentry.TagShard), Entry: index,
+		Until: int64(e.Number(logentry.TagListedUntil)), At: int64(e.Number(logentry.TagRevokedAt)),
+		Reason: string(e.Get(logentry.TagReason)),
+	}
+	if e.Op == logentry.OpRelease {
+		r.Reason = release
+	}
+	return r
+}
 
 func revocationsPath(folder protocol.SignerFolder, issuer [32]byte) string {
 	return path(folder, fmt.Sprintf("revoked-%x", issuer))
@@ -31,7 +51,7 @@ func linesByIssuer(revocations []protocol.Revocation) map[[32]byte][]byte {
 	lines := map[[32]byte][]byte{}
 	for _, r := range revocations {
 		if len(r.Serial) > 0 {
-			lines[r.Issuer] = fmt.Appendf(lines[r.Issuer], revocationLine, r.Serial, r.Shard, r.Until, r.Released)
+			lines[r.Issuer] = fmt.Appendf(lines[r.Issuer], revocationLine, r.Serial, r.Shard, r.Until, r.Reason, r.At, r.Entry)
 		}
 	}
 	return lines
@@ -50,7 +70,29 @@ func appendShared(path string, lines []byte) error {
 	if err := protocol.Share(path); err != nil {
 		return err
 	}
+
+	// Reading removes a line that a crash has torn.
+	if last, err := lastByte(path); err == nil && last != '\n' {
+		if _, err := safefile.ReadShared(path); err != nil {
+			return err
+		}
+	}
 	return safefile.AppendShared(path, lines)
+}
+
+func lastByte(path string) (byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+
+	var last [1]byte
+	if _, err := f.Seek(-1, io.SeekEnd); err != nil {
+		return 0, err
+	}
+	_, err = f.Read(last[:])
+	return last[0], err
 }
 
 func replaceRevocations(folder protocol.SignerFolder, roots [][32]byte, revocations []protocol.Revocation) error {
@@ -77,15 +119,25 @@ func Revoked(folder protocol.SignerFolder, issuer [32]byte) (revoked map[string]
 	revoked = map[string]protocol.Revocation{}
 	for line := range bytes.Lines(text) {
 		var r protocol.Revocation
-		if _, err := fmt.Sscanf(string(line), revocationLine, &r.Serial, &r.Shard, &r.Until, &r.Released); err != nil {
-			return nil, since, fmt.Errorf("%s is damaged; run chancery hsm trust: %w", path, err)
+		if _, err := fmt.Sscanf(string(line), revocationLine, &r.Serial, &r.Shard, &r.Until, &r.Reason, &r.At, &r.Entry); err != nil {
+			return nil, since, fmt.Errorf("%s is damaged; restore the file: %w", path, err)
 		}
 
+		// Only a hold can end. No later entry moves a revocation to another shard, or shortens its time on CRLs.
 		serial := fmt.Sprintf("%x", r.Serial)
-		if earlier := revoked[serial]; r.Released {
+		earlier, isRevoked := revoked[serial]
+		switch {
+		case r.Reason == release && earlier.Reason == hold:
 			delete(revoked, serial)
-		} else if r.Until >= earlier.Until {
+		case r.Reason == release:
+		case !isRevoked:
 			revoked[serial] = r
+		default:
+			if r.Reason != hold {
+				earlier.Reason = r.Reason
+			}
+			earlier.Until = max(earlier.Until, r.Until)
+			revoked[serial] = earlier
 		}
 	}
 

@@ -68,13 +68,19 @@ func TestARootsCRLListsExactlyWhatTheLogHasRevoked(t *testing.T) {
 	start := s.start()
 	start.Roots = [][32]byte{issuingKey}
 	start.Revocations = []protocol.Revocation{{Issuer: issuingKey, Serial: []byte{1}, Until: later.Unix()}}
-	expect.ErrorIs(t, "the start", follower.Start(s.folder, start, follower.ByOperator), nil)
+	expect.ErrorIs(t, "the start", follower.Start(s.folder, start, follower.ByRecovery), nil)
 
-	// Serial 2 has expired, the hold of 3 has ended, 4 is in another shard, and 5 is an orphan.
+	// Serial 2 has expired, the hold of 3 has ended, 4 is in another shard, and 5 is an orphan. Nothing takes 1 off its CRL.
+	held := func(serial byte) audit.Entry {
+		e := revocation(audit.OpRevoke, serial, later, 0)
+		e.Fields.Text(audit.TagReason, "certificateHold")
+		return e
+	}
 	expect.ErrorIs(t, "the entries", s.show(
-		intentOf(5), closing(audit.KindOrphan, 1, 1),
+		intentOf(5), closing(audit.KindOrphan, 0, 1),
+		revocation(audit.OpRevoke, 1, s.now, 1), held(1), revocation(audit.OpRelease, 1, later, 0),
 		revocation(audit.OpRevoke, 2, s.now.Add(-time.Hour), 0),
-		revocation(audit.OpRevoke, 3, later, 0), revocation(audit.OpRelease, 3, later, 0),
+		held(3), revocation(audit.OpRelease, 3, later, 0),
 		revocation(audit.OpRevoke, 4, later, 1),
 	), nil)
 	revoked, _, err := follower.Revoked(s.folder, issuingKey)

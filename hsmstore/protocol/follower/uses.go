@@ -24,7 +24,7 @@ type intent struct {
 	Key      journal.Hash `json:"key"`
 	Digests  []byte       `json:"digests"`
 	Size     int          `json:"size"`           // of one digest
-	Batch    uint64       `json:"batch,omitzero"` // the number of OCSP responses, which Digests does not list
+	Batch    uint64       `json:"batch,omitzero"` // how many OCSP responses may be signed, which Digests does not list
 	Serial   string       `json:"serial,omitempty"`
 	Approval []byte       `json:"approval,omitempty"`
 
@@ -52,8 +52,8 @@ func intentOf(e logentry.Entry) *intent {
 		in.Serial = hex.EncodeToString(e.Get(logentry.TagSerial))
 	}
 
-	if e.Op == logentry.OpOCSP {
-		in.Batch = e.Number(logentry.TagBatch)
+	if attempts := e.Get(logentry.TagMaxAttempts); e.Op == logentry.OpOCSP && len(attempts) == 1 {
+		in.Batch = e.Number(logentry.TagBatch) * uint64(attempts[0])
 	}
 	return in
 }
@@ -80,7 +80,7 @@ func (r *round) close(e logentry.Entry) error {
 	// The end of an orphan revokes its serial number.
 	isCertificate := keyuse.KindCertificate.IsAnnouncedBy(in.Op)
 	if serial, err := hex.DecodeString(in.Serial); err == nil && isCertificate && e.Kind == logentry.Orphan {
-		r.revoked = append(r.revoked, protocol.Revocation{Issuer: in.Key, Serial: serial})
+		r.revoked = append(r.revoked, protocol.Revocation{Issuer: in.Key, Serial: serial, Reason: "unspecified"})
 	}
 
 	in.Outcome = e.Kind
@@ -96,7 +96,7 @@ func (in *intent) announces(u journal.Use) bool {
 	sameSerial := u.Serial == "" || in.Serial == u.Serial
 	sameApproval := len(u.Approval) == 0 || u.Serial != "" || bytes.Equal(in.Approval, u.Approval)
 	sameMessages := len(u.Digests) == u.Count*in.Size && logentry.Announces(in.Digests, u.Digests, in.Size)
-	inBatch := uint64(u.Count) <= in.Batch
+	inBatch := uint64(in.Seen+u.Count) <= in.Batch
 	return sameKey && sameKind && sameSerial && sameApproval && (sameMessages || inBatch)
 }
 

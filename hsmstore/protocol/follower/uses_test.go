@@ -1,6 +1,9 @@
 package follower_test
 
 import (
+	"io/fs"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/refusals"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/expect"
 )
 
@@ -177,7 +181,7 @@ func TestOnlyARecoveryGivesUpWaitingUses(t *testing.T) {
 // tick lets the deadline pass.
 func (s *signer) tick(w *follower.Watch, n int, serverRuns bool) {
 	for range n {
-		expect.ErrorIs(s.t, "Tick", w.Tick(s.now, serverRuns), nil)
+		expect.ErrorIs(s.t, "Tick", w.Tick(serverRuns), nil)
 	}
 }
 
@@ -204,9 +208,44 @@ func TestAnOverdueUseStopsTheSignerUntilTheLogHasIt(t *testing.T) {
 	}
 }
 
-func TestAUseUnderAnOldEntryIsMissedWithoutTheServer(t *testing.T) {
+func TestTheDeadlineHoldsWhileARoundHangs(t *testing.T) {
 	s := newSigner(t)
+	defer must(s.folder.Lock(statelog.LockName))()
+
 	s.sign(0, certificate(1))
-	s.tick(&follower.Watch{Folder: s.folder}, follower.Ticks+1, false)
-	s.expectMissing("01")
+	s.tick(&follower.Watch{Folder: s.folder}, follower.Ticks+1, true)
+	expect.ErrorIs(t, "after the deadline", follower.Stopped(s.folder, keyuse.KindCertificate), follower.ErrStopped)
+	expect.Equal(t, "the alarms", must(refusals.Read(s.folder)).AlarmCount(), 1)
+}
+
+func TestABatchOfOCSPResponsesCoversOnlyItsNumber(t *testing.T) {
+	s := newSigner(t)
+	batch := intentOf(1, func(l *audit.Leaf) { l.Op = audit.OpOCSP })
+	batch.Fields.Uint64(audit.TagBatch, 2)
+	batch.Fields.Uint8(audit.TagMaxAttempts, 1)
+	response := journal.Details{Kind: keyuse.KindOCSP.String(), Digests: make([]byte, 32)}
+
+	s.sign(1, response)
+	s.sign(1, response)
+	expect.ErrorIs(t, "the intent", s.show(batch), nil)
+	s.expectMissing()
+
+	s.sign(1, response)
+	expect.ErrorIs(t, "the next round", s.show(), nil)
+	s.expectMissing("")
+}
+
+func TestARoundThatHasFailedIsRepeatedWithTheSameEntries(t *testing.T) {
+	s := newSigner(t)
+	revoke := revocation(audit.OpRevoke, 1, s.now, 0)
+
+	// The round fails after its effects, when it reads the journals.
+	unreadable := filepath.Join(s.folder.Journals(), "hsm-beta.journal")
+	expect.ErrorIs(t, "a journal that leads nowhere", os.Symlink("nowhere", unreadable), nil)
+	expect.ErrorIs(t, "the round", s.show(revoke), fs.ErrNotExist)
+	expect.ErrorIs(t, "removing it", os.Remove(unreadable), nil)
+
+	expect.ErrorIs(t, "no entries", s.show(), protocol.ErrSigner)
+	expect.Error(t, "other entries", s.show(intentOf(1)), "has shown other entries")
+	expect.ErrorIs(t, "the same entries, and more", s.show(revoke, intentOf(1)), nil)
 }

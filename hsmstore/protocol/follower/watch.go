@@ -1,8 +1,9 @@
 package follower
 
 import (
+	"cmp"
 	"errors"
-	"time"
+	"sync"
 
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
@@ -11,77 +12,85 @@ import (
 // Ticks is how many calls of [Watch.Tick] a use may wait for the audit log.
 const Ticks = 30
 
-// Watch notices a server that does not show the audit log at all. It counts its own ticks, so neither a clock that was set nor a machine
-// that was suspended makes a use overdue. It is for one caller at a time.
+// Watch notices a server that does not show the audit log. It counts its own ticks, so neither a clock that was set nor a machine that was
+// suspended makes a use overdue. It never waits for a round, which an intruder can make slow or fail. It is safe for concurrent use.
 type Watch struct {
 	Folder protocol.SignerFolder
 
+	mu      sync.Mutex
 	ends    []map[string]cursor // of the journals at the last ticks, oldest first
 	alarmed bool
 }
 
 // Tick stops the workers while a use is overdue. That is an alarm only if the server is running, because a server that has crashed
 // just after a signature cannot show anything.
-func (w *Watch) Tick(now time.Time, serverRuns bool) error {
+func (w *Watch) Tick(serverRuns bool) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
 	ends, err := journalEnds(w.Folder)
 	if err != nil {
 		return err
 	}
 	w.ends = append(w.ends[max(0, len(w.ends)-Ticks):], ends)
-
-	// An intruder may name an intent that the signer has read already, and then show nothing more.
-	p, overdue, err := w.overdue()
-	if err == nil && len(overdue) > 0 {
-		if _, err = Follow(w.Folder, protocol.Entries{Round: p.Round}, now); err == nil {
-			_, overdue, err = w.overdue()
-		}
-	}
-	if err != nil {
-		return err
+	if len(w.ends) <= Ticks {
+		return w.resume()
 	}
 
+	overdue, err := w.unconfirmedBefore(w.ends[0])
 	if len(overdue) == 0 {
-		return w.Resume()
+		return cmp.Or(err, w.resume())
 	}
+
+	stopErr := stopOverdue.set(w.Folder, true)
 	if serverRuns && !w.alarmed {
 		w.alarmed = true
 		raise(w.Folder, "the server has not shown the audit log for", overdue)
 	}
-	return protocol.Share(path(w.Folder, "stopped-overdue"))
+	return errors.Join(err, stopErr)
 }
 
 // Resume lets the workers sign again if no use is overdue any more.
 func (w *Watch) Resume() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.resume()
+}
+
+func (w *Watch) resume() error {
 	if !IsOverdue(w.Folder) {
 		return nil
 	}
 
-	// After a restart the ticks are lost, so only the audit log ends the stop.
-	p, overdue, err := w.overdue()
+	// After a restart the age of a use is unknown, so every use from before the first tick counts.
+	ends, err := journalEnds(w.Folder)
 	if err != nil {
 		return err
 	}
-	if len(overdue) > 0 || len(w.ends) <= Ticks && p.Waiting > 0 {
-		return nil
+	if len(w.ends) > 0 {
+		ends = w.ends[0]
+	}
+	if overdue, err := w.unconfirmedBefore(ends); err != nil || len(overdue) > 0 {
+		return err
 	}
 
 	w.alarmed = false
-	return remove(path(w.Folder, "stopped-overdue"))
+	return stopOverdue.set(w.Folder, false)
 }
 
-func (w *Watch) overdue() (p *Position, uses []journal.Use, err error) {
-	p, err = Read(w.Folder)
+func (w *Watch) unconfirmedBefore(ends map[string]cursor) (uses []journal.Use, err error) {
+	p, err := Read(w.Folder)
 	if errors.Is(err, ErrNotStarted) {
-		return &Position{}, nil, nil
+		return nil, nil
 	}
-	if err != nil || len(w.ends) <= Ticks {
-		return p, nil, err
+	if err != nil {
+		return nil, err
 	}
 
 	err = p.Unconfirmed(w.Folder, func(at uint64, u journal.Use) {
-		if at < w.ends[0][u.HSM].To {
+		if at < ends[u.HSM].To {
 			uses = append(uses, u)
 		}
 	})
-	return p, uses, err
+	return uses, err
 }

@@ -34,6 +34,7 @@ const (
 	OpGrant       = 18
 	OpGrantResult = 19
 	OpProposalEnd = 20
+	OpHSMState    = 32
 	OpUserList    = 41
 	OpRelease     = 60
 	OpSeal        = 80
@@ -51,9 +52,13 @@ const (
 	TagTBSHash      Tag = 19
 	TagIssuer       Tag = 21
 	TagSerial       Tag = 22
+	TagMaxAttempts  Tag = 27
 	TagAttempts     Tag = 51
+	TagReason       Tag = 64
+	TagRevokedAt    Tag = 72
 	TagProposalHash Tag = 81
 	TagOutcome      Tag = 86
+	TagState        Tag = 100
 	TagShard        Tag = 140
 	TagBatch        Tag = 150
 	TagUses         Tag = 33001

@@ -68,7 +68,8 @@ func TestNumbersAreThoseOfTheAuditLog(t *testing.T) {
 	for ours, its := range map[audit.Op]audit.Op{
 		logentry.OpOCSP: audit.OpOCSP, logentry.OpRevoke: audit.OpRevoke, logentry.OpGrant: audit.OpGrant,
 		logentry.OpGrantResult: audit.OpGrantResult, logentry.OpProposalEnd: audit.OpProposalEnd, logentry.OpUserList: audit.OpUserList,
-		logentry.OpRelease: audit.OpRelease, logentry.OpSeal: audit.OpSeal, logentry.OpEnvelope: audit.OpEnvelope,
+		logentry.OpHSMState: audit.OpHSMState,
+		logentry.OpRelease:  audit.OpRelease, logentry.OpSeal: audit.OpSeal, logentry.OpEnvelope: audit.OpEnvelope,
 	} {
 		expect.Equal(t, "an operation", ours, its)
 	}
@@ -81,6 +82,8 @@ func TestNumbersAreThoseOfTheAuditLog(t *testing.T) {
 		logentry.TagTBSHash: audit.TagTBSHash, logentry.TagIssuer: audit.TagIssuer, logentry.TagSerial: audit.TagSerial,
 		logentry.TagAttempts: audit.TagAttempts, logentry.TagProposalHash: audit.TagProposalHash, logentry.TagOutcome: audit.TagOutcome,
 		logentry.TagShard: audit.TagShard, logentry.TagBatch: audit.TagBatch, logentry.TagUses: audit.TagUses,
+		logentry.TagMaxAttempts: audit.TagMaxAttempts, logentry.TagReason: audit.TagReason, logentry.TagRevokedAt: audit.TagRevokedAt,
+		logentry.TagState:     audit.TagState,
 		logentry.TagSSHSerial: audit.TagSSHSerial, logentry.TagListedUntil: audit.TagListedUntil, logentry.TagApproval: audit.TagApproval,
 	} {
 		expect.Equal(t, "a tag", audit.Tag(ours), its)

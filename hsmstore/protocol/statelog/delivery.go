@@ -15,7 +15,7 @@ import (
 const NoLedger = "it serves no CA yet; create one with chancery init, or name yours with chancery hsm trust"
 
 // LockName is the name of the lock that keeps the service and an operator's command from changing a signer's state at the same time. The
-// callers of [Deliver], [Resolve] and [LearnUserLists] hold it.
+// callers of [Deliver], [Resolve] and [LearnUserList] hold it.
 const LockName = "deliveries"
 
 // Deliver hands a delivery to the state log of a signer's node: by [Account.Found] for an operator, and otherwise by [Account.Receive].
@@ -43,8 +43,8 @@ func Resolve(folder protocol.SignerFolder, r quorum.Resolution) error {
 	return a.recordResolution(a.Ledger, r, a.Tenure)
 }
 
-// LearnUserLists verifies and records a chain that ends with the user list of an entry.
-func LearnUserLists(folder protocol.SignerFolder, c protocol.UserListChain) error {
+// LearnUserList verifies and records the user list with which a chain ends. isGranted says whether the audit log has granted its request.
+func LearnUserList(folder protocol.SignerFolder, c protocol.UserListChain, isGranted bool) error {
 	a, err := Read(folder.Authority())
 	if err != nil {
 		return err
@@ -63,6 +63,9 @@ func LearnUserLists(folder protocol.SignerFolder, c protocol.UserListChain) erro
 	learn, err := a.NewUserLists(c)
 	if err != nil {
 		return err
+	}
+	if !isGranted || len(learn) != 1 {
+		return fmt.Errorf("%w: the audit log has not granted this change of the users", quorum.ErrNotGranted)
 	}
 	return a.RecordUserLists(learn)
 }

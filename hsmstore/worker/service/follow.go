@@ -20,9 +20,6 @@ import (
 
 // follow reads the entries that the server shows.
 func (s *service) follow(shown protocol.Entries) (read bool, err error) {
-	s.following.Lock()
-	defer s.following.Unlock()
-
 	read, err = follower.Follow(s.folder, shown, time.Now())
 	return read, errors.Join(err, s.watch.Resume())
 }
@@ -43,10 +40,7 @@ func (s *service) watchUses(ctx context.Context) {
 		serverRuns := len(s.running) > 0
 		s.mu.Unlock()
 
-		s.following.Lock()
-		err := s.watch.Tick(time.Now(), serverRuns)
-		s.following.Unlock()
-		if err != nil {
+		if err := s.watch.Tick(serverRuns); err != nil {
 			s.log.Error("the key uses could not be compared with the audit log", "err", err)
 		}
 	}

@@ -48,9 +48,7 @@ type service struct {
 	folder   protocol.SignerFolder
 	secret   []byte // see [protocol.Guard]
 	identity []byte
-
-	following sync.Mutex // guards watch
-	watch     follower.Watch
+	watch    follower.Watch
 
 	mu       sync.Mutex
 	settings *Settings
