@@ -507,9 +507,11 @@ func show(out io.Writer, r result) {
 	}
 
 	for _, x := range r.Recoveries {
-		fmt.Fprintf(out,
-			"recovery     at entry %d the officers let the ledger go on, and gave up what had been known as entries %d to %d: %s\n",
-			x.Entry, x.Kept, x.Known, printable(x.Why))
+		loss := "no known entry was lost"
+		if x.Known > x.Kept { // Known is a size, not an index
+			loss = fmt.Sprintf("the former entries %d to %d were lost", x.Kept, x.Known-1)
+		}
+		fmt.Fprintf(out, "recovery     at entry %d the officers recovered the audit log, and %s: %s\n", x.Entry, loss, printable(x.Why))
 	}
 
 	for _, x := range r.Replaced {

@@ -77,9 +77,26 @@ func TestARecoveryIsAGapOfEachPeriodThatItTouches(t *testing.T) {
 		{kept: 201, entry: 201, gap: true}, // What was lost followed the period's last entry, and may have been in the period.
 		{kept: 202, entry: 202, gap: false},
 	} {
-		gaps := gapsOfRecoveries([]check.Recovery{{Entry: c.entry, Kept: c.kept}}, period)
+		gaps := gapsOfRecoveries([]check.Recovery{{Entry: c.entry, Kept: c.kept}}, period, Version)
 		if got := len(gaps) > 0; got != c.gap {
 			t.Errorf("a recovery at %d that kept %d entries is a gap: %v, want %v", c.entry, c.kept, got, c.gap)
+		}
+	}
+}
+
+func TestARecoveryWithoutAKnownLossClaimsNone(t *testing.T) {
+	for _, c := range []struct {
+		version int
+		known   uint64
+		want    string
+	}{
+		{2, 150, "lost no known entry"},
+		{2, 151, "gave up entries"},
+		{1, 150, "gave up entries"}, // Released files must still verify.
+	} {
+		gaps := gapsOfRecoveries([]check.Recovery{{Entry: 150, Kept: 150, Known: c.known}}, span{first: 100, last: 200}, c.version)
+		if !strings.Contains(gaps.String(), c.want) {
+			t.Errorf("version %d with %d known entries says %q, want %q", c.version, c.known, gaps, c.want)
 		}
 	}
 }

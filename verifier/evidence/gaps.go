@@ -27,6 +27,9 @@ type Gap struct {
 	Cause Cause  `json:"cause"`
 	Uses  uint64 `json:"uses,omitzero"`
 	Entry uint64 `json:"entry,omitzero"`
+
+	// NoKnownLoss marks a recovery that lost no known entry. It is still a gap: the journals may have been as old as the database.
+	NoKnownLoss bool `json:"no_known_loss,omitzero"`
 }
 
 func (g Gap) String() string {
@@ -46,6 +49,10 @@ func (g Gap) String() string {
 		return fmt.Sprintf("the signer's report in entry %d is invalid or incomplete", g.Entry)
 	case Exported:
 		return fmt.Sprintf("entry %d exported it, and the log does not see what that copy does", g.Entry)
+	}
+
+	if g.NoKnownLoss {
+		return fmt.Sprintf("the recovery of entry %d lost no known entry, but the log cannot prove that there were no others", g.Entry)
 	}
 	return fmt.Sprintf("the recovery of entry %d gave up entries of this time", g.Entry)
 }
@@ -79,10 +86,10 @@ func gapsOf(k *key) (gaps Gaps) {
 
 // gapsOfRecoveries names the recoveries that may have given up entries of the period. Such entries were written after the last entry that
 // was kept, and before the recovery, which may itself be later than the period.
-func gapsOfRecoveries(all []check.Recovery, period span) (gaps Gaps) {
+func gapsOfRecoveries(all []check.Recovery, period span, version int) (gaps Gaps) {
 	for _, r := range all {
 		if r.Kept <= period.last+1 && r.Entry >= period.first {
-			gaps = append(gaps, Gap{Cause: Recovered, Entry: r.Entry})
+			gaps = append(gaps, Gap{Cause: Recovered, Entry: r.Entry, NoKnownLoss: version > 1 && r.Known <= r.Kept})
 		}
 	}
 	return gaps

@@ -156,7 +156,9 @@ func TestAnAlarmIsListedOnceAndInItsPeriod(t *testing.T) {
 }
 
 func TestOnlyARefusalLeavesTheVerdictClean(t *testing.T) {
-	for kind, want := range map[string]Gaps{"refusal": nil, "missing": {{Cause: MissingUse, Entry: 120}}, "new": {{BadReport, 0, 120}}} {
+	for kind, want := range map[string]Gaps{
+		"refusal": nil, "missing": {{Cause: MissingUse, Entry: 120}}, "new": {{Cause: BadReport, Entry: 120}},
+	} {
 		t.Run(kind, func(t *testing.T) {
 			r := newReporter(t)
 			r.report(120, r.honest(110, 0, alarm{Number: 1, Time: noon, Kind: kind}, alarm{Number: 2, Time: noon, Kind: kind}))
