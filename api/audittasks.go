@@ -102,6 +102,8 @@ type EvidenceSummary struct {
 	Misdated uint64 `json:"misdated,omitzero"`
 	// Incidents is the number of alarms, repairs, adoptions of rows and recoveries in the period.
 	Incidents uint64 `json:"incidents,omitzero"`
+	// NoSignerReport is set if no signer checked the period.
+	NoSignerReport bool `json:"no_signer_report,omitzero"`
 
 	Uses         uint64        `json:"uses"`
 	Certificates uint64        `json:"certificates"`

@@ -4629,6 +4629,7 @@ components:
             until: {type: string, format: date-time, description: Set if the log ends before the period does.}
             misdated: {type: integer, description: Entries that are counted although their dates are outside the period.}
             incidents: {type: integer, description: 'Alarms, repairs, adoptions of rows and recoveries in the period.'}
+            no_signer_report: {type: boolean, description: No signer checked the period.}
             uses: {type: integer}
             certificates: {type: integer}
             revocations: {type: integer}

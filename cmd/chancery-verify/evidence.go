@@ -181,6 +181,9 @@ func showPeriod(out io.Writer, p *evidence.Summary) {
 	}
 	fmt.Fprintf(out, "sample       %d of %d certificates, by the seed %q; the server states that %d have lint findings\n",
 		p.Sampled, p.Certificates, printable(p.Seed), p.Findings)
+	if p.NoSignerReport {
+		fmt.Fprintln(out, "note         no signer checked this period, so only the server says that every key use was recorded")
+	}
 	if p.Misdated > 0 {
 		fmt.Fprintf(out, "note         %d entries are counted whose dates are outside the period, as when a clock was wrong\n", p.Misdated)
 	}

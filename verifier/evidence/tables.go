@@ -25,6 +25,8 @@ type Summary struct {
 	Incidents uint64 `json:"incidents,omitzero"`
 	// SignerGaps are the gaps that follow from the signers' reports. Every key has them too.
 	SignerGaps Gaps `json:"signer_gaps,omitempty"`
+	// NoSignerReport is set if no signer checked the period. Version 1 never sets it.
+	NoSignerReport bool `json:"no_signer_report,omitzero"`
 
 	Uses         uint64       `json:"uses"`
 	Failed       uint64       `json:"failed,omitzero"` // of these
@@ -207,9 +209,10 @@ func (t *tables) finish(report check.Report) (Summary, error) {
 		t.incidents.finish()
 		s.Incidents = t.incidents.list.rows
 		s.SignerGaps = t.incidents.gaps
+		s.NoSignerReport = t.signers.list.rows == 0
 	}
 
-	s.Keys = t.signatures.finish(append(gapsOfRecoveries(report.Recoveries, t.span), s.SignerGaps...))
+	s.Keys = t.signatures.finish(append(gapsOfRecoveries(report.Recoveries, t.span, t.manifest.Version), s.SignerGaps...))
 	for _, k := range s.Keys {
 		s.Uses += k.Uses
 		s.Failed += k.Failed

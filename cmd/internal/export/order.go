@@ -172,6 +172,8 @@ func summaryOf(s evidence.Summary) *api.EvidenceSummary {
 		Findings:     s.Findings,
 		Misdated:     s.Misdated,
 		Incidents:    s.Incidents,
+
+		NoSignerReport: s.NoSignerReport,
 	}
 	if !s.Over {
 		out.Until = s.LogEnds

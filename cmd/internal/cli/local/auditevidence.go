@@ -131,6 +131,9 @@ func showEvidence(w io.Writer, file string, order api.AuditOrder, e *api.Evidenc
 	}
 	plaintext.Printf(w, "certificates %d issued, %d revoked (SSH included); %d linted again, %d with findings\n",
 		e.Certificates, e.Revocations, e.Sampled, e.Findings)
+	if e.NoSignerReport {
+		plaintext.Printf(w, "note         no signer checked this period, so only the server says that every key use was recorded\n")
+	}
 	if e.Misdated > 0 {
 		plaintext.Printf(w, "note         %d entries are counted whose dates are outside the period, as when a clock was wrong\n",
 			e.Misdated)
