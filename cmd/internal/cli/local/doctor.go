@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/refusals"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -179,7 +181,7 @@ func signerStep(cfg *config.Config) protocol.Step {
 
 	err := protocol.Ping(cfg.HSM.Signer)
 	if err == nil {
-		return protocol.Step{Name: stepSigner, OK: true, Detail: "answers at " + cfg.HSM.Signer}
+		return alarmStep(cfg)
 	}
 
 	return protocol.Step{
@@ -188,6 +190,23 @@ func signerStep(cfg *config.Config) protocol.Step {
 		Cause:  "the service chancery-hsm is stopped or has a different version, or hsm.signer is wrong",
 		Next:   "sudo systemctl restart chancery-hsm",
 	}
+}
+
+// alarmStep is the step of a signer that answers.
+func alarmStep(cfg *config.Config) protocol.Step {
+	step := protocol.Step{Name: stepSigner, Next: "sudo chancery-hsm status"}
+
+	refused, err := refusals.Read(protocol.SignerFolder(filepath.Dir(cfg.WorkerFolder())))
+	switch {
+	case err != nil:
+		step.Detail = err.Error()
+	case refused.Count > 0:
+		step.Detail = "the signer has an unacknowledged alarm"
+		step.Cause = "it has refused a request, or the audit log lacks a key use; the server may be compromised"
+	default:
+		return protocol.Step{Name: stepSigner, OK: true, Detail: "answers at " + cfg.HSM.Signer}
+	}
+	return step
 }
 
 // databaseStep reports the outcome of [enrolment].
