@@ -516,6 +516,10 @@ func TestAttack_CA_32_OrphanIsRevoked(t *testing.T) {
 	if _, err := h.Authority.Inventory.Certificate(t.Context(), orphan.Serial()); !refusal.Is(err, refusal.NotFound) {
 		t.Errorf("the orphan is a certificate: %v", err)
 	}
+	for serial, want := range map[string]string{orphan.Serial(): "is revoked", unsigned.Serial(): "revoke it by sending"} {
+		_, err := h.Authority.Inventory.Certificate(t.Context(), serial)
+		expect.Error(t, "a serial without a certificate", err, want)
+	}
 	if n := h.Leaves(t, from); n["certificate orphan"] != 1 || n["certificate intent"] != 1 || n["certificate done"] != 0 ||
 		n["certificate failed"] != 0 {
 		t.Errorf("leaves %v", n)

@@ -58,7 +58,7 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 	}
 
 	if len(found) == 0 {
-		return nil, inv.Missing(text)
+		return nil, inv.explainMissing(ctx, text, n.Octets)
 	}
 
 	c := inv.registry.Describe(found[0])
@@ -69,6 +69,21 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 	}
 
 	return c, nil
+}
+
+// explainMissing returns the error for a serial without a certificate, which a recovery or audit revoke-missing may have revoked.
+func (inv *Inventory) explainMissing(ctx context.Context, text string, octets []byte) error {
+	for _, i := range inv.registry.All() {
+		unrevoked, err := inv.cfg.Storage.Keys.Unrevoked(ctx, i.spki, octets)
+		if err != nil {
+			return fmt.Errorf("looking up the revocation of %x: %w", octets, err)
+		}
+		if !unrevoked {
+			return refusal.New(refusal.NotFound, "serial",
+				"the serial %x of issuer %s is revoked; its certificate is not stored here", octets, i.name)
+		}
+	}
+	return inv.Missing(text)
 }
 
 // SerialRevoked reports whether the issuer with a key identifier has revoked a serial. A recovery does that for certificates that it
