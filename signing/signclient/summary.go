@@ -143,5 +143,15 @@ func (sum summary) err(files []*outcome) error {
 	}
 
 	unsigned := count(sum.Failed+sum.NotTried, "file")
-	return exit.Errorf(exit.Code(files[first].err), "%s did not get a signature; the same command signs only what is left", unsigned)
+	advice := "the same command signs only what is left"
+	if refused, ok := errors.AsType[closedError](files[first].err); ok && refused.IsClosed() {
+		advice = "the request is closed, so sign without --request to make a new one"
+	}
+	return exit.Errorf(exit.Code(files[first].err), "%s did not get a signature; %s", unsigned, advice)
+}
+
+// closedError is an error of a [Server] that can tell whether the approval is no longer usable.
+type closedError interface {
+	error
+	IsClosed() bool
 }

@@ -34,7 +34,7 @@ const (
 	alreadyRevoked       Slug = "already-revoked"
 	notHeld              Slug = "not-on-hold"
 	Unpublished          Slug = "unpublished"
-	approvalClosed       Slug = "approval-closed"
+	ApprovalClosed       Slug = "approval-closed"
 	HSMConflict          Slug = "hsm-conflict"
 	HSMFault             Slug = "hsm-fault"
 	TooLarge             Slug = "too-large"
@@ -131,7 +131,7 @@ var Kinds = []Kind{
 		"Get a new certificate.", 0},
 	{Unpublished, 409, "Recorded, but not published", "The key of the certificate's issuer is lost, so no CRL can show the change.",
 		"Have the officers revoke the issuer.", 0},
-	{approvalClosed, 409, "Closed or already taken",
+	{ApprovalClosed, 409, "Closed or already taken",
 		"The request was decided, carried out, cancelled or has expired; too many are waiting; or a service account's name is taken.",
 		"The detail gives the cause. If a closed request is still needed, submit it again.", 0},
 	{HSMConflict, 409, "Not possible now", "The HSM or key is in a state that does not allow this operation.",

@@ -34,7 +34,7 @@ var refusals = map[refusal.Code]Slug{
 	refusal.BadProposal:       BadProposal,
 	refusal.NoSuchItem:        NotFound,
 	refusal.VoteRefused:       voteRefused,
-	refusal.Closed:            approvalClosed,
+	refusal.Closed:            ApprovalClosed,
 	refusal.NotAllowed:        Forbidden,
 	refusal.BadStatement:      BadStatement,
 	refusal.AgainstPolicy:     SigningRefused,

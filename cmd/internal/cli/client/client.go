@@ -349,6 +349,9 @@ type StatusError struct {
 
 func (e StatusError) Error() string { return e.text }
 
+// IsClosed reports whether the server has refused because a request for approval is closed.
+func (e StatusError) IsClosed() bool { return e.Kind == problem.ApprovalClosed }
+
 // IsUnknownName reports whether the server has nothing of the name that was asked for.
 func (e StatusError) IsUnknownName() bool { return e.Status == http.StatusNotFound }
 
