@@ -276,6 +276,9 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 			if err := after.verifyState(c, &r, id, a.Proposal); err != nil {
 				return err
 			}
+			if d == quorum.Reject && after.State == admin.Pending {
+				plaintext.Printf(c.ErrOrStderr(), "Your rejection was recorded. The request stays pending: others can still approve it.\n")
+			}
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
@@ -330,6 +333,7 @@ func approveCancel() *cobra.Command {
 	}
 
 	r.Flags(c)
+	c.Flags().BoolP("yes", "y", false, "has no effect: cancel never asks for confirmation")
 	command.CompleteArg(c, requestIDs(string(admin.Pending)))
 	return command.Needs(c, rbac.CancelApprovals)
 }

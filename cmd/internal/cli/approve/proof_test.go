@@ -243,6 +243,7 @@ func TestEveryCommandNeedsTheProofOfItsOwnRequest(t *testing.T) {
 		{"sign --wait", sign, asAda + " --wait", admin.Pending, admin.Done, audit.OpGrantResult},
 		{"reject", reject, asAda, admin.Pending, admin.Rejected, audit.OpProposalEnd},
 		{"cancel", approveCancel, "", admin.Cancelled, admin.Cancelled, audit.OpProposalEnd},
+		{"cancel --yes", approveCancel, "--yes", admin.Cancelled, admin.Cancelled, audit.OpProposalEnd},
 		{"cancel too late", approveCancel, "", admin.Expired, admin.Expired, audit.OpProposalEnd},
 		{"wait", followCommand, "--wait", admin.Approved, admin.Done, audit.OpGrantResult},
 		{"wait --json", followCommand, "--wait --json", admin.Done, admin.Done, audit.OpGrantResult},
@@ -269,6 +270,18 @@ func TestEveryCommandNeedsTheProofOfItsOwnRequest(t *testing.T) {
 			expect.Equal(t, "stdout with another request", stdout, "")
 		})
 	}
+}
+
+func TestARejectionThatLeavesTheRequestPendingIsConfirmed(t *testing.T) {
+	a := newTestLog().keyRequest(t)
+	keyFile := filepath.Join(t.TempDir(), "ada.pem")
+	expect.ErrorIs(t, "saving the key", must(admin.NewOfficerKey("ada")).Save(keyFile), nil)
+
+	server := claimingServer{a, a, refuses(http.StatusNotFound)}
+	stdout, stderr, code := server.run(t, approveVote("reject", quorum.Reject), "--officer", "ada", "--officer-key", keyFile, a.ID)
+	expect.Equal(t, "the exit code", code, 0)
+	expect.Contains(t, "stderr", stderr, "Your rejection was recorded")
+	expect.Lacks(t, "stdout", stdout, "rejection")
 }
 
 func TestTheCommandWaitsForALateProof(t *testing.T) {
