@@ -55,7 +55,8 @@ func auditListCommand() *cobra.Command {
 	f.StringVar(&l.period, "period", "", "the days to cover, such as today, last-month, 2026-12 or 2026-Q4")
 	f.StringVar(&l.query.Actor, "actor", "", "part of the `NAME` of a requester or voting officer")
 	f.StringVar(&l.query.Key, "key", "", "`NAME` of a key, or of one of its versions")
-	f.StringVar(&l.query.Name, "name", "", "part of a certificate's `NAME`; with --with-personal-data, also of a requested name or file")
+	f.StringVar(&l.query.Name, "name", "", "part of a certificate's `NAME`; with --with-personal-data, also of a requested name, "+
+		"or of a file sent to the console or the file API (for files of chancery sign, use audit why)")
 	f.StringVar(&l.query.Op, "op", "", "`OPERATION`, such as certificate, revoke or vote")
 	f.BoolVar(&l.query.PersonalData, "with-personal-data", false, "include client addresses and requested names, unless they were erased")
 	f.IntVar(&l.query.Limit, "limit", 50, "the most operations to list")
