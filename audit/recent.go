@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -18,6 +19,8 @@ type recentEntries struct {
 	mu     sync.Mutex
 	end    uint64 // the index after the last of them
 	leaves [][]byte
+
+	decided atomic.Uint64 // see [Ledger.DecidedUpTo]
 }
 
 // maxRecent bounds the memory while nobody reads the entries.
@@ -31,7 +34,20 @@ func (r *recentEntries) add(end uint64, leaves [][]byte) {
 	r.end = end
 	r.leaves = append(r.leaves, leaves...)
 	r.leaves = r.leaves[max(0, len(r.leaves)-maxRecent):]
+
+	if slices.ContainsFunc(leaves, isDecision) {
+		r.decided.Store(end)
+	}
 }
+
+func isDecision(encoded []byte) bool {
+	leaf, err := DecodeLeaf(encoded)
+	return err == nil && leaf.Kind == KindEvent && (leaf.Op == OpGrant || leaf.Op == OpUserList)
+}
+
+// DecidedUpTo returns a size of the audit log after which this process has seen no grant and no user list. It is 0 without
+// [Options.KeepRecent].
+func (l *Ledger) DecidedUpTo() uint64 { return l.recent.decided.Load() }
 
 // take returns the entries from..to-1, and forgets all earlier entries. It returns nil if it does not have them.
 func (r *recentEntries) take(from, to uint64) [][]byte {

@@ -67,3 +67,21 @@ func TestNextNeedsNoDatabaseForNewEntries(t *testing.T) {
 	expect.ErrorIs(t, "Next", err, nil)
 	expect.Equal(t, "the new entries", len(leaves), 1)
 }
+
+func TestDecidedUpToCoversTheLastGrant(t *testing.T) {
+	onlySQLite(t)
+	ledger := must(audit.Open(t.Context(), newLedger(t).db, audit.Options{Node: "other", KeepRecent: true}))
+	record := func(op audit.Op) uint64 {
+		expect.ErrorIs(t, "appending", ledger.Replay(func(r *audit.Replay) error {
+			_, err := r.Append(audit.Leaf{Kind: audit.KindEvent, Op: op, Ledger: ledger.ID(), Time: time.Now(), Closes: audit.NoIndex}, nil)
+			return err
+		}), nil)
+		return ledger.Head().Size
+	}
+
+	record(audit.OpConfig)
+	expect.Equal(t, "without a decision", ledger.DecidedUpTo(), 0)
+	size := record(audit.OpGrant)
+	record(audit.OpConfig)
+	expect.Equal(t, "after a grant and another entry", ledger.DecidedUpTo(), size)
+}

@@ -96,6 +96,16 @@ func (dr *signingPath) checkSignerAgrees(ctx context.Context, k *Key, req SignRe
 	return nil
 }
 
+// showDecisions shows the signer any decision that precedes the intent. That needs the database, so if it came after the signature, a
+// failing database could keep the intent from the signer. A CRL is signed in any case.
+func (op *Operation) showDecisions() error {
+	cl := op.key.signingPath.cluster
+	if op.req.Op == audit.OpCRL || !cl.approvals.Signer.IsRemote() || !cl.approvals.HasUnreadDecision() {
+		return nil
+	}
+	return cl.updateSigner(op.ctx)
+}
+
 // updateSigner brings the signer up to date, and waits no longer for that than for a signature.
 func (cl *cluster) updateSigner(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cl.signTimeout)

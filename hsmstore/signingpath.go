@@ -412,6 +412,10 @@ func (op *Operation) SignMessage(_ io.Reader, message []byte, opts crypto.Signer
 // for Commit.
 func (op *Operation) signAndCheckNonces(job *signJob) error {
 	dr := op.key.signingPath
+	if err := op.showDecisions(); err != nil {
+		return err
+	}
+
 	acquire := dr.cluster.queue.Acquire
 	if op.req.Op.ListsUses() {
 		acquire = dr.cluster.queue.AcquireForBatch

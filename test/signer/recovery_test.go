@@ -266,6 +266,8 @@ func TestRecoveryTakesFromTheSignerWhatAllJournalsHaveLost(t *testing.T) {
 	p := site.NewWithSigner(t)
 	p.Found()
 	revoked := must(p.S.Issue(p.S.Client(), p.S.Token(), "revoked.example.lab"))
+	held := must(p.S.Issue(p.S.Client(), p.S.Token(), "held.example.lab"))
+	p.Run(0, "cert", "hold", held.Serial)
 	p.S.Stop()
 
 	b := &backedUp{WithSigner: p, request: filepath.Join(p.Dir, "recovery.json")}
@@ -285,6 +287,7 @@ func TestRecoveryTakesFromTheSignerWhatAllJournalsHaveLost(t *testing.T) {
 
 	p.Start()
 	p.Run(0, "cert", "revoke", revoked.Serial, "--cause", "keyCompromise", "--yes")
+	p.Run(0, "cert", "revoke", held.Serial, "--cause", "keyCompromise", "--yes")
 	lost := must(p.S.Issue(p.S.Client(), p.S.Token(), "lost.example.lab"))
 	p.S.Stop()
 
@@ -294,6 +297,7 @@ func TestRecoveryTakesFromTheSignerWhatAllJournalsHaveLost(t *testing.T) {
 	recoverFrom()
 	expectOnCRL(p, revoked.Serial)
 	expectOnCRL(p, lost.Serial)
+	expect.Contains(t, "the former hold", p.Run(0, "cert", "show", held.Serial), "keyCompromise")
 
 	// A CA that the decision journal brings back is in the signer's journal too, and stays valid.
 	p.S.Stop()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/cmd/internal/server"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
@@ -98,9 +99,16 @@ func (r *session) addSignerRevocations(ctx context.Context, loss *audit.Loss, fr
 
 		for _, serial := range slices.Sorted(maps.Keys(revoked)) {
 			v := revoked[serial]
-			if v.Entry < max(from, 1) || r.isRevoked(ctx, issuer.SPKI, v.Serial) {
+			if v.Entry < max(from, 1) {
 				continue
 			}
+
+			// A lost entry may have made a hold permanent, or have changed the reason.
+			row, err := r.db.CA().RevocationRow(ctx, issuer.SPKI, v.Serial)
+			if err == nil && (row.Reason == v.Reason || v.Reason == ca.CertificateHold.String()) {
+				continue
+			}
+
 			lost := audit.LostSerial{Issuer: issuer.SPKI, Serial: v.Serial, Shard: v.Shard, Reason: v.Reason, At: time.Unix(v.At, 0).UTC()}
 			found = append(found, lost)
 		}
@@ -109,11 +117,6 @@ func (r *session) addSignerRevocations(ctx context.Context, loss *audit.Loss, fr
 	// The first mention of a serial gives its reason.
 	loss.Serials = append(found, loss.Serials...)
 	return nil
-}
-
-func (r *session) isRevoked(ctx context.Context, issuer [32]byte, serial []byte) bool {
-	_, err := r.db.CA().RevocationRow(ctx, issuer, serial)
-	return err == nil
 }
 
 // newestOfSigner returns the newest certificates in a signer's journals, and the newest checkpoints by size.
@@ -156,5 +159,10 @@ func (r *session) recordsSerial(ctx context.Context, u journal.Use, serial []byt
 		found = leaf.Kind == audit.KindIntent && slices.Equal(recorded, serial)
 		return err
 	})
-	return found || r.isRevoked(ctx, u.SPKI, serial)
+	if found {
+		return true
+	}
+
+	_, err := r.db.CA().RevocationRow(ctx, u.SPKI, serial)
+	return err == nil
 }

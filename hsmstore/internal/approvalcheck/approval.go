@@ -32,6 +32,7 @@ type Source struct {
 	following  chan struct{} // a lock whose wait ends with the context; it guards forkShown
 	forkShown  uint64        // the size of the head with which the signer was told of a fork
 	followed   atomic.Pointer[time.Time]
+	shown      atomic.Uint64 // the signer has read at least this many entries
 }
 
 // ForGrant returns the Approval for one use of a grant. All ceremonies of an operation must share it, because a ceremony process refuses a

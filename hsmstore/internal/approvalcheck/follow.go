@@ -45,6 +45,7 @@ func (s *Source) Follow(ctx context.Context, checkpoint *audit.Checkpoint) error
 		return fmt.Errorf("waiting to show the signer the audit log: %w", ctx.Err())
 	}
 
+	size := s.Ledger.Head().Size
 	for complete := false; !complete; {
 		p, err := follower.Read(s.Signer.Folder)
 		if errors.Is(err, follower.ErrNotStarted) {
@@ -58,8 +59,12 @@ func (s *Source) Follow(ctx context.Context, checkpoint *audit.Checkpoint) error
 	}
 
 	s.followed.Store(new(time.Now()))
+	s.shown.Store(size)
 	return nil
 }
+
+// HasUnreadDecision reports whether the audit log has a grant or a user list that the signer may not have read yet.
+func (s *Source) HasUnreadDecision() bool { return s.Ledger.DecidedUpTo() > s.shown.Load() }
 
 // FollowedWithin reports whether the signer has had the whole audit log at some time within a period before now.
 func (s *Source) FollowedWithin(period time.Duration) bool {
@@ -114,7 +119,10 @@ func (s *Source) showNext(ctx context.Context, p *follower.Position, checkpoint 
 	size := 0
 	for i, leaf := range leaves {
 		index := p.Tree.Size + uint64(i)
-		if err := s.addDecision(ctx, &shown, index, leaf); err != nil && index >= p.Known {
+		err := s.addDecision(ctx, &shown, index, leaf)
+
+		// The signer has the decisions below Known from its start, so it can do without one that no retry would find.
+		if isDispensable := index < p.Known && errors.Is(err, audit.ErrNotFound); err != nil && !isDispensable {
 			unread = fmt.Errorf("entry %d: %w", index, err)
 			leaves = leaves[:i]
 			break
@@ -194,7 +202,7 @@ func (s *Source) grantOf(ctx context.Context, hash [32]byte) (shown quorum.Resol
 	}
 	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil || quorum.ProposalHash(rec.Proposal) != hash || quorum.ParametersDigest(rec.Parameters) != p.Parameters {
-		return shown, fmt.Errorf("request %s was changed in the database", quorum.ProposalID(hash))
+		return shown, fmt.Errorf("request %s, as the audit log has it: %w", quorum.ProposalID(hash), audit.ErrNotFound)
 	}
 
 	if !terms.IsResolution(p.Action, rec.Parameters) {
@@ -207,7 +215,7 @@ func (s *Source) grantOf(ctx context.Context, hash [32]byte) (shown quorum.Resol
 	}
 	at := slices.IndexFunc(all, func(r quorum.Resolution) bool { return quorum.ProposalHash(r.SignedApproval.Proposal) == hash })
 	if at < 0 {
-		return shown, fmt.Errorf("the database lacks the votes on request %s", quorum.ProposalID(hash))
+		return shown, fmt.Errorf("the votes on request %s: %w", quorum.ProposalID(hash), audit.ErrNotFound)
 	}
 	return all[at], nil
 }
@@ -221,7 +229,7 @@ func (s *Source) chainTo(ctx context.Context, digest [32]byte) (protocol.UserLis
 
 	at := slices.IndexFunc(chain.Changes, func(c quorum.UserListChange) bool { return c.UserList.Digest() == digest })
 	if at < 0 {
-		return chain, errors.New("the database lacks this list of users")
+		return chain, fmt.Errorf("the list of users: %w", audit.ErrNotFound)
 	}
 	chain.Changes = chain.Changes[:at+1]
 	return chain, nil

@@ -10,6 +10,7 @@ import (
 	"math/bits"
 	"os"
 	"path/filepath"
+	"time"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -96,7 +97,7 @@ const (
 	ByServer Authority = iota
 	// ByOperator only adds decisions to a signer that has started.
 	ByOperator
-	// ByRecovery starts again, and gives up the uses that are waiting. The recovery has revoked their certificates.
+	// ByRecovery starts again, and gives up the uses that are waiting for their entries. The recovery has revoked their certificates.
 	ByRecovery
 )
 
@@ -129,6 +130,14 @@ func Start(folder protocol.SignerFolder, s protocol.Start, by Authority) error {
 	}
 	if !isNew && by == ByOperator {
 		return nil
+	}
+
+	// A use under an entry that the signer has read does not belong to the lost history, so no recovery may excuse it.
+	if !isNew {
+		last := &round{Position: p, folder: folder, now: time.Now(), before: p.Tree.Size}
+		if err := last.finish(); err != nil {
+			return err
+		}
 	}
 
 	ends, err := journalEnds(folder)

@@ -135,6 +135,7 @@ func Revoked(folder protocol.SignerFolder, issuer [32]byte) (revoked map[string]
 		default:
 			if r.Reason != hold {
 				earlier.Reason = r.Reason
+				earlier.Entry = r.Entry
 			}
 			earlier.Until = max(earlier.Until, r.Until)
 			revoked[serial] = earlier

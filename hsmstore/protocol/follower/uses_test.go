@@ -208,6 +208,31 @@ func TestAnOverdueUseStopsTheSignerUntilTheLogHasIt(t *testing.T) {
 	}
 }
 
+func TestUsesInAReplacedJournalAreNotOverdue(t *testing.T) {
+	s := newSigner(t)
+	w := &follower.Watch{Folder: s.folder}
+	s.sign(1, certificate(1))
+	s.sign(2, certificate(2))
+	expect.ErrorIs(t, "the intents", s.show(intentOf(1), intentOf(2)), nil)
+	s.tick(w, follower.Ticks+1, true)
+
+	s.newJournal()
+	s.sign(3, certificate(3))
+	s.tick(w, follower.Ticks, true)
+	s.expectMissing()
+	s.tick(w, 1, true)
+	expect.ErrorIs(t, "after its own deadline", follower.Stopped(s.folder, keyuse.KindCertificate), follower.ErrStopped)
+}
+
+func TestARecoveryDoesNotExcuseAUseUnderAnOldEntry(t *testing.T) {
+	s := newSigner(t)
+	s.sign(0, certificate(1))
+	s.sign(1, certificate(2))
+
+	expect.ErrorIs(t, "the recovery", follower.Start(s.folder, s.start(), follower.ByRecovery), nil)
+	s.expectMissing("01")
+}
+
 func TestTheDeadlineHoldsWhileARoundHangs(t *testing.T) {
 	s := newSigner(t)
 	defer must(s.folder.Lock(statelog.LockName))()

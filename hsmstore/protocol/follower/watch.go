@@ -3,6 +3,7 @@ package follower
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"sync"
 
 	"chancery/hsmstore/journal"
@@ -32,6 +33,7 @@ func (w *Watch) Tick(serverRuns bool) error {
 	if err != nil {
 		return err
 	}
+	w.forgetReplaced(ends)
 	w.ends = append(w.ends[max(0, len(w.ends)-Ticks):], ends)
 	if len(w.ends) <= Ticks {
 		return w.resume()
@@ -48,6 +50,13 @@ func (w *Watch) Tick(serverRuns bool) error {
 		raise(w.Folder, "the server has not shown the audit log for", overdue)
 	}
 	return errors.Join(err, stopErr)
+}
+
+// forgetReplaced forgets the earlier ends of each journal that an operator has moved away. They would make its successor's uses look old.
+func (w *Watch) forgetReplaced(now map[string]cursor) {
+	for _, earlier := range w.ends {
+		maps.DeleteFunc(earlier, func(hsm string, c cursor) bool { return now[hsm].To < c.To })
+	}
 }
 
 // Resume lets the workers sign again if no use is overdue any more.
