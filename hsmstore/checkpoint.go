@@ -78,7 +78,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 	// A signer signs only what it has read. Anything but another history is a passing failure, and must not close the audit log.
 	tree, err := audit.ParseCheckpoint(string(body))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
+		return nil, fmt.Errorf("%w: the message is not a checkpoint: %w", ErrRefused, err)
 	}
 	if err := c.signingPath.cluster.approvals.Follow(ctx, &tree); errors.Is(err, audit.ErrOtherHistory) {
 		return nil, err
