@@ -256,7 +256,7 @@ func (b *Approvals) Cancel(ctx context.Context, id string) (*Approval, error) {
 	}
 
 	p, _ := quorum.DecodeProposal(rec.Proposal) // an unreadable request can be cancelled too
-	if p.Action == SignRelease && rec.State == Done {
+	if (p.Action == SignRelease || p.Action == SignFile) && rec.State == Done {
 		return nil, refusal.New(refusal.Closed, "",
 			"the request is no longer pending; to stop an approved release, revoke the build's credential or disable the key")
 	}
