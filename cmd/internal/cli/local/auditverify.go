@@ -71,7 +71,13 @@ func verifyAt(c *cobra.Command, at *sourceFlags) (selfcheck.Report, error) {
 	if err := cfg.BecomeServiceUser(); err != nil {
 		return selfcheck.Report{}, err
 	}
-	return nodeOf(cfg, at.name(c)).Verify(c.Context())
+
+	node := nodeOf(cfg, at.name(c))
+	rep, err := node.Verify(c.Context())
+	if err != nil {
+		return rep, err
+	}
+	return rep, node.CompareWithSigner(c.Context())
 }
 
 func verifyOnServer(c *cobra.Command, server *client.Remote) (selfcheck.Report, error) {

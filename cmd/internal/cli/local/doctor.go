@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
@@ -104,6 +106,14 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 
 	keys, enrolled, err := enrolment(c.Context(), cfg)
 	out.add(databaseStep(cfg, err))
+	if err := nodeOf(cfg, d.at.name(c)).CompareWithSigner(c.Context()); errors.Is(err, audit.ErrOtherHistory) {
+		out.add(protocol.Step{
+			Name:   "audit log",
+			Detail: audit.ErrOtherHistory.Error(),
+			Cause:  "it lacks entries that the signer has read",
+			Next:   "restore the newer database; if it is permanently lost: chancery recover --help",
+		})
+	}
 
 	if d.hsm != "" && !slices.ContainsFunc(hsms, func(m hsmstore.HSMConfig) bool { return m.Name == d.hsm }) {
 		return exit.Errorf(exit.Usage, "--hsm %q: hsm.members of %s names no such HSM", d.hsm, d.at.name(c))
@@ -149,7 +159,8 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 func (d diagnoses) err() error {
 	for _, m := range d.HSMs {
 		if s, bad := m.Trouble(); bad {
-			return exit.Errorf(exit.HSM, "HSM %s: %s", m.HSM, strings.Join(strings.Fields(s.Name+": "+s.Call+" "+s.Code), " "))
+			failure := cmp.Or(strings.Join(strings.Fields(s.Call+" "+s.Code), " "), s.Detail)
+			return exit.Errorf(exit.HSM, "HSM %s: %s: %s", m.HSM, s.Name, failure)
 		}
 	}
 
