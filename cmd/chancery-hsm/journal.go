@@ -70,7 +70,7 @@ func (s *search) check() error {
 		return fmt.Errorf("--serial: %w", err)
 	}
 	if strings.Trim(strings.ToLower(s.digest), "0123456789abcdef") != "" {
-		return errors.New("--digest must be in hex, as sha256sum prints it")
+		return errors.New("--digest must be in hex, without a prefix or a file name")
 	}
 	if !s.until.IsZero() && s.until.Before(s.since) {
 		return errors.New("--until is before --since")
@@ -94,9 +94,13 @@ func (s *search) list(settings *service.Settings) error {
 	out := bufio.NewWriter(os.Stdout)
 	var failures []error
 	found := false
+	oldest := time.Now()
 	for _, hsm := range slices.Sorted(maps.Keys(paths)) {
 		_, err := journal.Scan(paths[hsm], 0, journal.Visitor{Use: func(_ uint64, u journal.Use) {
 			u.HSM = hsm
+			if !u.Time.IsZero() && u.Time.Before(oldest) {
+				oldest = u.Time
+			}
 			if s.selects(u) {
 				found = true
 				s.print(out, u)
@@ -110,8 +114,9 @@ func (s *search) list(settings *service.Settings) error {
 		return exit.With(exit.Verify, err)
 	}
 	if err == nil && !found {
-		fmt.Fprintln(os.Stderr, "No key use matches on this node. Key names and serial numbers must be complete. "+
-			"A file has its own digest here only if it was signed as CMS or as a digest; for other formats, search by --key and --since.")
+		fmt.Fprintf(os.Stderr, "No key use matches in this node's journals, which go back to %s. "+
+			"Key names and serial numbers must be complete. A file has its own digest here only if it was signed as CMS or as a digest; "+
+			"for other formats, search by --key and --since.\n", oldest.UTC().Format(time.RFC3339))
 	}
 	return err
 }

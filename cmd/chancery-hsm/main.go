@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -102,6 +103,13 @@ func withSettings(args []string, command func(*service.Settings) error, more ...
 	}
 	if flags.NArg() > 0 {
 		return exit.Errorf(exit.Usage, "%q is not expected; give each value after its flag, such as --config or --name", flags.Arg(0))
+	}
+
+	// An unset shell variable must not turn a search into a list of everything.
+	for _, arg := range args {
+		if arg == "" || strings.HasPrefix(arg, "-") && strings.HasSuffix(arg, "=") {
+			return exit.Errorf(exit.Usage, "the value of a flag is empty")
+		}
 	}
 
 	settings, err := service.Load(*file)

@@ -65,6 +65,8 @@ func status(settings *service.Settings) error {
 	log.print()
 	printRefusals(refused)
 
+	damaged := damagedJournal(settings.Folder)
+
 	switch {
 	case len(log.missing) > 0:
 		return exit.Errorf(exit.Verify, "the audit log lacks key uses, so the server may have an intruder, and the signer signs only CRLs "+
@@ -72,6 +74,8 @@ func status(settings *service.Settings) error {
 	case refused.Count > 0:
 		return exit.Errorf(exit.Verify, "the signer has refused the server, which may have an intruder; "+
 			"once you know the cause: chancery-hsm acknowledge")
+	case damaged != nil:
+		return exit.Errorf(exit.Verify, "%w; %s", damaged, journal.Remedy)
 	case a.Ledger == "":
 		return exit.Errorf(exit.Config, "%s", statelog.NoLedger)
 	case !running:
@@ -81,6 +85,17 @@ func status(settings *service.Settings) error {
 			"start the server. If it has not crashed, assume an intruder")
 	case ofOtherVersion:
 		return exit.Errorf(exit.Unavailable, "the service has a different version from this program; restart chancery-hsm and chancery")
+	}
+	return nil
+}
+
+// damagedJournal returns the damage that would keep a worker from starting, or nil.
+func damagedJournal(folder protocol.SignerFolder) error {
+	paths, _ := journal.InFolder(folder.Journals()) // the files that status has read before are in that folder
+	for _, path := range paths {
+		if err := journal.NewUses(path).Read(nil); errors.Is(err, journal.ErrDamaged) {
+			return err
+		}
 	}
 	return nil
 }

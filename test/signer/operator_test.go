@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/statelog"
 	"chancery/test/kit/await"
@@ -274,4 +275,18 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 		program.Must(t, nil, "chown", "nobody", p.Config)
 		expect.Contains(t, "doctor", asRoot(p, 3, "doctor"), "only root may be able to change the configuration file")
 	})
+}
+
+func TestTheSignersCommandsNameADamagedJournal(t *testing.T) {
+	t.Parallel()
+	p := site.NewWithSigner(t)
+	p.Found()
+	p.S.Stop()
+	expect.Contains(t, "a search without a result", p.Signer(0, "journal", "--name", "absent"), "which go back to 20")
+	expect.Contains(t, "a search for nothing", p.Signer(2, "journal", "--digest", ""), "is empty")
+
+	f := must(os.OpenFile(filepath.Join(p.Folder.Journals(), "hsm-alpha.journal"), os.O_WRONLY, 0))
+	defer f.Close()
+	must(f.WriteAt([]byte("damage"), journal.RecordSize+8))
+	expect.Contains(t, "chancery-hsm status", p.Signer(7, "status"), "is damaged")
 }

@@ -56,7 +56,7 @@ func (s *service) launch(ctx context.Context, conn *net.UnixConn, q protocol.Ser
 	s.mu.Unlock()
 
 	if exit.Code != protocol.ExitOK {
-		s.log.Warn("a process has exited", "hsm", q.HSM, "kind", q.Command, "how", exit.How)
+		s.log.Warn("a process has exited", "hsm", q.HSM, "kind", q.Command, "how", exit.How, "cause", protocol.ExitError(exit.Code))
 	}
 	_ = conn.SetWriteDeadline(time.Now().Add(requestTimeout))
 	return protocol.WriteJSON(conn, 2, protocol.StatusOK, exit)
