@@ -49,11 +49,14 @@ type LostSerial struct {
 	Serial []byte   `json:"serial"`
 	Shard  uint64   `json:"shard,omitzero"` // the CRL shard
 
-	// These are known only for entries in the decision journal.
+	// These are known only from the decision journal, or from a signer.
 	Reason    string    `json:"reason,omitzero"`     // of its revocation
 	At        time.Time `json:"at,omitzero"`         // of its revocation
 	Since     time.Time `json:"since,omitzero"`      // of the compromise of its key
 	IfUnknown bool      `json:"if_unknown,omitzero"` // the serial number was assigned, and stays valid if its certificate was restored
+
+	// Blocked is the SHA-256 of the SPKI that its revocation has blocked, if only a signer knows that revocation.
+	Blocked [32]byte `json:"blocked,omitzero"`
 }
 
 // WasIssued reports whether the lost entry issued the certificate, rather than revoking it or only assigning its serial number.

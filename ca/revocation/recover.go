@@ -153,6 +153,12 @@ func revokeLost(
 
 	f.Shard(l.Shard)
 	AddTerms(&f, since, listedUntil)
-	_, err = ledger.Append(ctx, audit.Event(audit.OpRevoke, f), row)
+	rows := []audit.RowChange{row}
+	if l.Blocked != ([32]byte{}) {
+		f.Hash(audit.TagBlocked, l.Blocked)
+		rows = append(rows, ca.BlockKey{SPKI: l.Blocked, Reason: reason.String(), At: at})
+	}
+
+	_, err = ledger.Append(ctx, audit.Event(audit.OpRevoke, f), rows...)
 	return err
 }

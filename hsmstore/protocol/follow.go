@@ -44,4 +44,6 @@ type Revocation struct {
 	Reason string   `json:"reason"`         // as RFC 5280 §5.3.1 names it; removeFromCRL ends a hold
 	At     int64    `json:"-"`              // in seconds since 1970
 	Entry  uint64   `json:"-"`              // the index of its entry; 0: it is from before the start, or of an orphan
+
+	Blocked []byte `json:"-"` // SHA-256 of the SPKI that the revocation has blocked, or nil
 }

@@ -145,6 +145,7 @@ func (r *run) addIssuer(p ca.PutIssuer, from *ca.Adoption) {
 func (r *run) keepsSerial(cert ca.PutCertificate) {
 	if slices.ContainsFunc(r.lost.Serials, func(s audit.LostSerial) bool { return s.IfUnknown && bytes.Equal(s.Serial, cert.Serial) }) {
 		r.Revoked--
+		r.kept[string(cert.Serial)] = true
 	}
 }
 

@@ -140,6 +140,7 @@ func (l *Lost) collectSerials(table *Table, losses []audit.Loss) {
 		switch {
 		case e.Op == audit.OpRevoke:
 			s.revoke(e)
+			s.Blocked = [32]byte{} // this entry is replayed, and so is any later entry that unblocks the key
 		case e.Op == audit.OpRelease && s.Reason == hold:
 			s.Reason, s.At = "", time.Time{}
 		case e.Op == audit.OpRelease && s.Reason == "":
@@ -190,7 +191,7 @@ func (r *run) reportSerials() {
 			r.Revoked--
 		case s.Reason != "":
 			revoked = append(revoked, fmt.Sprintf("%x (%s)", s.Serial, audit.Text(s.Reason, 32)))
-		case s.WasIssued():
+		case s.WasIssued(), !r.kept[string(s.Serial)]:
 			issued = append(issued, hex.EncodeToString(s.Serial))
 		}
 	}

@@ -225,7 +225,8 @@ type run struct {
 	issuers   []ca.IssuerRecord
 	changed   map[[2]string]bool // policies that were decided after the loss
 	unsigned  []credential
-	unclosed  [][32]byte // done entries that failed after their intent was restored
+	unclosed  [][32]byte      // done entries that failed after their intent was restored
+	kept      map[string]bool // the lost serials whose certificates were restored
 }
 
 var errReplaced = errors.New("the database is older than a replacement of the HSMs, which a recovery cannot repeat. Nothing was " +
@@ -244,6 +245,7 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 	r := &run{ctx: ctx, db: p.db, tx: tx, lost: lost, rules: verify.NewRules(p.genesis), id: p.genesis.Ledger}
 	r.ofFeatures = featureReplayers(p.db.Features)
 	r.Revoked = len(lost.Serials)
+	r.kept = map[string]bool{}
 	if err := r.load(p.events); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -273,16 +274,17 @@ func TestRecoveryTakesFromTheSignerWhatAllJournalsHaveLost(t *testing.T) {
 	b := &backedUp{WithSigner: p, request: filepath.Join(p.Dir, "recovery.json")}
 	copies := t.TempDir()
 	program.Must(t, nil, "cp", "-a", filepath.Join(p.Dir, "database"), filepath.Join(p.Dir, "journal"), copies)
-	recoverFrom := func(folders ...string) {
+	recoverFrom := func(folders ...string) (report string) {
 		for _, folder := range folders {
 			b.lose(folder)
 			program.Must(t, nil, "cp", "-a", filepath.Join(copies, folder), p.Dir)
 		}
 		b.lose("recovery.json")
-		asRoot(p, 0, "audit", "recover", "--request", b.request, "--reason", "a test")
+		report = asRoot(p, 0, "audit", "recover", "--request", b.request, "--reason", "a test")
 		b.signRequest()
 		asRoot(p, 0, "audit", "recover", "--warrant", b.request)
 		p.Start()
+		return report
 	}
 
 	p.Start()
@@ -294,10 +296,13 @@ func TestRecoveryTakesFromTheSignerWhatAllJournalsHaveLost(t *testing.T) {
 	b.lose("database", "journal")
 	program.Must(t, nil, "cp", "-a", filepath.Join(copies, "database"), filepath.Join(copies, "journal"), p.Dir)
 	expect.Contains(t, "revoke-missing", asRoot(p, 7, "audit", "revoke-missing"), "run chancery recover")
-	recoverFrom()
+	expect.Contains(t, "audit verify", asRoot(p, 7, "audit", "verify"), "the database was rolled back")
+	expect.Contains(t, "doctor", asRoot(p, 1, "doctor"), "the database was rolled back")
+	expect.Contains(t, "the request", recoverFrom(), lost.Serial)
 	expectOnCRL(p, revoked.Serial)
 	expectOnCRL(p, lost.Serial)
 	expect.Contains(t, "the former hold", p.Run(0, "cert", "show", held.Serial), "keyCompromise")
+	expect.Equal(t, "the blocked keys", strings.Count(p.Run(0, "cert", "blocked-keys"), "keyCompromise"), 2)
 
 	// A CA that the decision journal brings back is in the signer's journal too, and stays valid.
 	p.S.Stop()

@@ -110,6 +110,7 @@ func (r *session) addSignerRevocations(ctx context.Context, loss *audit.Loss, fr
 			}
 
 			lost := audit.LostSerial{Issuer: issuer.SPKI, Serial: v.Serial, Shard: v.Shard, Reason: v.Reason, At: time.Unix(v.At, 0).UTC()}
+			copy(lost.Blocked[:], v.Blocked)
 			found = append(found, lost)
 		}
 	}

@@ -21,8 +21,8 @@ import (
 // Each issuer has an append-only file with a line for each revocation and each end of a hold, because the signer cannot tell from an entry
 // whether its issuer is a root:
 //
-//	<serial in hex> <shard> <until> <reason> <time> <entry>
-const revocationLine = "%x %d %d %q %d %d\n"
+//	<serial in hex> <shard> <until> <reason> <time> <entry> <blocked key, quoted>
+const revocationLine = "%x %d %d %q %d %d %q\n"
 
 // The reasons that begin and end a hold (RFC 5280 §5.3.1).
 const (
@@ -34,7 +34,7 @@ func revocationIn(index uint64, e logentry.Entry) protocol.Revocation {
 	r := protocol.Revocation{
 		Issuer: e.Hash(logentry.TagIssuer), Serial: e.Get(logentry.TagSerial), Shard: e.Number(logentry.TagShard), Entry: index,
 		Until: int64(e.Number(logentry.TagListedUntil)), At: int64(e.Number(logentry.TagRevokedAt)),
-		Reason: string(e.Get(logentry.TagReason)),
+		Reason: string(e.Get(logentry.TagReason)), Blocked: e.Get(logentry.TagBlocked),
 	}
 	if e.Op == logentry.OpRelease {
 		r.Reason = release
@@ -51,7 +51,7 @@ func linesByIssuer(revocations []protocol.Revocation) map[[32]byte][]byte {
 	lines := map[[32]byte][]byte{}
 	for _, r := range revocations {
 		if len(r.Serial) > 0 {
-			lines[r.Issuer] = fmt.Appendf(lines[r.Issuer], revocationLine, r.Serial, r.Shard, r.Until, r.Reason, r.At, r.Entry)
+			lines[r.Issuer] = fmt.Appendf(lines[r.Issuer], revocationLine, r.Serial, r.Shard, r.Until, r.Reason, r.At, r.Entry, r.Blocked)
 		}
 	}
 	return lines
@@ -119,7 +119,8 @@ func Revoked(folder protocol.SignerFolder, issuer [32]byte) (revoked map[string]
 	revoked = map[string]protocol.Revocation{}
 	for line := range bytes.Lines(text) {
 		var r protocol.Revocation
-		if _, err := fmt.Sscanf(string(line), revocationLine, &r.Serial, &r.Shard, &r.Until, &r.Reason, &r.At, &r.Entry); err != nil {
+		_, err := fmt.Sscanf(string(line), revocationLine, &r.Serial, &r.Shard, &r.Until, &r.Reason, &r.At, &r.Entry, &r.Blocked)
+		if err != nil {
 			return nil, since, fmt.Errorf("%s is damaged; restore the file: %w", path, err)
 		}
 
@@ -136,6 +137,7 @@ func Revoked(folder protocol.SignerFolder, issuer [32]byte) (revoked map[string]
 			if r.Reason != hold {
 				earlier.Reason = r.Reason
 				earlier.Entry = r.Entry
+				earlier.Blocked = r.Blocked
 			}
 			earlier.Until = max(earlier.Until, r.Until)
 			revoked[serial] = earlier

@@ -108,3 +108,20 @@ func TestARootsCRLListsExactlyWhatTheLogHasRevoked(t *testing.T) {
 		expect.Outcome(t, name, follower.CheckCRL(c.tbs, ed25519Identifier, revoked, s.now), c.want)
 	}
 }
+
+func TestARevocationThatReplacesAHoldKeepsItsEntryAndItsBlockedKey(t *testing.T) {
+	s := newSigner(t)
+	held := revocation(audit.OpRevoke, 1, s.now, 0)
+	held.Fields.Text(audit.TagReason, "certificateHold")
+	key := [32]byte{'"', '\n', 0xff, ' '}
+	compromised := revocation(audit.OpRevoke, 1, s.now, 0)
+	compromised.Fields.Text(audit.TagReason, "keyCompromise")
+	compromised.Fields.Hash(audit.TagBlocked, key)
+	expect.ErrorIs(t, "the entries", s.show(held, compromised), nil)
+
+	revoked, _, err := follower.Revoked(s.folder, issuingKey)
+	expect.ErrorIs(t, "Revoked", err, nil)
+	expect.Equal(t, "the revocation", revoked["01"], protocol.Revocation{
+		Serial: []byte{1}, Until: s.now.Unix(), Reason: "keyCompromise", Entry: 2, Blocked: key[:],
+	})
+}

@@ -60,6 +60,7 @@ const (
 	TagOutcome      Tag = 86
 	TagState        Tag = 100
 	TagShard        Tag = 140
+	TagBlocked      Tag = 143
 	TagBatch        Tag = 150
 	TagUses         Tag = 33001
 	TagSSHSerial    Tag = 33030

@@ -83,7 +83,7 @@ func TestNumbersAreThoseOfTheAuditLog(t *testing.T) {
 		logentry.TagAttempts: audit.TagAttempts, logentry.TagProposalHash: audit.TagProposalHash, logentry.TagOutcome: audit.TagOutcome,
 		logentry.TagShard: audit.TagShard, logentry.TagBatch: audit.TagBatch, logentry.TagUses: audit.TagUses,
 		logentry.TagMaxAttempts: audit.TagMaxAttempts, logentry.TagReason: audit.TagReason, logentry.TagRevokedAt: audit.TagRevokedAt,
-		logentry.TagState:     audit.TagState,
+		logentry.TagState: audit.TagState, logentry.TagBlocked: audit.TagBlocked,
 		logentry.TagSSHSerial: audit.TagSSHSerial, logentry.TagListedUntil: audit.TagListedUntil, logentry.TagApproval: audit.TagApproval,
 	} {
 		expect.Equal(t, "a tag", audit.Tag(ours), its)
