@@ -309,8 +309,24 @@ func TestImageFromDuringABackupDoesNotBuryIt(t *testing.T) {
 }
 
 // A withdrawal must not wait for the next look at the place, ten minutes later.
+// closable is a place whose writes can be ended. A keeper that stops abandons its write, which must not outlive the test's folder.
+type closable struct {
+	Place
+	closed sync.Mutex
+}
+
+func (c *closable) Put(ctx context.Context, name string, data []byte) error {
+	c.closed.Lock()
+	defer c.closed.Unlock()
+	return c.Place.Put(ctx, name, data)
+}
+
 func TestVanishedSetIsReplacedAtOnce(t *testing.T) {
 	n := newNode(t)
+	place := &closable{Place: InFolder(n.folder)}
+	n.keeper.sites[0].place = &withTimeout{place: place, limit: answerTime}
+	defer place.closed.Lock()
+
 	n.backUp()
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
