@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -159,7 +160,9 @@ func TestHSM11OfficersChange(whole *testing.T) {
 		}
 
 		exec("CREATE TABLE kept AS SELECT * FROM roster_change WHERE version = 2", "DELETE FROM roster_change WHERE version = 2")
-		s.AdoptRows()
+		adopted, code := program.Run(t, nil, program.Chancery, s.AdoptArgs()...)
+		expect.Equal(t, "the exit code of audit adopt", code, 7)
+		expect.Contains(t, "audit adopt", adopted, "the database does not contain the list of users")
 		fail(s, 7, "older than those recorded for this token")
 		c.Run(7, "audit", "verify")
 		exec("INSERT INTO roster_change SELECT * FROM kept", "DROP TABLE kept", "PRAGMA wal_checkpoint(TRUNCATE)")

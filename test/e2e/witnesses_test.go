@@ -196,7 +196,7 @@ func TestWitnessProvesARollback(t *testing.T) {
 	// No journal explains the witness's checkpoint, so the request says what is missing.
 	request := filepath.Join(t.TempDir(), "request.json")
 	plan := auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the machine was reverted")
-	expect.Contains(t, "the plan", plan, "WARNING: the CA had signed a checkpoint")
+	expect.Contains(t, "the plan", plan, "WARNING: the CA signed a checkpoint")
 	signAsOfficers(t, s, request)
 	auditCommand(t, s, 0, "recover", "--warrant", request)
 	s.Start()
