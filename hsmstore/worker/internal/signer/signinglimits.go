@@ -137,7 +137,7 @@ func (w *worker) admit(
 		}
 		_, overtaken := errors.AsType[overtakenError](err)
 		limitsChanged := begunUnder != set && fitted(begunUnder, now)
-		clockWasSet := !begunBy.Equal(now) && fitted(set, begunBy)
+		clockWasSet := signlimit.ClockWasSet(begunBy, now) && fitted(set, begunBy)
 		if overtaken || limitsChanged || clockWasSet {
 			w.reply(f.ID, protocol.StatusRefused, []byte(err.Error()))
 			return nil, false
