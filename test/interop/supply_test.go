@@ -67,8 +67,8 @@ func TestAttack_CFG_13_VulnerableOrReplacedDependency(t *testing.T) {
 		t.Errorf("ATTACK WORKED: another go.sum: %v\n%.500s", err, out)
 	}
 
-	// What make check runs, on a database that knows something of a function that each package here uses.
-	recipe, err := inRepository(t, nil, "make", "--no-print-directory", "-n", "check", "PKGS=./admin/policy")
+	// What make check runs, on a database that knows something of a function that this package calls.
+	recipe, err := inRepository(t, nil, "make", "--no-print-directory", "-n", "check", "PKGS=./admin/quorum")
 	line := regexp.MustCompile(`(?m)^sh deploy/vulncheck.sh (\S+) .*`).FindStringSubmatch(recipe)
 	if err != nil || line == nil {
 		t.Fatalf("make check looks for no vulnerabilities: %v\n%s", err, recipe)
