@@ -60,9 +60,9 @@ func transact(t testing.TB, database string, fn func(*Tx)) {
 	x.check("beginning", err)
 	defer func() { _ = x.tx.Rollback() }()
 
-	// Every transaction of a server that writes begins with this table.
+	// Every transaction of a server that writes begins with one of these tables.
 	if x.postgres {
-		x.Exec("LOCK TABLE ledger_head IN EXCLUSIVE MODE")
+		x.Exec("LOCK TABLE ledger_head, ledger_checkpoint IN EXCLUSIVE MODE")
 	}
 	fn(x)
 	x.check("committing", x.tx.Commit())
