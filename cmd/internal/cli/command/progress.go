@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/briandowns/spinner"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
@@ -18,20 +19,21 @@ import (
 // redrawn in place and is gone when the command ends. Where standard error is not a terminal it is silent; standard output is
 // never touched.
 type Progress struct {
-	mu    sync.Mutex
-	w     io.Writer
-	Live  bool // w is a terminal
-	width int  // its columns; 0: not known
-	step  string
-	began time.Time     // of the step
-	quit  chan struct{} // nil: nothing is shown
+	w        io.Writer
+	terminal *os.File // of w
+	Live     bool     // w is a terminal
+	width    int      // its columns; 0: not known
+
+	mu      sync.Mutex
+	step    string
+	spinner *spinner.Spinner // nil: nothing is shown
 }
 
 // Stderr is the line of this process; all other output to standard error goes through it.
 var Stderr = newProgress(os.Stderr)
 
 func newProgress(f *os.File) *Progress {
-	p := &Progress{w: f}
+	p := &Progress{w: f, terminal: f}
 	if width, _, err := term.GetSize(int(f.Fd())); err == nil {
 		p.Live = cmdline.TakesEscapes(f)
 		p.width = width
@@ -50,8 +52,8 @@ func ProgressOf(c *cobra.Command) *Progress {
 // redrawEvery is how often the spinner turns.
 const redrawEvery = 200 * time.Millisecond
 
-// spinner has the frames of the spinner. They are in every font of a Windows console too.
-const spinner = `|/-\`
+// frames are in every font of a Windows console too.
+var frames = []string{"|", "/", "-", `\`}
 
 // IfSlow shows a step if it takes more than a second and no other step is shown. The caller must call done when the step ends.
 func (p *Progress) IfSlow(step string) (done func()) {
@@ -61,13 +63,13 @@ func (p *Progress) IfSlow(step string) (done func()) {
 
 	began := time.Now()
 	var ended bool
-	var ours chan struct{}
+	var ours *spinner.Spinner
 	timer := time.AfterFunc(time.Second, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if !ended && p.quit == nil {
+		if !ended && p.spinner == nil {
 			p.start(step, began)
-			ours = p.quit
+			ours = p.spinner
 		}
 	})
 
@@ -76,7 +78,7 @@ func (p *Progress) IfSlow(step string) (done func()) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		ended = true
-		if p.quit == ours && p.step == step {
+		if p.spinner == ours {
 			p.stop()
 		}
 	}
@@ -88,20 +90,31 @@ func (p *Progress) Show(format string, args ...any) {
 	defer p.mu.Unlock()
 
 	step := plaintext.Visible(fmt.Sprintf(format, args...))
-	if !p.Live || p.quit != nil && step == p.step {
+	if !p.Live || p.spinner != nil && step == p.step {
 		return
 	}
+	p.stop()
 	p.start(step, time.Now())
 }
 
+// start makes a new spinner, because one that has just been stopped may still have its old goroutine. The cursor stays visible, since
+// nothing would restore it after a kill.
 func (p *Progress) start(step string, began time.Time) {
 	p.step = step
-	p.began = began
-	if p.quit == nil {
-		p.quit = make(chan struct{})
-		go p.run(p.quit)
+	p.spinner = spinner.New(frames, redrawEvery, spinner.WithWriterFile(p.terminal), spinner.WithHiddenCursor(false),
+		spinner.WithColor("reset"))
+	p.spinner.Writer = p.w
+	p.spinner.PreUpdate = func(s *spinner.Spinner) { s.Prefix = p.label(step, time.Since(began)) }
+	p.spinner.Start()
+}
+
+// label returns the text before the spinner. It fits on one line, which is all that [Progress.Write] erases.
+func (p *Progress) label(step string, elapsed time.Duration) string {
+	took := fmt.Sprintf(" … %s ", elapsed.Truncate(time.Second))
+	if room := p.width - len(took) - 1; p.width > 0 && len(step) > room { // visible: one byte, one column
+		step = step[:max(0, room)]
 	}
-	p.draw()
+	return step + took
 }
 
 // End removes the line. It may be called twice.
@@ -112,29 +125,9 @@ func (p *Progress) End() {
 }
 
 func (p *Progress) stop() {
-	if p.quit != nil {
-		close(p.quit)
-		p.quit = nil
-		p.clear()
-	}
-}
-
-func (p *Progress) run(quit chan struct{}) {
-	t := time.NewTicker(redrawEvery)
-	defer t.Stop()
-
-	for {
-		select {
-		case <-quit:
-			return
-		case <-t.C:
-		}
-
-		p.mu.Lock()
-		if p.quit == quit {
-			p.draw()
-		}
-		p.mu.Unlock()
+	if p.spinner != nil {
+		p.spinner.Stop()
+		p.spinner = nil
 	}
 }
 
@@ -142,24 +135,11 @@ func (p *Progress) run(quit chan struct{}) {
 func (p *Progress) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.quit == nil {
-		return p.w.Write(b)
-	}
-	p.clear()
-	n, err := p.w.Write(b)
-	p.draw()
-	return n, err
-}
 
-func (p *Progress) clear() { plaintext.Printf(p.w, "\r\x1b[K") } // EL, ECMA-48 §8.3.41
-
-func (p *Progress) draw() {
-	elapsed := time.Since(p.began)
-	frame := int(elapsed/redrawEvery) % len(spinner)
-	took := fmt.Sprintf(" … %s %c", elapsed.Truncate(time.Second), spinner[frame])
-	step := p.step
-	if room := p.width - len(took); p.width > 0 && len(step) > room { // visible: one byte, one column
-		step = step[:max(0, room)]
+	if p.spinner != nil {
+		p.spinner.Lock()
+		defer p.spinner.Unlock()
+		plaintext.Printf(p.w, "\r\x1b[K") // EL, ECMA-48 §8.3.41
 	}
-	plaintext.Printf(p.w, "\r\x1b[K%s%s", step, plaintext.Verbatim(took))
+	return p.w.Write(b)
 }
