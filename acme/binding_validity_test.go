@@ -47,7 +47,7 @@ func TestRevokedOrExpiredBindingIsRefusedAsSuch(t *testing.T) {
 	b := h.binding(func(b *acme.Binding) { b.Reusable = true })
 	h.registerWith(b).wantStatus(t, 201)
 
-	expect.Outcome(t, "RevokeBinding", h.srv.Office.RevokeBinding(t.Context(), b.ID, "test"), "")
+	expect.Outcome(t, "RevokeBinding", h.srv.Office.RevokeBinding(t.Context(), b.ID, "test", ""), "")
 	h.registerWith(b).wants(t, 401, "unauthorized").wantDetail(t, "was revoked")
 
 	b = h.binding(nil)

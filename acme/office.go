@@ -37,6 +37,10 @@ func ledgerEntry(state, by, id string, more func(*audit.Fields)) audit.Entry {
 	return audit.Event(audit.OpACME, f)
 }
 
+func withReason(reason string) func(*audit.Fields) {
+	return func(f *audit.Fields) { f.Text(audit.TagReason, reason) }
+}
+
 // MaxBindingLifetime bounds how long an external account key can create accounts; the accounts do not expire.
 const MaxBindingLifetime = 366 * 24 * time.Hour
 
@@ -122,11 +126,13 @@ func ClientLines(directory, kid, key string) []string {
 
 // RevokeBinding revokes an external account key; its accounts are unaffected. Errors: *Problem if there is none that could be revoked, and
 // errors from the audit log.
-func (off *Office) RevokeBinding(ctx context.Context, id, by string) error {
+func (off *Office) RevokeBinding(ctx context.Context, id, by, reason string) error {
 	if _, err := off.cfg.Storage.Accounts.ACMEBinding(ctx, id); err != nil {
 		return fmt.Errorf("reading the external account key: %w", err)
 	}
-	_, err := off.cfg.Ledger.Append(ctx, ledgerEntry("binding revoked", by, id, nil), RevokeBinding{ID: id, At: off.cfg.Now()})
+
+	entry := ledgerEntry("binding revoked", by, id, withReason(reason))
+	_, err := off.cfg.Ledger.Append(ctx, entry, RevokeBinding{ID: id, At: off.cfg.Now()})
 	if errors.Is(err, audit.ErrConflict) {
 		return problem(http.StatusConflict, Malformed, "the external account key is already revoked")
 	}
@@ -135,11 +141,11 @@ func (off *Office) RevokeBinding(ctx context.Context, id, by string) error {
 
 // Deactivate deactivates an account permanently, as its owner could (RFC 8555 §7.3.6). Its certificates remain valid. Errors:
 // as for RevokeBinding.
-func (off *Office) Deactivate(ctx context.Context, id, by string) error {
+func (off *Office) Deactivate(ctx context.Context, id, by, reason string) error {
 	if _, err := off.cfg.Storage.Accounts.ACMEAccount(ctx, id); err != nil {
 		return fmt.Errorf("reading account: %w", err)
 	}
-	_, err := off.cfg.Ledger.Append(ctx, ledgerEntry(AccountDeactivated, by, id, nil), DeactivateAccount{ID: id})
+	_, err := off.cfg.Ledger.Append(ctx, ledgerEntry(AccountDeactivated, by, id, withReason(reason)), DeactivateAccount{ID: id})
 	if errors.Is(err, audit.ErrConflict) {
 		return problem(http.StatusConflict, Malformed, "the account is no longer valid")
 	}

@@ -61,14 +61,14 @@ func TestOffice(t *testing.T) {
 	}
 
 	id := path.Base(c.kid)
-	if err := h.srv.Office.Deactivate(ctx, id, "officer:ada"); err != nil {
+	if err := h.srv.Office.Deactivate(ctx, id, "officer:ada", ""); err != nil {
 		t.Error(err)
 	}
 	c.post("/acme/new-order", dnsNames("a.lab")).wants(t, 401, "unauthorized")
-	if err := h.srv.Office.Deactivate(ctx, id, "officer:ada"); !errors.As(err, &refused) || refused.Status != 409 {
+	if err := h.srv.Office.Deactivate(ctx, id, "officer:ada", ""); !errors.As(err, &refused) || refused.Status != 409 {
 		t.Errorf("the second Deactivate = %v, want a problem with the status 409", err)
 	}
 
-	expect.ErrorIs(t, "Deactivate of an unknown account", h.srv.Office.Deactivate(ctx, "none", "officer:ada"), audit.ErrNotFound)
+	expect.ErrorIs(t, "Deactivate of an unknown account", h.srv.Office.Deactivate(ctx, "none", "officer:ada", ""), audit.ErrNotFound)
 	expect.Equal(t, "the number of new entries", h.ledger.Head().Size-before, 2)
 }

@@ -439,7 +439,7 @@ func TestHSM11Quorum(t *testing.T) {
 			return vote(r, a.ID, "ada", 0, a.Proposal)
 		}, code: refusal.VoteRefused, says: "has already voted"},
 		"cancelled": {attack: func(r *room, a *admin.Approval) error {
-			must(r.approvals.Cancel(t.Context(), a.ID))
+			must(r.approvals.Cancel(t.Context(), a.ID, ""))
 			return r.approve(1, a.ID, a.Proposal)
 		}, code: refusal.Closed, says: "cancelled", dead: true},
 		"rejected by too many": {attack: func(r *room, a *admin.Approval) error {
@@ -888,7 +888,7 @@ func TestOnlyARequestThatStaysPendingIsObsolete(t *testing.T) {
 		t.Errorf("while it is pending: %q", got)
 	}
 
-	meanwhile = func() { must(r.approvals.Cancel(t.Context(), id)) }
+	meanwhile = func() { must(r.approvals.Cancel(t.Context(), id, "")) }
 	if got := must(r.approvals.Show(t.Context(), id)).Obsolete; got != "" {
 		t.Errorf("decided during the recheck: %q", got)
 	}

@@ -159,7 +159,7 @@ func (e *Enrolments) Open(
 	// Only the hash of the secret is stored, so a copy of the database opens no link.
 	secret = randomHex(32)
 	row := PutEnrolment{Enrolment: en, Hash: sha256.Sum256([]byte(secret))}
-	if _, err := e.Ledger.Append(ctx, en.event("opened", by), row); err != nil {
+	if _, err := e.Ledger.Append(ctx, en.event("opened", by, ""), row); err != nil {
 		return "", en, fmt.Errorf("recording an enrolment: %w", err)
 	}
 
@@ -176,7 +176,7 @@ func randomHex(n int) string {
 func (en Enrolment) check(r quorum.UserList) error {
 	if _, known := r.Officer(en.Name); !known && len(en.Roles) == 0 {
 		return refusal.New(refusal.BadProposal, "roles", "%q is not a user yet: name at least one role; allowed: %v",
-			audit.Text(en.Name, 64), rbac.Roles)
+			audit.Text(en.Name, 64), rbac.RoleWords())
 	}
 
 	// The name is checked on a stand-in officer, who lacks only a key.
@@ -193,11 +193,12 @@ func (en Enrolment) check(r quorum.UserList) error {
 }
 
 // event returns the entry that records a change to an enrolment.
-func (en Enrolment) event(state, by string) audit.Entry {
+func (en Enrolment) event(state, by, reason string) audit.Entry {
 	var f audit.Fields
 	f.Hash(audit.TagSubject, en.Subject())
 	f.Text(audit.TagRequester, by)
 	f.Text(audit.TagState, state)
+	f.Text(audit.TagReason, reason)
 
 	var roles [][]byte
 	for _, a := range en.Roles {
@@ -287,7 +288,7 @@ func (e *Enrolments) Finish(ctx context.Context, secret string, seen int) (Enrol
 			"more passkeys were registered with this link in the meantime; review them first")
 	}
 
-	if en.Leaf, err = e.close(ctx, en, EnrolmentDone, quorum.OfficerRequester(en.Name)); err != nil {
+	if en.Leaf, err = e.close(ctx, en, EnrolmentDone, quorum.OfficerRequester(en.Name), ""); err != nil {
 		return en, nil, err
 	}
 
@@ -350,8 +351,8 @@ func ChangeParameters(now, next quorum.UserList) ([]byte, error) {
 	return quorum.CanonicalParameters(j)
 }
 
-func (e *Enrolments) close(ctx context.Context, en Enrolment, to, by string) (leaf uint64, err error) {
-	at, err := e.Ledger.Append(ctx, en.event(to, by), CloseEnrolment{ID: en.ID, To: to, Passkeys: len(en.Passkeys)})
+func (e *Enrolments) close(ctx context.Context, en Enrolment, to, by, reason string) (leaf uint64, err error) {
+	at, err := e.Ledger.Append(ctx, en.event(to, by, reason), CloseEnrolment{ID: en.ID, To: to, Passkeys: len(en.Passkeys)})
 	if errors.Is(err, audit.ErrConflict) {
 		return 0, refusal.New(refusal.Closed, "", "the link was used or withdrawn in the meantime, or has another passkey")
 	}
@@ -369,7 +370,7 @@ func (e *Enrolments) checkRecorded(ctx context.Context, en Enrolment) error {
 		return fmt.Errorf("reading the entry of an enrolment: %w", err)
 	}
 
-	want := en.event(EnrolmentDone, quorum.OfficerRequester(en.Name))
+	want := en.event(EnrolmentDone, quorum.OfficerRequester(en.Name), "")
 	differs := func(f audit.Field) bool {
 		v, _ := leaf.Get(f.Tag)
 		return !bytes.Equal(v, f.Value)
@@ -409,12 +410,12 @@ func (e *Enrolments) Named(ctx context.Context, id string) (Enrolment, error) {
 }
 
 // Withdraw revokes an open link. Errors: *refusal.Error, and errors from the audit log.
-func (e *Enrolments) Withdraw(ctx context.Context, id, by string) error {
+func (e *Enrolments) Withdraw(ctx context.Context, id, by, reason string) error {
 	en, err := e.Named(ctx, id)
 	if err != nil {
 		return err
 	}
-	_, err = e.close(ctx, en, EnrolmentWithdrawn, by)
+	_, err = e.close(ctx, en, EnrolmentWithdrawn, by, reason)
 	return err
 }
 

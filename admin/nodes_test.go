@@ -91,11 +91,11 @@ func TestCancelEndsTheApprovedRequestOfAStoppedNode(t *testing.T) {
 	stopped := false
 	a := r.abandonedRequest(&stopped)
 
-	_, err := r.approvals.Cancel(t.Context(), a.ID)
+	_, err := r.approvals.Cancel(t.Context(), a.ID, "")
 	expect.Error(t, "cancelling while the node runs", err, "no longer pending")
 
 	stopped = true
-	expect.Equal(t, "the state after cancelling", must(r.approvals.Cancel(t.Context(), a.ID)).State, admin.Failed)
+	expect.Equal(t, "the state after cancelling", must(r.approvals.Cancel(t.Context(), a.ID, "")).State, admin.Failed)
 	r.verify()
 }
 
@@ -104,7 +104,7 @@ func TestANodeThatReturnsDoesNotCarryOutWhatWasCancelled(t *testing.T) {
 	returning := r.approvals
 	stopped := true
 	cancelled := r.abandonedRequest(&stopped)
-	must(r.approvals.Cancel(t.Context(), cancelled.ID))
+	must(r.approvals.Cancel(t.Context(), cancelled.ID, ""))
 
 	// Grants are carried out in their order.
 	r.approvals = returning

@@ -113,7 +113,7 @@ func TestPermitNeedsTheRecordedApprovalOfARelease(t *testing.T) {
 
 func TestCancellingAnApprovedReleaseNamesTheRemedy(t *testing.T) {
 	r := newReleaseRoom(t)
-	_, err := r.approvals.Cancel(t.Context(), r.approvedRelease().ID)
+	_, err := r.approvals.Cancel(t.Context(), r.approvedRelease().ID, "")
 	expect.Error(t, "Cancel", err, "revoke the build's credential or disable the key")
 }
 

@@ -470,7 +470,7 @@ func (m *ServiceAccounts) checkNew(ctx context.Context, by Principal, one Servic
 		return refusal.New(refusal.BadProposal, "roles", "%v", err)
 	}
 	if len(one.Roles) == 0 || len(one.Roles) > quorum.MaxRoles {
-		return refusal.New(refusal.BadProposal, "roles", "name 1 to %d roles; allowed: %v", quorum.MaxRoles, rbac.Roles)
+		return refusal.New(refusal.BadProposal, "roles", "name 1 to %d roles; allowed: %v", quorum.MaxRoles, rbac.RoleWords())
 	}
 
 	for _, a := range one.Roles {

@@ -249,7 +249,7 @@ func (b *Approvals) endProposal(ctx context.Context, rec Record, from, to State,
 
 // Cancel cancels a pending proposal, no matter who made it; the caller checks the permission. An approved proposal whose node has stopped
 // is recorded as failed. It returns a *refusal.Error for any other proposal, and otherwise the errors of the audit log.
-func (b *Approvals) Cancel(ctx context.Context, id string) (*Approval, error) {
+func (b *Approvals) Cancel(ctx context.Context, id, reason string) (*Approval, error) {
 	rec, err := b.readRecord(ctx, id)
 	if err != nil {
 		return nil, err
@@ -264,7 +264,7 @@ func (b *Approvals) Cancel(ctx context.Context, id string) (*Approval, error) {
 	if rec.State == Approved {
 		err = b.failIfNodeStopped(ctx, rec)
 	} else {
-		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "")
+		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, reason)
 	}
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, refusal.New(refusal.Closed, "", "the request is no longer pending; only pending requests can be cancelled")
@@ -274,6 +274,23 @@ func (b *Approvals) Cancel(ctx context.Context, id string) (*Approval, error) {
 	}
 
 	return b.Show(ctx, id)
+}
+
+const cancelledBy = "cancelled by "
+
+// CancelledBy returns the reason for [Approvals.Cancel] that a user has given, or "" if the text is empty. It names the user, so that
+// the text cannot pass for a statement of the server.
+func CancelledBy(user, text string) string {
+	if text = audit.Text(text, maxReason); text == "" {
+		return ""
+	}
+	return cancelledBy + user + ": " + text
+}
+
+// WasDeclined reports whether users ended the request. The server gives a reason of its own if it cancels one, as when the officers change.
+func (a *Approval) WasDeclined() bool {
+	byUser := a.Reason == "" || strings.HasPrefix(a.Reason, cancelledBy)
+	return byUser && (a.State == Rejected || a.State == Cancelled)
 }
 
 // readRecord reads a proposal's row, and checks the stored bytes against the hash by which entries and votes name it.

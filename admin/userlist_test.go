@@ -402,14 +402,14 @@ func TestAttack_WEB_09_HiddenLink(t *testing.T) {
 		r.now.Add(1)
 		_, en, err := e.Open(ctx, "bob", nil, quorum.OfficerRequester("bob"), time.Minute)
 		if err == nil {
-			err = e.Withdraw(ctx, en.ID, quorum.OfficerRequester("bob"))
+			err = e.Withdraw(ctx, en.ID, quorum.OfficerRequester("bob"), "")
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if err := e.Withdraw(ctx, hidden.ID, quorum.AdminToken); err != nil {
+	if err := e.Withdraw(ctx, hidden.ID, quorum.AdminToken, ""); err != nil {
 		t.Errorf("ATTACK WORKED: a link that is open cannot be withdrawn: %v", err)
 	}
 }
@@ -919,7 +919,7 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 	if err := r.ledger.Write(t.Context(), rows...); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.Withdraw(t.Context(), en.ID, quorum.AdminToken); err != nil {
+	if err := e.Withdraw(t.Context(), en.ID, quorum.AdminToken, ""); err != nil {
 		t.Error(err)
 	}
 }

@@ -5,8 +5,11 @@ type Empty struct{}
 
 // ReasonRequest is the body of an operation that takes only a reason.
 type ReasonRequest struct {
-	Reason string `json:"reason"` // appears in the audit log
+	Reason string `json:"reason,omitzero"` // appears in the audit log
 }
+
+// MaxReason is the most bytes of a reason or a comment that every operation accepts.
+const MaxReason = 256
 
 // Raw stands for a body that is a file or a stream, or JSON in a format that another package defines.
 type Raw []byte

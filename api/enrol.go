@@ -15,7 +15,7 @@ var (
 	// InviteDevice creates a one-time password with which a device gets a certificate for certain names.
 	InviteDevice = Post[InvitationRequest, Invitation]("/api/v1/enrol/invitations", rbac.IssueCertificates, Created)
 	// RevokeInvitation revokes an unused invitation.
-	RevokeInvitation = Post[Empty, Empty]("/api/v1/enrol/invitations/{id}/revoke", rbac.IssueCertificates)
+	RevokeInvitation = Post[ReasonRequest, Empty]("/api/v1/enrol/invitations/{id}/revoke", rbac.IssueCertificates)
 )
 
 // DeviceProvisioner is a policy by which devices enrol.

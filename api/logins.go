@@ -11,7 +11,7 @@ var (
 	// ListLogins lists the caller's logins; with the permission officers.read, everyone's.
 	ListLogins = Get[LoginList]("/api/v1/logins", Authenticated)
 	// RevokeLogin revokes one of the caller's logins; with the permission officers.manage, anyone's.
-	RevokeLogin = Post[Empty, Empty]("/api/v1/logins/{id}/revoke", Authenticated)
+	RevokeLogin = Post[ReasonRequest, Empty]("/api/v1/logins/{id}/revoke", Authenticated)
 )
 
 // LoginRequest is the body of POST /api/v1/logins.

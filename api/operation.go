@@ -44,8 +44,8 @@ const (
 	// Unscoped is for resources that belong to no issuer, profile or key. A role that is limited to an issuer, profile or key does not
 	// suffice.
 	Unscoped
-	// IgnoresBody is for a POST that accepts any body, or none.
-	IgnoresBody
+	// AnyBody is for a POST that was released as accepting any body, or none. A body that is not its request counts as empty.
+	AnyBody
 )
 
 // Has reports whether the operation has any of the options.

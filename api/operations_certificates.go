@@ -39,7 +39,7 @@ var (
 	// RevokeCertificate revokes a certificate.
 	RevokeCertificate = Post[RevokeRequest, RevokeResult]("/api/v1/certificates/{serial}/revoke", rbac.RevokeCertificates)
 	// ReleaseCertificate releases a certificate from hold.
-	ReleaseCertificate = Post[Empty, CertificateDetail]("/api/v1/certificates/{serial}/release", rbac.RevokeCertificates)
+	ReleaseCertificate = Post[ReasonRequest, CertificateDetail]("/api/v1/certificates/{serial}/release", rbac.RevokeCertificates)
 	// RevokeCertificates revokes many certificates: by serial number, by search or by key.
 	RevokeCertificates = Post[BulkRequest, BulkResult]("/api/v1/revocations", rbac.RevokeCertificates, Slow)
 	// PreviewCompromise lists the certificates and signatures that a key compromise would affect.

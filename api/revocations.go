@@ -16,6 +16,7 @@ type RevokeRequest struct {
 	Reason      string `json:"reason"`            // as RFC 5280 §5.3.1 writes it
 	Certificate string `json:"certificate"`       // PEM or DER in base64; for a certificate that has no entry in this audit log
 	SameKey     bool   `json:"same_key,omitzero"` // with keyCompromise: revoke all others that have the key
+	Comment     string `json:"comment,omitzero"`  // free text; appears in the audit log
 
 	Since *time.Time `json:"since,omitempty"` // with keyCompromise: when the key was compromised; implies SameKey
 }
@@ -24,7 +25,8 @@ type RevokeRequest struct {
 type RevokeResult struct {
 	CertificateDetail
 	SameKey []Summary `json:"same_key,omitempty"`
-	Already bool      `json:"already,omitzero"` // the certificate was revoked before
+	Already bool      `json:"already,omitzero"`        // the certificate was revoked before
+	Others  int       `json:"others_revoked,omitzero"` // valid certificates with the same key that were revoked too
 }
 
 // BulkRequest is the body of POST /api/v1/revocations.
@@ -34,6 +36,7 @@ type BulkRequest struct {
 	Query   string   `json:"query,omitzero"` // see [certsearch.Parse]
 	Reason  string   `json:"reason"`
 	SameKey bool     `json:"same_key,omitzero"` // with keyCompromise: also revoke all with the same keys
+	Comment string   `json:"comment,omitzero"`  // as in [RevokeRequest]
 
 	Since *time.Time `json:"since,omitempty"` // as in [RevokeRequest]; not with Query
 }

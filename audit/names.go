@@ -78,6 +78,7 @@ var tagNames = map[Tag]string{
 	TagBlocked:        "blocked_key",
 	TagCompromised:    "compromised_since",
 	TagListedUntil:    "listed_until",
+	TagComment:        "comment",
 	TagBatch:          "batch",
 	TagUses:           "uses",
 	TagCallers:        "callers",

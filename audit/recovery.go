@@ -20,7 +20,7 @@ import (
 // officers must approve it, because it abandons entries under which keys have signed. Starting a new log instead would mean taking over
 // every row. The price of continuing is that the checkpoints of the lost entries belong to another tree.
 //
-// `chancery audit recover` takes these steps:
+// `chancery recover audit-log-only` takes these steps:
 //
 //  1. [FindLoss] compares the database with the journals and the anchor, and the officers sign the result.
 //  2. [Journal.BeginRecovery] marks the journal. After a crash from here on no server starts, and the command is run again.

@@ -349,6 +349,7 @@ const (
 	TagSignerReport Tag = 33070
 
 	TagListedUntil Tag = 33050 // u64: seconds since 1970: until when CRLs list a revocation, if that is after its certificate's end
+	TagComment     Tag = 33051 // text: why a user has revoked or released a certificate, in their own words
 )
 
 // shape is what a tag's value must look like.
@@ -434,6 +435,7 @@ var tagShapes = map[Tag]shape{
 	TagBlocked:        shapeHash,
 	TagCompromised:    shapeU64,
 	TagListedUntil:    shapeU64,
+	TagComment:        shapeText,
 	TagBatch:          shapeU64,
 	TagForeign:        shapeHash,
 	TagIssuerName:     shapeText,

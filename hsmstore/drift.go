@@ -33,7 +33,7 @@ type DriftChecker struct {
 	lastProof      map[keyOnWorker]time.Time // when each copy last passed a proof; guarded by the coordinator's lock
 
 	// unclearLogins names the HSMs whose last login failed for another reason than the PIN. A module may have a code of its own for a wrong
-	// PIN, and would lock if that were tried every hour. So only hsm verify tries these HSMs again.
+	// PIN, and would lock if that were tried every hour. So only hsm check tries these HSMs again.
 	unclearLogins sync.Map
 }
 
@@ -159,7 +159,7 @@ func (dc *DriftChecker) checkPIN(ctx context.Context, m *hsm, periodic bool) err
 	// A token that admits no second process says nothing about its PIN.
 	err := dc.cluster.logins.Admit(ctx, token)
 	if err != nil && !errors.Is(err, ErrPIN) {
-		dc.log.Warn("the PIN could not be checked, and is not checked again until chancery hsm verify", "member", st.Name, "err", err)
+		dc.log.Warn("the PIN could not be checked, and is not checked again until chancery hsm check", "member", st.Name, "err", err)
 		dc.unclearLogins.Store(st.Name, true)
 		return nil
 	}

@@ -131,7 +131,7 @@ func (u *use) explain(err error, lane batching.Lane, message []byte) error {
 	case errors.Is(err, hsmstore.ErrNoKey): // since the check
 		err = cmp.Or(u.checkState(), err)
 	case errors.Is(err, blob.ErrInvalid), errors.Is(err, hsmstore.ErrRefused):
-		err = Refuse(refusal.BadCiphertext, "%v; chancery encryption trace %x shows its uses with their contexts",
+		err = Refuse(refusal.BadCiphertext, "%v; chancery audit list --ciphertext %x shows its uses with their contexts",
 			blob.ErrInvalid, keyuse.Subject(lane.Key.Purpose(), message))
 	}
 

@@ -136,7 +136,7 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 func (s *Service) History(ctx context.Context, id string, before uint64) (Page, error) {
 	if !blob.IsID(id) {
 		return Page{}, Refuse(refusal.Invalid,
-			"the ID of a ciphertext has 32 hex digits, or 64 for RSA; chancery encryption trace FILE finds it")
+			"the ID of a ciphertext has 32 hex digits, or 64 for RSA; chancery audit list --ciphertext FILE finds it")
 	}
 
 	subject, err := hex.DecodeString(id)

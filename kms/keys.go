@@ -282,7 +282,7 @@ func keyNamed(ctx context.Context, s *Service, p admin.Principal, name string) (
 }
 
 var errNoKey = Refuse(refusal.NoSuchItem,
-	"there is no such key of the purpose encryption, decrypt or digest, or you have no role for it; chancery encryption list shows yours")
+	"there is no such key of the purpose encryption, decrypt or digest, or you have no role for it; chancery key list --usable shows yours")
 
 // KeyByID finds a key. The error does not tell a missing key from a key that is not the principal's.
 func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID) (*Key, error) {

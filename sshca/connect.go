@@ -22,7 +22,7 @@ const Use connect.Use = "ssh"
 
 func template() connect.Template {
 	return connect.Template{
-		Use: Use, Place: 8, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "SSH", Command: "ssh create",
+		Use: Use, Place: 8, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "SSH",
 		Describe: describeOffer, NewKey: keyToGenerate, Outline: outline, Lines: setupLines,
 		Traces: func(connect.Parameters) connect.Traces { return connect.Traces{Paths: []string{"/ssh/"}} },
 	}

@@ -92,7 +92,8 @@ func (s *Service) Find(ctx context.Context, name string) (*CA, error) {
 	at := slices.IndexFunc(all, func(c *CA) bool { return c.Name == cmp.Or(name, DefaultName) || name == "" && len(all) == 1 })
 	switch {
 	case len(all) == 0:
-		return nil, refusal.New(refusal.NotFound, "ca", "no SSH CA exists; ask the officers for one with chancery ssh create")
+		return nil, refusal.New(refusal.NotFound, "ca",
+			"no SSH CA exists; ask the officers for one with chancery connect default --for ssh")
 	case at < 0 && name == "":
 		return nil, refusal.New(refusal.Invalid, "ca", "there are several SSH CAs; name one (--ca), as chancery ssh roles lists them")
 	case at < 0:

@@ -62,11 +62,11 @@ func Custom(op api.Operation, handle Handler) Route {
 
 // Body reads the request of an operation as [ReadJSON] does, within the operation's size limit.
 func Body[In, Out any](c Context, op api.Action[In, Out]) (body In, err error) {
-	if op.Has(api.IgnoresBody) {
-		return body, nil
-	}
-
 	err = readJSON(c, &body, cmp.Or(op.MaxBody, bodies.Small))
+	if err != nil && op.Has(api.AnyBody) {
+		var empty In
+		return empty, nil
+	}
 	return body, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -130,4 +131,12 @@ func ReasonOf(c Context, reason string) string {
 		return Requester(c)
 	}
 	return Requester(c) + ": " + reason
+}
+
+// CheckReason refuses a text for the audit log that is too long. member is its name in the request.
+func CheckReason(member, text string) error {
+	if len(text) > api.MaxReason {
+		return problem.New(problem.BadParameter, "%s has %d bytes; the limit is %d", member, len(text), api.MaxReason).At("/"+member, "")
+	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery/admin"
@@ -244,7 +245,7 @@ func (s *Service) list(ctx context.Context, wanted func(Active) bool) (out []Act
 }
 
 // Revoke invalidates a login at once. Errors: *refusal.Error, and errors from the audit log.
-func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) error {
+func (s *Service) Revoke(ctx context.Context, by admin.Principal, id, reason string) error {
 	all, err := s.List(ctx, by)
 	if err != nil {
 		return err
@@ -261,9 +262,8 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 		return refusal.New(refusal.NotAllowed, "id", "only its holder, or an administrator who has just logged in, can revoke a login")
 	}
 
-	reason := ""
 	if by.Login != id {
-		reason = "revoked by " + by.Requester()
+		reason = strings.TrimSuffix("revoked by "+by.Requester()+": "+reason, ": ")
 	}
 
 	_, err = s.Ledger.Append(ctx, one.event(one.Requester, "signed out at the command line", reason), End{ID: id})

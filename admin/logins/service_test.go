@@ -49,7 +49,7 @@ func TestOnlyItsHolderOrAnAdministratorRevokesALogin(t *testing.T) {
 		{"a signer", as(rbac.Signer), "there is no command-line login"},
 	} {
 		s, id := withEvesLogin(t, time.Now())
-		expect.Outcome(t, "Revoke by "+c.name, s.Revoke(t.Context(), c.by, id), c.reason)
+		expect.Outcome(t, "Revoke by "+c.name, s.Revoke(t.Context(), c.by, id, ""), c.reason)
 
 		_, err := s.Principal(t.Context(), evesToken)
 		expect.Equal(t, "whether the login works after Revoke by "+c.name, err == nil, c.reason != "")

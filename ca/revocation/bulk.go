@@ -21,6 +21,7 @@ type BulkRequest struct {
 	Reason    ca.Reason
 	Requester string
 	Client    string
+	Comment   string // as in [Request]
 	// May returns an error for a certificate that the caller may not revoke, which is then skipped. If nil, all are allowed.
 	May func(*ca.Certificate) error
 	// SameKey revokes with each certificate all others that have its key, if the reason is KeyCompromise.
@@ -399,6 +400,7 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 		Issuer:      c.cert.Issuer,
 		Serial:      c.cert.Serial,
 		Reason:      r.Reason,
+		Comment:     r.Comment,
 		Since:       r.Since,
 		Requester:   r.Requester,
 		Client:      r.Client,
@@ -430,7 +432,8 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 	}
 
 	w := pendingRevocation{
-		is: is, serial: c.stored.Serial, reason: r.Reason, since: r.Since, requester: r.Requester, client: r.Client, grant: r.grant,
+		is: is, serial: c.stored.Serial, reason: r.Reason, comment: r.Comment, since: r.Since,
+		requester: r.Requester, client: r.Client, grant: r.grant,
 	}
 	err = rev.revokeStored(ctx, w, c.stored)
 	if errors.Is(err, ca.ErrAlreadyRevoked) {

@@ -214,7 +214,7 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 		return c.EndEntity()
 	}
 
-	return rev.revokeAll(ctx, BulkRequest{Reason: reason, Requester: "officers", May: may, grant: g.Hash()},
+	return rev.revokeAll(ctx, BulkRequest{Reason: reason, Comment: p.Reason, Requester: "officers", May: may, grant: g.Hash()},
 		func(yield func(candidate, error) bool) {
 			for _, item := range chosen.Certificates {
 				c, err := rev.findListed(ctx, item)

@@ -41,6 +41,7 @@ type Request struct {
 	Reason    ca.Reason
 	Requester string // pseudonym, appears in the audit log
 	Client    string // address of the requester, or ""; the audit log commits to it
+	Comment   string // the requester's own words, for the audit log; CRLs have only Reason
 
 	// Since is when the key was compromised, or zero if that is not known. It needs the reason KeyCompromise.
 	Since time.Time
@@ -110,7 +111,7 @@ func (rev *Revoker) Revoke(ctx context.Context, r Request) error {
 	}
 
 	if r.Others != nil {
-		others := BulkRequest{Reason: r.Reason, Since: r.Since, Requester: r.Requester, Client: r.Client, May: r.Others}
+		others := BulkRequest{Reason: r.Reason, Comment: r.Comment, Since: r.Since, Requester: r.Requester, Client: r.Client, May: r.Others}
 		result, err := rev.revokeExposed(ctx, others, key)
 		if err != nil {
 			return err
@@ -170,7 +171,8 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 	}
 
 	w := pendingRevocation{
-		is: is, serial: serial, reason: r.Reason, since: wholeSecond(r.Since), requester: r.Requester, client: r.Client, grant: r.grant,
+		is: is, serial: serial, reason: r.Reason, comment: r.Comment, since: wholeSecond(r.Since),
+		requester: r.Requester, client: r.Client, grant: r.grant,
 	}
 	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	switch {
@@ -272,6 +274,7 @@ type pendingRevocation struct {
 	serial            []byte
 	shard             uint64
 	reason            ca.Reason
+	comment           string
 	since             time.Time // of the compromise, or zero
 	listedUntil       time.Time // zero: CRLs list it until it expires
 	requester, client string
@@ -284,6 +287,7 @@ func (r pendingRevocation) event(at time.Time, more func(*audit.Fields)) audit.E
 	f.Hash(audit.TagIssuer, r.is.SPKI())
 	f.Bytes(audit.TagSerial, r.serial)
 	f.Text(audit.TagReason, r.reason.String())
+	f.Text(audit.TagComment, r.comment)
 	f.Uint64(audit.TagRevokedAt, uint64(at.Unix()))
 	f.Text(audit.TagRequester, r.requester)
 	f.Shard(r.shard)
@@ -430,6 +434,7 @@ type ReleaseRequest struct {
 	Serial    string // lower-case hex
 	Requester string
 	Client    string
+	Comment   string // as in [Request]
 }
 
 // Release ends the hold of a certificate: it is good again, as if nothing had happened. A certificate revoked for another
@@ -465,6 +470,7 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	f.Hash(audit.TagIssuer, is.SPKI())
 	f.Bytes(audit.TagSerial, serial)
 	f.Text(audit.TagRequester, r.Requester)
+	f.Text(audit.TagComment, r.Comment)
 	f.Shard(c.Shard)
 	e := audit.Event(audit.OpRelease, f)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: r.Client}}

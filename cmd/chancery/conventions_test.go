@@ -58,6 +58,7 @@ var notNouns = map[string]string{
 	"ceremony":     "a ceremony is a file that its author keeps",
 	"config":       "there is one configuration, which an administrator writes",
 	"hsm ceilings": "there is one set of them, which is derived from the policies",
+	"recover":      "it is a verb, and its subcommands are single procedures",
 	"notices":      "their channels are in the configuration",
 }
 

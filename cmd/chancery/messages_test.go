@@ -14,7 +14,8 @@ import (
 )
 
 // commandInText matches a command in a message, or in a line that the console shows.
-var commandInText = regexp.MustCompile(`(?:\bchancery |Shell\.(?:Command|Local)\((?:fmt\.Sprintf\()?"|\bCommand: +")([a-z][a-z -]*)`)
+var commandInText = regexp.MustCompile(
+	`(?:\bchancery |(?:Shell\.Command|Shell\.Local|SetEquivalent|AsAdministrator)\((?:fmt\.Sprintf\()?")([a-z][a-z -]*)`)
 
 var comment = regexp.MustCompile(`(?m)(?:^|\s)// .*$`)
 

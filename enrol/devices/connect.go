@@ -23,7 +23,7 @@ const Use connect.Use = "devices"
 
 func template() connect.Template {
 	return connect.Template{
-		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices", Command: "enrol create",
+		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices",
 		Describe: describeOffer, Outline: outline, Lines: invitationLines,
 		Traces: func(p connect.Parameters) connect.Traces {
 			return connect.Traces{
@@ -38,7 +38,7 @@ func outline(w connect.Options) ([]byte, error) {
 	if len(w.Users) > 0 || len(w.Domains) == 0 {
 		return nil, connect.Refuse("domains", "for devices, name the domains or networks that they get, and no users")
 	}
-	return Outline{Names: w.Domains, Protocols: []string{string(EST), string(SCEP)}, Profile: w.Profile}.Document()
+	return Outline{Names: w.Domains, Protocols: []string{string(EST), string(SCEP)}, Profile: w.Profile, Key: w.Key}.Document()
 }
 
 // invitationLines has what a device needs: the command for its password and URLs, and the fingerprint by which it knows the root.

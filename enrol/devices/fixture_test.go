@@ -149,7 +149,9 @@ func (f *fixture) renew() error {
 
 func (f *fixture) revokeCertificate() { f.ca.Revoke(f.t, f.cert.Serial, ca.CessationOfOperation) }
 
-func (f *fixture) revokeInvitation() error { return f.Revoke(f.t.Context(), f.caller, f.invited.ID) }
+func (f *fixture) revokeInvitation() error {
+	return f.Revoke(f.t.Context(), f.caller, f.invited.ID, "")
+}
 
 func (f *fixture) block(key *ecdsa.PrivateKey) {
 	change := revocation.KeyChange{Key: sha256.Sum256(must(x509.MarshalPKIXPublicKey(key.Public()))), Reason: "stolen", Requester: "test"}

@@ -91,11 +91,12 @@ const (
 	revoked = "revoked"
 )
 
-func (i Invitation) event(state, by string) audit.Entry {
+func (i Invitation) event(state, by, reason string) audit.Entry {
 	var f audit.Fields
 	f.Hash(audit.TagSubject, i.digest())
 	f.Text(audit.TagRequester, by)
 	f.Text(audit.TagState, state)
+	f.Text(audit.TagReason, reason)
 	f.Text(audit.TagPolicyName, i.Provisioner)
 	f.Uint64(audit.TagExpires, uint64(i.Expires.Unix()))
 	return audit.Event(audit.OpInvitation, f)
@@ -220,7 +221,8 @@ func (s *Service) toInviteAt(ctx context.Context, name string) (*Provisioner, er
 	}
 
 	if names == nil {
-		return nil, refusal.New(refusal.Invalid, "provisioner", "no provisioner takes invitations; ask for one with chancery enrol create")
+		return nil, refusal.New(refusal.Invalid, "provisioner",
+			"no provisioner takes invitations; ask for one with chancery connect NAME --for devices")
 	}
 
 	return nil, refusal.New(refusal.Invalid, "provisioner", "name a provisioner that takes invitations: %s", strings.Join(names, ", "))
@@ -281,7 +283,7 @@ func (s *Service) Create(
 		Created: now, Expires: now.Add(cmp.Or(lifetime, DefaultLifetime)).Truncate(time.Second),
 	}
 
-	entry, err := s.cfg.Ledger.Append(ctx, i.event(created, i.Inviter), PutInvitation{i})
+	entry, err := s.cfg.Ledger.Append(ctx, i.event(created, i.Inviter, ""), PutInvitation{i})
 	if err != nil {
 		return Invited{}, fmt.Errorf("recording the invitation: %w", err)
 	}
@@ -400,7 +402,7 @@ func (s *Service) resourceOf(ctx context.Context, all []*Provisioner, i Invitati
 }
 
 // Revoke cancels an open invitation.
-func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) error {
+func (s *Service) Revoke(ctx context.Context, by admin.Principal, id, reason string) error {
 	unknown := refusal.New(refusal.NotFound, "id", "there is no invitation %q; chancery enrol invitations lists the IDs", refusal.Clip(id))
 	id = strings.ToLower(id)
 	if !idForm.MatchString(id) {
@@ -428,11 +430,11 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 	}
 	if i.Serial != "" {
 		return refusal.New(refusal.WrongState, "id",
-			"invitation %s is used; revoke its certificate and all renewals of it: chancery trace invitation:%s --revoke --reason TEXT",
+			"invitation %s is used; revoke its certificate and all renewals of it: chancery trace invitation:%s --revoke",
 			id, id)
 	}
 
-	_, err = s.cfg.Ledger.Append(ctx, i.event(revoked, by.Requester()), EndInvitation{ID: id, At: s.cfg.Now()})
+	_, err = s.cfg.Ledger.Append(ctx, i.event(revoked, by.Requester(), reason), EndInvitation{ID: id, At: s.cfg.Now()})
 	if errors.Is(err, audit.ErrConflict) {
 		return refusal.New(refusal.WrongState, "id", "invitation %s is already revoked or used", id)
 	}

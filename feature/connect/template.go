@@ -46,8 +46,8 @@ type Template struct {
 	// SecretAct returns the act that officers sign for the credential of a use that gives a [Secret].
 	SecretAct func(Parameters) string
 
-	// These are for a use that gives [NoCredential]. A command of its own has all options for what Title names.
-	Title, Command string
+	// These are for a use that gives [NoCredential]. Title names it in messages.
+	Title string
 	// Outline returns the provisioner for options that have only domains or users.
 	Outline func(Options) ([]byte, error)
 	// NewKey returns a key of Generate. If it is nil, the key has the purpose and the algorithm of the options.

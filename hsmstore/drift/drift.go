@@ -68,7 +68,7 @@ var Remedies = map[Kind]string{
 	Misplaced: "an interrupted ceremony left it: repeat that ceremony, and keep the object until then",
 	Unknown: "keep it: if an older database was restored, this key may protect data, and a newer database backup contains its record. " +
 		"Otherwise a ceremony was interrupted, or someone created it",
-	PIN:       "make the PIN in the configuration match the token's PIN before the server restarts, then run chancery hsm verify",
+	PIN:       "make the PIN in the configuration match the token's PIN before the server restarts, then run chancery hsm check",
 	Duplicate: "keep both: change the CKA_ID of the object that is not Chancery's with the vendor's tool, then repair the key on this HSM",
 	Wrapping:  "find out who created it and what it protects; it does not belong on this token, so fence the HSM until it has moved",
 }

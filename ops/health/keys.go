@@ -26,7 +26,7 @@ var (
 	KeyUnproved = &healthcheck.Kind{Name: "key-unproved", Job: healthcheck.Keys}
 
 	// KeyDrift reports that the attributes of a key in an HSM differ from those that were recorded for it. The command `chancery hsm
-	// verify` detects this. See docs/operating/hsms.md.
+	// check` detects this. See docs/operating/hsms.md.
 	KeyDrift = &healthcheck.Kind{
 		Name: "key-drift", Job: healthcheck.Keys, Event: event.ServerProblem, NotificationSubject: "{subject} at {node}",
 	}

@@ -380,7 +380,7 @@ var (
 	}
 
 	// HSMPIN reports that an HSM no longer accepts the configured user PIN, so the next start would fail. The server tests the PIN
-	// every hour, and `chancery hsm verify` tests it too. See docs/operating/hsms.md.
+	// every hour, and `chancery hsm check` tests it too. See docs/operating/hsms.md.
 	HSMPIN = &healthcheck.Kind{
 		Name: "hsm-pin", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "PIN of {subject} on {node}",
 	}

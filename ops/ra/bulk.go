@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,7 +28,7 @@ type BulkOutcome struct {
 
 func (s *Service) bulkRequest(by admin.Caller, why Revocation) revocation.BulkRequest {
 	return revocation.BulkRequest{
-		Reason: why.Reason, Since: why.Since, SameKey: why.SameKey,
+		Reason: why.Reason, Comment: why.Comment, Since: why.Since, SameKey: why.SameKey,
 		Requester: by.Actor(), Client: by.Address, May: s.revocableBy(by.Principal),
 	}
 }
@@ -78,8 +79,9 @@ func readKey(by admin.Principal, text string) ([32]byte, error) {
 type Search struct {
 	Text    string
 	At      time.Time
-	Limit   int  // the most certificates to select
-	SameKey bool // also the other certificates of their keys
+	Limit   int    // the most certificates to select
+	SameKey bool   // also the other certificates of their keys
+	Comment string // as in [Revocation]
 }
 
 // Selection is the result of [Service.Select]. Only the certificates that were counted can be revoked with it.
@@ -186,7 +188,7 @@ func (sel *Selection) Revoke(ctx context.Context, reason ca.Reason) (BulkOutcome
 		return BulkOutcome{Request: request}, err
 	}
 
-	bulk := sel.service.bulkRequest(sel.by, Revocation{Reason: reason, SameKey: sel.search.SameKey})
+	bulk := sel.service.bulkRequest(sel.by, Revocation{Reason: reason, Comment: sel.search.Comment, SameKey: sel.search.SameKey})
 	bulk.May = sel.onlyCounted(bulk.May)
 	result, err := sel.service.Revoker.RevokeFound(ctx, bulk, sel.Query)
 	return bulkOutcome(sel.by, result), err
@@ -263,8 +265,9 @@ func (sel *Selection) Draft(ctx context.Context, reason ca.Reason) (*admin.Revok
 	}
 
 	parameters := &admin.RevokeManyParameters{Search: sel.search.Text, Cause: reason.String()}
+	parameters.Reason = sel.search.Comment
 	if sel.search.SameKey {
-		parameters.Reason = "includes all other certificates with the same keys"
+		parameters.Reason = strings.TrimSuffix("includes all other certificates with the same keys; "+sel.search.Comment, "; ")
 	}
 	if err := sel.service.Lists.KeepChosen(ctx, &sel.Chosen, parameters, sel.by.Actor(), sel.by.Address); err != nil {
 		return nil, err

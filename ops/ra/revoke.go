@@ -18,6 +18,8 @@ import (
 // Revocation says why certificates are revoked.
 type Revocation struct {
 	Reason ca.Reason
+	// Comment is the caller's own text, for the audit log.
+	Comment string
 	// Since is when the key was compromised, or zero. A date is a fact about the key, so it implies SameKey.
 	Since time.Time
 	// SameKey extends a keyCompromise to the other certificates of the key that the caller may revoke.
@@ -27,6 +29,7 @@ type Revocation struct {
 // Revoked is the outcome of revoking one certificate.
 type Revoked struct {
 	Already    bool              // the certificate was revoked before; its date and reason are unchanged
+	Others     int               // valid certificates with the same key that were revoked too
 	StillValid []*ca.Certificate // the other certificates of a compromised key, as far as the caller may read them
 }
 
@@ -146,15 +149,18 @@ func (s *Service) Revoke(ctx context.Context, by admin.Caller, cert *ca.Certific
 	}
 
 	request := revocation.Request{
-		Issuer: cert.Issuer, Serial: cert.Serial, Reason: why.Reason, Since: why.Since, Requester: by.Actor(), Client: by.Address,
+		Issuer: cert.Issuer, Serial: cert.Serial, Reason: why.Reason, Comment: why.Comment, Since: why.Since,
+		Requester: by.Actor(), Client: by.Address,
 	}
 	if cert.Predecessor {
 		request.Certificate = cert.DER
 	}
 	compromised := why.Reason == ca.KeyCompromise
 	wholeKey := compromised && (why.SameKey || !why.Since.IsZero())
+	var validBefore []*ca.Certificate
 	if wholeKey {
 		request.Others = s.revocableBy(by.Principal)
+		validBefore, _ = s.Inventory.SameKey(ctx, cert) // only for the count, which must not hold up a revocation
 	}
 
 	outcome := s.Revoker.Revoke(ctx, request)
@@ -171,6 +177,7 @@ func (s *Service) Revoke(ctx context.Context, by admin.Caller, cert *ca.Certific
 			return Revoked{}, err
 		}
 		out.StillValid = readable(by.Principal, others)
+		out.Others = max(0, len(readable(by.Principal, validBefore))-len(out.StillValid))
 	}
 
 	return out, outcome
@@ -186,10 +193,10 @@ func (s *Service) RevocableWithKey(ctx context.Context, by admin.Principal, cert
 }
 
 // Release ends the hold of a certificate.
-func (s *Service) Release(ctx context.Context, by admin.Caller, cert *ca.Certificate) error {
+func (s *Service) Release(ctx context.Context, by admin.Caller, cert *ca.Certificate, comment string) error {
 	if err := by.Require(rbac.RevokeCertificates, cert.Resource()); err != nil {
 		return err
 	}
 	return s.Revoker.Release(ctx,
-		revocation.ReleaseRequest{Issuer: cert.Issuer, Serial: cert.Serial, Requester: by.Actor(), Client: by.Address})
+		revocation.ReleaseRequest{Issuer: cert.Issuer, Serial: cert.Serial, Requester: by.Actor(), Client: by.Address, Comment: comment})
 }

@@ -51,7 +51,7 @@ func TestRoleMustCoverTheCertificate(t *testing.T) {
 
 	_, err := f.Revoke(t.Context(), reader, cert, superseded)
 	wantForbidden(t, err, rbac.RevokeCertificates)
-	wantForbidden(t, f.Release(t.Context(), reader, cert), rbac.RevokeCertificates)
+	wantForbidden(t, f.Release(t.Context(), reader, cert, ""), rbac.RevokeCertificates)
 	_, err = f.FindByFile(t.Context(), reader.Principal, string(certfile.PEM(cert.DER)))
 	wantForbidden(t, err, rbac.RevokeCertificates)
 

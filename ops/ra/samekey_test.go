@@ -36,6 +36,7 @@ func TestSameKeyRevokesEveryCertificateOfTheKey(t *testing.T) {
 
 	second := must(service.Revoke(t.Context(), limited, named, wholeKey))
 	expect.Equal(t, "Already", second.Already, true)
+	expect.Equal(t, "Others", second.Others, 2)
 	expect.Equal(t, "certificates that stay valid with SameKey", len(second.StillValid), 0)
 
 	for _, cert := range []*ca.Certificate{valid, held} {

@@ -230,7 +230,7 @@ type run struct {
 }
 
 var errReplaced = errors.New("the database is older than a replacement of the HSMs, which a recovery cannot repeat. Nothing was " +
-	"changed. Put back a database from after hsm replace, or continue from the newest manifest: chancery hsm restore")
+	"changed. Restore a database from after the replacement, or continue from the newest manifest: chancery recover from-manifest")
 
 func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run, error) {
 	before := tx.Head().Size

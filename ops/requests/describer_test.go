@@ -82,5 +82,6 @@ func TestImpactKeepsItsReleasedRows(t *testing.T) {
 	got := requests.ImpactWarnings("k", keys.Impact{Effects: []string{"It stops"}, Users: slices.Repeat([]activity.Use{use}, 12)}, true)
 
 	users := slices.Repeat([]string{"machine:ci/ada used it in the last 30 days (uses: 1234), last at 2026-11-25T09:30:00Z"}, 10)
-	wantWarnings(t, got, slices.Concat([]string{"It stops"}, users, []string{"more requesters: 2; chancery key activity k lists all"})...)
+	more := "more requesters: 2; chancery audit list --key k --summary lists all"
+	wantWarnings(t, got, slices.Concat([]string{"It stops"}, users, []string{more})...)
 }

@@ -92,7 +92,8 @@ func ImpactWarnings(key string, impact keys.Impact, notation bool) []phrase.Phra
 	}
 
 	if more := len(impact.Users) - shownUsers; more > 0 {
-		warnings = append(warnings, phrase.Of("more requesters: %s; chancery key activity %s lists all", strconv.Itoa(more), key))
+		warnings = append(warnings,
+			phrase.Of("more requesters: %s; chancery audit list --key %s --summary lists all", strconv.Itoa(more), key))
 	}
 	return warnings
 }

@@ -55,7 +55,7 @@ func ReadSignedApprovalFile(path string) (*SignedApprovalFile, error) {
 	w, ok := ParseSignedApprovalFile(b)
 	if !ok {
 		return nil, exit.Errorf(exit.Usage,
-			"%s is not a request file from chancery recover, hsm restore, hsm replace or audit recover", path)
+			"%s is not a request file from chancery recover", path)
 	}
 	return w, nil
 }

@@ -136,7 +136,7 @@ func (s *Service) Check(ctx context.Context) error {
 			needs[at].Request = a.ID
 			needs[at].Obstacle = a.WaitsFor
 			needs[at].Approved = approvals(a) >= a.Quorum
-		} else if _, err := s.approvals.Cancel(ctx, a.ID); err != nil && !refusal.Is(err, refusal.Closed) {
+		} else if _, err := s.approvals.Cancel(ctx, a.ID, ""); err != nil && !refusal.Is(err, refusal.Closed) {
 			return err
 		}
 	}
@@ -257,8 +257,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 			return err
 		}
 
-		// The approvals service gives a reason if it cancels a request itself, as when the officers change.
-		at := slices.IndexFunc(ended, func(a *admin.Approval) bool { return a.Reason == "" && n.wasDeclinedIn(a) })
+		at := slices.IndexFunc(ended, func(a *admin.Approval) bool { return a.WasDeclined() && n.wasDeclinedIn(a) })
 		if at >= 0 {
 			n.Obstacle = fmt.Sprintf("request %s was %s; the next one is made on %s",
 				ended[at].ID, state, ended[at].Asked.Expires.Format(time.DateOnly))

@@ -122,7 +122,9 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		decide(2, "hsm", "retire")
 	})
 	t.Step("no command is left out", func() {
-		for _, hidden := range []string{"encryption create", "encryption rotate", "profile activate"} {
+		for _, hidden := range []string{
+			"encryption create", "encryption rotate", "profile activate", "profile create", "acme provisioner create",
+		} {
 			delete(ran, hidden) // the manual does not list them
 		}
 

@@ -312,6 +312,7 @@ const (
 	TagApproval       Tag = 33061
 	TagSignerReport   Tag = 33070
 	TagListedUntil    Tag = 33050
+	TagComment        Tag = 33051
 )
 
 // Committed reports whether a value is a commitment: H("commit", ledger_id ‖ op_id ‖ tag ‖ salt ‖ value).
@@ -408,6 +409,7 @@ var shapes = map[Tag]shape{
 	TagBlocked:        hash,
 	TagCompromised:    u64,
 	TagListedUntil:    u64,
+	TagComment:        text,
 	TagForeign:        hash,
 	TagIssuerName:     text,
 	TagChain:          hash,

@@ -94,7 +94,8 @@ var Kinds = []Kind{
 	{BadStatement, 400, "Bad statement", "The request's description of the file does not match its format, so nothing can be signed.",
 		"chancery sign FILE builds the statement and puts the signature where it belongs. The detail says what is wrong.", 0},
 	{BadCiphertext, 400, "Bad ciphertext", "The ciphertext was changed, or belongs to another key or context.",
-		"Send the ciphertext unchanged, with the context that was used to encrypt it. chancery encryption trace shows that context.", 0},
+		"Send the ciphertext unchanged, with the context that was used to encrypt it. " +
+			"chancery audit list --ciphertext shows that context.", 0},
 	{BadProposal, 400, "Request not accepted", "The approval request is unknown, incomplete or could not be carried out.",
 		"The detail says what is allowed; chancery key create and chancery approve build the request for you.", 0},
 	{TokenRefused, 400, "Token refused", "The ID token of the build gives no access: it is malformed, has expired, " +

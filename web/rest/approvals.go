@@ -238,8 +238,12 @@ func (s *API) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest
 	return approvalOf(a), nil
 }
 
-func (s *API) cancelApproval(ctx context.Context, c web.Context, _ api.Empty) (adminapi.Approval, error) {
-	a, err := s.Approvals.Cancel(ctx, c.Param("id"))
+func (s *API) cancelApproval(ctx context.Context, c web.Context, body api.ReasonRequest) (adminapi.Approval, error) {
+	if err := web.CheckReason("reason", body.Reason); err != nil {
+		return adminapi.Approval{}, err
+	}
+
+	a, err := s.Approvals.Cancel(ctx, c.Param("id"), admin.CancelledBy(web.Requester(c), body.Reason))
 	if err != nil {
 		return adminapi.Approval{}, err
 	}

@@ -82,6 +82,9 @@ func (s *API) listLogins(ctx context.Context, c web.Context) (api.LoginList, err
 	return out, nil
 }
 
-func (s *API) revokeLogin(ctx context.Context, c web.Context, _ api.Empty) error {
-	return s.Logins.Revoke(ctx, web.Principal(c), c.Param("id"))
+func (s *API) revokeLogin(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	if err := web.CheckReason("reason", body.Reason); err != nil {
+		return err
+	}
+	return s.Logins.Revoke(ctx, web.Principal(c), c.Param("id"), body.Reason)
 }

@@ -32,7 +32,7 @@ type Enrolments interface {
 	) (secret string, e admin.Enrolment, err error)
 	List(ctx context.Context) ([]admin.Enrolment, error)
 	Named(ctx context.Context, id string) (admin.Enrolment, error)
-	Withdraw(ctx context.Context, id, by string) error
+	Withdraw(ctx context.Context, id, by, reason string) error
 	// Parameters returns the parameters of quorum.ChangeUserList for an enrolment that is done; a used enrolment is refused with
 	// admin.Closed.
 	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
@@ -129,9 +129,13 @@ func (s *API) enrolmentByID(ctx context.Context, c web.Context) (adminapi.Enrolm
 	return out, nil
 }
 
-func (s *API) withdrawEnrolment(ctx context.Context, c web.Context, _ api.Empty) (adminapi.Enrolment, error) {
+func (s *API) withdrawEnrolment(ctx context.Context, c web.Context, body api.ReasonRequest) (adminapi.Enrolment, error) {
+	if err := web.CheckReason("reason", body.Reason); err != nil {
+		return adminapi.Enrolment{}, err
+	}
+
 	id := c.Param("id")
-	if err := s.Enrolments.Withdraw(ctx, id, web.Principal(c).Requester()); err != nil {
+	if err := s.Enrolments.Withdraw(ctx, id, web.Principal(c).Requester(), body.Reason); err != nil {
 		return adminapi.Enrolment{}, err
 	}
 

@@ -33,7 +33,7 @@ func (s *API) renew(ctx context.Context, c web.Context, body api.RenewRequest) e
 
 	issued, err := s.RA.Renew(ctx, ra.Renewal{Certificate: cert.Raw, CSR: csr, Address: web.ClientAddress(c), IdempotencyKey: key})
 	if denied, ok := errors.AsType[*credential.Denial](err); ok {
-		return problem.New(problem.Unauthorized, "this certificate does not renew itself: %s", denied.Why)
+		return problem.New(problem.Unauthorized, "this certificate is not accepted as the credential for its renewal: %s", denied.Why)
 	}
 	if refusal.Is(err, refusal.Denied) {
 		return problem.New(problem.Unauthorized, "%s", refusal.As(err).Detail)

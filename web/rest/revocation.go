@@ -34,7 +34,7 @@ func (s *API) revoke(c web.Context) error {
 	if err := s.readBody(c, &body); err != nil {
 		return err
 	}
-	why, err := readRevocation(body.Reason, body.SameKey, body.Since)
+	why, err := readRevocation(body.Reason, body.Comment, body.SameKey, body.Since)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (s *API) revoke(c web.Context) error {
 		return withOutcome(fmt.Errorf("reading certificate after its revocation: %w", err), others, false)
 	}
 
-	result := api.RevokeResult{CertificateDetail: certificateOf(cert), SameKey: others, Already: revoked.Already}
+	result := api.RevokeResult{CertificateDetail: certificateOf(cert), SameKey: others, Already: revoked.Already, Others: revoked.Others}
 	return web.WriteJSON(c, http.StatusOK, result)
 }
 
@@ -86,7 +86,11 @@ func withOutcome(err error, sameKey []api.Summary, already bool) error {
 }
 
 func (s *API) release(c web.Context) error {
-	if err := s.readBody(c, &struct{}{}); err != nil {
+	var body api.ReasonRequest
+	if err := s.readBody(c, &body); err != nil {
+		return err
+	}
+	if err := web.CheckReason("reason", body.Reason); err != nil {
 		return err
 	}
 
@@ -97,7 +101,7 @@ func (s *API) release(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.RA.Release(ctx, web.Caller(c), cert); err != nil {
+	if err := s.RA.Release(ctx, web.Caller(c), cert, body.Reason); err != nil {
 		return err
 	}
 
@@ -115,7 +119,7 @@ func (s *API) revokeMany(ctx context.Context, c web.Context, body api.BulkReques
 		}
 	}
 
-	why, err := readRevocation(body.Reason, body.SameKey, body.Since)
+	why, err := readRevocation(body.Reason, body.Comment, body.SameKey, body.Since)
 	if err != nil {
 		return err
 	}
@@ -166,7 +170,7 @@ func (s *API) revokeFound(ctx context.Context, c web.Context, query string, why 
 	searching, stop := web.UntilHangUp(c)
 	defer stop()
 
-	search := ra.Search{Text: query, At: time.Now(), Limit: maxSelected, SameKey: why.SameKey}
+	search := ra.Search{Text: query, At: time.Now(), Limit: maxSelected, SameKey: why.SameKey, Comment: why.Comment}
 	selection, err := s.RA.Select(searching, web.Caller(c), search)
 	if err != nil {
 		return ra.BulkOutcome{}, err
@@ -188,7 +192,11 @@ var reasons = []ca.Reason{
 }
 
 // readRevocation reads the members that say why certificates are revoked.
-func readRevocation(name string, sameKey bool, since *time.Time) (ra.Revocation, error) {
+func readRevocation(name, comment string, sameKey bool, since *time.Time) (ra.Revocation, error) {
+	if err := web.CheckReason("comment", comment); err != nil {
+		return ra.Revocation{}, err
+	}
+
 	var names []string
 	for _, reason := range reasons {
 		names = append(names, reason.String())
@@ -204,5 +212,5 @@ func readRevocation(name string, sameKey bool, since *time.Time) (ra.Revocation,
 	}
 
 	date, err := readSince(since, reason)
-	return ra.Revocation{Reason: reason, SameKey: sameKey, Since: date}, err
+	return ra.Revocation{Reason: reason, Comment: comment, SameKey: sameKey, Since: date}, err
 }

@@ -48,7 +48,7 @@ type Approvals interface {
 	// Vote returns once the vote is durable and in the audit log; the last vote that was needed starts the operation, which continues after
 	// the response.
 	Vote(ctx context.Context, id string, v admin.Ballot) (*admin.Approval, error)
-	Cancel(ctx context.Context, id string) (*admin.Approval, error)
+	Cancel(ctx context.Context, id, reason string) (*admin.Approval, error)
 	Show(ctx context.Context, id string) (*admin.Approval, error)
 	// List returns the newest proposals in a state, or in all ("").
 	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)

@@ -57,3 +57,17 @@ func TestListsNameExistingCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestWhateverTakesAccessAwayTakesAReason(t *testing.T) {
+	root := &cobra.Command{Use: "chancery"}
+	AddCommands(root)
+	verbs := strings.Fields("block-key cancel deactivate destroy disable drain erase fence hold " +
+		"reject release remove retire revoke withdraw")
+
+	for _, path := range paths(root) {
+		c := group(root, strings.Fields(path)...)
+		if reason := c.Flag("reason"); slices.Contains(verbs, c.Name()) && (reason == nil || reason.Hidden) {
+			t.Errorf("%s has no --reason", path)
+		}
+	}
+}

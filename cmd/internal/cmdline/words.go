@@ -2,6 +2,7 @@ package cmdline
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"strings"
 
@@ -54,4 +55,12 @@ func (s States) Released(typed string) string {
 		}
 	}
 	return strings.ToLower(typed)
+}
+
+// Count returns a number with a noun that has a regular plural.
+func Count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }

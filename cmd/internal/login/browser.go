@@ -138,7 +138,7 @@ func (cs Commands) endAtServer(ctx context.Context, stored *connection.Context) 
 	to := connection.Target{Server: stored.Server, Roots: stored.RootsFile(), Credential: stored.Credential, Source: connection.LoggingIn}
 	who, err := cs.identify(ctx, to)
 	if err == nil {
-		_, err = cs.post(ctx, to, api.RevokeLogin.For(who.Login), api.Empty{})
+		_, err = cs.post(ctx, to, api.RevokeLogin.For(who.Login), api.ReasonRequest{})
 	}
 	if exit.Code(err) == exit.Auth { // it has ended already
 		return nil

@@ -158,7 +158,7 @@ func (r *session) checkOfficers(loss audit.Loss, state *replay.Outcome) error {
 		return exit.Errorf(exit.Verify,
 			"the officers changed in the lost entries, the request lacks that change, and the HSMs follow only the later officers: %w. "+
 				"Nothing was changed. Make the request on the node that ran last, or name its journal with --journal. "+
-				"If no journal has the change, continue with the keys in a new audit log: chancery hsm restore", err)
+				"If no journal has the change, continue with the keys in a new audit log: chancery recover from-manifest", err)
 	}
 
 	return err

@@ -533,7 +533,7 @@ func (s *openCA) firstLink(ctx context.Context) (string, error) {
 
 	for _, old := range before {
 		if old.Name == firstPerson && old.State == admin.EnrolmentOpen {
-			err := e.Withdraw(ctx, old.ID, quorum.AdminToken)
+			err := e.Withdraw(ctx, old.ID, quorum.AdminToken, "")
 			closedByAnotherNode := refusal.Is(err, refusal.Closed) // which starts at the same time
 			if err != nil && !closedByAnotherNode {
 				return "", err

@@ -352,7 +352,7 @@ func notRestored(leaf0 audit.Leaf) error {
 	}
 	return exit.Errorf(exit.Config,
 		"a restore into this database was interrupted and cannot be finished: begin again with an empty database and an empty journal: "+
-			"chancery hsm restore")
+			"chancery recover from-manifest")
 }
 
 // GenesisFinished reports whether the genesis of a database ran to completion.

@@ -43,7 +43,7 @@ var (
 	waiting   = describe("chancery_hsm_queue_waiting", "Operations that are waiting for an HSM, by class.", "class")
 	running   = describe("chancery_hsm_queue_running", "Signatures in progress in the cluster.")
 	findings  = describe("chancery_hsm_drift_findings",
-		"Keys whose attributes differed from their records at the last check, such as chancery hsm verify.")
+		"Keys whose attributes differed from their records at the last check, such as chancery hsm check.")
 )
 
 var allMetrics = []*prometheus.Desc{

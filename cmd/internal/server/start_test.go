@@ -47,7 +47,7 @@ func TestNotRestored(t *testing.T) {
 	}
 	f.Bytes(audit.TagPrevious, []byte("old.example/ledger/00\n1\n\n"))
 	err := notRestored(audit.Leaf{Fields: f})
-	expect.Error(t, "notRestored of a ledger that has a predecessor", err, "hsm restore")
+	expect.Error(t, "notRestored of a ledger that has a predecessor", err, "recover from-manifest")
 	expect.Equal(t, "its exit code", exit.Code(err), exit.Config)
 }
 

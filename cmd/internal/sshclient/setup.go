@@ -68,7 +68,8 @@ func SetupCommand(connect Connect) *cobra.Command {
 
 func (s *setup) run(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return exit.Errorf(exit.Usage, "ssh setup takes no arguments; name a CA with --ca, and create one with chancery ssh create")
+		return exit.Errorf(exit.Usage,
+			"ssh setup takes no arguments; name a CA with --ca, and create one with chancery connect default --for ssh")
 	}
 	if s.quiet && s.folder == "" {
 		return exit.Errorf(exit.Usage, "--quiet goes with --out")

@@ -110,7 +110,7 @@ func ByName(name string) (*Algorithm, error) {
 	}
 
 	if strings.HasSuffix(name, "-SHA1") || strings.HasSuffix(name, "-SHA224") {
-		return nil, fmt.Errorf("algorithm %.64q: SHA-1 and SHA-224 only verify (chancery key verify); sign with SHA-256 or longer", name)
+		return nil, fmt.Errorf("algorithm %.64q: SHA-1 and SHA-224 only verify (chancery verify --key); sign with SHA-256 or longer", name)
 	}
 
 	return nil, fmt.Errorf("algorithm %.64q is unknown; allowed: %s", name, Choices())

@@ -101,7 +101,7 @@ func (d Devices) Invitations(
 }
 
 // Revoke accepts any ID except that of the used invitation.
-func (Devices) Revoke(_ context.Context, by admin.Principal, id string) error {
+func (Devices) Revoke(_ context.Context, by admin.Principal, id, _ string) error {
 	switch {
 	case len(id) != 16 || !by.May(rbac.IssueCertificates, resource):
 		return refusal.New(refusal.NotFound, "id", "there is no invitation %q; chancery enrol invitations lists the IDs", id)

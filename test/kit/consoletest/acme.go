@@ -131,12 +131,12 @@ func (f *fakeOffice) NewBinding(_ context.Context, b acme.Binding) (acme.Binding
 	return b, nil
 }
 
-func (f *fakeOffice) RevokeBinding(_ context.Context, id, by string) error {
+func (f *fakeOffice) RevokeBinding(_ context.Context, id, by, _ string) error {
 	f.Ended = append(f.Ended, "binding "+id+" "+by)
 	return nil
 }
 
-func (f *fakeOffice) Deactivate(_ context.Context, id, by string) error {
+func (f *fakeOffice) Deactivate(_ context.Context, id, by, _ string) error {
 	f.Ended = append(f.Ended, "account "+id+" "+by)
 	return nil
 }

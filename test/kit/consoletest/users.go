@@ -234,7 +234,7 @@ func (b *fakeApprovals) Vote(_ context.Context, id string, v admin.Ballot) (*adm
 	return nil, &refusal.Error{Code: refusal.VoteRefused, Detail: "not here"}
 }
 
-func (b *fakeApprovals) Cancel(ctx context.Context, id string) (*admin.Approval, error) {
+func (b *fakeApprovals) Cancel(ctx context.Context, id, _ string) (*admin.Approval, error) {
 	b.Cancelled = append(b.Cancelled, id)
 	return b.Show(ctx, id)
 }
@@ -322,7 +322,7 @@ func (e *fakeEnrolments) Named(_ context.Context, id string) (admin.Enrolment, e
 	return admin.Enrolment{}, &refusal.Error{Code: refusal.NoSuchItem, Detail: "no such enrolment"}
 }
 
-func (e *fakeEnrolments) Withdraw(_ context.Context, id, by string) error {
+func (e *fakeEnrolments) Withdraw(_ context.Context, id, by, _ string) error {
 	for i := range e.Items {
 		if e.Items[i].ID == id {
 			e.Items[i].State = admin.EnrolmentWithdrawn

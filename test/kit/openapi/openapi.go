@@ -96,7 +96,7 @@ func (g generator) describe(op api.Operation) {
 
 	if readsJSON(op) {
 		body := described.ensure("requestBody")
-		body.fill("required", parse("true"))
+		body.fill("required", parse(strconv.FormatBool(!op.Has(api.AnyBody))))
 		g.describeBody(body, op.Request, request)
 	}
 
@@ -114,7 +114,8 @@ func (g generator) describe(op api.Operation) {
 var raw = reflect.TypeFor[api.Raw]()
 
 func readsJSON(op api.Operation) bool {
-	return op.Method == http.MethodPost && op.Request != raw && !op.Has(api.IgnoresBody)
+	ignoresBody := op.Has(api.AnyBody) && op.Request == reflect.TypeFor[api.Empty]()
+	return op.Method == http.MethodPost && op.Request != raw && !ignoresBody
 }
 
 // nearestTags returns the tags of the described route whose path has the longest prefix in common with this path.

@@ -99,9 +99,9 @@ func (f *FakeOffice) NewBinding(_ context.Context, b acme.Binding) (acme.Binding
 	return b, *f.fail
 }
 
-func (f *FakeOffice) RevokeBinding(_ context.Context, id, _ string) error { return f.known(id) }
+func (f *FakeOffice) RevokeBinding(_ context.Context, id, _, _ string) error { return f.known(id) }
 
-func (f *FakeOffice) Deactivate(_ context.Context, id, _ string) error {
+func (f *FakeOffice) Deactivate(_ context.Context, id, _, _ string) error {
 	if id == "over" {
 		return &acme.Problem{Type: acme.Malformed, Status: 409, Detail: "it is not valid any more"}
 	}

@@ -114,7 +114,7 @@ func (o fakeOfficers) Named(_ context.Context, id string) (admin.Enrolment, erro
 	return fakeEnrolment(admin.EnrolmentDone), *o.fail
 }
 
-func (o fakeOfficers) Withdraw(context.Context, string, string) error { return *o.fail }
+func (o fakeOfficers) Withdraw(context.Context, string, string, string) error { return *o.fail }
 
 func (o fakeOfficers) Parameters(context.Context, admin.Enrolment) ([]byte, error) {
 	return []byte(`{"before":"00"}`), *o.fail
@@ -162,7 +162,7 @@ func (b *FakeApprovals) Vote(_ context.Context, id string, v admin.Ballot) (*adm
 	return b.one(id)
 }
 
-func (b *FakeApprovals) Cancel(_ context.Context, id string) (*admin.Approval, error) {
+func (b *FakeApprovals) Cancel(_ context.Context, id, _ string) (*admin.Approval, error) {
 	return b.one(id)
 }
 

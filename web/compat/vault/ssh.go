@@ -36,7 +36,8 @@ var sshRoutes = []route{
 }
 
 var (
-	errSSHByPolicy = kms.Refuse(refusal.Denied, "permission denied: officers decide on SSH CAs and their roles; use chancery ssh create")
+	errSSHByPolicy = kms.Refuse(refusal.Denied,
+		"permission denied: officers decide on SSH CAs and their roles; use chancery connect default --for ssh")
 	errSSHIssue    = kms.Refuse(refusal.Denied, "permission denied: no SSH keys are generated here; use ssh-keygen, and then sign/ROLE")
 	errSSHPassword = kms.Refuse(refusal.Denied,
 		"permission denied: there are no one-time passwords for SSH; use sign/ROLE, or vault ssh -mode=ca -role=ROLE")

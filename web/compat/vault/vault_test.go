@@ -96,7 +96,7 @@ func TestBatches(t *testing.T) {
 	c.write("encrypt/orders", `{"batch_input": []}`).Is(200, `{"data": {"batch_results": []}}`)
 	c.write("encrypt/missing", `{"batch_input": [{"plaintext": "aGk="}]}`).
 		Is(404, `{"errors": ["batch_input[0]: there is no such key of the purpose encryption, decrypt or digest, `+
-			`or you have no role for it; chancery encryption list shows yours"]}`)
+			`or you have no role for it; chancery key list --usable shows yours"]}`)
 	c.write("encrypt/orders", `{"batch_input": [%s{}]}`, strings.Repeat("{},", 1000)).
 		Is(400, `{"errors": ["batch_input has more than 1000 items"]}`)
 }

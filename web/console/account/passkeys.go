@@ -55,7 +55,7 @@ func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	for _, e := range slices.DeleteFunc(open, func(e admin.Enrolment) bool { return !e.Expires.After(r.Site.Now()) }) {
-		if err := pg.Enrolments.Withdraw(ctx, e.ID, e.By); err != nil {
+		if err := pg.Enrolments.Withdraw(ctx, e.ID, e.By, ""); err != nil {
 			return err
 		}
 	}

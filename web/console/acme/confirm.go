@@ -12,7 +12,7 @@ import (
 
 // endAccess deactivates or revokes what the path names.
 func (pg *Handlers) endAccess(
-	w http.ResponseWriter, r *kit.Request, act func(ctx context.Context, id, by string) error, to urls.Path,
+	w http.ResponseWriter, r *kit.Request, act func(ctx context.Context, id, by, reason string) error, to urls.Path,
 ) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
@@ -23,10 +23,10 @@ func (pg *Handlers) endAccess(
 }
 
 // ending performs an operation in the user's name. It is not an error if it has already happened.
-func ending(act func(ctx context.Context, id, by string) error) func(context.Context, *kit.Request, string) error {
+func ending(act func(ctx context.Context, id, by, reason string) error) func(context.Context, *kit.Request, string) error {
 	return func(ctx context.Context, r *kit.Request, id string) error {
 		var over *acme.Problem
-		if err := act(ctx, id, r.Session.Principal.Requester()); !errors.As(err, &over) {
+		if err := act(ctx, id, r.Session.Principal.Requester(), ""); !errors.As(err, &over) {
 			return err
 		}
 		return nil

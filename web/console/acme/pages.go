@@ -41,8 +41,8 @@ type Office interface {
 	IsOrphaned(ctx context.Context, b acme.Binding) (bool, error)
 	NewBinding(ctx context.Context, b acme.Binding) (acme.Binding, error)
 	Permitted(ctx context.Context, b acme.Binding) ([]string, error)
-	RevokeBinding(ctx context.Context, id, by string) error
-	Deactivate(ctx context.Context, account, by string) error
+	RevokeBinding(ctx context.Context, id, by, reason string) error
+	Deactivate(ctx context.Context, account, by, reason string) error
 }
 
 // Handlers holds the console handlers of this package.

@@ -93,7 +93,7 @@ func (pg *Handlers) cancel(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, err := pg.Approvals.Cancel(ctx, a.ID); err != nil {
+	if _, err := pg.Approvals.Cancel(ctx, a.ID, ""); err != nil {
 		return err
 	}
 

@@ -69,7 +69,7 @@ var summaryTags = []audit.Tag{
 	audit.TagKeyName, audit.TagKey, audit.TagSerial, audit.TagSSHSerial, audit.TagSSHKeyID, audit.TagSSHKey, audit.TagCRLNumber,
 	audit.TagMember, audit.TagSource, audit.TagRefusal, audit.TagReason, audit.TagRequester, audit.TagDomain, audit.TagAttempts,
 	audit.TagPolicyKind, audit.TagPolicyName, audit.TagIssuerName, audit.TagRecipient, audit.TagState, audit.TagOutcome, audit.TagRoles,
-	audit.TagBlocked, audit.TagCount,
+	audit.TagBlocked, audit.TagCount, audit.TagComment,
 }
 
 func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {

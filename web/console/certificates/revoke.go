@@ -230,7 +230,7 @@ func (pg *Handlers) applyChange(x change) kit.Handler {
 
 		var revoked ra.Revoked
 		if x == release {
-			err = pg.RA.Release(ctx, r.Caller(), found)
+			err = pg.RA.Release(ctx, r.Caller(), found, "")
 		} else {
 			sameKey := r.Fields.Get("same_key") == "yes"
 			revoked, err = pg.RA.Revoke(ctx, r.Caller(), found, ra.Revocation{Reason: why.Reason, Since: why.Since, SameKey: sameKey})

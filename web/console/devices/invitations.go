@@ -17,7 +17,7 @@ import (
 // InvitationBook keeps the invitations of devices and of SSH hosts. It checks the user's roles for each.
 type InvitationBook interface {
 	Invitations(ctx context.Context, by admin.Principal, before uint64, limit int) (list []devices.Invitation, next uint64, err error)
-	Revoke(ctx context.Context, by admin.Principal, id string) error
+	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
 }
 
 // Invitations is the part of a handler set that lists and revokes invitations.
@@ -128,7 +128,7 @@ func (in Invitations) revoke(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	err := in.Book.Revoke(ctx, r.Session.Principal, r.PathValue("id"))
+	err := in.Book.Revoke(ctx, r.Session.Principal, r.PathValue("id"), "")
 	if refusal.Is(err, refusal.NotFound) { // which would be told as a missing certificate
 		return kit.ErrNotFound
 	}

@@ -73,7 +73,7 @@ func (pg *Handlers) history(w http.ResponseWriter, r *kit.Request) error {
 		d.Copies, err = pg.Service.Copies(r.Context(), d.ID, page)
 	}
 	d.fill(v, page, urls.Encryption.History(d.ID, page.Before))
-	v.SetEquivalent("sealing trace "+d.ID, kmsapi.ShowHistory.For(d.ID).Path)
+	v.SetEquivalent("audit list --ciphertext "+d.ID, kmsapi.ShowHistory.For(d.ID).Path)
 	return show(w, "uses", v, err)
 }
 
@@ -84,7 +84,7 @@ func (pg *Handlers) pending(w http.ResponseWriter, r *kit.Request) error {
 	page, err := pg.Service.Pending(r.Context(), r.Session.Principal, d.Key, d.Version, number(r, "before"))
 	d.UnknownBefore = v.Timestamp(page.UnknownBefore)
 	d.fill(v, page, urls.Encryption.Pending(d.Key, d.Version, page.Before))
-	v.SetEquivalent(fmt.Sprintf("sealing pending %s --version %d", d.Key, d.Version), "")
+	v.SetEquivalent(fmt.Sprintf("encryption pending %s --version %d", d.Key, d.Version), "")
 	return show(w, "uses", v, err)
 }
 

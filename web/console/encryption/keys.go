@@ -35,7 +35,7 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 		d.Stores, err = pg.Service.Stores(r.Context())
 	}
 
-	v.SetEquivalent("sealing list", kmsapi.ListKeys.Path)
+	v.SetEquivalent("key list --usable", kmsapi.ListKeys.Path)
 	return show(w, "sealing", v, err)
 }
 

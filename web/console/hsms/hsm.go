@@ -103,7 +103,7 @@ func (pg *Handlers) showHSM(w http.ResponseWriter, r *kit.Request, block string)
 		}
 	}
 
-	v.SetEquivalent("hsm info", "", m.Name)
+	v.SetEquivalent("hsm show", "", m.Name)
 	v.Data = d
 	return Bundle.ShowBlock(w, http.StatusOK, "member", block, v)
 }

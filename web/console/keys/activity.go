@@ -118,7 +118,7 @@ func (pg *Handlers) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 	d.Export = exportURL(k, period)
 
 	from := period.From.String()
-	v.SetEquivalent("key activity --from "+from+" --to "+d.To, opsapi.ShowKeyActivity.For(k.Name).
+	v.SetEquivalent("audit list --summary --since "+from+" --until "+d.To+" --key", opsapi.ShowKeyActivity.For(k.Name).
 		Where(url.Values{"from": {from}, "to": {d.To}}).Path, k.Name)
 	return d, nil
 }

@@ -138,7 +138,7 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Handlers) revoke(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	if err := pg.Logins.Revoke(ctx, r.Session.Principal, r.Fields.Get("id")); err != nil {
+	if err := pg.Logins.Revoke(ctx, r.Session.Principal, r.Fields.Get("id"), ""); err != nil {
 		return err
 	}
 	return kit.Redirect(w, urls.Logins.List())

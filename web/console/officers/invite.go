@@ -104,7 +104,7 @@ func (pg *Handlers) prepareWithdraw(r *kit.Request, v *kit.View, page *kit.FormP
 func (pg *Handlers) withdraw(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	if err := pg.Enrolments.Withdraw(ctx, r.PathValue("id"), r.Session.Principal.Requester()); err != nil {
+	if err := pg.Enrolments.Withdraw(ctx, r.PathValue("id"), r.Session.Principal.Requester(), ""); err != nil {
 		return err
 	}
 	return kit.Redirect(w, urls.Officers.List())

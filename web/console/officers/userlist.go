@@ -144,7 +144,7 @@ func (pg *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Matrix = append(d.Matrix, row)
 	}
 
-	v.SetEquivalent("officer list", adminapi.ListOfficers.Path)
+	v.SetEquivalent("people list", adminapi.ListOfficers.Path)
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "officers", v)
 }

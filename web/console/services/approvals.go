@@ -29,7 +29,7 @@ type Approvals interface {
 	Proposer
 	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 	Show(ctx context.Context, id string) (*admin.Approval, error)
-	Cancel(ctx context.Context, id string) (*admin.Approval, error)
+	Cancel(ctx context.Context, id, reason string) (*admin.Approval, error)
 	// Vote verifies the officer's signature, and returns when the audit log entry is durable.
 	Vote(ctx context.Context, id string, v admin.Ballot) (*admin.Approval, error)
 }
@@ -78,7 +78,7 @@ type Enrolments interface {
 	) (secret string, e admin.Enrolment, err error)
 	List(ctx context.Context) ([]admin.Enrolment, error)
 	Named(ctx context.Context, id string) (admin.Enrolment, error)
-	Withdraw(ctx context.Context, id, by string) error
+	Withdraw(ctx context.Context, id, by, reason string) error
 	// RP is the relying party of passkeys, even before the user list has one.
 	RP(ctx context.Context) (rpID string, origins []string, err error)
 	// Parameters returns the parameters of quorum.ChangeUserList for an enrolment that is done.

@@ -62,8 +62,8 @@ type Office interface {
 	// NewBinding returns the key, which is shown only now.
 	NewBinding(ctx context.Context, b acme.Binding) (acme.Binding, error)
 	IsOrphaned(ctx context.Context, b acme.Binding) (bool, error)
-	RevokeBinding(ctx context.Context, id, by string) error
-	Deactivate(ctx context.Context, account, by string) error
+	RevokeBinding(ctx context.Context, id, by, reason string) error
+	Deactivate(ctx context.Context, account, by, reason string) error
 }
 
 func acmeOrderOf(o acme.Order) acmeapi.Order {
@@ -282,12 +282,18 @@ func (s *Handlers) acmeAccount(ctx context.Context, c web.Context) (acmeapi.Acco
 	return acmeapi.AccountDetail{Account: acmeAccountOf(a), Refused: incidentsOf(refused)}, nil
 }
 
-func (s *Handlers) deactivate(ctx context.Context, c web.Context, _ api.Empty) error {
-	return s.Office.Deactivate(ctx, c.Param("id"), web.Requester(c))
+func (s *Handlers) deactivate(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	if err := web.CheckReason("reason", body.Reason); err != nil {
+		return err
+	}
+	return s.Office.Deactivate(ctx, c.Param("id"), web.Requester(c), body.Reason)
 }
 
-func (s *Handlers) revokeBinding(ctx context.Context, c web.Context, _ api.Empty) error {
-	return s.Office.RevokeBinding(ctx, c.Param("id"), web.Requester(c))
+func (s *Handlers) revokeBinding(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	if err := web.CheckReason("reason", body.Reason); err != nil {
+		return err
+	}
+	return s.Office.RevokeBinding(ctx, c.Param("id"), web.Requester(c), body.Reason)
 }
 
 // acmeProblem handles [acmeapi.ShowProblem]: where the instance of a problem document leads.

@@ -20,7 +20,7 @@ type Devices interface {
 	URL(p *devices.Provisioner, protocol devices.Protocol) string
 	Invite(ctx context.Context, by admin.Principal, w devices.Options) (devices.Invited, error)
 	Invitations(ctx context.Context, by admin.Principal, before uint64, limit int) (list []devices.Invitation, next uint64, err error)
-	Revoke(ctx context.Context, by admin.Principal, id string) error
+	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
 }
 
 // Handlers holds what these routes need.
@@ -112,6 +112,9 @@ func (s *Handlers) invite(ctx context.Context, c web.Context, body api.Invitatio
 	return out, nil
 }
 
-func (s *Handlers) revoke(ctx context.Context, c web.Context, _ api.Empty) error {
-	return s.Devices.Revoke(ctx, web.Principal(c), c.Param("id"))
+func (s *Handlers) revoke(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	if err := web.CheckReason("reason", body.Reason); err != nil {
+		return err
+	}
+	return s.Devices.Revoke(ctx, web.Principal(c), c.Param("id"), body.Reason)
 }

@@ -348,7 +348,7 @@ func accountDeactivate() *cobra.Command {
 
 // ending permanently deactivates or revokes one object.
 type ending struct {
-	op   api.Action[api.Empty, api.Empty]
+	op   api.Action[api.ReasonRequest, api.Empty]
 	done string
 	idOf func(c *cobra.Command, r *client.Remote, name string) (string, error)
 }
@@ -356,9 +356,10 @@ type ending struct {
 // complete gives a command its flags and its work.
 func (e ending) complete(c *cobra.Command) {
 	var r client.Remote
+	var body api.ReasonRequest
 	c.RunE = command.WithName(func(c *cobra.Command, word string) error {
 		end := func(id string) error {
-			if _, err := r.Post(c.Context(), e.op.For(id), api.Empty{}); err != nil {
+			if _, err := r.Post(c.Context(), e.op.For(id), body); err != nil {
 				return err
 			}
 			return plaintext.Printf(c.OutOrStdout(), "%s: %s\n", id, e.done)
@@ -367,6 +368,7 @@ func (e ending) complete(c *cobra.Command) {
 	})
 
 	r.Flags(c)
+	command.ReasonFlag(c, &body.Reason)
 }
 
 func bindingState(b *acmeapi.Binding) string {

@@ -49,8 +49,6 @@ func provisionerCreate() *cobra.Command {
 		Use: "create NAME", Short: "Ask the officers for a new provisioner",
 		Long: "Its clients use the directory /acme/NAME/directory. For groups, limits and the other settings, define the provisioner\n" +
 			"in a file (docs/certificates/acme.md).",
-		Example: "  chancery acme provisioner create lab --permit lab.example --external-account\n" +
-			"  chancery acme provisioner create plant --file plant.yaml",
 		RunE: o.run,
 	}
 

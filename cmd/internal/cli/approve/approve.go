@@ -104,7 +104,7 @@ func approveList() *cobra.Command {
 
 			for _, a := range list.Approvals {
 				if a.WaitsFor != "" {
-					plaintext.Printf(c.OutOrStdout(), "%s cannot run yet: %s\n", a.ID, a.WaitsFor)
+					plaintext.Printf(c.OutOrStdout(), "%s cannot run yet: %s\n", a.ID, withID(a.WaitsFor, a.ID))
 				}
 			}
 
@@ -295,7 +295,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 	if d == quorum.Approve {
 		c.Flags().StringArrayVarP(&files, "file", "f", nil,
 			"with ID: your own copy of a `FILE` that the request would sign, or a folder of such files; without ID: "+
-				"a request file from recover, hsm restore, hsm replace or audit recover, which is signed without a server")
+				"a request file from chancery recover, which is signed without a server")
 		c.Flags().BoolVar(&wait, "wait", false, "wait until the request is approved and carried out; exit code 1 if it fails")
 	} else {
 		c.Flags().StringVar(&reason, "reason", "", "why you reject it, for the requester and the audit log")
@@ -308,6 +308,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 
 func approveCancel() *cobra.Command {
 	var r client.Remote
+	var body api.ReasonRequest
 	c := &cobra.Command{
 		Use: "cancel ID", Short: "Cancel a pending request",
 		Example: "  chancery approve cancel 4f2a9c07d1e35b68",
@@ -317,7 +318,7 @@ func approveCancel() *cobra.Command {
 				return err
 			}
 
-			after, err := r.Post(c.Context(), adminapi.CancelApproval.For(id), api.Empty{})
+			after, err := r.Post(c.Context(), adminapi.CancelApproval.For(id), body)
 			if err != nil {
 				return err
 			}
@@ -332,6 +333,7 @@ func approveCancel() *cobra.Command {
 	}
 
 	r.Flags(c)
+	command.ReasonFlag(c, &body.Reason)
 	c.Flags().BoolP("yes", "y", false, "has no effect: cancel never asks for confirmation")
 	command.CompleteArg(c, requestIDs(string(admin.Pending)))
 	return command.Needs(c, rbac.CancelApprovals)
@@ -455,7 +457,7 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	if a.Obsolete != "" {
 		plaintext.Printf(&b, "warning    %s", plaintext.Verbatim(a.waitNote()))
 	} else if a.WaitsFor != "" {
-		plaintext.Printf(&b, "lacks      %s\n", a.WaitsFor)
+		plaintext.Printf(&b, "lacks      %s\n", withID(a.WaitsFor, a.ID))
 	}
 
 	if a.Grant != "" {

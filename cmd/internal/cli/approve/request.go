@@ -290,10 +290,10 @@ func (g *Request) stage(ctx context.Context, a *Proposal) string {
 		return "can no longer work: " + plaintext.Visible(a.Obsolete)
 	}
 	if a.WaitsFor != "" && approvalCount(a.Votes) >= a.Quorum {
-		return "cannot run yet: " + plaintext.Visible(a.WaitsFor)
+		return "cannot run yet: " + plaintext.Visible(withID(a.WaitsFor, a.ID))
 	}
 	if a.State == admin.Pending {
-		return fmt.Sprintf("waits for %d more approvals", max(0, a.Quorum-approvalCount(a.Votes)))
+		return "waits for " + cmdline.Count(max(0, a.Quorum-approvalCount(a.Votes)), "more approval")
 	}
 
 	if list, err := g.API.Get(ctx, hsmapi.ListCeremonies); err == nil && len(list.Ceremonies) > 0 {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
@@ -62,5 +63,10 @@ func (a *Proposal) waitNote() string {
 		return ""
 	}
 	return fmt.Sprintf("It cannot run yet: %s.\nVotes are kept: once approved, it runs as soon as that is fixed, unless it has expired.\n",
-		plaintext.Visible(a.WaitsFor))
+		plaintext.Visible(withID(a.WaitsFor, a.ID)))
+}
+
+// withID completes the command in what a request waits for. The HSMs, which word it, do not know the request.
+func withID(waitsFor, id string) string {
+	return strings.Replace(waitsFor, "supply-so-pins REQUEST ", "supply-so-pins "+id+" ", 1)
 }

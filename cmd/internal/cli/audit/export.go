@@ -40,7 +40,7 @@ func exportCommand(local Local) *cobra.Command {
 			case format != formatTiles && format != string(api.AuditJSONL) && format != string(api.AuditSyslog):
 				return usage("--format must be tiles, jsonl or syslog")
 			case format == formatTiles && out == "":
-				return usage("--out FOLDER is needed; see chancery audit export --help")
+				return usage("--out FOLDER is needed; for lines that a SIEM can read, specify --format jsonl or --format syslog instead")
 			case format != formatTiles && openings:
 				return usage("--with-openings requires --format tiles")
 			case format != formatTiles && withoutArchive:

@@ -12,6 +12,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/api/whyapi"
 	"chancery/audit/activity"
+	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
@@ -27,6 +28,8 @@ type listFlags struct {
 	asJSON               bool
 	from                 uint64
 	cursorFile           string
+	summary, asCSV       bool
+	ciphertext           string
 }
 
 // eventSource answers a query from a server or from the database.
@@ -38,6 +41,8 @@ func listCommand(local Local) *cobra.Command {
 		Use: "list", Short: "Search the audit log, or stream it to a SIEM",
 		Example: "  chancery audit list --name pay.example.com --since 7d\n" +
 			"  chancery audit list --key release --period last-month --json\n" +
+			"  chancery audit list --key issuing --summary --period 2026-Q1 --csv\n" +
+			"  chancery audit list --ciphertext report.pdf.sealed\n" +
 			"  chancery audit list --follow --from 0 --cursor siem.cursor",
 		Long: "Lists operations, newest first, with the names of their actors, keys and certificates. All filters must match.\n\n" +
 			"With --follow it prints each new entry as a line of JSON, and waits while the server is unavailable. With --cursor it\n" +
@@ -62,12 +67,23 @@ func listCommand(local Local) *cobra.Command {
 	f.BoolVar(&l.query.Follow, "follow", false, "print entries as lines of JSON, oldest first, until interrupted")
 	f.Uint64Var(&l.from, "from", 0, "with --follow: `INDEX` of the first entry, instead of only new entries; 0 is the whole log")
 	f.StringVar(&l.cursorFile, "cursor", "", "with --follow: `FILE` that keeps the position; once it exists, --from is ignored")
+	f.BoolVar(&l.summary, "summary", false,
+		"with --key: count the successful uses per requester, by default in the last 30 days; needs only keys.read")
+	f.BoolVar(&l.asCSV, "csv", false, "with --summary: print CSV")
+	f.StringVar(&l.ciphertext, "ciphertext", "", "list who encrypted or decrypted this `FILE`, ciphertext or ID; only the ID is sent")
+	command.CompleteFlag(c, "key", client.KeyNames(nil))
 	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
 	return command.Needs(c, rbac.ReadAuditLog)
 }
 
 func (l *listFlags) run(c *cobra.Command, _ []string) error {
 	switch {
+	case l.summary:
+		return l.summarize(c)
+	case l.asCSV:
+		return exit.Errorf(exit.Usage, "--csv requires --summary")
+	case c.Flags().Changed("ciphertext"):
+		return l.traceCiphertext(c)
 	case l.query.Follow && firstGiven(c, "until", "period", "limit") != "":
 		return exit.Errorf(exit.Usage, "--follow has no end, so it takes no --until, --period or --limit")
 	case !l.query.Follow && firstGiven(c, "from", "cursor") != "":

@@ -7,23 +7,39 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/audit/verify"
+	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/command"
+	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
 
 func verifyCommand(local Local) *cobra.Command {
 	var at sourceFlags
 	var asJSON bool
+	var transcript string
+	var check ceremony.TranscriptCheck
 	c := &cobra.Command{
 		Use: "verify", Short: "Verify the audit log, and check it against everything that was signed",
-		Example: "  chancery audit verify",
+		Example: "  chancery audit verify\n  chancery audit verify --transcript lab.json --ledger 4f2a…",
 		Long: "Reads a snapshot of the database, even while the server is running, and recomputes the Merkle tree\n" +
 			"from its entries; checks tiles, head and every checkpoint's signature; that each intent is closed\n" +
 			"once; that certificates and done entries match one to one; and that officers signed what they\n" +
 			"decided. With the database secret it also finds tables that somebody else has written to.\n" +
-			"Exit code 7 and the first bad entry, or the tables, if a check fails.",
+			"Exit code 7 and the first bad entry, or the tables, if a check fails.\n\n" +
+			"With --transcript it checks and prints the transcript of one ceremony instead, without a server: the officers'\n" +
+			"signatures, and each step and certificate against its entry. Without --ledger, that shows only that it is consistent.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			switch {
+			case c.Flags().Changed("transcript") && asJSON:
+				return exit.Errorf(exit.Usage, "a transcript is JSON already; leave out --json")
+			case c.Flags().Changed("transcript"):
+				return check.Verify(c, transcript)
+			case firstGiven(c, "ledger", "replacement-key") != "":
+				return exit.Errorf(exit.Usage, "--ledger and --replacement-key require --transcript; to check a whole audit log against "+
+					"them, use chancery-verify")
+			}
+
 			log, err := at.open(c)
 			if err != nil {
 				return err
@@ -47,6 +63,8 @@ func verifyCommand(local Local) *cobra.Command {
 	}
 
 	at.flags(c, local)
+	c.Flags().StringVar(&transcript, "transcript", "", "verify only this `FILE` of chancery ceremony run")
+	check.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
 	return command.Needs(c, rbac.ReadAuditLog)
 }

@@ -2,7 +2,6 @@
 package ceremony
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -49,7 +48,7 @@ func Command() *cobra.Command {
 			"acme_profile lets ACME clients choose the issuer through a copy of the provisioner's profile. The provisioner must not\n" +
 			"have an issuer of its own, and later changes to the original profile do not affect the copy.",
 		Example: "  chancery ceremony plan lab.yaml\n  chancery ceremony rehearse lab.yaml\n" +
-			"  chancery ceremony run lab.yaml --transcript lab.json\n  chancery ceremony verify lab.json --ledger ID",
+			"  chancery ceremony run lab.yaml --transcript lab.json\n  chancery audit verify --transcript lab.json --ledger ID",
 	}
 	c.AddCommand(ceremonyPlanCommand(), ceremonyRunCommand(), ceremonyVerifyCommand())
 	return c
@@ -165,7 +164,7 @@ func ceremonyRunCommand() *cobra.Command {
 				return err
 			}
 
-			plaintext.Printf(c.ErrOrStderr(), "transcript: %s; check and print it with %s ceremony verify %s\n",
+			plaintext.Printf(c.ErrOrStderr(), "transcript: %s; check and print it with %s audit verify --transcript %s\n",
 				out, command.Program(), plaintext.Verbatim(plaintext.ShellQuote(out)))
 			return nil
 		},
@@ -275,51 +274,6 @@ func DeactivateHSMs(cmd *cobra.Command, g *approve.Request, reason string, steps
 	}
 
 	return nil
-}
-
-func ceremonyVerifyCommand() *cobra.Command {
-	var ledger string
-	var replacements command.ReplacementKeys
-	c := &cobra.Command{
-		Use: "verify TRANSCRIPT", Short: "Check a ceremony's transcript without the server, and print it",
-		Example: "  chancery ceremony verify lab.transcript.json",
-		Long: "Checks the officers' signatures, that each step is in the audit log, and that its certificate is the one recorded\n" +
-			"there. Specify the audit log ID with --ledger, from an independent source. Without the ID, the command checks only that\n" +
-			"the transcript is consistent.",
-		RunE: func(c *cobra.Command, args []string) error {
-			file, err := command.OneFile(c, args)
-			if err != nil {
-				return err
-			}
-			b, err := command.ReadLargeFile(file)
-			if err != nil {
-				return err
-			}
-
-			var t cas.Transcript
-			if err := json.Unmarshal(b, &t); err != nil {
-				return exit.Errorf(exit.Verify, "%s is not a transcript: %w", file, err)
-			}
-
-			var text bytes.Buffer
-			if err := t.Verify(&text, ledger); err != nil {
-				return exit.Errorf(exit.Verify, "%s: %w", file, err)
-			}
-
-			if t.Replacement != nil {
-				if err := replacements.Check(t.Replacement.Entry); err != nil {
-					return err
-				}
-			}
-
-			_, err = text.WriteTo(c.OutOrStdout())
-			return err
-		},
-	}
-
-	c.Flags().StringVar(&ledger, "ledger", "", "the audit log ID, 64 hex digits, from a source other than the transcript")
-	replacements.Flag(c)
-	return command.NeedsNone(c, "verifies a file")
 }
 
 // FetchIssuers returns a snapshot that has only the issuers.

@@ -3,7 +3,6 @@ package cert
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -138,72 +137,6 @@ func searchQuery(search, order string, asJSON bool) (url.Values, error) {
 	}
 
 	return query, nil
-}
-
-func certShowCommand() *cobra.Command {
-	var v client.View
-	c := &cobra.Command{
-		Use:   "show FILE|SERIAL|NAME",
-		Short: "Show a certificate",
-		Long: "A NAME stands for the certificate that has exactly that name, and for the valid one if the others are no longer valid.\n" +
-			"If there are several, they are listed. With --json, certinfo matches the output of cfssl certinfo.",
-		Example: "  chancery cert show www.pem\n  chancery cert show www.example.internal\n" +
-			"  chancery cert show 4F:2A:9C:07:D1:E3:5B:68 --json",
-		RunE: func(c *cobra.Command, args []string) error {
-			which, err := oneSerial(c, &v.API, args)
-			if err != nil {
-				return err
-			}
-
-			reply, err := v.API.GetReply(c.Context(), api.ShowCertificate.For(which))
-			if err != nil {
-				return err
-			}
-			if v.JSON {
-				reply.JSON = withCertinfo(reply.JSON)
-			}
-
-			return v.Print(c, reply, func(w io.Writer, f api.CertificateDetail) {
-				receipt, none := cmp.Or(f.Receipt, &api.Receipt{}), new(string)
-				ledger := fmt.Sprintf("entry %d, proof: %s", receipt.Index, receipt.ProofURL)
-				if f.Foreign {
-					ledger = "no entry: another CA issued it before its issuer was adopted"
-				}
-
-				from := ""
-				if !f.NotBefore.IsZero() {
-					from = f.NotBefore.UTC().Format(time.RFC3339)
-				}
-
-				compromised := ""
-				if f.Revoked != nil && !f.Revoked.Since.IsZero() {
-					compromised = f.Revoked.Since.UTC().Format(time.RFC3339)
-				}
-
-				for _, line := range [][2]string{
-					{"serial", f.Serial}, {"state", states.Shown(w, certificateState(&f))}, {"compromised", compromised},
-					{"subject", subjectIn(f.Certificate)},
-					{"names", client.Whose(f.Summary)}, {"issuer", f.Issuer}, {"profile", f.Profile},
-					{"requester", cmdline.Requester(w, f.Requester)},
-					{"valid from", from}, {"valid until", f.NotAfter.UTC().Format(time.RFC3339)}, {"renews", *cmp.Or(f.Renews, none)},
-					{"renewed by", *cmp.Or(f.RenewedBy, none)},
-					{"ledger", ledger},
-				} {
-					if line[1] != "" {
-						plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
-					}
-				}
-
-				for line := range strings.Lines(f.Certificate) {
-					plaintext.Printf(w, "%s\n", strings.TrimSpace(line))
-				}
-			})
-		},
-	}
-
-	v.Flags(c)
-	command.CompleteArg(c, newestSerials)
-	return command.Needs(c, rbac.ReadCertificates)
 }
 
 // oneSerial returns the serial of the certificate that the only argument means.

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"chancery/api"
 	"chancery/ca"
@@ -73,12 +71,6 @@ func (v *revoker) readSince(c *cobra.Command) error {
 	return nil
 }
 
-// isTerminal is stricter than [command.AtTerminal]. A job whose input is /dev/null must not be asked, or it would revoke nothing.
-func isTerminal(in io.Reader) bool {
-	f, ok := in.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
-}
-
 // errOnlyLooked ends the command after a preview that was all that it had to show.
 var errOnlyLooked = errors.New("nothing was changed")
 
@@ -90,7 +82,7 @@ var errOnlyLooked = errors.New("nothing was changed")
 func (v *revoker) lookFirst(c *cobra.Command, args []string, sum *revocationView) ([]string, error) {
 	dry, _ := c.Flags().GetBool("dry-run")
 	dated := v.since != nil
-	atTerminal := isTerminal(c.InOrStdin())
+	atTerminal := command.AtTerminal(c.InOrStdin())
 	named := v.keyName != ""
 	onlyLooks := dry && (dated || named || v.asJSON)
 

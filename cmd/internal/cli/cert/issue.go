@@ -339,7 +339,8 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 
 		err := safefile.WriteNew(file, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600)
 		if errors.Is(err, fs.ErrExist) {
-			return nil, exit.Errorf(exit.Usage, "%s exists; reuse it with --key %s, or choose another --out", file, file)
+			return nil, exit.Errorf(exit.Usage, "%s exists; reuse it with --key %s, or choose another --out for a new key, "+
+				"as you must after a leak", file, file)
 		}
 		if err != nil {
 			return nil, err

@@ -83,6 +83,9 @@ func (s Selection) Serial(c *cobra.Command, r *client.Remote, word string) (stri
 	if s.prefersValid && slices.ContainsFunc(found, isValid) {
 		found = slices.DeleteFunc(found, func(one api.Summary) bool { return !isValid(one) })
 	}
+	if s.prefersValid && slices.ContainsFunc(found, func(one api.Summary) bool { return !one.Renewed }) {
+		found = slices.DeleteFunc(found, func(one api.Summary) bool { return one.Renewed })
+	}
 
 	one, err := listing.Choose(c, word, found)
 	if err != nil {
@@ -146,7 +149,7 @@ func (v *revoker) resolveName(c *cobra.Command, args []string) ([]string, error)
 	}
 
 	isFinal := v.reason != ca.CertificateHold.String() && !command.IsDryRun(c.Context())
-	if isFinal && isTerminal(c.InOrStdin()) && !v.yes && !command.Confirm(c, "Revoke it permanently?") {
+	if isFinal && command.AtTerminal(c.InOrStdin()) && !v.yes && !command.Confirm(c, "Revoke it permanently?") {
 		return nil, errors.New("nothing was revoked")
 	}
 	return []string{number}, nil

@@ -23,6 +23,7 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
@@ -50,6 +51,9 @@ func (v *revocationView) print(w io.Writer, asJSON bool) error {
 		if v.held {
 			done = "put on hold"
 		}
+		if cmdline.IsTerminal(w) {
+			return plaintext.Printf(w, "%s.\n", v.sentence(done))
+		}
 		return plaintext.Printf(w, "%d %s, %d were already, %d could not be\n", v.Revoked, done, v.Already, len(v.Failed)+v.refused)
 	}
 
@@ -63,6 +67,18 @@ func (v *revocationView) print(w io.Writer, asJSON bool) error {
 		out.Failed = []api.BulkFailure{}
 	}
 	return plaintext.PrintJSON(w, out)
+}
+
+// sentence returns the outcome for a reader, without the numbers that are zero.
+func (v *revocationView) sentence(done string) string {
+	text := cmdline.Count(v.Revoked, "certificate") + " " + done
+	if v.Already > 0 {
+		text += fmt.Sprintf("; %d already revoked or on hold", v.Already)
+	}
+	if failed := len(v.Failed) + v.refused; failed > 0 {
+		text += fmt.Sprintf("; %d failed", failed)
+	}
+	return text
 }
 
 func (v *revocationView) add(more revocationView) {
@@ -85,14 +101,15 @@ const maxFailures = 1000
 
 // revoker revokes serials as they come.
 type revoker struct {
-	r      client.Remote
-	reason string
-	list   string
-	key    string
-	found  string
-	same   bool // with keyCompromise: also revoke all with the same keys
-	asJSON bool
-	yes    bool
+	r       client.Remote
+	reason  string // the cause, as RFC 5280 names it
+	comment string // the text of --reason
+	list    string
+	key     string
+	found   string
+	same    bool // with keyCompromise: also revoke all with the same keys
+	asJSON  bool
+	yes     bool
 
 	keyName  string
 	except   []string                // versions of that key
@@ -177,17 +194,6 @@ func refuseSplitSerial(args []string) error {
 		"these %d arguments look like one serial with spaces: put it in quotes, or write 0x before each if they are separate", len(args))
 }
 
-// spellReason returns a reason as RFC 5280 spells it. Any other text is left for the server to refuse.
-func spellReason(text string) string {
-	joined := strings.NewReplacer("-", "", "_", "", " ", "").Replace(text)
-	for reason := ca.Unspecified; reason <= ca.PrivilegeWithdrawn; reason++ {
-		if strings.EqualFold(joined, reason.String()) {
-			return reason.String()
-		}
-	}
-	return text
-}
-
 func (v *revoker) run(c *cobra.Command, args []string) error {
 	if err := refuseSplitSerial(args); err != nil {
 		return err
@@ -205,7 +211,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 			"give serials, or --list FILE, or --search SEARCH, or --of-key KEY, or --key-name NAME; see %s --help", c.CommandPath())
 	}
 
-	v.reason = spellReason(v.reason)
+	if err := v.readCause(c); err != nil {
+		return err
+	}
 	if err := v.checkKeyName(); err != nil {
 		return err
 	}
@@ -320,6 +328,7 @@ func (v *revoker) revokeSelected(c *cobra.Command, serials []string, sum *revoca
 // post sends one request for revocations, and adds its outcome to sum.
 func (v *revoker) post(c *cobra.Command, body api.BulkRequest, sum *revocationView) error {
 	body.Reason = v.reason
+	body.Comment = v.comment
 	body.SameKey = body.SameKey || v.same
 	body.Since = v.since
 
@@ -391,9 +400,9 @@ func certRevoke() *cobra.Command {
 	var v revoker
 	c := &cobra.Command{
 		Use: "revoke SERIAL|FILE.pem... | revoke NAME", Short: "Revoke certificates",
-		Long: "Revocation is permanent, unless the reason is certificateHold. When the command exits, all revocations are in the\n" +
+		Long: "Revocation is permanent, unless the cause is certificateHold. When the command exits, all revocations are in the\n" +
 			"audit log; the CRLs have them within seconds. --list takes any number of serials. It is safe to repeat: existing\n" +
-			"revocations are unchanged, but keyCompromise replaces another reason, and any reason replaces a hold.\n" +
+			"revocations are unchanged, but keyCompromise replaces another cause, and any cause replaces a hold.\n" +
 			"After keyCompromise the key is blocked, its SSH certificates are revoked, and its other certificates are listed.\n\n" +
 			"With --since, signatures that were time-stamped before that time stay valid; without --since, all of the key's\n" +
 			"signatures become invalid. The date applies to all certificates of the key, and you can make it earlier by running the\n" +
@@ -403,7 +412,7 @@ func certRevoke() *cobra.Command {
 			"Serials are accepted as openssl, browsers and lists write them. Given a file, the certificate itself is sent: that\n" +
 			"also works for a certificate that the database does not have, as after a restore. Every end-entity certificate in the\n" +
 			"file is revoked; the CA certificates of their chains are not.\n\n" + NameHelp,
-		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --cause superseded\n" +
+		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --cause superseded --reason \"moved to ACME\"\n" +
 			"  chancery cert revoke server.pem --cause keyCompromise --same-key\n" +
 			"  chancery cert revoke --key-name release --cause keyCompromise --since 2026-01-31 --dry-run",
 		RunE: v.run,
@@ -421,11 +430,8 @@ func certRevoke() *cobra.Command {
 	c.Flags().StringVar(&v.reason, "cause", "unspecified",
 		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+
 			"certificateHold or privilegeWithdrawn (RFC 5280 §5.3.1)")
-	c.Flags().StringVar(&v.reason, "reason", "unspecified", "the released name of --cause")
-	c.Flags().Lookup("reason").Hidden = true
-	command.CompleteFlag(c, "cause", command.FixedWords("keyCompromise", "affiliationChanged", "superseded", "cessationOfOperation",
-		"certificateHold", "privilegeWithdrawn", "unspecified"))
-	c.MarkFlagsMutuallyExclusive("cause", "reason") // beside --cause, users mean a text, as for ca revoke
+	command.ReasonFlag(c, &v.comment)
+	command.CompleteFlag(c, "cause", command.FixedWords(causes...))
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 
@@ -438,6 +444,7 @@ func certHold() *cobra.Command {
 		Long:    "They count as revoked until chancery cert release, or are revoked permanently with chancery cert revoke.\n\n" + NameHelp,
 	}
 	v.r.Flags(c)
+	command.ReasonFlag(c, &v.comment)
 	c.Flags().BoolVar(&v.asJSON, "json", false, "print JSON")
 	c.Flags().StringVar(&v.list, "list", "", "`FILE` with one serial per line; - is standard input")
 	return command.Needs(c, rbac.RevokeCertificates)
@@ -445,6 +452,7 @@ func certHold() *cobra.Command {
 
 func certRelease() *cobra.Command {
 	var r client.Remote
+	var body api.ReasonRequest
 	c := &cobra.Command{
 		Use: "release SERIAL|FILE.pem|NAME...", Short: "Release certificates from hold",
 		Long:    NameHelp,
@@ -468,7 +476,7 @@ func certRelease() *cobra.Command {
 					return err
 				}
 
-				one, err := r.Post(c.Context(), api.ReleaseCertificate.For(which), api.Empty{})
+				one, err := r.Post(c.Context(), api.ReleaseCertificate.For(which), body)
 				if err != nil {
 					return fmt.Errorf("%s: %w", plaintext.Visible(text), err)
 				}
@@ -484,6 +492,7 @@ func certRelease() *cobra.Command {
 	}
 
 	r.Flags(c)
+	command.ReasonFlag(c, &body.Reason)
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 
@@ -492,24 +501,24 @@ func keyChanger(c *cobra.Command, ask func(r *client.Remote, c *cobra.Command, k
 	var r client.Remote
 	var reason string
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if len(args) != 1 || reason == "" {
-			return exit.Errorf(exit.Usage, "give one KEY and --reason TEXT")
+		if len(args) != 1 {
+			return exit.Errorf(exit.Usage, "give one KEY")
 		}
 		key, err := keyText(args[0])
 		if err != nil {
 			return err
 		}
-		return ask(&r, c, key, reason)
+		return ask(&r, c, key, command.OrNoReason(reason))
 	}
 
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
+	command.ReasonFlag(c, &reason)
 	return c
 }
 
 func certBlockKey() *cobra.Command {
 	c := keyChanger(&cobra.Command{
-		Use: "block-key KEY --reason TEXT", Short: "Block a public key from being certified",
+		Use: "block-key KEY", Short: "Block a public key from being certified",
 		Example: "  chancery cert block-key leaked.pem --reason \"found in a public repository\"",
 		Long: "KEY is the SHA-256 of its SubjectPublicKeyInfo in hex, or a PEM file of the public key, of a certificate or of a\n" +
 			"request. A blocked key cannot be certified, and cannot be used to renew or to log in. Its existing\n" +
@@ -527,7 +536,7 @@ func certBlockKey() *cobra.Command {
 
 func certUnblockKey() *cobra.Command {
 	c := keyChanger(&cobra.Command{
-		Use: "unblock-key KEY --reason TEXT", Short: "Unblock a public key",
+		Use: "unblock-key KEY", Short: "Unblock a public key",
 		Example: "  chancery cert unblock-key www.pem --reason \"blocked by mistake\"",
 		Long:    "KEY is its SHA-256 as chancery cert blocked-keys shows it, or a PEM file.",
 	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {

@@ -13,6 +13,7 @@ import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 )
@@ -45,7 +46,12 @@ func printSameKey(w io.Writer, list []api.Summary) {
 	if len(list) == 0 {
 		return
 	}
-	plaintext.Printf(w, "%d other certificates have the same key and are still valid:\n", len(list))
+
+	if len(list) == 1 && cmdline.IsTerminal(w) {
+		plaintext.Printf(w, "1 other certificate has the same key and is still valid:\n")
+	} else {
+		plaintext.Printf(w, "%d other certificates have the same key and are still valid:\n", len(list))
+	}
 	for _, f := range list {
 		plaintext.Printf(w, "  %s  %s  until %s  %s\n", f.Serial, f.Issuer, f.NotAfter.UTC().Format(time.DateOnly), client.Whose(f))
 	}

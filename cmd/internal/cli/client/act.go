@@ -1,11 +1,13 @@
 package client
 
 import (
+	"path"
+
+	"github.com/spf13/cobra"
+
 	"chancery/api"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/plaintext"
-	"github.com/spf13/cobra"
-	"path"
 )
 
 // ActCommand builds the command for an operation on one named resource that needs no approval. The audit log records it with its
@@ -22,7 +24,7 @@ func (r *Remote) ActCommand[In any](op api.Action[In, api.Empty], noun, short st
 	})}
 
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
+	command.ReasonFlag(c, &reason)
 	return c
 }
 

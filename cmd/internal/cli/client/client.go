@@ -253,8 +253,8 @@ func (r *Remote) do(client *http.Client, req *http.Request) (*http.Response, err
 		return nil, interrupt.Err(ctx)
 	}
 	if unverified, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return nil, fmt.Errorf("contacting %s: %w; check the clock, and give the root with --roots or chancery login --fingerprint; "+
-			"a server that no issuer can certify logs which file to give as --roots",
+		return nil, fmt.Errorf("contacting %s: %w; check the clock, and give the root with --roots or chancery login --fingerprint. "+
+			"If the server has had to use a self-signed certificate, its log names the file for --roots",
 			r.Server, unverified.Err)
 	}
 

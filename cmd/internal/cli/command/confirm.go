@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
@@ -23,9 +24,5 @@ func Confirm(c *cobra.Command, question string) bool {
 // AtTerminal reports whether someone can answer.
 func AtTerminal(in io.Reader) bool {
 	f, ok := in.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0 // /dev/null is one too, and answers nothing
+	return ok && term.IsTerminal(int(f.Fd()))
 }

@@ -19,7 +19,7 @@ type ReplacementKeys []string
 // Flag adds --replacement-key.
 func (k *ReplacementKeys) Flag(c *cobra.Command) {
 	c.Flags().StringArrayVar((*[]string)(k), "replacement-key", nil,
-		"checkpoint key that hsm replace printed, 64 hex digits, from your own records; may be given more than once")
+		"checkpoint key that chancery recover printed, 64 hex digits, from your own records; may be given more than once")
 }
 
 // Check refuses the entry of a replacement whose key the user did not name.

@@ -19,6 +19,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/enrol/devices"
 	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -32,11 +33,12 @@ const encryption = "encryption"
 
 type connection struct {
 	approve.Request
-	options      connect.Options
-	use          string
-	out, request string
-	clusterFile  string
-	all, watch   bool
+	options                 connect.Options
+	use                     string
+	out, request            string
+	clusterFile, policyFile string
+	softwareKey             bool
+	all, watch              bool
 }
 
 // Command returns chancery connect.
@@ -99,6 +101,9 @@ func Command() *cobra.Command {
 	f.StringVar(&o.options.Namespace, "namespace", "", "for kubernetes: the namespace whose cert-manager gets certificates")
 	f.StringVar(&o.clusterFile, "cluster", "", "for a cluster's first namespace: `FILE` with its OpenID configuration and its JWK set")
 	f.StringSliceVar(&o.options.Users, "users", nil, "for ssh: the requesters who log in under their own names, such as officer:*")
+	f.StringVarP(&o.policyFile, "file", "f", "", "for devices and ssh: `FILE` with the whole policy, in JSON or YAML")
+	f.BoolVar(&o.softwareKey, "software-key", false,
+		"for devices, with HSMs in FIPS mode: keep the SCEP key in software, encrypted under a key in the HSMs")
 
 	f.BoolVar(&o.all, "all", false, "on a terminal, print the instructions for every client, not only the first")
 	f.BoolVar(&o.watch, "watch", false, "after printing the instructions, wait for the client's first request, and explain any refusal; "+
@@ -144,16 +149,36 @@ func (o *connection) chooseTemplate(named bool) (connect.Template, error) {
 	}
 
 	template, _ := templates.Find(o.options.Use) // the server refuses a use that it does not know
-	if template.Gives == connect.NoCredential && len(o.options.Domains)+len(o.options.Users) == 0 {
-		return template, exit.Errorf(exit.Usage, "for %s, give --domains, or run %s %s", template.Title, command.Program(),
-			template.Command)
-	}
 	return template, nil
+}
+
+// readPolicy reads the flags of the uses that put a whole policy in force: devices and SSH.
+func (o *connection) readPolicy(template connect.Template) (err error) {
+	byFlags := len(o.options.Domains)+len(o.options.Users) > 0 || o.options.Profile != ""
+	switch {
+	case o.softwareKey && (template.Use != devices.Use || o.options.Purpose != ""):
+		return exit.Errorf(exit.Usage, "--software-key is only for --for devices, and replaces --purpose")
+	case template.Gives != connect.NoCredential && o.policyFile != "":
+		return exit.Errorf(exit.Usage, "--file is for devices and ssh; for other policies, use %s policy edit", command.Program())
+	case template.Gives == connect.NoCredential && byFlags == (o.policyFile != ""):
+		return exit.Errorf(exit.Usage, "for %s, give --domains, or only --file with the whole policy", template.Title)
+	}
+
+	if o.softwareKey {
+		o.options.Purpose = audit.PurposeSecret.String()
+	}
+	if o.policyFile != "" {
+		o.options.Provisioner, err = command.ReadDocument(o.policyFile)
+	}
+	return err
 }
 
 func (o *connection) ask(c *cobra.Command) error {
 	template, err := o.chooseTemplate(c.Flags().Changed("for"))
 	if err != nil {
+		return err
+	}
+	if err := o.readPolicy(template); err != nil {
 		return err
 	}
 	hasToken := template.Gives == connect.Token
@@ -180,6 +205,10 @@ func (o *connection) ask(c *cobra.Command) error {
 	if p.TokenDigest != o.options.TokenDigest {
 		return exit.Errorf(exit.Verify, "the server planned the request for another API token")
 	}
+	if template.Gives == connect.NoCredential && p.IsFulfilled() {
+		return plaintext.Printf(c.ErrOrStderr(), "Nothing to do: %s is in force like this.\n", o.options.Name)
+	}
+
 	dry, _ := c.Flags().GetBool("dry-run")
 	if hasToken && !dry { // first, so that no request lacks its token
 		o.out = cmp.Or(o.out, strings.ToLower(o.options.Name)+".token")

@@ -112,6 +112,7 @@ func printInvitations(w io.Writer, invitations []api.Invitation) {
 
 func revokeCommand() *cobra.Command {
 	var r client.Remote
+	var body api.ReasonRequest
 	c := &cobra.Command{
 		Use: "revoke ID|NAME", Short: "Revoke an invitation that is not used yet",
 		Example: "  chancery enrol revoke printer-7.print.example.internal\n  chancery enrol revoke 4f2a9c07d1e35b68",
@@ -122,7 +123,7 @@ func revokeCommand() *cobra.Command {
 		}
 
 		revoke := func(id string) error {
-			if _, err := r.Post(c.Context(), api.RevokeInvitation.For(id), api.Empty{}); err != nil {
+			if _, err := r.Post(c.Context(), api.RevokeInvitation.For(id), body); err != nil {
 				return err
 			}
 			return plaintext.Printf(c.OutOrStdout(), "%s: revoked\n", id)
@@ -131,6 +132,7 @@ func revokeCommand() *cobra.Command {
 	})
 
 	r.Flags(c)
+	command.ReasonFlag(c, &body.Reason)
 	return command.Needs(c, rbac.IssueCertificates)
 }
 

@@ -36,8 +36,6 @@ func setupCommand() *cobra.Command {
 			"settings. For Intune, Jamf, service accounts or manufacturers' certificates, define the provisioner in a file. SCEP's\n" +
 			"key is generated unless it exists. A rule is a domain, which stands for all hosts below it, a network, or a pattern\n" +
 			"like dns:sw-*.net.example.",
-		Example: "  chancery enrol create network --names net.example.internal,10.0.0.0/8 --wait\n" +
-			"  chancery enrol create laptops --file intune.yaml",
 		RunE: o.run,
 	}
 

@@ -30,7 +30,7 @@ const encryptedEnding = ".sealed"
 
 func requireKey(key string) error {
 	if key == "" {
-		return exit.Errorf(exit.Usage, "give --key NAME; chancery encryption list shows the keys")
+		return exit.Errorf(exit.Usage, "give --key NAME; chancery key list --usable shows the keys")
 	}
 	return nil
 }

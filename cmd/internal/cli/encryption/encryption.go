@@ -1,15 +1,12 @@
-// Package encryption has the commands of encryption: chancery sealing, seal, open, reseal and kms-plugin.
+// Package encryption has the commands chancery encryption, encrypt, decrypt, reencrypt and kms-plugin.
 package encryption
 
 import (
 	"cmp"
 	"context"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -28,10 +25,10 @@ import (
 	"chancery/kms/kmsapi"
 )
 
-// Command returns chancery sealing.
+// Command returns chancery encryption.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Show who uses encryption keys, and trace ciphertexts",
-		Long: "To create and rotate encryption keys, use chancery key."}
+	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Manage tenant keys, and find ciphertexts to re-encrypt",
+		Long: "To create, list and rotate encryption keys, use chancery key. To trace a ciphertext, use chancery audit list --ciphertext."}
 	c.AddCommand(key.CreateForEncryptionCommand(), encryptionListCommand(), encryptionShowCommand(), key.RotateCommand(),
 		encryptionTraceCommand(), encryptionPendingCommand(), tenantCommand())
 	return c
@@ -51,31 +48,12 @@ func findEncryptionKey(ctx context.Context, r *client.Remote, name string) (kms.
 	return kms.Description{}, cmp.Or(err, unknown)
 }
 
-var states = cmdline.States{"enabled": "usable"}
-
 func encryptionListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use: "list", Short: "List the encryption and decryption keys that you may use or read", Args: command.NoArgs,
-		Example: "  chancery encryption list",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Show(c, kmsapi.ListKeys, func(w io.Writer, list kmsapi.EncryptionKeys) {
-				plaintext.Printf(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID\n")
-				for _, k := range list.Keys {
-					version := strconv.Itoa(k.Current)
-					if k.Current == 0 {
-						version = "needs a backup"
-					} else if k.Lost() {
-						version += ", lost"
-					}
-
-					state := "disabled"
-					if k.Enabled {
-						state = "enabled"
-					}
-					plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", k.Name, k.Algorithm, states.Shown(w, state), version, k.ID)
-				}
-			})
+			return v.Show(c, kmsapi.ListKeys, key.PrintUsable)
 		},
 	}
 
@@ -84,33 +62,9 @@ func encryptionListCommand() *cobra.Command {
 }
 
 func encryptionShowCommand() *cobra.Command {
-	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them",
-		Example: "  chancery encryption show orders"}
+	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them"}
 
-	return client.ShowCommand(c, kmsapi.ShowKey, encryptionNames, func(w io.Writer, k kms.Description) {
-		for _, one := range slices.Backward(k.Versions) {
-			plaintext.Printf(w, "version %d: key %s, %s, since %s\n",
-				one.Number, one.ClusterKey, one.State,
-				one.Created.Format(time.DateOnly))
-			if !one.Destroyable.IsZero() {
-				plaintext.Printf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
-			}
-
-			for _, u := range one.Usage {
-				plaintext.Printf(w, "  %s\t%d\t%s\tlast at %s\n",
-					actionWord(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
-			}
-		}
-
-		if k.PublicKey != nil {
-			plaintext.Printf(w, "%s", plaintext.Verbatim(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey})))
-		}
-	})
-}
-
-// actionWord returns the word that users see for a recorded action.
-func actionWord(action string) string {
-	return plaintext.Visible(strings.NewReplacer("seal", "encrypt", "open", "decrypt").Replace(action))
+	return client.ShowCommand(c, kmsapi.ShowKey, encryptionNames, key.PrintUsage)
 }
 
 // printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be incomplete:
@@ -132,7 +86,7 @@ func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query
 			}
 
 			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
-				e.Time.Format(time.RFC3339), actionWord(e.Action), e.Outcome,
+				e.Time.Format(time.RFC3339), key.ActionWord(e.Action), e.Outcome,
 				cmdline.Requester(w, e.Requester),
 				e.ClusterKey, e.Done, e.Position, e.Ciphertext,
 				strings.Join(e.Note, " "))
@@ -158,39 +112,42 @@ func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query
 func encryptionTraceCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "trace FILE|CIPHERTEXT|ID", Short: "List everybody who encrypted or decrypted a ciphertext",
-		Example: "  chancery encryption trace report.pdf.sealed",
-		Long:    "Only the IDs of the ciphertexts are sent. The console has the proof for each use."}
+		Long: "Only the IDs of the ciphertexts are sent. The console has the proof for each use."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		file, err := command.OneFile(c, args)
 		if err != nil {
 			return err
 		}
-
-		ids := blob.Find([]byte(file))
-		if len(ids) == 0 {
-			err = convertFile(c, file, stdio, func(_ io.Writer, in io.Reader) error {
-				head, err := io.ReadAll(io.LimitReader(in, blob.SearchLimit))
-				ids = blob.Find(head)
-				return err
-			})
-		}
-		if err != nil || len(ids) == 0 {
-			return cmp.Or(err, fmt.Errorf("%s has no ciphertext of Chancery in its first MiB", file))
-		}
-
-		for _, id := range ids {
-			if n, err := printEvents(c, &v, kmsapi.ShowHistory.For(id), url.Values{}); err != nil {
-				return err
-			} else if n == 0 {
-				plaintext.Printf(c.ErrOrStderr(), "this audit log has no use of ciphertext %s\n", id)
-			}
-		}
-
-		return nil
+		return Trace(c, &v, file)
 	}
 
 	v.Flags(c)
 	return command.Needs(c, rbac.ReadAuditLog)
+}
+
+// Trace lists all uses of the ciphertexts in a file, or of one that is given as text or by its ID.
+func Trace(c *cobra.Command, v *client.View, file string) (err error) {
+	ids := blob.Find([]byte(file))
+	if len(ids) == 0 {
+		err = convertFile(c, file, stdio, func(_ io.Writer, in io.Reader) error {
+			head, err := io.ReadAll(io.LimitReader(in, blob.SearchLimit))
+			ids = blob.Find(head)
+			return err
+		})
+	}
+	if err != nil || len(ids) == 0 {
+		return cmp.Or(err, fmt.Errorf("%s has no ciphertext of Chancery in its first MiB", file))
+	}
+
+	for _, id := range ids {
+		if n, err := printEvents(c, v, kmsapi.ShowHistory.For(id), url.Values{}); err != nil {
+			return err
+		} else if n == 0 {
+			plaintext.Printf(c.ErrOrStderr(), "this audit log has no use of ciphertext %s\n", id)
+		}
+	}
+
+	return nil
 }
 
 func encryptionPendingCommand() *cobra.Command {

@@ -112,7 +112,7 @@ func (k *clusterEncrypter) Status(ctx context.Context) (string, error) {
 		}
 	}
 
-	return "", fmt.Errorf("key %s is disabled or not backed up; see chancery encryption show %[1]s", k.key)
+	return "", fmt.Errorf("key %s is disabled or not backed up; see chancery key show %[1]s --usage", k.key)
 }
 
 // checkOpens makes a round trip each hour, which finds what a list of keys does not show, such as a policy for contexts. Once a round trip

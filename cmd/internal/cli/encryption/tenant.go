@@ -182,7 +182,7 @@ func withWhoMay(act kms.TenantAct, err error) error {
 func withReason(op kmsapi.TenantAction, short string) *cobra.Command {
 	var request kms.TenantRequest
 	c := tenantActCommand(op, short, &request)
-	c.Flags().StringVar(&request.Reason, "reason", "", "the reason, recorded in the audit log")
+	command.ReasonFlag(c, &request.Reason)
 	return c
 }
 
@@ -233,6 +233,6 @@ func tenantRecoverCommand() *cobra.Command {
 
 	familyFlag(c, &request.Family, "the encryption key below which the key was created")
 	c.Flags().StringVar(&from, "from", "", "a file with a ciphertext of the key, preferably of its newest version; - for standard input")
-	c.Flags().StringVar(&request.Reason, "reason", "", "the reason, recorded in the audit log")
+	command.ReasonFlag(c, &request.Reason)
 	return c
 }

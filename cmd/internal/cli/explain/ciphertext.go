@@ -51,7 +51,7 @@ func explainCiphertext(q whyapi.Question, u *provedUse) (Report, error) {
 }
 
 func (r *ciphertextReport) rows(t *table) {
-	t.row("ciphertext", "%s; chancery encryption trace lists all its uses", r.ID)
+	t.row("ciphertext", "%s; chancery audit list --ciphertext lists all its uses", r.ID)
 	if r.ofRSA {
 		t.row("action", "its first decryption; anybody can encrypt to an RSA key, so no entry says who did")
 	} else {

@@ -167,9 +167,10 @@ func hsmRemoveCommand() *cobra.Command {
 func hsmVerifyCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:     "verify",
+		Use:     "check",
+		Aliases: []string{"verify"},
 		Short:   "Check every key on every HSM now; exit code 7 if one differs, 6 if an HSM is unreachable",
-		Example: "  chancery hsm verify",
+		Example: "  chancery hsm check",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			p := command.ProgressOf(c)
@@ -401,7 +402,7 @@ func hsmActivateCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
+	command.ReasonFlag(c, &reason)
 	cmdline.Duration(c.Flags(), &lasts, "for", hsmstore.DefaultActivation, "how long the HSM can be used")
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 as soon as officers can give their shares")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")

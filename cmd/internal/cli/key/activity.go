@@ -22,62 +22,68 @@ import (
 )
 
 func keyActivityCommand() *cobra.Command {
-	var v client.View
-	var preset, from, to string
-	var asCSV bool
+	var a Activity
 	c := &cobra.Command{
 		Use: "activity NAME [--period P | --from DATE --to DATE]", Short: "Show who used a key, for what and how often",
 		Long: "The report covers all versions of the key. Days are in UTC. Self-tests and failed operations are not counted.",
-		Example: "  chancery key activity orders --period last-month\n" +
-			"  chancery key activity issuing --from 2026-01-01 --to 2026-03-31 --csv > q1.csv",
 	}
 
-	c.RunE = command.WithName(func(c *cobra.Command, name string) error {
-		if asCSV && v.JSON {
-			return exit.Errorf(exit.Usage, "give --csv or --json, not both")
-		}
-		if _, err := activity.ParsePeriod(preset, from, to, time.Now()); err != nil {
-			return exit.With(exit.Usage, err)
-		}
+	c.RunE = command.WithName(a.Show)
 
-		query := url.Values{}
-		for parameter, value := range map[string]string{"period": preset, "from": from, "to": to} {
-			if value != "" {
-				query.Set(parameter, value)
-			}
-		}
-
-		reply, err := v.API.GetReply(c.Context(), opsapi.ShowKeyActivity.For(name).Where(query))
-		if err != nil {
-			return withTenantHint(err)
-		}
-
-		r := reply.Value
-		if asCSV {
-			err = WriteUses(c.OutOrStdout(), r.Uses)
-		} else {
-			err = v.Print(c, reply, printUses)
-		}
-
-		if r.Uncounted > 0 {
-			return cmp.Or(err, fmt.Errorf("this is incomplete: the server has %d entries of the audit log left to count", r.Uncounted))
-		}
-
-		return err
-	})
-
-	v.Flags(c)
+	a.Flags(c)
 	f := c.Flags()
-	f.StringVar(&preset, "period", "",
+	f.StringVar(&a.Period, "period", "",
 		"the days to cover: today, 90d, 1y, last-week, last-month, this-year, 2026-12, 2026-Q4 or all; default 30d")
-	f.StringVar(&from, "from", "", "first day, such as 2026-01-01")
-	f.StringVar(&to, "to", "", "last day; default today")
-	f.BoolVar(&asCSV, "csv", false, "print CSV")
+	f.StringVar(&a.From, "from", "", "first day, such as 2026-01-01")
+	f.StringVar(&a.To, "to", "", "last day; default today")
+	f.BoolVar(&a.CSV, "csv", false, "print CSV")
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
 	command.CompleteFlag(c, "from", command.NoWords)
 	command.CompleteFlag(c, "to", command.NoWords)
 	return command.Needs(c, rbac.ReadKeys)
+}
+
+// Activity asks who has used a key, for what and how often.
+type Activity struct {
+	client.View
+	Period, From, To string // see [activity.ParsePeriod]
+	CSV              bool
+}
+
+// Show prints the report for a key.
+func (a *Activity) Show(c *cobra.Command, name string) error {
+	if a.CSV && a.JSON {
+		return exit.Errorf(exit.Usage, "give --csv or --json, not both")
+	}
+	if _, err := activity.ParsePeriod(a.Period, a.From, a.To, time.Now()); err != nil {
+		return exit.With(exit.Usage, err)
+	}
+
+	query := url.Values{}
+	for parameter, value := range map[string]string{"period": a.Period, "from": a.From, "to": a.To} {
+		if value != "" {
+			query.Set(parameter, value)
+		}
+	}
+
+	reply, err := a.API.GetReply(c.Context(), opsapi.ShowKeyActivity.For(name).Where(query))
+	if err != nil {
+		return withTenantHint(err)
+	}
+
+	r := reply.Value
+	if a.CSV {
+		err = WriteUses(c.OutOrStdout(), r.Uses)
+	} else {
+		err = a.Print(c, reply, printUses)
+	}
+
+	if r.Uncounted > 0 {
+		return cmp.Or(err, fmt.Errorf("this is incomplete: the server has %d entries of the audit log left to count", r.Uncounted))
+	}
+
+	return err
 }
 
 func cells(u activity.Use) []string {
@@ -92,6 +98,11 @@ func printUses(w io.Writer, r activity.Report) {
 	for _, u := range r.Uses {
 		row := cells(u)
 		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.RequesterOrNotation(w, u.Requester), row[1], row[2], row[3], row[4])
+	}
+
+	if cmdline.IsTerminal(w) {
+		plaintext.Printf(w, "%s from %s to %s\n", cmdline.Count(int(r.Total), "use"), r.From, r.To)
+		return
 	}
 	plaintext.Printf(w, "Uses from %s to %s: %d\n", r.From, r.To, r.Total)
 }

@@ -31,6 +31,7 @@ import (
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/kms/kmsapi"
 	"chancery/ops/keys"
 	"chancery/ops/requests"
 	"chancery/web/problem"
@@ -207,23 +208,37 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 }
 
 func keyListCommand() *cobra.Command {
+	var v client.View
+	var usable bool
 	c := &cobra.Command{
 		Use:     "list",
 		Short:   "List the keys",
 		Long:    "Each key has one row, which shows its current version. --json lists every version.",
 		Example: "  chancery key list",
+		Args:    command.NoArgs,
 	}
 
-	return client.ListCommand(c, hsmapi.ListKeys, func(w io.Writer, list hsmapi.KeyList) {
-		var current []hsmapi.Key
-		for _, k := range list.Keys {
-			if k.Of.Version == k.Of.Current {
-				k.Name = cmp.Or(k.Of.Key, k.Name)
-				current = append(current, k)
-			}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if usable {
+			return v.Show(c, kmsapi.ListKeys, PrintUsable)
 		}
-		printKeys(w, current)
-	})
+		return v.Show(c, hsmapi.ListKeys, printCurrentVersions)
+	}
+
+	v.Flags(c)
+	c.Flags().BoolVar(&usable, "usable", false, "list only the keys with which you may encrypt or decrypt; needs no permission")
+	return command.Needs(c, rbac.ReadKeys)
+}
+
+func printCurrentVersions(w io.Writer, list hsmapi.KeyList) {
+	var current []hsmapi.Key
+	for _, k := range list.Keys {
+		if k.Of.Version == k.Of.Current {
+			k.Name = cmp.Or(k.Of.Key, k.Name)
+			current = append(current, k)
+		}
+	}
+	printKeys(w, current)
 }
 
 var states = cmdline.States{string(hsmstore.KeyUnproved): "not yet verified", "needs-backup": "needs a backup"}
@@ -271,14 +286,19 @@ func addPurposeFlag(c *cobra.Command, to *string, initial, usage string) {
 }
 
 func keyShowCommand() *cobra.Command {
+	var usage bool
 	var v client.View
 	c := &cobra.Command{
 		Use:     "show NAME",
 		Aliases: []string{"info"},
 		Short:   "Show a key and its current attributes on each HSM",
 		Long:    "NAME shows the current version, or version 1 of an encryption key. NAME.v1, NAME.v2 and so on show that version.",
-		Example: "  chancery key show release\n  chancery key show release.v1",
+		Example: "  chancery key show release\n  chancery key show release.v1\n  chancery key show orders --usage",
 		RunE: func(c *cobra.Command, args []string) error {
+			if usage && len(args) == 1 {
+				return v.Show(c, kmsapi.ShowKey.For(args[0]), PrintUsage)
+			}
+
 			t, err := findTarget(c, &v.API, args)
 			if err != nil {
 				return err
@@ -316,6 +336,7 @@ func keyShowCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
+	c.Flags().BoolVar(&usage, "usage", false, "for an encryption or decryption key: who uses each version, and the public key in PEM")
 	command.CompleteArg(c, client.KeyNames(nil))
 	return command.Needs(c, rbac.ReadKeys)
 }

@@ -31,45 +31,13 @@ func keyVerifyCommand() *cobra.Command {
 	var signature, hash string
 	c := &cobra.Command{
 		Use: "verify NAME FILE --signature FILE", Short: "Check a raw RSA or ECDSA signature with the public key of NAME",
-		Example: "  chancery key verify release setup.exe --signature setup.sig",
 		Long: "FILE is hashed on this machine, and no HSM signs. --hash also takes SHA-1 and SHA-224, for signatures that an imported\n" +
 			"or adopted key made earlier. Exit code 7 if the signature is not valid, or is that of a retired version.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 2 || signature == "" {
-				return exit.Errorf(exit.Usage, "give NAME, FILE and --signature FILE; see chancery key verify --help")
+				return exit.Errorf(exit.Usage, "give NAME, FILE and --signature FILE; see chancery verify --help")
 			}
-
-			sig, err := command.ReadFile(signature)
-			if err != nil {
-				return exit.Errorf(exit.Usage, "--signature: %w", err)
-			}
-
-			signed, err := os.Open(args[1])
-			if err != nil {
-				return exit.With(exit.Usage, err)
-			}
-			defer signed.Close()
-
-			whole, err := r.Get(c.Context(), opsapi.ListKeyVersions.For(args[0]))
-			if err != nil {
-				return err
-			}
-
-			for _, v := range slices.Backward(whole.Versions) {
-				if args[0] != whole.Name && args[0] != v.ClusterKey {
-					continue
-				}
-
-				var used crypto.Hash
-				if used, err = verifyWith(c, &r, v, hash, signed, sig); err == nil {
-					return reportSigner(c.OutOrStdout(), whole, v, used)
-				}
-				if exit.Code(err) != exit.Verify {
-					break
-				}
-			}
-
-			return err
+			return VerifyRaw(c, &r, args[0], args[1], signature, hash)
 		},
 	}
 
@@ -79,6 +47,41 @@ func keyVerifyCommand() *cobra.Command {
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "hash", command.FixedWords("SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512"))
 	return command.Needs(c, rbac.ReadKeys)
+}
+
+// VerifyRaw checks a raw signature of a file with the versions of a key. hash may be empty.
+func VerifyRaw(c *cobra.Command, r *client.Remote, name, file, signature, hash string) error {
+	sig, err := command.ReadFile(signature)
+	if err != nil {
+		return exit.Errorf(exit.Usage, "reading the signature: %w", err)
+	}
+
+	signed, err := os.Open(file)
+	if err != nil {
+		return exit.With(exit.Usage, err)
+	}
+	defer signed.Close()
+
+	whole, err := r.Get(c.Context(), opsapi.ListKeyVersions.For(name))
+	if err != nil {
+		return err
+	}
+
+	for _, v := range slices.Backward(whole.Versions) {
+		if name != whole.Name && name != v.ClusterKey {
+			continue
+		}
+
+		var used crypto.Hash
+		if used, err = verifyWith(c, r, v, hash, signed, sig); err == nil {
+			return reportSigner(c.OutOrStdout(), whole, v, used)
+		}
+		if exit.Code(err) != exit.Verify {
+			break
+		}
+	}
+
+	return err
 }
 
 // reportSigner says which version made a signature, and refuses a version that is retired.

@@ -13,17 +13,17 @@ import (
 	"chancery/internal/exit"
 )
 
-func auditRecoverCommand() *cobra.Command {
+func auditRecoverCommand(name string) *cobra.Command {
 	var at snapshotFlags
 	var journals []string
 	var reason string
 	var oldCopy bool
 	var r requestFiles
 	c := &cobra.Command{
-		Use:   "recover [--dir DIR | --config FILE] (--request FILE --reason TEXT [--journal FILE]… | --warrant FILE)",
-		Short: "Continue from a database that lost its newest entries",
-		Example: "  chancery audit recover --request recovery.json --reason \"database restored from last night\"\n" +
-			"  chancery audit recover --warrant recovery.json",
+		Use:   name + " [--dir DIR | --config FILE] (--request FILE --reason TEXT [--journal FILE]… | --warrant FILE)",
+		Short: "Continue from a database that lost its newest entries, without using the HSMs",
+		Example: "  chancery recover audit-log-only --request recovery.json --reason \"database restored from last night\"\n" +
+			"  chancery recover audit-log-only --warrant recovery.json",
 		Long: "The server refuses to start on a database that is behind the intent journal and anchors. Restore a newer copy if you\n" +
 			"have one. If not, the officers can decide to continue from the older database; that decision is recorded in the audit\n" +
 			"log permanently. With the servers stopped, --request FILE shows what can and cannot be restored from the journal, and\n" +
@@ -61,7 +61,7 @@ func auditRecoverCommand() *cobra.Command {
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
 }
 
-// recoverLedger runs chancery audit recover.
+// recoverLedger runs chancery recover audit-log-only.
 func (r *requestFiles) recoverLedger(ctx context.Context, cfg *config.Config, options recovery.LedgerOptions) error {
 	if r.signedApproval != "" {
 		result, err := recovery.ApplyLedger(ctx, r.env, cfg, r.approval)

@@ -22,8 +22,8 @@ func Commands() []*cobra.Command {
 // HSMCommands returns the commands that belong below chancery hsm.
 func HSMCommands() []*cobra.Command {
 	return []*cobra.Command{
-		hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand(), hsmRestoreCommand(), hsmRetryPINCommand(), hsmTrustCommand(),
-		hsmSupplyCommand(), hsmPrepareCommand(),
+		hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand("replace"), hsmRestoreCommand("restore"), hsmRetryPINCommand(),
+		hsmTrustCommand(), hsmSupplyCommand(), hsmPrepareCommand(),
 	}
 }
 
@@ -36,7 +36,7 @@ func BackupCommands() []*cobra.Command {
 func AuditCommands() []*cobra.Command {
 	return []*cobra.Command{
 		auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(),
-		auditRecoverCommand(), auditRepairCommand(), auditRevokeMissingCommand(), auditAdoptCommand(),
+		auditRecoverCommand("recover"), auditRepairCommand(), auditRevokeMissingCommand(), auditAdoptCommand(),
 	}
 }
 

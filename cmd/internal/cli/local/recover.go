@@ -46,9 +46,12 @@ func recoverCommand() *cobra.Command {
 			"then carries it out.\n\n" +
 			"If no HSM responds, the backup HSM replaces them. If there is no database at all, the keys are restored from a\n" +
 			"manifest into a new installation. Invitations, logins and temporary tokens are always revoked.\n\n" +
+			"The subcommands run one procedure alone, for the rare cases in which you must override that choice.\n" +
 			"To test a backup without recovering, use chancery backup verify.",
+		Args: cobra.ArbitraryArgs,
 		RunE: f.checkAndRun,
 	}
+	c.AddCommand(auditRecoverCommand("audit-log-only"), hsmReplaceCommand("replace-hsms"), hsmRestoreCommand("from-manifest"))
 
 	f.at.flags(c)
 	f.backupFlags(c)

@@ -62,10 +62,12 @@ func formatSiteResult(r recovery.Result) string {
 	return strings.TrimPrefix(b.String(), "\n")
 }
 
+const willBeLost = "Will be lost"
+
 func formatRehearsal(r *recovery.Rehearsal) string {
 	var b strings.Builder
 	writeList(&b, "Found", r.Found)
-	b.WriteString("\n" + formatLedgerPlan(r.Ledger))
+	b.WriteString("\n" + strings.Replace(formatLedgerPlan(r.Ledger), willBeLost, "A recovery from this backup would lose", 1))
 
 	keys := "The keys were not tested, because no backup HSM is connected."
 	if r.Keys != nil {
@@ -92,7 +94,7 @@ func formatLedgerPlan(p *recovery.LedgerPlan) string {
 	}
 
 	writeList(&b, "Will be restored", p.Back)
-	writeList(&b, "Will be lost", p.NotBack)
+	writeList(&b, willBeLost, p.NotBack)
 	return b.String()
 }
 
@@ -155,7 +157,7 @@ func formatRestorePlan(p *recovery.RestorePlan, howToSign string) string {
 	var b strings.Builder
 	plaintext.Printf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
 		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.ServiceAccounts), m.Count(feature.ACME))
-	writeList(&b, "Will be lost", p.NotBack)
+	writeList(&b, willBeLost, p.NotBack)
 	plaintext.Printf(&b, "\nrequest %s\n", plaintext.Verbatim(howToSign))
 	return b.String()
 }

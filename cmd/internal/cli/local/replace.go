@@ -15,15 +15,15 @@ import (
 	"chancery/internal/exit"
 )
 
-func hsmReplaceCommand() *cobra.Command {
+func hsmReplaceCommand(name string) *cobra.Command {
 	var at snapshotFlags
 	var options recovery.ReplaceOptions
 	var r requestFiles
 	c := &cobra.Command{
-		Use:   "replace --hsm NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
+		Use:   name + " --hsm NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
 		Short: "Replace lost HSMs with the backup HSM, and keep the database",
-		Example: "  chancery hsm replace --hsm far --ledger 4f2a… --request replace.json\n" +
-			"  chancery hsm replace --hsm far --ledger 4f2a… --warrant replace.json",
+		Example: "  chancery recover replace-hsms --hsm far --ledger 4f2a… --request replace.json\n" +
+			"  chancery recover replace-hsms --hsm far --ledger 4f2a… --warrant replace.json",
 		Long: "For a CA that has lost every HSM, but not its database. Stop all nodes. In the configuration file, delete the lost HSMs\n" +
 			"and move the backup HSM from hsm.backups to hsm.members. --request FILE verifies the database, verifies the keys on\n" +
 			"the token, generates a checkpoint key there, and writes the request. A quorum of officers signs it with\n" +
@@ -65,7 +65,7 @@ func checkLedgerID(id string) error {
 	return nil
 }
 
-// replaceHSMs runs chancery hsm replace.
+// replaceHSMs runs chancery recover replace-hsms.
 func (r *requestFiles) replaceHSMs(ctx context.Context, cfg *config.Config, options recovery.ReplaceOptions) error {
 	if r.signedApproval != "" {
 		replaced, err := recovery.ApplyReplacement(ctx, r.env, cfg, options, r.approval)

@@ -13,21 +13,21 @@ import (
 	"chancery/ops/backup"
 )
 
-func hsmRestoreCommand() *cobra.Command {
+func hsmRestoreCommand(name string) *cobra.Command {
 	var r restoreFlags
 	var replacements command.ReplacementKeys
 	c := &cobra.Command{
-		Use:   "restore --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
+		Use:   name + " --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
 		Short: "Restore the keys of a backup into a new installation, with a new audit log",
-		Example: "  chancery hsm restore --manifest manifest.json --ledger 4f2a… --request restore.json\n" +
-			"  chancery hsm restore --manifest manifest.json --ledger 4f2a… --config new.yaml --warrant restore.json",
+		Example: "  chancery recover from-manifest --manifest manifest.json --ledger 4f2a… --request restore.json\n" +
+			"  chancery recover from-manifest --manifest manifest.json --ledger 4f2a… --config new.yaml --warrant restore.json",
 		Long: "First --request FILE writes the request for the old CA's officers; a quorum of them signs it without a server: chancery\n" +
 			"approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE performs the restore. The configuration\n" +
 			"file must name an empty database, and the backup HSM as the only HSM. A new audit log begins whose entry 0 names the\n" +
 			"last checkpoint of the old one; the keys are unwrapped and verified; the CAs keep their certificates; their CRLs\n" +
 			"continue in a new number range and list everything on the old CRLs. Retire the old cluster first if it still runs:\n" +
 			"chancery hsm retire. If interrupted, start again with an empty database and journal. If only the HSMs are lost, keep\n" +
-			"the database: chancery hsm replace.",
+			"the database: chancery recover replace-hsms.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.manifest == "" || (r.request == "") == (r.signedApproval == "") || r.signedApproval != "" && r.files.Config == "" {
@@ -71,7 +71,7 @@ func hsmRestoreCommand() *cobra.Command {
 	return command.NeedsNone(c, "begins a ledger, with the officers' warrant")
 }
 
-// restoreFlags are the flags of chancery hsm restore.
+// restoreFlags are the flags of chancery recover from-manifest.
 type restoreFlags struct {
 	requestFiles
 	manifest, ledger string

@@ -94,7 +94,8 @@ func (s *soPINSupply) run(ctx context.Context, out io.Writer) (err error) {
 			continue
 		}
 		if failure != nil {
-			return fmt.Errorf("supplying an SO PIN: %w; check that the services are running", failure)
+			return fmt.Errorf("supplying an SO PIN: %w; its folder must exist, and with the package it exists only while the services run",
+				failure)
 		}
 
 		defer func() { err = errors.Join(err, asReader(func() error { return os.RemoveAll(path) })) }()

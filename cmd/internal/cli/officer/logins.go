@@ -46,17 +46,19 @@ func listLoginsCommand() *cobra.Command {
 
 func revokeLoginCommand() *cobra.Command {
 	var r client.Remote
+	var body api.ReasonRequest
 	c := &cobra.Command{
 		Use: "revoke ID", Short: "Revoke a login immediately: your own, or anyone's if you are an administrator", Args: cobra.ExactArgs(1),
 		Example: "  logins revoke 4f2a9c07d1e35b68",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if _, err := r.Post(c.Context(), api.RevokeLogin.For(args[0]), api.Empty{}); err != nil {
+		if _, err := r.Post(c.Context(), api.RevokeLogin.For(args[0]), body); err != nil {
 			return err
 		}
 		return plaintext.Printf(c.OutOrStdout(), "%s: revoked\n", args[0])
 	}
 
 	r.Flags(c)
+	command.ReasonFlag(c, &body.Reason)
 	return command.NeedsNone(c, "anyone may end their own logins")
 }

@@ -219,6 +219,7 @@ func ParseRoles(texts []string) (out []rbac.Assignment, err error) {
 
 func officerWithdraw() *cobra.Command {
 	var r client.Remote
+	var body api.ReasonRequest
 	c := &cobra.Command{
 		Use: "withdraw NAME|ID", Short: "Revoke an unused enrolment link",
 		Example: "  chancery people withdraw ada",
@@ -229,7 +230,7 @@ func officerWithdraw() *cobra.Command {
 
 			var e adminapi.Enrolment
 			withdraw := func(id string) (err error) {
-				e, err = r.Post(c.Context(), adminapi.WithdrawEnrolment.For(id), api.Empty{})
+				e, err = r.Post(c.Context(), adminapi.WithdrawEnrolment.For(id), body)
 				return err
 			}
 			byName := func() (string, error) { return recentEnrolmentID(c, &r, args[0]) }
@@ -242,6 +243,7 @@ func officerWithdraw() *cobra.Command {
 	}
 
 	r.Flags(c)
+	command.ReasonFlag(c, &body.Reason)
 	return command.Needs(c, rbac.ManageOfficers)
 }
 
@@ -359,7 +361,8 @@ func officerAdd() *cobra.Command {
 		Example: "  chancery people add bob --public-key bob.pem.pub --role crypto-officer",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || public == "" {
-				return exit.Errorf(exit.Usage, "give one NAME and --public-key FILE, the .pub file of chancery people new-key")
+				return exit.Errorf(exit.Usage, "give one NAME and --public-key FILE, the .pub file of chancery people new-key; "+
+					"for a user who logs in with a passkey, use chancery people invite")
 			}
 
 			spki, err := command.ReadPublicKey(public)

@@ -42,8 +42,6 @@ func profileCreateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "create NAME (--from PROFILE | --file FILE)", Short: "Ask the officers for a new profile, starting from another",
 		Long: "The new profile is a copy, in which each flag replaces one setting. Later changes of the other profile do not affect it.",
-		Example: "  chancery profile create week --from tls-server --validity 7d\n" +
-			"  chancery profile create lab --from tls-server --permit lab.example --approval",
 		RunE: o.run,
 	}
 

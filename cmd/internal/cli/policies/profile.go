@@ -43,7 +43,7 @@ func Command() *cobra.Command {
 		Use: "profile", Short: "Manage profiles: what certificates contain and who gets them",
 		Long: "A profile is a JSON document (docs/certificates/profiles.md). Create a profile by copying another. Or write your own,\n" +
 			"preview the certificate that a request would produce, and ask the officers to activate it.",
-		Example: "  chancery profile create week --from tls-server --validity 7d\n" +
+		Example: "  chancery policy edit profile tls-server\n" +
 			"  chancery profile show tls-server > web.json\n  chancery profile preview web --file web.json --csr request.pem\n" +
 			"  chancery policy edit profile web --file web.json",
 	}

@@ -302,9 +302,10 @@ func serviceAccountRevoke() *cobra.Command {
 		Use: "revoke NAME|ID --reason TEXT", Short: "Revoke a service account's access immediately",
 		Example: "  chancery service-account revoke shop --reason leaked",
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) != 1 || body.Reason == "" {
-				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it, and --reason")
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it")
 			}
+			body.Reason = command.OrNoReason(body.Reason)
 
 			id, err := idToRevoke(c.Context(), &r, args[0])
 			if err != nil {
@@ -324,7 +325,7 @@ func serviceAccountRevoke() *cobra.Command {
 	}
 
 	r.Flags(c)
-	c.Flags().StringVar(&body.Reason, "reason", "", "the reason, recorded in the audit log")
+	command.ReasonFlag(c, &body.Reason)
 	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; "+
 		"otherwise all credentials are revoked")
 	command.CompleteArg(c, accountNames)

@@ -18,8 +18,10 @@ import (
 	"chancery/cmd/internal/cijob"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/connection"
 	"chancery/hsmstore/hsmapi"
+	"chancery/internal/exit"
 	"chancery/signing/signapi"
 	"chancery/signing/signclient"
 )
@@ -117,7 +119,34 @@ func VerifyCommand() *cobra.Command {
 	c.Flags().StringVar(&t.Roots, "roots", "", "PEM `FILE` of the trusted roots (CHANCERY_ROOT); default: those of the context")
 	c.Flags().StringVar(&t.Context, "context", "", "`NAME` of the stored login whose roots are trusted; default: the current one")
 	c.Flags().StringVar(&dir, "dir", "", "`FOLDER` of chancery dev whose root is trusted; default "+command.DevDir+" if it exists")
+	addRawVerification(c, func() client.Remote { return client.Remote{Target: t, Dir: dir} })
 	return command.NeedsNone(c, "verifies a file")
+}
+
+// addRawVerification adds --key to chancery verify. A raw signature names no signer, so the public key must come from the server.
+func addRawVerification(c *cobra.Command, server func() client.Remote) {
+	var name, hash string
+	c.Flags().StringVar(&name, "key", "",
+		"check a raw RSA or ECDSA signature in --sig with the key of this `NAME`; needs a login with keys.read")
+	c.Flags().StringVar(&hash, "hash", "", "with --key: SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512; default: the key's own")
+	command.CompleteFlag(c, "key", client.KeyNames(nil))
+	for _, other := range []string{"format", "trust", "keyring", "signer", "offline", "json"} {
+		c.MarkFlagsMutuallyExclusive("key", other)
+	}
+
+	verifyFormat := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if !c.Flags().Changed("key") && !c.Flags().Changed("hash") {
+			return verifyFormat(c, args)
+		}
+
+		signature := c.Flag("sig").Value.String()
+		if name == "" || signature == "" || len(args) != 1 {
+			return exit.Errorf(exit.Usage, "for a raw signature, give one FILE, --key NAME and --sig FILE")
+		}
+		r := server()
+		return key.VerifyRaw(c, &r, name, args[0], signature, hash)
+	}
 }
 
 // PolicyCommand returns chancery policy.

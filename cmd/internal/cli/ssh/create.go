@@ -31,8 +31,6 @@ func createCommand() *cobra.Command {
 		Long: "With --users, the listed users log in under their own names. With --hosts, invited hosts get certificates for the\n" +
 			"listed names. For other roles, define the CA in a file. The CA is named default unless you give a NAME. It replaces any\n" +
 			"SSH CA of that name, and keeps that CA's keys.",
-		Example: "  chancery ssh create --users 'officer:*,group:staff' --domain example.com --hosts example.internal,10.0.0.0/8 --wait\n" +
-			"  chancery ssh create production --file ssh.yaml",
 		RunE: o.run,
 	}
 

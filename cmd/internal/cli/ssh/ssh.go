@@ -242,7 +242,7 @@ func revokeCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().StringVar(&key, "key", "", "revoke this `KEY` instead: its fingerprint (SHA256:…), or a file with the key or its certificate")
-	c.Flags().StringVar(&reason, "reason", "", "the reason, for the audit log")
+	command.ReasonFlag(c, &reason)
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 

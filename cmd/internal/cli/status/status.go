@@ -95,9 +95,9 @@ func fetch(ctx context.Context, r *client.Remote) (client.Reply[api.Status], err
 func show(w io.Writer, s api.Status, all bool) {
 	line := func(format string, args ...any) { plaintext.Printf(w, format+"\n", args...) }
 
-	remedyLabel := "cure" // as released, for scripts
+	remedyLabel, expires := "cure", "ENDS" // as released, for scripts
 	if cmdline.IsTerminal(w) {
-		remedyLabel = "fix"
+		remedyLabel, expires = "fix", "EXPIRES"
 	}
 
 	line("JOB\tSTATE\tSUMMARY")
@@ -136,7 +136,7 @@ func show(w io.Writer, s api.Status, all bool) {
 	}
 
 	if len(s.Ends) > 0 {
-		line("\nENDS WITHIN 30 DAYS\tKIND\tNAME\tRENEWAL")
+		line("\n%s WITHIN 30 DAYS\tKIND\tNAME\tRENEWAL", expires)
 	}
 
 	for _, e := range s.Ends {

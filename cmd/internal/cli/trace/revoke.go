@@ -167,9 +167,10 @@ func (r *revocation) count(what string, refused error) {
 }
 
 func (r *revocation) revokeOne(ctx context.Context, d lineage.Descendant) error {
+	required := command.OrNoReason(r.reason)
 	switch d.Kind {
 	case lineage.ServiceAccountKind:
-		_, err := r.api.Post(ctx, adminapi.RevokeServiceAccount.For(d.ID), adminapi.ServiceAccountRevocation{Reason: r.reason})
+		_, err := r.api.Post(ctx, adminapi.RevokeServiceAccount.For(d.ID), adminapi.ServiceAccountRevocation{Reason: required})
 		return err
 	case lineage.RequestKind:
 		return r.cancel(ctx, d.ID)
@@ -182,10 +183,10 @@ func (r *revocation) revokeOne(ctx context.Context, d lineage.Descendant) error 
 
 		op := api.Action[any, api.Empty]{Operation: ending.Operation}
 		if ending.Body != nil {
-			_, err := r.api.Post(ctx, op, ending.Body(d.ID, r.reason))
+			_, err := r.api.Post(ctx, op, ending.Body(d.ID, required))
 			return err
 		}
-		_, err := r.api.Post(ctx, op.For(d.ID), any(api.Empty{}))
+		_, err := r.api.Post(ctx, op.For(d.ID), any(api.ReasonRequest{Reason: r.reason}))
 		return err
 	}
 	return fmt.Errorf("this version of the command cannot revoke a %s", plaintext.Visible(string(d.Kind)))
@@ -193,7 +194,7 @@ func (r *revocation) revokeOne(ctx context.Context, d lineage.Descendant) error 
 
 // cancel cancels a request, unless the revocation of its service account has just done so.
 func (r *revocation) cancel(ctx context.Context, id string) error {
-	request, err := r.api.Post(ctx, adminapi.CancelApproval.For(id), api.Empty{})
+	request, err := r.api.Post(ctx, adminapi.CancelApproval.For(id), api.ReasonRequest{Reason: r.reason})
 	if isRefusal(err) {
 		request, _ = r.api.Get(ctx, adminapi.ShowApproval.For(id)) // if that fails too, the refusal is reported
 	}
@@ -207,7 +208,8 @@ func (r *revocation) cancel(ctx context.Context, id string) error {
 }
 
 func (r *revocation) revokeCertificates(ctx context.Context, serials []string) error {
-	result, err := r.api.Post(ctx, api.RevokeCertificates, api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String()})
+	body := api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String(), Comment: r.reason}
+	result, err := r.api.Post(ctx, api.RevokeCertificates, body)
 	if isRefusal(err) {
 		for _, serial := range serials {
 			r.count("certificate "+serial, err)

@@ -75,8 +75,6 @@ func (t *tracer) run(c *cobra.Command, args []string) error {
 	switch {
 	case len(args) != 1:
 		return exit.Errorf(exit.Usage, "give one CREDENTIAL, such as machine:NAME; see chancery trace --help")
-	case t.revoke && strings.TrimSpace(t.reason) == "":
-		return exit.Errorf(exit.Usage, "--revoke needs --reason TEXT")
 	case t.revoke && t.view.JSON:
 		return exit.Errorf(exit.Usage, "--json only lists; run the command again with --revoke and without --json")
 	case !t.revoke && (t.reason != "" || t.yes):

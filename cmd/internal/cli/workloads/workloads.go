@@ -19,7 +19,6 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/policies"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
 
@@ -137,16 +136,14 @@ func revokeCommand() *cobra.Command {
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if reason == "" {
-			return exit.Errorf(exit.Usage, "give --reason; it is recorded in the audit log")
-		}
-		if _, err := r.Post(c.Context(), adminapi.RevokeShortTokens, adminapi.RevokeTokens{Scope: args[0], Reason: reason}); err != nil {
+		body := adminapi.RevokeTokens{Scope: args[0], Reason: command.OrNoReason(reason)}
+		if _, err := r.Post(c.Context(), adminapi.RevokeShortTokens, body); err != nil {
 			return err
 		}
 		return plaintext.Printf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", args[0])
 	}
 
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason; it is recorded in the audit log")
+	command.ReasonFlag(c, &reason)
 	return command.Needs(c, rbac.ManageServiceAccounts)
 }

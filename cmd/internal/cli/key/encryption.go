@@ -1,0 +1,62 @@
+package key
+
+import (
+	"encoding/pem"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/plaintext"
+	"chancery/kms"
+	"chancery/kms/kmsapi"
+)
+
+var usableStates = cmdline.States{"enabled": "usable"}
+
+// PrintUsable lists the encryption keys that the caller has a role for.
+func PrintUsable(w io.Writer, list kmsapi.EncryptionKeys) {
+	plaintext.Printf(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID\n")
+	for _, k := range list.Keys {
+		version := strconv.Itoa(k.Current)
+		if k.Current == 0 {
+			version = "needs a backup"
+		} else if k.Lost() {
+			version += ", lost"
+		}
+
+		state := "disabled"
+		if k.Enabled {
+			state = "enabled"
+		}
+		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", k.Name, k.Algorithm, usableStates.Shown(w, state), version, k.ID)
+	}
+}
+
+// PrintUsage shows who uses each version of an encryption key, and the public key if it has one.
+func PrintUsage(w io.Writer, k kms.Description) {
+	for _, one := range slices.Backward(k.Versions) {
+		plaintext.Printf(w, "version %d: key %s, %s, since %s\n",
+			one.Number, one.ClusterKey, one.State,
+			one.Created.Format(time.DateOnly))
+		if !one.Destroyable.IsZero() {
+			plaintext.Printf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
+		}
+
+		for _, u := range one.Usage {
+			plaintext.Printf(w, "  %s\t%d\t%s\tlast at %s\n",
+				ActionWord(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
+		}
+	}
+
+	if k.PublicKey != nil {
+		plaintext.Printf(w, "%s", plaintext.Verbatim(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey})))
+	}
+}
+
+// ActionWord returns the word that users see for a recorded action.
+func ActionWord(action string) string {
+	return plaintext.Visible(strings.NewReplacer("seal", "encrypt", "open", "decrypt").Replace(action))
+}
