@@ -95,8 +95,8 @@ func (b *Approvals) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, 
 		return o, nil, refusal.New(refusal.BadProposal, "decision", "a vote must be approve or reject")
 	case v.Reason != "" && v.Decision != quorum.Reject:
 		return o, nil, refusal.New(refusal.BadProposal, "reason", "only a rejection has a reason")
-	case audit.Text(v.Reason, maxReason) != v.Reason:
-		return o, nil, refusal.New(refusal.BadProposal, "reason", "reason must be plain text of at most %d bytes", maxReason)
+	case audit.Text(v.Reason, MaxReason) != v.Reason:
+		return o, nil, refusal.New(refusal.BadProposal, "reason", "reason must be plain text of at most %d bytes", MaxReason)
 	case rec.State != Pending:
 		return o, nil, refusal.New(refusal.Closed, "", "the request is %s; voting is closed", rec.State)
 	case p.Ledger != b.cfg.Ledger.ID():

@@ -57,8 +57,8 @@ type Why struct {
 	Reason string `json:"reason,omitempty"` // at most 500 bytes of plain text
 }
 
-// maxReason bounds a reason in bytes.
-const maxReason = 500
+// MaxReason bounds a reason in bytes.
+const MaxReason = 500
 
 // WithReason adds the reason to parameters, in canonical JSON; "" adds none.
 func WithReason(parameters []byte, reason string) ([]byte, error) {
@@ -87,9 +87,9 @@ func WithReason(parameters []byte, reason string) ([]byte, error) {
 func checkReason(parameters []byte) error {
 	var w Why
 	err := json.Unmarshal(parameters, &w)
-	isPlainText := err == nil && audit.Text(w.Reason, maxReason) == w.Reason
+	isPlainText := err == nil && audit.Text(w.Reason, MaxReason) == w.Reason
 	if !isPlainText {
-		return refusal.New(refusal.BadProposal, "parameters", "reason must be plain text of at most %d bytes", maxReason)
+		return refusal.New(refusal.BadProposal, "parameters", "reason must be plain text of at most %d bytes", MaxReason)
 	}
 	return nil
 }

@@ -281,7 +281,7 @@ const cancelledBy = "cancelled by "
 // CancelledBy returns the reason for [Approvals.Cancel] that a user has given, or "" if the text is empty. It names the user, so that
 // the text cannot pass for a statement of the server.
 func CancelledBy(user, text string) string {
-	if text = audit.Text(text, maxReason); text == "" {
+	if text = audit.Text(text, MaxReason); text == "" {
 		return ""
 	}
 	return cancelledBy + user + ": " + text

@@ -120,7 +120,7 @@ func parsePreset(preset string, today Day) (Period, error) {
 	}
 
 	return Period{}, fmt.Errorf("%.40q is not a period; write it as today, yesterday, 90d, 12m, 1y, last-week, this-month, last-year, "+
-		"2026-12, 2026-Q4 or all, or give dates with --from and --to", preset)
+		"2026-12, 2026-Q4 or all, or give the first and the last day", preset)
 }
 
 var (

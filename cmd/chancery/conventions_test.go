@@ -138,3 +138,8 @@ func TestApproveImpliesSign(t *testing.T) {
 	// A slip must never become a vote.
 	refuses(t, exit.Usage, "(did you mean reject?)", "approve", "rejet", "4f2a9c07d1e35b68")
 }
+
+func TestRecoverTakesFoldersBesideItsSubcommands(t *testing.T) {
+	refuses(t, exit.Usage, "give --ledger ID", "recover", "backups", "last.crl")
+	refuses(t, exit.Usage, "give --manifest FILE", "recover", "from-manifest")
+}

@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api/rbac"
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/revocation"
@@ -269,6 +270,7 @@ func (sel *Selection) Draft(ctx context.Context, reason ca.Reason) (*admin.Revok
 	if sel.search.SameKey {
 		parameters.Reason = strings.TrimSuffix("includes all other certificates with the same keys; "+sel.search.Comment, "; ")
 	}
+	parameters.Reason = audit.Text(parameters.Reason, admin.MaxReason) // a request takes nothing else
 	if err := sel.service.Lists.KeepChosen(ctx, &sel.Chosen, parameters, sel.by.Actor(), sel.by.Address); err != nil {
 		return nil, err
 	}

@@ -175,7 +175,7 @@ func TestCompletionOfNames(t *testing.T) {
 		c = exec.Command(script, "-qec", program.Chancery+" hsm verify --dir "+s.Dir, typescript)
 		c.Env = append(os.Environ(), "TERM=xterm")
 		out, err = c.CombinedOutput()
-		if text := string(out); err != nil || !strings.Contains(text, "\r\x1b[Kchecking every key on every HSM … 0s") ||
+		if text := string(out); err != nil || !strings.Contains(text, "\r\x1b[K\rchecking every key on every HSM … 0s") ||
 			!strings.Contains(text, "\r\x1b[Klooked at") {
 			t.Errorf("hsm verify on a terminal = %v, want its progress drawn and then cleared:\n%q", err, out)
 		}
@@ -224,7 +224,7 @@ func TestCompletion(t *testing.T) {
 
 	out, code := program.Run(t, nil, program.Chancery, "__complete", "hsm", "")
 	for _, word := range []string{
-		"list", "show", "add", "drain", "remove", "fence", "admit", "verify", "split-so-pin", "share", "ceremonies",
+		"list", "show", "add", "drain", "remove", "fence", "admit", "check", "split-so-pin", "share", "ceremonies",
 	} {
 		if code != 0 || !strings.Contains(out, "\n"+word+"\t") && !strings.HasPrefix(out, word+"\t") {
 			t.Errorf("hsm has no %s: exit code %d\n%s", word, code, out)

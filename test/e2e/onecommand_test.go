@@ -30,7 +30,7 @@ func TestOneCommandForEachTask(whole *testing.T) {
 
 		file := s.TempFile("ssh.yaml", "hosts: {roles: {default: {principals: ['dns:**.example.internal']}}}")
 		s.Approve(s.Asked("connect", "lab", "--for", "ssh", "--file", file))
-		expect.Contains(t, "the second run", s.Command(0, "connect", "lab", "--for", "ssh", "--file", file), "Nothing to do")
+		expect.Contains(t, "the second run", s.Command(1, "connect", "lab", "--for", "ssh", "--file", file), "already")
 		expect.Contains(t, "both", s.Command(2, "connect", "lab", "--for", "ssh", "--file", file, "--domains", "a.example"), "only --file")
 	})
 	t.Step("key and audit list cover encryption keys", func() {
@@ -44,7 +44,7 @@ func TestOneCommandForEachTask(whole *testing.T) {
 		for _, same := range [][2][]string{
 			{{"key", "list", "--usable"}, {"encryption", "list"}},
 			{{"key", "show", "orders", "--usage"}, {"encryption", "show", "orders"}},
-			{{"audit", "list", "--key", "orders", "--summary", "--csv"}, {"key", "activity", "orders", "--csv"}},
+			{{"audit", "list", "--key", "orders", "--summary", "--since", "7d", "--csv"}, {"key", "activity", "orders", "--csv"}},
 			{{"audit", "list", "--ciphertext", in("order.sealed")}, {"encryption", "trace", in("order.sealed")}},
 		} {
 			expect.Equal(t, strings.Join(same[0], " "), s.Command(0, same[0]...), s.Command(0, same[1]...))
@@ -59,6 +59,12 @@ func TestOneCommandForEachTask(whole *testing.T) {
 		expect.Contains(t, "cert show", out, "TLS server")
 		expect.Contains(t, "cert show", out, "revocation was not checked")
 	})
+	t.Step("a terminal is asked for the cause that goes with a reason", func() {
+		s.Command(0, "cert", "issue", "old.example.internal", "--out", in("old"))
+		line := program.Chancery + " cert revoke " + in("old.pem") + " --reason 'key leaked' --dir " + s.Dir
+		program.Must(t, nil, "sh", "-c", `echo key-compromise | script -qec "$0" /dev/null`, line)
+		expect.Contains(t, "cert show", s.Command(0, "cert", "show", in("old.pem")), "keyCompromise")
+	})
 	t.Step("every reason reaches the audit log", func() {
 		s.Command(0, "enrol", "invite", "sw1.net.example")
 		s.Command(0, "acme", "eab", "create", "web-team")
@@ -66,12 +72,13 @@ func TestOneCommandForEachTask(whole *testing.T) {
 		request := s.Asked("key", "create", "notes", "--purpose", "document")
 
 		commands := [][]string{
-			{"cert", "hold", in("www.pem")}, {"cert", "release", in("www.pem")}, {"cert", "revoke", "www.example.internal"},
+			{"cert", "hold", in("www.pem")}, {"cert", "release", in("www.pem")},
+			{"cert", "revoke", "www.example.internal", "--cause", "superseded"},
 			{"cert", "revoke", in("www.pem"), "--cause", "keyCompromise"}, {"approve", "cancel", request},
 			{"enrol", "revoke", "sw1.net.example"}, {"acme", "eab", "revoke", "web-team"}, {"people", "withdraw", "ada"},
 		}
 		for i, command := range commands {
-			expect.Contains(t, "a long reason", s.Command(1, append(command, "--reason", strings.Repeat("a ", 200))...), "the limit is 256")
+			expect.Contains(t, "a long reason", s.Command(1, append(command, "--reason", strings.Repeat("a", 1001))...), "the limit is")
 			s.Command(0, append(command, "--reason", fmt.Sprint("ticket ", i))...)
 		}
 

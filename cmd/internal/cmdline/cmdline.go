@@ -75,7 +75,7 @@ func refuseUnknownCommand(root *cobra.Command, args []string) error {
 		group, rest, _ = root.Find(rest)
 	}
 
-	if !group.HasSubCommands() {
+	if !group.HasSubCommands() || group.Annotations[argumentsKey] != "" {
 		return nil
 	}
 
@@ -88,6 +88,14 @@ func refuseUnknownCommand(root *cobra.Command, args []string) error {
 		return exit.Errorf(exit.Usage, "unknown command %q: %s", word, reason)
 	}
 	return exit.Errorf(exit.Usage, "unknown command %q%s; see %s --help", word, suggestCommand(group, word), group.CommandPath())
+}
+
+const argumentsKey = "chancery.arguments"
+
+// TakesArguments marks a command that has subcommands, but takes any other word as an argument of its own.
+func TakesArguments(c *cobra.Command) {
+	c.Args = cobra.ArbitraryArgs
+	annotate(c, argumentsKey, "true")
 }
 
 // firstWord returns the first argument that is neither a flag nor its value.

@@ -69,9 +69,11 @@ func writeUsage(w io.Writer, c *cobra.Command, groups []Group, isAbridged bool) 
 		}
 	}
 
-	if !c.HasAvailableSubCommands() {
-		own, connection := splitFlags(c)
+	// A group that has flags of its own is a command too, as chancery backup is.
+	own, connection := splitFlags(c)
+	if !c.HasAvailableSubCommands() || c.HasParent() && c.Runnable() && own.HasAvailableFlags() {
 		section("Usage", "  "+c.UseLine())
+		section("Commands", commandList(available(c)))
 		section("Examples", c.Example)
 		section("Flags", own.FlagUsagesWrapped(terminalWidth(w)))
 		section("Connection flags (not needed after "+c.Root().Name()+" login)", connection.FlagUsagesWrapped(terminalWidth(w)))
@@ -79,7 +81,7 @@ func writeUsage(w io.Writer, c *cobra.Command, groups []Group, isAbridged bool) 
 	}
 
 	section("Usage", "  "+c.CommandPath()+" COMMAND [flags]")
-	rest := slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool { return !sub.IsAvailableCommand() })
+	rest := available(c)
 	take := func(names string) (named []*cobra.Command) {
 		for name := range strings.FieldsSeq(names) {
 			if i := slices.IndexFunc(rest, func(sub *cobra.Command) bool { return sub.Name() == name }); i >= 0 {
@@ -107,6 +109,10 @@ func writeUsage(w io.Writer, c *cobra.Command, groups []Group, isAbridged bool) 
 
 	section("Examples", c.Example)
 	fmt.Fprintf(w, "\nRun %s COMMAND --help for examples and flags.\n", c.CommandPath())
+}
+
+func available(c *cobra.Command) []*cobra.Command {
+	return slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool { return !sub.IsAvailableCommand() })
 }
 
 func commandList(commands []*cobra.Command) string {

@@ -20,7 +20,7 @@ var habits = map[string]string{
 	"ls": "list", "get": "show", "info": "show", "view": "show", "inspect": "show",
 	"rm": "remove", "delete": "remove", "auth": "login", "signin": "login",
 	"certificate": "cert", "certificates": "cert", "request": "approve", "requests": "approve", "approvals": "approve", "user": "people",
-	"new": "create", "add": "create", "make": "create", "restore": "recover",
+	"new": "create", "add": "create", "make": "create", "restore": "recover", "revoke": "withdraw",
 }
 
 // suggestCommand returns the hint for a word that is not a command of a group, or "".
@@ -36,7 +36,7 @@ func suggestCommand(group *cobra.Command, word string) string {
 		}
 	}
 
-	if meant := names[habits[word]]; meant != "" {
+	if meant := names[habits[word]]; meant != "" && names[word] == "" {
 		names[word] = meant
 	}
 

@@ -151,7 +151,10 @@ func addErrors(responses object, op api.Operation) {
 	}
 
 	if readsJSON(op) {
-		add("Problem", "400", "413", "415")
+		add("Problem", "400")
+	}
+	if readsJSON(op) && !op.Has(api.AnyBody) {
+		add("Problem", "413", "415")
 	}
 	if op.Permission != api.Public {
 		add("Unauthorized", "401")

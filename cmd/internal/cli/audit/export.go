@@ -3,6 +3,8 @@ package audit
 import (
 	"errors"
 	"io"
+	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -49,6 +51,10 @@ func exportCommand(local Local) *cobra.Command {
 				return usage("--json requires --out, because the lines would go to standard output too")
 			case format == formatTiles && c.Flags().Changed("from"):
 				return usage("--from requires --format jsonl or syslog; a folder is always complete")
+			}
+
+			if !c.Flags().Changed("format") && slices.Contains([]string{".jsonl", ".json", ".log"}, filepath.Ext(out)) {
+				plaintext.Printf(c.ErrOrStderr(), "note: %s will be a folder; for one file of lines, add --format jsonl\n", out)
 			}
 
 			log, err := at.open(c)

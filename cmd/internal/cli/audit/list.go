@@ -3,7 +3,9 @@ package audit
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,7 +70,7 @@ func listCommand(local Local) *cobra.Command {
 	f.Uint64Var(&l.from, "from", 0, "with --follow: `INDEX` of the first entry, instead of only new entries; 0 is the whole log")
 	f.StringVar(&l.cursorFile, "cursor", "", "with --follow: `FILE` that keeps the position; once it exists, --from is ignored")
 	f.BoolVar(&l.summary, "summary", false,
-		"with --key: count the successful uses per requester, by default in the last 30 days; needs only keys.read")
+		"with --key: count the successful uses per requester in whole days, by default the last 30; needs only keys.read")
 	f.BoolVar(&l.asCSV, "csv", false, "with --summary: print CSV")
 	f.StringVar(&l.ciphertext, "ciphertext", "", "list who encrypted or decrypted this `FILE`, ciphertext or ID; only the ID is sent")
 	command.CompleteFlag(c, "key", client.KeyNames(nil))
@@ -165,7 +167,7 @@ func printEvents(out io.Writer, events []whyapi.Event) error {
 	cell := func(values ...string) string { return plaintext.Visible(cmp.Or(strings.Join(values, ", "), "-")) }
 
 	w := cmdline.NewTable(out)
-	plaintext.Printf(w, "ENTRY\tTIME\tOPERATION\tOUTCOME\tACTOR\tKEY\tNAMES\n")
+	plaintext.Printf(w, "ENTRY\tTIME\tOPERATION\tOUTCOME\tACTOR\tKEY\tNAMES\tREASON\n")
 	for _, e := range events {
 		names := append(e.Names.Certificate, e.Personal["asked"]...)
 		names = append(names, e.Personal["address"]...)
@@ -177,8 +179,19 @@ func printEvents(out io.Writer, events []whyapi.Event) error {
 		}
 
 		at, _ := time.Parse(time.RFC3339, e.Time) // the zero time is shown for an unreadable entry too
-		plaintext.Printf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", e.Index, at.Format(time.RFC3339), cell(e.Op), cell(cmp.Or(e.Outcome, e.Kind)),
-			cell(e.Names.Actors...), cell(e.Names.Key), cell(names...))
+		plaintext.Printf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			e.Index, at.Format(time.RFC3339), cell(e.Op), cell(cmp.Or(e.Outcome, e.Kind)),
+			cell(e.Names.Actors...), cell(e.Names.Key), cell(names...), cell(reasonOf(e)...))
 	}
 	return w.Flush()
+}
+
+// reasonOf returns the reason of an entry. For a revocation, that is the cause and the requester's comment.
+func reasonOf(e whyapi.Event) []string {
+	var fields struct {
+		Reason  string `json:"reason"`
+		Comment string `json:"comment"`
+	}
+	_ = json.Unmarshal(e.Fields, &fields) // an unreadable entry has no reason
+	return slices.DeleteFunc([]string{fields.Reason, fields.Comment}, func(text string) bool { return text == "" })
 }

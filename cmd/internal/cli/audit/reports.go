@@ -1,6 +1,8 @@
 package audit
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/client"
@@ -22,8 +24,25 @@ func (l *listFlags) summarize(c *cobra.Command) error {
 		return err
 	}
 
-	report := key.Activity{View: view, Period: l.period, From: l.since, To: l.until, CSV: l.asCSV}
+	report := key.Activity{View: view, Period: l.period, CSV: l.asCSV}
+	if firstGiven(c, "since", "until") != "" {
+		if l.period != "" {
+			return exit.Errorf(exit.Usage, "give --period, or --since and --until, not both")
+		}
+		if err := l.readTimes(time.Now()); err != nil {
+			return exit.With(exit.Usage, err)
+		}
+		report.From = dayOf(l.query.Since)
+		report.To = dayOf(l.query.Until)
+	}
 	return report.Show(c, l.query.Key)
+}
+
+func dayOf(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format(time.DateOnly)
 }
 
 func (l *listFlags) traceCiphertext(c *cobra.Command) error {

@@ -33,6 +33,8 @@ func verifyCommand(local Local) *cobra.Command {
 			switch {
 			case c.Flags().Changed("transcript") && asJSON:
 				return exit.Errorf(exit.Usage, "a transcript is JSON already; leave out --json")
+			case c.Flags().Changed("transcript") && firstGiven(c, "dir", "config", "server", "context") != "":
+				return exit.Errorf(exit.Usage, "--transcript reads no database and asks no server; name the CA with --ledger ID")
 			case c.Flags().Changed("transcript"):
 				return check.Verify(c, transcript)
 			case firstGiven(c, "ledger", "replacement-key") != "":

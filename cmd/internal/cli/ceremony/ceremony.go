@@ -164,7 +164,7 @@ func ceremonyRunCommand() *cobra.Command {
 				return err
 			}
 
-			plaintext.Printf(c.ErrOrStderr(), "transcript: %s; check and print it with %s audit verify --transcript %s\n",
+			plaintext.Printf(c.ErrOrStderr(), "transcript: %s; check and print it with %s audit verify --transcript %s --ledger ID\n",
 				out, command.Program(), plaintext.Verbatim(plaintext.ShellQuote(out)))
 			return nil
 		},

@@ -8,6 +8,7 @@ import (
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/ops/cas"
 )
 
@@ -66,6 +67,10 @@ func (check *TranscriptCheck) Verify(c *cobra.Command, file string) error {
 		}
 	}
 
+	if check.ledger == "" {
+		plaintext.Printf(c.ErrOrStderr(), "warning: without --ledger ID, this shows only that the transcript is consistent, "+
+			"and not that it is from your CA\n")
+	}
 	_, err = text.WriteTo(c.OutOrStdout())
 	return err
 }

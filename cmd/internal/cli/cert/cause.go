@@ -1,17 +1,17 @@
 package cert
 
 import (
-	"regexp"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"chancery/ca"
+	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
-	"chancery/internal/plaintext"
 )
 
-// spellCause returns a cause as RFC 5280 spells it. Any other text is returned as it is, for the server to refuse.
+// spellCause returns a cause as RFC 5280 spells it. Any other text is returned as it is.
 func spellCause(text string) (cause string, known bool) {
 	joined := strings.NewReplacer("-", "", "_", "", " ", "").Replace(text)
 	for reason := ca.Unspecified; reason <= ca.PrivilegeWithdrawn; reason++ {
@@ -22,32 +22,48 @@ func spellCause(text string) (cause string, known bool) {
 	return text, false
 }
 
-// likeCause matches a text that is probably meant as a cause. As a mere comment, it would turn a hold into a permanent revocation, or
-// leave a compromised key unblocked.
-var likeCause = regexp.MustCompile(`(?i)compromi|\bhold\b|^\d+$|^(key|certificate|supers|affil|cessat|privil|unspec|removefrom)\S*$`)
-
 // readCause decides between the two meanings of --reason. It was released as the name of --cause, and keeps that meaning if it spells a
-// cause and --cause is absent. Otherwise it is a text for the audit log, as in every other command.
+// cause. Otherwise it is a text for the audit log, as in every other command.
 func (v *revoker) readCause(c *cobra.Command) error {
-	v.reason, _ = spellCause(v.reason)
+	var known bool
+	if v.reason, known = spellCause(v.reason); !known {
+		return fmt.Errorf("--cause must be one of %s; for your own words, use --reason", strings.Join(causes, ", "))
+	}
 
-	cause := c.Flags().Lookup("cause") // cert hold has none
-	if cause == nil || cause.Changed || !c.Flags().Changed("reason") || v.looked {
+	flag := c.Flags().Lookup("cause") // cert hold has none
+	if flag == nil || !c.Flags().Changed("reason") || v.looked {
 		return nil
 	}
 
-	if spelled, known := spellCause(v.comment); known {
+	spelled, isCause := spellCause(v.comment)
+	switch {
+	case isCause && flag.Changed && spelled != v.reason:
+		return exit.Errorf(exit.Usage, "--cause is %s, but --reason names the cause %s; specify one cause", v.reason, spelled)
+	case isCause:
 		v.reason = spelled
 		v.comment = ""
 		return nil
+	case flag.Changed:
+		return nil
 	}
-	if text := strings.TrimSpace(v.comment); text == "" || likeCause.MatchString(text) {
-		return exit.Errorf(exit.Usage, "--reason %q is only a text for the audit log; say with --cause what clients are told: %s",
-			v.comment, strings.Join(causes, ", "))
-	}
+	return v.askForCause(c)
+}
 
-	return plaintext.Printf(c.ErrOrStderr(),
-		"note: without --cause, the CRL states no cause. If the key has leaked, repeat the command with --cause keyCompromise.\n")
+// askForCause gets the cause for a text that may have been meant as one. Taken as a mere comment, "suspend" would revoke permanently, and
+// "key leaked" would leave the key unblocked.
+func (v *revoker) askForCause(c *cobra.Command) error {
+	const choices = "keyCompromise if the key may have leaked, certificateHold to suspend it, " +
+		"superseded, cessationOfOperation or unspecified"
+
+	if command.AtTerminal(c.InOrStdin()) && !v.yes {
+		answer := command.Ask(c, "Which cause should the CRL state: "+choices+"?")
+		if cause, known := spellCause(answer); known {
+			v.reason = cause
+			return nil
+		}
+	}
+	return exit.Errorf(exit.Usage, "nothing was revoked; --reason is your text for the audit log, so add the cause for the CRL with "+
+		"--cause: %s", choices)
 }
 
 var causes = []string{

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"chancery/api"
@@ -19,10 +20,12 @@ func TestReasonIsACauseOnlyIfItSpellsOne(t *testing.T) {
 	}{
 		{[]string{"--reason", "key-compromise"}, "keyCompromise", ""},
 		{[]string{"--reason", "certificateHold"}, "certificateHold", ""},
-		{[]string{"--reason", "key leaked"}, "unspecified", "key leaked"},
-		{[]string{"--reason", "the holder has left"}, "unspecified", "the holder has left"},
-		{[]string{"--cause", "superseded", "--reason", "keyCompromise"}, "superseded", "keyCompromise"},
 		{[]string{"--cause", "KeyCompromise", "--reason", "compromised laptop"}, "keyCompromise", "compromised laptop"},
+		{[]string{"--cause", "superseded", "--reason", "Superseded"}, "superseded", ""},
+		{[]string{"--cause", "superseded", "--reason", "keyCompromise"}, "", ""},
+		{[]string{"--cause", "key leaked"}, "", ""},
+		{[]string{"--cause", "superseded", "--reason", "new", "server"}, "", ""},
+		{[]string{"--reason", "suspend"}, "", ""},
 		{[]string{"--reason", "keyCompromize"}, "", ""},
 		{[]string{"--reason", "compromised laptop"}, "", ""},
 		{[]string{"--reason", "on hold"}, "", ""},
@@ -39,6 +42,7 @@ func TestReasonIsACauseOnlyIfItSpellsOne(t *testing.T) {
 		})
 
 		revoke := certRevoke()
+		revoke.SetIn(strings.NewReader("unspecified\n")) // not a terminal
 		revoke.SetOut(io.Discard)
 		revoke.SetErr(io.Discard)
 		revoke.SetArgs(slices.Concat(flags, c.args, []string{"4f2a"}))

@@ -69,6 +69,9 @@ func (s Selection) Serial(c *cobra.Command, r *client.Remote, word string) (stri
 	found, err := listing.Find(c, r, url.Values{"q": {`"` + word + `"`}}, func(one api.Summary) bool {
 		return hasName(one, word) && s.admits(one)
 	})
+	if err != nil && !isFile && fileForm.MatchString(word) {
+		return "", fmt.Errorf("there is no file %s, and it cannot be looked up as a name: %w", plaintext.Visible(word), err)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -41,6 +41,7 @@ type revocationView struct {
 	refused int    // certificates of files, and files that cannot be read
 	held    bool   // the reason is certificateHold
 
+	stopped  string                // why not everything was tried, for --json
 	affected *api.CompromiseImpact // what was listed first, for --json
 }
 
@@ -62,7 +63,8 @@ func (v *revocationView) print(w io.Writer, asJSON bool) error {
 		Refused  int                   `json:"refused_in_files,omitzero"`
 		Request  string                `json:"request,omitempty"`
 		Affected *api.CompromiseImpact `json:"recalled,omitempty"`
-	}{v.BulkResult, v.refused, v.ID, v.affected}
+		Error    string                `json:"error,omitempty"`
+	}{v.BulkResult, v.refused, v.ID, v.affected, v.stopped}
 	if out.Failed == nil {
 		out.Failed = []api.BulkFailure{}
 	}
@@ -214,6 +216,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	if err := v.readCause(c); err != nil {
 		return err
 	}
+	if words, _ := files(args); v.comment != "" && len(args) > 1 && slices.ContainsFunc(words, IsName) {
+		return exit.Errorf(exit.Usage, "not every argument is a serial or a file; if the text of --reason has spaces, put it in quotes")
+	}
 	if err := v.checkKeyName(); err != nil {
 		return err
 	}
@@ -269,6 +274,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		plaintext.Printf(c.ErrOrStderr(), "%s\n", why)
 	}
 
+	if failure := errors.Join(err, skipped); failure != nil {
+		sum.stopped = failure.Error()
+	}
 	sum.held = strings.EqualFold(v.reason, "certificateHold")
 	if perr := sum.print(c.OutOrStdout(), v.asJSON); perr != nil {
 		return perr
@@ -431,6 +439,7 @@ func certRevoke() *cobra.Command {
 		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+
 			"certificateHold or privilegeWithdrawn (RFC 5280 §5.3.1)")
 	command.ReasonFlag(c, &v.comment)
+	c.Flag("reason").Usage += "; the name of a cause counts as --cause"
 	command.CompleteFlag(c, "cause", command.FixedWords(causes...))
 	return command.Needs(c, rbac.RevokeCertificates)
 }

@@ -15,10 +15,18 @@ import (
 
 // Confirm asks a question on standard error, and reports whether the answer is yes.
 func Confirm(c *cobra.Command, question string) bool {
-	plaintext.Printf(c.ErrOrStderr(), "%s [y/N] ", question)
+	answer := strings.ToLower(Ask(c, question+" [y/N]"))
+	return answer == "y" || answer == "yes"
+}
+
+// Ask asks a question on standard error, and returns the answer, or "" if no whole line is typed.
+func Ask(c *cobra.Command, question string) string {
+	plaintext.Printf(c.ErrOrStderr(), "%s ", question)
 	line, err := bufio.NewReader(interrupt.Reader(c.Context(), c.InOrStdin())).ReadString('\n')
-	answer := strings.ToLower(strings.TrimSpace(line))
-	return err == nil && (answer == "y" || answer == "yes")
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(line)
 }
 
 // AtTerminal reports whether someone can answer.

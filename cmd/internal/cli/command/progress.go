@@ -111,7 +111,13 @@ func (p *Progress) start(step string, began time.Time) {
 // label returns the text before the spinner. It fits on one line, which is all that [Progress.Write] erases.
 func (p *Progress) label(step string, elapsed time.Duration) string {
 	took := fmt.Sprintf(" … %s ", elapsed.Truncate(time.Second))
-	if room := p.width - len(took) - 1; p.width > 0 && len(step) > room { // visible: one byte, one column
+	width := p.width
+	if now, _, err := term.GetSize(int(p.terminal.Fd())); err == nil && now > 0 {
+		width = now
+	}
+
+	// The library counts bytes, with its frame and a carriage return. If they exceed the width, it erases the line above too.
+	if room := width - len(took) - 2; width > 0 && len(step) > room { // visible: one byte, one column
 		step = step[:max(0, room)]
 	}
 	return step + took

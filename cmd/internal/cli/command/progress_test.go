@@ -8,7 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -74,7 +73,7 @@ func TestProgressOnATerminal(t *testing.T) {
 			t.Errorf("the terminal got %q, want the step drawn again below the line of the log, and cleared before the result", s)
 		}
 		for line := range strings.SplitSeq(b.String(), clear) {
-			if utf8.RuneCountInString(strings.TrimSpace(line)) > 40 {
+			if len(line) > 40 {
 				t.Errorf("too long for the terminal: %q", line)
 			}
 		}

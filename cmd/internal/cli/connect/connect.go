@@ -205,9 +205,6 @@ func (o *connection) ask(c *cobra.Command) error {
 	if p.TokenDigest != o.options.TokenDigest {
 		return exit.Errorf(exit.Verify, "the server planned the request for another API token")
 	}
-	if template.Gives == connect.NoCredential && p.IsFulfilled() {
-		return plaintext.Printf(c.ErrOrStderr(), "Nothing to do: %s is in force like this.\n", o.options.Name)
-	}
 
 	dry, _ := c.Flags().GetBool("dry-run")
 	if hasToken && !dry { // first, so that no request lacks its token

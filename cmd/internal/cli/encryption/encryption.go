@@ -78,6 +78,9 @@ func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query
 		}
 
 		w := cmdline.NewTable(c.OutOrStdout())
+		if n == 0 && len(page.Events) > 0 && !v.JSON && cmdline.IsTerminal(w) {
+			plaintext.Printf(w, "TIME\tACTION\tOUTCOME\tREQUESTER\tKEY\tENTRY/POSITION\tCIPHERTEXT\tDETAILS\n")
+		}
 		for _, e := range page.Events {
 			n++
 			if v.JSON {

@@ -191,6 +191,9 @@ func hsmVerifyCommand() *cobra.Command {
 				for _, f := range d.Findings {
 					plaintext.Printf(w, "%s\t%s on %s: %s; %s\n", f.Kind, f.Key, f.HSM, f.Detail, f.Remedy)
 				}
+				if len(d.Findings) == 0 && cmdline.IsTerminal(w) {
+					plaintext.Printf(w, "result\tevery key that was checked matches its record\n")
+				}
 			})
 			if err == nil && len(d.Findings) > 0 {
 				err = exit.Errorf(exit.Verify, "%d findings", len(d.Findings))

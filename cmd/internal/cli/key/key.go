@@ -226,7 +226,7 @@ func keyListCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	c.Flags().BoolVar(&usable, "usable", false, "list only the keys with which you may encrypt or decrypt; needs no permission")
+	c.Flags().BoolVar(&usable, "usable", false, "list the encryption and decryption keys that you may use or read; needs no permission")
 	return command.Needs(c, rbac.ReadKeys)
 }
 

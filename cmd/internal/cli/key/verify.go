@@ -1,8 +1,10 @@
 package key
 
 import (
+	"bytes"
 	"crypto"
 	_ "crypto/sha1" // for signatures that a key made before it came here
+	"encoding/base64"
 	"fmt"
 	"io"
 	"os"
@@ -44,6 +46,7 @@ func keyVerifyCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&signature, "signature", "", "`FILE` with the signature, as openssl dgst or PKCS#11 writes it")
 	c.Flags().StringVar(&hash, "hash", "", "SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512; default the key's own")
+	c.Flags().Bool("json", false, "print JSON")
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "hash", command.FixedWords("SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512"))
 	return command.Needs(c, rbac.ReadKeys)
@@ -54,6 +57,10 @@ func VerifyRaw(c *cobra.Command, r *client.Remote, name, file, signature, hash s
 	sig, err := command.ReadFile(signature)
 	if err != nil {
 		return exit.Errorf(exit.Usage, "reading the signature: %w", err)
+	}
+
+	if decoded, err := base64.StdEncoding.DecodeString(string(bytes.TrimSpace(sig))); err == nil { // as the API and cosign write it
+		sig = decoded
 	}
 
 	signed, err := os.Open(file)
@@ -74,7 +81,7 @@ func VerifyRaw(c *cobra.Command, r *client.Remote, name, file, signature, hash s
 
 		var used crypto.Hash
 		if used, err = verifyWith(c, r, v, hash, signed, sig); err == nil {
-			return reportSigner(c.OutOrStdout(), whole, v, used)
+			return reportSigner(c, whole, v, used)
 		}
 		if exit.Code(err) != exit.Verify {
 			break
@@ -84,8 +91,16 @@ func VerifyRaw(c *cobra.Command, r *client.Remote, name, file, signature, hash s
 	return err
 }
 
+// rawSigner is the result for --json.
+type rawSigner struct {
+	Key     string `json:"key"`
+	Version int    `json:"version"`
+	State   string `json:"state"`
+	Hash    string `json:"hash"`
+}
+
 // reportSigner says which version made a signature, and refuses a version that is retired.
-func reportSigner(w io.Writer, k keys.Key, v keys.Version, used crypto.Hash) error {
+func reportSigner(c *cobra.Command, k keys.Key, v keys.Version, used crypto.Hash) error {
 	name := plaintext.Visible(k.Name)
 	if v.State == keys.Retired || v.Number < k.Schedule.Oldest {
 		return exit.Errorf(exit.Verify, "version %d of key %s made this signature, but that version is retired", v.Number, name)
@@ -97,7 +112,10 @@ func reportSigner(w io.Writer, k keys.Key, v keys.Version, used crypto.Hash) err
 		state = v.State
 	}
 
-	return plaintext.Printf(w, "valid: key %s (%s), %v\n", name, state, used)
+	if asJSON, _ := c.Flags().GetBool("json"); asJSON {
+		return plaintext.PrintJSON(c.OutOrStdout(), rawSigner{Key: k.Name, Version: v.Number, State: string(state), Hash: used.String()})
+	}
+	return plaintext.Printf(c.OutOrStdout(), "valid: key %s (%s), %v\n", name, state, used)
 }
 
 // verifyWith checks a signature with one version, and returns its hash.

@@ -48,7 +48,6 @@ func recoverCommand() *cobra.Command {
 			"manifest into a new installation. Invitations, logins and temporary tokens are always revoked.\n\n" +
 			"The subcommands run one procedure alone, for the rare cases in which you must override that choice.\n" +
 			"To test a backup without recovering, use chancery backup verify.",
-		Args: cobra.ArbitraryArgs,
 		RunE: f.checkAndRun,
 	}
 	c.AddCommand(auditRecoverCommand("audit-log-only"), hsmReplaceCommand("replace-hsms"), hsmRestoreCommand("from-manifest"))
@@ -64,7 +63,9 @@ func recoverCommand() *cobra.Command {
 	f.replacementKeys.Flag(c)
 	f.flags(c)
 	c.Flags().Lookup("request").Usage += "; default " + defaultRequest
-	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
+	command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
+	cmdline.TakesArguments(c)
+	return c
 }
 
 // recoverFlags are the flags of chancery recover. chancery backup settings uses the flags that find and open a backup.

@@ -299,7 +299,7 @@ func serviceAccountRevoke() *cobra.Command {
 	var r client.Remote
 	var body adminapi.ServiceAccountRevocation
 	c := &cobra.Command{
-		Use: "revoke NAME|ID --reason TEXT", Short: "Revoke a service account's access immediately",
+		Use: "revoke NAME|ID", Short: "Revoke a service account's access immediately",
 		Example: "  chancery service-account revoke shop --reason leaked",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {

@@ -20,6 +20,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/opsapi"
+	"chancery/web/problem"
 )
 
 // maxRounds bounds how often the search is repeated. A thief can renew a certificate between the search and its revocation, but each
@@ -28,6 +29,9 @@ const maxRounds = 10
 
 // certificateBatch is how many serials one request takes.
 const certificateBatch = 1000
+
+// maxReason is the length in bytes that every kind of revocation accepts.
+const maxReason = 256
 
 // revocation is the progress of --revoke.
 type revocation struct {
@@ -48,7 +52,10 @@ func (t *tracer) revokeAll(c *cobra.Command, search api.Query[opsapi.Descendants
 		return err
 	}
 
-	r := revocation{api: &t.view.API, reason: t.reason, tried: map[lineage.Kind]map[string]bool{}}
+	r := revocation{api: &t.view.API, reason: plaintext.Normalize(t.reason, maxReason), tried: map[lineage.Kind]map[string]bool{}}
+	if len(t.reason) > maxReason {
+		plaintext.Printf(c.ErrOrStderr(), "warning: only the first %d bytes of the reason are recorded\n", maxReason)
+	}
 	for _, d := range features.All() {
 		r.endings = append(r.endings, d.Endings...)
 	}
@@ -186,10 +193,21 @@ func (r *revocation) revokeOne(ctx context.Context, d lineage.Descendant) error 
 			_, err := r.api.Post(ctx, op, ending.Body(d.ID, required))
 			return err
 		}
-		_, err := r.api.Post(ctx, op.For(d.ID), any(api.ReasonRequest{Reason: r.reason}))
-		return err
+		return r.withReason(func(reason string) error {
+			_, err := r.api.Post(ctx, op.For(d.ID), any(api.ReasonRequest{Reason: reason}))
+			return err
+		})
 	}
 	return fmt.Errorf("this version of the command cannot revoke a %s", plaintext.Visible(string(d.Kind)))
+}
+
+// withReason sends a revocation with the reason, and again without it to a server of 0.4.0, which refuses it as an unknown member.
+func (r *revocation) withReason(send func(reason string) error) error {
+	err := send(r.reason)
+	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Kind == problem.BadJSON && r.reason != "" {
+		return send("")
+	}
+	return err
 }
 
 // cancel cancels a request, unless the revocation of its service account has just done so.
@@ -208,8 +226,12 @@ func (r *revocation) cancel(ctx context.Context, id string) error {
 }
 
 func (r *revocation) revokeCertificates(ctx context.Context, serials []string) error {
-	body := api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String(), Comment: r.reason}
-	result, err := r.api.Post(ctx, api.RevokeCertificates, body)
+	var result api.BulkResult
+	err := r.withReason(func(reason string) (err error) {
+		body := api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String(), Comment: reason}
+		result, err = r.api.Post(ctx, api.RevokeCertificates, body)
+		return err
+	})
 	if isRefusal(err) {
 		for _, serial := range serials {
 			r.count("certificate "+serial, err)
