@@ -7,6 +7,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -75,8 +76,11 @@ func refuseUnknownCommand(root *cobra.Command, args []string) error {
 		group, rest, _ = root.Find(rest)
 	}
 
-	if !group.HasSubCommands() || group.Annotations[argumentsKey] != "" {
+	if !group.HasSubCommands() {
 		return nil
+	}
+	if group.Annotations[argumentsKey] != "" {
+		return refuseNearMiss(group, rest)
 	}
 
 	word, found := firstWord(group, rest)
@@ -92,10 +96,24 @@ func refuseUnknownCommand(root *cobra.Command, args []string) error {
 
 const argumentsKey = "chancery.arguments"
 
-// TakesArguments marks a command that has subcommands, but takes any other word as an argument of its own.
+// TakesArguments marks a command that has subcommands, but takes any other word as a file.
 func TakesArguments(c *cobra.Command) {
 	c.Args = cobra.ArbitraryArgs
 	annotate(c, argumentsKey, "true")
+}
+
+// refuseNearMiss fails for a first argument that is no file, and resembles a subcommand.
+func refuseNearMiss(group *cobra.Command, args []string) error {
+	words := slices.DeleteFunc(withoutValues(group, args), func(word string) bool { return strings.HasPrefix(word, "-") })
+	if len(words) == 0 {
+		return nil
+	}
+
+	hint := suggestCommand(group, words[0])
+	if _, err := os.Stat(words[0]); err == nil || hint == "" {
+		return nil
+	}
+	return exit.Errorf(exit.Usage, "unknown command %q%s; see %s --help", words[0], hint, group.CommandPath())
 }
 
 // firstWord returns the first argument that is neither a flag nor its value.
