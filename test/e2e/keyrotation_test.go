@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/base64"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -168,6 +169,8 @@ func TestKeysRotate(whole *testing.T) {
 		signature := " --signature " + s.TempFile("one.sig", string(must1(digestKey{site: s, name: "tls"}.Sign(nil, digest[:], nil))))
 		decided("key rotate tls --hsm alpha")
 		says(0, "key verify tls "+first+signature, "version 2")
+		inVault := "vault:v2:" + base64.StdEncoding.EncodeToString([]byte(s.ReadFile(strings.Fields(signature)[1])))
+		says(0, "verify "+first+" --key tls --json --sig "+s.TempFile("one.txt", inVault), `"version"`)
 		says(7, "key verify tls "+second+signature, "not a signature of key tls")
 		decided("key retire tls --version 2")
 		says(7, "key verify tls "+first+signature, "that version is retired")

@@ -213,11 +213,15 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 			"give serials, or --list FILE, or --search SEARCH, or --of-key KEY, or --key-name NAME; see %s --help", c.CommandPath())
 	}
 
+	words, _ := files(args)
+	_, namesCause := spellCause(v.comment)
+	hasText := v.comment != "" && !namesCause
+	if hasText && len(args) > 1 && slices.ContainsFunc(words, IsName) {
+		return exit.Errorf(exit.Usage, "not every argument is a serial or a file; if the text of --reason has spaces, put it in quotes")
+	}
+
 	if err := v.readCause(c); err != nil {
 		return err
-	}
-	if words, _ := files(args); v.comment != "" && len(args) > 1 && slices.ContainsFunc(words, IsName) {
-		return exit.Errorf(exit.Usage, "not every argument is a serial or a file; if the text of --reason has spaces, put it in quotes")
 	}
 	if err := v.checkKeyName(); err != nil {
 		return err

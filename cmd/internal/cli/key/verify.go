@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -52,6 +53,8 @@ func keyVerifyCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadKeys)
 }
 
+var vaultPrefix = regexp.MustCompile(`^vault:v\d+:`)
+
 // VerifyRaw checks a raw signature of a file with the versions of a key. hash may be empty.
 func VerifyRaw(c *cobra.Command, r *client.Remote, name, file, signature, hash string) error {
 	sig, err := command.ReadFile(signature)
@@ -59,7 +62,8 @@ func VerifyRaw(c *cobra.Command, r *client.Remote, name, file, signature, hash s
 		return exit.Errorf(exit.Usage, "reading the signature: %w", err)
 	}
 
-	if decoded, err := base64.StdEncoding.DecodeString(string(bytes.TrimSpace(sig))); err == nil { // as the API and cosign write it
+	text := vaultPrefix.ReplaceAllString(string(bytes.TrimSpace(sig)), "")
+	if decoded, err := base64.StdEncoding.DecodeString(text); err == nil { // as the API, Vault and cosign write it
 		sig = decoded
 	}
 
