@@ -32,8 +32,11 @@ func updatesReproduce(t *testing.T, database string, nodes int) {
 	folder := t.TempDir()
 	archive := t.TempDir()
 	b := newBackedUp(t, database, nodes, toFolder(folder), "ledger:\n  sweep: 200ms\n"+fmt.Sprintf(archiveSettings, archive))
-	b.Command(0, "backup")
-	set := must2(sets.Find(t.Context(), sets.InFolder(folder)))[0]
+
+	// Each node continues its own set, and only the first node, which stops last, sees every transaction.
+	written := b.Command(0, "backup")
+	all := must2(sets.Find(t.Context(), sets.InFolder(folder)))
+	set := all[slices.IndexFunc(all, func(s sets.Set) bool { return strings.Contains(written, s.Name) })]
 
 	b.happen(append(b.incidents(), b.listedAndGood, b.ordersAgain)...)
 	(&archiving{KMS: b.KMS, folder: archive}).archiveAll(b.app)
