@@ -183,7 +183,7 @@ func pastedRehearsal(d *site.Desk) {
 	d.Line().Approve(nil, "hsm", "backup", "far")
 	d.Line().Run(0, "hsm", "backup", "far", "--out", site)
 	write(d.T, site, "site.yaml", must1(os.ReadFile(d.S.OverlayFile)))
-	program.Must(d.T, []string{"HOME=" + site}, "sh", "-c", "cd && "+snippet(d, d.Fetch("backups"), " hsm rehearse "))
+	program.Must(d.T, []string{"HOME=" + site}, "sh", "-c", "cd && "+snippet(d, d.Fetch("backups"), " backup verify --manifest "))
 	d.Contains(string(must1(os.ReadFile(filepath.Join(site, "report.md")))), "issuing")
 }
 

@@ -123,7 +123,15 @@ func (r *Set) collect(ctx context.Context, s Search) error {
 }
 
 // Remove deletes the work folder, which holds the database in clear.
-func (r *Set) Remove() error { return errors.Join(os.RemoveAll(r.Dir), r.lock.Close()) }
+func (r *Set) Remove() error {
+	err := os.RemoveAll(r.Dir)
+
+	// The command has left root, and only root may write to TMPDIR. The next command removes the empty folder.
+	if left, unreadable := os.ReadDir(r.Dir); unreadable == nil && len(left) == 0 {
+		err = nil
+	}
+	return errors.Join(err, r.lock.Close())
+}
 
 // NewFolder makes an empty folder in the work folder.
 func (r *Set) NewFolder() (string, error) {

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -95,4 +97,30 @@ func TestOnlyAbandonedWorkFoldersAreRemoved(t *testing.T) {
 	expect.Outcome(t, "listing", err, "")
 	expect.Equal(t, "the folders", left, slices.Sorted(slices.Values([]string{running.Dir, next.Dir})))
 	expect.Outcome(t, "Remove", errors.Join(running.Remove(), next.Remove()), "")
+}
+
+func TestEmptiedWorkFolderInAFolderOfRootIsNoError(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can act as two users")
+	}
+
+	const nobody = 65534
+	t.Chdir(t.TempDir()) // the other user may not be able to pass through the folders above it
+	t.Setenv("TMPDIR", ".")
+	set, err := Gather(t.Context(), Search{})
+	expect.Outcome(t, "Gather", err, "")
+	secret := filepath.Join(set.Dir, "secret")
+	expect.Outcome(t, "preparing", errors.Join(os.Chmod(".", 0o755), os.Chown(set.Dir, nobody, 0), os.WriteFile(secret, nil, 0o600)), "")
+
+	// setfsuid(2) affects one thread, which ends with its goroutine because it stays locked.
+	result := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		_ = syscall.Setfsuid(nobody) // it reports no errors
+		result <- set.Remove()
+	}()
+	expect.Outcome(t, "Remove", <-result, "")
+
+	_, err = os.Stat(secret)
+	expect.ErrorIs(t, "Stat of a file in it", err, os.ErrNotExist)
 }
