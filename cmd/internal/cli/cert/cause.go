@@ -62,7 +62,7 @@ func (v *revoker) askForCause(c *cobra.Command) error {
 			return nil
 		}
 	}
-	return exit.Errorf(exit.Usage, "nothing was revoked; --reason is your text for the audit log, so add the cause for the CRL with "+
+	return exit.Errorf(exit.Failure, "nothing was revoked; --reason is your text for the audit log, so add the cause for the CRL with "+
 		"--cause: %s", choices)
 }
 

@@ -11,6 +11,8 @@ import (
 
 	"chancery/api"
 	"chancery/cmd/internal/cli/internal/clitest"
+	"chancery/internal/exit"
+	"chancery/test/kit/expect"
 )
 
 func TestReasonIsACauseOnlyIfItSpellsOne(t *testing.T) {
@@ -53,4 +55,16 @@ func TestReasonIsACauseOnlyIfItSpellsOne(t *testing.T) {
 				c.args, err, sent.Reason, sent.Comment, c.cause, c.comment)
 		}
 	}
+}
+
+func TestReasonWithoutACauseKeepsItsReleasedExitCode(t *testing.T) {
+	revoke := certRevoke()
+	revoke.SetOut(io.Discard)
+	revoke.SetErr(io.Discard)
+	revoke.SetIn(strings.NewReader(""))
+	revoke.SetArgs([]string{"4f2a", "--reason", "key leaked"})
+
+	err := revoke.ExecuteContext(t.Context())
+	expect.Error(t, "cert revoke", err, "nothing was revoked")
+	expect.Equal(t, "the exit code", exit.Code(err), exit.Failure)
 }
