@@ -70,7 +70,7 @@ func (l Lang) lookup(key string, args ...any) (string, error) {
 	if len(args) == 0 {
 		return s, nil
 	}
-	return fmt.Sprintf(s, args...), nil
+	return fmt.Sprintf(choosePlurals(s, args), args...), nil
 }
 
 // Text returns a text with its arguments filled in, or "[key]" if it is missing.
