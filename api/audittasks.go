@@ -117,6 +117,8 @@ type EvidenceSummary struct {
 type KeyEvidence struct {
 	Name        string        `json:"name"`
 	Uses        uint64        `json:"uses"`
+	SelfTests   uint64        `json:"self_tests,omitzero"`   // of these
+	Failed      uint64        `json:"failed,omitzero"`       // likewise
 	OnlyCounted bool          `json:"only_counted,omitzero"` // the key signs checkpoints or tests, which have no entries
 	Gaps        []EvidenceGap `json:"gaps,omitempty"`
 }

@@ -11,13 +11,14 @@ import (
 
 // Filter selects the operations of a search; zero fields are ignored.
 type Filter struct {
-	Op      Op
-	Events  bool       // only events, and so no uses of a private key
-	Outcome Kind       // KindDone, KindFailed or KindOrphan: only operations with that outcome
-	Keys    [][32]byte // any of them: SHA-256 of the SPKI, DER
-	HSM     string     // the HSM that the operation concerns
-	Serial  []byte     // of a certificate
-	Actor   string     // substring of the requester
+	Op          Op
+	Events      bool       // only events, and so no uses of a private key
+	Outcome     Kind       // KindDone, KindFailed or KindOrphan: only operations with that outcome
+	NoSelfTests bool       // leaves out the proofs that an HSM has a key
+	Keys        [][32]byte // any of them: SHA-256 of the SPKI, DER
+	HSM         string     // the HSM that the operation concerns
+	Serial      []byte     // of a certificate
+	Actor       string     // substring of the requester
 	// ActedIn reports whether Actor took part in an entry that has no requester field, such as a vote; it may be nil.
 	ActedIn func(*Leaf) bool
 	Since   time.Time
@@ -70,7 +71,7 @@ func (f *Filter) onlyEvents() bool {
 func (f *Filter) Matches(l *Leaf) bool {
 	// A search for an operation also finds its batched form.
 	sameOp := l.Op == f.Op || batchOps[l.Op] == f.Op
-	if f.Op != 0 && !sameOp {
+	if f.Op != 0 && !sameOp || f.NoSelfTests && l.Op == OpKeyProof {
 		return false
 	}
 

@@ -24,7 +24,7 @@ echo "SQLite is in the public domain. The console's htmx is under the licence 0B
 go=$(go env GOROOT)
 [ ! -e "$go/LICENSE" ] || notices "$(go env GOVERSION)" "$go" # distributions move that file
 if go list -deps "$@" | grep -qx chancery/web/console/kit; then
-	notices "the console's pdf.js" web/console/licences
+	notices "the console's pdf.js and font" web/console/licences
 	notices "the manual's MiniSearch" web/manual/static
 fi
 linked=$(go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}}|{{.Dir}}|{{$.Dir}}{{end}}{{end}}' "$@")

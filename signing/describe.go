@@ -92,7 +92,7 @@ func timestampRow(hasTimestamp bool) request.Row {
 // claimRows has the claims of a requester's token, for which its issuer vouches.
 func claimRows(claims map[string]string) (rows []request.Row) {
 	for _, name := range slices.Sorted(maps.Keys(claims)) {
-		rows = append(rows, request.Row{Label: phrase.Of("Claim %s", name), Value: phrase.Of("%s", claims[name])})
+		rows = append(rows, request.Row{Label: phrase.Of("Claim %s", name), Value: phrase.Of("%s", claims[name])}.Detail())
 	}
 	return rows
 }

@@ -242,3 +242,11 @@ func IsOwnRequest(requester, officer string) bool {
 	}
 	return requester == OfficerRequester(officer)
 }
+
+// ActionField returns the bytes with which an encoded proposal names an action, and their offset, so that a database can select
+// proposals by it.
+func ActionField(action string) (offset int, field []byte) {
+	const tagAndLength = 2 + 4
+	field = binary.BigEndian.AppendUint32(nil, uint32(len(action)))
+	return tagAndLength + len(Proposal{}.Ledger) + 2, append(field, action...)
+}

@@ -2,7 +2,8 @@
 //
 // A [Counter] follows the audit log and keeps one row for each key, day (UTC), action and requester. The rows are derived data: no
 // signature waits for them, and a log that predates them is counted from its beginning. A report adds the few entries that are not counted
-// yet, so it is exact. Only operations with a done entry count, and a key's self-tests do not.
+// yet, so it is exact. Only operations with a done entry count, and a key's self-tests do not. Failures and refusals are counted
+// apart, under the zero key.
 //
 // Begin with count.go, which writes the rows. report.go reads them, and period.go parses the periods that users type.
 package activity
@@ -68,6 +69,8 @@ type Storage interface {
 	Counted(ctx context.Context) (uint64, error)
 	// Activity sums the rows of some keys, and returns how many entries they covered at that moment.
 	Activity(ctx context.Context, keys [][32]byte, p Period) (uses []Use, days map[Day]uint64, counted uint64, err error)
+	// Totals sums the rows of all keys and requesters by day and action, and returns how many entries they covered at that moment.
+	Totals(ctx context.Context, p Period) (totals []Count, counted uint64, err error)
 	// LastUse returns the latest time in the rows of a key; zero if it has none.
 	LastUse(ctx context.Context, key [32]byte) (time.Time, error)
 }
@@ -138,6 +141,7 @@ func (c *Counter) Step(ctx context.Context) (more bool, err error) {
 func (c *Counter) countEntries(ctx context.Context, from, to uint64, wanted func(key [32]byte) bool) ([]Count, error) {
 	intents := map[uint64]audit.Leaf{}
 	var done []audit.Leaf
+	counts := tally{}
 	visit := func(index uint64, raw []byte) error {
 		l, err := audit.DecodeLeaf(raw)
 		switch {
@@ -146,6 +150,8 @@ func (c *Counter) countEntries(ctx context.Context, from, to uint64, wanted func
 			intents[index] = l
 		case l.Kind == audit.KindDone && l.Op != audit.OpKeyProof:
 			done = append(done, l)
+		case wanted([32]byte{}):
+			counts.addFailures(l)
 		}
 		return nil
 	}
@@ -154,7 +160,6 @@ func (c *Counter) countEntries(ctx context.Context, from, to uint64, wanted func
 		return nil, fmt.Errorf("reading the entries from %d on: %w", from, err)
 	}
 
-	counts := tally{}
 	for _, closing := range done {
 		// The key and the requester are in the intent, which may lie before the range.
 		if closing.Closes < from {
@@ -182,6 +187,21 @@ func (t tally) add(key [32]byte, u Use) {
 	sum := id
 	sum.Use = t[id].plus(u)
 	t[id] = sum
+}
+
+// Failure is the action under which failed operations and refused requests are counted.
+const Failure = "failure"
+
+func (t tally) addFailures(l audit.Leaf) {
+	at := l.Time.UTC().Truncate(time.Second)
+	failures := Use{Action: Failure, Count: 1, First: at, Last: at}
+	switch {
+	case l.Op == audit.OpRefusals:
+		failures.Count, _ = l.Uint(audit.TagCount)
+	case l.Kind != audit.KindFailed && l.Kind != audit.KindOrphan:
+		return
+	}
+	t.add([32]byte{}, failures)
 }
 
 // ACME is the requester under which all ACME accounts are counted together, because a CA can have an account for each

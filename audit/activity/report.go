@@ -110,3 +110,27 @@ func (c *Counter) LastUses(ctx context.Context, keys [][32]byte) (map[[32]byte]t
 
 	return out, nil
 }
+
+// Totals sums the uses of all keys in a period, and the failures, by action and day. uncounted is as in a [Report].
+func (c *Counter) Totals(ctx context.Context, p Period) (totals map[string]map[Day]uint64, uncounted uint64, err error) {
+	stored, counted, err := c.Storage.Totals(ctx, p)
+	if err != nil {
+		return nil, 0, err
+	}
+	recent, uncounted, err := c.countRecent(ctx, counted, func([32]byte) bool { return true })
+	if err != nil {
+		return nil, 0, err
+	}
+
+	totals = map[string]map[Day]uint64{}
+	for _, count := range append(stored, recent...) {
+		if count.Day < p.From || count.Day > p.To {
+			continue
+		}
+		if totals[count.Action] == nil {
+			totals[count.Action] = map[Day]uint64{}
+		}
+		totals[count.Action][count.Day] += count.Count
+	}
+	return totals, uncounted, nil
+}

@@ -73,6 +73,26 @@ func (r *Reader) Activity(
 	return uses, days, counted, err
 }
 
+// Totals implements [activity.Storage]. It is one statement, so that the sums and the mark agree.
+func (r *Reader) Totals(ctx context.Context, p activity.Period) (totals []activity.Count, counted uint64, err error) {
+	err = r.db.Each(ctx, func(rows *sql.Rows) error {
+		var c activity.Count
+		if err := rows.Scan(&c.Day, &c.Action, &c.Count); err != nil {
+			return err
+		}
+
+		if isMark := c.Action == ""; isMark {
+			counted = c.Count
+		} else {
+			totals = append(totals, c)
+		}
+		return nil
+	}, "SELECT day, action, CAST(sum(n) AS BIGINT) FROM key_use_day WHERE day >= ? AND day <= ? GROUP BY day, action "+
+		"UNION ALL SELECT 0, '', counted FROM key_use_mark", int64(p.From), int64(p.To))
+
+	return totals, counted, err
+}
+
 // LastUse implements [activity.Storage].
 func (r *Reader) LastUse(ctx context.Context, key [32]byte) (time.Time, error) {
 	var last sql.NullInt64

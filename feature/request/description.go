@@ -55,6 +55,7 @@ type Row struct {
 	Label     phrase.Phrase
 	Value     phrase.Phrase
 	IsWarning bool
+	IsDetail  bool // the console folds it away
 	// PipedLabel is the label that scripts read. A row without this label is not printed into a pipe, which gets the parameters anyway.
 	PipedLabel string
 }
@@ -83,6 +84,12 @@ func Warnings(texts ...string) (rows []Row) {
 // Piped returns the row with a label for pipes.
 func (r Row) Piped(label string) Row {
 	r.PipedLabel = label
+	return r
+}
+
+// Detail marks a row that is not needed to decide.
+func (r Row) Detail() Row {
+	r.IsDetail = true
 	return r
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"chancery/internal/plaintext"
+	"chancery/internal/spelling"
 	"chancery/internal/textfile"
 )
 
@@ -90,7 +91,7 @@ func unknownMemberError(p jsontext.Pointer, in reflect.Type) error {
 
 	names := memberNames(in)
 	name := p.LastToken()
-	if i := slices.IndexFunc(names, func(n string) bool { return isTypoOf(strings.ToLower(name), n) }); i >= 0 {
+	if i := slices.IndexFunc(names, func(n string) bool { return spelling.IsTypoOf(strings.ToLower(name), n) }); i >= 0 {
 		return fmt.Errorf("%s is not known; did you mean %s?", path(p), names[i])
 	}
 	if len(names) == 0 {
@@ -144,47 +145,6 @@ func memberNames(t reflect.Type) (out []string) {
 		}
 	}
 	return out
-}
-
-// isTypoOf reports whether one letter was left out, added or changed, or two were swapped; in long names two such slips.
-func isTypoOf(a, b string) bool {
-	maxDistance := 1
-	if len(b) > 7 {
-		maxDistance = 2
-	}
-	return distance(a, b) <= maxDistance
-}
-
-// distance returns the Damerau-Levenshtein distance, in which each adjacent pair is swapped at most once.
-func distance(a, b string) int {
-	if len(a) > 40 {
-		return len(a)
-	}
-
-	rows := make([][]int, len(a)+1)
-	for i := range rows {
-		rows[i] = make([]int, len(b)+1)
-		rows[i][0] = i
-	}
-
-	for j := range rows[0] {
-		rows[0][j] = j
-	}
-
-	for i := 1; i <= len(a); i++ {
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			rows[i][j] = min(rows[i-1][j]+1, rows[i][j-1]+1, rows[i-1][j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				rows[i][j] = min(rows[i][j], rows[i-2][j-2]+1)
-			}
-		}
-	}
-
-	return rows[len(a)][len(b)]
 }
 
 // hasDefaultDecoding reports whether a type has no reader of its own, whose message would say more.

@@ -15,6 +15,7 @@ import (
 // Activity reads the uses of keys; *activity.Counter implements it.
 type Activity interface {
 	Report(ctx context.Context, keys [][32]byte, p activity.Period) (activity.Report, error)
+	Totals(ctx context.Context, p activity.Period) (totals map[string]map[activity.Day]uint64, uncounted uint64, err error)
 	LastUses(ctx context.Context, keys [][32]byte) (map[[32]byte]time.Time, error)
 }
 

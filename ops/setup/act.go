@@ -37,6 +37,8 @@ type Planner interface {
 	HasBackupToken(ctx context.Context) (bool, error)
 	Collect(ctx context.Context, site connect.Site, p connect.Parameters, r connect.Result) ([]connect.Snippet, error)
 	Arrival(ctx context.Context, c Connection) (*connect.Arrival, error)
+	Status(ctx context.Context, c Connection) (Status, error)
+	LastUse(ctx context.Context, c Connection) (time.Time, error)
 }
 
 // Actions implements [requests.Group].

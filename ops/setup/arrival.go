@@ -78,6 +78,7 @@ func (s *Service) useOfKey(ctx context.Context, c Connection) (*connect.Arrival,
 		return nil, err
 	}
 
+	slices.SortFunc(report.Uses, func(a, b activity.Use) int { return b.Last.Compare(a.Last) })
 	for _, use := range report.Uses {
 		if c.isOwn(use.Requester) && !use.Last.Before(c.Since.Time) {
 			return &connect.Arrival{Progress: connect.Arrived, At: use.Last, Requester: use.Requester}, nil
@@ -102,7 +103,7 @@ func (s *Service) newestCertificate(ctx context.Context, c Connection) (*connect
 		}
 
 		newest := page.Certificates[0]
-		found := &connect.Arrival{Progress: connect.Arrived, Requester: newest.Requester, Serial: newest.Serial}
+		found := &connect.Arrival{Progress: connect.Arrived, At: newest.NotBefore, Requester: newest.Requester, Serial: newest.Serial}
 		for _, name := range newest.Names {
 			found.Names = append(found.Names, name.Value)
 		}

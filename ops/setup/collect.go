@@ -20,16 +20,26 @@ type Connection struct {
 }
 
 // Read returns a requester's request to connect something. Errors: *refusal.Error, also for the request of somebody else.
-func Read(templates connect.Templates, a *admin.Approval, requester string) (c Connection, err error) {
-	if a.Asked.Action == admin.ConnectProgram {
-		if c.Parameters, err = admin.DecodeParameters[connect.Parameters](a.Parameters); err != nil {
-			return c, err
-		}
+func Read(templates connect.Templates, a *admin.Approval, requester string) (Connection, error) {
+	c, err := ConnectionOf(templates, a)
+	if err == nil && c.Owner != requester {
+		return c, errNoConnection
 	}
+	return c, err
+}
 
-	c.Template, err = templates.Find(c.Use)
-	if c.Owner != requester || err != nil {
-		return c, refusal.New(refusal.NoSuchItem, "id", "you have made no request with this id to connect a program")
+var errNoConnection = refusal.New(refusal.NoSuchItem, "id", "you have made no request with this id to connect a program")
+
+// ConnectionOf is [Read] for anyone's request.
+func ConnectionOf(templates connect.Templates, a *admin.Approval) (c Connection, err error) {
+	if a.Asked.Action != admin.ConnectProgram {
+		return c, errNoConnection
+	}
+	if c.Parameters, err = admin.DecodeParameters[connect.Parameters](a.Parameters); err != nil {
+		return c, err
+	}
+	if c.Template, err = templates.Find(c.Use); err != nil {
+		return c, errNoConnection
 	}
 
 	if a.State == admin.Done {

@@ -38,12 +38,14 @@ func TestScreenshots(t *testing.T) {
 	// The overview is pictured first, while no request waits for a vote.
 	d.Open("")
 	d.Do(browse.Click("#checklist form button"), browse.Until(`!document.querySelector("#checklist")`))
-	if shown := d.Text("#live"); !strings.Contains(shown, "All is well") {
+	if shown := d.Text("#live"); !strings.Contains(shown, "All systems operational") {
 		t.Errorf("the overview shows %q, want a healthy CA", shown)
 	}
-	pictureInAllLooks(d, "", dir)
+	pictureInAllLooks(d, dir, "overview", "")
 
 	request := s.Asked("key", "generate", "billing", "--purpose", "sealing", "--algorithm", "HMAC-256", "--reason", "Invoices in S3")
+	pictureScenes(t, d, dir)
+
 	queue := []string{"", "approvals/" + request, "keys/release", "policies/sealing/orders/edit"}
 	seen := map[string]bool{}
 	for ; len(queue) > 0; queue = queue[1:] {
@@ -64,17 +66,44 @@ func TestScreenshots(t *testing.T) {
 		}
 
 		if page != "" {
-			pictureInAllLooks(d, page, dir)
+			pictureInAllLooks(d, dir, name, page)
 		}
 	}
 }
 
-// pictureInAllLooks writes those pictures of a page whose names match CONSOLE_LOOKS.
-func pictureInAllLooks(d *site.Desk, page, dir string) {
+// pictureScenes pictures what no link leads to.
+func pictureScenes(t *testing.T, d *site.Desk, dir string) {
+	release, _ := askForRelease(t, d.S)
+	pictureInAllLooks(d, dir, "release", "approvals/"+release)
+
+	pictureInAllLooks(d, dir, "palette", "", browse.Click("#open-palette"), site.Enter("#jump", "rotaet"), browse.Shown("[data-query=rotaet]"))
+	pictureInAllLooks(d, dir, "panel", "ledger/find?op=certificate", browse.Click(".entries th a"), browse.Shown("#overlay h1"))
+	pictureInAllLooks(d, dir, "dialog", "connect", browse.Click("[data-connection=shop] .danger"), browse.Shown("#overlay h1"))
+	pictureInAllLooks(d, dir, "connect-form", "connect?use=github")
+	pictureInAllLooks(d, dir, "review", "connect?use=acme",
+		site.Enter("#domains", "lab.corp.internal"), site.Enter("#name", "lab-servers"), browse.Click("#review"), browse.Shown("#ask"))
+
+	contract := chromedp.SetUploadFiles("#file", []string{d.S.TempFile("contract.pdf", contractPDF)})
+	pictureInAllLooks(d, dir, "sign-pdf", "sign", contract, browse.Click("#visible"), site.Enter("#reason", "Approved"), browse.Shown("#box"))
+}
+
+// contractPDF lacks its cross-reference table, which a viewer rebuilds.
+const contractPDF = `%PDF-1.7
+1 0 obj <</Type/Catalog/Pages 2 0 R>> endobj
+2 0 obj <</Type/Pages/Kids[3 0 R]/Count 1>> endobj
+3 0 obj <</Type/Page/Parent 2 0 R/MediaBox[0 0 595 842]/Contents 4 0 R
+/Resources<</Font<</F <</Type/Font/Subtype/Type1/BaseFont/Helvetica>>>>>>>> endobj
+4 0 obj <</Length 0>> stream
+BT /F 24 Tf 72 750 Td (Service agreement) Tj /F 12 Tf 0 -40 Td (The parties agree to the terms below.) Tj ET
+endstream endobj
+trailer <</Root 1 0 R>>`
+
+// pictureInAllLooks writes those pictures of a page whose names match CONSOLE_LOOKS, each after some steps on the page.
+func pictureInAllLooks(d *site.Desk, dir, name, page string, steps ...chromedp.Action[chromedp.Void]) {
 	wanted := regexp.MustCompile(os.Getenv("CONSOLE_LOOKS"))
-	for _, look := range []look{{"light", 1280}, {"dark", 1280}, {"light", 390}} {
-		if file := fmt.Sprintf("%s-%s-%d.png", pictureName(page), look.scheme, look.width); wanted.MatchString(file) {
-			look.picture(d, page, filepath.Join(dir, file))
+	for _, look := range []look{{"light", 1280}, {"dark", 1280}, {"light", 390}, {"dark", 390}} {
+		if file := fmt.Sprintf("%s-%s-%d.png", name, look.scheme, look.width); wanted.MatchString(file) {
+			look.picture(d, page, filepath.Join(dir, file), steps)
 		}
 	}
 }
@@ -102,9 +131,18 @@ func furnish(s *site.Site) {
 	})
 
 	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
-	s.Decided("key", "generate", "orders", "--purpose", "sealing", "--algorithm", "HMAC-256")
-	line.Run(0, "machine", "new-token", "shop", "--role", "sealer,key=orders")
+	s.Approve(s.Asked("connect", "shop", "--key", "orders", "--out", filepath.Join(out, "shop.token")))
+	s.Approve(s.Asked("connect", "web", "--for", "acme", "--domains", "web.corp.internal"))
 	s.OneOrder()
+	for _, name := range []string{"contract.txt", "invoice.txt", "report.txt", "offer.txt"} {
+		line.Run(0, "sign", s.TempFile(name, "the text of "+name), "--key", "document")
+	}
+
+	const devices = 2000
+	client := s.Client()
+	for i := range devices {
+		must1(s.Issue(client, s.Token(), fmt.Sprintf("node-%04d.fleet.corp.internal", i)))
+	}
 
 	profiles := []string{"tls-server", "mtls", "edge", "tls-server", "short-lived"}
 	for i, host := range strings.Fields("api auth billing build cache chat db git grafana ldap mail metrics queue registry shop wiki") {
@@ -135,13 +173,15 @@ type look struct {
 	width  int64
 }
 
-func (l look) picture(d *site.Desk, page, file string) {
+func (l look) picture(d *site.Desk, page, file string, steps []chromedp.Action[chromedp.Void]) {
 	d.T.Helper()
 
 	scheme := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: l.scheme}}}
 	must1(chromedp.Call(d.Ctx, emulation.SetEmulatedMedia, scheme))
 	d.Do(chromedp.EmulateViewport(l.width, 800))
 	d.Open(page)
+	d.Do(steps...)
+	d.Do(browse.Until("document.fonts.status === 'loaded'"))
 	if d.Script("String(document.documentElement.scrollWidth > innerWidth)") != "false" {
 		d.T.Errorf("%s is wider than %d px", page, l.width)
 	}

@@ -205,6 +205,7 @@ func (s *signatures) finish(commonGaps Gaps) []KeySummary {
 			verdict, remarks)
 
 		summary := KeySummary{Name: visible(k.name), Uses: n.all, Failed: n.failed, OnlyCounted: k.onlyCounted(), Gaps: gaps}
+		summary.SelfTests = n.byKind[kindOf(leaf.OpKeyProof)]
 		summaries = append(summaries, summary)
 	}
 

@@ -43,6 +43,8 @@ type KeySummary struct {
 	Name   string `json:"name"`
 	Uses   uint64 `json:"uses"`
 	Failed uint64 `json:"failed,omitzero"`
+	// SelfTests is how many of the uses only proved that an HSM has the key. The files of the evidence have it among the kinds.
+	SelfTests uint64 `json:"-"`
 	// OnlyCounted is set for a key of checkpoints or of tests, whose signatures have no entries.
 	OnlyCounted bool `json:"only_counted,omitzero"`
 	// Gaps are the reasons why the log cannot account for all that the key did in the period. Without any, it can.

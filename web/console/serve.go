@@ -19,7 +19,7 @@ import (
 // contentPolicy is the content security policy of all pages (CSP Level 3). Trusted Types
 // allow the one policy that console.js makes for htmx.
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
-	"form-action 'self'; " +
+	"font-src 'self'; form-action 'self'; " +
 	"frame-ancestors 'none'; base-uri 'none'; require-trusted-types-for 'script'; trusted-types htmx"
 
 // serve finds the route. A path that is not canonical is not found; the mux would redirect it.

@@ -31,7 +31,7 @@ func TestVendor(t *testing.T) {
 		}
 	}
 
-	if n != 6 {
+	if n != 7 {
 		t.Errorf("%d files in VENDOR", n)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery/internal/exit"
+	"chancery/internal/spelling"
 )
 
 // habits are the words that other programs have for our commands.
@@ -114,7 +115,7 @@ func suggest(word string, names map[string]string) string {
 	best := min(2, len(word)/3+1)
 	nearest := map[string]bool{}
 	for name, shown := range names {
-		d := distance(word, name)
+		d := spelling.Distance(word, name)
 		if len(word) >= 3 && strings.HasPrefix(name, word) {
 			d = min(d, 1)
 		}
@@ -132,26 +133,4 @@ func suggest(word string, names map[string]string) string {
 	}
 
 	return fmt.Sprintf(" (did you mean %s?)", strings.Join(slices.Sorted(maps.Keys(nearest)), " or "))
-}
-
-// distance counts the bytes to insert, delete, replace, or swap with their neighbour, to get from a to b.
-func distance(a, b string) int {
-	d := make([][]int, len(a)+1)
-	for i := range d {
-		d[i] = make([]int, len(b)+1)
-		for j := range d[i] {
-			switch {
-			case i == 0 || j == 0:
-				d[i][j] = i + j
-			case a[i-1] == b[j-1]:
-				d[i][j] = d[i-1][j-1]
-			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
-				d[i][j] = 1 + d[i-2][j-2]
-			default:
-				d[i][j] = 1 + min(d[i-1][j], d[i][j-1], d[i-1][j-1])
-			}
-		}
-	}
-
-	return d[len(a)][len(b)]
 }

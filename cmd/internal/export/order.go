@@ -180,7 +180,7 @@ func summaryOf(s evidence.Summary) *api.EvidenceSummary {
 	}
 
 	for _, k := range s.Keys {
-		key := api.KeyEvidence{Name: k.Name, Uses: k.Uses, OnlyCounted: k.OnlyCounted}
+		key := api.KeyEvidence{Name: k.Name, Uses: k.Uses, SelfTests: k.SelfTests, Failed: k.Failed, OnlyCounted: k.OnlyCounted}
 		for _, g := range k.Gaps {
 			key.Gaps = append(key.Gaps, api.EvidenceGap{Cause: string(g.Cause), Uses: g.Uses, Entry: g.Entry, Text: g.String()})
 		}

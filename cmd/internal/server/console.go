@@ -95,7 +95,7 @@ func (s *servingCA) consoleServices() *wiring.Services {
 		Health: s.health, Node: s.service(),
 
 		Features: features.All(), On: s.on, ACMEDirectory: s.cfg.PublicURL + "/acme/directory",
-		NotificationTargets: s.cfg.NotificationSummaries(), ExportCAKeys: s.cfg.HSM.ExportCAKeys,
+		NotificationTargets: s.cfg.NotificationSummaries(), ExportCAKeys: s.cfg.HSM.ExportCAKeys, FileName: s.uploadName,
 	}
 	return &wiring.Services{Core: core, Signer: s.files, Cipher: s.encryption, Encryption: s.encryption.Inventory()}
 }

@@ -48,7 +48,7 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 		}
 
 		pages := &signingpages.Handlers{
-			Core: shared.Core, Signer: s.files, Examine: s.examineUpload(), FileName: s.uploadName,
+			Core: shared.Core, Signer: s.files, Examine: s.examineUpload(),
 			Releases: s.releases, Ledger: shared.Reader(),
 		}
 		return api, []console.Handlers{pages}

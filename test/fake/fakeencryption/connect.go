@@ -3,8 +3,10 @@ package fakeencryption
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/feature/connect"
 	"chancery/internal/refusal"
@@ -41,4 +43,14 @@ func Connection(_ context.Context, id string) (*admin.Approval, error) {
 	a := &admin.Approval{ID: id, Asked: quorum.Proposal{Action: admin.ConnectProgram}}
 	a.State, a.Parameters = admin.Pending, []byte(`{"name": "shop", "use": "encryption", "key": "orders", "owner": "admin-token"}`)
 	return a, nil
+}
+
+// Status says that each connection lasts until the policy of its name is retired.
+func (Planner) Status(_ context.Context, c setup.Connection) (setup.Status, error) {
+	return setup.Status{State: setup.Connected, Changes: []policy.Change{{Kind: c.Template.PolicyKind, Name: c.Name}}}, nil
+}
+
+// LastUse says that each connection was used when it was made.
+func (Planner) LastUse(_ context.Context, c setup.Connection) (time.Time, error) {
+	return c.Since.Time, nil
 }

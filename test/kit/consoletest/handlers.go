@@ -95,7 +95,7 @@ func (f *Fixture) Services(b Backend) *wiring.Services {
 		Backups: fakeBackups{f}, KeyBackups: fakeBackups{f}, Manifests: fakeBackups{f},
 
 		Approvals: b.Approvals, Acts: fakeActs{}, RequestIndex: b.RequestIndex, ReleaseReviews: fakeReleases{}, Describer: f.describer(b),
-		Policies: f.Policies, PolicyPlanner: fakeencryption.Service{}, Connections: fakeencryption.Planner{},
+		Policies: f.Policies, PolicyPlanner: fakeencryption.Service{}, Connections: fakeencryption.Planner{}, FileName: noName,
 		Enrolments: b.Enrolments, Logins: f.Logins, ServiceAccounts: b.ServiceAccounts,
 
 		Recorder: b.Recorder, Entries: b.Entries, Intents: f.Ledger, AuditLog: b.AuditLog, AuditTasks: faketasks.Queue{},
@@ -119,7 +119,7 @@ func (f *Fixture) Handlers(b Backend, open *kit.Sessions) []console.Handlers {
 	return append(s.Parts(),
 		&acmepages.Handlers{Core: s.Core, Records: f.Office, Office: f.Office},
 		&signing.Handlers{
-			Core: s.Core, Signer: f.Signer, Examine: examined, FileName: noName, Releases: fakeReleases{}, Ledger: s.Reader(),
+			Core: s.Core, Signer: f.Signer, Examine: examined, Releases: fakeReleases{}, Ledger: s.Reader(),
 		},
 		encryptionPages(s.Core),
 		&auth.Handlers{Workloads: programs, Mounts: programs.Mounts},

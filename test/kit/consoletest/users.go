@@ -479,3 +479,13 @@ func (b *fakeApprovals) ProposalsExpiring(ctx context.Context, _, _ time.Time, _
 }
 
 var _ kit.SessionStore = (*FakeSessions)(nil)
+
+func (b *fakeApprovals) ProposalsDone(ctx context.Context, action string) (ids []string, err error) {
+	all, err := b.List(ctx, admin.Done)
+	for _, a := range all {
+		if a.Asked.Action == action {
+			ids = append(ids, a.ID)
+		}
+	}
+	return ids, err
+}

@@ -52,7 +52,10 @@ func (pg *Handlers) Table() kit.Table {
 				MaxForm:    kit.LongForm,
 			},
 		},
-		Unlisted: []kit.MenuItem{{Text: "me.title", To: urls.Account.Page()}},
+		Unlisted: []kit.MenuItem{
+			{Text: "me.title", To: urls.Account.Page()},
+			{Text: "me.add", IsAction: true, To: urls.Account.AddPasskey()},
+		},
 	}
 }
 

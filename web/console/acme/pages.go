@@ -93,6 +93,10 @@ func (pg *Handlers) Table() kit.Table {
 		}},
 		Unlisted: []kit.MenuItem{
 			{Text: "accounts.title", AnyOf: []rbac.Permission{rbac.ReadCertificates}, Unscoped: true, To: urls.ACME.Accounts()},
+			{
+				Text: "newbinding.title", IsAction: true, AnyOf: []rbac.Permission{rbac.IssueCertificates}, Unscoped: true,
+				To: urls.ACME.NewBinding(),
+			},
 			{Text: "bindings.title", AnyOf: []rbac.Permission{rbac.ReadCertificates}, Unscoped: true, To: urls.ACME.Bindings()},
 		},
 		FindByID: pg.findByID,

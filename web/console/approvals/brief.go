@@ -2,8 +2,9 @@ package approvals
 
 import (
 	"context"
-
+	"html/template"
 	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -16,7 +17,8 @@ import (
 // brief is what the officer who decides reads first.
 type brief struct {
 	Title    string
-	Sentence []kit.Piece
+	Heading  []kit.Piece   // the title, with its names marked
+	Subject  template.HTML // see [kit.Subject]
 	Warnings []kit.Verbatim
 	// These are empty once the request is decided, because they speak of what would happen now.
 	Figures, Consequences []string
@@ -26,12 +28,26 @@ type brief struct {
 // changeTable has fields before and after a request.
 type changeTable struct {
 	Rows    []kit.Change
-	Applied bool // the request was carried out
+	Raw     []kit.Change // those without words
+	Applied bool         // the request was carried out
 }
 
 // Table is for templates.
 func (d proposalData) Table(rows []kit.Change) changeTable {
-	return changeTable{Rows: rows, Applied: d.Applied}
+	table := changeTable{Applied: d.Applied}
+	for _, row := range rows {
+		if row.IsRaw {
+			table.Raw = append(table.Raw, row)
+		} else {
+			table.Rows = append(table.Rows, row)
+		}
+	}
+	return table
+}
+
+// RawOnly returns the table of the changes without words.
+func (t changeTable) RawOnly() changeTable {
+	return changeTable{Rows: t.Raw, Applied: t.Applied}
 }
 
 // describe renders the description of a request and the server's assessment, from its one sentence down to its parameters.
@@ -44,9 +60,13 @@ func (d *proposalData) describe(ctx context.Context, v *kit.View, action string,
 	}
 
 	d.addRows(v, description.Heading, slices.Concat(description.Rows, description.Notes, assessment.Rows))
-	d.Words = append(d.Words, policies...)
+	if len(d.Words) > 0 { // the rows say what the policies do
+		d.Folded = append(d.Folded, policies...)
+	} else {
+		d.Words = policies
+	}
 	for _, warning := range assessment.Warnings {
-		d.Warnings = append(d.Warnings, v.SayInFull(warning))
+		d.Warnings = append(d.Warnings, asSentence(v.SayInFull(warning)))
 	}
 
 	// The server may know better than the parameters what the request is for.
@@ -57,7 +77,7 @@ func (d *proposalData) describe(ctx context.Context, v *kit.View, action string,
 	}
 
 	d.Title = v.Headline(description.Title)
-	d.Sentence = v.SayInPieces(description.Sentence(v.Requester(string(d.Requester)).String()))
+	d.Heading = v.HeadlineInPieces(description.Title)
 	if v.DecidedAt == 0 {
 		d.Figures = v.SayEach(assessment.Figures)
 		d.Consequences = v.SayEach(description.Consequences)
@@ -73,20 +93,33 @@ func (d *proposalData) describe(ctx context.Context, v *kit.View, action string,
 	return nil
 }
 
-// addRows puts warnings beside the buttons, and the other rows into a list under a heading.
+// addRows puts warnings beside the buttons, and the other rows into a list under a heading. The subject of a request replaces that list.
 func (d *proposalData) addRows(v *kit.View, heading phrase.Phrase, rows []request.Row) {
 	facts := kit.Explanation{Title: v.Say(heading)}
 	for _, row := range rows {
-		if row.IsWarning {
-			d.Warnings = append(d.Warnings, v.SayInFull(row.Value))
-		} else if !row.Label.IsZero() {
-			facts.Rows = append(facts.Rows, kit.Row{Name: v.Say(row.Label), Value: v.SayInFull(row.Value)})
+		shown := kit.Row{Name: v.Say(row.Label), Value: v.SayInFull(row.Value)}
+		switch {
+		case row.IsWarning:
+			d.Warnings = append(d.Warnings, asSentence(shown.Value))
+		case row.Label.IsZero():
+		case row.IsDetail || d.Subject != "":
+			d.Details = append(d.Details, shown)
+		default:
+			facts.Rows = append(facts.Rows, shown)
 		}
 	}
 
 	if facts.Rows != nil {
 		d.Words = append(d.Words, facts)
 	}
+}
+
+// asSentence capitalizes a warning that begins with an article. Any other first word may be a name.
+func asSentence(warning kit.Verbatim) kit.Verbatim {
+	if first, _, _ := strings.Cut(string(warning), " "); slices.Contains([]string{"a", "an", "the", "no"}, first) {
+		return kit.Verbatim(phrase.Capitalized(string(warning)))
+	}
+	return warning
 }
 
 // describeTerms adds what the request tells the signer. A request whose terms cannot be shown gets no page, and so no vote.

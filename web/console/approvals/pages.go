@@ -66,7 +66,11 @@ func (pg *Handlers) Table() kit.Table {
 				Path: "/console/approvals/{id}/vote", Permission: rbac.Vote,
 				Post: pg.vote, Fields: []string{"decision", "digest", "fingerprint", "assertion", "reason"},
 			},
-			{Path: "/console/approvals/{id}/cancel", Permission: rbac.CancelApprovals, StepUp: true, Get: pg.cancelPage, Post: pg.cancel},
+			kit.Form{
+				Path: "/console/approvals/{id}/cancel", Permission: rbac.CancelApprovals, StepUp: true, Page: "approvals",
+				Title: "cancelProposal.title", Explanation: "cancelProposal.means", Danger: true, ButtonID: "do-cancel", Leave: "back",
+				Prepare: pg.prepareCancel, Submit: pg.cancel,
+			}.Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page: "approvals", Text: "nav.approvals", Icon: "approval", Shortcut: "a",

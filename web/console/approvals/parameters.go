@@ -15,14 +15,13 @@ import (
 type parameterRow struct {
 	Label       kit.Untrusted
 	Name, Value kit.Verbatim
-	nested      bool // the value is JSON or encoded
+	nested      bool // the value is JSON
 }
 
 // parameterRows are the parameters by their places on the page.
 type parameterRows struct {
-	Facts   []parameterRow // before the buttons
-	Details []parameterRow // below them
-	Folded  []parameterRow // with the bytes
+	Facts  []parameterRow // before the buttons
+	Folded []parameterRow // with the details
 }
 
 // facts are the parameters that help to decide, and that no sentence has in full. An explanation with rows takes their place.
@@ -34,22 +33,14 @@ var facts = []string{
 // waivers are the parameters that give up a check. They always come before the buttons.
 var waivers = []string{"accept_weak", "weak_unwrap"}
 
-// encoded are the parameters, besides nested ones, that an explanation replaces.
-var encoded = []string{"csr", "certificate", "planned_at"}
-
 func (d *proposalData) sortParameters(all []parameterRow) (out parameterRows) {
 	hasOwnFacts := slices.ContainsFunc(d.Words, func(e kit.Explanation) bool { return e.Rows != nil })
-	isExplained := len(d.Words)+len(d.Terms) > 0
-
 	for _, row := range all {
-		isFact := slices.Contains(facts, string(row.Name)) && !hasOwnFacts
-		switch {
-		case row.nested && isExplained:
-			out.Folded = append(out.Folded, row)
-		case isFact || slices.Contains(waivers, string(row.Name)):
+		isFact := slices.Contains(facts, string(row.Name)) && !hasOwnFacts && !row.nested
+		if isFact || slices.Contains(waivers, string(row.Name)) {
 			out.Facts = append(out.Facts, row)
-		default:
-			out.Details = append(out.Details, row)
+		} else {
+			out.Folded = append(out.Folded, row)
 		}
 	}
 	return out
@@ -70,8 +61,7 @@ func readParameters(v *kit.View, action string, parameters []byte) (out []parame
 		}
 
 		text := parameterText(p[name])
-		listsVersions := name == "generate" && strings.HasPrefix(text, "[")
-		nested := strings.HasPrefix(text, "[{") || p[name].Kind() == '{' || slices.Contains(encoded, name) || listsVersions
+		nested := strings.HasPrefix(text, "[{") || p[name].Kind() == '{'
 		out = append(out, parameterRow{Label: kit.Untrusted(label), Name: kit.Verbatim(name), Value: kit.Verbatim(text), nested: nested})
 	}
 

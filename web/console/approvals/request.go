@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json/v2"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -48,6 +49,8 @@ type proposalData struct {
 	Expires     kit.Timestamp
 	Changes     []kit.Change      // the changes of a user list
 	Words       []kit.Explanation // for parameters that users cannot read
+	Folded      []kit.Explanation // those that Words makes unnecessary
+	Details     []kit.Row
 	Terms       []kit.Explanation // what the request tells the signer
 	Parameters  parameterRows
 	JSON        kit.Verbatim
@@ -60,7 +63,7 @@ type proposalData struct {
 	Credentials string // the user's, in hex, separated by spaces
 
 	State         kit.Badge
-	Stage         admin.State
+	Shown         string       // see [shownState]
 	Open          bool         // the request can still change
 	Outcome       *kit.Outcome // once the request is done
 	Buttons       []kit.ActionLink
@@ -176,25 +179,40 @@ func (pg *Handlers) proposalLive(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if shown := r.URL.Query().Get("state"); shown != "" && shown != string(a.State) {
-		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
-	}
 
 	v := r.View("approvals", "proposal.title", nil)
-	if v.Data, err = pg.describeProgress(r.Context(), v, a); err != nil {
-		return err
-	}
-
-	return bundle.ShowBlock(w, http.StatusOK, "proposal", "progress", v)
-}
-
-func (pg *Handlers) showProposal(w http.ResponseWriter, r *kit.Request, status int, problem string) error {
-	ctx := r.Context()
-	a, err := pg.find(ctx, r)
+	d, err := pg.describeProgress(r.Context(), v, a)
 	if err != nil {
 		return err
 	}
+	if shown := r.URL.Query().Get("state"); shown != "" && shown != d.Shown {
+		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
+	}
 
+	return bundle.ShowBlock(w, http.StatusOK, "proposal", "progress", v.With(d))
+}
+
+// shownState changes when the whole page is out of date: with the state of the request, and when an approver finds that a file differs.
+func shownState(a *admin.Approval, mismatches []admin.Mismatch) string {
+	if len(mismatches) == 0 {
+		return string(a.State)
+	}
+	return fmt.Sprint(a.State, "-", len(mismatches))
+}
+
+func (pg *Handlers) showProposal(w http.ResponseWriter, r *kit.Request, status int, problem string) error {
+	a, err := pg.find(r.Context(), r)
+	if err != nil {
+		return err
+	}
+	return pg.ShowRequest(w, r, status, a, problem, r.Site.Subject(a.Asked.Action))
+}
+
+// ShowRequest renders the page of a request that the user may see. problem is the key of a text, or "". subject may be nil.
+func (pg *Handlers) ShowRequest(
+	w http.ResponseWriter, r *kit.Request, status int, a *admin.Approval, problem string, subject kit.Subject,
+) error {
+	ctx := r.Context()
 	v := r.View("approvals", "proposal.title", nil)
 	v.DecidedAt = decisionEntry(a)
 	d, err := pg.describeProgress(ctx, v, a)
@@ -212,8 +230,10 @@ func (pg *Handlers) showProposal(w http.ResponseWriter, r *kit.Request, status i
 			return err
 		}
 	}
-	if a.Asked.Action == admin.SignRelease {
-		d.Buttons = append(d.Buttons, kit.ActionLink{ID: "files", Text: v.Lang.Text("proposal.files"), To: urls.Signing.Release(a.ID)})
+	if subject != nil {
+		if d.Subject, err = subject(ctx, v, a); err != nil {
+			return err
+		}
 	}
 
 	d.Problem = problem
@@ -222,6 +242,7 @@ func (pg *Handlers) showProposal(w http.ResponseWriter, r *kit.Request, status i
 		return err
 	}
 
+	v.Title = d.Title
 	if d.Applied {
 		made, err := outcome(ctx, v, a)
 		if err != nil {
@@ -264,7 +285,8 @@ func (pg *Handlers) describeProgress(ctx context.Context, v *kit.View, a *admin.
 	d := describeProposal(v, h, a.Asked, a.Proposal, a.Parameters)
 	d.ID = a.ID
 	d.Mismatches = DescribeMismatches(v, mismatches)
-	d.State, d.Stage = proposalState(v, a), a.State
+	d.State = proposalState(v, a)
+	d.Shown = shownState(a, mismatches)
 	d.Pending, d.Applied = a.State == admin.Pending, a.State == admin.Done
 	d.Open = d.Pending || a.State == admin.Approved
 	d.Leaf, d.EndLeaf = a.Leaf, a.EndLeaf

@@ -73,15 +73,15 @@ func (pg *Handlers) ownRequest(ctx context.Context, r *kit.Request) (*admin.Appr
 	return a, err
 }
 
-// cancelPage is GET /console/approvals/{id}/cancel.
-func (pg *Handlers) cancelPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) prepareCancel(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	a, err := pg.ownRequest(r.Context(), r)
 	if err != nil {
 		return err
 	}
-	v := r.View("approvals", "cancelProposal.title", nil)
-	v.Data = NewRow(v, a)
-	return bundle.Show(w, http.StatusOK, "cancel", v)
+
+	page.Parent = urls.Approvals.Show(a.ID)
+	page.Details = []kit.Detail{{Label: "proposal.title", Text: kit.Untrusted(v.ListedTitle(a)), Bold: true}}
+	return nil
 }
 
 // cancel is POST /console/approvals/{id}/cancel.

@@ -20,7 +20,7 @@ type ledgerData struct {
 	Head   Summary
 	Tabs   []kit.Tab
 	Raw    bool // each entry has its own row, and none is left out
-	Rows   []foundRow
+	Rows   []Row
 	Older  urls.Path // "": these are the oldest
 	Newest urls.Path // "": this is the first page
 	Index  string    // as typed into the search form, if there is no such entry
@@ -79,7 +79,7 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // entryRows reads the page of entries below an index, newest first. next is where the following page begins, or 0.
-func (pg *Handlers) entryRows(ctx context.Context, v *kit.View, before uint64) (rows []foundRow, next uint64, err error) {
+func (pg *Handlers) entryRows(ctx context.Context, v *kit.View, before uint64) (rows []Row, next uint64, err error) {
 	from := before - min(before, kit.PerPage)
 	leaves := make([][]byte, 0, kit.PerPage)
 	if from < before {
@@ -98,7 +98,7 @@ func (pg *Handlers) entryRows(ctx context.Context, v *kit.View, before uint64) (
 		if l, err := audit.DecodeLeaf(leaf); err == nil && l.Closes != audit.NoIndex && l.Closes >= from && l.Closes < from+uint64(i) {
 			intent = leaves[l.Closes-from]
 		}
-		rows = append(rows, foundRow{Row: newRow(v, n, from+uint64(i), leaf, intent)})
+		rows = append(rows, newRow(v, n, from+uint64(i), leaf, intent))
 	}
 
 	return rows, from, nil
@@ -111,6 +111,7 @@ type entryData struct {
 	Ledger  string
 	Hash    string // Merkle leaf hash, RFC 6962 §2.1
 	Fields  []kit.Fact
+	Hashes  []kit.Fact // and other fields that only programs compare
 	Octets  string
 	Raw     string
 	Before  uint64
@@ -141,7 +142,7 @@ func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("ledger", "entry.title", nil)
-	n := pg.Ledger.names(r.Context(), v)
+	n := pg.Ledger.namesWithCertificates(r.Context(), v)
 	hash := audit.LeafHash(leaf)
 	d := entryData{
 		Row:    newRow(v, n, index, leaf, nil),
@@ -162,14 +163,27 @@ func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 			}
 			if in, err := audit.DecodeLeaf(intent); err == nil && in.ID == l.ID {
 				d.Fields = summaryFields(v, n, in)
+				d.Row = newRow(v, n, index, leaf, intent)
+			}
+		}
+		if l.Kind == audit.KindIntent {
+			if d.Row, err = pg.Ledger.operationRow(r.Context(), v, n, audit.Found{Index: index, Leaf: l, Raw: leaf}); err != nil {
+				return err
 			}
 		}
 
 		d.Fields = append(d.Fields, n.accountFacts(v, l)...)
 		for _, f := range l.Fields {
-			d.Fields = append(d.Fields, decodeField(v, n, l, f.Tag, f.Value))
+			if fact := decodeField(v, n, l, f.Tag, f.Value); fact.Mono && fact.To == "" {
+				d.Hashes = append(d.Hashes, fact)
+			} else {
+				d.Fields = append(d.Fields, fact)
+			}
 		}
 	}
+
+	// The page begins with the actor and the target.
+	d.Fields = slices.DeleteFunc(d.Fields, func(f kit.Fact) bool { return f.Text == d.Actor && f.To == "" || f == d.Target })
 
 	if text, err := pg.AuditLog.Checkpoint(r.Context()); err == nil {
 		_, size, err := checkpointHead(text)

@@ -14,7 +14,7 @@ import (
 const eventsTime = time.Second
 
 // events reads a page of events below an index, newest first. next is where the following page begins, or 0.
-func (pg *Handlers) events(ctx context.Context, v *kit.View, below uint64) (rows []foundRow, next uint64, err error) {
+func (pg *Handlers) events(ctx context.Context, v *kit.View, below uint64) (rows []Row, next uint64, err error) {
 	n := pg.Ledger.namesWithCertificates(ctx, v)
 	for begin := time.Now(); below > 0 && len(rows) < kit.PerPage && time.Since(begin) < eventsTime; {
 		page, err := pg.Ledger.operations(ctx, below, audit.Filter{}, kit.PerPage-len(rows))
@@ -59,25 +59,40 @@ func (rd *Reader) operations(ctx context.Context, below uint64, f audit.Filter, 
 			continue
 		}
 
-		end, err := rd.Intents.Closing(ctx, one.Index)
-		if errors.Is(err, audit.ErrNotFound) {
-			continue
-		}
-		if err != nil {
-			return page, fmt.Errorf("looking for the outcome of entry %d: %w", one.Index, err)
-		}
-
-		closing, err := rd.decoded(ctx, end)
-		if err != nil {
+		if page.Found[i], err = rd.withOutcome(ctx, one); err != nil {
 			return page, err
-		}
-		if closing.Closes == one.Index && closing.ID == one.Leaf.ID {
-			page.Found[i].End = end
-			page.Found[i].Ended = closing.Kind
 		}
 	}
 
 	return page, nil
+}
+
+// withOutcome looks up the entry that closes an intent.
+func (rd *Reader) withOutcome(ctx context.Context, intent audit.Found) (audit.Found, error) {
+	intent.End = audit.NoIndex
+	end, err := rd.Intents.Closing(ctx, intent.Index)
+	if errors.Is(err, audit.ErrNotFound) {
+		return intent, nil
+	}
+	if err != nil {
+		return intent, fmt.Errorf("looking for the outcome of entry %d: %w", intent.Index, err)
+	}
+
+	closing, err := rd.decoded(ctx, end)
+	if err == nil && closing.Closes == intent.Index && closing.ID == intent.Leaf.ID {
+		intent.End = end
+		intent.Ended = closing.Kind
+	}
+	return intent, err
+}
+
+// operationRow returns the row that lists show for an intent.
+func (rd *Reader) operationRow(ctx context.Context, v *kit.View, n names, intent audit.Found) (Row, error) {
+	operation, err := rd.withOutcome(ctx, intent)
+	if err != nil {
+		return Row{}, err
+	}
+	return rd.rowWithReason(ctx, v, n, operation)
 }
 
 // decoded reads one entry. An entry that cannot be decoded is zero; it has its own row, which says so.
@@ -95,13 +110,17 @@ func (rd *Reader) decoded(ctx context.Context, index uint64) (audit.Leaf, error)
 }
 
 // rowWithReason puts an operation into one row for a page. If it has not succeeded, the row says why.
-func (rd *Reader) rowWithReason(ctx context.Context, v *kit.View, n names, one audit.Found) (foundRow, error) {
+func (rd *Reader) rowWithReason(ctx context.Context, v *kit.View, n names, one audit.Found) (Row, error) {
 	row := newFoundRow(v, n, one)
 	if one.Leaf.Kind == audit.KindIntent && !row.HasEnd {
 		row.Kind = v.Badge("idle", "ledger.inProgress")
+		row.Action = row.Op
 	}
-	if !row.HasEnd || one.Ended == audit.KindDone {
+	if !row.HasEnd {
 		return row, nil
+	}
+	if one.Ended == audit.KindDone {
+		return row, rd.addFileName(ctx, &row, one)
 	}
 
 	closing, err := rd.decoded(ctx, one.End)
@@ -109,7 +128,20 @@ func (rd *Reader) rowWithReason(ctx context.Context, v *kit.View, n names, one a
 		return row, err
 	}
 
-	// The reason comes first, because a long row is cut off at its end.
-	row.Facts = append(summaryFields(v, n, closing), row.Facts...)
+	row.Action = row.Op // the past tense would say that it succeeded
+	row.Notes = fieldsOf(v, n, closing, noteTags)
 	return row, nil
+}
+
+// addFileName adds the name that the requester of a signature gave its file.
+func (rd *Reader) addFileName(ctx context.Context, row *Row, one audit.Found) error {
+	if _, signsFile := one.Leaf.Get(audit.TagArtefact); !signsFile {
+		return nil
+	}
+
+	name, err := rd.FileName(ctx, one.End)
+	if name != "" {
+		row.Notes = append(row.Notes, kit.Fact{Text: kit.Untrusted(name)})
+	}
+	return err
 }

@@ -66,7 +66,7 @@ func cells(v *kit.View, n names, one audit.Found) []string {
 	hash := audit.LeafHash(one.Raw)
 	return []string{
 		fmt.Sprint(one.Index), kit.SheetTime(one.Leaf.Time), row.Op, row.Kind.Text, row.details(), hex.EncodeToString(hash[:]),
-		keyCell(n, one.Leaf), serialCell(one.Leaf), requesterCell(n, one.Leaf),
+		keyCell(n, one.Leaf), serialCell(one.Leaf), strings.Join(requestersOf(n, one.Leaf), "; "),
 	}
 }
 
@@ -90,28 +90,31 @@ func serialCell(l audit.Leaf) string {
 	return hex.EncodeToString(serial)
 }
 
-// requesterCell names the requesters as the log does, so that the column can be filtered in any language. A batch can have several.
-func requesterCell(n names, l audit.Leaf) string {
-	if l.Op == audit.OpVote {
-		return quorum.OfficerRequester(n.officer(l))
-	}
-	if encoded, ok := l.Get(audit.TagProposal); ok {
-		request, _ := quorum.DecodeProposal(encoded) // an entry that cannot be read names nobody
-		return request.Requester
-	}
-	if !l.Op.ListsUses() {
-		requester, _ := l.Get(audit.TagRequester)
-		return string(requester)
-	}
-
-	uses, _ := l.Uses() // none if they cannot be read
-	var requesters []string
-	for _, use := range uses.List {
-		if !slices.Contains(requesters, use.Requester) {
-			requesters = append(requesters, use.Requester)
+// requestersOf names the requesters as the log does, so that their column can be filtered in any language. A batch can have several.
+func requestersOf(n names, l audit.Leaf) (requesters []string) {
+	add := func(requester string) {
+		if requester != "" && !slices.Contains(requesters, requester) {
+			requesters = append(requesters, requester)
 		}
 	}
-	return strings.Join(requesters, "; ")
+
+	encoded, isRequest := l.Get(audit.TagProposal)
+	switch {
+	case l.Op == audit.OpVote:
+		add(quorum.OfficerRequester(n.officer(l)))
+	case isRequest:
+		request, _ := quorum.DecodeProposal(encoded) // an entry that cannot be read names nobody
+		add(request.Requester)
+	case l.Op.ListsUses():
+		uses, _ := l.Uses() // none if they cannot be read
+		for _, use := range uses.List {
+			add(use.Requester)
+		}
+	default:
+		requester, _ := l.Get(audit.TagRequester)
+		add(string(requester))
+	}
+	return requesters
 }
 
 // details is the row's description without markup.

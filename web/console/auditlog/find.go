@@ -1,6 +1,7 @@
 package auditlog
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/internal/serial"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
@@ -22,7 +24,7 @@ type findData struct {
 	urls.LedgerFilter
 	Ops, Outcomes, Keys, HSMs []kit.Choice
 	Problem                   string // why the filter is invalid
-	Rows                      []foundRow
+	Rows                      []Row
 	Looked                    string
 	Matches                   string    // how many there are in all; "": not known
 	AllShown                  bool      // the count has found no older match
@@ -39,13 +41,6 @@ type counting struct {
 
 // Filter is for templates.
 func (d findData) Filter() urls.LedgerFilter { return d.LedgerFilter }
-
-// foundRow is an operation: its entry, and what became of it.
-type foundRow struct {
-	Row
-	End    uint64
-	HasEnd bool
-}
 
 // findRows is how many operations a page of the explorer has.
 const findRows = 50
@@ -83,28 +78,17 @@ func (pg *Handlers) search(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if problem == "" {
-		begin := time.Now()
-		page, err := pg.Ledger.operations(r.Context(), below, filter, findRows)
-		for err == nil && r.Partial && len(page.Found) == 0 && page.Next > 0 && time.Since(begin) < partTime {
-			looked := page.Looked
-			page, err = pg.Ledger.operations(r.Context(), page.Next, filter, findRows)
-			page.Looked += looked
-		}
+		page, err := pg.fillPage(r.Context(), below, filter)
 		if err != nil {
 			return err
 		}
 
-		n := pg.Ledger.namesWithCertificates(r.Context(), v)
-		for _, one := range page.Found {
-			row, err := pg.Ledger.rowWithReason(r.Context(), v, n, one)
-			if err != nil {
-				return err
-			}
-			d.Rows = append(d.Rows, row)
+		if d.Rows, err = pg.Ledger.rows(r.Context(), v, page.Found); err != nil {
+			return err
 		}
 
 		d.Looked, d.Next = kit.Thousands(page.Looked), page.Next
-		switch found := uint64(len(d.Rows)); {
+		switch found := countOf(filter, page.Found); {
 		case found == 0 || d.LedgerFilter == urls.LedgerFilter{}:
 		case below != audit.NoIndex:
 			d.Counting = &counting{}
@@ -124,6 +108,35 @@ func (pg *Handlers) search(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.ShowBlock(w, http.StatusOK, "find", block, v)
 }
 
+// fillPage searches until the page is full, for as long as one part may take.
+func (pg *Handlers) fillPage(ctx context.Context, below uint64, filter audit.Filter) (audit.FoundPage, error) {
+	page := audit.FoundPage{Next: below}
+	for begin := time.Now(); page.Next > 0 && len(page.Found) < findRows && time.Since(begin) < partTime; {
+		part, err := pg.Ledger.operations(ctx, page.Next, filter, findRows-len(page.Found))
+		if err != nil {
+			return page, err
+		}
+		page.Found = append(page.Found, part.Found...)
+		page.Looked += part.Looked
+		page.Next = part.Next
+	}
+	return page, nil
+}
+
+// countOf counts operations. Uses are counted as on the page of their key, where one entry may stand for a batch.
+func countOf(filter audit.Filter, found []audit.Found) (n uint64) {
+	if !filter.NoSelfTests {
+		return uint64(len(found))
+	}
+
+	for _, one := range found {
+		for _, use := range activity.UsesOf(one.Leaf, audit.Leaf{}) {
+			n += use.Count
+		}
+	}
+	return n
+}
+
 // count adds the matches below an entry to those counted so far, for as long as one part may take.
 func (pg *Handlers) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d findData, filter audit.Filter, below uint64) error {
 	counted, err := strconv.ParseUint(r.URL.Query().Get("counted"), 10, 63)
@@ -132,11 +145,11 @@ func (pg *Handlers) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d 
 	}
 
 	for begin := time.Now(); below > 0 && time.Since(begin) < partTime; {
-		page, err := pg.AuditLog.FindQuickly(r.Context(), below, filter, 2000)
+		page, err := pg.Ledger.operations(r.Context(), below, filter, 2000)
 		if err != nil {
 			return fmt.Errorf("counting entries: %w", err)
 		}
-		counted += uint64(len(page.Found))
+		counted += countOf(filter, page.Found)
 		below = page.Next
 	}
 
@@ -158,8 +171,10 @@ func readFilter(r *kit.Request) (f urls.LedgerFilter) {
 	return f
 }
 
-func newFoundRow(v *kit.View, n names, one audit.Found) foundRow {
-	row := foundRow{Row: newRow(v, n, one.Index, one.Raw, nil), End: one.End, HasEnd: one.End != audit.NoIndex}
+func newFoundRow(v *kit.View, n names, one audit.Found) Row {
+	row := newRow(v, n, one.Index, one.Raw, nil)
+	row.End = one.End
+	row.HasEnd = one.End != audit.NoIndex
 	if row.HasEnd {
 		row.Kind = kit.Badge{Tone: kindTones[one.Ended], Icon: kindTones[one.Ended], Text: v.Label("kind.", one.Ended.String())}
 	}
@@ -175,7 +190,9 @@ func (pg *Handlers) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 	}
 
 	slices.SortFunc(d.Ops, func(a, b kit.Choice) int { return strings.Compare(a.Text, b.Text) })
-	d.Ops = slices.Insert(d.Ops, 0, kit.Choice{Value: allEvents, Text: v.Lang.Text("find.events"), Chosen: d.Op == allEvents})
+	for _, group := range []string{allEvents, urls.KeyUses} {
+		d.Ops = slices.Insert(d.Ops, 0, kit.Choice{Value: group, Text: v.Lang.Text("find." + group), Chosen: d.Op == group})
+	}
 
 	for _, k := range outcomes {
 		d.Outcomes = append(d.Outcomes, kit.Choice{Value: k.String(), Text: v.Label("kind.", k.String()), Chosen: k.String() == d.Outcome})
@@ -199,7 +216,16 @@ var outcomes = []audit.Kind{audit.KindDone, audit.KindFailed, audit.KindOrphan}
 // parseFilter converts the form to a filter. If it is invalid, problem is the key of a text.
 func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keys.Key) (out audit.Filter, problem string) {
 	out.HSM, out.Actor = f.HSM, f.Actor
-	if out.Events = f.Op == allEvents; f.Op != "" && !out.Events {
+	days := *v
+	switch f.Op {
+	case "":
+	case allEvents:
+		out.Events = true
+	case urls.KeyUses: // exactly those that package activity counts
+		out.Outcome = audit.KindDone
+		out.NoSelfTests = true
+		days.Zone = time.UTC
+	default:
 		if out.Op = audit.ParseOp(f.Op); out.Op == 0 {
 			return out, "find.badOp"
 		}
@@ -238,7 +264,7 @@ func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keys.Key) (out audit.
 	}
 
 	var ok bool
-	if out.Since, out.Until, ok = v.Period(f.From, f.To); !ok {
+	if out.Since, out.Until, ok = days.Period(f.From, f.To); !ok {
 		return out, "find.badDay"
 	}
 

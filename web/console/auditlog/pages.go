@@ -30,7 +30,7 @@ func (pg *Handlers) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/ledger", Permission: rbac.ReadAuditLog, Get: pg.list},
 			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.checkpoint},
-			{Path: "/console/ledger/{index}", Permission: rbac.ReadAuditLog, Get: pg.entry},
+			{Path: "/console/ledger/{index}", Permission: rbac.ReadAuditLog, Overlay: kit.SidePanel, Get: pg.entry},
 			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.proof},
 			{Path: "/console/ledger/export", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.export},
 			{Path: "/console/ledger/find", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: pg.search},
@@ -40,6 +40,7 @@ func (pg *Handlers) Table() kit.Table {
 			Page: "ledger", Text: "nav.ledger", Icon: "ledger", Shortcut: "l",
 			AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Ledger.List(),
 		}},
+		Unlisted: []kit.MenuItem{{Text: "find.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Ledger.Explorer()}},
 		Topics:   []kit.Topic{{Name: "ledger", Permission: rbac.ReadAuditLog, State: pg.Ledger.State}},
 		FindByID: pg.findByID,
 	}

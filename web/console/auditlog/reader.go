@@ -133,15 +133,24 @@ const historyRows = 12
 
 // History returns the newest entries that match a filter.
 func (rd *Reader) History(ctx context.Context, v *kit.View, f audit.Filter) (out []Row, err error) {
-	page, err := rd.AuditLog.FindQuickly(ctx, audit.NoIndex, f, historyRows)
+	page, err := rd.operations(ctx, audit.NoIndex, f, historyRows)
 	if err != nil {
-		return nil, fmt.Errorf("looking for entries: %w", err)
+		return nil, err
 	}
+	return rd.rows(ctx, v, page.Found)
+}
+
+// rows puts operations into words.
+func (rd *Reader) rows(ctx context.Context, v *kit.View, found []audit.Found) (rows []Row, _ error) {
 	n := rd.namesWithCertificates(ctx, v)
-	for _, one := range page.Found {
-		out = append(out, newRow(v, n, one.Index, one.Raw, nil))
+	for _, one := range found {
+		row, err := rd.rowWithReason(ctx, v, n, one)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, row)
 	}
-	return out, nil
+	return rows, nil
 }
 
 // State changes with every new entry; see [kit.Topic].

@@ -10,6 +10,7 @@ import (
 
 // Row is an audit log entry in words.
 type Row struct {
+	story
 	Index  uint64
 	Time   kit.Timestamp
 	Kind   kit.Badge
@@ -18,7 +19,9 @@ type Row struct {
 	About  kit.Fact      // follows Said
 	Facts  []kit.Fact
 	Closes uint64
-	Closed bool // Closes is set
+	Closed bool   // Closes is set
+	End    uint64 // the entry that closes this one
+	HasEnd bool
 }
 
 // kindTones says how the kinds of leaves look.
@@ -35,13 +38,24 @@ var kindTones = map[audit.Kind]string{
 func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 	l, err := audit.DecodeLeaf(leaf)
 	if err != nil {
-		return Row{Index: index, Kind: v.Badge("bad", "entry.unreadable")}
+		return Row{Index: index, Kind: v.Badge("bad", "entry.unreadable"), Action: v.Lang.Text("entry.heading", index)}
 	}
 
 	row := Row{Index: index, Time: v.Timestamp(l.Time), Op: v.Label("op.", l.Op.String())}
 	row.Kind = kit.Badge{Tone: kindTones[l.Kind], Icon: kindTones[l.Kind], Text: v.Label("kind.", l.Kind.String())}
 	if l.Closes != audit.NoIndex {
 		row.Closes, row.Closed = l.Closes, true
+	}
+
+	in, err := audit.DecodeLeaf(intent)
+	hasIntent := err == nil && in.ID == l.ID
+	row.story = tell(v, n, l)
+	if hasIntent {
+		row.story = tell(v, n, in)
+		row.Notes = fieldsOf(v, n, l, noteTags)
+	}
+	if l.Kind == audit.KindFailed || l.Kind == audit.KindOrphan {
+		row.Action = row.Op
 	}
 
 	said, about := sentence(v, n, index, l)
@@ -57,14 +71,14 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 	if about.To != "" {
 		row.Facts = append(row.Facts, about)
 	}
-	if in, err := audit.DecodeLeaf(intent); err == nil && in.ID == l.ID {
+	if hasIntent {
 		row.Facts = append(summaryFields(v, n, in), row.Facts...)
 	}
 
 	return row
 }
 
-// summaryTags are the tags that the list shows, in its order.
+// summaryTags are the tags that the export has, in its order.
 var summaryTags = []audit.Tag{
 	audit.TagKeyName, audit.TagKey, audit.TagSerial, audit.TagSSHSerial, audit.TagSSHKeyID, audit.TagSSHKey, audit.TagCRLNumber,
 	audit.TagMember, audit.TagSource, audit.TagRefusal, audit.TagReason, audit.TagRequester, audit.TagDomain, audit.TagAttempts,
@@ -72,9 +86,9 @@ var summaryTags = []audit.Tag{
 	audit.TagBlocked, audit.TagCount, audit.TagComment,
 }
 
-func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {
-	var out []kit.Fact
-	for _, t := range summaryTags {
+// fieldsOf decodes those of some fields that an entry has.
+func fieldsOf(v *kit.View, n names, l audit.Leaf, tags []audit.Tag) (out []kit.Fact) {
+	for _, t := range tags {
 		value, ok := l.Get(t)
 		if !ok || t == audit.TagKey && slices.ContainsFunc(l.Fields, func(f audit.Field) bool { return f.Tag == audit.TagKeyName }) {
 			continue
@@ -85,7 +99,11 @@ func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {
 		}
 		out = append(out, n.named(v, f, t, value))
 	}
+	return out
+}
 
+func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {
+	out := fieldsOf(v, n, l, summaryTags)
 	if l.Kind == audit.KindIntent && l.Op.ListsUses() {
 		for _, u := range activity.UsesOf(l, audit.Leaf{}) {
 			text := v.Requester(u.Requester)

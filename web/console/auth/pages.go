@@ -57,7 +57,10 @@ func (pg *Handlers) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Auth.List(),
 			OwnTabs: []urls.Path{urls.Auth.Paths(), urls.Auth.Refusals()},
 		}},
-		Unlisted: []kit.MenuItem{{Text: "refusals.programs", AnyOf: []rbac.Permission{rbac.ReadServiceAccounts}, To: urls.Auth.Refusals()}},
+		Unlisted: []kit.MenuItem{
+			{Text: "refusals.programs", AnyOf: []rbac.Permission{rbac.ReadServiceAccounts}, To: urls.Auth.Refusals()},
+			{Text: "revoketokens.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageServiceAccounts}, To: urls.Auth.Revoke("")},
+		},
 		PolicyHomes: map[string]kit.PolicyHome{
 			workload.PolicyKind: {Page: "auth", Text: "nav.auth", Permission: rbac.ReadPolicies, To: urls.Auth.List()},
 			mounts.PolicyKind:   {Page: "auth", Text: "auth.mounts", Permission: rbac.ReadPolicies, To: urls.Auth.Paths()},

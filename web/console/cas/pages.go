@@ -57,6 +57,10 @@ func (pg *Handlers) Table() kit.Table {
 				Get: pg.rotatePage, Post: pg.rotateCA, Fields: []string{"reason"},
 			},
 		},
+		Unlisted: []kit.MenuItem{
+			{Text: "newca.title", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.CAs.New()},
+			{Text: "subordinate.title", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.CAs.Sign()},
+		},
 		Menu: []kit.MenuItem{{
 			Page: "cas", Text: "nav.cas", Icon: "tree", Shortcut: "i",
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.CAs.List(),

@@ -145,7 +145,7 @@ func newCertificateData(v *kit.View, c *ca.Certificate) (certificateData, error)
 		d.Names = append(d.Names, name{kit.Untrusted(strings.ToUpper(string(n.Kind))), kit.Untrusted(n.Value)})
 	}
 
-	for _, x := range []change{release, hold, revoke, date} {
+	for _, x := range []change{release, revoke, hold, date} {
 		if len(c.DER) > 0 && x.appliesTo(c) && v.MayOn(rbac.RevokeCertificates, c.Resource()) {
 			d.May = append(d.May, x)
 		}
@@ -213,4 +213,15 @@ func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "certificate", v)
+}
+
+// Changes returns the buttons that change the state of the certificate.
+func (d certificateData) Changes(v *kit.View) (links []kit.ActionLink) {
+	for _, change := range d.May {
+		name := change.String()
+		links = append(links, kit.ActionLink{
+			ID: name, Text: v.Lang.Text(name + ".button"), To: urls.Certificates.Change(name, d.Serial), Danger: name != "release",
+		})
+	}
+	return links
 }

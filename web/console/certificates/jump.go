@@ -3,6 +3,7 @@ package certificates
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"chancery/api/rbac"
 	"chancery/ca"
@@ -12,6 +13,12 @@ import (
 )
 
 func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
+	verb, object, _ := strings.Cut(q, " ")
+	revokes := strings.EqualFold(verb, "revoke") && object != "" && v.Session.Principal.MaySome(rbac.RevokeCertificates)
+	if revokes {
+		q = object + " state:valid"
+	}
+
 	terms, err := certsearch.Parse(q, v.Now)
 	if err != nil || !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil // not a valid certificate search
@@ -34,9 +41,14 @@ func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out 
 			name = kit.Untrusted(row.Serial)
 		}
 
+		if revokes {
+			out = append(out, v.Hit("jump.action", v.Lang.Text("jump.revoke", name), urls.Certificates.Change("revoke", row.Serial)))
+			continue
+		}
+
 		out = append(out, kit.Hit{
 			Kind: v.Lang.Text("certificate.title"),
-			Name: name + kit.Untrusted(" – "+row.State.Text+", "+row.NotAfter.Text),
+			Name: name + kit.Untrusted(" – "+row.State.Text+", "+row.NotAfter.Day),
 			To:   urls.Certificates.Show(row.Serial),
 		})
 	}

@@ -208,7 +208,7 @@ func (pg *Handlers) expiryRows(ctx context.Context, v *kit.View) (out []expiryRo
 		row := expiryRow{
 			From:    from.Format(time.DateOnly),
 			To:      from.Add(week - time.Second).Format(time.DateOnly),
-			Week:    from.Format(v.Lang.Text("layout.date")),
+			Week:    v.Date(from),
 			Issuer:  kit.Untrusted(n.Issuer),
 			Profile: kit.Untrusted(n.Profile),
 		}

@@ -54,20 +54,20 @@ func (pg *Handlers) Table() kit.Table {
 			},
 			{Path: "/console/certificates/{serial}", Permission: rbac.ReadCertificates, Get: pg.certificate},
 			{
-				Path: "/console/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
 				Get: pg.changePage(revoke), Post: pg.applyChange(revoke),
 				Fields: []string{"serial", "digest", "reason", "certificate", "same_key", "since"},
 			},
 			{
-				Path: "/console/certificates/{serial}/date", Permission: rbac.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/{serial}/date", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
 				Get: pg.changePage(date), Post: pg.applyChange(date), Fields: []string{"serial", "digest", "since"},
 			},
 			{
-				Path: "/console/certificates/{serial}/hold", Permission: rbac.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/{serial}/hold", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
 				Get: pg.changePage(hold), Post: pg.applyChange(hold), Fields: []string{"serial", "digest"},
 			},
 			{
-				Path: "/console/certificates/{serial}/release", Permission: rbac.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/{serial}/release", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
 				Get: pg.changePage(release), Post: pg.applyChange(release),
 				Fields: []string{"serial", "digest"},
 			},
@@ -88,6 +88,9 @@ func (pg *Handlers) Table() kit.Table {
 				Path: "/console/certificates/revoke/ask", Permission: rbac.RevokeCertificates,
 				Post: pg.askRevocation, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
 			},
+		},
+		Unlisted: []kit.MenuItem{
+			{Text: "jump.revokeMany", IsAction: true, AnyOf: []rbac.Permission{rbac.RevokeCertificates}, To: urls.Certificates.Search("state:valid", 0)},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "certificates", Text: "nav.certificates", Icon: "certificate", Shortcut: "c",

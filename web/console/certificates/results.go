@@ -185,8 +185,8 @@ func (pg *Handlers) evidenceFacts(ctx context.Context, v *kit.View, c *ca.Certif
 		v.AddRows(&e, "certificate.grounds", v.Lang.Text("certificate.foreign"))
 		return e.Rows, nil
 	}
-	v.AddRows(&e, "col.requester", c.Requester, "certificate.issuer", c.Issuer, "certificate.notBefore", kit.UTC(c.NotBefore),
-		"certificate.notAfter", kit.UTC(c.NotAfter), "certificate.entry", fmt.Sprint(c.Done))
+	v.AddRows(&e, "col.requester", c.Requester, "certificate.issuer", c.Issuer, "certificate.notBefore", v.Timestamp(c.NotBefore).Signed,
+		"certificate.notAfter", v.Timestamp(c.NotAfter).Signed, "certificate.entry", fmt.Sprint(c.Done))
 
 	grounds, lints, _, err := pg.evidenceRows(ctx, v, c)
 	for _, g := range grounds {

@@ -83,7 +83,7 @@ func (pg *Handlers) formPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, own.Form)
 	}
 
-	current, err := pg.offered().Find(cmp.Or(pg.template(use).VariantOf, use))
+	current, err := pg.offered().Find(pg.formUse(use))
 	isChosen := use != "" || query.Get("key") != "" && current.IsForKey()
 	if err != nil || !isChosen || current.Gives == connect.NoCredential {
 		return pg.showTiles(w, r)
@@ -91,9 +91,14 @@ func (pg *Handlers) formPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showForm(w, r, http.StatusOK, pg.formView(r, use), use, query.Get("key"))
 }
 
+// formUse returns the use on whose form a use is chosen.
+func (pg *Handlers) formUse(use connect.Use) connect.Use {
+	return cmp.Or(pg.template(use).VariantOf, use)
+}
+
 // formOf returns the template whose form has a use.
 func (pg *Handlers) formOf(use connect.Use) connect.Template {
-	if template, err := pg.offered().Find(cmp.Or(pg.template(use).VariantOf, use)); err == nil {
+	if template, err := pg.offered().Find(pg.formUse(use)); err == nil {
 		return template
 	}
 	return pg.firstTemplate()

@@ -1,5 +1,5 @@
 // Package connect is the console's single entry point for everything that gets certificates or uses a key: a tile for each use, its form,
-// and the page with the lines to paste.
+// the page with the setup commands, and the list of what is connected.
 package connect
 
 import (
@@ -39,6 +39,7 @@ func (pg *Handlers) Table() kit.Table {
 			},
 			{Path: "/console/connect/{id}", Permission: rbac.Propose, PartsPolled: true, Get: pg.setup},
 			{Path: "/console/connect/{id}/arrival", Permission: rbac.Propose, NoReturn: true, PartsPolled: true, Get: pg.arrival},
+			pg.disconnectForm().Route(),
 			{Path: "/console/connect/{id}/saved", Permission: rbac.Propose, Post: pg.saved},
 		},
 		Menu: []kit.MenuItem{{

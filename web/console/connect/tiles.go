@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chancery/api/rbac"
+	"chancery/feature"
 	"chancery/feature/connect"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -12,11 +13,15 @@ import (
 
 // tileLink is a tile that leads to the form of a use.
 type tileLink struct {
-	Use string
-	To  urls.Path
+	Use   string
+	To    urls.Path
+	Needs feature.Name // the feature that is off; "": the tile is a link
 }
 
-type tilesData struct{ Certificates, Keys []tileLink }
+type tilesData struct {
+	Certificates, Keys []tileLink
+	Connections        []connectionRow
+}
 
 // offered returns the templates that have a form of their own. The templates of disabled features have none.
 func (pg *Handlers) offered() connect.Templates {
@@ -26,18 +31,31 @@ func (pg *Handlers) offered() connect.Templates {
 	})
 }
 
-// showTiles lists all that can be connected.
+// showTiles lists what is connected, and all that can be.
 func (pg *Handlers) showTiles(w http.ResponseWriter, r *kit.Request) error {
 	var d tilesData
-	for _, o := range pg.offered() {
+	for _, o := range pg.Features.Templates() {
+		if o.VariantOf != "" {
+			continue
+		}
+
 		tile := tileLink{Use: string(o.Use), To: urls.Connect.New(string(o.Use), "")}
+		if offering := pg.Features.Offering(o.Use); !pg.On.Has(offering) {
+			tile.Needs = offering.Owner()
+		}
 		if o.IsForKey() {
 			d.Keys = append(d.Keys, tile)
 		} else {
 			d.Certificates = append(d.Certificates, tile)
 		}
 	}
-	return bundle.Show(w, http.StatusOK, "doors", r.View("connect", "nav.connect", d))
+
+	v := r.View("connect", "nav.connect", &d)
+	var err error
+	if d.Connections, err = pg.connections(r.Context(), v); err != nil {
+		return err
+	}
+	return bundle.Show(w, http.StatusOK, "tiles", v)
 }
 
 // actions lets Ctrl-K find each tile.
@@ -45,7 +63,7 @@ func (pg *Handlers) actions() (items []kit.MenuItem) {
 	for _, o := range pg.offered() {
 		use := string(o.Use)
 		items = append(items, kit.MenuItem{
-			Text: "connect.door." + use, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New(use, ""),
+			Text: "connect.door." + use, IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New(use, ""),
 		})
 	}
 	return items

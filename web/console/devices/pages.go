@@ -68,8 +68,8 @@ func (pg *Handlers) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Devices.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "devices.setup", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Devices.Setup()},
-			{Text: "devices.invite", AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.Devices.Invite()},
+			{Text: "devices.setup", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Devices.Setup()},
+			{Text: "devices.invite", IsAction: true, AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.Devices.Invite()},
 			{Text: "refusals.devices", AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Devices.Refusals()},
 		},
 		Setups: map[connect.Use]kit.Setup{devices.Use: {Form: urls.Devices.Setup(), Report: reportSetup}},

@@ -72,7 +72,7 @@ func (pg *Handlers) Table() kit.Table {
 			To:       urls.Encryption.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "trace.title", AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Encryption.Trace()},
+			{Text: "trace.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Encryption.Trace()},
 			{Text: "tenant.list", AnyOf: []rbac.Permission{rbac.ReadKeys}, To: urls.Encryption.Tenants()},
 		},
 		PolicyHomes: map[string]kit.PolicyHome{

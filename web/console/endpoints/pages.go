@@ -45,6 +45,10 @@ func (pg *Handlers) Table() kit.Table {
 			pg.removeForm().Route(),
 			{Path: "/console/endpoints/check", Permission: rbac.WritePolicies, Post: pg.check},
 		},
+		Unlisted: []kit.MenuItem{
+			{Text: "endpoints.add", IsAction: true, AnyOf: []rbac.Permission{rbac.WritePolicies}, To: urls.Endpoints.Add()},
+			{Text: "endpoints.edit", IsAction: true, AnyOf: []rbac.Permission{rbac.WritePolicies}, To: urls.Endpoints.Edit()},
+		},
 		Menu: []kit.MenuItem{{
 			Page: "endpoints", Text: "nav.endpoints", Icon: "search", Shortcut: "u",
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, Unscoped: true, To: urls.Endpoints.List(),

@@ -40,7 +40,7 @@ func (pg *Handlers) Table() kit.Table {
 			{Path: "/console/evidence/{id}", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: pg.show},
 			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.download},
 		},
-		Unlisted: []kit.MenuItem{{Text: "pack.title", AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Evidence.New("", "")}},
+		Unlisted: []kit.MenuItem{{Text: "pack.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Evidence.New("", "")}},
 	}
 }
 
@@ -116,6 +116,7 @@ type taskData struct {
 type keyRow struct {
 	Name      kit.Untrusted
 	Uses      string
+	Besides   []string // what else the evidence counts as a use
 	Accounted kit.Badge
 	Gaps      []string
 }
@@ -155,7 +156,14 @@ func (d *taskData) describe(v *kit.View, task api.AuditTask) {
 	d.Verdict = v.Badge("ok", "pack.allAccounted")
 
 	for _, k := range task.Evidence.Keys {
-		row := keyRow{Name: kit.Untrusted(k.Name), Uses: kit.Thousands(k.Uses), Accounted: v.Badge("ok", "yes")}
+		row := keyRow{Name: kit.Untrusted(k.Name), Accounted: v.Badge("ok", "yes")}
+		row.Uses = kit.Thousands(k.Uses - min(k.Uses, k.SelfTests+k.Failed)) // as on the page of the key
+		if k.SelfTests > 0 {
+			row.Besides = append(row.Besides, v.Lang.Text("pack.selfTests", kit.Thousands(k.SelfTests)))
+		}
+		if k.Failed > 0 {
+			row.Besides = append(row.Besides, v.Lang.Text("pack.failedUses", kit.Thousands(k.Failed)))
+		}
 		if k.OnlyCounted {
 			row.Accounted = v.Badge("idle", "pack.onlyCounted")
 		}

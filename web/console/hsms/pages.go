@@ -51,6 +51,9 @@ func (pg *Handlers) Table() kit.Table {
 			pg.hsmActForm("activate").Route(),
 			pg.hsmActForm("deactivate").Route(),
 		},
+		Unlisted: []kit.MenuItem{
+			{Text: "join.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageHSM}, To: urls.HSMs.Add()},
+		},
 		Menu: []kit.MenuItem{{
 			Page: "hsm", Text: "nav.hsm", Icon: "hsm", Shortcut: "m",
 			AnyOf: []rbac.Permission{rbac.ReadHSM}, To: urls.HSMs.List(),

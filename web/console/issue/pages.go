@@ -77,7 +77,7 @@ func (pg *Handlers) Table() kit.Table {
 			{Path: "/console/certificates/{serial}/download", Permission: may, Get: pg.downloadPage},
 			{Path: "/console/certificate-requests/{id}", Permission: may, PartsPolled: true, Get: pg.requestPage},
 		},
-		Unlisted: []kit.MenuItem{{Text: "certificates.new", AnyOf: []rbac.Permission{may}, To: urls.Issue.New()}},
+		Unlisted: []kit.MenuItem{{Text: "certificates.new", IsAction: true, AnyOf: []rbac.Permission{may}, To: urls.Issue.New()}},
 	}
 }
 

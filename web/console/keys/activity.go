@@ -59,14 +59,15 @@ func periodLinks(v *kit.View, k keys.Key, presets ...string) (links []kit.Action
 // activityData is the tab that says who used the key.
 type activityData struct {
 	head
-	Periods   []kit.ActionLink // Main: it is shown
-	From, To  string
-	Total     string
-	Uncounted string
-	Chart     kit.Chart
-	Rows      []useRow
-	Cut       bool // the export has more
-	Export    urls.Path
+	Periods     []kit.ActionLink // Main: it is shown
+	From, To    string
+	First, Last string // the same days, for reading
+	Total       string
+	Uncounted   string
+	Chart       kit.Chart
+	Rows        []useRow
+	Cut         bool // the export has more
+	Export      urls.Path
 }
 
 // shownRows bounds the table of a page.
@@ -103,8 +104,10 @@ func (pg *Handlers) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 
 	if period.From > 0 {
 		d.From = period.From.String()
+		d.First = v.Date(period.From.Time())
 	}
 	d.To = period.To.String()
+	d.Last = v.Date(period.To.Time())
 	d.Total = totalText(v, report)
 
 	if report.Uncounted > 0 {
@@ -123,33 +126,19 @@ func (pg *Handlers) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 	return d, nil
 }
 
-// bars has one bar a day for up to a quarter, and otherwise one a month. A period of more than a year is cut to the days with uses.
-func bars(v *kit.View, r activity.Report) (out []kit.Bar) {
-	const quarter, year = 92, 366
-	from, to := r.From, r.To
-	if to-from > year {
-		from = r.Days[0].Day
-		to = r.Days[len(r.Days)-1].Day
-	}
-
-	label := func(d activity.Day) string { return v.ShortDate(d.Time()) }
-	if to-from > quarter {
-		label = func(d activity.Day) string { return d.Time().Format(v.Lang.Text("layout.month")) }
+// bars cuts a period of more than a year to the days with uses.
+func bars(v *kit.View, r activity.Report) []kit.Bar {
+	const year = 366
+	if r.To-r.From > year {
+		r.From = r.Days[0].Day
+		r.To = r.Days[len(r.Days)-1].Day
 	}
 
 	counts := map[activity.Day]uint64{}
 	for _, d := range r.Days {
 		counts[d.Day] = d.Count
 	}
-
-	for day := from; day <= to; day++ {
-		if text := label(day); len(out) == 0 || out[len(out)-1].Label != text {
-			out = append(out, kit.Bar{Label: text})
-		}
-		out[len(out)-1].Value += float64(counts[day])
-	}
-
-	return out
+	return v.DailyBars(r.Period, counts)
 }
 
 // activityReport is GET /console/keys/{name}/activity-report: the table as CSV, or to print.

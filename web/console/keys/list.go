@@ -131,11 +131,35 @@ func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out 
 			out = append(out, v.Hit("col.key", k.Name, urls.Keys.Show(k.Name)))
 		}
 
-		mayRotate := v.Session.Principal.MaySome(rbac.Propose) && k.MayRotate(pg.Keys.Purposes) == nil
-		hit, found := v.FindAction(q, "jump.rotateKey", k.Name, urls.Keys.Act("rotate", k.Name))
-		if found && mayRotate && len(out) < kit.MaxHits {
-			out = append(out, hit)
+		for _, act := range pg.actsOn(v, k) {
+			hit, found := v.FindAction(q, "jump."+act+"Key", k.Name, urls.Keys.Act(act, k.Name))
+			if found && len(out) < kit.MaxHits {
+				out = append(out, hit)
+			}
 		}
 	}
 	return out, err
+}
+
+// actsOn returns the operations that Ctrl-K offers for a key. Their pages say what stands in the way of each.
+func (pg *Handlers) actsOn(v *kit.View, k keys.Key) (acts []string) {
+	mayAsk := v.Session.Principal.MaySome(rbac.Propose)
+	if mayAsk && k.MayRotate(pg.Keys.Purposes) == nil {
+		acts = append(acts, "rotate")
+	}
+	if k.State == keys.Destroyed || !may(v, rbac.ReadKeys, k) {
+		return acts
+	}
+
+	switch {
+	case !may(v, rbac.ManageKeys, k):
+	case k.State == keys.Disabled:
+		acts = append(acts, "enable")
+	default:
+		acts = append(acts, "disable")
+	}
+	if mayAsk {
+		acts = append(acts, "destroy", "export")
+	}
+	return acts
 }

@@ -69,7 +69,7 @@ func (pg *Handlers) Table() kit.Table {
 			{Path: "/console/keys/{name}/describe", Permission: rbac.ManageKeys, Post: pg.describeKey, Fields: []string{"text"}},
 			{Path: "/console/keys/{name}/repair", Permission: rbac.Propose, Post: pg.repairKey, Fields: []string{"member", "reason"}},
 			{
-				Path: "/console/keys/{name}/rotate", Permission: rbac.Propose,
+				Path: "/console/keys/{name}/rotate", Permission: rbac.Propose, Overlay: kit.Dialog,
 				Get: pg.rotatePage("rotate"), Post: pg.rotate("rotate"), Fields: []string{"all_hsms", "reason"},
 			},
 			{
@@ -90,12 +90,12 @@ func (pg *Handlers) Table() kit.Table {
 				Get: pg.stopPage(keys.Destroy, rbac.Propose), Post: pg.askToStop(keys.Destroy), Fields: reason,
 			},
 			{
-				Path: "/console/keys/{name}/disable", Permission: rbac.ManageKeys, StepUp: true,
+				Path: "/console/keys/{name}/disable", Permission: rbac.ManageKeys, Overlay: kit.Dialog, StepUp: true,
 				Get: pg.stopPage(keys.Disable, rbac.ManageKeys), Post: pg.switchKey(keys.Disable, keys.Manager.Disable),
 				Fields: reason,
 			},
 			{
-				Path: "/console/keys/{name}/enable", Permission: rbac.ManageKeys, StepUp: true,
+				Path: "/console/keys/{name}/enable", Permission: rbac.ManageKeys, Overlay: kit.Dialog, StepUp: true,
 				Get: pg.stopPage(enable, rbac.ManageKeys), Post: pg.switchKey(enable, keys.Manager.Enable), Fields: reason,
 			},
 		},
@@ -104,7 +104,9 @@ func (pg *Handlers) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadKeys}, To: urls.Keys.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "newkey.title", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Keys.New()},
+			{Text: "import.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageHSM}, To: urls.Keys.Import()},
+			{Text: "adopt.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageHSM}, To: urls.Keys.Adopt()},
+			{Text: "newkey.title", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Keys.New()},
 		},
 		Topics:     []kit.Topic{{Name: "keys", Permission: rbac.ReadKeys, State: pg.keysState}},
 		FindByName: pg.findByName,

@@ -17,7 +17,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-//go:embed static/*.css static/*.js static/*.svg
+//go:embed static/*.css static/*.js static/*.svg static/*.woff2
 var staticFiles embed.FS
 
 // assets are the files of static/, each served under a name that has the first 64 bits of its SHA-256, so that a browser may
@@ -36,7 +36,9 @@ type assetTable struct {
 	names  map[string]string // file name to served name
 }
 
-var assetKinds = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
+var assetKinds = map[string]string{
+	".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml", ".woff2": "font/woff2",
+}
 
 func loadAssets() assetTable {
 	t := assetTable{map[string]asset{}, map[string]string{}}

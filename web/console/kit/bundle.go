@@ -1,13 +1,13 @@
 package kit
 
 import (
-	"bytes"
 	"cmp"
 	"embed"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"html/template"
+	"io"
 	"io/fs"
 	"net/http"
 	"strconv"
@@ -110,33 +110,42 @@ func (b *Bundle) Show(w http.ResponseWriter, status int, page string, v *View) e
 	return b.ShowBlock(w, status, page, "", v)
 }
 
-// ShowBlock renders one block of a page, or the whole page if block is "". Nothing is sent if rendering fails.
-func (b *Bundle) ShowBlock(w http.ResponseWriter, status int, page, block string, v *View) error {
+// Render renders one block of a page, or the whole page if block is "".
+func (b *Bundle) Render(page, block string, v *View) (template.HTML, error) {
 	loaded, err := b.load()
 	if err != nil {
-		return err
+		return "", err
 	}
 
 	parse, ok := loaded.pages[page]
 	if !ok {
-		return fmt.Errorf("there is no page %q", page)
+		return "", fmt.Errorf("there is no page %q", page)
 	}
 
 	t, err := parse()
 	if err != nil {
-		return err
+		return "", err
 	}
 
-	var body bytes.Buffer
+	var body strings.Builder
 	if err := t.ExecuteTemplate(&body, cmp.Or(block, frameFile), v); err != nil {
-		return fmt.Errorf("rendering %s: %w", page, err)
+		return "", fmt.Errorf("rendering %s: %w", page, err)
+	}
+	return template.HTML(body.String()), nil
+}
+
+// ShowBlock sends what [Bundle.Render] returns. Nothing is sent if rendering fails.
+func (b *Bundle) ShowBlock(w http.ResponseWriter, status int, page, block string, v *View) error {
+	body, err := b.Render(page, block, v)
+	if err != nil {
+		return err
 	}
 
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Language", v.Lang.Tag)
-	h.Set("Content-Length", strconv.Itoa(body.Len()))
+	h.Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
-	_, _ = body.WriteTo(w) // an error means that the browser disconnected
+	_, _ = io.WriteString(w, string(body)) // an error means that the browser disconnected
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 
+	"chancery/audit/activity"
 	"chancery/web/console/urls"
 )
 
@@ -19,10 +20,11 @@ type Bar struct {
 // Chart is a bar chart with a time axis and a value axis: {{template "chart" .Data.Chart}}. Its coordinates are percentages, so it
 // fills any width without script, and its text keeps its size.
 type Chart struct {
-	Title   string // for screen readers
-	Columns []chartColumn
-	Times   []chartTick
-	Values  []chartTick
+	Title    string // for screen readers
+	HasAlert bool
+	Columns  []chartColumn
+	Times    []chartTick
+	Values   []chartTick
 }
 
 type chartColumn struct {
@@ -67,6 +69,7 @@ func NewChart(title string, bars []Bar) Chart {
 			Text: b.Label + ": " + exactNumber(b.Value), To: b.To,
 		}
 		if b.Alert > 0 {
+			c.HasAlert = true
 			column.AlertTop, column.AlertHeight = percent(1-height(b.Alert)), percent(height(b.Alert))
 		}
 
@@ -81,12 +84,29 @@ func NewChart(title string, bars []Bar) Chart {
 	return c
 }
 
+// DailyBars has one bar a day for up to a quarter, and otherwise one a month.
+func (v *View) DailyBars(p activity.Period, counts map[activity.Day]uint64) (bars []Bar) {
+	const quarter = 92
+	layout := "layout.day"
+	if p.To-p.From > quarter {
+		layout = "layout.month"
+	}
+
+	for day := p.From; day <= p.To; day++ {
+		if label := day.Time().Format(v.Lang.Text(layout)); len(bars) == 0 || bars[len(bars)-1].Label != label {
+			bars = append(bars, Bar{Label: label})
+		}
+		bars[len(bars)-1].Value += float64(counts[day])
+	}
+	return bars
+}
+
 // axisTop is the least round number from most upwards whose half is a whole number.
 func axisTop(most float64) float64 {
 	for power := 1.0; ; power *= 10 {
-		for _, step := range []float64{2, 4, 6, 8, 10} {
-			if step*power >= most {
-				return step * power
+		for _, step := range []float64{2, 3, 4, 5, 6, 8, 10} {
+			if top := step * power; top >= most && math.Mod(top, 2) == 0 {
+				return top
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package kit
 
 import (
 	"context"
+	"html/template"
 
 	"chancery/admin"
 	"chancery/admin/policy"
@@ -29,6 +30,7 @@ type Explanation struct {
 type Change struct {
 	What          Untrusted
 	Before, After Verbatim
+	IsRaw         bool // it has no label, or a value that only JSON can express
 }
 
 // Row is one line of an [Explanation].
@@ -84,6 +86,13 @@ type Reporter func(ctx context.Context, v *View, a *admin.Approval) (Outcome, er
 
 // Reporter returns the Reporter for an action, or nil.
 func (s *Site) Reporter(action string) Reporter { return s.reporters[action] }
+
+// Subject renders what a request is about, such as the files of a release, for the request's page. A handler set lists it in
+// [Table].Subjects.
+type Subject func(ctx context.Context, v *View, a *admin.Approval) (template.HTML, error)
+
+// Subject returns the Subject for an action, or nil.
+func (s *Site) Subject(action string) Subject { return s.subjects[action] }
 
 // Setup is how a handler set tells of the request for one of its provisioners, which travels as a request to connect a program.
 type Setup struct {

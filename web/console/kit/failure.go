@@ -39,9 +39,13 @@ func AsFailure(err error) Failure {
 	var f Failure
 	var denied *admin.PermissionError
 	var denial *refusal.Error
+	var field FieldError
 	switch {
 	case errors.As(err, &f):
 		return f
+
+	case errors.As(err, &field):
+		return Failure{Status: http.StatusUnprocessableEntity, Text: "error.board", Detail: field.Text}
 
 	case errors.As(err, &denied):
 		if denied.Principal.NeedsPasskey(denied.Needs) {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"chancery/web/console/urls"
 )
@@ -19,6 +20,9 @@ func (s *Site) addPages(t Table) {
 	for _, rt := range t.Routes {
 		s.pages.Handle(rt.Path, pageState{served: rt.EvenIfOff || s.Off(t, rt) == nil})
 		s.Returns.Add(rt.Path, rt.isReturnPage(), rt.Keeps)
+		if rt.Overlay != "" {
+			s.overlays[rt.Overlay] += strings.TrimPrefix(rt.Path, "/console/") + " "
+		}
 	}
 	if !s.Features.Has(t.Feature) {
 		return
@@ -53,3 +57,6 @@ func (s *Site) Serves(to urls.Path) bool {
 	state, known := found.(pageState)
 	return !known || state.served
 }
+
+// Overlays returns the patterns of the routes that open in an overlay of a kind, for script.
+func (s *Site) Overlays(kind Overlay) string { return s.overlays[kind] }

@@ -14,6 +14,8 @@ type FieldError struct {
 	Text  Untrusted
 }
 
+func (e FieldError) Error() string { return e.Field + ": " + e.Text.String() }
+
 // Reject notes what is wrong with a field, in the user's language.
 func (v *View) Reject(field, message string) {
 	v.rejected = append(v.rejected, FieldError{field, Untrusted(message)})

@@ -2,6 +2,7 @@ package kit
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"slices"
 
@@ -9,8 +10,9 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Form declares a page with one small form, which confirms an action or drafts a request. Its route, its HTML, its button on the
-// parent page and its entry in Ctrl-K all follow from the declaration. Texts are given by their keys.
+// Form declares a form that confirms an action or drafts a request. Its route, its HTML, its dialog, its button on the parent page and
+// its entry in Ctrl-K all follow from the declaration. Refused input comes back in the form, and so does the input of a review, on
+// Edit or Back (static/drafts.js). Texts are given by their keys.
 //
 //	kit.Form{
 //		Path: "/console/machines/renew", Permission: rbac.Propose, Page: "machines", Parent: urls.ServiceAccounts.List(), LinkID: "renew",
@@ -35,13 +37,16 @@ type Form struct {
 	Lead        string // below the title; optional
 	Explanation string // above the inputs; optional
 	Danger      bool
+	WholePage   bool // it does not open in a dialog
 	Inputs      []Input
 	Button      string // "": the title
+	Leave       string // the button that leaves the form; "": Cancel
 	ButtonID    string // "": do-act
 
 	// Prepare adds what depends on the request, such as the resource that the path names. It may be nil.
 	Prepare func(r *Request, v *View, page *FormPage) error
-	// Submit runs the action or drafts the request. It must check the inputs: Required and MaxLength only guide the browser.
+	// Submit runs the action or drafts the request. It must check the inputs: Required and MaxLength only guide the browser. To
+	// blame an input, it returns a [FieldError].
 	Submit Handler
 }
 
@@ -49,6 +54,8 @@ type Form struct {
 type Input struct {
 	Name      string // also its element ID
 	Label     string // key of a text
+	Hint      string // likewise; optional
+	Example   string // shown in the empty field
 	Type      InputType
 	Required  bool
 	MaxLength int
@@ -66,6 +73,8 @@ const (
 	Number    InputType = "number"
 	Checkbox  InputType = "checkbox" // sends "yes" if it is ticked
 	Selection InputType = "selection"
+	Lines     InputType = "lines"
+	Date      InputType = "date"
 )
 
 // Inputs that many forms have.
@@ -88,6 +97,7 @@ type FormPage struct {
 	Warning      string       // key of a text about this resource in particular
 	Alternatives []ActionLink // buttons beside Cancel
 	Obstacle     string       // key of a text that says why there is no form
+	Problem      Untrusted    // why the input was refused, if no field is to blame
 	Redirect     urls.Path    // if set, the browser is sent there instead
 }
 
@@ -119,15 +129,30 @@ func ShowID(isValid func(id string) bool) func(*Request, *View, *FormPage) error
 func (f Form) Route() Route {
 	rt := Route{
 		Path: f.Path, Permission: f.Permission, Unscoped: f.Unscoped, StepUp: f.StepUp, EvenIfOff: f.EvenIfOff,
-		Get: f.show, Post: f.Submit, Form: &f,
+		Post: f.submit, Form: &f,
+		Get: func(w http.ResponseWriter, r *Request) error { return f.show(w, r, nil) },
 	}
+	if !f.WholePage {
+		rt.Overlay = Dialog
+	}
+
 	for _, in := range f.Inputs {
 		rt.Fields = append(rt.Fields, in.Name)
 	}
 	return rt
 }
 
-func (f Form) show(w http.ResponseWriter, r *Request) error {
+// submit shows the form again if other input might be accepted.
+func (f Form) submit(w http.ResponseWriter, r *Request) error {
+	err := f.Submit(w, r)
+	if err != nil && AsFailure(err).Status == http.StatusUnprocessableEntity {
+		return f.show(w, r, err)
+	}
+	return err
+}
+
+// show renders the form. refused is why its input was refused, or nil.
+func (f Form) show(w http.ResponseWriter, r *Request, refused error) error {
 	page := &FormPage{Form: f, To: urls.FromPattern(f.Path, r.PathValue)}
 	page.Inputs = slices.Clone(f.Inputs)
 	page.Breadcrumb = Untrusted(r.Lang.Text(cmp.Or(f.ParentName, "nav."+f.Page)))
@@ -139,14 +164,34 @@ func (f Form) show(w http.ResponseWriter, r *Request) error {
 		}
 	}
 
-	if page.Redirect != "" {
+	switch {
+	case refused != nil:
+		page.keepInput(v, refused)
+		return shared.Show(w, http.StatusUnprocessableEntity, "form", v)
+	case page.Redirect != "":
 		return Redirect(w, page.Redirect)
 	}
 	return shared.Show(w, http.StatusOK, "form", v)
 }
 
+// keepInput fills the form with what was sent, and says why that was refused.
+func (p *FormPage) keepInput(v *View, refused error) {
+	for i, in := range p.Inputs {
+		p.Inputs[i].Value = v.Sent(in.Name)
+	}
+
+	if blamed, ok := errors.AsType[FieldError](refused); ok {
+		v.Reject(blamed.Field, string(blamed.Text))
+		return
+	}
+	failure := AsFailure(refused)
+	p.Problem = Untrusted(cmp.Or(v.Lang.Detail(failure), v.Lang.Text(failure.Text)))
+}
+
 func (f Form) menuItem() MenuItem {
-	return MenuItem{Text: f.Title, AnyOf: []rbac.Permission{f.Permission}, Unscoped: f.Unscoped, To: urls.FromPattern(f.Path, nil)}
+	return MenuItem{
+		Text: f.Title, IsAction: true, AnyOf: []rbac.Permission{f.Permission}, Unscoped: f.Unscoped, To: urls.FromPattern(f.Path, nil),
+	}
 }
 
 // formLinks returns the buttons of the forms that belong to the current page and that the user may use.

@@ -25,15 +25,16 @@ func (v *View) Badge(tone, key string, args ...any) Badge {
 	return Badge{Tone: tone, Icon: tone, Text: v.Lang.Text(key, args...)}
 }
 
-// Timestamp is a time, for <time>. Lists show it on one line with {{template "when" .X}}: "25 Mar 2027 · in 90 days", and the exact time
-// on focus, tap or hover. Detail pages use {{template "time" .X}}, the exact time with UTC beside it, and {{template "ago" .X}}.
+// Timestamp is a time, for <time>. The console has one date format, "25 Mar 2027, 14:05", in the user's zone and language. Lists use
+// {{template "when" .X}}, which leaves out the time of a distant day, and shows the exact time on focus, tap or hover. Detail pages use
+// {{template "time" .X}} for the exact time, and {{template "ago" .X}}.
 type Timestamp struct {
 	ISO    string
-	Text   string // in UTC
-	Local  string // in the user's zone; "" if that is the same
-	Beside string // UTC, without the date if Local has the same
-	Exact  string // in the user's zone and language, to the second
-	Day    string // in the user's zone and language; with the time of day if that is near
+	Signed string // in UTC, as script compares it with what a passkey signs
+	Exact  string // to the second, with the zone
+	Beside string // UTC, without the date if Exact has the same; "" if the user's zone is UTC
+	Minute string // with the time of day
+	Day    string // with the time of day only if that is near
 	Ago    string // how far from now, in words; clear it where nothing counts down
 }
 
@@ -44,16 +45,17 @@ func (v *View) Timestamp(t time.Time) Timestamp {
 	}
 
 	t = t.UTC()
-	out := Timestamp{ISO: t.Format(time.RFC3339), Text: UTC(t), Ago: v.relativeTime(t)}
 	local := t.In(v.Zone)
-	out.Day = local.Format(v.Lang.Text("layout.date"))
-	out.Exact = out.Day + local.Format(" 15:04:05 MST")
+	out := Timestamp{ISO: t.Format(time.RFC3339), Signed: t.Format(time.DateTime + " MST"), Day: v.Date(local), Ago: v.relativeTime(t)}
+	dayAndTime := out.Day + local.Format(v.Lang.Text("layout.time"))
+	out.Minute = dayAndTime
+	out.Exact = dayAndTime + local.Format(":05 MST")
 	if t.Sub(v.Now).Abs() < 48*time.Hour {
-		out.Day = v.ShortDate(local) + local.Format(" 15:04")
+		out.Day = dayAndTime
 	}
 
 	if _, offset := local.Zone(); offset != 0 {
-		out.Local, out.Beside = local.Format("2006-01-02 15:04:05 MST"), t.Format("15:04 MST")
+		out.Beside = t.Format("15:04 MST")
 		if local.Day() != t.Day() {
 			out.Beside = v.ShortDate(t) + " " + out.Beside
 		}
@@ -62,15 +64,18 @@ func (v *View) Timestamp(t time.Time) Timestamp {
 	return out
 }
 
-// ShortDate is the day and month of t, in t's own zone: "25 Mar".
+// Date is the day of t, in t's own zone: "25 Mar 2027".
+func (v *View) Date(t time.Time) string { return t.Format(v.Lang.Text("layout.date")) }
+
+// ShortDate is the day and month of t, for the axes of charts: "25 Mar".
 func (v *View) ShortDate(t time.Time) string { return t.Format(v.Lang.Text("layout.day")) }
 
 // String is the time for places without markup.
 func (t Timestamp) String() string {
-	if t.Local == "" {
-		return t.Text
+	if t.Beside == "" {
+		return t.Exact
 	}
-	return t.Local + " (" + t.Beside + ")"
+	return t.Exact + " (" + t.Beside + ")"
 }
 
 // relativeTime says how far a time is from now: "in 3 days", "2 hours ago".
@@ -130,9 +135,6 @@ func ShellQuote(s string) string {
 	}
 	return plaintext.ShellQuote(s)
 }
-
-// UTC formats a time as pages show it.
-func UTC(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") + " UTC" }
 
 // SPKIHash is the hash by which the audit log identifies a key.
 func SPKIHash(spki []byte) [32]byte { return sha256.Sum256(spki) }

@@ -7,18 +7,18 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Header is the top of every page: the title, one sentence of purpose, and the actions at the top right.
+// Header is the top of every page: the title, one sentence of purpose, the actions at the top right, and the tabs of its section.
 //
-//	{{template "header" (.Header .Title "machines.lead" (.Action "new-machine" "machines.manage" "newmachine.title"
-//
-// url.ServiceAccounts.New))}}
-//
+//	{{template "header" (.Header .Title "hsm.lead" (.Action "add" "hsm.manage" "join.title" url.HSMs.Add))}}
 //	{{template "header" (.Header .Data.Name "" .Data.State .Data.Acts)}}
 type Header struct {
-	Title   any // a string, [Untrusted] or [Verbatim]
+	Title   any     // a string, [Untrusted] or [Verbatim]
+	Pieces  []Piece // if set, they stand for the title
 	Lead    string
 	State   *Badge
 	Actions []ActionLink
+	Tabs    []Tab
+	View    *View
 }
 
 // Header builds a header. lead is the key of a text, or "". Each part is a [Badge], an [ActionLink] or a slice of them. The first
@@ -29,7 +29,8 @@ func (v *View) Header(title any, lead string, parts ...any) (Header, error) {
 }
 
 func (v *View) header(title any, lead string, parts []any) (Header, error) {
-	h := Header{Title: title}
+	h := Header{Title: title, Tabs: v.sectionTabs(), View: v}
+	h.Pieces, _ = title.([]Piece)
 	if lead != "" {
 		h.Lead = v.Lang.Text(lead)
 	}
@@ -54,6 +55,21 @@ func (v *View) header(title any, lead string, parts []any) (Header, error) {
 	}
 
 	return h, nil
+}
+
+// ButtonRow shows the first links as buttons, and the others in a "…" menu: {{template "buttons" ($.ButtonRow .Acts)}}.
+type ButtonRow struct {
+	Shown []ActionLink
+	Menu  RowMenu
+}
+
+// ButtonRow lays out links. A menu is not worth its click for one link.
+func (v *View) ButtonRow(links []ActionLink) ButtonRow {
+	const shown = 2
+	if len(links) <= shown+1 {
+		return ButtonRow{Shown: links}
+	}
+	return ButtonRow{Shown: links[:shown], Menu: RowMenu{Label: v.Lang.Text("actions.more"), Links: links[shown:]}}
 }
 
 // Action is a button for [View.Header] and [View.Empty], with the ID of its element (or "") and the key of its text. It is left out
@@ -91,4 +107,16 @@ func (v *View) Buttons(links ...ActionLink) (shown []ActionLink) {
 //	{{template "empty" (.Empty "endpoints.none" (.Action "" "certificates.issue" "endpoints.add" url.Endpoints.Add))}}
 func (v *View) Empty(text string, actions ...any) (Header, error) {
 	return v.header("", text, actions)
+}
+
+// Post returns the link as a button that sends an empty form.
+func (l ActionLink) Post() ActionLink {
+	l.Posts = true
+	return l
+}
+
+// Dangerous returns the link marked as dangerous.
+func (l ActionLink) Dangerous() ActionLink {
+	l.Danger = true
+	return l
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/internal/spelling"
 	"chancery/web/console/urls"
 )
 
@@ -13,9 +14,10 @@ type Finder func(ctx context.Context, v *View, q string) ([]Hit, error)
 
 // Hit is something that a [Finder] found.
 type Hit struct {
-	Kind string
-	Name Untrusted
-	To   urls.Path
+	Kind  string
+	Name  Untrusted
+	To    urls.Path
+	Theme string // if set, the hit is a button that chooses it
 }
 
 // MaxHits is how many hits of one kind are shown.
@@ -44,11 +46,50 @@ func (v *View) FindPages(q string) (out []Hit) {
 		}
 
 		title := v.Lang.Text(item.Text)
+		hit := v.Hit("jump.page", title, item.To)
+		if item.IsAction {
+			hit.Kind = v.Lang.Text("jump.action")
+		}
+
 		if MatchesWords(q, title, item.Page) || v.hasSynonyms(item.Text, title, q) {
-			out = append(out, v.Hit("jump.page", title, item.To))
+			out = append(out, hit)
 		}
 	}
+
+	for _, theme := range v.Themes() {
+		if title := v.Lang.Text("jump.theme", theme.Text); q != "" && v.hasSynonyms("jump.theme", title, q) {
+			out = append(out, Hit{Kind: v.Lang.Text("jump.action"), Name: Untrusted(title), Theme: theme.Value})
+		}
+	}
+	if q != "" && v.hasSynonyms("manual", v.Lang.Text("manual"), q) {
+		out = append(out, v.Hit("jump.page", v.Lang.Text("manual"), v.Manual()))
+	}
 	return out
+}
+
+// CorrectTypos replaces each word of q that is a typo of a word in the titles and synonyms of Ctrl-K.
+func (v *View) CorrectTypos(q string) string {
+	var known []string
+	for key, text := range v.Site.texts[English] {
+		if title, isSynonym := strings.CutPrefix(key, "synonyms."); isSynonym {
+			known = append(known, strings.Fields(text+" "+v.Site.texts[English][title])...)
+		}
+	}
+	for _, item := range slices.Concat(v.Site.menu, v.Site.unlisted) {
+		known = append(known, strings.Fields(v.Site.texts[English][item.Text])...)
+	}
+	slices.Sort(known)
+
+	const shortest = 4
+	words := strings.Fields(strings.ToLower(q))
+	for i, word := range words[:min(len(words), MaxHits)] {
+		isRight := slices.ContainsFunc(known, func(k string) bool { return Matches(k, word) })
+		meant := slices.IndexFunc(known, func(k string) bool { return spelling.IsTypoOf(word, strings.ToLower(k)) })
+		if !isRight && meant >= 0 && len(word) >= shortest {
+			words[i] = known[meant]
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 // hasSynonyms reports whether each word of q is in a title or begins one of its synonyms.

@@ -19,6 +19,7 @@ type MenuItem struct {
 	Unscoped bool              // a limited role is not enough
 	Unless   func(*View) bool  // if set, it hides the item
 	To       urls.Path
+	IsAction bool        // Ctrl-K lists it among the actions
 	OwnTabs  []urls.Path // further addresses that look like the page at To
 	// Count, if set, is how many items wait there for the user.
 	Count func(ctx context.Context, v *View) (int, error)
@@ -127,8 +128,8 @@ func (v *View) visible(s section) (items []MenuItem) {
 	return items
 }
 
-// SectionTabs returns the pages that share a menu item with this one, if it is such a page itself and not one below it.
-func (v *View) SectionTabs() (tabs []Tab) {
+// sectionTabs returns the pages that share a menu item with this one, if it is such a page itself and not one below it.
+func (v *View) sectionTabs() (tabs []Tab) {
 	here := urls.Path(v.request.URL.Path)
 	isHere := func(e MenuItem) bool { return e.To == here || slices.Contains(e.OwnTabs, here) }
 
@@ -171,4 +172,14 @@ func (v *View) menuLink(s section, pages []MenuItem) MenuLink {
 	}
 	link.Count = n
 	return link
+}
+
+// MenuItem returns the menu item of the current page. A page without one belongs to the overview.
+func (v *View) MenuItem() MenuItem {
+	for _, item := range v.Site.menu {
+		if item.Page == v.Page && v.canSee(item) {
+			return item
+		}
+	}
+	return MenuItem{Icon: "box", To: urls.Overview.Page()}
 }

@@ -28,11 +28,13 @@ type Site struct {
 	Returns urls.ReturnPages
 
 	pages     http.ServeMux // of [pageState]
+	overlays  map[Overlay]string
 	menu      []MenuItem
 	unlisted  []MenuItem
 	forms     []*Form                      // the forms that have a button on their parent page
 	texts     map[string]map[string]string // by language and key
 	reporters map[string]Reporter
+	subjects  map[string]Subject
 	setups    map[connect.Use]Setup
 	homes     map[string]PolicyHome
 	places    map[*healthcheck.Kind]Place
@@ -47,6 +49,8 @@ func (s *Site) Add(t Table) error {
 	if s.texts == nil {
 		s.texts = map[string]map[string]string{English: {}, Japanese: {}}
 		s.reporters = map[string]Reporter{}
+		s.overlays = map[Overlay]string{}
+		s.subjects = map[string]Subject{}
 		s.setups = map[connect.Use]Setup{}
 		s.homes = map[string]PolicyHome{}
 		s.places = map[*healthcheck.Kind]Place{}
@@ -64,6 +68,7 @@ func (s *Site) Add(t Table) error {
 		s.describeProvisioner = t.DescribeProvisioner
 	}
 	maps.Copy(s.reporters, t.Reporters)
+	maps.Copy(s.subjects, t.Subjects)
 	maps.Copy(s.setups, t.Setups)
 	maps.Copy(s.homes, t.PolicyHomes)
 	maps.Copy(s.places, t.Places)

@@ -31,6 +31,8 @@ type Table struct {
 	FindByID   Finder
 	FindByName Finder
 	Reporters  map[string]Reporter // by the action of a request to the officers
+	Subjects   map[string]Subject  // likewise
+
 	// ComparePolicies is set by the pages of policies alone.
 	ComparePolicies PolicyComparer
 	// DescribeProvisioner is set by the pages of ACME alone.
@@ -95,11 +97,21 @@ type Route struct {
 	NoReturn bool // they lead to the page above instead: Get sends a file, or is of no use without its query
 	Keeps    urls.KeptQuery
 
-	Form *Form // set by [Form.Route]
+	Overlay Overlay // how script opens links to its page
+	Form    *Form   // set by [Form.Route]
 
 	Feature   feature.Name // the feature that it belongs to; "": the feature of its table, if any
 	EvenIfOff bool         // the route revokes what its feature has issued, or finds what to revoke, and so stays while the feature is off
 }
+
+// Overlay says that a page opens above the page that links to it. Without script, and at its own address, it is a page like any other.
+type Overlay string
+
+// The kinds of overlay.
+const (
+	Dialog    Overlay = "dialog" // for a small action
+	SidePanel Overlay = "panel"  // for the details of a row
+)
 
 // isReturnPage reports whether a return address may lead to the route.
 func (rt Route) isReturnPage() bool {

@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json/v2"
+	"fmt"
 	"strings"
 	"sync"
-
-	"fmt"
 	"time"
 
 	"chancery/admin"
@@ -79,11 +78,11 @@ type Piece struct {
 	IsName bool
 }
 
-// SayInPieces is [View.Say] for a page that marks the names, as "the CA issuing" and "the key orders" read like ordinary words.
-func (v *View) SayInPieces(p phrase.Phrase) (pieces []Piece) {
+// HeadlineInPieces is [View.Headline] for a page that marks the names, as "the CA issuing" and "the key orders" read like ordinary words.
+func (v *View) HeadlineInPieces(title phrase.Phrase) (pieces []Piece) {
 	const edge = "\x00" // which no sanitized name has
-	text := p.Render(v.Lang.form, func(value any) string { return edge + Sanitize(v.valueText(value), maxName) + edge })
-	for i, part := range strings.Split(text, edge) {
+	text := title.Render(v.Lang.form, func(value any) string { return edge + Sanitize(v.valueText(value), maxName) + edge })
+	for i, part := range strings.Split(phrase.Capitalized(text), edge) {
 		pieces = append(pieces, Piece{Text: part, IsName: i%2 == 1})
 	}
 	return pieces

@@ -29,6 +29,7 @@ type View struct {
 	Site      *Site
 
 	request  *Request
+	titleKey string
 	rejected []FieldError
 }
 
@@ -37,6 +38,7 @@ func (r *Request) View(page, title string, data any) *View {
 	v := &View{Lang: r.Lang, Page: page, Here: r.Site.Returns.Of(r.URL), Data: data, Now: r.Site.Now(), Session: r.Session, Site: r.Site}
 	v.Zone, v.Posted = r.Zone(), r.Method == http.MethodPost
 	v.request = r
+	v.titleKey = title
 	if r.Session != nil {
 		v.SignedIn, v.Form, v.Who = true, r.Session.Form, Untrusted(r.Session.Principal.Name)
 	}

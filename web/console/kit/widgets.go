@@ -1,6 +1,7 @@
 package kit
 
 import (
+	"html/template"
 	"slices"
 	"strconv"
 
@@ -22,6 +23,7 @@ type ActionLink struct {
 	To     urls.Path
 	Main   bool
 	Danger bool
+	Posts  bool // it is a button that sends a POST without fields
 }
 
 // Choice is an option of a select element.
@@ -115,4 +117,16 @@ func Choices(values []string, chosen ...string) (out []Choice) {
 		out = append(out, Choice{Value: value, Text: Sanitize(value, 64), Chosen: slices.Contains(chosen, value)})
 	}
 	return out
+}
+
+// DropZone asks for files: {{template "dropZone" (.DropZone "file" "sign.file" "required")}}. They come as the part "file".
+type DropZone struct {
+	ID, Label string
+	Attribute template.HTMLAttr
+	View      *View
+}
+
+// DropZone builds a drop zone from its element's ID and the key of its label. attribute is "required", "multiple" or "".
+func (v *View) DropZone(id, label string, attribute template.HTMLAttr) DropZone {
+	return DropZone{ID: id, Label: v.Lang.Text(label), Attribute: attribute, View: v}
 }

@@ -54,8 +54,8 @@ func (pg *Handlers) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadOfficers}, To: urls.Officers.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "invite.title", AnyOf: []rbac.Permission{rbac.ManageOfficers}, To: urls.Officers.Invite()},
-			{Text: "quorum.title", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Officers.Quorum()},
+			{Text: "invite.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageOfficers}, To: urls.Officers.Invite()},
+			{Text: "quorum.title", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Officers.Quorum()},
 		},
 		FindByName: pg.findByName,
 	}

@@ -11,6 +11,7 @@ import (
 	"chancery/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
+	"chancery/web/console/hsms"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -28,6 +29,8 @@ type dashboardData struct {
 	Newest   []certificates.Row
 	Weeks    kit.Chart
 	Steps    []firstStep
+	Trends   *trends
+	HSMs     []hsms.Summary
 }
 
 // dashboard is GET /console/.
@@ -46,6 +49,10 @@ func (pg *Handlers) dashboard(w http.ResponseWriter, r *kit.Request) error {
 		if d.Steps, err = pg.checklist(r); err != nil {
 			return err
 		}
+	}
+
+	if d.Trends, err = pg.trends(r.Context(), v, r.URL.Query().Get("range")); err != nil {
+		return err
 	}
 
 	if r.Session.Principal.MaySome(rbac.ReadCertificates) {
@@ -97,6 +104,9 @@ func (pg *Handlers) dashboardData(ctx context.Context, v *kit.View, report *heal
 	d.Status = headline(v, report)
 	d.Jobs = jobRows(v, report)
 	d.Findings = healthNotices(v, report)
+	if v.MayOn(rbac.ReadHSM, rbac.Resource{}) {
+		d.HSMs = hsms.Summaries(v, pg.Cluster.HSMs())
+	}
 	if d.ToDo, err = pg.toDo(ctx, v, report, pending); err != nil {
 		return d, err
 	}

@@ -39,11 +39,8 @@ func headline(v *kit.View, report *health.Report) kit.Badge {
 			warnings++
 		}
 	}
-	switch warnings {
-	case 0:
+	if warnings == 0 {
 		return v.Badge("ok", "status.ok")
-	case 1:
-		return v.Badge("warn", "status.warn.one")
 	}
 	return v.Badge("warn", "status.warn", warnings)
 }
@@ -76,7 +73,7 @@ func troubles(v *kit.View, report *health.Report) (sentences []string) {
 	}
 	if unavailable != nil {
 		hsms := report.Facts.HSMs
-		sentences = append(sentences, v.Lang.Text("status.hsms", countUp(hsms), len(hsms), strings.Join(unavailable, ", ")))
+		sentences = append(sentences, v.Lang.Text("status.hsms", strings.Join(unavailable, ", "), countUp(hsms), len(hsms)))
 	}
 
 	return sentences

@@ -39,7 +39,7 @@ func (pg *Handlers) Table() kit.Table {
 			Unless: onlySigns, To: urls.Overview.Page(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "welcome.title", To: urls.Overview.Welcome()},
+			{Text: "welcome.title", IsAction: true, To: urls.Overview.Welcome()},
 		},
 	}
 }

@@ -1,7 +1,10 @@
 package policies
 
 import (
+	"cmp"
 	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"strings"
 
 	"chancery/feature"
 	"chancery/internal/jsondiff"
@@ -12,20 +15,32 @@ import (
 // are listed by their paths, so the list is complete. A document that is not there is nil.
 func changedFields(v *kit.View, kind feature.PolicyKind, before, after []byte) (changes []kit.Change) {
 	for _, c := range jsondiff.Changes(before, after) {
-		change := kit.Change{What: kit.Untrusted(c.Path), Before: valueText(v, c.Before), After: valueText(v, c.After)}
-		if label := labelOfPath(v, kind, c.Path); label != "" {
-			change.What = kit.Untrusted(label)
-		}
-		changes = append(changes, change)
+		label := labelOfPath(v, kind, c.Path)
+		before, beforeInWords := valueText(v, c.Path, c.Before)
+		after, afterInWords := valueText(v, c.Path, c.After)
+		changes = append(changes, kit.Change{
+			What: kit.Untrusted(cmp.Or(label, c.Path)), Before: before, After: after,
+			IsRaw: label == "" || !beforeInWords || !afterInWords,
+		})
 	}
 	return changes
 }
 
-// valueText is [jsondiff.InWords] with yes and no in the language of the page.
-func valueText(v *kit.View, value jsontext.Value) kit.Verbatim {
+// valueText is [jsondiff.InWords] in the language of the page. It reports false for a value that stays JSON.
+func valueText(v *kit.View, path string, value jsontext.Value) (kit.Verbatim, bool) {
 	words := jsondiff.InWords(value)
-	if isFlag := value.Kind() == 't' || value.Kind() == 'f'; isFlag {
-		return kit.Verbatim(v.Lang.Text(words))
+	var list []string
+	isList := value.Kind() == '[' && json.Unmarshal(value, &list) == nil
+
+	switch {
+	case value.Kind() == 't' || value.Kind() == 'f':
+		words = v.Lang.Text(words)
+	case isList && len(list) == 0:
+		words = v.Lang.Text("policy.emptyList")
+	case isList && strings.HasSuffix(path, "requesters"):
+		words = v.RequesterList(list)
+	case value.Kind() == '[' || value.Kind() == '{':
+		return kit.Verbatim(words), words != string(value)
 	}
-	return kit.Verbatim(words)
+	return kit.Verbatim(words), true
 }

@@ -98,6 +98,23 @@ func roleTitle(v *kit.View, kind feature.PolicyKind, l roleList, name string) st
 
 // labelOfPath returns the words for a member of a policy, such as roles.web.ttl, or "" if its form has none.
 func labelOfPath(v *kit.View, kind feature.PolicyKind, path string) string {
+	if label := labelOfField(v, kind, path); label != "" {
+		return label
+	}
+
+	// A field of pairs, such as claims, has a member for each name.
+	for i := range path {
+		if path[i] != '.' {
+			continue
+		}
+		if label := labelOfField(v, kind, path[:i]); label != "" {
+			return label + ": " + path[i+1:]
+		}
+	}
+	return ""
+}
+
+func labelOfField(v *kit.View, kind feature.PolicyKind, path string) string {
 	for _, l := range roleListsOf(kind) {
 		inList, isOfList := strings.CutPrefix(path, l.path+".")
 		name, inRole, _ := strings.Cut(inList, ".")

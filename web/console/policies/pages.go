@@ -59,6 +59,7 @@ func (pg *Handlers) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Policies.Profiles(),
 		}},
 		Unlisted: []kit.MenuItem{
+			{Text: "newpolicy.profile", IsAction: true, AnyOf: []rbac.Permission{rbac.WritePolicies}, To: urls.Policies.New()},
 			{Text: "provisioners.title", AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Policies.Provisioners()},
 		},
 		FindByName:      pg.findByName,

@@ -43,6 +43,8 @@ type Acts interface {
 type RequestIndex interface {
 	// ProposalsExpiring lists the proposals below an entry of the audit log (0: all) that expire in a period, newest first.
 	ProposalsExpiring(ctx context.Context, from, until time.Time, below uint64, limit int) ([]string, error)
+	// ProposalsDone lists the proposals for an action that were carried out, newest first.
+	ProposalsDone(ctx context.Context, action string) ([]string, error)
 	ProposalOfGrant(ctx context.Context, grant [32]byte) (id string, err error)
 }
 

@@ -4,6 +4,8 @@
 package services
 
 import (
+	"context"
+
 	"chancery/admin/logins"
 	"chancery/ca/catalog"
 	"chancery/ca/endpoint"
@@ -67,6 +69,8 @@ type Core struct {
 	AuditTasks AuditTasks
 	Health     Health
 	Node       Node
+	// FileName returns the name of the upload that an entry signed, or "".
+	FileName func(ctx context.Context, done uint64) (string, error)
 
 	Features            feature.List // all that are declared, whether on or off
 	On                  feature.Set

@@ -7,6 +7,7 @@ import (
 	"context"
 	"embed"
 
+	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/healthcheck"
@@ -33,10 +34,8 @@ type Signer interface {
 // Handlers holds the console handlers of this package.
 type Handlers struct {
 	*services.Core
-	Signer  Signer
-	Examine Examine
-	// FileName returns the name of the upload that an entry signed, or "".
-	FileName func(ctx context.Context, done uint64) (string, error)
+	Signer   Signer
+	Examine  Examine
 	Ledger   *auditlog.Reader
 	Releases Releases
 }
@@ -57,8 +56,9 @@ func (pg *Handlers) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.SignDocuments, rbac.ReadKeys}, To: urls.Signing.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "verify.title", To: urls.Signing.Verify()},
+			{Text: "verify.title", IsAction: true, To: urls.Signing.Verify()},
 		},
+		Subjects: map[string]kit.Subject{admin.SignRelease: pg.releaseSubject(releaseData{})},
 		Places: map[*healthcheck.Kind]kit.Place{
 			signing.KeyCertificate: urls.Keys.Show,
 			signing.NoApprovers:    urls.Keys.Show,

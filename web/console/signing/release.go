@@ -5,15 +5,17 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"html/template"
 	"io"
 	"net/http"
+	"strings"
 
 	"chancery/admin"
+	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/release"
-	"chancery/signing/signapi"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -28,9 +30,10 @@ type Releases interface {
 	Reviewed(ctx context.Context, list *release.List, approver string) ([]bool, error)
 }
 
-// releaseData is the page of a release's files.
+// releaseData is the part of a request's page that shows the release.
 type releaseData struct {
 	ID       string
+	Source   []sourceFact
 	Checks   string // who checks the files, in a sentence
 	Choices  []kit.Verbatim
 	Rows     []releaseRow
@@ -39,8 +42,13 @@ type releaseData struct {
 	Files    int
 	Unlisted []kit.Verbatim // the files that were just sent and are not in the request
 	Problem  kit.Untrusted
+}
 
-	Mismatches []kit.Verbatim // in sentences
+type sourceFact struct {
+	Label  string // key of a text
+	Text   kit.Untrusted
+	URL    string
+	IsHash bool
 }
 
 type releaseRow struct {
@@ -61,70 +69,130 @@ func checksText(v *kit.View, p admin.ReleaseParameters) string {
 	return v.Lang.Text("signrelease.byNobody")
 }
 
-// openRelease is a request with its files.
-type openRelease struct {
-	request    *admin.Approval
-	parameters admin.ReleaseParameters
-	list       *release.List
-}
-
-// findRelease reads the request in the path, if the user may see it.
-func (pg *Handlers) findRelease(r *kit.Request) (o openRelease, err error) {
-	if o.request, err = pg.Approvals.Show(r.Context(), r.PathValue("id")); err != nil {
-		return o, err
+// findRelease reads the request in the path with its files, if the user may see it.
+func (pg *Handlers) findRelease(r *kit.Request) (*admin.Approval, *release.List, error) {
+	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return nil, nil, err
 	}
-	if !r.Session.Principal.MayReview(o.request) {
-		return o, admin.ErrNoRequest
+	if !r.Session.Principal.MayReview(a) {
+		return nil, nil, admin.ErrNoRequest
 	}
 
-	o.parameters, o.list, err = pg.Releases.Files(r.Context(), o.request)
-	return o, err
+	_, list, err := pg.Releases.Files(r.Context(), a)
+	return a, list, err
 }
 
-// releasePage is GET /console/releases/{id}.
+// releasePage is GET /console/releases/{id}, a second address of the request's page.
 func (pg *Handlers) releasePage(w http.ResponseWriter, r *kit.Request) error {
-	o, err := pg.findRelease(r)
+	a, _, err := pg.findRelease(r)
 	if err != nil {
 		return err
 	}
-	return pg.showRelease(r.Context(), w, r, o, releaseData{})
+	return pg.showRelease(w, r, a, releaseData{})
 }
 
-func (pg *Handlers) showRelease(ctx context.Context, w http.ResponseWriter, r *kit.Request, o openRelease, d releaseData) error {
-	reviewed, err := pg.Releases.Reviewed(ctx, o.list, r.Session.Officer.Name)
+// showRelease renders the page of the request. d has the result of a comparison, if there was one.
+func (pg *Handlers) showRelease(w http.ResponseWriter, r *kit.Request, a *admin.Approval, d releaseData) error {
+	status := http.StatusOK
+	if d.Problem != "" {
+		status = http.StatusUnprocessableEntity
+	}
+
+	requests := &approvals.Handlers{Core: pg.Core, Ledger: pg.Ledger}
+	return requests.ShowRequest(w, r, status, a, "", pg.releaseSubject(d))
+}
+
+// releaseSubject renders where a release comes from, and its files.
+func (pg *Handlers) releaseSubject(d releaseData) kit.Subject {
+	return func(ctx context.Context, v *kit.View, a *admin.Approval) (template.HTML, error) {
+		p, list, err := pg.Releases.Files(ctx, a)
+		if err != nil { // the list of an old request may have been erased, and officers must still be able to reject
+			v.Site.Log.Warn("a release is shown without its files", "request", a.ID, "err", err)
+			return bundle.Render("release", "noFiles", v)
+		}
+
+		shown := d
+		shown.ID = a.ID
+		shown.Checks = checksText(v, p)
+		shown.MayCheck = approvals.AwaitsVote(v.Session, a, v.Now) && v.Site.Serves(urls.Signing.Release(a.ID))
+		if shown.Source, err = pg.sourceFacts(ctx, v, p); err != nil {
+			return "", err
+		}
+		if err := pg.addFiles(ctx, v, a, p, list, &shown); err != nil {
+			return "", err
+		}
+		return bundle.Render("release", "release", v.With(shown))
+	}
+}
+
+// sourceFacts says which job asked for a release, and who decides.
+func (pg *Handlers) sourceFacts(ctx context.Context, v *kit.View, p admin.ReleaseParameters) (facts []sourceFact, _ error) {
+	policies, err := pg.Policies.InForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	issuer := ""
+	for _, login := range workload.LoginsOf(policies) {
+		if strings.HasPrefix(p.Requester, "login:"+login.Name+"/") {
+			issuer = login.Issuer
+		}
+	}
+
+	add := func(label string, link signing.Link) {
+		if link.Text != "" {
+			facts = append(facts, sourceFact{Label: label, Text: kit.Untrusted(link.Text), URL: link.URL, IsHash: label == "source.commit"})
+		}
+	}
+
+	source := signing.SourceOf(issuer, p.Claims)
+	add("connect.repository", source.Repository)
+	if source.IsTag {
+		add("source.tag", source.Ref)
+	} else {
+		add("source.ref", source.Ref)
+	}
+	add("source.commit", source.Commit)
+	add("source.run", source.Run)
+	if p.Approvers != nil {
+		add("connect.approvers", signing.Link{Text: v.Lang.Text("source.panel", p.Approvers.Need, strings.Join(p.Approvers.People, ", "))})
+	}
+	return facts, nil
+}
+
+func (pg *Handlers) addFiles(
+	ctx context.Context, v *kit.View, a *admin.Approval, p admin.ReleaseParameters, list *release.List, d *releaseData,
+) error {
+	reviewed, err := pg.Releases.Reviewed(ctx, list, v.Session.Officer.Name)
 	if err != nil {
 		return err
 	}
 
-	mismatches, err := pg.Releases.Mismatches(ctx, o.request)
+	mismatches, err := pg.Releases.Mismatches(ctx, a)
 	if err != nil {
 		return err
 	}
 	differs := map[int]bool{}
 	for _, m := range mismatches {
 		differs[m.Position] = true
-		if m.Approver == r.Session.Officer.Name {
+		if m.Approver == v.Session.Officer.Name {
 			reviewed[m.Position] = false
 		}
 	}
 
-	v := r.View("approvals", "signrelease.title", nil)
-	d.Mismatches = approvals.DescribeMismatches(v, mismatches)
-	d.ID = o.request.ID
-	d.Checks = checksText(v, o.parameters)
-	d.MayCheck = approvals.AwaitsVote(r.Session, o.request, v.Now)
-	d.Files = len(o.list.Files)
-	for _, choice := range o.list.Recipe.Choices() {
+	d.Files = len(list.Files)
+	for _, choice := range list.Recipe.Choices() {
 		d.Choices = append(d.Choices, kit.Verbatim(choice))
 	}
 
-	for i, f := range o.list.Files {
+	for i, f := range list.Files {
 		state := v.Badge("warn", "signrelease.open")
 		switch {
 		case reviewed[i]:
 			state = v.Badge("ok", "signrelease.checkedByYou")
 			d.Checked++
-		case o.parameters.CheckedBy == audit.CheckedByServer:
+		case p.CheckedBy == audit.CheckedByServer:
 			state = v.Badge("ok", "signrelease.checkedByServer")
 		}
 		if differs[i] {
@@ -139,14 +207,7 @@ func (pg *Handlers) showRelease(ctx context.Context, w http.ResponseWriter, r *k
 		}
 	}
 
-	status := http.StatusOK
-	if d.Problem != "" {
-		status = http.StatusUnprocessableEntity
-	}
-
-	v.SetEquivalent("approve show "+d.ID, signapi.ShowRelease.For(d.ID).Path)
-	v.Data = d
-	return bundle.Show(w, status, "release", v)
+	return nil
 }
 
 func fileRow(v *kit.View, f release.File, state kit.Badge) releaseRow {
@@ -162,12 +223,12 @@ func fileRow(v *kit.View, f release.File, state kit.Badge) releaseRow {
 
 // checkRelease is POST /console/releases/{id}: the server derives the digests from the copies that the approver has chosen.
 func (pg *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
-	o, err := pg.findRelease(r)
+	a, list, err := pg.findRelease(r)
 	if err != nil {
 		return err
 	}
-	if !approvals.AwaitsVote(r.Session, o.request, r.Site.Now()) {
-		return kit.Redirect(w, urls.Approvals.Show(o.request.ID))
+	if !approvals.AwaitsVote(r.Session, a, r.Site.Now()) {
+		return kit.Redirect(w, urls.Approvals.Show(a.ID))
 	}
 
 	form, err := kit.ReadUpload(w, r, 0)
@@ -180,7 +241,7 @@ func (pg *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 
 	var d releaseData
-	comparison := o.list.Compare()
+	comparison := list.Compare()
 	for file := form.File; !errors.Is(err, io.EOF); file, err = form.NextFile() {
 		if err != nil {
 			return err
@@ -198,11 +259,13 @@ func (pg *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	if err := pg.Releases.RecordUploads(ctx, o.request, r.Session.Officer.Name, comparison.Result()); err != nil {
+	if err := pg.Releases.RecordUploads(ctx, a, r.Session.Officer.Name, comparison.Result()); err != nil {
 		return err
 	}
 	for _, name := range comparison.Extra {
 		d.Unlisted = append(d.Unlisted, kit.Verbatim(name))
 	}
-	return pg.showRelease(ctx, w, r, o, d)
+
+	r.Request = r.WithContext(ctx)
+	return pg.showRelease(w, r, a, d)
 }

@@ -177,7 +177,7 @@ func (pg *Handlers) find(ctx context.Context, v *kit.View, q string) (out []kit.
 			return append(out, v.Hit("ssh.certificates", v.Lang.Text("jump.all"), urls.SSH.Search(q))), nil
 		}
 		one := newRow(v, c)
-		out = append(out, v.Hit("ssh.certificate", string(one.Name)+" – "+one.State.Text+", "+one.Until.Text, urls.SSH.Show(one.Serial)))
+		out = append(out, v.Hit("ssh.certificate", string(one.Name)+" – "+one.State.Text+", "+one.Until.Day, urls.SSH.Show(one.Serial)))
 	}
 
 	return out, nil

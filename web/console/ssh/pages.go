@@ -77,8 +77,8 @@ func (pg *Handlers) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.SSH.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "ssh.setup", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.SSH.Setup()},
-			{Text: "ssh.invite", AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.SSH.Invite()},
+			{Text: "ssh.setup", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.SSH.Setup()},
+			{Text: "ssh.invite", IsAction: true, AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.SSH.Invite()},
 		},
 		FindByName: pg.find,
 		Setups:     map[connect.Use]kit.Setup{sshca.Use: {Form: urls.SSH.Setup(), Report: reportSetup}},

@@ -7,9 +7,10 @@ func (connectURLs) New(use, key string) Path { return join("connect").With("use"
 func (connectURLs) Submit() Path             { return join("connect", "ask") }
 
 // Show has the lines to paste for a request.
-func (connectURLs) Show(id string) Path    { return join("connect", id) }
-func (connectURLs) Arrival(id string) Path { return join("connect", id, "arrival") }
-func (connectURLs) Saved(id string) Path   { return join("connect", id, "saved") }
+func (connectURLs) Show(id string) Path       { return join("connect", id) }
+func (connectURLs) Arrival(id string) Path    { return join("connect", id, "arrival") }
+func (connectURLs) Disconnect(id string) Path { return join("connect", id, "disconnect") }
+func (connectURLs) Saved(id string) Path      { return join("connect", id, "saved") }
 
 // useURLs are the pages on which users use a key themselves; key may be "".
 type useURLs struct{}

@@ -18,3 +18,6 @@ func (f *LedgerFilter) Fields() map[string]*string {
 		"to":          &f.To,
 	}
 }
+
+// KeyUses in place of an operation finds the uses that the page of a key counts.
+const KeyUses = "uses"

@@ -154,7 +154,7 @@ func (keysURLs) Tab(tab, name string) Path {
 
 // Entries is the audit log search for a key between two days.
 func (keysURLs) Entries(name, from, to string) Path {
-	return Ledger.Find(LedgerFilter{Key: name, From: from, To: to})
+	return Ledger.Find(LedgerFilter{Op: KeyUses, Key: name, From: from, To: to})
 }
 
 type backupsURLs struct{}
@@ -389,8 +389,8 @@ func (approvalsURLs) Vote(id string) Path       { return join("approvals", id, "
 func (approvalsURLs) Cancel(id string) Path     { return join("approvals", id, "cancel") }
 
 // Live is the part of a request's page that changes, for a page that shows the request in a state.
-func (approvalsURLs) Live(id string, state admin.State) Path {
-	return join("approvals", id, "live").With("state", string(state))
+func (approvalsURLs) Live(id, state string) Path {
+	return join("approvals", id, "live").With("state", state)
 }
 
 // ApproveInDevelopment exists only on a development server.

@@ -64,9 +64,9 @@ func (pg *Handlers) Table() kit.Table {
 			},
 		},
 		Unlisted: []kit.MenuItem{
-			{Text: "sign.title", AnyOf: []rbac.Permission{rbac.SignDocuments}, To: urls.Use.Sign("")},
-			{Text: "encrypt.title", AnyOf: []rbac.Permission{rbac.EncryptData}, To: urls.Use.Encrypt("")},
-			{Text: "decrypt.title", AnyOf: []rbac.Permission{rbac.DecryptData}, To: urls.Use.Decrypt()},
+			{Text: "sign.title", IsAction: true, AnyOf: []rbac.Permission{rbac.SignDocuments}, To: urls.Use.Sign("")},
+			{Text: "encrypt.title", IsAction: true, AnyOf: []rbac.Permission{rbac.EncryptData}, To: urls.Use.Encrypt("")},
+			{Text: "decrypt.title", IsAction: true, AnyOf: []rbac.Permission{rbac.DecryptData}, To: urls.Use.Decrypt()},
 		},
 	}
 }

@@ -1,14 +1,15 @@
 // The script of the page frame. Every page works without it.
 'use strict';
 
-// Trusted Types: the one policy that may turn text into HTML is htmx's, for answers of
+// Trusted Types: the one policy that may turn text into HTML is for answers of
 // this server, in which html/template has escaped all untrusted text. Code in
 // attributes (hx-on, js:) is switched off: the content security policy forbids it anyway.
+const rules = { createHTML: s => s, createScript: () => '' };
+const serverHTML = window.trustedTypes ? trustedTypes.createPolicy('htmx', rules) : rules;
 htmx.registerExtension('chancery', {
   init: api => {
-    const rules = { createHTML: s => s, createScript: () => '' };
     const none = function () { throw new Error('no code in attributes'); };
-    api.initSecurity(window.trustedTypes ? trustedTypes.createPolicy('htmx', rules) : rules, none, none);
+    api.initSecurity(serverHTML, none, none);
   },
 });
 
@@ -30,7 +31,6 @@ document.addEventListener('click', async e => {
 });
 
 // Keys. Letters do nothing while somebody types, or together with others that browsers use.
-const jump = document.getElementById('jump');
 const help = document.getElementById('help');
 const helpButton = document.getElementById('keys-help');
 if (helpButton) {
@@ -50,27 +50,10 @@ function step(links, by) {
   (shown[at + by] ?? (at < 0 ? shown[by > 0 ? 0 : shown.length - 1] : null))?.focus();
 }
 
+const rowLinks = 'main tbody th > a:first-of-type';
 let leads = 0; // until when a letter leads to a page
 document.addEventListener('keydown', e => {
-  if ((e.ctrlKey || e.metaKey) && !e.altKey && !e.shiftKey && e.key.toLowerCase() === 'k' && jump) {
-    e.preventDefault();
-    into(jump);
-    return;
-  }
-  if (e.ctrlKey || e.metaKey || e.altKey || e.isComposing || help?.open) return;
-  const hits = e.target.closest?.('.jump')?.querySelectorAll('.hits a');
-  if (hits) {
-    if (e.key === 'ArrowDown' || e.key === 'ArrowUp') {
-      e.preventDefault();
-      if (e.key === 'ArrowUp' && document.activeElement === hits[0]) into(jump); else step(hits, e.key === 'ArrowDown' ? 1 : -1);
-    }
-    if (e.key === 'Escape') {
-      document.getElementById('jump-hits').replaceChildren();
-      jump.value = '';
-      document.getElementById('main').focus();
-    }
-    return;
-  }
+  if (e.ctrlKey || e.metaKey || e.altKey || e.isComposing || document.querySelector('dialog[open]')) return;
   if (e.target.matches?.('input, textarea, select')) return;
   if (Date.now() < leads) {
     leads = 0;
@@ -82,15 +65,15 @@ document.addEventListener('keydown', e => {
     return;
   }
   switch (e.key) {
-    case '/': e.preventDefault(); into(document.querySelector('.search input') ?? jump); break;
+    case '/': e.preventDefault(); into(document.querySelector('main .search input') ?? openPalette()); break;
     case '?': help?.showModal(); break;
     case 'g': leads = Date.now() + 1500; break;
-    case 'j': step(document.querySelectorAll('main tbody tr > :first-child > a:first-of-type'), 1); break;
-    case 'k': step(document.querySelectorAll('main tbody tr > :first-child > a:first-of-type'), -1); break;
+    case 'j': step(document.querySelectorAll(rowLinks), 1); break;
+    case 'k': step(document.querySelectorAll(rowLinks), -1); break;
   }
 });
 
-document.addEventListener('htmx:after:swap', () => ready(document));
+for (const event of ['htmx:after:swap', 'overlay']) document.addEventListener(event, () => ready(document));
 ready(document);
 addEventListener('DOMContentLoaded', () => { document.documentElement.dataset.ready = ''; }); // after all deferred scripts
 
@@ -98,10 +81,10 @@ addEventListener('DOMContentLoaded', () => { document.documentElement.dataset.re
 document.cookie = `__Host-chancery-browser-zone=${Intl.DateTimeFormat().resolvedOptions().timeZone}; Path=/; Secure; SameSite=Strict`;
 
 document.getElementById('zones')?.append(...['UTC', ...Intl.supportedValuesOf('timeZone')].map(name => new Option(name)));
-document.getElementById('menu')?.addEventListener('click', e => { e.target.ariaExpanded = e.target.ariaExpanded !== 'true'; });
+document.getElementById('menu')?.addEventListener('click', ({ currentTarget: menu }) => { menu.ariaExpanded = menu.ariaExpanded !== 'true'; });
 
-// The menus of the account and of a row close with a click elsewhere, or with Escape.
-const openMenus = () => document.querySelectorAll('details.own[open], .menu details[open]');
+// The menus close with a click elsewhere, or with Escape.
+const openMenus = () => document.querySelectorAll('details.own[open], details.more[open]');
 document.addEventListener('click', e => { for (const menu of openMenus()) menu.open = menu.contains(e.target); });
 document.addEventListener('keydown', e => {
   if (e.key !== 'Escape') return;
@@ -111,12 +94,33 @@ document.addEventListener('keydown', e => {
   }
 });
 
-// A phone has no Ctrl key.
-if (jump) {
-  const phone = matchMedia('(max-width: 48rem)'), withShortcut = jump.placeholder;
-  phone.onchange = () => { jump.placeholder = phone.matches ? jump.ariaLabel : withShortcut; };
-  phone.onchange();
+// A menu that has no room on the left of its button opens to the right.
+document.addEventListener('toggle', ({ target: menu }) => {
+  if (menu.matches('.more[open]')) menu.dataset.opens = menu.getBoundingClientRect().right < menu.lastElementChild.offsetWidth ? 'right' : 'left';
+}, true);
+
+// A drop zone names its files. A file that misses it would replace the page, so it goes to the page's first zone.
+document.addEventListener('change', ({ target: input }) => {
+  const names = input.closest('.dropzone')?.querySelector('output');
+  if (names) names.value = Array.from(input.files, file => file.name).join(', ');
+});
+if (document.querySelector('.dropzone')) {
+  const zoneOf = e => e.target.closest?.('input[type=file]') ?? document.querySelector('.dropzone input');
+  const mark = (e, isOver) => zoneOf(e).parentElement.toggleAttribute('data-over', isOver);
+  addEventListener('dragover', e => { e.preventDefault(); mark(e, true); });
+  addEventListener('dragleave', e => mark(e, false));
+  addEventListener('drop', e => {
+    e.preventDefault();
+    mark(e, false);
+    const input = zoneOf(e), count = e.dataTransfer.files.length;
+    if (count === 0 || count > 1 && !input.multiple) return;
+    input.files = e.dataTransfer.files;
+    input.dispatchEvent(new Event('change', { bubbles: true }));
+  });
 }
+
+// A field with data-submits sends its form as soon as it changes.
+document.addEventListener('change', e => { if (e.target.closest('[data-submits]')) e.target.form.requestSubmit(); });
 
 const printButton = document.getElementById('print');
 if (printButton) {

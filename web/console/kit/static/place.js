@@ -24,13 +24,39 @@
 
   const showBox = () => {
     const place = readPlace();
-    box.hidden = !place || !page;
+    box.hidden = !place || !page || fields.hidden;
     if (box.hidden) return;
 
     box.style.left = `${100 * place.left / page.width}%`;
     box.style.bottom = `${100 * place.bottom / page.height}%`;
     box.style.width = `${100 * place.width / page.width}%`;
     box.style.height = `${100 * place.height / page.height}%`;
+    showText();
+  };
+
+  // showText previews the lines that package formats/pdf writes. The server adds the name of the certificate, and the real time.
+  const showText = () => {
+    const requester = box.dataset.requester, name = byID('name').value.trim() || requester;
+    const lines = [
+      `Digitally signed by ${name}`, name !== requester && `Requested by ${requester}`,
+      new Date().toISOString().replace(/T(.{8}).*/, ' $1 UTC'), byID('reason').value.trim(), byID('location').value.trim(),
+    ].filter(Boolean);
+
+    const svg = box.querySelector('svg'), lineHeight = 12;
+    svg.replaceChildren(...lines.map((line, i) => {
+      const text = document.createElementNS(svg.namespaceURI, 'text');
+      text.setAttribute('y', lineHeight * (i + .8));
+      text.textContent = line;
+      return text;
+    }));
+    svg.setAttribute('viewBox', `0 0 ${Math.max(1, svg.getBBox().width)} ${lineHeight * lines.length}`);
+  };
+
+  const showPicture = () => {
+    const [chosen] = byID('picture').files, image = box.querySelector('img'), reader = new FileReader();
+    image.hidden = !chosen || chosen.size > byID('picture').dataset.most;
+    reader.onload = () => { image.src = reader.result; };
+    if (!image.hidden) reader.readAsDataURL(chosen);
   };
 
   // setPlace keeps the box on the page.
@@ -78,7 +104,8 @@
 
     sheet.ariaBusy = 'false';
     sheet.hidden = !drawn;
-    byID('not-drawn').hidden = !!drawn;
+    byID('not-drawn').hidden = !!drawn || fields.hidden;
+    byID('more-placing').open ||= !drawn; // it has the position
     page = drawn?.size;
     if (!drawn) return;
 
@@ -95,7 +122,7 @@
     const embeds = isPDF && !byID('separate').checked;
     byID('for-pdf').hidden = !embeds;
     fields.hidden = fields.disabled = !embeds || !wanted.checked;
-    if (!fields.hidden) await showPage();
+    if (isPDF) await showPage();
   };
 
   file.addEventListener('change', () => {
@@ -110,14 +137,9 @@
   wanted.addEventListener('change', offer);
   byID('separate').addEventListener('change', offer);
   pageNumber.addEventListener('input', () => pageNumber.value && showPage());
-  rect.addEventListener('input', showBox);
-
-  // The server reads the form as a stream, and the file must come last.
-  form.addEventListener('formdata', ({ formData }) => {
-    const chosen = formData.get('file');
-    formData.delete('file');
-    formData.append('file', chosen);
-  });
+  fields.addEventListener('input', showBox);
+  byID('picture').addEventListener('change', showPicture);
+  rect.addEventListener('invalid', () => { byID('more-placing').open = true; });
 
   const pointAt = e => {
     const shown = sheet.getBoundingClientRect();
@@ -134,7 +156,7 @@
   // A drag moves the box, resizes it by its corner, or draws a new one. A click on the page brings the box there.
   let drag = null;
   sheet.addEventListener('pointerdown', e => {
-    if (e.button !== 0 || !page) return;
+    if (e.button !== 0 || !page || fields.hidden) return;
     const from = pointAt(e), was = readPlace() ?? usual;
     const centred = at => ({ ...was, left: at.x - was.width / 2, bottom: at.y - was.height / 2 });
     const isClick = to => Math.hypot(to.x - from.x, to.y - from.y) < step;

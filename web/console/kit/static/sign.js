@@ -7,16 +7,6 @@
   const ledger = byID('entry')?.href;
   const inMemory = 256 << 20; // a larger file is left to the browser's own download
 
-  // A file that misses the field would replace the page.
-  addEventListener('dragover', e => e.preventDefault());
-  addEventListener('drop', e => {
-    e.preventDefault();
-    if (e.dataTransfer.files.length !== 1) return;
-    const field = e.target.closest?.('input[type=file]') ?? input;
-    field.files = e.dataTransfer.files;
-    field.dispatchEvent(new Event('change'));
-  });
-
   const refuse = text => {
     byID('not-signed').textContent = text;
     show('not-signed');

@@ -1,0 +1,33 @@
+// Package spelling finds out what a mistyped word was meant to be.
+package spelling
+
+// IsTypoOf reports whether one letter was left out, added or changed, or two were swapped; in long names two such slips.
+func IsTypoOf(typed, name string) bool {
+	maxDistance := 1
+	if len(name) > 7 {
+		maxDistance = 2
+	}
+	return len(typed) <= len(name)+maxDistance && Distance(typed, name) <= maxDistance
+}
+
+// Distance counts the bytes to insert, delete, replace, or swap with their neighbour, to get from a to b.
+func Distance(a, b string) int {
+	d := make([][]int, len(a)+1)
+	for i := range d {
+		d[i] = make([]int, len(b)+1)
+		for j := range d[i] {
+			switch {
+			case i == 0 || j == 0:
+				d[i][j] = i + j
+			case a[i-1] == b[j-1]:
+				d[i][j] = d[i-1][j-1]
+			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
+				d[i][j] = 1 + d[i-2][j-2]
+			default:
+				d[i][j] = 1 + min(d[i-1][j], d[i][j-1], d[i-1][j-1])
+			}
+		}
+	}
+
+	return d[len(a)][len(b)]
+}
