@@ -43,20 +43,20 @@ func defaultName(w connect.Options) string {
 }
 
 func describeOffer(p connect.Parameters) officers.Description {
-	title := phrase.Of("let the ACME clients of %s get certificates", p.Name)
+	title := phrase.Of("allow ACME clients of %s to get certificates", p.Name)
 	if len(p.Domains) > 0 {
-		title = phrase.Of("let the ACME clients of %s get certificates for %s", p.Name, phrase.List(p.Domains))
+		title = phrase.Of("allow ACME clients of %s to get certificates for %s", p.Name, phrase.List(p.Domains))
 	}
 
-	registers := phrase.Of("The requester gets a key with which a client registers. Its certificates need no further vote.")
+	registers := phrase.Of("The requester receives a key to register one client. Its certificates are issued without further approval.")
 	if p.Many {
 		registers = phrase.Of(
-			"The requester gets a key with which any number of clients register. Their certificates need no further vote.")
+			"The requester receives a key to register any number of clients. Their certificates are issued without further approval.")
 	}
 
-	others := phrase.Of("The default directory is not changed, and may issue for these names too.")
+	others := phrase.Of("The default directory is unchanged and may also issue certificates for these names.")
 	if p.Default != nil {
-		others = phrase.Of("The default directory then refuses these names, also to clients that renew there.")
+		others = phrase.Of("The default directory will refuse these names, including for renewals.")
 	}
 	return officers.Reversible(title, registers, others)
 }

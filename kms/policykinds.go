@@ -14,7 +14,7 @@ func policyKinds() []feature.PolicyKind {
 	read := func(_ string, document []byte) (Policy, error) { return ReadPolicy(document) }
 	ofKey := feature.PolicyKind{
 		Name:            PolicyKind,
-		Called:          phrase.Form("the encryption policy of %s"),
+		Called:          phrase.Form("the encryption policy for %s"),
 		Shown:           "encryption",
 		Folder:          "sealing",
 		RetiresVersions: true,

@@ -24,12 +24,12 @@ func describeOrder(o Order) request.Description {
 	fileHash := hex.EncodeToString(s.Artefact)
 
 	d := request.Reversible(phrase.Of("sign a file with the key %s", o.Key), signatureIsTrusted(o.Key))
-	d.Heading = phrase.Of("File to be signed")
+	d.Heading = phrase.Of("File to sign")
 	d.Rows = []request.Row{
 		request.Fact("Digest that is signed", signed).Piped("signs"),
 		request.Fact("Signing key", o.Key),
 		request.Fact("Requested by", requesters.InWords(o.Requester)),
-		request.Fact("SHA-256 of the file", fileHash).Stated(),
+		request.Fact("File SHA-256", fileHash).Stated(),
 		request.Fact("Size", phrase.Of("%s bytes", int(s.Size))).Stated(),
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
@@ -46,8 +46,8 @@ func describeOrder(o Order) request.Description {
 // describeRelease says what is known about the files. Whatever shows the request lists them beside this text.
 func describeRelease(p admin.ReleaseParameters) request.Description {
 	d := request.Reversible(phrase.Of("sign a release with the key %s", p.Key),
-		phrase.Count(p.Signatures, "That allows %s signature.", "That allows %s signatures."), signatureIsTrusted(p.Key))
-	d.Heading = phrase.Of("Files of the release")
+		phrase.Count(p.Signatures, "This allows %s signature.", "This allows %s signatures."), signatureIsTrusted(p.Key))
+	d.Heading = phrase.Of("Release files")
 
 	d.Rows = checkRows(p.CheckedBy)
 	if p.Approvers != nil {
@@ -79,7 +79,7 @@ func checkRows(by audit.CheckedBy) []request.Row {
 }
 
 func signatureIsTrusted(key string) phrase.Phrase {
-	return phrase.Of("Everybody who trusts %s will accept what is signed. A signature cannot be taken back.", key)
+	return phrase.Of("Anyone who trusts %s will accept the signed files. A signature cannot be undone.", key)
 }
 
 func timestampRow(hasTimestamp bool) request.Row {

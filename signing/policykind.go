@@ -12,7 +12,7 @@ func policyKind() feature.PolicyKind {
 	read := func(_ string, document []byte) (*Policy, error) { return ReadPolicy(document) }
 	return feature.PolicyKind{
 		Name:       PolicyKind,
-		Called:     phrase.Form("the signing policy of %s"),
+		Called:     phrase.Form("the signing policy for %s"),
 		Folder:     "signing",
 		Read:       feature.Reads(read),
 		Requesters: feature.ListsOf(read),

@@ -58,8 +58,8 @@ func (s *Service) arrival(ctx context.Context, p connect.Parameters, since conne
 // describeOffer tells the officers who gets what from an SSH CA.
 func describeOffer(p connect.Parameters) request.Description {
 	d := request.Reversible(phrase.Of("set up the SSH CA %s", p.Name),
-		phrase.Of("Those whom its rules name get SSH certificates without a further vote."))
-	d.Heading = phrase.Of("Who gets what from SSH CA %s", p.Name)
+		phrase.Of("Anyone listed in its rules can get SSH certificates without further approval."))
+	d.Heading = phrase.Of("Access rules for SSH CA %s", p.Name)
 
 	c, err := Read(p.Name, p.Provisioner)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
 		Name:       PolicyKind,
-		Called:     phrase.Form("the rules of the SSH CA %s"),
+		Called:     phrase.Form("the rules for the SSH CA %s"),
 		Folder:     "ssh",
 		Read:       feature.Reads(Read),
 		Requesters: feature.ListsOf(Read),

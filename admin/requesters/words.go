@@ -24,25 +24,25 @@ func InWords(requester string) phrase.Phrase {
 	case "oidc":
 		return phrase.Of("%s (OpenID Connect)", anyoneOr(name))
 	case "group":
-		return phrase.Of("the group %s", name)
+		return phrase.Of("group %s", name)
 	case "acme":
 		return acmeAccount(name)
 	case "est", "scep":
 		return enrolled(strings.ToUpper(kind), name)
 	case "ssh":
-		return phrase.Of("an SSH host (%s)", name)
+		return phrase.Of("SSH host (%s)", name)
 	case "renewal":
-		return phrase.Of("the holder of certificate %s", name)
+		return phrase.Of("holder of certificate %s", name)
 	case "server", "key", "backup", "crl", "ocsp", "shadow":
 		return phrase.Of("Chancery")
 	case "ceremony":
 		return phrase.Of("Chancery (key ceremony or start-up check)")
 	case "officers":
-		return phrase.Of("the officers")
+		return phrase.Of("officers")
 	}
 
 	if requester == "admin-token" || requester == "api:admin-token" {
-		return phrase.Of("the admin token")
+		return phrase.Of("admin token")
 	}
 	return phrase.Of("%s", requester)
 }
@@ -56,7 +56,7 @@ func anyoneOr(name string) phrase.Phrase {
 
 func person(name string) phrase.Phrase {
 	if name == "*" {
-		return phrase.Of("any person")
+		return phrase.Of("any user")
 	}
 	return phrase.Of("%s", name)
 }
@@ -91,9 +91,9 @@ func loggedIn(text string) phrase.Phrase {
 	case login == "*":
 		return phrase.Of("any pod or job that logs in")
 	case role == "" || role == "*":
-		return phrase.Of("any pod or job of the login %s", login)
+		return phrase.Of("any pod or job (login %s)", login)
 	case subject == "" || subject == "*":
-		return phrase.Of("any pod or job of the role %s (login %s)", role, login)
+		return phrase.Of("any pod or job with role %s (login %s)", role, login)
 	}
 
 	if pod := podSubject.FindStringSubmatch(subject); pod != nil {
@@ -101,7 +101,7 @@ func loggedIn(text string) phrase.Phrase {
 	}
 	for _, form := range []*regexp.Regexp{githubSubject, gitlabSubject} {
 		if job := form.FindStringSubmatch(subject); job != nil {
-			return phrase.Of("job of %s at %s (login %s)", job[1], job[2], login)
+			return phrase.Of("job in %s at %s (login %s)", job[1], job[2], login)
 		}
 	}
 	return phrase.Of("%s (login %s)", subject, login)
@@ -124,15 +124,15 @@ func enrolled(protocol, text string) phrase.Phrase {
 	protocolName := protocol + " " + provisioner
 	switch way {
 	case "invitation":
-		return phrase.Of("an invited device (%s)", protocolName)
+		return phrase.Of("invited device (%s)", protocolName)
 	case "renewal":
-		return phrase.Of("a renewing device (%s)", protocolName)
+		return phrase.Of("renewing device (%s)", protocolName)
 	case "manufacturer":
-		return phrase.Of("a device with its maker's certificate (%s)", protocolName)
+		return phrase.Of("device with a manufacturer certificate (%s)", protocolName)
 	case "intune":
-		return phrase.Of("a device of Intune (%s)", protocolName)
+		return phrase.Of("Intune device (%s)", protocolName)
 	case "account":
-		return phrase.Of("a service account for a device (%s)", protocolName)
+		return phrase.Of("service account for a device (%s)", protocolName)
 	}
 	return phrase.Of("any device (%s)", protocolName)
 }

@@ -13,20 +13,20 @@ func TestInWords(t *testing.T) {
 		"machine:shop/officer:admin": "shop (created by admin)",
 		"machine:shop/*":             "shop (service account)",
 		"machine:@cli/officer:ada":   "ada (command line)",
-		"api:admin-token":            "the admin token",
+		"api:admin-token":            "admin token",
 		"oidc:ada":                   "ada (OpenID Connect)",
 		"login:k8s/web/shop/api":     "pod api in shop (login k8s)",
-		"login:k8s/web/*":            "any pod or job of the role web (login k8s)",
+		"login:k8s/web/*":            "any pod or job with role web (login k8s)",
 		"login:idp/web/ada":          "ada (login idp)",
 		"acme:E3dLxxxxxxxxxxxxxxxx":  "ACME account E3dLxxxx…",
-		"est:switches/invitation":    "an invited device (EST switches)",
+		"est:switches/invitation":    "invited device (EST switches)",
 		"key:tsa":                    "Chancery",
 		"server:dev":                 "Chancery",
 		"*":                          "anyone",
 		"future:kind":                "future:kind",
 
-		"login:github/release/repo:acme/app:ref:refs/tags/v2.4.0":        "job of acme/app at v2.4.0 (login github)",
-		"login:ci/release/project_path:acme/app:ref_type:tag:ref:v2.4.0": "job of acme/app at v2.4.0 (login ci)",
+		"login:github/release/repo:acme/app:ref:refs/tags/v2.4.0":        "job in acme/app at v2.4.0 (login github)",
+		"login:ci/release/project_path:acme/app:ref_type:tag:ref:v2.4.0": "job in acme/app at v2.4.0 (login ci)",
 	} {
 		if got := requesters.InWords(requester).String(); got != want {
 			t.Errorf("InWords(%q) = %q, want %q", requester, got, want)

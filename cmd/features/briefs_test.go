@@ -18,46 +18,46 @@ var digestOfZeros = `"` + strings.Repeat("A", 43) + `="`
 
 // wishes has parameters for each kind of request, and what the requester then wants.
 var wishes = map[string]struct{ parameters, wish string }{
-	quorum.ChangeUserList: {`{}`, "change the people or the rules of approval"},
+	quorum.ChangeUserList: {`{}`, "change users or approval rules"},
 	admin.ChangePolicy: {
 		`{"changes":[{"document":{},"kind":"profile","name":"week"},{"kind":"signing","name":"old"}]}`,
-		"put the certificate profile week into force and retire the signing policy of old",
+		"activate the profile week and retire the signing policy for old",
 	},
-	admin.SetSigningLimits: {`{}`, "set the ceilings to what the policies need"},
+	admin.SetSigningLimits: {`{}`, "update the signing limits to match the policies"},
 	admin.ConnectProgram: {`{"name":"r","use":"github","key":"k","repository":"acme/app"}`,
-		"let the jobs of acme/app sign with the key k"},
-	admin.RenewServiceAccounts: {`{"machines":[{"name":"a"},{"name":"b"}]}`, "renew the access of the service accounts a and b"},
-	admin.AdoptAccount:         {`{"name":"ci"}`, "hand the service account ci over to the organisation"},
-	admin.RotateAccount:        {`{"name":"ci"}`, "get a new API token of the service account ci"},
+		"allow jobs in acme/app to sign with the key k"},
+	admin.RenewServiceAccounts: {`{"machines":[{"name":"a"},{"name":"b"}]}`, "extend access for the service accounts a and b"},
+	admin.AdoptAccount:         {`{"name":"ci"}`, "transfer the service account ci to the organisation"},
+	admin.RotateAccount:        {`{"name":"ci"}`, "get a new API token for the service account ci"},
 
 	admin.GenerateKey: {`{"name":"k","purpose":"sealing"}`, "create the encryption key k"},
-	admin.AdoptKey:    {`{"name":"k","purpose":"code","member":"a"}`, "adopt a key that is on the HSM a, as the code-signing key k"},
-	admin.ImportKey:   {`{"name":"k","purpose":"ocsp"}`, "import the key k with the purpose ocsp"},
-	admin.RotateKey:   {`{"name":"k","wish":{"retire":2}}`, "retire the versions of the key k up to version 2"},
+	admin.AdoptKey:    {`{"name":"k","purpose":"code","member":"a"}`, "adopt a key from the HSM a as the code-signing key k"},
+	admin.ImportKey:   {`{"name":"k","purpose":"ocsp"}`, "import the key k (purpose: ocsp)"},
+	admin.RotateKey:   {`{"name":"k","wish":{"retire":2}}`, "retire the key k up to version 2"},
 	admin.ExportKey:   {`{"name":"k"}`, "export the key k from the HSMs"},
-	admin.RepairKey:   {`{"name":"k","member":"a"}`, "repair the copy of the key k on the HSM a"},
+	admin.RepairKey:   {`{"name":"k","member":"a"}`, "repair the key k on the HSM a"},
 	admin.DestroyKey:  {`{"name":"k"}`, "destroy the key k"},
 
 	admin.AddHSM:     {`{"name":"safe","role":"offline"}`, "add the offline HSM safe"},
 	admin.RemoveHSM:  {`{"name":"a"}`, "remove the HSM a"},
 	admin.SplitSOPIN: {`{"member":"a","threshold":2}`, "split the SO PIN of the HSM a among the officers"},
 
-	admin.MakeIssuer:       {`{"name":"web","parent":"root"}`, "create the CA web below root"},
+	admin.MakeIssuer:       {`{"name":"web","parent":"root"}`, "create the CA web under root"},
 	admin.RotateIssuer:     {`{"name":"web","successor":"web-2","issuer":{"name":"web-2"}}`, "replace the CA web with web-2"},
-	admin.CrossSign:        {`{"of":"new","by":"old"}`, "cross-sign the CA new by old"},
-	admin.SignSubordinate:  {`{"name":"mesh","issuer":"root"}`, "certify the external CA mesh"},
+	admin.CrossSign:        {`{"of":"new","by":"old"}`, "cross-sign the CA new with old"},
+	admin.SignSubordinate:  {`{"name":"mesh","issuer":"root"}`, "issue a certificate to the external CA mesh"},
 	admin.AdoptIssuer:      {`{"name":"corp"}`, "adopt the CA corp"},
 	admin.RevokeIssuer:     {`{"name":"web"}`, "revoke the CA web"},
 	admin.IssueCertificate: {`{"asked":["dns:a.lab"]}`, "get a certificate for dns:a.lab"},
 	admin.RevokeMany:       {`{"number":1200}`, "revoke 1,200 certificates"},
 
-	admin.BackupRecipient: {`{"name":"far"}`, "send backups to the backup token far"},
-	admin.RemoveRecipient: {`{"name":"far"}`, "stop sending backups to the backup token far"},
-	admin.Backup:          {`{"recipient":"far"}`, "back up keys to the backup token far"},
+	admin.BackupRecipient: {`{"name":"far"}`, "add the backup HSM far"},
+	admin.RemoveRecipient: {`{"name":"far"}`, "remove the backup HSM far"},
+	admin.Backup:          {`{"recipient":"far"}`, "back up keys to the backup HSM far"},
 	admin.RetireCluster:   {`{}`, "retire this cluster"},
 	admin.Restore:         {`{"keys":1,"made":"2026-11-25T09:30:00Z"}`, "restore 1 key from the backup of 2026-11-25T09:30:00Z"},
 	admin.ReplaceHSMs: {
-		`{"recipient":"far","lost_members":[{"name":"a"}]}`, "put the backup token far in the place of the lost HSMs a",
+		`{"recipient":"far","lost_members":[{"name":"a"}]}`, "use the backup HSM far to replace the lost HSMs a",
 	},
 	admin.RecoverLedger: {`{}`, "continue the audit log from an older database"},
 
@@ -128,7 +128,7 @@ func TestEveryKindOfPolicyHasAName(t *testing.T) {
 func TestARequestOfAnotherVersionClaimsNothing(t *testing.T) {
 	declared := requests.Declared(features.All())
 	for action, parameters := range map[string]string{"fly": `{}`, admin.DestroyKey: `{"name":"k","and":"all others"}`} {
-		if got, want := declared.Describe(action, []byte(parameters)).Title.String(), "carry out "+action; got != want {
+		if got, want := declared.Describe(action, []byte(parameters)).Title.String(), "run "+action; got != want {
 			t.Errorf("%s %s is told as %q, want %q", action, parameters, got, want)
 		}
 	}

@@ -49,9 +49,9 @@ func invitationLines(s connect.Site, w connect.Options, _ connect.Credential) []
 
 // describeOffer tells the officers what devices get from a provisioner.
 func describeOffer(p connect.Parameters) request.Description {
-	d := request.Reversible(phrase.Of("let devices enrol at the provisioner %s", p.Name),
-		phrase.Of("The devices that it admits get certificates without a further vote."))
-	d.Heading = phrase.Of("What devices get from %s", p.Name)
+	d := request.Reversible(phrase.Of("allow devices to enrol with the provisioner %s", p.Name),
+		phrase.Of("Devices that it accepts get certificates without further approval."))
+	d.Heading = phrase.Of("Device certificates from %s", p.Name)
 
 	provisioner, err := Read(p.Name, p.Provisioner)
 	if err != nil {
@@ -96,7 +96,7 @@ func describeKey(p connect.Parameters) (rows []request.Row) {
 		rows = append(rows, request.Fact("Key", phrase.Of("key %s is generated for SCEP", p.Key)).Piped("means"),
 			request.Fact("Algorithm", p.Algorithm))
 	} else if p.Key != "" {
-		rows = append(rows, request.Fact("Key", phrase.Of("%s, an existing key (%s), with all that it protects", p.Key, p.Algorithm)))
+		rows = append(rows, request.Fact("Key", phrase.Of("%s (existing key, %s), including everything it protects", p.Key, p.Algorithm)))
 	}
 
 	if p.Purpose == audit.PurposeSecret.String() {

@@ -16,7 +16,7 @@ import (
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
 		Name:       PolicyKind,
-		Called:     phrase.Form("the provisioner %s for devices"),
+		Called:     phrase.Form("the device provisioner %s"),
 		Folder:     "enrolments",
 		Read:       feature.Reads(Read),
 		Requesters: feature.ListsOf(Read),

@@ -53,17 +53,18 @@ func namesOf(w connect.Options) []string {
 }
 
 func describeOffer(p connect.Parameters) request.Description {
-	names := []phrase.Phrase{phrase.Of("the services in %s", p.Namespace)}
+	names := []phrase.Phrase{phrase.Of("services in %s", p.Namespace)}
 	for _, domain := range p.Domains {
-		names = append(names, phrase.Of("every host in %s", domain))
+		names = append(names, phrase.Of("any host in %s", domain))
 	}
 
-	b := request.Reversible(phrase.Of("let the namespace %s of the cluster %s get certificates", p.Namespace, p.Name),
-		phrase.Of("Its cert-manager gets them for %s, without a further vote.", phrase.List(names)),
-		phrase.Of("So can anyone who administers that namespace or the cluster."))
+	b := request.Reversible(phrase.Of("allow the namespace %s in the cluster %s to get certificates", p.Namespace, p.Name),
+		phrase.Of("Its cert-manager can get certificates for %s without further approval.", phrase.List(names)),
+		phrase.Of("Administrators of the namespace or cluster can also get these certificates."))
 	if described, err := readCluster(p.Cluster); err == nil {
 		b.Consequences = append(b.Consequences,
-			phrase.Of("The cluster is whoever signs as %s, with the keys that the requester has named.", described.Issuer))
+			phrase.Of("Anyone who can sign tokens as %s with the keys specified by the requester is trusted as this cluster.",
+				described.Issuer))
 	}
 	return b
 }

@@ -24,7 +24,7 @@ import (
 func policyKinds() []feature.PolicyKind {
 	login := feature.PolicyKind{
 		Name:          workload.PolicyKind,
-		Called:        phrase.Form("the login %s"),
+		Called:        phrase.Form("the workload login %s"),
 		Folder:        "logins",
 		Feature:       feature.Logins,
 		Read:          feature.Reads(workload.ReadLogin),

@@ -104,8 +104,8 @@ func (l List) Describe(action string, parameters []byte) Description {
 		}
 	}
 
-	return Reversible(phrase.Of("carry out %s", audit.Text(action, 64)),
-		phrase.Of("This version of Chancery cannot say what that would do. Read the parameters before you vote."))
+	return Reversible(phrase.Of("run %s", audit.Text(action, 64)),
+		phrase.Of("This version of Chancery cannot describe this request. Review the parameters before you approve it."))
 }
 
 func (r Request[P]) describe(parameters []byte) Description {

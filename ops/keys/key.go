@@ -68,6 +68,15 @@ func (k Key) Is(purposes ...audit.Purpose) bool {
 	return slices.ContainsFunc(purposes, func(p audit.Purpose) bool { return p.String() == k.Purpose })
 }
 
+// DisplayAlgorithm returns the algorithm that users see for a key with a purpose and a stored algorithm. An encryption key is stored as
+// HMAC-256, but data is encrypted with AES-256-GCM under keys that the HSM derives from it.
+func DisplayAlgorithm(purpose, algorithm string) string {
+	if purpose == audit.PurposeEncryption.String() {
+		return "AES-256-GCM"
+	}
+	return algorithm
+}
+
 // Internal reports whether only the server uses the key, for its own records.
 func (k Key) Internal() bool { return k.Is(audit.PurposeProbe, audit.PurposeCheckpoint) }
 

@@ -19,8 +19,8 @@ var adoptAccount = kind[admin.AdoptServiceAccountParameters]{
 }
 
 func describeAccountAdoption(p admin.AdoptServiceAccountParameters) request.Description {
-	return request.Reversible(phrase.Of("hand the service account %s over to the organisation", p.Name),
-		phrase.Of("It then outlives its creator, and cannot make requests that need approval."))
+	return request.Reversible(phrase.Of("transfer the service account %s to the organisation", p.Name),
+		phrase.Of("It keeps its access if its creator leaves, but can no longer submit requests that need approval."))
 }
 
 // AccountResult is the result of adopting a service account, or of giving it a token.

@@ -32,7 +32,7 @@ func describeRenewal(p admin.RenewServiceAccountsParameters) request.Description
 		names = append(names, m.Name)
 	}
 
-	return request.Reversible(phrase.Of("renew the access of the service accounts %s", phrase.List(names)),
+	return request.Reversible(phrase.Of("extend access for the service accounts %s", phrase.List(names)),
 		phrase.Of("They keep their credentials and roles until %s.", p.Until.UTC().Format("2006-01-02")))
 }
 

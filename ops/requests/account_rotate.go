@@ -19,8 +19,8 @@ var rotateAccount = kind[admin.RotateServiceAccountParameters]{
 }
 
 func describeAccountRotation(p admin.RotateServiceAccountParameters) request.Description {
-	return request.Reversible(phrase.Of("get a new API token of the service account %s", p.Name),
-		phrase.Of("The requester can then do all that this account may."))
+	return request.Reversible(phrase.Of("get a new API token for the service account %s", p.Name),
+		phrase.Of("The requester gains all of this service account’s permissions."))
 }
 
 func (s Services) rotateAccount(ctx context.Context, g *admin.Grant, p admin.RotateServiceAccountParameters) (any, error) {

@@ -26,8 +26,8 @@ var designateRecipient = kind[admin.RecipientParameters]{
 }
 
 func describeDesignation(p admin.RecipientParameters) request.Description {
-	return request.Reversible(phrase.Of("send backups to the backup token %s", p.Name),
-		phrase.Of("Anyone with that token, its PINs and a backup can restore the keys of this CA."))
+	return request.Reversible(phrase.Of("add the backup HSM %s", p.Name),
+		phrase.Of("Anyone with this backup HSM, its PINs and a backup can restore this CA’s keys."))
 }
 
 func (a Backups) checkDesignate(ctx context.Context, p admin.RecipientParameters) error {

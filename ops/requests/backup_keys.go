@@ -24,8 +24,8 @@ var backUp = kind[admin.BackupParameters]{
 }
 
 func describeBackup(p admin.BackupParameters) request.Description {
-	return request.Reversible(phrase.Of("back up keys to the backup token %s", p.Recipient),
-		phrase.Of("Anyone with that token, its PINs and a backup can restore the keys of this CA."))
+	return request.Reversible(phrase.Of("back up keys to the backup HSM %s", p.Recipient),
+		phrase.Of("Anyone with this backup HSM, its PINs and a backup can restore this CA’s keys."))
 }
 
 func (a Backups) checkBackup(ctx context.Context, p admin.BackupParameters) error {

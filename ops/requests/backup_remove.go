@@ -23,8 +23,8 @@ var removeRecipient = kind[admin.RecipientParameters]{
 }
 
 func describeRecipientRemoval(p admin.RecipientParameters) request.Description {
-	return request.Reversible(phrase.Of("stop sending backups to the backup token %s", p.Name),
-		phrase.Of("It gets no new keys. The backups that were made for it can still be restored."))
+	return request.Reversible(phrase.Of("remove the backup HSM %s", p.Name),
+		phrase.Of("New keys are no longer backed up to it. Its existing backups can still be restored."))
 }
 
 func (d *Describer) recipientsLeft(ctx context.Context, p admin.RecipientParameters) ([]phrase.Phrase, error) {
@@ -40,9 +40,9 @@ func (d *Describer) recipientsLeft(ctx context.Context, p admin.RecipientParamet
 		}
 	}
 	if left == nil {
-		return []phrase.Phrase{phrase.Of("No other backup token is left, so new keys will have no backup.")}, nil
+		return []phrase.Phrase{phrase.Of("This is the last backup HSM, so new keys will not be backed up.")}, nil
 	}
-	return []phrase.Phrase{phrase.Of("Backup tokens that are left: %s.", phrase.List(left))}, nil
+	return []phrase.Phrase{phrase.Of("Remaining backup HSMs: %s.", phrase.List(left))}, nil
 }
 
 func (a Backups) checkRemoveRecipient(ctx context.Context, p admin.RecipientParameters) error {

@@ -57,13 +57,14 @@ func adoptionEffect(p admin.AdoptIssuerParameters) (request.Effect, error) {
 
 func describeAdoption(p admin.AdoptIssuerParameters) (d request.Description) {
 	if p.Renews {
-		d = request.Reversible(phrase.Of("install a new certificate of the CA %s", p.Name),
-			phrase.Of("The CA keeps its key, and hands out the new certificate in its chain."))
+		d = request.Reversible(phrase.Of("install a new certificate for the CA %s", p.Name),
+			phrase.Of("The CA keeps its key and serves the new certificate in its chain."))
 		d.Heading = phrase.Of("New certificate for an existing CA")
 	} else {
+		revocations := phrase.Count(p.Revoked, "%s revocation", "%s revocations")
 		d = request.Reversible(phrase.Of("adopt the CA %s", p.Name),
-			phrase.Of("It issues here from now on, with the key %s. Revocations that it brings along: %s.", p.Key, p.Revoked))
-		d.Heading = phrase.Of("CA to be adopted")
+			phrase.Of("Chancery will issue this CA’s certificates with the key %s. This imports %s.", p.Key, revocations))
+		d.Heading = phrase.Of("CA to adopt")
 	}
 
 	cert, err := certfile.Parse(p.Certificate)
@@ -76,12 +77,12 @@ func describeAdoption(p admin.AdoptIssuerParameters) (d request.Description) {
 	d.Rows = append([]request.Row{request.Fact("Name", p.Name), request.Fact("Key", p.Key)}, certificateRows(cert)...)
 	for _, der := range p.Chain {
 		if above, err := certfile.Parse(der); err == nil {
-			d.Rows = append(d.Rows, request.Fact("Chains to", dn.Text(above.RawSubject)))
+			d.Rows = append(d.Rows, request.Fact("Parent CA", dn.Text(above.RawSubject)))
 		}
 	}
 
 	if !p.Renews {
-		d.Rows = append(d.Rows, request.Fact("CRL number", p.CRLNumber), request.Fact("Revocations carried over", p.Revoked),
+		d.Rows = append(d.Rows, request.Fact("CRL number", p.CRLNumber), request.Fact("Imported revocations", p.Revoked),
 			request.Fact("Previous CRL URLs", strings.Join(p.CRLURLs, " ")))
 	}
 	return d
@@ -103,7 +104,7 @@ func certificateRows(cert *x509.Certificate) []request.Row {
 		request.Fact("Serial", hex.EncodeToString(cert.SerialNumber.Bytes())),
 		request.Fact("Validity", phrase.Of("%s to %s", cert.NotBefore, cert.NotAfter)).Piped("valid"),
 		request.Fact("Public key", certfile.KeyType(cert.PublicKey)),
-		request.Fact("SHA-256 of the certificate", fingerprint),
+		request.Fact("SHA-256 fingerprint", fingerprint),
 		request.Fact("Path length constraint", pathLength).Piped("CAs below"),
 		request.Fact("Permitted names", joinOr(permitted, none)).Piped("only names"),
 		request.Fact("Excluded names", joinOr(excluded, none)).Piped("no names"),

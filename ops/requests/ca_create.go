@@ -47,18 +47,18 @@ func issuerEffect(p admin.IssuerParameters) (request.Effect, error) {
 func describeIssuer(p admin.IssuerParameters) request.Description {
 	if p.Parent == p.Name {
 		return request.Reversible(phrase.Of("create the root CA %s", p.Name),
-			phrase.Of("Nobody trusts it until its certificate is distributed."), namesOfCA(p.Permit))
+			phrase.Of("Clients will not trust it until you distribute its certificate."), namesOfCA(p.Permit))
 	}
-	return request.Reversible(phrase.Of("create the CA %s below %s", p.Name, p.Parent), trustPasses(p.Parent, p.Name), namesOfCA(p.Permit))
+	return request.Reversible(phrase.Of("create the CA %s under %s", p.Name, p.Parent), trustPasses(p.Parent, p.Name), namesOfCA(p.Permit))
 }
 
 func trustPasses(from, to string) phrase.Phrase {
-	return phrase.Of("Everybody who trusts %s will trust the certificates of %s.", from, to)
+	return phrase.Of("Anyone who trusts %s will trust certificates issued by %s.", from, to)
 }
 
 func namesOfCA(permitted []string) phrase.Phrase {
 	if len(permitted) == 0 {
-		return phrase.Of("It may certify any name that its profile and the CAs above it allow.")
+		return phrase.Of("It can issue certificates for any name that its profile and parent CAs allow.")
 	}
 	return phrase.Of("Its permitted names are %s.", phrase.List(permitted))
 }

@@ -24,7 +24,7 @@ var crossSign = kind[admin.CrossParameters]{
 }
 
 func describeCrossSigning(p admin.CrossParameters) request.Description {
-	return request.Reversible(phrase.Of("cross-sign the CA %s by %s", p.Of, p.By), trustPasses(p.By, p.Of))
+	return request.Reversible(phrase.Of("cross-sign the CA %s with %s", p.Of, p.By), trustPasses(p.By, p.Of))
 }
 
 func (a Issuers) checkCrossSign(ctx context.Context, p admin.CrossParameters) error {

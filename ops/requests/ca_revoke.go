@@ -24,10 +24,10 @@ var revokeIssuer = kind[admin.RevokeIssuerParameters]{
 func describeIssuerRevocation(p admin.RevokeIssuerParameters) request.Description {
 	if len(p.Serials) > 0 {
 		return request.Irreversible(phrase.Of("revoke %s of the external CA %s", countCertificates(len(p.Serials)), p.Name),
-			phrase.Of("All that this CA has issued fails, unless it has another valid certificate. How much that is, is not known here."))
+			phrase.Of("Unless this CA has another valid certificate, all certificates it issued stop working. Their number is unknown."))
 	}
 	return request.Irreversible(phrase.Of("revoke the CA %s", p.Name),
-		phrase.Of("It issues nothing more, and clients that check revocations reject all that it has issued."))
+		phrase.Of("The CA stops issuing, and clients that check revocation will reject all of its certificates."))
 }
 
 // certificatesThatFail counts the certificates of a CA that is to be revoked, and of the CAs below it.
@@ -48,18 +48,19 @@ func (d *Describer) certificatesThatFail(ctx context.Context, p admin.RevokeIssu
 
 	// A certificate that has been renewed is not counted, although its holder may not have installed the new certificate yet.
 	figures := []phrase.Phrase{
-		phrase.Count(inUse, "At least %s certificate in use will fail.", "At least %s certificates in use will fail."),
+		phrase.Count(inUse, "At least %s active certificate will stop working.", "At least %s active certificates will stop working."),
 	}
 	if len(here) > 1 {
-		figures = append(figures, phrase.Of("That includes those of the CAs below it: %s.", phrase.List(here[1:])))
+		figures = append(figures, phrase.Of("This includes certificates issued by its subordinate CAs: %s.", phrase.List(here[1:])))
 	}
 	if len(elsewhere) > 0 {
-		figures = append(figures, phrase.Of("So will those of these external CAs, which are not counted: %s.", phrase.List(elsewhere)))
+		figures = append(figures,
+			phrase.Of("Certificates from these external CAs will also stop working, but are not counted: %s.", phrase.List(elsewhere)))
 	}
 
 	cameFromElsewhere := func(i ca.IssuerInfo) bool { return slices.Contains(here, i.Name) && (i.Adopted || i.Entry == 0) }
 	if slices.ContainsFunc(all, cameFromElsewhere) {
-		figures = append(figures, phrase.Of("What was issued before an adoption or a restore may not be counted."))
+		figures = append(figures, phrase.Of("The count may omit certificates issued before an adoption or a restore."))
 	}
 	return figures, nil
 }

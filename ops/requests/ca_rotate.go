@@ -41,14 +41,14 @@ func describeRotation(p RotationParameters) request.Description {
 	d := request.Reversible(phrase.Of("replace the CA %s with %s", p.Name, p.Successor))
 	d.Policies = p.Changes
 	if !p.Exists {
-		d.Consequences = append(d.Consequences, phrase.Of("The CA %s is created, with a new key.", p.Successor))
+		d.Consequences = append(d.Consequences, phrase.Of("The CA %s is created with a new key.", p.Successor))
 	}
 	if p.CrossSign {
 		d.Consequences = append(d.Consequences, trustPasses(p.Name, p.Successor))
 	}
 
-	d.Consequences = append(d.Consequences,
-		phrase.Of("The certificates of %s stay valid. Policies that change: %s.", p.Name, len(p.Changes)))
+	policies := phrase.Count(len(p.Changes), "%s policy", "%s policies")
+	d.Consequences = append(d.Consequences, phrase.Of("Certificates issued by %s remain valid. This updates %s.", p.Name, policies))
 	return d
 }
 

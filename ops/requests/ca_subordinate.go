@@ -35,9 +35,10 @@ var signSubordinate = kind[admin.SubordinateParameters]{
 
 // describeSubordinate shows who the CA is, and what it will be able to sign.
 func describeSubordinate(p admin.SubordinateParameters) request.Description {
-	d := request.Reversible(phrase.Of("certify the external CA %s", p.Name), trustPasses(p.Issuer, p.Name), namesOfCA(p.Permit),
-		phrase.Of("Its key is elsewhere, so what it signs will not be in the audit log."))
-	d.Heading = phrase.Of("Key held elsewhere: what this CA signs is not in the audit log")
+	d := request.Reversible(phrase.Of("issue a certificate to the external CA %s", p.Name),
+		trustPasses(p.Issuer, p.Name), namesOfCA(p.Permit),
+		phrase.Of("Its key is held outside Chancery, so its signatures will not appear in the audit log."))
+	d.Heading = phrase.Of("External CA (signatures are not recorded in the audit log)")
 	d.PipedHeading = "a CA whose key is elsewhere; what it signs will not be in the audit log"
 
 	asked, namesErr := certprofile.RequestedNames(p.CSR)

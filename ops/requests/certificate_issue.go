@@ -47,7 +47,8 @@ func issueActs(p admin.IssueParameters) ([]string, error) {
 
 func describeIssuance(p admin.IssueParameters) request.Description {
 	d := request.Reversible(phrase.Of("get a certificate for %s", phrase.List(p.Asked)),
-		phrase.Of("The holder of its key can prove these names to everybody who trusts %s, until it expires or is revoked.", p.Issuer))
+		phrase.Of("The key holder can authenticate with these names to anyone who trusts %s, until the certificate expires or is revoked.",
+			p.Issuer))
 	d.Heading = phrase.Of("Certificate")
 	d.Rows = []request.Row{
 		request.Fact("Requested contents", strings.Join(p.Asked, ", ")),

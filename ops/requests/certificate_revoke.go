@@ -44,8 +44,8 @@ func revokeManyActs(p admin.RevokeManyParameters) ([]string, error) {
 
 func describeBulkRevocation(p admin.RevokeManyParameters) request.Description {
 	d := request.Irreversible(phrase.Of("revoke %s", countCertificates(p.Number)),
-		phrase.Of("Clients that check revocations reject them. Their holders need new ones."))
-	d.Heading = phrase.Of("These %s certificates will be revoked", p.Number)
+		phrase.Of("Clients that check revocation will reject these certificates. Their holders will need new certificates."))
+	d.Heading = phrase.Count(p.Number, "%s certificate to revoke", "%s certificates to revoke")
 	d.Rows = []request.Row{request.Fact("Search", p.Search).Stated(), request.Fact("Reason", p.Cause)}
 	return d
 }

@@ -22,7 +22,7 @@ var retireCluster = kind[admin.RetireParameters]{
 
 func describeRetirement(admin.RetireParameters) request.Description {
 	return request.Irreversible(phrase.Of("retire this cluster"),
-		phrase.Of("Nothing is signed here any more: no certificate, CRL or file."))
+		phrase.Of("This cluster stops signing certificates, CRLs and files."))
 }
 
 func (d *Describer) certificatesLeftAlone(ctx context.Context, _ admin.RetireParameters) ([]phrase.Phrase, error) {
@@ -40,7 +40,9 @@ func (d *Describer) certificatesLeftAlone(ctx context.Context, _ admin.RetirePar
 		return nil, err
 	}
 
-	return []phrase.Phrase{phrase.Of("Certificates in use that can then be neither renewed nor revoked here: at least %s.", inUse)}, nil
+	return []phrase.Phrase{phrase.Count(inUse,
+		"This cluster will be unable to renew or revoke at least %s active certificate.",
+		"This cluster will be unable to renew or revoke at least %s active certificates.")}, nil
 }
 
 func (a Backups) retire(ctx context.Context, g *admin.Grant, p admin.RetireParameters) (any, error) {

@@ -97,7 +97,7 @@ func describeConnection(template connect.Template, p connect.Parameters) (d requ
 
 	d.Policies = template.Changes(p)
 	if template.Gives != connect.NoCredential {
-		d.Heading = phrase.Of("What %s gets", p.Name)
+		d.Heading = phrase.Of("Access for %s", p.Name)
 		d.Rows = slices.Concat(scopeRows(p), connectedKeyRows(template, p), []request.Row{credentialRow(template, p)})
 	}
 	return d
@@ -106,22 +106,23 @@ func describeConnection(template connect.Template, p connect.Parameters) (d requ
 // describeKeyAccess describes a template that lets a program or the jobs of a repository use a key.
 func describeKeyAccess(template connect.Template, p connect.Parameters) request.Description {
 	use := useOfKey(template.Roles, p.Key)
-	d := request.Reversible(phrase.Of("let the program %s %s", p.Name, use),
-		phrase.Count(p.Days, "Anyone with its API token can do that, for %s day.", "Anyone with its API token can do that, for %s days."))
+	d := request.Reversible(phrase.Of("allow the application %s to %s", p.Name, use),
+		phrase.Count(p.Days,
+			"Anyone with its API token has this access for %s day.",
+			"Anyone with its API token has this access for %s days."))
 	if template.GivesLogin() {
-		d = request.Reversible(phrase.Of("let the jobs of %s %s", p.Repository, use),
-			phrase.Of("Anyone to whom %s gives an ID token for such a job can do that, without a stored secret.", p.Issuer))
+		d = request.Reversible(phrase.Of("allow jobs in %s to %s", p.Repository, use),
+			phrase.Of("Anyone who gets an ID token from %s for one of these jobs has this access. No stored secret is needed.", p.Issuer))
 	}
 
 	if len(p.Approvers) > 0 {
-		d.Consequences = append(d.Consequences,
-			phrase.Of("Each signature by the key then needs the approval of one of these people, and not of the officers: %s.",
-				phrase.List(p.Approvers)))
+		d.Consequences = append(d.Consequences, phrase.Of("Each signature needs one approval from: %s.", phrase.List(p.Approvers)))
 	} else if p.Approval {
-		d.Consequences = append(d.Consequences, phrase.Of("Each signature waits for approval."))
+		d.Consequences = append(d.Consequences, phrase.Of("Each signature needs approval."))
 	}
 	if len(p.Generate) > 0 {
-		d.Consequences = append(d.Consequences, phrase.Of("Keys that are created for it: %s.", phrase.List(p.Generate)))
+		d.Consequences = append(d.Consequences,
+			phrase.Count(len(p.Generate), "This also creates %s key: %s.", "This also creates %s keys: %s.", phrase.List(p.Generate)))
 	}
 	return d
 }
@@ -147,16 +148,17 @@ func scopeRows(p connect.Parameters) []request.Row {
 		request.Fact("Domains and networks", strings.Join(p.Domains, ", ")),
 		request.Fact("Namespace", p.Namespace),
 		request.Fact("Repository", p.Repository),
-		request.Fact("Tags whose jobs may sign", strings.Join(p.Tags, ", ")),
-		request.Fact("Branches whose jobs may sign", strings.Join(p.Branches, ", ")),
+		request.Fact("Allowed tags", strings.Join(p.Tags, ", ")),
+		request.Fact("Allowed branches", strings.Join(p.Branches, ", ")),
 	}
 }
 
 func connectedKeyRows(template connect.Template, p connect.Parameters) (rows []request.Row) {
 	if template.IsForKey() {
-		key := phrase.Of("%s, an existing key (%s), with all that it protects", p.Key, p.Algorithm)
+		algorithm := keys.DisplayAlgorithm(p.Purpose, p.Algorithm)
+		key := phrase.Of("%s (existing key, %s), including everything it protects", p.Key, algorithm)
 		if slices.Contains(p.Generate, p.Key) {
-			key = phrase.Of("%s, a new key (%s)", p.Key, p.Algorithm)
+			key = phrase.Of("%s (new key, %s)", p.Key, algorithm)
 		}
 		rows = append(rows, request.Fact("Key", key))
 	}
@@ -165,38 +167,38 @@ func connectedKeyRows(template connect.Template, p connect.Parameters) (rows []r
 		switch {
 		case name == p.Key:
 		case template.GivesLogin():
-			rows = append(rows, request.Fact("Also generated", phrase.Of("%s, which makes timestamps", name)))
+			rows = append(rows, request.Fact("Also creates", phrase.Of("%s (for timestamps)", name)))
 		default:
-			rows = append(rows, request.Fact("Also generated", phrase.Of("aws-access, from which all AWS access keys are derived")))
+			rows = append(rows, request.Fact("Also creates", phrase.Of("aws-access (used to derive all AWS access keys)")))
 		}
 	}
 
 	if p.Approval {
-		rows = append(rows, request.Fact("Approval", phrase.Of("Each release with this key waits for approval, and its files are checked")))
+		rows = append(rows, request.Fact("Approval", phrase.Of("Required for each release signed with this key, with file verification")))
 	}
 	if p.VendorBackup {
-		rows = append(rows, request.Fact("Backups", phrase.Of("The HSM's vendor backs this key up")))
+		rows = append(rows, request.Fact("Backups", phrase.Of("Backed up with the HSM vendor’s tools")))
 	}
 	return rows
 }
 
 func credentialRow(template connect.Template, p connect.Parameters) request.Row {
 	owner := strings.TrimPrefix(p.Owner, quorum.OfficerRequester(""))
+	days := phrase.Count(p.Days, "%s day", "%s days")
 
 	var credential phrase.Phrase
 	switch {
 	case template.GivesPodLogin():
 		return request.Row{}
 	case template.GivesLogin():
-		credential = phrase.Of("The login %s, by an ID token from %s. Anyone who can start those jobs can ask for signatures",
+		credential = phrase.Of("Workload login %s, using ID tokens from %s. Anyone who can start these jobs can request signatures",
 			p.Name, p.Issuer)
 	case p.Many:
-		credential = phrase.Of("An external account key for any number of accounts, to be used within %s days, which %s sees",
-			p.Days, owner)
+		credential = phrase.Of("External account key for any number of accounts, valid for %s and shown to %s", days, owner)
 	case template.GivesSecret():
-		credential = phrase.Of("An external account key for one account, to be used within %s days, which %s sees", p.Days, owner)
+		credential = phrase.Of("External account key for one account, valid for %s and shown to %s", days, owner)
 	default:
-		credential = phrase.Of("An API token for %s days, which %s sees", p.Days, owner)
+		credential = phrase.Of("API token, valid for %s and shown to %s", days, owner)
 	}
 	return request.Fact("Credential", credential)
 }

@@ -138,7 +138,7 @@ func (d *Describer) rivals(ctx context.Context, v request.Viewer, action string,
 		isOwn := func(other *admin.Approval) bool { return bytes.Equal(other.Parameters, parameters) }
 		if len(rivals) > 1 || len(rivals) == 1 && !isOwn(rivals[0]) {
 			figures = append(figures,
-				phrase.Of("Another pending request creates a key %s too. Only the first to be approved works.", key.Name))
+				phrase.Of("Another pending request also creates a key named %s. Only the first one approved will succeed.", key.Name))
 		}
 	}
 	return figures, nil

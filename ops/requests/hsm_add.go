@@ -40,13 +40,13 @@ func describeHSMAddition(p admin.HSMParameters) request.Description {
 	switch hsmstore.Role(p.Role) {
 	case hsmstore.RoleAll:
 		return request.Reversible(phrase.Of("add the HSM %s", p.Name),
-			phrase.Of("It gets a copy of each key that is not kept to other HSMs. Anyone with its PIN can use these keys."))
+			phrase.Of("All keys are copied to it, except keys restricted to other HSMs. Anyone with its PIN can use the copied keys."))
 	case hsmstore.RoleOffline:
 		return request.Reversible(phrase.Of("add the offline HSM %s", p.Name),
-			phrase.Of("It holds only the keys that are created on it, and signs only while it is activated."))
+			phrase.Of("It stores only keys created on it, and signs only while activated."))
 	}
 	return request.Reversible(phrase.Of("add the HSM %s", p.Name),
-		phrase.Of("It holds only keys for its role, %s. Anyone with its PIN can use them.", p.Role))
+		phrase.Of("It stores only keys for its role (%s). Anyone with its PIN can use them.", p.Role))
 }
 
 func (a HSMs) checkAddHSM(ctx context.Context, p admin.HSMParameters) error {

@@ -26,7 +26,7 @@ var removeHSM = kind[admin.RemoveParameters]{
 
 func describeHSMRemoval(p admin.RemoveParameters) request.Description {
 	return request.Irreversible(phrase.Of("remove the HSM %s", p.Name),
-		phrase.Of("The CA no longer uses it. The keys stay on it, until somebody wipes it with the vendor’s tools."))
+		phrase.Of("Chancery stops using this HSM. Keys remain on it until you erase it with the vendor’s tools."))
 }
 
 func (d *Describer) hsmsLeft(_ context.Context, p admin.RemoveParameters) ([]phrase.Phrase, error) {
@@ -47,7 +47,8 @@ func (d *Describer) hsmsLeft(_ context.Context, p admin.RemoveParameters) ([]phr
 			up++
 		}
 	}
-	return []phrase.Phrase{phrase.Of("HSMs with the same role that are left: %s. Of these, working now: %s.", left, up)}, nil
+	remaining := phrase.Count(left, "%s HSM with the same role remains (%s online).", "%s HSMs with the same role remain (%s online).", up)
+	return []phrase.Phrase{remaining}, nil
 }
 
 func (a HSMs) checkRemoveHSM(_ context.Context, p admin.RemoveParameters) error {

@@ -27,7 +27,8 @@ var splitSOPIN = kind[admin.SplitParameters]{
 
 func describeSplit(p admin.SplitParameters) request.Description {
 	return request.Reversible(phrase.Of("split the SO PIN of the HSM %s among the officers", p.HSM),
-		phrase.Of("The present SO PIN stops working. To create or copy a key there, %s officers must then give their shares.", p.Threshold))
+		phrase.Of("The current SO PIN stops working. Creating or copying a key on this HSM will require shares from %s officers.",
+			p.Threshold))
 }
 
 func (a HSMs) checkSplit(ctx context.Context, p admin.SplitParameters) error {

@@ -34,9 +34,9 @@ func adoptKeyActs(p admin.AdoptParameters) ([]string, error) {
 }
 
 func describeKeyAdoption(p admin.AdoptParameters) request.Description {
-	d := request.Reversible(phrase.Of("adopt a key that is on the HSM %s, as %s", p.HSM, keyCalled(p.Name, p.Purpose)),
-		phrase.Of("The key was not generated here, so the audit log cannot say what it has done before."))
-	d.Heading = phrase.Of("Adopt a key")
+	d := request.Reversible(phrase.Of("adopt a key from the HSM %s as %s", p.HSM, keyCalled(p.Name, p.Purpose)),
+		phrase.Of("The key was generated outside Chancery, so the audit log has no record of its earlier use."))
+	d.Heading = phrase.Of("Key to adopt")
 	d.Rows = keyRows(p.Name, p.Purpose)
 	d.Notes = request.Warnings(keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject}.Describe(admin.AdoptKey)...)
 	return d

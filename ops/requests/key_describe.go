@@ -26,7 +26,7 @@ func keyCalled(name, purpose string) phrase.Phrase {
 	if form, known := keysCalled[purpose]; known {
 		return phrase.Of(form, name)
 	}
-	return phrase.Of("the key %s with the purpose %s", name, purpose)
+	return phrase.Of("the key %s (purpose: %s)", name, purpose)
 }
 
 func keyRows(name, purpose string) []request.Row {
@@ -71,7 +71,7 @@ func (d *Describer) assessImpact(ctx context.Context, v request.Viewer, clusterK
 		return a, err
 	}
 	if len(impact.Users) == 0 {
-		a.Rows = append(a.Rows, request.Fact("Recent use", phrase.Of("Nobody used it in the last 30 days.")))
+		a.Rows = append(a.Rows, request.Fact("Recent use", phrase.Of("Not used in the last 30 days.")))
 	}
 
 	a.Warnings = ImpactWarnings(k.Name, impact, v.Notation)
@@ -84,11 +84,12 @@ func ImpactWarnings(key string, impact keys.Impact, notation bool) []phrase.Phra
 
 	warnings := phrase.Messages(impact.Effects...)
 	for _, u := range impact.Users[:min(len(impact.Users), shownUsers)] {
-		who := userInWords(u.Requester)
-		if notation {
-			who = phrase.Of("%s", u.Requester)
+		warning := phrase.Of("%s used it %s in the last 30 days, most recently at %s",
+			userInWords(u.Requester), phrase.Count(int(u.Count), "%s time", "%s times"), u.Last)
+		if notation { // scripts read the released wording
+			warning = phrase.Of("%s used it in the last 30 days (uses: %s), last at %s", u.Requester, u.Count, u.Last)
 		}
-		warnings = append(warnings, phrase.Of("%s used it in the last 30 days (uses: %s), last at %s", who, u.Count, u.Last))
+		warnings = append(warnings, warning)
 	}
 
 	if more := len(impact.Users) - shownUsers; more > 0 {

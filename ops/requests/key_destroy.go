@@ -33,8 +33,8 @@ func destroyActs(p admin.DestroyParameters) ([]string, error) {
 
 func describeDestruction(p admin.DestroyParameters) request.Description {
 	d := request.Irreversible(phrase.Of("destroy the key %s", p.Name),
-		phrase.Of("Its copies on all HSMs are deleted. Existing backups still contain it."))
-	d.Heading = phrase.Of("Destroy this key")
+		phrase.Of("The key is deleted from all HSMs. Existing backups still contain it."))
+	d.Heading = phrase.Of("Key to destroy")
 	return d
 }
 

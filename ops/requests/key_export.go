@@ -37,8 +37,8 @@ var anyExport = keys.Key{}.IfExported(nil, keys.Version{})
 
 func describeExport(p admin.ExportParameters) request.Description {
 	d := request.Irreversible(phrase.Of("export the key %s from the HSMs", p.Name),
-		phrase.Of("The recipient gets a copy of the key, and it goes on working here."))
-	d.Heading = phrase.Of("Export this key")
+		phrase.Of("The recipient gets a copy of the key. The key remains usable in Chancery."))
+	d.Heading = phrase.Of("Key to export")
 
 	recipient := fmt.Sprintf("%x", sha256.Sum256(p.WrappingKey))
 	confirm := request.Fact("Recipient", phrase.Of("confirm the SHA-256 of the recipient's key with them: %s", recipient)).Piped("note")

@@ -8,6 +8,7 @@ import (
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/internal/phrase"
+	"chancery/ops/keys"
 )
 
 // generateKey generates a key in the HSMs. What the key may be depends on the table of purposes.
@@ -31,16 +32,22 @@ func generateKey(purposes feature.Purposes) kind[admin.KeyParameters] {
 }
 
 func describeGeneration(p admin.KeyParameters) request.Description {
-	where := phrase.Of("It is generated in the HSMs, and never leaves them in clear.")
+	where := phrase.Of("The key is generated in the HSMs and never leaves them unencrypted.")
 	if len(p.HSMs) > 0 {
-		where = phrase.Of("It exists only on %s, and no backup token gets it.", phrase.List(p.HSMs))
+		where = phrase.Of("The key is stored only on %s and is not copied to a backup HSM.", phrase.List(p.HSMs))
 	}
 
 	d := request.Reversible(phrase.Of("create %s", keyCalled(p.Name, p.Purpose)), where)
 	if _, usedByRoles := keysCalled[p.Purpose]; usedByRoles {
-		d.Consequences = append(d.Consequences, phrase.Of("Unless a policy names who may use it, roles alone decide."))
+		d.Consequences = append(d.Consequences, phrase.Of("Anyone with the matching role can use it, unless a policy restricts access."))
 	}
 
+	d.Heading = phrase.Of("Key to create")
+	d.Rows = []request.Row{
+		request.Fact("Purpose", phrase.Term{Set: "purpose.", Code: p.Purpose}),
+		request.Fact("Algorithm", keys.DisplayAlgorithm(p.Purpose, p.Algorithm)),
+		request.Fact("Subject", p.Subject.String()),
+	}
 	d.Notes = warnOfVendorBackup(p)
 	return d
 }

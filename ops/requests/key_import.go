@@ -35,8 +35,8 @@ func importKey(purposes feature.Purposes) kind[admin.ImportParameters] {
 
 func describeImport(p admin.ImportParameters) request.Description {
 	d := request.Reversible(phrase.Of("import %s", keyCalled(p.Name, p.Purpose)),
-		phrase.Of("The key was not generated here, so the audit log cannot say what it has done before."))
-	d.Heading = phrase.Of("Import a key")
+		phrase.Of("The key was generated outside Chancery, so the audit log has no record of its earlier use."))
+	d.Heading = phrase.Of("Key to import")
 	d.Rows = keyRows(p.Name, p.Purpose)
 	d.Notes = request.Warnings(keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject}.Describe(admin.ImportKey)...)
 	return d

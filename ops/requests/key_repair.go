@@ -26,8 +26,8 @@ var repairKey = kind[admin.RepairParameters]{
 }
 
 func describeRepair(p admin.RepairParameters) request.Description {
-	return request.Reversible(phrase.Of("repair the copy of the key %s on the HSM %s", p.Name, p.HSM),
-		phrase.Of("That HSM gets a new copy from another one. The key itself does not change."))
+	return request.Reversible(phrase.Of("repair the key %s on the HSM %s", p.Name, p.HSM),
+		phrase.Of("The key is copied to this HSM again from another HSM. The key itself does not change."))
 }
 
 func (a Keys) checkRepairKey(_ context.Context, p admin.RepairParameters) error {

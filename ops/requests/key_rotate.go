@@ -39,14 +39,14 @@ func keyRotationEffect(p keys.Rotation) (request.Effect, error) {
 
 func describeKeyRotation(purposes feature.Purposes, p keys.Rotation) request.Description {
 	if p.Options.Retire > 0 { // only the server knows whom that stops
-		d := request.Reversible(RetirementTitle(p.Name, p.Options.Retire), phrase.Of("Later versions go on working."))
-		d.Heading = phrase.Of("Retire this version")
+		d := request.Reversible(RetirementTitle(p.Name, p.Options.Retire), phrase.Of("Later versions keep working."))
+		d.Heading = phrase.Of("Version to retire")
 		return d
 	}
 
-	d := request.Reversible(rotationTitle(p.Name, p.Options), phrase.Of("Programs go on using the key by the same name."))
-	d.Heading = phrase.Of("Rotate this key")
-	d.Rows = append(keyRows(p.Name, p.Purpose), request.Fact("Algorithm", p.Algorithm))
+	d := request.Reversible(rotationTitle(p.Name, p.Options), phrase.Of("Applications keep using the same key name."))
+	d.Heading = phrase.Of("Key to rotate")
+	d.Rows = append(keyRows(p.Name, p.Purpose), request.Fact("Algorithm", keys.DisplayAlgorithm(p.Purpose, p.Algorithm)))
 
 	for _, effect := range request.Warnings(p.Describe(purposes)...) {
 		d.Notes = append(d.Notes, effect.Piped("note"))
@@ -57,7 +57,7 @@ func describeKeyRotation(purposes feature.Purposes, p keys.Rotation) request.Des
 
 // RetirementTitle is the title of a rotation, or of a change of policy, that retires versions of a key.
 func RetirementTitle(key string, last int) phrase.Phrase {
-	return phrase.Of("retire the versions of the key %s up to version %s", key, last)
+	return phrase.Of("retire the key %s up to version %s", key, last)
 }
 
 func rotationTitle(key string, w keys.Options) phrase.Phrase {
@@ -66,13 +66,13 @@ func rotationTitle(key string, w keys.Options) phrase.Phrase {
 
 	switch {
 	case schedules && w.Now:
-		return phrase.Of("rotate the key %s now, and then on a %s-day schedule", key, *w.EveryDays)
+		return phrase.Of("rotate the key %s now and on a %s-day schedule", key, *w.EveryDays)
 	case schedules:
 		return phrase.Of("rotate the key %s on a %s-day schedule", key, *w.EveryDays)
 	case endsSchedule && w.Now:
-		return phrase.Of("rotate the key %s now, and end its schedule", key)
+		return phrase.Of("rotate the key %s now and turn off automatic rotation", key)
 	case endsSchedule:
-		return phrase.Of("end the rotation schedule of the key %s", key)
+		return phrase.Of("turn off automatic rotation for the key %s", key)
 	case w.Now:
 		return phrase.Of("rotate the key %s now", key)
 	}

@@ -50,15 +50,15 @@ func describePolicyChange(kinds feature.PolicyKinds, p policy.Parameters) reques
 	var changes []phrase.Phrase
 	consequences := retiredVersions(kinds, p.Changes)
 	if activated != nil {
-		changes = append(changes, phrase.Of("put %s into force", phrase.List(activated)))
+		changes = append(changes, phrase.Of("activate %s", phrase.List(activated)))
 	}
 	if retired != nil {
 		changes = append(changes, phrase.Of("retire %s", phrase.List(retired)))
 		consequences = append(consequences,
-			phrase.Of("The limits and approvals of a retired policy end, unless a built-in one of that name has them."))
+			phrase.Of("A retired policy’s limits and approvals no longer apply, unless a built-in policy of the same name has them."))
 	}
 
-	consequences = append(consequences, phrase.Of("That applies at once. No certificate or signature is revoked."))
+	consequences = append(consequences, phrase.Of("The change takes effect immediately. No certificates or signatures are revoked."))
 	d := request.Reversible(phrase.List(changes), consequences...)
 	d.Policies = p.Changes
 	return d
@@ -73,7 +73,7 @@ func retiredVersions(kinds feature.PolicyKinds, changes []policy.Change) (conseq
 		kind, _ := kinds.Find(c.Kind)
 		if kind.RetiresVersions && json.Unmarshal(c.Document, &document) == nil && document.Oldest > 1 {
 			consequences = append(consequences,
-				phrase.Of("What %s encrypted before its version %s cannot be decrypted under this policy.", c.Name, document.Oldest))
+				phrase.Of("Under this policy, data that %s encrypted before version %s cannot be decrypted.", c.Name, document.Oldest))
 		}
 	}
 	return consequences

@@ -18,7 +18,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 	always := func(string) bool { return true }
 	profile := feature.PolicyKind{
 		Name:       ca.ProfilePolicy,
-		Called:     phrase.Form("the certificate profile %s"),
+		Called:     phrase.Form("the profile %s"),
 		Folder:     "profiles",
 		Read:       ca.CheckProfile,
 		Requesters: feature.ListsOf(certprofile.Read),
@@ -45,7 +45,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 	}
 	issuer := feature.PolicyKind{
 		Name:    ca.IssuerPolicy,
-		Called:  phrase.Form("the settings of the CA %s"),
+		Called:  phrase.Form("the settings for the CA %s"),
 		Folder:  "issuers",
 		Read:    ca.CheckSettings,
 		Implied: always,
@@ -63,7 +63,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 	}
 	server := feature.PolicyKind{
 		Name:    ca.ServerPolicy,
-		Called:  phrase.Form("the server’s settings (%s)"),
+		Called:  phrase.Form("the server settings (%s)"),
 		Folder:  "server",
 		Read:    ca.CheckServer,
 		Implied: always,
@@ -74,7 +74,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 	// Only a rotation writes the schedule of a key, so it has neither a folder nor pages.
 	schedule := feature.PolicyKind{
 		Name:   versions.PolicyKind,
-		Called: phrase.Form("the rotation schedule of %s"),
+		Called: phrase.Form("the rotation schedule for %s"),
 		Read:   feature.Reads(func(_ string, document []byte) (versions.Schedule, error) { return versions.Read(document) }),
 		OfKey:  true,
 	}

@@ -26,9 +26,9 @@ func recoverActs(p admin.RecoverParameters) ([]string, error) {
 }
 
 func describeRecovery(p admin.RecoverParameters) request.Description {
+	discarded := phrase.Count(int(p.Known-min(p.Known, p.Common)), "%s entry", "%s entries")
 	d := request.Irreversible(phrase.Of("continue the audit log from an older database"),
-		phrase.Of("Entries that are given up: %s. Certificates that are revoked because their entries are lost: %s.",
-			int(p.Known-min(p.Known, p.Common)), p.Serials))
+		phrase.Of("This discards %s and revokes %s whose entries were lost.", discarded, countCertificates(p.Serials)))
 
 	d.Rows = []request.Row{request.Fact("Reason", p.Reason)}
 	for _, line := range p.NotBack {

@@ -24,8 +24,8 @@ func describeReplacement(p admin.ReplaceParameters) request.Description {
 		lost = append(lost, m.Name)
 	}
 
-	d := request.Irreversible(phrase.Of("put the backup token %s in the place of the lost HSMs %s", p.Recipient, phrase.List(lost)),
-		phrase.Of("The CA continues with %s from that token. All other keys are lost.", countKeys(p.Keys)))
+	d := request.Irreversible(phrase.Of("use the backup HSM %s to replace the lost HSMs %s", p.Recipient, phrase.List(lost)),
+		phrase.Of("The CA continues with %s from the backup HSM. All other keys are lost.", countKeys(p.Keys)))
 	d.Rows = append(keptRows(p), lostRows(p)...)
 	d.ReplacesParameters = true
 	return d

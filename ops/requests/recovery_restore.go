@@ -27,7 +27,7 @@ func restoreActs(p admin.RestoreParameters) ([]string, error) {
 
 func describeRestore(p admin.RestoreParameters) request.Description {
 	return request.Irreversible(phrase.Of("restore %s from the backup of %s", countKeys(p.Keys), p.Made),
-		phrase.Of("A new audit log begins. Two installations can sign with these keys, unless the old one is gone or retired."))
+		phrase.Of("This starts a new audit log. Unless the old installation is gone or retired, it can also sign with these keys."))
 }
 
 func countKeys(n int) phrase.Phrase { return phrase.Count(n, "%s key", "%s keys") }

@@ -28,8 +28,8 @@ var setSigningLimits = kind[admin.Why]{
 }
 
 func describeSigningLimits(admin.Why) request.Description {
-	d := request.Reversible(phrase.Of("set the ceilings to what the policies need"),
-		phrase.Of("From then on, whatever the ceilings do not allow is refused."))
+	d := request.Reversible(phrase.Of("update the signing limits to match the policies"),
+		phrase.Of("Anything that the signing limits do not allow will be refused."))
 	d.Notes = []request.Row{{PipedLabel: "note", Value: phrase.Of("From the grant on, whatever the ceilings do not allow is refused")}}
 	return d
 }

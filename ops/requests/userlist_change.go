@@ -23,8 +23,8 @@ var changeUserList = kind[[]byte]{
 }
 
 func describeUserList([]byte) request.Description {
-	return request.Reversible(phrase.Of("change the people or the rules of approval"),
-		phrase.Of("That decides who may use this CA, and who votes on its requests."))
+	return request.Reversible(phrase.Of("change users or approval rules"),
+		phrase.Of("This controls who can use this CA and who approves its requests."))
 }
 
 // Describe puts a request into words. A change of users has only the new list in its parameters, and the digest of the old list. If the old
@@ -60,10 +60,10 @@ func userListChange(known []quorum.UserList, action string, parameters []byte) (
 func userListDifference(before, after quorum.UserList) request.Description {
 	var changes []phrase.Phrase
 	if rulesDiffer(before, after) { // first, so that no long list of users hides it
-		changes = append(changes, phrase.Of("change the rules of approval"))
+		changes = append(changes, phrase.Of("change the approval rules"))
 	}
 	if before.RPID != "" && (before.RPID != after.RPID || !slices.Equal(before.Origins, after.Origins)) {
-		changes = append(changes, phrase.Of("change the addresses at which passkeys work"))
+		changes = append(changes, phrase.Of("change the addresses where passkeys work"))
 	}
 
 	left := slices.DeleteFunc(sortedNames(before.Officers), func(name string) bool { _, stays := after.Officer(name); return stays })
@@ -79,10 +79,10 @@ func userListDifference(before, after quorum.UserList) request.Description {
 
 	d := request.Reversible(phrase.List(changes), whoDecides(before, after))
 	if furtherRulesDiffer(before, after) {
-		d.Consequences = append(d.Consequences, phrase.Of("The votes that are needed from groups or by CLI key change."))
+		d.Consequences = append(d.Consequences, phrase.Of("The number of approvals required from groups or with CLI keys changes."))
 	}
 	if len(left) > 0 {
-		d.Consequences = append(d.Consequences, phrase.Of("The service accounts of %s lose their access.", phrase.List(left)))
+		d.Consequences = append(d.Consequences, phrase.Of("Service accounts created by %s lose access.", phrase.List(left)))
 	}
 	return d
 }
@@ -113,9 +113,9 @@ func changesOf(person quorum.Officer, before, after quorum.UserList) (changes []
 	case hasSameKeys:
 		return changes
 	case after.Votes(person):
-		return append(changes, phrase.Of("change the keys with which %s signs in and votes", person.Name))
+		return append(changes, phrase.Of("change the sign-in and approval keys of %s", person.Name))
 	}
-	return append(changes, phrase.Of("change the keys with which %s signs in", person.Name))
+	return append(changes, phrase.Of("change the sign-in keys of %s", person.Name))
 }
 
 func rolesOf(r quorum.UserList, person quorum.Officer) (roles []string) {
@@ -129,9 +129,9 @@ func rolesOf(r quorum.UserList, person quorum.Officer) (roles []string) {
 func whoDecides(before, after quorum.UserList) phrase.Phrase {
 	voters := votersOf(after)
 	if slices.Equal(votersOf(before), voters) && !rulesDiffer(before, after) {
-		return phrase.Of("As before, a request needs the votes of %s of %s officers.", after.Quorum, len(voters))
+		return phrase.Of("Requests still need approval from %s of %s officers.", after.Quorum, len(voters))
 	}
-	return phrase.Of("A request then needs the votes of %s of %s officers: %s.", after.Quorum, len(voters), phrase.List(voters))
+	return phrase.Of("Requests will need approval from %s of %s officers: %s.", after.Quorum, len(voters), phrase.List(voters))
 }
 
 func votersOf(r quorum.UserList) []string {

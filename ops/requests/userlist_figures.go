@@ -56,10 +56,10 @@ func addedSince(asked, next quorum.UserList) []phrase.Phrase {
 		return nil
 	}
 
-	figures := []phrase.Phrase{phrase.Of("These people were added after this request, and stay: %s.", phrase.List(added))}
+	figures := []phrase.Phrase{phrase.Of("Users added since this request was submitted are kept: %s.", phrase.List(added))}
 	if voters := len(votersOf(next)); voters != len(votersOf(asked)) {
 		figures = append(figures,
-			phrase.Of("So there will be %s officers, and not the %s that are counted below.", voters, len(votersOf(asked))))
+			phrase.Of("As a result, there will be %s officers instead of the %s shown below.", voters, len(votersOf(asked))))
 	}
 	return figures
 }
@@ -68,14 +68,14 @@ func addedSince(asked, next quorum.UserList) []phrase.Phrase {
 func approversAffected(now, next quorum.UserList, approvers map[string][]string) (figures []phrase.Phrase) {
 	for _, name := range namesBeyond(now, next) {
 		if keys := approvers[name]; len(keys) > 0 {
-			figures = append(figures, phrase.Of("%s approves the releases of %s. Without enough approvers, a key signs nothing.",
+			figures = append(figures, phrase.Of("%s is a release approver for %s. A key cannot sign without enough approvers.",
 				name, phrase.List(keys)))
 		}
 	}
 
 	for _, name := range namesBeyond(next, now) {
 		if keys := approvers[name]; len(keys) > 0 {
-			figures = append(figures, phrase.Of("Policies still list the name %s, so this person can approve the releases of %s.",
+			figures = append(figures, phrase.Of("Policies still list the name %s, so this user can approve releases for %s.",
 				name, phrase.List(keys)))
 		}
 	}
@@ -87,7 +87,7 @@ func namesAlike(now, next quorum.UserList) (figures []phrase.Phrase) {
 	for _, name := range namesBeyond(next, now) {
 		for _, other := range sortedNames(next.Officers) {
 			if other != name && strings.EqualFold(other, name) {
-				figures = append(figures, phrase.Of("%s is a different person from %s.", name, other))
+				figures = append(figures, phrase.Of("%s and %s are different users.", name, other))
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func (d *proposalData) sortParameters(all []parameterRow) (out parameterRows) {
 	for _, row := range all {
 		isFact := slices.Contains(facts, string(row.Name)) && !hasOwnFacts
 		switch {
-		case row.nested && isExplained:
+		case row.nested && isExplained, d.restates(row):
 			out.Folded = append(out.Folded, row)
 		case isFact || slices.Contains(waivers, string(row.Name)):
 			out.Facts = append(out.Facts, row)
@@ -53,6 +53,17 @@ func (d *proposalData) sortParameters(all []parameterRow) (out parameterRows) {
 		}
 	}
 	return out
+}
+
+// restates reports whether a row of the description gives the purpose or algorithm of a key in the words that users know. The stored
+// values can differ from those: an AES-256-GCM encryption key is requested as "HMAC-256" for "sealing".
+func (d *proposalData) restates(parameter parameterRow) bool {
+	if parameter.Name != "purpose" && parameter.Name != "algorithm" {
+		return false
+	}
+
+	hasSameLabel := func(row kit.Row) bool { return row.Name == string(parameter.Label) }
+	return slices.ContainsFunc(d.Words, func(e kit.Explanation) bool { return slices.ContainsFunc(e.Rows, hasSameLabel) })
 }
 
 // readParameters returns the parameters by name.

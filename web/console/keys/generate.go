@@ -30,7 +30,7 @@ func (pg *Handlers) offeredOrFirst(v *kit.View, name string) feature.Purpose {
 // newKeyData is the page that drafts a request for a key.
 type newKeyData struct {
 	Purposes   []kit.Choice
-	Default    string // algorithm
+	Default    string // the recommended algorithm, as users see it
 	Algorithms []kit.Choice
 }
 
@@ -46,7 +46,8 @@ func (pg *Handlers) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
 
 func (pg *Handlers) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
 	others := slices.Concat(chosen.Algorithms[1:], keys.PostQuantum(pg.Cluster.HSMs(), chosen.ID))
-	d := newKeyData{Default: chosen.Algorithms[0], Algorithms: kit.Choices(others, v.Sent("algorithm"))}
+	recommended := keys.DisplayAlgorithm(chosen.ID.String(), chosen.Algorithms[0])
+	d := newKeyData{Default: recommended, Algorithms: kit.Choices(others, v.Sent("algorithm"))}
 	for _, p := range pg.offered(v) {
 		name := p.ID.String()
 		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name), Chosen: p.ID == chosen.ID})

@@ -339,8 +339,5 @@ func Badge(v *kit.View, k keys.Key) kit.Badge {
 
 // algorithmOf returns the algorithm with which a key does its work.
 func algorithmOf(k keys.Key) kit.Untrusted {
-	if k.Is(audit.PurposeEncryption) {
-		return "AES-256-GCM"
-	}
-	return kit.Untrusted(k.Algorithm)
+	return kit.Untrusted(keys.DisplayAlgorithm(k.Purpose, k.Algorithm))
 }

@@ -113,7 +113,7 @@ func (l Lang) Detail(f Failure) string {
 var tradeWords = strings.NewReplacer(
 	"HSM member", "HSM", "this member", "this HSM", "of member ", "of HSM ", "the member then", "the HSM then",
 	"remove the member", "remove the HSM", "fence the member", "fence the HSM",
-	"on the roster", "among the people", "the roster of the officers", "the people or the rules of approval",
+	"on the roster", "among the users", "the roster of the officers", "the users or approval rules",
 )
 
 // form translates the wording of a phrase.
