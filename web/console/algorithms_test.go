@@ -14,7 +14,7 @@ func TestAlgorithmsWaitForTheCount(t *testing.T) {
 	const page = "/console/algorithms"
 	poll := func() int { return v.Get(page, Header("HX-Request-Type", "partial")).Code }
 	f.Counting = true
-	Has(t, v.Get(page), 200, "are being counted")
+	Has(t, v.Get(page), 200, "Counting certificates.")
 	Has(t, v.Get(page+"/cbom.json"), 303)
 	if code := poll(); code != 204 {
 		t.Errorf("while counting: %d", code)

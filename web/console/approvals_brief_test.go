@@ -44,21 +44,22 @@ func TestRevokingACALeadsWithWhatFails(t *testing.T) {
 
 	page := Has(t, v.Get(path), 200, `<button class="danger" id="approve"`, `<button id="reject"`)
 	wantInOrder(t, beforeTheButtons(t, page), "bob wants to revoke the CA issuing.", `class="note bad"`,
-		"2,831 certificates in use will fail.", "This cannot be undone.", "cACompromise")
-	Has(t, v.Get("/console/cas/issuing/revoke"), 200, "2,831 certificates in use will fail.")
+		"2,831 active certificates will stop working.", "This cannot be undone.", "cACompromise")
+	Has(t, v.Get("/console/cas/issuing/revoke"), 200, "2,831 active certificates will stop working.")
 
 	v.Lang = "ja"
 	Has(t, v.Get(path), 200, "bob が「CA issuing の失効」を申請しています。", "使用中の証明書 2,831 件")
 
 	// Today's figures are not those of the decision.
 	a.State, a.GrantLeaf = admin.Done, 5
-	Lacks(t, Has(t, f.As(t, "ada").Get(path), 200, "Revoke the CA issuing"), "will fail")
+	Lacks(t, Has(t, f.As(t, "ada").Get(path), 200, "Revoke the CA issuing"), "will stop working")
 }
 
 func TestTheFiguresOfACAIncludeThoseBelowIt(t *testing.T) {
 	f := Filled(t)
 	a := f.Approvals.Put("officer:bob", admin.RevokeIssuer, `{"cause":"superseded","name":"root"}`, "x")
-	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, "5,662 certificates", "below it: issuing.", "not counted: mesh.")
+	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200,
+		"5,662 active certificates", "subordinate CAs: issuing.", "not counted: mesh.")
 }
 
 // askToChangeUsers submits an edited copy of the roster in force.
@@ -81,11 +82,11 @@ func TestAChangeOfUsersNamesThem(t *testing.T) {
 		"add zoe as signer.": func(r *quorum.UserList) {
 			r.Officers = append(r.Officers, quorum.Officer{Name: "zoe", Roles: signer})
 		},
-		"remove eve.":                                 func(r *quorum.UserList) { r.Officers = r.Officers[:4] },
-		"set the roles of cyd to signer.":             func(r *quorum.UserList) { r.Officers[2].Roles = signer },
-		"change the keys with which cyd signs in.":    func(r *quorum.UserList) { r.Officers[2].SPKI = []byte("another") },
-		"change the addresses at which passkeys work": func(r *quorum.UserList) { r.RPID = "elsewhere.example" },
-		"change the rules of approval and remove eve.": func(r *quorum.UserList) {
+		"remove eve.":                              func(r *quorum.UserList) { r.Officers = r.Officers[:4] },
+		"set the roles of cyd to signer.":          func(r *quorum.UserList) { r.Officers[2].Roles = signer },
+		"change the sign-in keys of cyd.":          func(r *quorum.UserList) { r.Officers[2].SPKI = []byte("another") },
+		"change the addresses where passkeys work": func(r *quorum.UserList) { r.RPID = "elsewhere.example" },
+		"change the approval rules and remove eve.": func(r *quorum.UserList) {
 			r.Groups = nil
 			r.Officers = r.Officers[:4]
 		},
@@ -93,7 +94,7 @@ func TestAChangeOfUsersNamesThem(t *testing.T) {
 		f := NewFixture(t)
 		a := askToChangeUsers(t, f, edit)
 		page := Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200)
-		wantInOrder(t, beforeTheButtons(t, page), "bob wants to "+says, "the votes of 2 of 2 officers", `id="changes"`)
+		wantInOrder(t, beforeTheButtons(t, page), "bob wants to "+says, "approval from 2 of 2 officers", `id="changes"`)
 		Lacks(t, page, "This cancels")
 	}
 }
@@ -131,7 +132,7 @@ func TestRetiringAPolicyShowsWhatIsLost(t *testing.T) {
 	a := f.Approvals.Put("officer:bob", admin.ChangePolicy, `{"changes":[{"kind":"signing","name":"k"}]}`, "x")
 
 	wantInOrder(t, beforeTheButtons(t, Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200)),
-		"retire the signing policy of k.", "The limits and approvals", "for each signature</th><td>Yes</td><td>–</td>")
+		"retire the signing policy for k.", "limits and approvals no longer apply", "for each signature</th><td>Yes</td><td>–</td>")
 }
 
 func TestAChangeOfAPolicyShowsAsFields(t *testing.T) {
@@ -144,11 +145,11 @@ func TestAChangeOfAPolicyShowsAsFields(t *testing.T) {
 	a := f.Approvals.Put("officer:bob", admin.ChangePolicy, `{"changes":[{"document":`+document+`,"kind":"signing","name":"k"}]}`, "x")
 
 	above := beforeTheButtons(t, Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200))
-	wantInOrder(t, above, "bob wants to put the signing policy of k into force.",
+	wantInOrder(t, above, "bob wants to activate the signing policy for k.",
 		"Require officer approval for each signature</th><td>–</td><td>Yes</td>",
 		"claims.&#34;a.b&#34;</th><td>–</td><td>1</td>", "claims.a.b</th><td>1</td><td>–</td>",
 		"Formats</th><td>pe</td><td>pe, msi</td>")
-	Lacks(t, above, "Maximum signatures in total")
+	Lacks(t, above, "Maximum total signatures")
 }
 
 func TestARequestWarnsOfAnotherForTheSameKey(t *testing.T) {
@@ -158,7 +159,7 @@ func TestARequestWarnsOfAnotherForTheSameKey(t *testing.T) {
 	Lacks(t, Has(t, f.As(t, "ada").Get(page), 200), "Another pending request")
 
 	f.Approvals.Put("officer:cyd", admin.GenerateKey, parameters, "x")
-	Has(t, f.As(t, "ada").Get(page), 200, "Another pending request creates a key release too.")
+	Has(t, f.As(t, "ada").Get(page), 200, "Another pending request also creates a key named release.")
 }
 
 func TestAChangeOfUsersWarnsOfWhatNamesStandFor(t *testing.T) {
@@ -169,9 +170,9 @@ func TestAChangeOfUsersWarnsOfWhatNamesStandFor(t *testing.T) {
 	}
 
 	for warning, edit := range map[string]func(*quorum.UserList){
-		"eve approves the releases of release.":          func(r *quorum.UserList) { r.Officers = r.Officers[:4] },
-		"this person can approve the releases of tools.": add("gone"),
-		"Bob is a different person from bob.":            add("Bob"),
+		"eve is a release approver for release.":    func(r *quorum.UserList) { r.Officers = r.Officers[:4] },
+		"this user can approve releases for tools.": add("gone"),
+		"Bob and bob are different users.":          add("Bob"),
 	} {
 		f := NewFixture(t)
 		Has(t, f.As(t, "ada").Get("/console/approvals/"+askToChangeUsers(t, f, edit).ID), 200, warning)

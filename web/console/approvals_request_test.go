@@ -32,7 +32,7 @@ func TestParametersInWords(t *testing.T) {
 	page := f.SignedIn(t).Get("/console/approvals/" + a.ID).Body.String()
 	for _, want := range []string{
 		`data-name="entries">1000000<`, `data-name="list">a, b<`, `data-name="odd">[1,&#34;x&#34;]<`, `data-name="none">null<`,
-		`data-name="recipient">far<`, "Carry out restore",
+		`data-name="recipient">far<`, "Run restore",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
@@ -49,7 +49,7 @@ func TestTermsInWords(t *testing.T) {
 	}
 
 	Has(t, f.As(t, "cyd").Get(withTerms(`{"keys":["k"],"per_hour":10,"use":"signatures"}`)), 200,
-		"&#34;total&#34;: 7", "Ceilings after this request", "key k signs files or digests; at most 10 an hour; without approval")
+		"&#34;total&#34;: 7", "Resulting signing limits", "key k signs files or digests; at most 10 an hour; without approval")
 
 	unreadable := f.As(t, "cyd").Get(withTerms(`{"newer":true}`))
 	if unreadable.Code == 200 || !strings.Contains(unreadable.Body.String(), "cannot read them") {
@@ -84,7 +84,7 @@ func TestDecidedRevocationOffersTheSameKey(t *testing.T) {
 	f := Filled(t)
 	a := f.Approvals.Put("officer:ada", admin.RevokeMany, `{"cause":"keyCompromise","search":"www"}`, "x")
 	a.State, a.Result = admin.Done, []byte(`{"revoked":7,"still_valid_with_same_key":2,"search":"serial:0x4a,4b"}`)
-	const left, template = "left valid with a compromised key: 2", "/console/certificates/revoke?q=serial%3A0x4a%2C4b"
+	const left, template = "left 2 valid certificates with a compromised key", "/console/certificates/revoke?q=serial%3A0x4a%2C4b"
 	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, left, template)
 	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, left), template)
 }
@@ -95,9 +95,9 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 	for options, says := range map[string]string{
 		`{"now":true}`:                 "ada wants to rotate the key k now.",
 		`{"every_days":90}`:            "on a 90-day schedule.",
-		`{"every_days":90,"now":true}`: "now, and then on a 90-day schedule.",
-		`{"every_days":0}`:             "End the rotation schedule of the key k",
-		`{"every_days":0,"now":true}`:  "now, and end its schedule.",
+		`{"every_days":90,"now":true}`: "now and on a 90-day schedule.",
+		`{"every_days":0}`:             "Turn off automatic rotation for the key k",
+		`{"every_days":0,"now":true}`:  "now and turn off automatic rotation.",
 		`{"ahead":2}`:                  "Prepare future versions of the key k",
 	} {
 		a := f.Approvals.Put("officer:ada", admin.RotateKey, `{"current_version":2,"name":"k","wish":`+options+`}`, "x")
@@ -106,18 +106,18 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 
 	a := f.Approvals.Put("officer:ada", admin.ChangePolicy, `{"changes":[{"document":{"oldest_version":3},"kind":"sealing","name":"k"}]}`,
 		"x")
-	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire the versions of the key k", "the key k up to version 2.")
+	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire the key k", "the key k up to version 2.")
 
 	f.Approvals.Put("officer:ada", admin.ChangePolicy,
 		`{"changes":[{"document":{"oldest_version":3,"openers":["*"]},"kind":"sealing","name":"more"}]}`, "y")
-	Has(t, v.Get("/console/approvals?tab=pending"), 200, "Retire the versions of the key k", "Put the encryption policy of more")
+	Has(t, v.Get("/console/approvals?tab=pending"), 200, "Retire the key k up to version 2", "Activate the encryption policy for more")
 }
 
 func TestObsoleteRequestPromisesNothing(t *testing.T) {
 	f := Filled(t)
 	a := f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
 	a.WaitsFor, a.Obsolete = "its token is away", "its twin has run"
-	page := Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, "can no longer work", "its twin has run")
+	page := Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, "can no longer be completed", "its twin has run")
 	Lacks(t, page, "its token is away")
 }
 
@@ -140,7 +140,7 @@ func TestRequestFromWishToOutcome(t *testing.T) {
 	if to := v.Get(path+"/live?state=pending", Header("HX-Request", "true")).Header().Get("HX-Redirect"); to != path {
 		t.Errorf("an open page is sent to %q", to)
 	}
-	Lacks(t, Has(t, v.Get(path), 200, "The key billing was created.", `href="/console/keys/billing">Open billing`), "/live?")
+	Lacks(t, Has(t, v.Get(path), 200, "Key billing was created.", `href="/console/keys/billing">View billing`), "/live?")
 }
 
 func TestRequestNamesHSMsWithoutMLDSA(t *testing.T) {

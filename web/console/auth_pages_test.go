@@ -8,10 +8,10 @@ import (
 
 func TestLoginsAndMountsAreInWords(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
-	Has(t, ada.Get("/console/auth"), 200, "auth/k8s", "Any pod in the namespaces shop", "1h, renewable up to 32d", "auth/approle")
+	Has(t, ada.Get("/console/auth"), 200, "auth/k8s", "Any pod in namespace shop", "1h, renewable up to 32d", "auth/approle")
 
-	paths := Has(t, ada.Get("/console/auth/paths"), 200, "dns:*.{namespace}.svc", "may generate the key (P-256)", "not in the audit log",
-		"any pod or job of the role web (login k8s)", "spire (service account)")
+	paths := Has(t, ada.Get("/console/auth/paths"), 200, "dns:*.{namespace}.svc", "Server-side key generation allowed (P-256)",
+		"not recorded in the audit log", "any pod or job with role web (login k8s)", "spire (service account)")
 	Lacks(t, paths, "login:k8s", "machine:spire")
 }
 
@@ -35,7 +35,7 @@ func TestRefusalsAreInWords(t *testing.T) {
 func TestARefusalIsFoundByItsID(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
 	Has(t, ada.Get("/console/auth/refusals?q=+A5FF3EBC"), 200, "namespace blog is not authorized", "the role is for the namespaces")
-	Lacks(t, Has(t, ada.Get("/console/auth/refusals?q=%3Cb%3E"), 200, "No refusal was found", "&lt;b&gt;"), "namespace blog")
+	Lacks(t, Has(t, ada.Get("/console/auth/refusals?q=%3Cb%3E"), 200, "No refused requests found", "&lt;b&gt;"), "namespace blog")
 }
 
 func TestRevokingTokens(t *testing.T) {
@@ -43,5 +43,5 @@ func TestRevokingTokens(t *testing.T) {
 	ada := f.As(t, "ada")
 	form := f.FormTokenOf(ada)
 	Has(t, ada.Post("/console/auth/revoke", "form_token", form, "scope", "login:k9s", "reason", "leaked"), 422, "the spelling", "leaked")
-	Has(t, ada.Post("/console/auth/revoke", "form_token", form, "scope", " login:k8s", "reason", "leaked"), 200, "login:k8s are revoked")
+	Has(t, ada.Post("/console/auth/revoke", "form_token", form, "scope", " login:k8s", "reason", "leaked"), 200, "login:k8s were revoked")
 }

@@ -373,7 +373,8 @@ func TestBrowserShowsHowNamesAreRead(t *testing.T) {
 	tb.signIn(t, base)
 	tb.open(t, base+"/console/certificates/new")
 	tb.do(t, browse.Click("#names"), paste("Test User"), browse.Shown("#a-person"))
-	if read := get(t, tb, browse.Text("#read-names")); !strings.Contains(read, "Host: test") || !strings.Contains(read, "Host: user") {
+	read := get(t, tb, browse.Text("#read-names"))
+	if !strings.Contains(read, "Hostname: test") || !strings.Contains(read, "Hostname: user") {
 		t.Errorf("the names are shown as %q", read)
 	}
 

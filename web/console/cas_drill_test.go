@@ -29,8 +29,8 @@ func TestDrillPages(t *testing.T) {
 
 	page := v.Get("/console/cas/issuing/drill").Body.String()
 	for _, want := range []string{
-		"200 certificates checked", "it could not be finished", `href="/console/reports/7"`, "1,200 still issued by this CA", `value="25"`,
-		"waves: 4", `id="draft"`,
+		"200 certificates checked", "it could not be finished", `href="/console/reports/7"`, "1,200 are still from this CA",
+		`value="25"`, "(4 waves)", `id="draft"`,
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
@@ -62,7 +62,7 @@ func TestDrillPages(t *testing.T) {
 
 	report := v.Get("/console/reports/7").Body.String()
 	for _, want := range []string{
-		"&lt;b&gt;blocked", "machine:build", "5 more are listed in the report file", "at 10.0 signatures per second; waves: 6",
+		"&lt;b&gt;blocked", "machine:build", "5 more are listed in the report file", "at 10.0 signatures per second, in 6 waves",
 		`href="/console/reports/7/report.json"`,
 	} {
 		if !strings.Contains(report, want) {
@@ -102,9 +102,9 @@ func TestDrillInJapanese(t *testing.T) {
 	f := Filled(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
 	v := f.SignedIn(t)
 	v.Lang = "ja"
-	page := Has(t, v.Get("/console/cas/issuing/drill"), 200, "issuing-2 が issuing に代わって署名し", "サーバーのログ")
+	page := Has(t, v.Get("/console/cas/issuing/drill"), 200, "issuing-2 が issuing に代わって署名し", "サーバーログ")
 	if strings.Contains(page, "signs in place") || strings.Contains(page, cas.DrillBroken) {
 		t.Error("English on a Japanese page")
 	}
-	Has(t, v.Get("/console/reports/7"), 200, "新しい発行者 issuing-2 (上位: root)", "ACME 以外で申請されたもの", "ポリシー profile tls-server")
+	Has(t, v.Get("/console/reports/7"), 200, "新しい発行者 issuing-2 (上位: root)", "ACME 以外で発行された証明書", "ポリシー profile tls-server")
 }

@@ -27,7 +27,7 @@ func TestSigningAnotherCA(t *testing.T) {
 	}
 
 	status, page := post(string(pem.EncodeToMemory(&pem.Block{Type: "NEW CERTIFICATE REQUEST", Bytes: der})))
-	for _, want := range []string{`id="ask"`, "CA\\&gt;", "dns:mesh.test, ip:10.0.0.0/8", "is not in the audit log"} {
+	for _, want := range []string{`id="ask"`, "CA\\&gt;", "dns:mesh.test, ip:10.0.0.0/8", "not recorded in the audit log"} {
 		if status != 200 || !strings.Contains(page, want) {
 			t.Errorf("%d: the draft lacks %q", status, want)
 		}

@@ -30,7 +30,7 @@ func TestBulkRevocation(t *testing.T) {
 	const path = "/console/certificates/revoke"
 	Has(t, v.Get("/console/certificates?q=ldap"), 200, `href="/console/certificates/revoke?q=ldap"`)
 
-	page := Has(t, v.Get(path+"?q=ldap"), 200, "chancery", "These ")
+	page := Has(t, v.Get(path+"?q=ldap"), 200, "chancery", " will be revoked")
 	h := HiddenFields(page)
 	post := func(shown, reason string) *httptest.ResponseRecorder {
 		return v.Post(path, "form_token", h["form_token"], "q", "ldap", "shown", shown, "reason", reason)
@@ -56,9 +56,9 @@ func TestBulkRevocation(t *testing.T) {
 		t.Errorf("revoked %d, want at least 10 for keyCompromise by ada from 192.0.2.7, and that number on the page: %+v\n%s",
 			len(got), got, done)
 	}
-	Has(t, v.Get(path+"?q=ldap"), 200, "no certificates that you can revoke")
+	Has(t, v.Get(path+"?q=ldap"), 200, "No matching certificates that you can revoke")
 	Has(t, v.Get(path+"?q=state:blue"), 200, "not a state")
-	Has(t, v.Get(path), 200, "no certificates that you can revoke")
+	Has(t, v.Get(path), 200, "No matching certificates that you can revoke")
 
 	// A role for one issuer reaches no others.
 	for _, c := range f.CA.Certs {
@@ -66,7 +66,7 @@ func TestBulkRevocation(t *testing.T) {
 			c.Issuer = "external"
 		}
 	}
-	Has(t, f.As(t, "dan").Get(path+"?q=mail"), 200, "no certificates that you can revoke")
+	Has(t, f.As(t, "dan").Get(path+"?q=mail"), 200, "No matching certificates that you can revoke")
 }
 
 // A revocation that stops says so, with what it has done and what stays valid with a compromised key.
@@ -79,7 +79,8 @@ func TestBulkRevocationThatStops(t *testing.T) {
 	h := HiddenFields(Has(t, v.Get(path+"?q=ldap"), 200))
 	Has(t, v.Post(path, "form_token", h["form_token"], "q", "ldap", "shown", h["shown"], "reason", "keyCompromise"), 503,
 		"no CRL can show it",
-		`id="stopped"`, "temporarily unavailable", `data-revoked="3"`, "compromised key: 1", "/console/certificates/"+twin.Serial)
+		`id="stopped"`, "temporarily unavailable", `data-revoked="3"`, "1 valid certificate still uses the compromised key",
+		"/console/certificates/"+twin.Serial)
 }
 
 // Revoking many certificates needs the officers: the request names exactly those that were shown, and nothing is revoked
@@ -130,7 +131,7 @@ func TestBulkRevocationCounts(t *testing.T) {
 	v := f.As(t, "ada")
 	const path = "/console/certificates/revoke"
 	h := HiddenFields(Has(t, v.Get(path+"?q=fleet"), 200, "More than 500", `id="count"`))
-	Has(t, v.Post(path, "form_token", h["form_token"], "q", "fleet"), 200, "These 501", `id="officers"`)
+	Has(t, v.Post(path, "form_token", h["form_token"], "q", "fleet"), 200, "501 certificates will be revoked", `id="officers"`)
 }
 
 // Someone who may revoke and nothing else asks the officers too, and about nothing else.
@@ -225,14 +226,14 @@ func TestRevokerWithoutPasskey(t *testing.T) {
 	v.Get("/console/oidc/start")
 	v.Get("/console/oidc/callback?state=state&code=good")
 	const path = "/console/certificates/revoke"
-	page := Has(t, v.Get(path+"?q=ldap"), 200, `id="officers"`, "without a passkey")
+	page := Has(t, v.Get(path+"?q=ldap"), 200, `id="officers"`, "you need a passkey to request it")
 	if strings.Contains(page, `id="draft"`) || strings.Contains(page, `id="do-bulk"`) {
 		t.Error("there is a button all the same")
 	}
 
 	shown := HiddenFields(f.As(t, "ada").Get(path + "?q=ldap").Body.String())["shown"]
 	Has(t, v.Post(path, "form_token", HiddenFields(page)["form_token"], "q", "ldap", "shown", shown, "reason", "superseded"), 403,
-		"With single sign-on you cannot", "invite you")
+		"Single sign-on users cannot", "invite you")
 	if len(f.CA.Revocations())+len(f.Approvals.Proposals) != 0 {
 		t.Error("ATTACK WORKED: something was revoked, or asked for")
 	}

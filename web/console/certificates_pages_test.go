@@ -25,8 +25,8 @@ func TestListsSortAndCount(t *testing.T) {
 	if ends := regexp.MustCompile(`datetime="[^"]*`).FindAllString(page, -1); len(ends) < 50 || !slices.IsSorted(ends) {
 		t.Errorf("what ends first is not first: %v", ends)
 	}
-	Has(t, v.Get("/console/certificates/count"), 200, "Results: 119")
-	Has(t, v.Get("/console/certificates?q=state:revoked&sort=name"), 200, "Results: 9<", ">Revoked at</th>",
+	Has(t, v.Get("/console/certificates/count"), 200, "119 results")
+	Has(t, v.Get("/console/certificates?q=state:revoked&sort=name"), 200, ">9 results<", ">Revoked at</th>",
 		"Superseded", "narrow the search")
 	Has(t, v.Get("/console/certificates/selected?act=revoke&serial=zz"), 400)
 
@@ -72,7 +72,7 @@ func TestCertificatePage(t *testing.T) {
 	c := f.CA.Certs[40]
 	Has(t, v.Get("/console/certificates/"+c.Serial), 200, "subjectAltName", "dNSName: "+c.Names[0].Value, "Issuing CA G1",
 		`href="/console/acme/orders/`+ACMEID, "w_rsa_key_is_long", "<dd>hsm-a</dd>", "chancery cert show "+c.Serial,
-		"/api/v1/certificates/"+c.Serial, `href="/console/policies/profile/tls-server"`, "(this one)",
+		"/api/v1/certificates/"+c.Serial, `href="/console/policies/profile/tls-server"`, "(this certificate)",
 		f.CA.Certs[20].Serial[:16], f.CA.Certs[60].Serial[:16])
 	f.CA.Lint = ""
 	Has(t, v.Get("/console/certificates/"+c.Serial), 200, "No evidence is available")

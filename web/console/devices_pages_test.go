@@ -30,7 +30,7 @@ func TestEachDeviceHasOneRow(t *testing.T) {
 	enrol("sw2.net.example", "machine:switches/officer:ada", 1)
 
 	ada := f.As(t, "ada")
-	page := Has(t, ada.Get("/console/devices"), 200, "10 days ago", "in 80 days", "a renewing device (EST network)", "sw2.net.example",
+	page := Has(t, ada.Get("/console/devices"), 200, "10 days ago", "in 80 days", "renewing device (EST network)", "sw2.net.example",
 		current.Serial+"/revoke", "Actions for sw1.net.example", `class="button main" id="invite-device"`)
 	Lacks(t, page, first.Serial, lapsed.Serial+"/revoke", "corp.example")
 
@@ -46,7 +46,7 @@ func TestEachWayLeadsToItsCertificates(t *testing.T) {
 	const search = "/console/certificates?q=acct%3Ascep%3Anetwork%2Finvitation"
 	Has(t, ada.Get("/console/devices/provisioners"), 200, "https://ca.example:8444/.well-known/est/network",
 		"http://ca.example/scep/network",
-		"dns:**.net.example", search+`">SCEP by invitation`, "EST by renewal", "EST by switches (service account)")
+		"dns:**.net.example", search+`">SCEP with an invitation`, "EST renewal", "EST through switches (service account)")
 	Has(t, ada.Get(search), 200)
 	Has(t, ada.Get("/console/policies/enrolment/new/edit"), 200, "network-device")
 }
@@ -55,7 +55,7 @@ func TestOnlyOpenInvitationsCanBeRevoked(t *testing.T) {
 	f := Filled(t)
 	ada := f.As(t, "ada")
 	const open, used = "/console/devices/invitations/00112233445566aa/revoke", "/console/devices/invitations/00112233445566ab/revoke"
-	page := Has(t, ada.Get(invitations), 200, "Not used yet", "Used", "Revoked", "Expired", "/console/certificates/4f2a", open)
+	page := Has(t, ada.Get(invitations), 200, "Unused", "Used", "Revoked", "Expired", "/console/certificates/4f2a", open)
 	Lacks(t, page, used, "web1.net.example", "CN=<b>", "\u202e")
 	Lacks(t, Has(t, f.As(t, "cyd").Get(invitations), 200, "gw.net.example"), open, invite)
 	Has(t, ada.Post(open, "form_token", f.FormTokenOf(ada)), 303)
@@ -102,8 +102,9 @@ func TestRefusalsOfDevicesAlone(t *testing.T) {
 
 func TestWithoutProvisionersThePageSaysHowToBegin(t *testing.T) {
 	ada := Filled(t, func(_ *Fixture, b *Backend) { b.Devices.None = true }).As(t, "ada")
-	Lacks(t, Has(t, ada.Get("/console/devices"), 200, "No device can enrol yet", `class="button main" id="setup"`), `id="invite-device"`)
-	Has(t, ada.Get(invite), 200, "No provisioner takes invitations", `id="setup"`)
+	Lacks(t, Has(t, ada.Get("/console/devices"), 200, "Enrolment is not set up yet", `class="button main" id="setup"`),
+		`id="invite-device"`)
+	Has(t, ada.Get(invite), 200, "No provisioner accepts invitations", `id="setup"`)
 }
 
 func TestSetupDraftsOneRequestInWords(t *testing.T) {
@@ -114,7 +115,7 @@ func TestSetupDraftsOneRequestInWords(t *testing.T) {
 	nameless := ada.Post(setup, "form_token", form, "name", "", "names", "lan.example", "protocols", "est")
 	Has(t, nameless, 422, `id="name-error"`, "lan.example")
 	w := ada.Post(setup, "form_token", form, "name", "lan", "names", "net.example", "protocols", "est,scep", "software_key", "yes")
-	Has(t, w, 200, "Let devices enrol at the provisioner lan", "EST and SCEP", "dns:**.net.example", "in the server&#39;s memory")
+	Has(t, w, 200, "Allow devices to enrol with the provisioner lan", "EST and SCEP", "dns:**.net.example", "in the server&#39;s memory")
 }
 
 func TestOfficersReadTheWarningsOfAProvisioner(t *testing.T) {
@@ -122,7 +123,7 @@ func TestOfficersReadTheWarningsOfAProvisioner(t *testing.T) {
 	request := f.Approvals.Put("officer:bob", admin.ConnectProgram, `{"name":"lan","use":"devices","owner":"officer:bob","replaces":3,`+
 		`"provisioner":{"protocols":["scep"],"names":["*"],"scep":{"allow_des":true}}}`, "an act")
 	ada := f.As(t, "ada")
-	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to let devices enrol", "any name that the profile allows",
+	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to allow devices to enrol", "any name that the profile allows",
 		"it replaces provisioner lan", "accepts single DES")
 	ada.Lang = "ja"
 	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "プロビジョナー lan はシングル DES")

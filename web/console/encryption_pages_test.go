@@ -15,7 +15,7 @@ func TestTenantPages(t *testing.T) {
 	v := Filled(t).SignedIn(t)
 	const key = "/console/tenant-keys/" + fakeencryption.TenantID
 	Has(t, v.Get("/console/tenant-keys?q=42"), 200, key, "Pending destruction", "after="+fakeencryption.TenantID)
-	page := Has(t, v.Get(key+"?period=last-month"), 200, "prod/Orders", "No key material is erased", "Enable the key")
+	page := Has(t, v.Get(key+"?period=last-month"), 200, "prod/Orders", "No key material is erased", "Enable key")
 	if strings.Contains(page, "app<b>") || strings.Contains(page, "\u202e") {
 		t.Error("a program's text is shown as it came")
 	}
@@ -27,7 +27,7 @@ func TestTenantPages(t *testing.T) {
 func TestEncryptionPages(t *testing.T) {
 	v := Filled(t).SignedIn(t)
 	Has(t, v.Get("/console/sealing"), 200, "/console/keys/orders", "/console/key-stores/aws")
-	page := Has(t, v.Get("/console/ciphertexts/"+fakeencryption.ID), 200, "context.customer=42", "Did not decrypt",
+	page := Has(t, v.Get("/console/ciphertexts/"+fakeencryption.ID), 200, "context.customer=42", "Decryption failed",
 		"/uses/1/proof.json?use=0", "ddee00")
 	if strings.Contains(page, "42<b>") || strings.Contains(page, "\u202e") {
 		t.Error("a context is shown as it came")

@@ -28,10 +28,10 @@ func TestFormFollowsFromItsDeclaration(t *testing.T) {
 	}
 
 	bob := f.As(t, "bob")
-	wellFormed(t, path, Has(t, bob.Get(path), 200, "Hand over to the organisation", `action="`+path+`"`, `name="reason"`))
+	wellFormed(t, path, Has(t, bob.Get(path), 200, "Transfer to organisation", `action="`+path+`"`, `name="reason"`))
 	Has(t, bob.Get("/console/machines"), 200, `id="example" href="`+path+`"`)
 	Lacks(t, Has(t, bob.Get("/console/keys"), 200), path)
-	if found := bob.Get("/console/jump?q=hand+over").Header().Get("Location"); found != path {
+	if found := bob.Get("/console/jump?q=transfer+to").Header().Get("Location"); found != path {
 		t.Errorf("Ctrl-K leads to %q, want %s", found, path)
 	}
 	if back := f.Returns().Parse(unescaped(f.NewVisitor().Get(path).Header().Get("Location"))).Path(); back != path {
@@ -48,6 +48,6 @@ func TestFormFollowsFromItsDeclaration(t *testing.T) {
 	withoutPermission := f.As(t, "cyd")
 	Has(t, withoutPermission.Get(path), 403)
 	Lacks(t, Has(t, withoutPermission.Get("/console/machines"), 200), path)
-	hits := withoutPermission.Get("/console/jump?q=hand+over", Header("HX-Request-Type", "partial"))
+	hits := withoutPermission.Get("/console/jump?q=transfer+to", Header("HX-Request-Type", "partial"))
 	Lacks(t, hits.Body.String(), path)
 }

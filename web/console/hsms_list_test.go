@@ -23,7 +23,7 @@ func TestKeySets(t *testing.T) {
 	if _, other := b.KeySet(f.Keys); other == same {
 		t.Error("a member that lacks a key looks the same")
 	}
-	if page := f.SignedIn(t).Get("/console/hsm").Body.String(); !strings.Contains(page, "differences: 1") ||
+	if page := f.SignedIn(t).Get("/console/hsm").Body.String(); !strings.Contains(page, "1 difference") ||
 		!strings.Contains(page, "repair the key on this HSM") {
 		t.Errorf("the check of keys is not shown:\n%s", page)
 	}
@@ -36,7 +36,7 @@ func TestHSMDown(t *testing.T) {
 		{Name: "blank", State: hsmstore.Up},
 	}
 	page := Has(t, f.As(t, "bob").Get("/console/hsm"), 200, `data-member="hsm-c" data-state="bad"`, "token not present",
-		"plug it in", "no keys")
-	Lacks(t, page, "in sync")
-	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/hsm"), 200, "token not present", "this role to resolve it: Crypto officer"), "plug it in")
+		"plug it in", "No keys")
+	Lacks(t, page, "In sync")
+	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/hsm"), 200, "token not present", "one of these roles: Crypto officer"), "plug it in")
 }

@@ -25,7 +25,7 @@ func TestOneKeyHasOnePage(t *testing.T) {
 
 	Has(t, v.Get("/console/keys/orders"), 200, "Usable", "/keys/orders/disable", "/keys/orders/rotate", "/keys/orders.v2/export")
 	Has(t, v.Get("/console/keys/orders/versions"), 200, "Retired", "Current", "/orders/pending?version=1")
-	Has(t, v.Get("/console/keys/issuing"), 200, "/console/cas/issuing/rotate", "A CA needs this key", "hsm.export_ca_keys")
+	Has(t, v.Get("/console/keys/issuing"), 200, "/console/cas/issuing/rotate", "A CA uses this key", "hsm.export_ca_keys")
 	Has(t, v.Get("/console/keys/contracts/public.pem"), 200, "BEGIN PUBLIC KEY")
 	Has(t, v.Get("/console/keys/orders/public.pem"), 404)
 	if page := Has(t, v.Get("/console/keys?q=ORD"), 200, `data-key="orders"`); strings.Count(page, "data-key=") != 1 {
@@ -36,7 +36,7 @@ func TestOneKeyHasOnePage(t *testing.T) {
 func TestActivity(t *testing.T) {
 	v := Filled(t).SignedIn(t)
 	Has(t, v.Get("/console/keys/orders/activity?from=2026-01-01&to=2026-01-31"), 200, "2026-01-31: 4,800", "4,711", "Decrypt")
-	Has(t, v.Get("/console/keys/orders/activity?from=2026-02-01&to=2026-01-31"), 200, "The period is not valid", `aria-invalid`)
+	Has(t, v.Get("/console/keys/orders/activity?from=2026-02-01&to=2026-01-31"), 200, "Invalid date range", `aria-invalid`)
 	Has(t, v.Get("/console/keys/orders/activity-report?period=all&format=csv"), 200, "machine:app/officer:ada,Decrypt,4711", "'=machine:ci")
 }
 
@@ -45,10 +45,10 @@ func TestErrorsStandBesideTheirField(t *testing.T) {
 	v := f.As(t, "ada")
 	for _, c := range []struct{ path, field, value, says string }{
 		{"new", "name", "Not A Name", "lower-case"},
-		{"new", "name", "orders", "exists already"},
-		{"new", "name", "import", "Choose another"},
+		{"new", "name", "orders", "is taken"},
+		{"new", "name", "import", "This name is reserved"},
 		{"orders/schedule", "every", "soon", "whole number"},
-		{"contracts/export", "recipient", "my key", "not a public key"},
+		{"contracts/export", "recipient", "my key", "Enter a PEM-encoded public key"},
 	} {
 		Has(t, v.Post("/console/keys/"+c.path, "form_token", f.FormTokenOf(v), c.field, c.value), 422, c.says, c.value, "aria-invalid")
 	}
@@ -69,7 +69,7 @@ func TestImportNamesWhatTheOutputLacks(t *testing.T) {
 	}
 
 	public := string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: spki}))
-	for purpose, says := range map[string]string{"sealing": "and the check value", "issuer": "no certificate of this key"} {
+	for purpose, says := range map[string]string{"sealing": "and the check value", "issuer": "no certificate for this key"} {
 		answer := v.Post("/console/keys/import", "form_token", f.FormTokenOf(v), "session", "s", "name", "old", "purpose", purpose,
 			"wrapped", wrapped+public)
 		Has(t, answer, 422, says, `name="purpose" value="`+purpose+`"`, "AAAA\r\n-----END WRAPPED KEY")
@@ -92,4 +92,17 @@ func TestRotationCanLeaveTheNamedHSMs(t *testing.T) {
 		Has(t, v.Post(path, fields...), 200, "exist only on these HSMs")
 		Lacks(t, Has(t, v.Post(path, append(fields, "all_hsms", "yes")...), 200, "copied to all HSMs"), "exist only on these HSMs")
 	}
+}
+
+func TestANewEncryptionKeyIsShownAsAES256GCM(t *testing.T) {
+	f := Filled(t)
+	v := f.SignedIn(t)
+	Lacks(t, Has(t, v.Get("/console/keys/new?purpose=sealing"), 200, `<option value="">AES-256-GCM`), "HMAC-256")
+
+	// The stored values remain in the signed data, which is folded.
+	review := Has(t, v.Post("/console/keys/new", "form_token", f.FormTokenOf(v), "name", "invoices", "purpose", "sealing"), 200,
+		"generate-key invoices sealing HMAC-256")
+	shown, _, _ := strings.Cut(review, `id="signed-data"`)
+	wantInOrder(t, shown, "Data encryption", "AES-256-GCM")
+	Lacks(t, shown, ">HMAC-256<", ">sealing<")
 }

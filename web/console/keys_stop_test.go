@@ -18,5 +18,5 @@ func TestDestroyedKeyNamesItsBackups(t *testing.T) {
 	for i := range f.Keys {
 		f.Keys[i].State = hsmstore.KeyDestroyed
 	}
-	Has(t, f.As(t, "bob").Get("/console/keys/issuing"), 200, "can still be restored from these backups:", "far")
+	Has(t, f.As(t, "bob").Get("/console/keys/issuing"), 200, "can still be restored from:", "far")
 }

@@ -11,12 +11,12 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// The drawing matches the signed root, and the bundle has all that another program needs.
+// The drawing Verified against the signed root, and the bundle has all that another program needs.
 func TestInclusion(t *testing.T) {
 	f := Filled(t)
 	v := f.SignedIn(t)
 	page := v.Get("/console/ledger/3").Body.String()
-	if !strings.Contains(page, "matches the signed root") || strings.Count(page, "<g class=") < 12 {
+	if !strings.Contains(page, "Verified against the signed root") || strings.Count(page, "<g class=") < 12 {
 		t.Errorf("the proof is not drawn:\n%s", page)
 	}
 

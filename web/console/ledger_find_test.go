@@ -73,7 +73,7 @@ func TestSearchGoesOnCalmly(t *testing.T) {
 	body := part.Body.String()
 	expect.Equal(t, "the next part of a search: status", part.Code, 200)
 	expect.Lacks(t, "the next part of a search: page", body, "hx-get")
-	expect.Contains(t, "the next part of a search: page", body, "searched: 90<")
+	expect.Contains(t, "the next part of a search: page", body, "Searched 90 entries.")
 }
 
 // A search that continues on its own does not keep an absent person signed in.
@@ -91,19 +91,20 @@ func TestAttack_SearchKeepsSession(t *testing.T) {
 
 func TestSearchCountsAllMatches(t *testing.T) {
 	v := Filled(t).As(t, "ada")
-	Has(t, v.Get("/console/ledger/find?op=key-generate"), 200, "Matches in the whole audit log: 8<")
+	Has(t, v.Get("/console/ledger/find?op=key-generate"), 200, ">8 matches in the entire audit log<")
 	page := Has(t, v.Get("/console/ledger/find?outcome=done"), 200, "Searching…")
 	next := html.UnescapeString(regexp.MustCompile(`id="count" hx-get="([^"]+)"`).FindStringSubmatch(page)[1])
 	part := v.Get(next, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")).Body.String()
-	expect.Contains(t, "the count: page", part, "Matches in the whole audit log: 119<")
+	expect.Contains(t, "the count: page", part, ">119 matches in the entire audit log<")
 	expect.Lacks(t, "the count of more than a page", part, "data-all-shown")
-	expect.Lacks(t, "a page with matches", page, "Entries searched")
+	expect.Lacks(t, "a page with matches", page, "Searched ")
 }
 
 func TestSearchOffersNoOlderEntriesIfAllMatchesAreShown(t *testing.T) {
 	v := Filled(t).As(t, "ada")
 	const belowTheOnlyMatch = "/console/ledger/find?op=key-generate&before=1&counted=1&shown=1"
-	Has(t, v.Get(belowTheOnlyMatch, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")), 200, "data-all-shown", ": 1<")
+	Has(t, v.Get(belowTheOnlyMatch, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")), 200, "data-all-shown",
+		">1 match in the entire audit log<")
 }
 
 // findsNothing looks at ten entries in each search.

@@ -36,7 +36,7 @@ func TestAttack_WEB_24_ConfirmingALogin(t *testing.T) {
 	ada := f.As(t, "ada")
 	form := f.FormTokenOf(ada)
 	Lacks(t, Has(t, ada.Get("/console/cli?code="+one.Code), 200), one.Code)
-	Has(t, ada.Post("/console/cli", "form_token", form, "code", "AAAA-AAAA"), 422, "wrong, used or expired")
+	Has(t, ada.Post("/console/cli", "form_token", form, "code", "AAAA-AAAA"), 422, "invalid, expired or already used")
 	Has(t, ada.Post("/console/cli", "form_token", form, "code", one.Code, "confirm", "another"), 200,
 		"&lt;b&gt;ada", "198.51.100.7", `id="elsewhere"`)
 	noAccess(t, f, "before the confirmation")

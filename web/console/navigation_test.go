@@ -55,7 +55,7 @@ func TestJump(t *testing.T) {
 	Has(t, v.Get("/console/jump?q=hsm"), 200, "hsm-a", "probe-hsm-b", `href="/console/hsm"`)
 	if part := v.Get("/console/jump?q=vpn", Header("HX-Request", "true"),
 		Header("HX-Request-Type", "partial")).Body.String(); strings.Contains(part, "<html") || !strings.Contains(part, `class="hits"`) ||
-		!strings.Contains(part, "all matches") {
+		!strings.Contains(part, "All matches") {
 		t.Errorf("the list below the field: %s", part)
 	}
 	if dan := f.As(t, "dan").Get("/console/jump?q=a").Body.String(); strings.Contains(dan, "hsm-a") || strings.Contains(dan, "builder") ||

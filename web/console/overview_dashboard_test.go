@@ -39,10 +39,10 @@ func TestOverview(t *testing.T) {
 
 	if dan := f.As(t, "dan").Get("/console/").Body.String(); strings.Contains(dan, "hsm-c") || strings.Contains(dan, "issuing.crl") ||
 		strings.Contains(dan, `href="/console/acme`) || !strings.Contains(dan, "overdue for renewal") ||
-		!strings.Contains(dan, "Requests for certificates may fail") {
+		!strings.Contains(dan, "Certificate requests may fail") {
 		t.Error("a registration officer sees what is not theirs, or not what is")
 	}
-	Has(t, v.Get("/console/live"), 200, "Not working: Issuing certificates.", `id="figure-valid"`, `id="figure-expiring"`,
+	Has(t, v.Get("/console/live"), 200, "Outage: Certificate issuance.", `id="figure-valid"`, `id="figure-expiring"`,
 		`id="figure-backup"`, `<b id="figure-approvals">2</b>`)
 	if strings.Contains(page, "certbot") {
 		t.Error("a CA with certificates is told how to get the first")
@@ -56,21 +56,21 @@ func TestOverviewContinuesSearchesThatStopEarly(t *testing.T) {
 		c.NotAfter = f.Clock().AddDate(0, 0, -1)
 	}
 
-	Has(t, f.As(t, "dan").Get("/console/"), 200, "overdue for renewal:", "expired without renewal: 3+", `id="newest"`)
+	Has(t, f.As(t, "dan").Get("/console/"), 200, " overdue for renewal.<", "3+ certificates expired without being renewed", `id="newest"`)
 }
 
 func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 	f := Busy(t)
 	f.Findings = []healthcheck.Finding{{Kind: health.EndpointBroken, Severity: healthcheck.Warning, Text: "www.lab is expired"}}
 	v := f.As(t, "ada")
-	Has(t, v.Get("/console/live"), 200, `data-tone="bad"`, "Out of service: hsm-c.")
+	Has(t, v.Get("/console/live"), 200, `data-tone="bad"`, "Unavailable: hsm-c.")
 
 	// What is left are the troubles of clients.
 	f.HSMs = slices.DeleteFunc(f.HSMs, func(m hsmstore.HSMStatus) bool { return m.State != hsmstore.Up })
 	page := Has(t, v.Get("/console/live"), 200)
 	ofTheCA, toDo, _ := strings.Cut(page, `id="to-do"`)
 	Lacks(t, ofTheCA, `data-tone="bad"`, "www.lab", "overdue")
-	for _, want := range []string{"whose clients fail: 1", "www.lab is expired", "overdue for renewal"} {
+	for _, want := range []string{"failing on 1 monitored endpoint.", "www.lab is expired", "overdue for renewal"} {
 		if !strings.Contains(toDo, want) {
 			t.Errorf("the things to do lack %q", want)
 		}
@@ -82,7 +82,7 @@ func TestASignerIsNotToldThatAllIsWellWhileAKeyIsStopped(t *testing.T) {
 	f.Findings = []healthcheck.Finding{
 		{Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Text: "k9 is disabled", Public: healthcheck.SomeKey},
 	}
-	Lacks(t, Has(t, f.As(t, "eve").Get("/console/live"), 200, "Part of the CA is not working"), "All is well", "k9")
+	Lacks(t, Has(t, f.As(t, "eve").Get("/console/live"), 200, "Some CA services are down"), "All systems operational", "k9")
 }
 
 func TestOverviewShowsACauseWithoutItsConsequences(t *testing.T) {
@@ -106,11 +106,11 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	a := f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"k2","purpose":"code"}`, "x")
 	a.WaitsFor = "its SO PIN is missing"
 	v := f.As(t, "ada")
-	Lacks(t, Has(t, v.Get("/console/"), 200, `href="/console/keys/k1"`), "Approved, and waiting")
+	Lacks(t, Has(t, v.Get("/console/"), 200, `href="/console/keys/k1"`), "Approved but blocked")
 
 	a.Votes = []quorum.VoteRecord{{Officer: "bob", Decision: quorum.Approve, Leaf: 5}, {Officer: "eve", Decision: quorum.Approve, Leaf: 6}}
-	Has(t, v.Get("/console/"), 200, "Approved, and waiting: Create the code-signing key k2", a.WaitsFor, `href="/console/approvals/`+a.ID)
-	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Approved, waiting")
+	Has(t, v.Get("/console/"), 200, "Approved but blocked: Create the code-signing key k2", a.WaitsFor, `href="/console/approvals/`+a.ID)
+	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Approved, blocked")
 }
 
 // WEB-06: someone who may see one key is told nothing about the others.

@@ -480,5 +480,5 @@ func TestExportsAndTargets(t *testing.T) {
 	if rows := strings.Count(Has(t, v.Get("/console/ledger/export?format=csv&op=certificate"), 200), "\r\n"); rows != 1+len(f.CA.Certs) {
 		t.Errorf("%d rows for %d certificates", rows, len(f.CA.Certs))
 	}
-	Has(t, v.Get("/console/settings"), 200, "hooks.corp.example", "certificate.expired", "pay@corp.example", "Send a test email")
+	Has(t, v.Get("/console/settings"), 200, "hooks.corp.example", "certificate.expired", "pay@corp.example", "Send test email")
 }

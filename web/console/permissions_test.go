@@ -46,12 +46,12 @@ func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 
 				token := f.FormTokenOf(v)
 				w := v.Do(method, f.FillPath(r.Path), Form("form_token", token))
-				refused := w.Code == 403 && strings.Contains(w.Body.String(), "Your roles do not allow this")
+				refused := w.Code == 403 && strings.Contains(w.Body.String(), "You don’t have permission to do this")
 				if want := !r.SignedIn && !who.MaySome(r.Permission) ||
 					r.Unscoped && !who.May(r.Permission, rbac.Resource{}); refused != want {
 					t.Errorf("%s %s as %s: %d, may: %v", method, r.Path, name, w.Code, !want)
 				}
-				if refused && !strings.Contains(w.Body.String(), "One of these roles is required: ") {
+				if refused && !strings.Contains(w.Body.String(), "Requires one of these roles: ") {
 					t.Errorf("%s %s does not say which role would do", method, r.Path)
 				}
 				seen[r.Permission] = true

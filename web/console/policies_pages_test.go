@@ -75,7 +75,7 @@ func TestPolicyPages(t *testing.T) {
 			w.Code, w.Header().Get("Location"), f.Policies.Docs)
 	}
 	Has(t, v.Get(path+"?version=1"), 200, `<span class="gone">`, `<span class="new">`, `30d`, `id="activate"`)
-	Has(t, v.Get("/console/profiles"), 200, "version 1 in draft", "Web servers and other TLS services")
+	Has(t, v.Get("/console/profiles"), 200, "Draft version 1", "Web servers and other TLS services")
 
 	for _, w := range []*httptest.ResponseRecorder{
 		write("ask", shorter), v.Post(path+"/ask", "form_token", token, "version", "1", "act", "activate", "reason", "shorter lives"),
@@ -147,7 +147,7 @@ func TestPoliciesBelongToTheirThings(t *testing.T) {
 		t.Errorf("the old address leads to %q", to)
 	}
 	Has(t, v.Get("/console/acme/provisioners"), 200, "/acme/directory</code>", `href="/console/policies/provisioner/default"`)
-	Has(t, v.Get("/console/policies/provisioner/default"), 200, `id="directory"`, "the defaults apply")
+	Has(t, v.Get("/console/policies/provisioner/default"), 200, `id="directory"`, "the defaults and the server configuration apply")
 	Has(t, v.Get("/console/policies/signing/release-signing"), 200, `<a href="/console/keys/release-signing">`)
 	Has(t, v.Get("/console/cas"), 200, `href="/console/policies/issuer/issuing`)
 	Has(t, v.Get("/console/sealing"), 200, `href="/console/policies/new?kind=xks"`, `href="/console/policies/xks/aws`)
@@ -223,7 +223,7 @@ func TestAProfileStartsFromAnother(t *testing.T) {
 	editor := ada.Get(duplicate + "&name=week").Header().Get("Location")
 	expect.Equal(t, "a duplicate", edited(editor), edited("/console/policies/profile/mtls/edit"))
 
-	Has(t, ada.Get(duplicate+"&name=vpn"), 200, `id="name-error"`, "A profile of this name exists")
+	Has(t, ada.Get(duplicate+"&name=vpn"), 200, `id="name-error"`, "A profile with this name already exists")
 	Has(t, ada.Get("/console/policies/profile/week/edit?from=none"), 404)
 }
 
@@ -259,9 +259,9 @@ func TestAPickerOffersOnlyWhomItsListCanMatch(t *testing.T) {
 	Lacks(t, signing, `value="acme:*"`, `name="f.approvers.people.picked" value="cyd"`)
 
 	Has(t, ada.Get("/console/policies/mount/pki/edit"), 200,
-		`name="f.roles.0.requesters.picked" value="login:k8s/web/*" checked>any pod or job of the role web (login k8s)`)
+		`name="f.roles.0.requesters.picked" value="login:k8s/web/*" checked>any pod or job with role web (login k8s)`)
 	Has(t, ada.Get("/console/policies/login/k8s/edit"), 200, `value="signer,key=release-signing">Signer, key release-signing`)
-	Has(t, ada.Get("/console/policies/login/k8s"), 200, "<dt>Role web: Namespaces of the pods</dt><dd>a</dd>")
+	Has(t, ada.Get("/console/policies/login/k8s"), 200, "<dt>Role web: Kubernetes namespaces</dt><dd>a</dd>")
 }
 
 func TestEveryKindHasAFormInBothLanguages(t *testing.T) {
@@ -286,5 +286,5 @@ func TestOfficersReadTheChangeOfARoleAsAField(t *testing.T) {
 		"f.users.roles.0.name", "ops",
 		"f.users.roles.0.requesters.picked", "officer:ada", "f.users.roles.0.requesters.picked", "officer:bob",
 		"f.users.roles.0.principals", "{user}", "f.users.roles.0.ttl", "4 hours"),
-		200, `id="ask"`, "Role ops for users: Lifetime of a certificate", "4h", "officer:bob")
+		200, `id="ask"`, "User role ops: Certificate lifetime", "4h", "officer:bob")
 }

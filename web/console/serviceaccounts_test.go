@@ -19,7 +19,7 @@ func TestTokenNeedsItsKey(t *testing.T) {
 	create := func(key string) *httptest.ResponseRecorder {
 		return v.Post("/console/machines/new", "form_token", f.FormTokenOf(v), "name", "ci", "days", "7", "limited", "signer,key="+key)
 	}
-	Has(t, create("relaese"), 422, "There is no key relaese")
+	Has(t, create("relaese"), 422, "Key relaese does not exist")
 	Has(t, create("release-signing"), 200, "chancery-sign login", "--key release-signing")
 }
 
@@ -34,20 +34,20 @@ func TestNewTokenAndHandOver(t *testing.T) {
 	}
 	ada := f.As(t, "ada")
 	form := f.FormTokenOf(ada)
-	list := Has(t, ada.Get("/console/machines"), 200, "Replaced", "Account ends", "The organisation", "a1/rotate", "b1/adopt", "c1/rotate")
+	list := Has(t, ada.Get("/console/machines"), 200, "Replaced", "Account expires", "Organisation (", "a1/rotate", "b1/adopt", "c1/rotate")
 	Lacks(t, list, "a2/", "b1/rotate", "c1/adopt")
 	Has(t, ada.Get("/console/machines/a1/revoke"), 200, `name="replaced"`)
 	Has(t, ada.Post("/console/machines/a1/rotate", "form_token", form, "overlap", "999"), 422, "the overlap must be")
 	Has(t, ada.Post("/console/machines/a1/rotate", "form_token", form, "overlap", "24"), 200, "chy_next_secret")
-	Has(t, ada.Post("/console/machines/b1/adopt", "form_token", form), 200, "hand the service account bobs over to the organisation")
+	Has(t, ada.Post("/console/machines/b1/adopt", "form_token", form), 200, "transfer the service account bobs to the organisation")
 
-	page := Has(t, ada.Post("/console/machines/c1/rotate", "form_token", form, "overlap", "2"), 200, "once the officers approve")
+	page := Has(t, ada.Post("/console/machines/c1/rotate", "form_token", form, "overlap", "2"), 200, "only after officers approve")
 	digest := admin.TokenDigest(regexp.MustCompile(`chy_\w+`).FindString(page))
 	if !strings.Contains(page, `value="`+digest+`"`) {
 		t.Error("the form lacks the digest of the token that is shown")
 	}
 	Has(t, ada.Post("/console/machines/c1/rotate", "form_token", form, "overlap", "2", "token_digest", digest), 200,
-		"new API token of the service account ours", digest, "7200")
+		"new API token for the service account ours", digest, "7200")
 }
 
 func TestTickedServiceAccounts(t *testing.T) {

@@ -11,7 +11,7 @@ func TestSettingsPage(t *testing.T) {
 	f := Filled(t)
 	v := f.As(t, "ada")
 	token := f.FormTokenOf(v)
-	Has(t, v.Get("/console/settings"), 200, "1.2.3", "chancery.yaml, line 7", "default", "/api/v1/settings")
+	Has(t, v.Get("/console/settings"), 200, "1.2.3", "chancery.yaml, line 7", "Default", "/api/v1/settings")
 	Has(t, v.Post("/console/settings/notices/ops/test", "form_token", token), 200, `id="taken"`)
 
 	Has(t, v.Post("/console/settings/notices/away/test", "form_token", token), 200, `id="refused"`, "connection refused")

@@ -31,7 +31,7 @@ var (
 
 func TestThePageSaysWhoGetsWhat(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
-	Has(t, ada.Get(sshList+"/cas"), 200, "SSH CA default", "any person", "{user}", "Invited hosts", "dns:**.net.example",
+	Has(t, ada.Get(sshList+"/cas"), 200, "SSH CA default", "any user", "{user}", "Invited hosts", "dns:**.net.example",
 		"chancery ssh setup --ca default", "/console/policies/ssh/default/edit")
 }
 
@@ -48,7 +48,7 @@ func TestFiltersCombine(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
 	Lacks(t, Has(t, ada.Get(sshList+"?q=bob"), 200, sshRevoked), sshUser, sshHost)
 	Lacks(t, Has(t, ada.Get(sshList+"?type=host"), 200, sshHost, `name="type" value="host"`, "?soon=yes&amp;type=host"), sshUser)
-	Has(t, ada.Get(sshList+"?soon=yes&expired=yes"), 200, "No certificates match", "ssh list --ends-within 7d --expired")
+	Has(t, ada.Get(sshList+"?soon=yes&expired=yes"), 200, "No matching certificates", "ssh list --ends-within 7d --expired")
 	Lacks(t, Has(t, ada.Get(sshList+"?before=9&type=user"), 200, sshRevoked, `"/console/ssh?type=user">Back to newest`), sshUser)
 	Has(t, ada.Get(sshList+"?before=x"), 400)
 	Has(t, ada.Get(sshList+"?type=x"), 400)
@@ -56,8 +56,8 @@ func TestFiltersCombine(t *testing.T) {
 
 func TestWithoutCAsThePageSaysHowToBegin(t *testing.T) {
 	ada := Filled(t, func(_ *Fixture, b *Backend) { b.SSH.None = true }).As(t, "ada")
-	Lacks(t, Has(t, ada.Get(sshList), 200, "No SSH CA exists yet", `id="setup"`), `id="invite-host"`)
-	Has(t, ada.Get(sshInvite), 200, "No SSH CA has a role for hosts", `id="setup"`)
+	Lacks(t, Has(t, ada.Get(sshList), 200, "No SSH CA yet", `id="setup"`), `id="invite-host"`)
+	Has(t, ada.Get(sshInvite), 200, "No SSH CA has a host role", `id="setup"`)
 }
 
 func TestACertificateSaysWhoGotItAndHow(t *testing.T) {
@@ -77,7 +77,7 @@ func TestRevocationNeedsAConfirmationWithAReason(t *testing.T) {
 	Lacks(t, Has(t, ada.Get(sshUser+"/revoke"), 200, "cannot be undone"), "earlier and later")
 	Has(t, ada.Get(sshHost+"/revoke"), 200, "earlier and later")
 	Has(t, ada.Get(sshRevoked+"/revoke"), 303)
-	Has(t, ada.Get(sshUser+"/revoke-key"), 200, "with any certificate or none")
+	Has(t, ada.Get(sshUser+"/revoke-key"), 200, "with or without a certificate")
 	Has(t, ada.Post(sshUser+"/revoke", "form_token", form, "reason", " "), 422)
 	Has(t, ada.Post(sshUser+"/revoke", "form_token", form, "reason", "left"), 303)
 	Has(t, ada.Post(sshUser+"/revoke-key", "form_token", form, "reason", "stolen"), 303)
@@ -202,5 +202,5 @@ func TestTheAuditLogLeadsToARevokedCertificate(t *testing.T) {
 	})
 	ada := f.As(t, "ada")
 	Has(t, ada.Get("/console/ledger"), 200, "SSH revocation", sshUser)
-	Has(t, ada.Get(fmt.Sprint("/console/ledger/", index)), 200, "Keys of SSH CAs</dt><dd>"+f.Keys[0].Name)
+	Has(t, ada.Get(fmt.Sprint("/console/ledger/", index)), 200, "SSH CA keys</dt><dd>"+f.Keys[0].Name)
 }

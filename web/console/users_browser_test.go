@@ -179,7 +179,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 		bob.open(t, page)
 		bob.do(t, eval(script+";0"), browse.Click("#approve"), browse.Until(
 			`document.getElementById('approve-form').dataset.state === 'differs' && document.querySelector('#approve-form `+
-				`.status').textContent.startsWith('Stopped')`))
+				`.status').textContent.startsWith('Nothing was signed because this page does not match')`))
 		if a := Must(h.approvals.Show(t.Context(), id)); len(a.Votes) != 0 {
 			t.Fatalf("%s: a changed page was signed", what)
 		}

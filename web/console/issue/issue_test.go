@@ -31,7 +31,7 @@ const (
 )
 
 func TestFormOffersOnlyWhatTheUserMayIssue(t *testing.T) {
-	newFixture(t).get(newPath).has(200, "Web servers and other TLS services", "needs approval").lacks(`value="root"`)
+	newFixture(t).get(newPath).has(200, "Web servers and other TLS services", "requires approval").lacks(`value="root"`)
 }
 
 func TestFormOffersRootsThatWereTakenOver(t *testing.T) {
@@ -45,7 +45,7 @@ func TestFormOffersRootsThatWereTakenOver(t *testing.T) {
 func TestRefusedFormComesBackFilledIn(t *testing.T) {
 	f := newFixture(t)
 	f.post(newPath, "profile", "mtls", "names", "good.example a..b").has(422, "is not a valid name", ">good.example a..b</textarea>")
-	f.post(newPath, "profile", "mtls", "names", "good.example").has(422, "did not generate a key")
+	f.post(newPath, "profile", "mtls", "names", "good.example").has(422, "could not generate a key")
 	f.post(newPath, "profile", "mtls", "lifetime", "a week", "csr", requestPEM).has(422, "is not a duration", `value="a week"`)
 }
 
@@ -58,7 +58,7 @@ func TestIssuerOutsideTheRoleIsForbidden(t *testing.T) {
 }
 
 func TestProfileThatIsNotOfferedIsRefused(t *testing.T) {
-	newFixture(t).post(newPath, "profile", "unknown", "csr", requestPEM).has(422, "Choose one of the profiles shown")
+	newFixture(t).post(newPath, "profile", "unknown", "csr", requestPEM).has(422, "Select a profile from the list")
 }
 
 func TestPastedRequestIsNotAKeyOfTheBrowser(t *testing.T) {
@@ -136,7 +136,7 @@ func TestOnlyItsRequesterFollowsARequest(t *testing.T) {
 
 func TestDownloadNamesWhatWasLeftOut(t *testing.T) {
 	f := newFixture(t)
-	f.get(downloadPath+"?left-out=O,extKeyUsage").has(200, "left out by the profile: O, extKeyUsage")
+	f.get(downloadPath+"?left-out=O,extKeyUsage").has(200, "Omitted by the profile: O, extKeyUsage")
 }
 
 func TestWholeNameAndFieldsMakeOneSubject(t *testing.T) {
