@@ -70,7 +70,8 @@ func TestEverydayCommands(whole *testing.T) {
 		id := s.Asked("ca", "revoke", "issuing", "--cause", "superseded")
 		defer s.Command(0, "approve", "cancel", id)
 
-		matches(`^the admin token wants to revoke the CA issuing\.\s+! At least [1-9] certificates? in use will fail\.\s+- It issues`,
+		matches(`^admin token wants to revoke the CA issuing\.\s+! At least [1-9] active certificates? will stop working\.`+
+			`\s+- The CA stops issuing`,
 			onTerminal("approve show "+id))
 		matches(`\nRevoke the CA issuing +pending`, onTerminal("approve list"))
 

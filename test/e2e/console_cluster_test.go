@@ -77,7 +77,7 @@ func provenInBrowser(t *testing.T, s *site.Site, b *site.Browser, cert site.Issu
 	base := site.ConsoleURL(s)
 	b.Do(browse.Open(base+"ledger/find?certificate="+cert.Serial+"&outcome=done"), browse.Shown(`table[data-rows="1"]`),
 		browse.Click(`td:nth-child(2) a`), browse.Click("#show-way"), browse.Shown("svg.way"))
-	expect.Contains(t, "the proof: page", b.Text("#main"), "matches the signed root")
+	expect.Contains(t, "the proof: page", b.Text("#main"), "Verified against the signed root")
 
 	bundle := b.Script(`fetch(document.getElementById('bundle').href).then(r => r.text())`)
 	dir := t.TempDir()

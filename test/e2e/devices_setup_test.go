@@ -139,7 +139,7 @@ func TestDeviceSetupInTheConsole(t *testing.T) {
 	d.Open("devices") // the page of a request reloads when it is decided
 	d.Contains(d.Fetch("approvals/"+id), "dns:**.net.example", "scep-ra", "RSA-OAEP-2048")
 	s.Approve(id)
-	d.Contains(d.Fetch("approvals/"+id), "Devices can now enrol at default")
+	d.Contains(d.Fetch("approvals/"+id), "Devices can now enrol with provisioner default")
 	s.servesSCEP("default")
 
 	d.Open("devices/invite")

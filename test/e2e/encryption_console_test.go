@@ -57,7 +57,7 @@ func tracesInConsole(s *site.KMS, app site.KMSClient) {
 func warnsBeforeItStops(d *site.Desk) {
 	d.StayConfirmed()
 	d.Contains(d.Fetch("keys/orders.v2"), `data-version="2"`)
-	d.Contains(d.Fetch("keys/orders.v2/disable"), "Who used it in the last 30 days", "app (created by")
+	d.Contains(d.Fetch("keys/orders.v2/disable"), "Usage in the last 30 days", "app (created by")
 	d.Open("policies/sealing/orders/edit")
 	d.Do(site.Enter(`[name="f.sealers"]`, "machine:other/*"), browse.Shown("#preview .problem"))
 	d.Contains(d.Text("#preview"), "machine:app/admin-token would be refused")

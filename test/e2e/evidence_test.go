@@ -227,7 +227,7 @@ func TestEvidenceInTheConsole(t *testing.T) {
 
 	d.Open("keys/issuing/activity")
 	d.Do(browse.Click("#evidence"), browse.Shown("#make"), browse.Click("#make"), browse.Shown("#download"))
-	d.Contains(d.Text("#verdict"), "Uses of keys")
+	d.Contains(d.Text("#verdict"), " key operation")
 	d.Do(browse.Click("#download"))
 
 	var files []string

@@ -89,7 +89,7 @@ func TestKeyPage(whole *testing.T) {
 			d.Do(browse.Click(`[data-version="1"] a[href$="/`+act+`"]`), browse.Shown("#users"), site.Enter("#reason", "replaced"))
 			ask("#do-act")
 		}
-		text("keys/release/copies?version=1", "No HSM holds this key")
+		text("keys/release/copies?version=1", "This key is no longer on any HSM")
 	})
 	t.Step("a key is exported", func() {
 		recipient := must1(rsa.GenerateKey(rand.Reader, 2048))
@@ -97,11 +97,11 @@ func TestKeyPage(whole *testing.T) {
 		d.Open("keys/release")
 		d.Do(browse.Click("#export-key"), browse.Shown("#recipient"), site.Enter("#recipient", string(public)))
 		id := ask("#draft")
-		text("approvals/"+id, "Download the encrypted key")
+		text("approvals/"+id, "Download encrypted key")
 		d.Contains(d.Script(fmt.Sprintf("fetch(%q).then(r => r.headers.get('Content-Type'))", d.Base+"exported-keys/"+id)), "octet-stream")
 
-		text("keys/release", "A copy was exported")
-		text("keys/release/copies", "A copy was exported")
+		text("keys/release", "This key was exported")
+		text("keys/release/copies", "This key was exported")
 		text("keys/orders.v2/export", "can decrypt all that version 2 of orders")
 	})
 	t.Step("keys of each form are imported", func() {
@@ -119,7 +119,7 @@ func TestKeyPage(whole *testing.T) {
 			script := exec.CommandContext(t.Context(), "sh", "-c", d.Script("document.querySelector('form pre code').textContent"))
 			script.Dir = dir
 			d.Do(site.Enter("#wrapped", string(must1(script.Output()))), site.Enter("#name", "old-"+purpose))
-			text("approvals/"+ask("#draft"), "The key old-"+purpose+" was imported")
+			text("approvals/"+ask("#draft"), "Key old-"+purpose+" was imported")
 		}
 
 		text("keys/old-code", "Usable")
@@ -131,12 +131,12 @@ func TestKeyPage(whole *testing.T) {
 		})
 	})
 	t.Step("the ledger names who encrypted, over all versions", func() {
-		text("ledger/find?key=orders", "Generate a data key", "the admin token", "Matches in the whole audit log")
+		text("ledger/find?key=orders", "Generate data key", "admin token", "in the entire audit log")
 		text("keys/issuing/disable", "signs no certificates", "CRL")
-		text("keys/issuing/activity", "Sign a certificate")
-		text("keys/orders/access", "Who may use it")
+		text("keys/issuing/activity", "Sign certificate")
+		text("keys/orders/access", "Who has access")
 		text("keys/orders/copies", "Backup")
-		text("signing", "None: the key has no policy", "the admin token")
+		text("signing", "None (no policy)", "admin token")
 		if text("certificates?q=release"); strings.Contains(d.Text("#results"), "://") {
 			t.Error("a certificate for code is listed as a URL")
 		}
@@ -154,7 +154,7 @@ func TestKeyPage(whole *testing.T) {
 		k.Step(browse.Click(`[data-key="orders"] a`), browse.Shown("#period-last-month"))
 		k.Step(browse.Click("#period-last-month"), browse.Shown("#total"))
 		k.Done(4)
-		d.Contains(d.Text("#main"), "the admin token", "Generate a data key")
+		d.Contains(d.Text("#main"), "admin token", "Generate data key")
 	})
 	d.Clean()
 }

@@ -418,7 +418,7 @@ func TestApproverChecksFilesInTheBrowser(t *testing.T) {
 	dir := scripts(t, "browser", 2)
 	id := s.ask(dir)
 	b.SignIn(site.ConsoleURL(s.Site))
-	expect.Contains(t, "the overview", b.Text("main"), "your vote")
+	expect.Contains(t, "the overview", b.Text("main"), "needs your approval")
 	b.Do(browse.Open(site.ConsoleURL(s.Site)+"approvals/"+id), browse.Click("#check-first"))
 
 	check := func(files ...string) {

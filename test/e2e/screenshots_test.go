@@ -38,7 +38,7 @@ func TestScreenshots(t *testing.T) {
 	// The overview is pictured first, while no request waits for a vote.
 	d.Open("")
 	d.Do(browse.Click("#checklist form button"), browse.Until(`!document.querySelector("#checklist")`))
-	if shown := d.Text("#live"); !strings.Contains(shown, "All is well") {
+	if shown := d.Text("#live"); !strings.Contains(shown, "All systems operational") {
 		t.Errorf("the overview shows %q, want a healthy CA", shown)
 	}
 	pictureInAllLooks(d, "", dir)

@@ -37,7 +37,7 @@ func TestSSHInTheConsole(t *testing.T) {
 	program.Must(t, nil, "sh", "-c", d.Text("#enrol code")+" "+folder+"/key")
 	host := must1(sshapi.ReadCertificate([]byte(s.ReadFile(folder + "/key-cert.pub"))))
 	d.Contains(d.Fetch("jump?q="+ownHost), fmt.Sprint(host.Serial))
-	d.Contains(d.Fetch(fmt.Sprint("ledger/find?certificate=", host.Serial)), "an SSH host (default/default/invitation)")
+	d.Contains(d.Fetch(fmt.Sprint("ledger/find?certificate=", host.Serial)), "SSH host (default/default/invitation)")
 
 	d.Open("ssh/invitations")
 	d.Do(browse.Click(`#invitations tbody th a`), browse.Click("#revoke"), browse.Shown("#do-act"))

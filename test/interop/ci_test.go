@@ -235,14 +235,14 @@ func TestConnectGitHubInTheConsole(t *testing.T) {
 	d.Do(site.Enter("#name", "release"), site.Enter("#repository", "app"), browse.Click("#review"), browse.Shown("#repository-error"))
 	d.Do(site.Enter("#repository", "https://github.com/example/app"), site.Enter("#tags", "v*"))
 	d.Do(site.Enter("#issuer", newCIService(t).issuer.URL), browse.Click("#review"), browse.Shown("#ask"))
-	d.Contains(d.Text("#main"), "example/app", "tsa, which makes timestamps", "its files are checked")
+	d.Contains(d.Text("#main"), "example/app", "tsa (for timestamps)", "with file verification")
 
 	d.Do(browse.Click("#ask"), browse.Click("#dev-approve"), browse.Shown("#connected"))
 	d.Contains(d.Text("[data-client=github] code"), "tags: ['v**']", "id-token: write", `login: "release"`)
 	d.Contains(d.S.Command(0, "policy", "show", "signing", "release"), `"approval": true`, `"checked": true`, "login:release/sign/*")
 
 	d.Open("keys/release/access")
-	d.Contains(d.Text("#holders"), "the role sign (login release)")
+	d.Contains(d.Text("#holders"), "with role sign (login release)")
 	d.Open("sign")
 	d.Contains(d.Text("#elsewhere"), "sign FILE --key release --wait")
 }

@@ -120,14 +120,14 @@ func (p production) connectGitHub(ci *ciService) {
 	ended := make(chan error, 1)
 	go func() { ended <- step.Wait() }()
 	await.Until(p.t, "the job's request arrives", func() bool {
-		return len(ended) > 0 || strings.Contains(p.Text("#arrival"), "It waits for approval")
+		return len(ended) > 0 || strings.Contains(p.Text("#arrival"), "Waiting for approval")
 	})
 	if len(ended) > 0 {
 		p.t.Fatalf("the job has ended without an approval: %v\n%s", <-ended, log.String())
 	}
 
 	p.Do(browse.Click("#arrival a"), browse.Shown("#progress"))
-	p.Contains(p.Text("#main"), "job of example/app at v1")
+	p.Contains(p.Text("#main"), "job in example/app at v1")
 	p.voteAs("bob", p.Script(`location.pathname.split('/').pop()`))
 	if err := <-ended; err != nil {
 		p.t.Fatalf("the job: %v\n%s", err, log.String())

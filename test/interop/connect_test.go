@@ -87,7 +87,7 @@ func (p production) verifyWithoutTheToken() {
 
 	p.Open("backups")
 	p.Do(browse.Click("[data-verify=far]"), browse.Shown("#today"), browse.Shown("#refused"))
-	p.Contains(p.Text("#refused"), "backup token far", "no token with label", "Connect the right backup token")
+	p.Contains(p.Text("#refused"), "backup token far", "no token with label", "Connect the correct backup HSM")
 	if err := errors.Join(os.Remove(tokens), os.Rename(tokens+".away", tokens)); err != nil {
 		p.t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestOneWishOneVote(t *testing.T) {
 	p.Open("keys/shop/rotate")
 	p.Do(browse.Click("#draft"), browse.Click("#ask"))
 	p.voteOnPage()
-	p.Contains(p.Text("#outcome"), "version 2, which encrypts only once it is backed up")
+	p.Contains(p.Text("#outcome"), "version 2. Back it up before it can encrypt data")
 	rotation := program.Must(t, nil, p.Bin, "approve", "show", p.Script(`location.pathname.split('/').pop()`), "--json", "--as", "bob",
 		"--as-key", filepath.Join(p.Dir, "bob.pem"), "--server", p.Desk.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
 	p.Contains(strings.Join(strings.Fields(rotation), ""), `"current_version":1,`, `"key":"shop.v2",`, `"needs_backup":2`)
@@ -343,12 +343,12 @@ func TestKeysInTheBrowser(t *testing.T) {
 
 	d.Open("verify")
 	d.Do(chromedp.SetUploadFiles("#file", signature), browse.Click("#do-verify"), browse.Shown("details[open] #signature"))
-	d.Contains(d.Text("#problem"), "Choose the signed file first")
+	d.Contains(d.Text("#problem"), "Select the signed file")
 	d.Open("decrypt")
 	d.Do(site.Enter("#ciphertext", ciphertext), browse.Click("#do-decrypt"), browse.Shown("#context-error"))
 	d.Open("sign")
 	d.Do(choose("broken.pdf", "%PDF-1.7\nnothing"), browse.Click("#do-sign"), browse.Shown("#not-signed"))
-	d.Contains(d.Text("#not-signed"), "choose a separate signature")
+	d.Contains(d.Text("#not-signed"), "create a detached signature")
 	d.Do(browse.Click("#separate"), browse.Click("#do-sign"), browse.Shown("#detached"))
 	s.Command(0, "key", "disable", "document", "--reason", "while the form is open")
 	d.Do(browse.Click("#do-sign"), browse.Shown("#not-signed"))

@@ -255,7 +255,7 @@ func stolenKey(d *site.Desk) {
 	k.Step(browse.Click("#do-revoke"), browse.Shown("#reason"))
 	k.Done(5)
 	d.Contains(d.Text("#together"), "9 certificates with this key are revoked")
-	d.Contains(d.Text("#replacements"), "stolen0.", "stolen8.", "Issue a replacement")
+	d.Contains(d.Text("#replacements"), "stolen0.", "stolen8.", "Issue replacement")
 	click(d, `a[href*="q=key"]`, `[data-rows="9"]`)
 	if n := strings.Count(d.Line().Run(0, "cert", "list", "stolen"), "keyCompromise"); n != 9 {
 		d.T.Errorf("%d of 9 are revoked", n)
@@ -290,8 +290,11 @@ func expiredInTheNight(d *site.Desk) {
 
 	worries := func(n int) {
 		await.Until(d.T, fmt.Sprint(n, " expired certificates need attention"), func() bool {
-			_, count, listed := strings.Cut(d.Fetch("live"), "expired without renewal: ")
-			return listed == (n > 0) && (n == 0 || strings.HasPrefix(count, fmt.Sprint(n, "<")))
+			page := d.Fetch("live")
+			if n == 0 {
+				return !strings.Contains(page, "expired without being renewed")
+			}
+			return regexp.MustCompile(fmt.Sprintf(`\b%d certificates? expired without being renewed`, n)).MatchString(page)
 		})
 	}
 
@@ -469,7 +472,7 @@ func ownPasskeys(d *site.Desk) {
 	click(d, "#make", "#finish")
 	d.PlugIn(1)
 	click(d, "#finish", ".accept")
-	d.Contains(d.Fetch("live"), "is waiting for approval")
+	d.Contains(d.Fetch("live"), "is waiting for access")
 
 	click(d, ".accept", "#ask")
 	click(d, "#ask", "#pending")
@@ -478,7 +481,7 @@ func ownPasskeys(d *site.Desk) {
 	d.SignIn(d.Base)
 	d.StayConfirmed()
 	d.Open("account")
-	d.Contains(d.Text("tbody tr:nth-child(3)"), "Used for this session")
+	d.Contains(d.Text("tbody tr:nth-child(3)"), "Current session")
 
 	click(d, "tr:first-child button.danger", "#ask")
 	click(d, "#ask", "#pending")
@@ -519,11 +522,11 @@ func auditor(d *site.Desk) {
 	}
 
 	d.Contains(d.Fetch("ledger/export?format=csv&op=events"), "invited audrey", "audrey registered passkeys",
-		"Version 1 of the list of people took effect",
-		"requested Put the certificate profile guarded into force", "officer-1, officer-2 completed the quorum for",
+		"User list version 1 took effect",
+		"requested Activate the profile guarded", "officer-1, officer-2 gave the required approvals for",
 		"Done: Create the CA devices",
 		"created a report on issuer")
-	d.Contains(d.Fetch("officers/export?format=csv"), "audrey,Auditor,No,Passkeys: 2", "Passkeys: 3")
+	d.Contains(d.Fetch("officers/export?format=csv"), "audrey,Auditor,No,2 passkeys", "3 passkeys")
 	d.Contains(d.Fetch("certificates/export?format=csv&q=first.example"), "the console, by officer:", "CSR SHA-256")
 }
 
@@ -537,7 +540,7 @@ func tokenGone(d *site.Desk) {
 	d.T.Logf("the open page shows the member as down after %s", time.Since(began).Round(100*time.Millisecond))
 	starts := func() (n int) {
 		page := d.Fetch("hsm/beta/live")
-		if !strings.Contains(page, "</svg>Down<") || strings.Contains(page, "in sync") {
+		if !strings.Contains(page, "</svg>Down<") || strings.Contains(page, "In sync") {
 			d.T.Fatalf("the member does not stay down:\n%s", page)
 		}
 		return must1(strconv.Atoi(regexp.MustCompile(`starts: (\d+)`).FindStringSubmatch(page)[1]))
