@@ -16,8 +16,8 @@ import (
 
 const releaseCommit = "9f2c41d7be03a85c6e1f74b0d92a3c58e7106fab"
 
-// askForRelease connects a repository, and lets one of its jobs ask for the signatures of three files. The issuer of its ID tokens has
-// the address that GitHub Enterprise Server would have. It returns the ID of the request, and the folder with the files.
+// askForRelease connects a repository, and lets one of its jobs ask for the signatures of three files. It returns the ID of the
+// request, and the folder with the files.
 func askForRelease(t *testing.T, s *site.Site) (id, dir string) {
 	t.Helper()
 	issuer := idp.New(t)
@@ -44,7 +44,7 @@ func askForRelease(t *testing.T, s *site.Site) (id, dir string) {
 		"HOME=" + t.TempDir(), "CHANCERY_URL=" + s.URL(""), "CHANCERY_ROOT=" + filepath.Join(s.Dir, "root.pem"),
 		"GITHUB_ACTIONS=true", "ACTIONS_ID_TOKEN_REQUEST_URL=" + tokens.URL + "/?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=job",
 	}
-	out, code := program.Run(t, env, program.Chancery, "sign", dir, "--key", "app", "--detached")
+	out, code := program.Run(t, env, "env", "-C", dir, program.Chancery, "sign", ".", "--key", "app", "--detached")
 	pending := regexp.MustCompile(`\b([0-9a-f]{16})\b`).FindStringSubmatch(out)
 	if code != 5 || pending == nil {
 		t.Fatalf("the job made no request:\n%s", out)

@@ -69,8 +69,8 @@ func (d *proposalData) describe(ctx context.Context, v *kit.View, action string,
 		d.Warnings = append(d.Warnings, asSentence(v.SayInFull(warning)))
 	}
 
-	// The server may know better than the parameters what the request is for.
-	if !assessment.Title.IsZero() {
+	// The server may know better than the parameters what the request is for. A subject says that at length.
+	if !assessment.Title.IsZero() && d.Subject == "" {
 		description.Title = assessment.Title
 	} else if len(d.Words) == 1 && !d.Words[0].RequestTitle.IsZero() {
 		description.Title = d.Words[0].RequestTitle

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"chancery/admin"
 	"chancery/admin/workload"
@@ -32,16 +33,17 @@ type Releases interface {
 
 // releaseData is the part of a request's page that shows the release.
 type releaseData struct {
-	ID       string
-	Source   []sourceFact
-	Checks   string // who checks the files, in a sentence
-	Choices  []kit.Verbatim
-	Rows     []releaseRow
-	MayCheck bool
-	Checked  int
-	Files    int
-	Unlisted []kit.Verbatim // the files that were just sent and are not in the request
-	Problem  kit.Untrusted
+	ID          string
+	Source      []sourceFact
+	Checks      string // who checks the files, in a sentence
+	SigningTime kit.Timestamp
+	Choices     []kit.Verbatim // the other options that change the signed files
+	Rows        []releaseRow
+	MayCheck    bool
+	Checked     int
+	Files       int
+	Unlisted    []kit.Verbatim // the files that were just sent and are not in the request
+	Problem     kit.Untrusted
 }
 
 type sourceFact struct {
@@ -156,7 +158,7 @@ func (pg *Handlers) sourceFacts(ctx context.Context, v *kit.View, p admin.Releas
 	add("source.commit", source.Commit)
 	add("source.run", source.Run)
 	if p.Approvers != nil {
-		add("connect.approvers", signing.Link{Text: v.Lang.Text("source.panel", p.Approvers.Need, strings.Join(p.Approvers.People, ", "))})
+		add("connect.approvers", signing.Link{Text: strings.Join(p.Approvers.People, ", ")})
 	}
 	return facts, nil
 }
@@ -182,7 +184,11 @@ func (pg *Handlers) addFiles(
 	}
 
 	d.Files = len(list.Files)
-	for _, choice := range list.Recipe.Choices() {
+
+	options := list.Recipe
+	d.SigningTime = v.Timestamp(options.Time)
+	options.Time = time.Time{}
+	for _, choice := range options.Choices() {
 		d.Choices = append(d.Choices, kit.Verbatim(choice))
 	}
 
