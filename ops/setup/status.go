@@ -109,20 +109,24 @@ func policyStatus(c Connection, inForce *policy.Set) (Status, error) {
 
 // withoutRole removes a role from a policy. The result is nil if no role remains.
 func withoutRole(document []byte, role string) (rest []byte, hadRole bool, err error) {
-	var parts struct {
-		Roles  map[string]jsontext.Value `json:"roles"`
-		Others jsontext.Value            `json:",inline"`
+	var members, roles map[string]jsontext.Value
+	if err := json.Unmarshal(document, &members); err != nil || members["roles"] == nil {
+		return nil, false, err
 	}
-	if err := json.Unmarshal(document, &parts); err != nil {
+	if err := json.Unmarshal(members["roles"], &roles); err != nil {
 		return nil, false, err
 	}
 
-	_, hadRole = parts.Roles[role]
-	delete(parts.Roles, role)
-	if len(parts.Roles) == 0 {
+	_, hadRole = roles[role]
+	delete(roles, role)
+	if len(roles) == 0 {
 		return nil, hadRole, nil
 	}
-	rest, err = json.Marshal(parts, json.Deterministic(true))
+
+	if members["roles"], err = json.Marshal(roles, json.Deterministic(true)); err != nil {
+		return nil, false, err
+	}
+	rest, err = json.Marshal(members, json.Deterministic(true))
 	return rest, hadRole, err
 }
 
