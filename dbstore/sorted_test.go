@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
@@ -125,6 +126,12 @@ func checkNotes(t *testing.T, s *tables.Store, model []*ca.Certificate) {
 	}
 	if _, err := s.Users().ProposalsExpiring(ctx, time.Time{}, benchNow, 0, 1); err != nil {
 		t.Errorf("ProposalsExpiring: %v", err)
+	}
+	if _, err := s.Users().ProposalsDone(ctx, "connect-program"); err != nil {
+		t.Errorf("ProposalsDone: %v", err)
+	}
+	if _, _, err := s.Uses().Totals(ctx, activity.Period{To: 1}); err != nil {
+		t.Errorf("Totals: %v", err)
 	}
 	_, err = s.Users().ProposalOfGrant(ctx, [32]byte{})
 	expect.ErrorIs(t, "ProposalOfGrant of an unknown grant", err, audit.ErrNotFound)

@@ -158,7 +158,7 @@ func (f *Fixture) Describer() *requests.Describer { return f.describer(f.Backend
 type fakeRequestSource struct{ signing.Signer }
 
 func (fakeRequestSource) ReleaseFiles(ctx context.Context, _ string) (*release.List, error) {
-	_, list, err := fakeReleases{}.Files(ctx, nil)
+	_, list, err := fakeReleases{}.Files(ctx, &admin.Approval{})
 	return list, err
 }
 

@@ -11,9 +11,10 @@ import (
 // fakeReleases gives every request one file, which nobody has checked.
 type fakeReleases struct{}
 
-func (fakeReleases) Files(context.Context, *admin.Approval) (admin.ReleaseParameters, *release.List, error) {
+func (fakeReleases) Files(_ context.Context, a *admin.Approval) (admin.ReleaseParameters, *release.List, error) {
+	p, _ := admin.DecodeParameters[admin.ReleaseParameters](a.Parameters) // zero for another kind of request
 	statement := signing.DigestStatement("sha256", make([]byte, 32))
-	return admin.ReleaseParameters{}, &release.List{Files: []release.File{{Name: "setup.exe", Statement: &statement}}}, nil
+	return p, &release.List{Files: []release.File{{Name: "setup.exe", Statement: &statement}}}, nil
 }
 
 func (fakeReleases) CompareUpload(*release.Comparison, signing.Upload) error { return nil }
