@@ -42,7 +42,7 @@ func TestDrillPages(t *testing.T) {
 		strings.Contains(page, `id="draft"`) {
 		t.Error("the next step is to tell clients, and the page does not offer it")
 	}
-	if page := v.Get("/console/cas/issuing/waves").Body.String(); !strings.Contains(page, `name="waves" inputmode="numeric" value="6"`) {
+	if page := v.Get("/console/cas/issuing/waves").Body.String(); !strings.Contains(page, `inputmode="numeric" value="6"`) {
 		t.Error("the form does not begin with as many waves as the newest report advises")
 	}
 

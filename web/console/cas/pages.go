@@ -46,10 +46,7 @@ func (pg *Handlers) Table() kit.Table {
 				Post: pg.beginDrill, Fields: []string{"reason"},
 			},
 			{Path: "/console/cas/{name}/drill/ask", Permission: rbac.Propose, Post: pg.askReplacement},
-			{
-				Path: "/console/cas/{name}/waves", Permission: rbac.RevokeCertificates, StepUp: true,
-				Get: pg.wavesPage, Post: pg.scheduleWaves, Fields: []string{"waves", "hours", "page"},
-			},
+			pg.wavesForm().Route(),
 			{Path: "/console/reports/{entry}", Permission: rbac.ReadCertificates, Get: pg.reportPage},
 			{Path: "/console/reports/{entry}/report.json", Permission: rbac.ReadCertificates, Get: pg.reportFile},
 			{

@@ -7,101 +7,91 @@ import (
 	"strings"
 	"time"
 
+	"chancery/api/rbac"
 	"chancery/ca/drill"
 	"chancery/ca/renewal"
 	"chancery/feature"
-	"chancery/ops/ra"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
-// wavesData is the form by which ACME clients are told to renew.
-type wavesData struct {
-	Name    kit.Untrusted
-	ID      string
-	Left    string
-	Number  string
-	Hours   string
-	Why     string
-	Problem kit.Untrusted
-}
-
-// wavesPage is GET /console/cas/{name}/waves. The newest report says how many waves the HSMs can do.
-func (pg *Handlers) wavesPage(w http.ResponseWriter, r *kit.Request) error {
-	d, _, err := pg.loadWaves(r)
-	if err != nil {
-		return err
+// wavesForm tells ACME clients to renew.
+func (pg *Handlers) wavesForm() kit.Form {
+	return kit.Form{
+		Path: "/console/cas/{name}/waves", Permission: rbac.RevokeCertificates, StepUp: true, Page: "cas",
+		Title: "waves.title", Button: "waves.do", ButtonID: "do-waves", Danger: true,
+		Inputs: []kit.Input{
+			{Name: "waves", ID: "number", Label: "waves.number", Type: kit.Number, Required: true, MaxLength: 4, Value: "1"},
+			{Name: "hours", Label: "waves.hours", Type: kit.Number, Required: true, MaxLength: 3, Value: "1"},
+			{Name: "page", Label: "waves.page", Type: kit.URL, MaxLength: 1000},
+		},
+		Prepare: pg.prepareWaves, Submit: pg.scheduleWaves,
 	}
-	v := r.View("cas", "waves.title", d)
-	return bundle.Show(w, http.StatusOK, "waves", v)
 }
 
-func (pg *Handlers) loadWaves(r *kit.Request) (wavesData, *ra.IssuerManager, error) {
-	issuer, err := pg.manageIssuer(r)
-	if err != nil {
-		return wavesData{}, nil, err
+func (pg *Handlers) prepareWaves(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	if _, err := pg.manageIssuer(r); err != nil {
+		return err
 	}
 
 	name := r.PathValue("name")
 	now, err := pg.RA.Replacement(r.Context(), r.Session.Principal, name)
 	if err != nil {
-		return wavesData{}, nil, err
+		return err
 	}
 
-	d := wavesData{Name: kit.Untrusted(name), ID: name, Left: kit.Thousands(uint64(now.Left)), Number: "1", Hours: "1"}
+	page.Parent = urls.CAs.Act("drill", name)
+	page.Breadcrumb = kit.Untrusted(v.Lang.Text("drill.title") + ": " + name)
+	page.Notes = []kit.Verbatim{kit.Verbatim(v.Lang.Text("waves.means", kit.Thousands(uint64(now.Left))))}
+
+	// The newest report says how many waves the HSMs can do.
 	if len(now.Reports) > 0 {
 		if kept, err := pg.RA.Report(r.Context(), r.Session.Principal, now.Reports[0]); err == nil {
 			if report, err := drill.ReadReport(kept); err == nil {
-				d.Number = strconv.Itoa(max(1, report.Pace.Waves))
+				page.Input("waves").Value = strconv.Itoa(max(1, report.Pace.Waves))
 			}
 		}
 	}
-
-	return d, issuer, nil
+	return nil
 }
 
-// scheduleWaves is POST of the same path.
 func (pg *Handlers) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
-	d, issuer, err := pg.loadWaves(r)
+	issuer, err := pg.manageIssuer(r)
 	if err != nil {
 		return err
 	}
 
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
-	d.Number, d.Hours, d.Why = field("waves"), field("hours"), field("page")
-	v := r.View("cas", "waves.title", nil)
-	again := func(problem string) error {
-		d.Problem = kit.Untrusted(problem)
-		v.Data = d
-		return bundle.Show(w, http.StatusUnprocessableEntity, "waves", v)
+	number, err := strconv.Atoi(field("waves"))
+	if err != nil || number < 1 || number > 1000 {
+		return r.Reject("waves", "waves.wrong")
 	}
-
-	number, nerr := strconv.Atoi(d.Number)
-	hours, herr := strconv.Atoi(d.Hours)
-	if nerr != nil || herr != nil || number < 1 || number > 1000 || hours < 1 || hours > 24*30 {
-		return again(v.Lang.Text("waves.wrong"))
+	hours, err := strconv.Atoi(field("hours"))
+	if err != nil || hours < 1 || hours > 24*30 {
+		return r.Reject("hours", "waves.wrong")
 	}
 
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	start := v.Now.UTC().Truncate(time.Second)
+	start := r.Site.Now().UTC().Truncate(time.Second)
 	err = issuer.RenewEarly(ctx, renewal.Window{
 		Start: start,
 		End:   start.Add(time.Duration(number*hours) * time.Hour),
 		Waves: number,
-		Why:   d.Why,
+		Why:   field("page"),
 	})
 
 	var refused feature.Objection
 	switch {
 	case errors.As(err, &refused):
 		detail, _ := refused.Objection()
-		return again(detail)
+		return kit.InvalidRequest(errors.New(detail))
 	case err != nil:
 		return err
 	}
 
-	r.Site.Log.Info("clients are told to renew", "id", r.ID, "issuer", d.ID, "waves", number, "remote", r.Addr())
-	return kit.Redirect(w, urls.CAs.Act("drill", d.ID))
+	name := r.PathValue("name")
+	r.Site.Log.Info("clients are told to renew", "id", r.ID, "issuer", name, "waves", number, "remote", r.Addr())
+	return kit.Redirect(w, urls.CAs.Act("drill", name))
 }

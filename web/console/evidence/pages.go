@@ -33,10 +33,7 @@ func (pg *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{
-				Path: "/console/evidence", Permission: rbac.ReadAuditLog, Get: pg.form, Post: pg.start,
-				Fields: []string{"from", "to", "seed", "personal"},
-			},
+			pg.form().Route(),
 			{Path: "/console/evidence/{id}", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: pg.show},
 			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.download},
 		},
@@ -44,11 +41,23 @@ func (pg *Handlers) Table() kit.Table {
 	}
 }
 
-// form is GET /console/evidence. Unless a link names the days, it proposes the last month.
-func (pg *Handlers) form(w http.ResponseWriter, r *kit.Request) error {
-	v := r.View("ledger", "pack.title", nil)
-	query := r.URL.Query()
+func (pg *Handlers) form() kit.Form {
+	return kit.Form{
+		Path: "/console/evidence", Permission: rbac.ReadAuditLog, Page: "ledger", Parent: urls.Ledger.List(),
+		Title: "pack.title", Lead: "pack.lead", Button: "pack.make", ButtonID: "make", WholePage: true,
+		Inputs: []kit.Input{
+			{Name: "from", Label: "period.from", Type: kit.Date, Required: true},
+			{Name: "to", Label: "period.to", Hint: "pack.daysHow", Type: kit.Date, Required: true},
+			{Name: "seed", Label: "pack.seed", Hint: "pack.seedHow", MaxLength: 60},
+			{Name: "personal", Label: "pack.personal", Type: kit.Checkbox},
+		},
+		Prepare: proposePeriod, Submit: pg.start,
+	}
+}
 
+// proposePeriod fills in the last month, unless a link names the days.
+func proposePeriod(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	query := r.URL.Query()
 	period, err := activity.ParsePeriod("", query.Get("from"), query.Get("to"), v.Now)
 	if err != nil || query.Get("to") == "" {
 		if period, err = activity.ParsePeriod("last-month", "", "", v.Now); err != nil {
@@ -56,21 +65,9 @@ func (pg *Handlers) form(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	return showForm(w, http.StatusOK, v, api.AuditOrder{From: period.From.String(), To: period.To.String()})
-}
-
-func showForm(w http.ResponseWriter, status int, v *kit.View, order api.AuditOrder) error {
-	return bundle.Show(w, status, "form", v.With(formData{
-		From:         kit.Untrusted(order.From),
-		To:           kit.Untrusted(order.To),
-		Seed:         kit.Untrusted(order.Seed),
-		PersonalData: order.PersonalData,
-	}))
-}
-
-type formData struct {
-	From, To, Seed kit.Untrusted
-	PersonalData   bool
+	page.Input("from").Value = period.From.String()
+	page.Input("to").Value = period.To.String()
+	return nil
 }
 
 // start is POST /console/evidence.
@@ -88,19 +85,16 @@ func (pg *Handlers) start(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, urls.Evidence.Task(task.ID))
 	}
 
-	v := r.View("ledger", "pack.title", nil)
 	bad, isBad := errors.AsType[*audittask.BadOrder](err)
 	switch {
 	case isBad && bad.Member == "seed":
-		v.Reject("seed", v.Lang.Text("pack.badSeed"))
+		return r.Reject("seed", "pack.badSeed")
 	case isBad:
-		v.Reject("from", v.Lang.Text("pack.badPeriod"))
+		return r.Reject("from", "pack.badPeriod")
 	case errors.Is(err, audittask.ErrFull):
-		v.Reject("from", v.Lang.Text("pack.full"))
-	default:
-		return err
+		return r.Reject("from", "pack.full")
 	}
-	return showForm(w, http.StatusUnprocessableEntity, v, order)
+	return err
 }
 
 // taskData has no task if this node does not know it.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/web/console/kit"
@@ -93,34 +94,35 @@ func (pg *Handlers) candidates(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "candidates", v)
 }
 
-// joinData describes a token as the request will.
-type joinData struct {
-	Name  kit.Untrusted
-	To    urls.Path
-	Facts []kit.Fact
+func (pg *Handlers) joinRoute() kit.Route {
+	route := kit.Form{
+		Path: "/console/hsm/{name}/join", Permission: rbac.ManageHSM, Page: "hsm", Parent: urls.HSMs.Add(), ParentName: "join.title",
+		Title: "join.title", Explanation: "join.means", Button: "ask.draft", ButtonID: "draft", WholePage: true,
+		Inputs: []kit.Input{kit.RequestReason}, Prepare: pg.prepareJoin, Submit: pg.join,
+	}.Route()
+	route.Get = kit.AlsoRequire(rbac.Propose, route.Get)
+	route.Post = kit.AlsoRequire(rbac.Propose, route.Post)
+	return route
 }
 
-// joinPage is GET /console/hsm/{name}/join.
-func (pg *Handlers) joinPage(w http.ResponseWriter, r *kit.Request) error {
+// prepareJoin describes a token as the request will.
+func (pg *Handlers) prepareJoin(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
 	p, err := pg.Tokens.Candidate(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
 
-	v := r.View("hsm", "join.title", nil)
-	d := joinData{Name: kit.Untrusted(p.Name), To: urls.HSMs.Join(p.Name)}
+	page.Subject = kit.Untrusted(p.Name)
 	for _, f := range []struct{ label, text string }{
 		{"parameter.serial", p.Serial}, {"hsm.token", p.Label}, {"hsm.model", p.Manufacturer + " " + p.Model + ", " + p.Firmware},
 		{"join.module", p.Module}, {"join.replication", p.Replication}, {"hsm.role", p.Role},
 		{"join.born", strings.TrimSpace(p.ProbeKey + " " + p.CheckpointKey)},
 	} {
 		if f.text != "" {
-			d.Facts = append(d.Facts, kit.Fact{Label: v.Lang.Text(f.label), Text: kit.Untrusted(f.text)})
+			page.Details = append(page.Details, kit.Detail{Label: f.label, Text: kit.Untrusted(f.text)})
 		}
 	}
-
-	v.Data = d
-	return Bundle.Show(w, http.StatusOK, "join", v)
+	return nil
 }
 
 // join is POST /console/hsm/{name}/join: it drafts the request, about the token that is there now.

@@ -40,10 +40,7 @@ func (pg *Handlers) Table() kit.Table {
 			{Path: "/console/hsm/{name}", Permission: rbac.ReadHSM, Get: pg.hsmPage},
 			{Path: "/console/hsm/{name}/live", Permission: rbac.ReadHSM, Polled: true, Get: pg.hsmLive},
 			{Path: "/console/hsm/{name}/doctor", Permission: rbac.ManageHSM, Post: pg.doctor},
-			{
-				Path: "/console/hsm/{name}/join", Permission: rbac.ManageHSM,
-				Get: kit.AlsoRequire(rbac.Propose, pg.joinPage), Post: kit.AlsoRequire(rbac.Propose, pg.join), Fields: []string{"reason"},
-			},
+			pg.joinRoute(),
 			pg.hsmActForm("remove").Route(),
 			pg.hsmActForm("drain").Route(),
 			pg.hsmActForm("fence").Route(),

@@ -36,6 +36,11 @@ func (v *View) RejectFor(field string, err error) bool {
 	return true
 }
 
+// Reject returns the error of a field, with the key and the arguments of its text.
+func (r *Request) Reject(field, text string, args ...any) error {
+	return FieldError{field, Untrusted(r.Lang.Text(text, args...))}
+}
+
 // FieldError returns the error of a field, or nil.
 func (v *View) FieldError(field string) *FieldError {
 	for _, e := range v.rejected {

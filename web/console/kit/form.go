@@ -52,7 +52,8 @@ type Form struct {
 
 // Input is one field of a [Form].
 type Input struct {
-	Name      string // also its element ID
+	Name      string
+	ID        string // of its element; "": the name
 	Label     string // key of a text
 	Hint      string // likewise; optional
 	Example   string // shown in the empty field
@@ -75,6 +76,7 @@ const (
 	Selection InputType = "selection"
 	Lines     InputType = "lines"
 	Date      InputType = "date"
+	URL       InputType = "url"
 )
 
 // Inputs that many forms have.
@@ -93,6 +95,7 @@ type FormPage struct {
 	Subject      Untrusted // follows the title
 	ID, Label    Untrusted // identify the resource in one line
 	Details      []Detail
+	Notes        []Verbatim   // paragraphs about this resource, above the inputs
 	Impact       []string     // a warning of what the action would affect
 	Warning      string       // key of a text about this resource in particular
 	Alternatives []ActionLink // buttons beside Cancel
