@@ -20,7 +20,7 @@ func TestSigningPages(t *testing.T) {
 		"hours": {"from": "08:00", "to": "18:00", "days": ["mon"]}, "claims": {"ref": ["main"]}}`)
 
 	v := f.As(t, "ada")
-	Has(t, v.Get("/console/signing"), 200, "release-signing", ">Required<", "Sign a file with the key release-signing",
+	Has(t, v.Get("/console/signing"), 200, "release-signing", ">Officers, per file or release<", "Sign a file with the key release-signing",
 		`href="/console/approvals/`+a.ID, `href="/console/ledger/11"`)
 	Has(t, v.Get("/console/keys/release-signing/access"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
 		"Claim ref", `href="/console/policies/signing/release-signing"`)

@@ -17,6 +17,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/admin/sessions"
 	"chancery/api"
 	"chancery/audit"
@@ -173,7 +174,10 @@ func (p *fakePolicies) Write(ctx context.Context, kind, name string, text []byte
 }
 
 // fakeSigning has two keys, and signatures of them.
-type fakeSigning struct{ Evil string }
+type fakeSigning struct {
+	Evil      string
+	Approvers *quorum.Panel // of release-signing
+}
 
 func (s *fakeSigning) List(context.Context) ([]signing.KeyView, error) {
 	return []signing.KeyView{
@@ -182,7 +186,7 @@ func (s *fakeSigning) List(context.Context) ([]signing.KeyView, error) {
 			Formats: []string{"pe", "jar" + s.Evil},
 			Policy: &signing.Policy{Approval: true, Requesters: []string{"machine:ci" + s.Evil}, PerHour: 1200, Total: 5, MaxSize: 9,
 				Hours:  &signing.Hours{From: "08:00", To: "18:00", Days: []string{"mon"}},
-				Claims: map[string][]string{"ref" + s.Evil: {"main"}}, Stamp: "always", UserID: s.Evil},
+				Claims: map[string][]string{"ref" + s.Evil: {"main"}}, Stamp: "always", UserID: s.Evil, Approvers: s.Approvers},
 		},
 		{
 			Name: "contracts", Purpose: audit.PurposeDocument, Algorithm: "P-256", SPKI: []byte("c"), Formats: []string{"pdf"},
@@ -193,7 +197,8 @@ func (s *fakeSigning) List(context.Context) ([]signing.KeyView, error) {
 
 func (s *fakeSigning) Newest(_ context.Context, before uint64, _ int, may func(string) bool) (out []signing.Made, next uint64, err error) {
 	if before == 0 && may("release-signing") {
-		return []signing.Made{{Done: 11, Key: "release-signing", Format: "pe" + s.Evil, At: Start}}, 11, nil
+		file := [32]byte(Hash(make([]byte, 32))) // the file of fakeReleases
+		return []signing.Made{{Done: 11, Key: "release-signing", Format: "pe" + s.Evil, Digest: file, At: Start}}, 11, nil
 	}
 	return nil, 0, nil
 }

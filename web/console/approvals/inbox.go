@@ -187,7 +187,7 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 		}
 	}
 
-	return Row{
+	row := Row{
 		ID:        a.ID,
 		Title:     v.ListedTitle(a),
 		Requester: v.Requester(a.Asked.Requester),
@@ -195,8 +195,11 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 		Votes:     fmt.Sprintf("%d / %d", approved, a.Quorum),
 		Approvers: voters(a, quorum.Approve),
 		Made:      v.Timestamp(a.Asked.NotBefore),
-		Expires:   v.Timestamp(a.Asked.Expires),
 	}
+	if a.State == admin.Pending || a.State == admin.Approved { // a finished request no longer expires
+		row.Expires = v.Timestamp(a.Asked.Expires)
+	}
+	return row
 }
 
 // findByID finds a request for Ctrl-K.

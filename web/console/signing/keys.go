@@ -1,11 +1,13 @@
 package signing
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"chancery/admin"
 	"chancery/api/rbac"
@@ -23,10 +25,9 @@ type signingKeyRow struct {
 	Name      string
 	Purpose   string
 	Algorithm kit.Untrusted
-	Formats   []kit.Untrusted
 	State     kit.Badge
-	Approval  bool
-	Governed  bool // officers have put a policy into force
+	Approval  string // who approves; "": nobody has to
+	Governed  bool   // officers have put a policy into force
 }
 
 // canSeeKey reports whether the user may see a key that signs.
@@ -65,16 +66,30 @@ func (pg *Handlers) signingKeyRows(ctx context.Context, v *kit.View) (out []sign
 			row.State = keys.Badge(v, lives[at])
 		}
 
-		for _, f := range k.Formats {
-			row.Formats = append(row.Formats, kit.Untrusted(f))
-		}
-
-		row.Approval = k.Policy != nil && k.Policy.Approval
+		row.Approval = approversText(v, k.Policy)
 		_, row.Governed = set.Find(signing.PolicyKind, k.Name)
 		out = append(out, row)
 	}
 
 	return out, nil
+}
+
+// approversText says who approves the signatures of a key, or returns "". The policy may be nil.
+func approversText(v *kit.View, p *signing.Policy) string {
+	switch {
+	case p == nil || !p.Approval:
+		return ""
+	case p.Approvers == nil && p.Checked:
+		return v.Lang.Text("signing.officersPerRelease")
+	case p.Approvers == nil:
+		return v.Lang.Text("signing.officers")
+	}
+
+	names := kit.Untrusted(strings.Join(p.Approvers.People, ", "))
+	if p.Approvers.Need == 1 {
+		return v.Lang.Text("signing.anyApprover", names)
+	}
+	return v.Lang.Text("signing.approvers", p.Approvers.Need, names)
 }
 
 // signatureRow is a signature in the list.
@@ -112,8 +127,13 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	if d.Keys, err = pg.signingKeyRows(ctx, v); err != nil {
 		return err
 	}
-	if d.Waiting, err = pg.signingRequests(ctx, v); err != nil {
+
+	requests, err := pg.signingRequests(ctx, v)
+	if err != nil {
 		return err
+	}
+	for _, a := range requests {
+		d.Waiting = append(d.Waiting, approvals.NewRow(v, a))
 	}
 
 	made, next, err := pg.Signer.Newest(ctx, d.Before, kit.PerPage, func(key string) bool { return canSeeKey(v, key) })
@@ -122,9 +142,11 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 	d.Next = next
 
+	names := pg.releasedNames(ctx, requests)
 	for _, m := range made {
 		row := signatureRow{Done: m.Done, Key: m.Key, Digest: hex.EncodeToString(m.Digest[:])}
 		row.Format = kit.Untrusted(v.Label("format.", m.Format))
+		row.File = names[row.Digest]
 		row.At = v.Timestamp(m.At)
 		if row.By, err = pg.requester(ctx, v, m.Done); err != nil {
 			return err
@@ -135,7 +157,7 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 			if err != nil {
 				return err
 			}
-			row.File = kit.Untrusted(name)
+			row.File = cmp.Or(kit.Untrusted(name), row.File)
 		}
 
 		d.Made = append(d.Made, row)
@@ -147,16 +169,37 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // signingRequests lists signing requests, pending and closed: all for users who may read approvals, otherwise the user's own.
-func (pg *Handlers) signingRequests(ctx context.Context, v *kit.View) (out []approvals.Row, err error) {
+func (pg *Handlers) signingRequests(ctx context.Context, v *kit.View) (out []*admin.Approval, err error) {
 	all, err := pg.Approvals.List(ctx, "")
 	for _, a := range all {
 		signs := a.Asked.Action == admin.SignFile || a.Asked.Action == admin.SignRelease
 		visible := v.Session.Principal.MayReview(a) || a.Asked.Requester == v.Session.Principal.Requester()
 		if signs && visible {
-			out = append(out, approvals.NewRow(v, a))
+			out = append(out, a)
 		}
 	}
 	return out, err
+}
+
+// releasedNames maps the SHA-256 of the files of approved releases, in hex, to their names. It reads only the newest requests, because
+// each release costs a query.
+func (pg *Handlers) releasedNames(ctx context.Context, requests []*admin.Approval) map[string]kit.Untrusted {
+	const newest = 20
+	names := map[string]kit.Untrusted{}
+	for _, a := range requests[:min(len(requests), newest)] {
+		if a.State != admin.Done {
+			continue
+		}
+
+		_, list, err := pg.Releases.Files(ctx, a)
+		if err != nil { // not a release, or its list is unavailable: the page shows the hash
+			continue
+		}
+		for _, f := range list.Files {
+			names[hex.EncodeToString(f.SHA256())] = kit.Untrusted(f.Name)
+		}
+	}
+	return names
 }
 
 // signingKey is GET /console/signing/{name}, where the page of a signing key used to be.
