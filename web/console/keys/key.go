@@ -189,6 +189,8 @@ type overviewData struct {
 	LastUse kit.Timestamp
 	Periods []kit.ActionLink
 
+	Disabled *disabling
+
 	Ends    []ending
 	Exports []auditlog.Row
 	History []auditlog.Row
@@ -239,7 +241,8 @@ func (pg *Handlers) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 		return d, nil
 	}
 
-	for _, add := range []func(context.Context, *kit.View, keys.Key, *overviewData) error{pg.addUses, pg.addRelations, pg.addEnds} {
+	parts := []func(context.Context, *kit.View, keys.Key, *overviewData) error{pg.addUses, pg.addRelations, pg.addEnds, pg.addDisabling}
+	for _, add := range parts {
 		if err := add(ctx, v, k, d); err != nil {
 			return nil, err
 		}
@@ -296,6 +299,32 @@ func (pg *Handlers) addRelations(ctx context.Context, v *kit.View, k keys.Key, d
 	}
 
 	return err
+}
+
+// disabling is the audit log entry that disabled a key.
+type disabling struct {
+	auditlog.Row
+	By, Why kit.Untrusted
+}
+
+func (pg *Handlers) addDisabling(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+	if k.State != keys.Disabled || !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
+		return nil
+	}
+
+	rows, err := pg.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyState, Keys: k.Hashes(), Events: true})
+	at := slices.IndexFunc(rows, func(row auditlog.Row) bool { return row.Action == v.Lang.Text("did.key-state.disabled") })
+	if at < 0 || len(rows[at].Notes) == 0 {
+		return err
+	}
+
+	// The entry has no field for the requester, who begins its reason instead; see [kit.RequiredReason].
+	d.Disabled = &disabling{Row: rows[at], Why: rows[at].Notes[0].Text}
+	if who, why, found := strings.Cut(string(d.Disabled.Why), ": "); found && strings.Contains(who, ":") {
+		d.Disabled.By = v.Requester(who)
+		d.Disabled.Why = kit.Untrusted(why)
+	}
+	return nil
 }
 
 // publicKey is GET /console/keys/{name}/public.pem: the public key of the version with this name in the cluster.
