@@ -1,8 +1,10 @@
 package officers
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
+	"encoding/json/v2"
 	"net/http"
 	"slices"
 	"time"
@@ -58,7 +60,8 @@ type enrolmentRow struct {
 	Passkeys int
 	State    kit.Badge
 	Open     bool
-	Done     bool // and not yet on the user list
+	Done     bool   // and not yet on the user list
+	Request  string // ID of the pending request that would add its passkeys
 }
 
 type matrixRow struct {
@@ -121,8 +124,12 @@ func (pg *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Groups = append(d.Groups, row)
 	}
 
+	pending, err := pg.Approvals.List(r.Context(), admin.Pending)
+	if err != nil {
+		return err
+	}
 	for _, e := range all {
-		if row, ok := newEnrolmentRow(v, h, e); ok {
+		if row, ok := newEnrolmentRow(v, h, e, pending); ok {
 			d.Enrolments = append(d.Enrolments, row)
 		}
 	}
@@ -152,7 +159,7 @@ func (pg *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
 func digestOf(r quorum.UserList) []byte { d := r.Digest(); return d[:] }
 
 // newEnrolmentRow is an enrolment that still matters: open, or done and not yet used.
-func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolmentRow, bool) {
+func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment, pending []*admin.Approval) (enrolmentRow, bool) {
 	row := enrolmentRow{
 		ID:       e.ID,
 		Name:     kit.Untrusted(e.Name),
@@ -170,10 +177,29 @@ func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolment
 		return row, true
 	case AwaitsUserList(e, h, v.Now):
 		row.Done, row.State = true, v.Badge("event", "enrolment.done")
+		if row.Request = requestFor(e, pending); row.Request != "" {
+			row.State = v.Badge("warn", "enrolment.requested")
+		}
 		return row, true
 	}
 
 	return row, false
+}
+
+// requestFor returns the ID of the request that would put the passkeys of an enrolment on the user list, or "".
+func requestFor(e admin.Enrolment, pending []*admin.Approval) string {
+	for _, a := range pending {
+		var p admin.UserListParameters
+		changesUsers := a.Asked.Action == quorum.ChangeUserList && json.Unmarshal(a.Parameters, &p) == nil
+		user, _ := p.UserList.Officer(e.Name)
+		hasPasskey := slices.ContainsFunc(user.Passkeys, func(k quorum.Passkey) bool {
+			return len(e.Passkeys) > 0 && bytes.Equal(k.ID, e.Passkeys[0].ID)
+		})
+		if changesUsers && hasPasskey && a.Obsolete == "" {
+			return a.ID
+		}
+	}
+	return ""
 }
 
 // AwaitsUserList reports whether somebody has recently registered passkeys that are not on the user list yet.
