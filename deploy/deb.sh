@@ -51,7 +51,7 @@ Section: net
 Priority: optional
 Depends: libc6 (>= ${libc#GLIBC_}), passwd
 Recommends: softhsm2, ca-certificates
-Suggests: postgresql
+Suggests: postgresql, fonts-noto-cjk
 Description: private certificate authority with keys in HSMs
  Keys in a cluster of PKCS#11 HSMs, enrolment by ACME and an API, signatures
  for documents and programs, and a tamper-evident ledger of every use of a key.

@@ -101,9 +101,7 @@ func TestPlaceASignatureInTheConsole(t *testing.T) {
 	d.Do(site.Enter("#name", "山田 太郎"), chromedp.SetUploadFiles("#picture", []string{d.S.TempFile("seal.png", string(blackSquare()))}))
 	d.Clean()
 
-	d.Do(browse.Click("#do-sign"), browse.Shown("#not-signed"))
-	d.Contains(d.Text("#not-signed"), "give a font that has it")
-	d.Do(chromedp.SetUploadFiles("#font", []string{"/usr/share/fonts/opentype/noto/NotoSansCJK-Regular.ttc"}))
+	// No font is uploaded: the server finds the font of fonts-noto-cjk.
 	d.Do(browse.Click("#do-sign"), browse.Shown("#signed"))
 
 	signed := downloaded(d, "contract.pdf")

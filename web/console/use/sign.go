@@ -115,6 +115,7 @@ func (pg *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 
 	upload := signing.FileOrder{Order: order}
 	upload.Fields, upload.Attachments = appearanceIn(form)
+	hasFont := addServerFont(upload.Fields, upload.Attachments)
 	if _, detached := form.Parts["detached"]; detached {
 		upload.Format = "cms"
 	}
@@ -123,6 +124,9 @@ func (pg *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 	if refused := refusal.As(err); refused != nil {
 		if cause, _, malformed := strings.Cut(refused.Detail, "; format=cms"); malformed { // the remedy of the API
 			return refuse(r.Lang.Text("sign.malformed", kit.Untrusted(cause)))
+		}
+		if !hasFont && strings.Contains(refused.Detail, "give a font") {
+			return refuse(r.Lang.Text("sign.noFont"))
 		}
 		return refuse(r.Lang.Refusal(refused))
 	}
