@@ -284,7 +284,7 @@ func TestRevocation(t *testing.T) {
 		t.Errorf("a revoked certificate has a revoke page: %d", w.Code)
 	}
 	if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
-		"reason", "superseded"); w.Code != 303 || w.Header().Get("Location") != path {
+		"reason", "superseded"); w.Code != 303 || w.Header().Get("Location") != path+"?already=0" {
 		t.Errorf("revoking a second time = %d to %q, want 303 to the certificate", w.Code, w.Header().Get("Location"))
 	}
 

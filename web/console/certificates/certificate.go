@@ -51,6 +51,7 @@ type certificateData struct {
 	Digest      string // SHA-256 of the DER, as the revocation form carries it
 	RenewedBy   string // serial of the certificate after it
 	Just        change // applied by the previous page
+	Already     string // says that the previous page came too late
 	May         []change
 	Change      change // the change that the page asks for
 	Reasons     []kit.Choice
@@ -203,6 +204,14 @@ func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 	v.SetEquivalent("cert show "+found.Serial, api.ShowCertificate.For(found.Serial).Path)
 	if x := change(r.URL.Query().Get("done")); x.isApplied(found) {
 		d.Just = x
+	}
+
+	if others := r.URL.Query().Get("already"); others != "" && revoke.isApplied(found) {
+		text := "revoke.alreadyButOthers"
+		if others == "0" {
+			text = "revoke.already"
+		}
+		d.Already = v.Lang.Text(text, reasonText(v, found.Revoked.Reason))
 	}
 
 	if d.Just == revoke && found.Revoked.Reason == ca.KeyCompromise {

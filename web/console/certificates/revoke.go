@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"chancery/api/rbac"
 	"chancery/ca"
@@ -134,6 +135,9 @@ func (pg *Handlers) revokedWithKey(ctx context.Context, v *kit.View, spki string
 }
 
 func (pg *Handlers) showChange(w http.ResponseWriter, r *kit.Request, status int, x change, found *ca.Certificate, form changeForm) error {
+	if x == revoke && x.isApplied(found) {
+		return redirectToRevoked(w, found, 0)
+	}
 	if !x.appliesTo(found) {
 		return kit.Redirect(w, urls.Certificates.Show(found.Serial))
 	}
@@ -236,7 +240,10 @@ func (pg *Handlers) applyChange(x change) kit.Handler {
 			revoked, err = pg.RA.Revoke(ctx, r.Caller(), found, ra.Revocation{Reason: why.Reason, Since: why.Since, SameKey: sameKey})
 		}
 
-		if somebodyWasFaster := err == nil && revoked.Already || refusal.Is(err, refusal.NotHeld); somebodyWasFaster {
+		if err == nil && revoked.Already {
+			return redirectToRevoked(w, found, revoked.Others)
+		}
+		if refusal.Is(err, refusal.NotHeld) { // somebody was faster
 			return kit.Redirect(w, urls.Certificates.Show(found.Serial))
 		}
 		if refusal.Is(err, refusal.WrongState) { // the page of other refusals says that nothing was changed
@@ -250,6 +257,12 @@ func (pg *Handlers) applyChange(x change) kit.Handler {
 			"id", r.ID, "serial", found.Serial, "change", x, "reason", why.Reason, "remote", r.Addr())
 		return kit.Redirect(w, urls.Certificates.Show(found.Serial).With("done", string(x)))
 	}
+}
+
+// redirectToRevoked leads to the page of a certificate, which says that it was revoked before. others counts the certificates with the
+// same key that were revoked now.
+func redirectToRevoked(w http.ResponseWriter, c *ca.Certificate, others int) error {
+	return kit.Redirect(w, urls.Certificates.Show(c.Serial).With("already", strconv.Itoa(others)))
 }
 
 // readChange reads the reason and the date of a compromise from the form. The time is in the user's zone.
