@@ -54,7 +54,7 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 
 	b.Do(browse.Open(base+"certificates?q=other+state:good"), browse.Shown("#revoke-found"), browse.Click("#revoke-found"),
 		browse.Shown("#do-bulk"))
-	b.JS(`document.getElementById('why').value = 'keyCompromise'`)
+	b.Do(browse.Click(`#why [value="keyCompromise"]`))
 	b.Do(browse.Click("#do-bulk"), browse.Shown(`#bulk-done[data-revoked="3"]`))
 
 	b.Do(browse.Open(base+"policies/signing/document/edit?view=text"), browse.Shown("#draft"))

@@ -36,7 +36,7 @@ func compromisedKey(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	k.Step(browse.Click("#menu-certificates"), browse.Shown("#q"))
 	k.Step(site.Enter("#q", string(public)), browse.Shown(`#results [data-rows="2"]`))
 	k.Step(browse.Click("#revoke-found"), browse.Shown("#do-bulk"))
-	k.Step(site.Enter("#why", "keyCompromise"))
+	k.Step(browse.Click(`#why [value="keyCompromise"]`))
 	k.Step(browse.Click("#do-bulk"), browse.Shown(`#bulk-done[data-revoked="2"]`))
 	k.Done(5)
 }
@@ -76,7 +76,7 @@ func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	}
 
 	line.Run(0, "approve", "cancel", waits)
-	b.Do(browse.Open(base+"certificates/revoke?q=chart"), browse.Shown("#officers"), site.Enter("#why", "superseded"),
+	b.Do(browse.Open(base+"certificates/revoke?q=chart"), browse.Shown("#officers"), browse.Click(`#why [value="superseded"]`),
 		browse.Click("#draft"), browse.Click("#ask"), browse.Shown("#vote-rows"))
 
 	id := b.Text("#proposal-id")

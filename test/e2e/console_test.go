@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -62,10 +61,7 @@ func TestConsole(t *testing.T) {
 		t.Errorf("the page asks about %s, not about %s", serial, cert.Serial)
 	}
 
-	b.Do(chromedp.Func(func(ctx context.Context, tg *chromedp.Target) error {
-		_, err := chromedp.Evaluate[any]("document.getElementById('why').value = 'cessationOfOperation'")(ctx, tg)
-		return err
-	}), browse.Click("#do-revoke"), browse.Shown("#reason"))
+	b.Do(browse.Click(`#why [value="cessationOfOperation"]`), browse.Click("#do-revoke"), browse.Shown("#reason"))
 
 	s.AwaitRevoked(cert.Serial)
 	explained(t, s, b)

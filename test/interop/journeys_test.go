@@ -250,7 +250,7 @@ func stolenKey(d *site.Desk) {
 	k.Step(browse.Click("#jump-hits a"), browse.Shown("#revoke"))
 	k.Step(browse.Click("#revoke"), browse.Shown("#same-key"))
 	d.Contains(d.Text("#same-key"), "stolen0.", "stolen8.")
-	k.Step(site.Enter("#why", "keyCompromise"))
+	k.Step(browse.Click(`#why [value="keyCompromise"]`))
 	d.Contains(d.Text("#do-revoke"), "Revoke 9 certificates")
 	k.Step(browse.Click("#do-revoke"), browse.Shown("#reason"))
 	k.Done(5)
@@ -269,7 +269,7 @@ func stolenKey(d *site.Desk) {
 	d.Open("certificates")
 	d.Do(browse.Click(`[aria-label^="ticked0"]`), browse.Click(`[aria-label^="ticked1"]`))
 	click(d, `.selection [value="revoke"]`, "#do-bulk")
-	d.Do(site.Enter("#why", "keyCompromise"))
+	d.Do(browse.Click(`#why [value="keyCompromise"]`))
 	click(d, "#do-bulk", `#bulk-done[data-revoked="2"]`)
 	d.Contains(d.Text("#exposed"), "overlooked.example.lab")
 }

@@ -226,7 +226,7 @@ func TestBrowser(t *testing.T) {
 			t.Errorf("the confirm page shows %q", serial)
 		}
 
-		tb.do(t, eval(`document.getElementById('why').value = 'keyCompromise'`), browse.Click("#do-revoke"),
+		tb.do(t, browse.Click(`#why [value="keyCompromise"]`), browse.Click("#do-revoke"),
 			browse.Shown("#reason"))
 		expect.Contains(t, "the revoked certificate: state", get(t, tb, browse.Text("#state")), "Revoked")
 		if got := f.CA.Revocations(); len(got) != 1 || got[0].Serial != c.Serial || got[0].Reason != ca.KeyCompromise {

@@ -248,7 +248,7 @@ func TestBrowserStepUp(t *testing.T) {
 		t.Errorf("the step-up leads to %s", at)
 	}
 
-	ada.do(t, eval(`document.getElementById('why').value = 'superseded'`), browse.Click("#do-revoke"),
+	ada.do(t, browse.Click(`#why [value="superseded"]`), browse.Click("#do-revoke"),
 		browse.Shown("#reason"))
 	if got := h.CA.Revocations(); len(got) != 1 || got[0].Requester != "officer:ada" {
 		t.Errorf("asked for %+v", got)

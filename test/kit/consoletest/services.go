@@ -56,7 +56,7 @@ func (f *FakeCA) RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca
 
 		var already *refusal.Error
 		err := f.Revoke(ctx, revocation.Request{
-			Issuer: c.Issuer, Serial: c.Serial, Reason: r.Reason, Requester: r.Requester, Client: r.Client,
+			Issuer: c.Issuer, Serial: c.Serial, Reason: r.Reason, Comment: r.Comment, Requester: r.Requester, Client: r.Client,
 		})
 		switch {
 		case errors.As(err, &already):

@@ -39,7 +39,7 @@ type bulkData struct {
 	Uncounted     bool // more than bulkCountLimit; Shown is not valid
 	First         []Row
 	Reasons       []kit.Choice
-	ChosenNothing bool
+	NoReason      bool
 	Changed       bool // the set differs from the form's
 	Line          kit.Snippet
 	Done          *bulkDone
@@ -89,7 +89,7 @@ func (pg *Handlers) countRevocable(v *kit.View, r *kit.Request, q string, limit 
 		d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
 	}
 
-	selection, err := pg.RA.Select(r.Context(), r.Caller(), ra.Search{Text: q, At: v.Now, Limit: limit})
+	selection, err := pg.RA.Select(r.Context(), r.Caller(), ra.Search{Text: q, At: v.Now, Limit: limit, Comment: v.Sent("comment")})
 	if bad, ok := errors.AsType[*certsearch.Error](err); ok {
 		d.Bad = SearchError(v, bad)
 		return d, nil
@@ -140,7 +140,7 @@ func (pg *Handlers) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	case d.Bad != "" || d.Number == 0 || d.TooMany:
 		return again(http.StatusUnprocessableEntity)
 	case reason < 0:
-		d.ChosenNothing = true
+		d.NoReason = true
 		return again(http.StatusUnprocessableEntity)
 	case r.Fields.Get("shown") != d.Shown:
 		d.Changed = true

@@ -24,6 +24,7 @@ import (
 type certificateData struct {
 	Row
 	careData
+	changeForm
 	Names       []name
 	Subject     kit.Untrusted
 	NotBefore   kit.Timestamp
@@ -55,7 +56,6 @@ type certificateData struct {
 	May         []change
 	Change      change // the change that the page asks for
 	Reasons     []kit.Choice
-	Form        changeForm
 	Datable     bool // the certificate is for signatures, so the date of a compromise matters
 	Compromised kit.Timestamp
 	Shown       string       // PEM of a certificate that is not in the database, from the search

@@ -56,20 +56,20 @@ func (pg *Handlers) Table() kit.Table {
 			{
 				Path: "/console/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
 				Get: pg.changePage(revoke), Post: pg.applyChange(revoke),
-				Fields: []string{"serial", "digest", "reason", "certificate", "same_key", "since"},
+				Fields: []string{"serial", "digest", "reason", "certificate", "same_key", "since", "comment"},
 			},
 			{
 				Path: "/console/certificates/{serial}/date", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
-				Get: pg.changePage(date), Post: pg.applyChange(date), Fields: []string{"serial", "digest", "since"},
+				Get: pg.changePage(date), Post: pg.applyChange(date), Fields: []string{"serial", "digest", "since", "comment"},
 			},
 			{
 				Path: "/console/certificates/{serial}/hold", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
-				Get: pg.changePage(hold), Post: pg.applyChange(hold), Fields: []string{"serial", "digest"},
+				Get: pg.changePage(hold), Post: pg.applyChange(hold), Fields: []string{"serial", "digest", "comment"},
 			},
 			{
 				Path: "/console/certificates/{serial}/release", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
 				Get: pg.changePage(release), Post: pg.applyChange(release),
-				Fields: []string{"serial", "digest"},
+				Fields: []string{"serial", "digest", "comment"},
 			},
 			{Path: "/console/certificates/{serial}/certificate.pem", Permission: rbac.ReadCertificates, Get: pg.certificatePEM},
 			{Path: "/console/certificates/{serial}/chain.pem", Permission: rbac.ReadCertificates, Get: pg.chainPEM},
@@ -82,7 +82,7 @@ func (pg *Handlers) Table() kit.Table {
 			},
 			{
 				Path: "/console/certificates/revoke", Permission: rbac.RevokeCertificates, Keeps: urls.KeepSearch, StepUp: true,
-				Get: pg.revokeFoundPage, Post: pg.revokeFound, Fields: []string{"q", "shown", "reason", "why"},
+				Get: pg.revokeFoundPage, Post: pg.revokeFound, Fields: []string{"q", "shown", "reason", "why", "comment"},
 			},
 			{
 				Path: "/console/certificates/revoke/ask", Permission: rbac.RevokeCertificates,

@@ -35,7 +35,6 @@ var errNeedsOfficers = kit.Failure{Status: http.StatusForbidden, Text: "error.ne
 
 // changeForm is what was typed into the form of a change, if it is shown again.
 type changeForm struct {
-	Reason   string
 	Since    kit.Untrusted
 	NoReason bool
 	BadSince bool
@@ -147,11 +146,11 @@ func (pg *Handlers) showChange(w http.ResponseWriter, r *kit.Request, status int
 	if err != nil {
 		return err
 	}
-	d.Change, d.Form = x, form
+	d.Change, d.changeForm = x, form
 
 	if x == revoke {
 		for _, why := range allowedReasons {
-			d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why), Chosen: why.String() == form.Reason})
+			d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
 		}
 
 		others, err := pg.RA.RevocableWithKey(r.Context(), r.Session.Principal, found)
@@ -233,11 +232,13 @@ func (pg *Handlers) applyChange(x change) kit.Handler {
 		}
 
 		var revoked ra.Revoked
+		comment := r.Fields.Get("comment")
 		if x == release {
-			err = pg.RA.Release(ctx, r.Caller(), found, "")
+			err = pg.RA.Release(ctx, r.Caller(), found, comment)
 		} else {
 			sameKey := r.Fields.Get("same_key") == "yes"
-			revoked, err = pg.RA.Revoke(ctx, r.Caller(), found, ra.Revocation{Reason: why.Reason, Since: why.Since, SameKey: sameKey})
+			revoked, err = pg.RA.Revoke(ctx, r.Caller(), found,
+				ra.Revocation{Reason: why.Reason, Comment: comment, Since: why.Since, SameKey: sameKey})
 		}
 
 		if err == nil && revoked.Already {
@@ -267,12 +268,12 @@ func redirectToRevoked(w http.ResponseWriter, c *ca.Certificate, others int) err
 
 // readChange reads the reason and the date of a compromise from the form. The time is in the user's zone.
 func readChange(r *kit.Request, x change, found *ca.Certificate) (why ca.Revocation, form changeForm) {
-	form = changeForm{Reason: r.Fields.Get("reason"), Since: kit.Untrusted(r.Fields.Get("since"))}
+	form = changeForm{Since: kit.Untrusted(r.Fields.Get("since"))}
 	switch x {
 	case date:
 		why.Reason = ca.KeyCompromise
 	case revoke:
-		i := slices.IndexFunc(allowedReasons, func(a ca.Reason) bool { return a.String() == form.Reason })
+		i := slices.IndexFunc(allowedReasons, func(a ca.Reason) bool { return a.String() == r.Fields.Get("reason") })
 		if i < 0 {
 			form.NoReason = true
 			return why, form
