@@ -76,7 +76,7 @@ func (s *Server) authz(ctx context.Context, req *request) (*reply, error) {
 		return nil, malformed("the status of an authorization can only be set to deactivated (RFC 8555 §7.5.2)")
 	}
 	if now := a.At(s.cfg.Now()); now != Pending && now != Valid {
-		return nil, malformed("the authorization is %s; only a pending or valid one can be deactivated", now)
+		return nil, notDeactivatable(now)
 	}
 
 	// The same transaction fails the open orders that need the authorization, with this problem as their error.
@@ -110,4 +110,14 @@ func (s *Server) ownAuthz(ctx context.Context, req *request) (Authz, error) {
 		return Authz{}, noSuch("authorization")
 	}
 	return list[0], nil
+}
+
+func notDeactivatable(now Status) *Problem {
+	return malformed("the authorization is %s; only a pending or valid one can be deactivated", now)
+}
+
+// IsFollowUp reports whether the request only tried to deactivate an authorization that had failed, as lego does for each name of a failed
+// order. Such a refusal says nothing about the cause.
+func (i Incident) IsFollowUp() bool {
+	return i.Problem != nil && i.Problem.Detail == notDeactivatable(Invalid).Detail
 }

@@ -22,6 +22,7 @@ type fakeOffice struct {
 	Filter  acme.OrderFilter
 	Refuses *acme.Problem
 
+	FollowUp bool // the client has also tried to deactivate the failed authorization
 	OneCause bool // the subproblem says what the problem says, as for an order of one name
 }
 
@@ -62,7 +63,13 @@ func (f *fakeOffice) ACMEIncident(_ context.Context, id string) (acme.Incident, 
 
 func (f *fakeOffice) ACMEIncidents(ctx context.Context, _, _ string, _ int) ([]acme.Incident, error) {
 	i, err := f.ACMEIncident(ctx, ACMEID)
-	return []acme.Incident{i}, err
+	list := []acme.Incident{i}
+	if f.FollowUp {
+		const detail = "the authorization is invalid; only a pending or valid one can be deactivated"
+		i.Problem = &acme.Problem{Type: acme.Malformed, Detail: detail}
+		list = append(list, i)
+	}
+	return list, err
 }
 
 func (f *fakeOffice) ACMESearchOrders(

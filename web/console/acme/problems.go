@@ -97,7 +97,9 @@ func newRefusedRow(v *kit.View, i acme.Incident) refusedRow {
 
 func refusedRows(v *kit.View, list []acme.Incident) (out []refusedRow) {
 	for _, i := range list {
-		out = append(out, newRefusedRow(v, i))
+		if !i.IsFollowUp() {
+			out = append(out, newRefusedRow(v, i))
+		}
 	}
 	return out
 }
