@@ -92,6 +92,9 @@ func (off *Office) planConnection(ctx context.Context, p *connect.Plan) error {
 	}
 
 	provisioner := Provisioner{Profile: p.Profile, Names: Names{Permit: p.Domains}, ExternalAccount: true}
+	if err := provisioner.Names.checkEntries(); err != nil {
+		return connect.Refuse("domains", "%v", err)
+	}
 	if err := p.SetPolicy(provisioner); err != nil {
 		return connect.Refuse("domains", "%v", err)
 	}

@@ -1,13 +1,13 @@
 package acme
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"golang.org/x/net/idna"
 	"golang.org/x/net/publicsuffix"
 
 	"chancery/ca/san"
@@ -301,16 +301,28 @@ func entryCovers(entry string, n san.Name) bool {
 }
 
 func (p Names) check() error {
+	if err := p.checkEntries(); err != nil {
+		return fmt.Errorf("names: %w", err)
+	}
+	return nil
+}
+
+// checkEntries returns an error that a form can show beside its field.
+func (p Names) checkEntries() error {
 	for _, e := range append(append([]string{}, p.Permit...), p.Deny...) {
 		if net, err := netip.ParsePrefix(e); err == nil && !net.Addr().Is4In6() {
 			continue
 		}
 
 		// Entries are compared as text, so an entry in another spelling would never match. Nor would "*.corp" match a.corp.
-		if _, canonical := parseCanonicalDomain(e); !canonical {
-			return errors.New("acme: names: " + quote(e) +
-				" is neither a lower-case domain like corp.example nor a network like 10.0.0.0/8")
+		if _, canonical := parseCanonicalDomain(e); canonical {
+			continue
 		}
+
+		if ascii, err := idna.Lookup.ToASCII(e); err == nil && ascii != strings.ToLower(e) {
+			return fmt.Errorf("%.253q is an internationalized domain name; enter its ASCII (Punycode) form, %.253s", e, ascii)
+		}
+		return fmt.Errorf("%.253q is neither a lower-case domain like corp.example nor a network like 10.0.0.0/8", e)
 	}
 	return nil
 }

@@ -48,6 +48,12 @@ type Server struct {
 
 // Refuse returns the refusal of the options; field is one of their members.
 func Refuse(field, format string, args ...any) error {
+	// The user has filled in a form and has seen no document, so the refusal of a policy loses its prefix "document: ".
+	for i, arg := range args {
+		if refused, ok := arg.(*refusal.Error); ok && refused.Field == "document" {
+			args[i] = refused.Detail
+		}
+	}
 	return refusal.New(refusal.BadProposal, field, format, args...)
 }
 
