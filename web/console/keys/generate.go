@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
@@ -29,7 +30,9 @@ func (pg *Handlers) offeredOrFirst(v *kit.View, name string) feature.Purpose {
 
 // newKeyData is the page that drafts a request for a key.
 type newKeyData struct {
-	Purposes   []kit.Choice
+	Purposes   []kit.Choice // the usual ones
+	More       []kit.Choice // folded, unless MoreChosen
+	MoreChosen bool
 	Default    string // the recommended algorithm, as users see it
 	Algorithms []kit.Choice
 }
@@ -50,7 +53,14 @@ func (pg *Handlers) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
 	d := newKeyData{Default: recommended, Algorithms: kit.Choices(others, v.Sent("algorithm"))}
 	for _, p := range pg.offered(v) {
 		name := p.ID.String()
-		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name), Chosen: p.ID == chosen.ID})
+		choice := kit.Choice{Value: name, Text: v.Label("purpose.", name), Chosen: p.ID == chosen.ID}
+		switch p.ID {
+		case audit.PurposeEncryption, audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP:
+			d.Purposes = append(d.Purposes, choice)
+		default:
+			d.More = append(d.More, choice)
+			d.MoreChosen = d.MoreChosen || choice.Chosen
+		}
 	}
 	return d
 }
