@@ -44,7 +44,7 @@ func (pg *Handlers) findSorted(r *kit.Request, v *kit.View, d *certificatesData,
 }
 
 // columns are the optional columns of the results.
-type columns struct{ Revocation, Renewed, Owner, Issuer, Profile, Requester, Serial bool }
+type columns struct{ Revocation, Renewed, Owner, Issuer, Profile, Requester bool }
 
 // chooseColumns shows what helps with this search, and leaves out what it already says.
 func (pg *Handlers) chooseColumns(
@@ -64,7 +64,7 @@ func (pg *Handlers) chooseColumns(
 	c := columns{
 		Revocation: asks(certsearch.ByState, certsearch.Revoked, certsearch.Held), Renewed: asks(certsearch.ByExpiry) ||
 			asks(certsearch.ByState, certsearch.Expiring, certsearch.Expired),
-		Profile: !asks(certsearch.ByProfile), Requester: !asks(certsearch.ByAccount), Serial: catalog.NaturalOrder(terms) == "",
+		Profile: !asks(certsearch.ByProfile), Requester: !asks(certsearch.ByAccount),
 	}
 	for i, one := range found {
 		d.Rows[i].Owner = kit.Untrusted(notes[i].Owner)

@@ -21,6 +21,7 @@ type Row struct {
 	Purpose   string
 	Algorithm kit.Untrusted
 	State     kit.Badge
+	HSMs      kit.Untrusted // that hold the current version
 	Version   int
 	Rotates   kit.Timestamp
 	LastUse   kit.Timestamp
@@ -48,7 +49,7 @@ func Rows(ctx context.Context, v *kit.View, keyService keys.Service, wanted func
 		rows = append(rows, Row{
 			Name: kit.Untrusted(k.Name), To: urls.Keys.Show(k.Name), Purpose: v.Label("purpose.", k.Purpose),
 			Algorithm: algorithmOf(k), State: Badge(v, k), Version: k.Current, Rotates: v.Timestamp(due),
-			LastUse: lastUse(v, k, last),
+			LastUse: lastUse(v, k, last), HSMs: kit.Untrusted(strings.Join(k.InUse().Info.Members, ", ")),
 		})
 	}
 
