@@ -17,6 +17,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
+	"chancery/ca/san"
 	"chancery/feature"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
@@ -57,6 +58,8 @@ type previewData struct {
 	Parts    []certificates.Extension
 	Lints    []kit.Untrusted
 	Text     string // PEM
+
+	NeedsTest bool // there is no certificate until names are entered
 }
 
 // editable returns a kind of which documents can be written here. It refuses the kind of a feature that is off.
@@ -82,7 +85,7 @@ func (pg *Handlers) editPolicyPage(w http.ResponseWriter, r *kit.Request) error 
 		return err
 	}
 
-	d := editData{Test: testNames, AsForm: r.URL.Query().Get("view") != "text"}
+	d := editData{AsForm: r.URL.Query().Get("view") != "text"}
 	if len(found) > 0 {
 		at, err := findVersion(found, r.URL.Query().Get("version"))
 		if err != nil {
@@ -114,7 +117,16 @@ func (pg *Handlers) editPolicyPage(w http.ResponseWriter, r *kit.Request) error 
 		d.Text = objectText(object)
 	}
 
+	if takesTestName(name, d.Text) {
+		d.Test = testNames
+	}
 	return pg.showEditor(w, r, http.StatusOK, d)
+}
+
+// takesTestName reports whether a profile allows the default test name.
+func takesTestName(name, text string) bool {
+	p, err := certprofile.Read(name, []byte(text))
+	return err == nil && slices.Contains(p.Names.Kinds, san.DNS) && p.Names.Refuses(san.Name{Kind: san.DNS, Value: testNames}) == ""
 }
 
 // retiring returns the policy of a key as it is in force, with another oldest_version.
@@ -291,6 +303,10 @@ func (pg *Handlers) preview(ctx context.Context, v *kit.View, d editData) (*prev
 func (pg *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData, text []byte) (*previewData, error) {
 	if spec, err := certprofile.Read(d.Name, text); err != nil || !spec.For(certprofile.Requests) {
 		return &previewData{Fine: true}, nil // its certificates are for keys of the cluster
+	}
+
+	if strings.TrimSpace(d.Test) == "" {
+		return &previewData{Fine: true, NeedsTest: true}, nil
 	}
 
 	request, err := testRequest(d.Test)
