@@ -1,16 +1,17 @@
 package devices
 
 import (
-	"cmp"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/enrol/namerules"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
 const (
@@ -28,18 +29,32 @@ func inviting(all []*devices.Provisioner) (names []string) {
 	return names
 }
 
-// invitePage is GET /console/devices/invite.
-func (pg *Handlers) invitePage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showInvite(w, r, http.StatusOK, r.View("devices", "devices.invite", nil))
+func (pg *Handlers) inviteForm() kit.Form {
+	return kit.Form{
+		Path: "/console/devices/invite", Permission: rbac.IssueCertificates, StepUp: true, Page: "devices", Parent: urls.Devices.List(),
+		Title: "devices.invite", Lead: "devices.invite.lead", Button: "devices.invite.do", ButtonID: "invite", WholePage: true,
+		Inputs: []kit.Input{
+			{Name: "names", Label: "devices.names", Hint: "devices.invite.hint", Type: kit.Lines, Required: true},
+			{Name: "provisioner", Label: "acme.provisioner", Type: kit.Selection, Value: devices.DefaultName},
+			{Name: "days", Label: "devices.invite.days", Type: kit.Number, Value: "1", Required: true, MaxLength: 2},
+		},
+		Prepare: pg.prepareInvite, Submit: pg.invite,
+	}
 }
 
-func (pg *Handlers) showInvite(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
+func (pg *Handlers) prepareInvite(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	all, err := pg.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
 	}
-	v.Data = kit.Choices(inviting(all), cmp.Or(v.Sent("provisioner"), devices.DefaultName))
-	return Bundle.Show(w, status, "invitedevice", v)
+
+	choices := kit.Choices(inviting(all), "")
+	page.Input("provisioner").Choices = choices
+	if len(choices) == 0 {
+		page.Obstacle = "devices.invite.none"
+		page.Remedy, err = v.Action("setup", rbac.Propose, "devices.setup", urls.Devices.Setup())
+	}
+	return err
 }
 
 type invitedData struct {
@@ -53,8 +68,7 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("devices", "devices.invite", nil)
 	days, err := strconv.Atoi(strings.TrimSpace(v.Sent("days")))
 	if err != nil || days < 1 || days > maxDays {
-		v.Reject("days", v.Lang.Text("devices.invite.badDays", maxDays))
-		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
+		return r.Reject("days", "devices.invite.badDays", maxDays)
 	}
 
 	ctx, cancel := r.Detach()
@@ -69,8 +83,7 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 		if refused.Field == "provisioner" || refused.Field == "" {
 			field = "provisioner"
 		}
-		v.Reject(field, v.Lang.Refusal(refused))
-		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
+		return kit.FieldError{Field: field, Text: kit.Untrusted(v.Lang.Refusal(refused))}
 	}
 	if err != nil {
 		return err

@@ -57,10 +57,7 @@ func (pg *Handlers) Table() kit.Table {
 			{Path: "/console/devices/refusals", Permission: rbac.ReadCertificates, Get: pg.refusals, EvenIfOff: true},
 			{Path: "/console/devices/provisioners", Permission: rbac.ReadPolicies, Get: pg.provisioners, EvenIfOff: true},
 			{Path: "/console/devices/setup", Permission: rbac.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
-			{
-				Path: "/console/devices/invite", Permission: rbac.IssueCertificates, StepUp: true,
-				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "provisioner", "days"},
-			},
+			pg.inviteForm().Route(),
 			invitations.RevokeForm("/console/devices/invitations/{id}/revoke").Route(),
 		},
 		Menu: []kit.MenuItem{{

@@ -54,15 +54,24 @@ func (pg *Handlers) findStore(r *kit.Request) (*kms.Store, error) {
 	return nil, cmp.Or[error](err, kit.ErrNotFound)
 }
 
-type storeData struct {
-	*kms.Store
-	NoPepper bool
+func (pg *Handlers) credentialForm() kit.Form {
+	return kit.Form{
+		Path: "/console/key-stores/{name}", Permission: rbac.ManageServiceAccounts, StepUp: true,
+		Page: "sealing", Parent: urls.Encryption.List(), Title: "keystore.title", Button: "keystore.do", WholePage: true,
+		Inputs:  []kit.Input{{Name: "machine", Label: "keystore.machine", Type: kit.Selection}},
+		Prepare: pg.prepareCredential, Submit: pg.credential,
+	}
 }
 
-// storePage is GET /console/key-stores/{name}.
-func (pg *Handlers) storePage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) prepareCredential(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	store, err := pg.findStore(r)
-	return show(w, "keystore", r.View("sealing", "keystore.title", storeData{Store: store}), err)
+	if err != nil {
+		return err
+	}
+
+	page.Notes = []kit.Verbatim{kit.Verbatim(v.Lang.Text("keystore.lead", store.Name))}
+	page.Input("machine").Choices = kit.Choices(store.ServiceAccounts, "")
+	return nil
 }
 
 // credential is POST /console/key-stores/{name}. It creates one of the store's service accounts, whose secret is only in this response.
@@ -76,7 +85,7 @@ func (pg *Handlers) credential(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if _, err := pg.Service.Pepper(r.Context()); refusal.As(err) != nil { // before there is a service account whose secret nobody has
-		return bundle.Show(w, http.StatusConflict, "keystore", r.View("sealing", "keystore.title", storeData{store, true}))
+		return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "keystore.noPepper"}
 	} else if err != nil {
 		return err
 	}

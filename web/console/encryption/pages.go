@@ -59,9 +59,7 @@ func (pg *Handlers) Table() kit.Table {
 			{Path: "/console/ciphertexts", Permission: rbac.ReadAuditLog, Get: pg.tracePage, Post: pg.trace, Upload: true},
 			{Path: "/console/ciphertexts/{id}", Permission: rbac.ReadAuditLog, Get: pg.history},
 			{Path: "/console/uses/{index}/proof.json", Permission: rbac.ReadAuditLog, Get: pg.proof},
-			{Path: "/console/key-stores/{name}", Permission: rbac.ManageServiceAccounts, StepUp: true, Get: pg.storePage,
-				Post:   pg.credential,
-				Fields: []string{"machine"}},
+			pg.credentialForm().Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page:     "sealing",

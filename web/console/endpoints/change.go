@@ -15,53 +15,60 @@ import (
 	"chancery/web/console/urls"
 )
 
-// addPage is GET /console/endpoints/add.
-func addPage(w http.ResponseWriter, r *kit.Request) error {
-	return bundle.Show(w, http.StatusOK, "add", r.View("endpoints", "endpoints.add", nil))
+func (pg *Handlers) addForm() kit.Form {
+	return kit.Form{
+		Path: "/console/endpoints/add", Permission: rbac.WritePolicies, StepUp: true,
+		Page: "endpoints", Parent: urls.Endpoints.List(), ParentName: "endpoints.title",
+		Title: "endpoints.add", Button: "endpoints.save", ButtonID: "save",
+		Inputs: []kit.Input{
+			{Name: "host", Label: "endpoints.host", Example: "www.example.internal", Required: true, MaxLength: 253},
+			{Name: "port", Label: "endpoints.port", Type: kit.Number, Value: "443", Required: true, MaxLength: 5},
+			{Name: "server_name", Label: "endpoints.serverName", MaxLength: 253},
+		},
+		Prepare: func(_ *kit.Request, v *kit.View, page *kit.FormPage) error {
+			page.Alternatives = []kit.ActionLink{{ID: "edit", Text: v.Lang.Text("endpoints.many"), To: urls.Endpoints.Edit()}}
+			return nil
+		},
+		Submit: pg.add,
+	}
 }
 
-// add is POST of the same path.
 func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
 	list, err := pg.listed(r.Context())
 	if err != nil {
 		return err
 	}
-
-	v := r.View("endpoints", "endpoints.add", nil)
-	added, valid := readEndpoint(v)
-	if !valid {
-		return bundle.Show(w, http.StatusUnprocessableEntity, "add", v)
+	added, err := readEndpoint(r)
+	if err != nil {
+		return err
 	}
 
 	// Reading the whole list again drops a repetition, and keeps to the limit of its length.
 	list, err = endpoint.Parse([]byte(asText(append(list, added))))
 	if err != nil {
-		v.Reject("host", v.Lang.Message(err.Error()))
-		return bundle.Show(w, http.StatusUnprocessableEntity, "add", v)
+		return r.Blame("host", kit.InvalidRequest(err))
 	}
 
 	return pg.replace(w, r, list)
 }
 
 // readEndpoint reads the form, and rejects the first field that is wrong.
-func readEndpoint(v *kit.View) (e endpoint.Endpoint, valid bool) {
-	port := strings.TrimSpace(v.Sent("port"))
+func readEndpoint(r *kit.Request) (e endpoint.Endpoint, err error) {
+	port := strings.TrimSpace(r.Fields.Get("port"))
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		v.Reject("port", v.Lang.Text("endpoints.badPort"))
-		return e, false
+		return e, r.Reject("port", "endpoints.badPort")
 	}
 
-	address := net.JoinHostPort(strings.Trim(v.Sent("host"), " []"), port)
+	address := net.JoinHostPort(strings.Trim(r.Fields.Get("host"), " []"), port)
 	if _, valid := parseOne(address); !valid {
-		v.Reject("host", v.Lang.Text("endpoints.badHost"))
-		return e, false
+		return e, r.Reject("host", "endpoints.badHost")
 	}
 
-	e, valid = parseOne(address + " " + v.Sent("server_name"))
+	e, valid := parseOne(address + " " + r.Fields.Get("server_name"))
 	if !valid {
-		v.Reject("server_name", v.Lang.Text("endpoints.badHost"))
+		return e, r.Reject("server_name", "endpoints.badHost")
 	}
-	return e, valid
+	return e, nil
 }
 
 // parseOne reads one line of a list. A field has no comments, and no further lines.

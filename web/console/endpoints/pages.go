@@ -38,10 +38,7 @@ func (pg *Handlers) Table() kit.Table {
 				Path: "/console/endpoints/edit", Permission: rbac.WritePolicies, StepUp: true,
 				Get: pg.editPage, Post: pg.edit, Fields: []string{"list"}, MaxForm: kit.LongForm,
 			},
-			{
-				Path: "/console/endpoints/add", Permission: rbac.WritePolicies, StepUp: true,
-				Get: addPage, Post: pg.add, Fields: []string{"host", "port", "server_name"},
-			},
+			pg.addForm().Route(),
 			pg.removeForm().Route(),
 			{Path: "/console/endpoints/check", Permission: rbac.WritePolicies, Post: pg.check},
 		},

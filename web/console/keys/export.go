@@ -19,67 +19,66 @@ import (
 	"chancery/web/console/urls"
 )
 
-// exportObstacle says why a version cannot be exported, or returns "".
-func (pg *Handlers) exportObstacle(v *kit.View, k keys.Key, version keys.Version) string {
+// exportObstacle returns the key of a text that says why a version cannot be exported, or "".
+func (pg *Handlers) exportObstacle(k keys.Key, version keys.Version) string {
 	ofCA := protocol.IsCAPurpose(version.Info.Purpose)
 	switch {
 	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == connect.AWSKey || pg.Usage.KeyInUse(version.ClusterKey) != ""):
-		return v.Lang.Text("export-key.own")
+		return "export-key.own"
 	case version.Info.Adopted != nil, k.Algorithm == keyalg.Ed25519, ofCA && version.Info.Confined:
-		return v.Lang.Text("export-key.confined")
+		return "export-key.confined"
 	case ofCA && !pg.ExportCAKeys:
-		return v.Lang.Text("export-key.ofCA")
+		return "export-key.ofCA"
 	case k.MayExport(version) != nil, version.Info.ShownState() != hsmstore.KeyUsable:
-		return v.Lang.Text("export-key.stopped")
+		return "export-key.stopped"
 	}
 
 	return ""
 }
 
-type exportData struct {
-	Name     kit.Untrusted
-	To, Back urls.Path
-	Obstacle string
-	Effects  []kit.Untrusted
+func (pg *Handlers) exportForm() kit.Form {
+	return kit.Form{
+		Path: "/console/keys/{name}/export", Permission: rbac.Propose, Page: "keys",
+		Title: "export-key.title", Lead: "export-key.lead", Button: "ask.draft", ButtonID: "draft",
+		Inputs: []kit.Input{
+			{Name: "recipient", Label: "export-key.recipient", Hint: "export-key.recipientHint", Type: kit.Lines, Required: true},
+			kit.RequestReason,
+		},
+		Prepare: pg.prepareExport, Submit: pg.exportKey,
+	}
 }
 
-// exportPage is GET /console/keys/{name}/export.
-func (pg *Handlers) exportPage(w http.ResponseWriter, r *kit.Request) error {
+func (pg *Handlers) prepareExport(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	k, version, err := pg.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
 	}
-	return pg.showExport(w, r.View("keys", "export-key.title", nil), http.StatusOK, k, version)
-}
 
-func (pg *Handlers) showExport(w http.ResponseWriter, v *kit.View, status int, k keys.Key, version keys.Version) error {
-	d := exportData{
-		Name: kit.Untrusted(version.ClusterKey), To: urls.Keys.Act("export", version.ClusterKey), Back: urls.Keys.Show(k.Name),
-		Obstacle: pg.exportObstacle(v, k, version),
+	page.Parent = urls.Keys.Show(k.Name)
+	page.Breadcrumb = kit.Untrusted(version.ClusterKey)
+	page.To = urls.Keys.Act("export", version.ClusterKey)
+	if page.Obstacle = pg.exportObstacle(k, version); page.Obstacle != "" {
+		return nil
 	}
+
 	for _, effect := range k.IfExported(pg.Keys.Purposes, version) {
-		d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Message(effect)))
+		page.Impact = append(page.Impact, kit.Sanitize(v.Lang.Message(effect), kit.MaxRunes))
 	}
-	v.Data = d
-	return Bundle.Show(w, status, "export", v)
+	return nil
 }
 
-// exportKey is POST /console/keys/{name}/export: it drafts the request.
+// exportKey drafts the request.
 func (pg *Handlers) exportKey(w http.ResponseWriter, r *kit.Request) error {
-	k, version, err := pg.findKey(r, rbac.Propose)
+	_, version, err := pg.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
 	}
 
-	v := r.View("keys", "export-key.title", nil)
 	p := admin.ExportParameters{Name: version.ClusterKey, SPKI: version.SPKI, Mechanism: hsmstore.ImportRSAAES}
 	if p.WrappingKey = publicKeyIn(r.Fields.Get("recipient")); p.WrappingKey == nil {
-		v.Reject("recipient", v.Lang.Text("export-key.badKey"))
-	} else if err := pg.Drafts.Show(w, r, "keys", admin.ExportKey, p); err == nil || !v.RejectFor("recipient", err) {
-		return err
+		return r.Reject("recipient", "export-key.badKey")
 	}
-
-	return pg.showExport(w, v, http.StatusUnprocessableEntity, k, version)
+	return r.Blame("recipient", pg.Drafts.Show(w, r, "keys", admin.ExportKey, p))
 }
 
 // publicKeyIn returns the SPKI DER of a pasted public key or certificate, or nil.

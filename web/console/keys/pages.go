@@ -68,19 +68,9 @@ func (pg *Handlers) Table() kit.Table {
 			{Path: "/console/keys/{name}/copies", Permission: rbac.ReadKeys, Get: pg.tab("copies", pg.copies)},
 			{Path: "/console/keys/{name}/describe", Permission: rbac.ManageKeys, Post: pg.describeKey, Fields: []string{"text"}},
 			{Path: "/console/keys/{name}/repair", Permission: rbac.Propose, Post: pg.repairKey, Fields: []string{"member", "reason"}},
-			{
-				Path: "/console/keys/{name}/rotate", Permission: rbac.Propose, Overlay: kit.Dialog,
-				Get: pg.rotatePage("rotate"), Post: pg.rotate("rotate"), Fields: []string{"all_hsms", "reason"},
-			},
-			{
-				Path: "/console/keys/{name}/schedule", Permission: rbac.Propose,
-				Get: pg.rotatePage("schedule"), Post: pg.rotate("schedule"),
-				Fields: []string{"every", "ahead", "now", "all_hsms", "reason"},
-			},
-			{
-				Path: "/console/keys/{name}/export", Permission: rbac.Propose,
-				Get: pg.exportPage, Post: pg.exportKey, Fields: []string{"recipient", "reason"},
-			},
+			pg.rotateForm().Route(),
+			pg.scheduleForm().Route(),
+			pg.exportForm().Route(),
 			{
 				Path: "/console/keys/{name}/retire", Permission: rbac.Propose,
 				Get: pg.stopPage(keys.Retire, rbac.Propose), Post: pg.askToStop(keys.Retire), Fields: reason,

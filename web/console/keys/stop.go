@@ -70,7 +70,12 @@ func (pg *Handlers) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *ove
 		return nil
 	}
 
-	add("export", k.InUse().ClusterKey, pg.exportObstacle(v, k, k.InUse()))
+	obstacle := pg.exportObstacle(k, k.InUse())
+	if obstacle != "" {
+		obstacle = v.Lang.Text(obstacle)
+	}
+	add("export", k.InUse().ClusterKey, obstacle)
+
 	obstacle, err := pg.destroyObstacle(ctx, v, k, k.InUse())
 	add("destroy", k.InUse().ClusterKey, obstacle)
 	return err

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"encoding/json/v2"
 	"net/http"
@@ -94,7 +95,7 @@ func (pg *Handlers) versionLinks(v *kit.View, k keys.Key, one keys.Version) (lin
 	add(hasPublicKey(k), "version.public", urls.Keys.Act("public.pem", one.ClusterKey))
 	add(k.Is(audit.PurposeEncryption) && one.Number < k.Current && v.MayOn(rbac.ReadAuditLog, rbac.Resource{}),
 		"version.pending", urls.Encryption.Pending(k.Name, one.Number, 0))
-	add(asks && several && pg.exportObstacle(v, k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
+	add(asks && several && pg.exportObstacle(k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
 	add(asks && offers(keys.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
 
 	stopped := k.State != keys.Usable || one.State == keys.Retired
@@ -103,105 +104,122 @@ func (pg *Handlers) versionLinks(v *kit.View, k keys.Key, one keys.Version) (lin
 	return links
 }
 
-// rotateData is the form that rotates a key, or sets its schedule.
-type rotateData struct {
-	Name     kit.Untrusted
-	Slug     string
-	Means    []kit.Untrusted
-	Rotation string
-	Every    string // days
-	Ahead    string
-	MaxAhead int
-	Confined kit.Untrusted // the HSMs that new versions would stay on; "": all
-}
+// allHSMs is shown for a key whose new versions would stay on some HSMs.
+var allHSMs = kit.Input{Name: "all_hsms", ID: "all-hsms", Type: kit.Checkbox}
 
-// rotatePage is GET /console/keys/{name}/rotate and schedule.
-func (pg *Handlers) rotatePage(page string) kit.Handler {
-	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, _, err := pg.findKey(r, rbac.Propose)
-		if err != nil {
-			return err
-		}
-		return pg.showRotate(w, r.View("keys", page+"-key.title", nil), page, k, http.StatusOK)
+func (pg *Handlers) rotateForm() kit.Form {
+	return kit.Form{
+		Path: "/console/keys/{name}/rotate", Permission: rbac.Propose, Page: "keys",
+		Title: "rotate-key.title", Lead: "rotate-key.lead", Button: "ask.draft", ButtonID: "draft",
+		Inputs: []kit.Input{allHSMs, kit.RequestReason}, Prepare: pg.prepareRotate,
+		Submit: func(w http.ResponseWriter, r *kit.Request) error {
+			return r.Blame("reason", pg.draftRotation(w, r, keys.Options{Now: true}))
+		},
 	}
 }
 
-func (pg *Handlers) showRotate(w http.ResponseWriter, v *kit.View, page string, k keys.Key, status int) error {
+func (pg *Handlers) scheduleForm() kit.Form {
+	return kit.Form{
+		Path: "/console/keys/{name}/schedule", Permission: rbac.Propose, Page: "keys",
+		Title: "schedule-key.title", Lead: "schedule.lead", Button: "ask.draft", ButtonID: "draft",
+		Inputs: []kit.Input{
+			{Name: "every", Label: "schedule.every", Hint: "schedule.everyHint", Type: kit.Number, MaxLength: 4},
+			{Name: "ahead", Label: "schedule.ahead", Type: kit.Number, MaxLength: 2},
+			{Name: "now", Label: "schedule.now", Type: kit.Checkbox},
+			allHSMs, kit.RequestReason,
+		},
+		Prepare: pg.prepareSchedule, Submit: pg.schedule,
+	}
+}
+
+// prepareRotation fills in what the two forms share. It returns the key, and the plan of rotating it now.
+func (pg *Handlers) prepareRotation(r *kit.Request, v *kit.View, page *kit.FormPage) (keys.Key, keys.Rotation, error) {
+	k, _, err := pg.findKey(r, rbac.Propose)
+	if err != nil {
+		return k, keys.Rotation{}, err
+	}
+
+	page.Parent = urls.Keys.Tab("versions", k.Name)
+	page.Breadcrumb = kit.Untrusted(k.Name)
 	plan, err := k.Plan(pg.Keys.Purposes, keys.Options{Now: true})
 	if err != nil { // that tab says how the key is replaced
-		return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
+		page.Redirect = page.Parent
+	}
+
+	confined := page.Input(allHSMs.Name)
+	confined.Omitted = len(plan.HSMs) == 0
+	confined.LabelText = v.Lang.Text("rotate-key.allHSMs", kit.Untrusted(strings.Join(plan.HSMs, ", ")))
+	v.Equivalent = []kit.Snippet{v.Site.Shell.Command("key versions", k.Name)}
+	return k, plan, nil
+}
+
+func (pg *Handlers) prepareRotate(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	k, plan, err := pg.prepareRotation(r, v, page)
+	if err != nil || page.Redirect != "" {
+		return err
+	}
+
+	page.Parent = urls.Keys.Show(k.Name)
+	page.Alternatives = []kit.ActionLink{{Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
+	for _, line := range plan.Describe(pg.Keys.Purposes) {
+		page.Notes = append(page.Notes, kit.Verbatim(v.Lang.Message(line)))
+	}
+	return nil
+}
+
+func (pg *Handlers) prepareSchedule(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	k, _, err := pg.prepareRotation(r, v, page)
+	if err != nil {
+		return err
 	}
 
 	_, prepared := k.NextRotation()
-	d := rotateData{Name: kit.Untrusted(k.Name), Slug: k.Name, Rotation: scheduleText(v, k), MaxAhead: keys.MaxAhead}
-	for _, line := range plan.Describe(pg.Keys.Purposes) {
-		d.Means = append(d.Means, kit.Untrusted(v.Lang.Message(line)))
-	}
-
-	d.Confined = kit.Untrusted(strings.Join(plan.HSMs, ", "))
-	d.Ahead = strconv.Itoa(max(prepared, keys.DefaultAhead))
-	d.Every = "90"
-	if k.Schedule.EveryDays > 0 {
-		d.Every = strconv.Itoa(k.Schedule.EveryDays)
-	}
-	if v.Posted {
-		d.Every = v.Sent("every")
-		d.Ahead = v.Sent("ahead")
-	}
-
-	v.Equivalent = []kit.Snippet{v.Site.Shell.Command("key versions", k.Name)}
-	v.Data = d
-	return Bundle.Show(w, status, page, v)
+	page.Details = []kit.Detail{{Label: "schedule.present", Text: kit.Untrusted(scheduleText(v, k))}}
+	page.Input("every").Value = strconv.Itoa(cmp.Or(k.Schedule.EveryDays, 90))
+	page.Input("ahead").Value = strconv.Itoa(max(prepared, keys.DefaultAhead))
+	page.Input("ahead").HintText = v.Lang.Text("schedule.aheadHint", keys.MaxAhead)
+	return nil
 }
 
-// rotate is POST /console/keys/{name}/rotate and schedule: it drafts the request.
-func (pg *Handlers) rotate(page string) kit.Handler {
-	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, _, err := pg.findKey(r, rbac.Propose)
-		if err != nil {
-			return err
-		}
-
-		v := r.View("keys", page+"-key.title", nil)
-		options, field := keys.Options{Now: true}, "reason"
-		if page == "schedule" {
-			field = "every"
-			options = readSchedule(v)
-			if v.FieldError("every") != nil || v.FieldError("ahead") != nil {
-				return pg.showRotate(w, v, page, k, http.StatusUnprocessableEntity)
-			}
-		}
-
-		options.AllHSMs = v.Sent("all_hsms") == "yes"
-		plan, err := k.Plan(pg.Keys.Purposes, options)
-		if err == nil {
-			err = pg.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
-		}
-		if err != nil && v.RejectFor(field, err) {
-			return pg.showRotate(w, v, page, k, http.StatusUnprocessableEntity)
-		}
-
+// schedule drafts the request for a schedule. Without a period, it ends the schedule and prepares nothing.
+func (pg *Handlers) schedule(w http.ResponseWriter, r *kit.Request) error {
+	every, err := readCount(r, "every", versions.MaxDays)
+	if err != nil {
 		return err
 	}
+	ahead, err := readCount(r, "ahead", keys.MaxAhead)
+	if err != nil {
+		return err
+	}
+
+	options := keys.Options{EveryDays: &every, Now: r.Fields.Get("now") == "yes"}
+	if every > 0 {
+		options.Ahead = &ahead
+	}
+	return r.Blame("every", pg.draftRotation(w, r, options))
 }
 
-// readSchedule reads the form of a schedule. Without a period, it ends the schedule and prepares nothing.
-func readSchedule(v *kit.View) keys.Options {
-	number := func(field string, most int) *int {
-		text := strings.TrimSpace(width.Narrow.String(v.Sent(field)))
-		n, err := strconv.Atoi(text)
-		if text != "" && (err != nil || n < 0 || n > most) {
-			v.Reject(field, v.Lang.Text("schedule.range", most))
-		}
-		return &n
+// readCount reads a field with a number from 0 to most. An empty field is 0.
+func readCount(r *kit.Request, field string, most int) (int, error) {
+	n, err := strconv.Atoi(cmp.Or(strings.TrimSpace(width.Narrow.String(r.Fields.Get(field))), "0"))
+	if err != nil || n < 0 || n > most {
+		return 0, r.Reject(field, "schedule.range", most)
+	}
+	return n, nil
+}
+
+func (pg *Handlers) draftRotation(w http.ResponseWriter, r *kit.Request, options keys.Options) error {
+	k, _, err := pg.findKey(r, rbac.Propose)
+	if err != nil {
+		return err
 	}
 
-	options := keys.Options{EveryDays: number("every", versions.MaxDays), Now: v.Sent("now") == "yes"}
-	if ahead := number("ahead", keys.MaxAhead); *options.EveryDays > 0 {
-		options.Ahead = ahead
+	options.AllHSMs = r.Fields.Get(allHSMs.Name) == "yes"
+	plan, err := k.Plan(pg.Keys.Purposes, options)
+	if err != nil {
+		return err
 	}
-
-	return options
+	return pg.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
 }
 
 // reportRotation describes a rotation that is done.

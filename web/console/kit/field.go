@@ -1,6 +1,7 @@
 package kit
 
 import (
+	"cmp"
 	"html/template"
 	"net/http"
 )
@@ -24,16 +25,24 @@ func (v *View) Reject(field, message string) {
 // RejectFor is Reject for an error of a lower package or of a draft. It reports false for an error that other input would not fix, which
 // the handler returns as usual.
 func (v *View) RejectFor(field string, err error) bool {
+	blamed, ok := v.request.Blame(field, err).(FieldError)
+	if ok {
+		v.rejected = append(v.rejected, blamed)
+	}
+	return ok
+}
+
+// Blame is [View.RejectFor] for a [Form]. It returns a [FieldError] if other input might fix err, and otherwise err, which may be nil.
+func (r *Request) Blame(field string, err error) error {
+	if err == nil {
+		return nil
+	}
+
 	f := AsFailure(err)
 	if f.Status != http.StatusUnprocessableEntity && f.Status != http.StatusConflict {
-		return false
+		return err
 	}
-	if f.Detail == "" {
-		v.Reject(field, v.Lang.Text(f.Text))
-	} else {
-		v.Reject(field, v.Lang.Detail(f))
-	}
-	return true
+	return FieldError{field, Untrusted(cmp.Or(r.Lang.Detail(f), r.Lang.Text(f.Text)))}
 }
 
 // Reject returns the error of a field, with the key and the arguments of its text.

@@ -56,6 +56,8 @@ type Input struct {
 	ID        string // of its element; "": the name
 	Label     string // key of a text
 	Hint      string // likewise; optional
+	LabelText string // stands for Label, for a text with arguments
+	HintText  string // stands for Hint, likewise
 	Example   string // shown in the empty field
 	Type      InputType
 	Required  bool
@@ -100,6 +102,7 @@ type FormPage struct {
 	Warning      string       // key of a text about this resource in particular
 	Alternatives []ActionLink // buttons beside Cancel
 	Obstacle     string       // key of a text that says why there is no form
+	Remedy       ActionLink   // a button below the obstacle; optional
 	Problem      Untrusted    // why the input was refused, if no field is to blame
 	Redirect     urls.Path    // if set, the browser is sent there instead
 }

@@ -1,7 +1,6 @@
 package ssh
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/sshca"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
 const (
@@ -23,7 +23,6 @@ const (
 
 // hostRoles lists the roles to which the user may invite hosts, as CA/ROLE.
 func hostRoles(v *kit.View, all []*sshca.CA) (choices []kit.Choice) {
-	chosen := cmp.Or(v.Sent("role"), sshca.DefaultName+"/"+sshca.DefaultName)
 	for _, c := range all {
 		if c.Hosts == nil {
 			continue
@@ -31,7 +30,7 @@ func hostRoles(v *kit.View, all []*sshca.CA) (choices []kit.Choice) {
 		for _, r := range c.Hosts.SortedRoles() {
 			if v.MayOn(rbac.IssueCertificates, r.Resource()) {
 				value := c.Name + "/" + r.Name
-				choices = append(choices, kit.Choice{Value: value, Text: value, Chosen: value == chosen})
+				choices = append(choices, kit.Choice{Value: value, Text: value})
 			}
 		}
 	}
@@ -39,17 +38,32 @@ func hostRoles(v *kit.View, all []*sshca.CA) (choices []kit.Choice) {
 	return choices
 }
 
-// invitePage is GET /console/ssh/invite.
-func (pg *Handlers) invitePage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showInvite(w, r, http.StatusOK, r.View("ssh", "ssh.invite", nil))
+func (pg *Handlers) inviteForm() kit.Form {
+	return kit.Form{
+		Path: "/console/ssh/invite", Permission: rbac.IssueCertificates, StepUp: true, Page: "ssh", Parent: urls.SSH.List(),
+		Title: "ssh.invite", Lead: "ssh.invite.lead", Button: "devices.invite.do", ButtonID: "invite", WholePage: true,
+		Inputs: []kit.Input{
+			{Name: "names", Label: "devices.names", Hint: "ssh.invite.hint", Type: kit.Lines, Required: true},
+			{Name: "role", Label: "ssh.invite.role", Type: kit.Selection, Value: sshca.DefaultName + "/" + sshca.DefaultName},
+			{Name: "days", Label: "devices.invite.days", Type: kit.Number, Value: "1", Required: true, MaxLength: 2},
+		},
+		Prepare: pg.prepareInvite, Submit: pg.invite,
+	}
 }
 
-func (pg *Handlers) showInvite(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
+func (pg *Handlers) prepareInvite(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 	all, err := pg.SSH.CAs(r.Context())
 	if err != nil {
 		return err
 	}
-	return bundle.Show(w, status, "invitehost", v.With(hostRoles(v, all)))
+
+	choices := hostRoles(v, all)
+	page.Input("role").Choices = choices
+	if len(choices) == 0 {
+		page.Obstacle = "ssh.invite.none"
+		page.Remedy, err = v.Action("setup", rbac.Propose, "ssh.setup", urls.SSH.Setup())
+	}
+	return err
 }
 
 type invitedData struct {
@@ -64,8 +78,7 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ssh", "ssh.invite", nil)
 	days, err := strconv.Atoi(strings.TrimSpace(v.Sent("days")))
 	if err != nil || days < 1 || days > maxDays {
-		v.Reject("days", v.Lang.Text("devices.invite.badDays", maxDays))
-		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
+		return r.Reject("days", "devices.invite.badDays", maxDays)
 	}
 
 	ctx, cancel := r.Detach()
@@ -77,8 +90,7 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 		if refused.Field == "principals" {
 			field = "names"
 		}
-		v.Reject(field, v.Lang.Refusal(refused))
-		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
+		return kit.FieldError{Field: field, Text: kit.Untrusted(v.Lang.Refusal(refused))}
 	}
 	if err != nil {
 		return err

@@ -64,10 +64,7 @@ func (pg *Handlers) Table() kit.Table {
 				Path: "/console/ssh/setup", Permission: rbac.Propose,
 				Get: setupPage, Post: pg.setup, Fields: setupFields, Lists: []string{pickedUsers},
 			},
-			{
-				Path: "/console/ssh/invite", Permission: rbac.IssueCertificates, StepUp: true,
-				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "role", "days"},
-			},
+			pg.inviteForm().Route(),
 			{Path: "/console/ssh/certificates/{serial}", Permission: rbac.ReadCertificates, Get: pg.certificate, EvenIfOff: true},
 			pg.revokeForm().Route(),
 			pg.revokeKeyForm().Route(),
