@@ -52,9 +52,12 @@ type Form struct {
 
 // Input is one field of a [Form].
 type Input struct {
-	Name      string // also its element ID
+	Name      string
+	ID        string // of its element; "": the name
 	Label     string // key of a text
 	Hint      string // likewise; optional
+	LabelText string // stands for Label, for a text with arguments
+	HintText  string // stands for Hint, likewise
 	Example   string // shown in the empty field
 	Type      InputType
 	Required  bool
@@ -75,6 +78,7 @@ const (
 	Selection InputType = "selection"
 	Lines     InputType = "lines"
 	Date      InputType = "date"
+	URL       InputType = "url"
 )
 
 // Inputs that many forms have.
@@ -93,10 +97,12 @@ type FormPage struct {
 	Subject      Untrusted // follows the title
 	ID, Label    Untrusted // identify the resource in one line
 	Details      []Detail
+	Notes        []Verbatim   // paragraphs about this resource, above the inputs
 	Impact       []string     // a warning of what the action would affect
 	Warning      string       // key of a text about this resource in particular
 	Alternatives []ActionLink // buttons beside Cancel
 	Obstacle     string       // key of a text that says why there is no form
+	Remedy       ActionLink   // a button below the obstacle; optional
 	Problem      Untrusted    // why the input was refused, if no field is to blame
 	Redirect     urls.Path    // if set, the browser is sent there instead
 }
