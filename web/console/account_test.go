@@ -27,7 +27,7 @@ func TestOwnPage(t *testing.T) {
 		409, "only your own")
 
 	v.Cookies["__Host-chancery-browser-zone"] = "Asia/Tokyo"
-	Has(t, v.Get("/console/account"), 200, `25 Nov 2026 18:30:00 JST</time> <span class="utc">09:30 UTC`)
+	Has(t, v.Get("/console/account"), 200, `25 Nov 2026, 18:30:00 JST</time> <span class="utc">09:30 UTC`)
 	Has(t, post("", "lang", "en", "zone", "Mars/Base"), 422)
 	Has(t, post("", "lang", "ja", "zone", "Pacific/Honolulu"), 303)
 	Has(t, v.Get("/console/account"), 200, `2026年11月24日 23:30:00 HST</time> <span class="utc">11月25日 09:30 UTC`, "マイアカウント")

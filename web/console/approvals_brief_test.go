@@ -15,10 +15,10 @@ import (
 	. "chancery/test/kit/consoletest"
 )
 
-// beforeTheButtons returns what a page has above them.
+// beforeTheButtons returns what a page has above them, from its title on.
 func beforeTheButtons(t *testing.T, page string) string {
 	t.Helper()
-	_, decision, _ := strings.Cut(page, `id="decision"`)
+	_, decision, _ := strings.Cut(page, "<h1>")
 	above, _, found := strings.Cut(decision, `class="ballot"`)
 	if !found {
 		t.Fatal("the page has no buttons to vote with")
@@ -43,12 +43,12 @@ func TestRevokingACALeadsWithWhatFails(t *testing.T) {
 	v, path := f.As(t, "ada"), "/console/approvals/"+a.ID
 
 	page := Has(t, v.Get(path), 200, `<button class="danger" id="approve"`, `<button id="reject"`)
-	wantInOrder(t, beforeTheButtons(t, page), "bob wants to revoke the CA issuing.", `class="note bad"`,
+	wantInOrder(t, beforeTheButtons(t, page), "Revoke the CA issuing", "Requested by bob", `class="note bad"`,
 		"2,831 active certificates will stop working.", "This cannot be undone.", "cACompromise")
 	Has(t, v.Get("/console/cas/issuing/revoke"), 200, "2,831 active certificates will stop working.")
 
 	v.Lang = "ja"
-	Has(t, v.Get(path), 200, "bob が「CA issuing の失効」を申請しています。", "使用中の証明書 2,831 件")
+	Has(t, v.Get(path), 200, "<h1>CA issuing の失効", "申請者: bob", "使用中の証明書 2,831 件")
 
 	// Today's figures are not those of the decision.
 	a.State, a.GrantLeaf = admin.Done, 5
@@ -79,14 +79,14 @@ func askToChangeUsers(t *testing.T, f *Fixture, edit func(*quorum.UserList)) *ad
 func TestAChangeOfUsersNamesThem(t *testing.T) {
 	signer := []rbac.Assignment{{Role: rbac.Signer}}
 	for says, edit := range map[string]func(*quorum.UserList){
-		"add zoe as signer.": func(r *quorum.UserList) {
+		"Add zoe as signer": func(r *quorum.UserList) {
 			r.Officers = append(r.Officers, quorum.Officer{Name: "zoe", Roles: signer})
 		},
-		"remove eve.":                              func(r *quorum.UserList) { r.Officers = r.Officers[:4] },
-		"set the roles of cyd to signer.":          func(r *quorum.UserList) { r.Officers[2].Roles = signer },
-		"change the sign-in keys of cyd.":          func(r *quorum.UserList) { r.Officers[2].SPKI = []byte("another") },
-		"change the addresses where passkeys work": func(r *quorum.UserList) { r.RPID = "elsewhere.example" },
-		"change the approval rules and remove eve.": func(r *quorum.UserList) {
+		"Remove eve":                               func(r *quorum.UserList) { r.Officers = r.Officers[:4] },
+		"Set the roles of cyd to signer":           func(r *quorum.UserList) { r.Officers[2].Roles = signer },
+		"Change the sign-in keys of cyd":           func(r *quorum.UserList) { r.Officers[2].SPKI = []byte("another") },
+		"Change the addresses where passkeys work": func(r *quorum.UserList) { r.RPID = "elsewhere.example" },
+		"Change the approval rules and remove eve": func(r *quorum.UserList) {
 			r.Groups = nil
 			r.Officers = r.Officers[:4]
 		},
@@ -94,7 +94,8 @@ func TestAChangeOfUsersNamesThem(t *testing.T) {
 		f := NewFixture(t)
 		a := askToChangeUsers(t, f, edit)
 		page := Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200)
-		wantInOrder(t, beforeTheButtons(t, page), "bob wants to "+says, "approval from 2 of 2 officers", `id="changes"`)
+		wantInOrder(t, beforeTheButtons(t, page), says+` <span id="state">`, "Requested by bob",
+			"approval from 2 of 2 officers", `id="changes"`)
 		Lacks(t, page, "This cancels")
 	}
 }
@@ -132,7 +133,7 @@ func TestRetiringAPolicyShowsWhatIsLost(t *testing.T) {
 	a := f.Approvals.Put("officer:bob", admin.ChangePolicy, `{"changes":[{"kind":"signing","name":"k"}]}`, "x")
 
 	wantInOrder(t, beforeTheButtons(t, Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200)),
-		"retire the signing policy for k.", "limits and approvals no longer apply", "for each signature</th><td>Yes</td><td>–</td>")
+		"Retire the signing policy for k ", "limits and approvals no longer apply", "for each signature</th><td>Yes</td><td>–</td>")
 }
 
 func TestAChangeOfAPolicyShowsAsFields(t *testing.T) {
@@ -145,10 +146,10 @@ func TestAChangeOfAPolicyShowsAsFields(t *testing.T) {
 	a := f.Approvals.Put("officer:bob", admin.ChangePolicy, `{"changes":[{"document":`+document+`,"kind":"signing","name":"k"}]}`, "x")
 
 	above := beforeTheButtons(t, Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200))
-	wantInOrder(t, above, "bob wants to activate the signing policy for k.",
+	wantInOrder(t, above, "Activate the signing policy for k ", "Requested by bob",
 		"Require officer approval for each signature</th><td>–</td><td>Yes</td>",
-		"claims.&#34;a.b&#34;</th><td>–</td><td>1</td>", "claims.a.b</th><td>1</td><td>–</td>",
-		"Formats</th><td>pe</td><td>pe, msi</td>")
+		"Formats</th><td>pe</td><td>pe, msi</td>", "Also changes 2 advanced settings",
+		"claims.&#34;a.b&#34;</th><td>–</td><td>1</td>", "claims.a.b</th><td>1</td><td>–</td>")
 	Lacks(t, above, "Maximum total signatures")
 }
 
@@ -179,8 +180,8 @@ func TestAChangeOfUsersWarnsOfWhatNamesStandFor(t *testing.T) {
 	}
 }
 
-func TestNamesInTheSentenceAreMarked(t *testing.T) {
+func TestNamesInTheTitleAreMarked(t *testing.T) {
 	f := NewFixture(t)
 	a := f.Approvals.Put("officer:bob", admin.DestroyKey, `{"name":"orders"}`, "x")
-	wantInOrder(t, f.As(t, "ada").Get("/console/approvals/"+a.ID).Body.String(), "<bdi>bob</bdi> wants to", "<bdi>orders</bdi>")
+	wantInOrder(t, f.As(t, "ada").Get("/console/approvals/"+a.ID).Body.String(), "<h1>", "<bdi>orders</bdi>", "</h1>", "Requested by bob")
 }

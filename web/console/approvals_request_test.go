@@ -93,11 +93,11 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 	f := Filled(t)
 	v := f.As(t, "cyd")
 	for options, says := range map[string]string{
-		`{"now":true}`:                 "ada wants to rotate the key k now.",
-		`{"every_days":90}`:            "on a 90-day schedule.",
-		`{"every_days":90,"now":true}`: "now and on a 90-day schedule.",
+		`{"now":true}`:                 "<h1>Rotate the key k now <",
+		`{"every_days":90}`:            "on a 90-day schedule <",
+		`{"every_days":90,"now":true}`: "now and on a 90-day schedule <",
 		`{"every_days":0}`:             "Turn off automatic rotation for the key k",
-		`{"every_days":0,"now":true}`:  "now and turn off automatic rotation.",
+		`{"every_days":0,"now":true}`:  "now and turn off automatic rotation <",
 		`{"ahead":2}`:                  "Prepare future versions of the key k",
 	} {
 		a := f.Approvals.Put("officer:ada", admin.RotateKey, `{"current_version":2,"name":"k","wish":`+options+`}`, "x")
@@ -106,7 +106,7 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 
 	a := f.Approvals.Put("officer:ada", admin.ChangePolicy, `{"changes":[{"document":{"oldest_version":3},"kind":"sealing","name":"k"}]}`,
 		"x")
-	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire the key k", "the key k up to version 2.")
+	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire the key k", "the key k up to version 2 <")
 
 	f.Approvals.Put("officer:ada", admin.ChangePolicy,
 		`{"changes":[{"document":{"oldest_version":3,"openers":["*"]},"kind":"sealing","name":"more"}]}`, "y")
@@ -126,8 +126,8 @@ func TestRequestFromWishToOutcome(t *testing.T) {
 	f := Filled(t)
 	a := f.Approvals.Put("machine:shop/officer:bob", admin.GenerateKey, `{"name":"billing","purpose":"sealing","reason":"Invoices"}`, "x")
 	v, path := f.As(t, "ada"), "/console/approvals/"+a.ID
-	page := Has(t, v.Get(path), 200, "shop (created by bob) wants to create the encryption key billing.", "<q>Invoices</q>",
-		"Approvals: 0 of 2", path+"/live?state=pending")
+	page := Has(t, v.Get(path), 200, "<h1>Create the encryption key billing <", "Requested by shop (created by bob)",
+		"<q>Invoices</q>", "Approvals: 0 of 2", path+"/live?state=pending")
 	if strings.Index(page, `id="reject"`) > strings.Index(page, `id="what"`) {
 		t.Error("the buttons are below the details")
 	}
@@ -152,7 +152,7 @@ func TestRequestNamesHSMsWithoutMLDSA(t *testing.T) {
 			`{"algorithm":"`+algorithm+`","name":"pq","parent":"pq","profile":"root","subject":{"CN":"PQ Root"}}`, "sign-root pq")
 		page := f.SignedIn(t).Get("/console/approvals/" + a.ID).Body.String()
 		named := strings.Contains(page, "HSM "+f.HSMs[0].Name+" has no "+algorithm)
-		shown, _, _ := strings.Cut(page, `id="signed-data"`)
+		shown, _, _ := strings.Cut(page, `id="what"`)
 		if named != warned || !strings.Contains(shown, "PQ Root") {
 			t.Errorf("%s: the HSM is named: %t; or the subject is hidden", algorithm, named)
 		}

@@ -251,11 +251,11 @@ func TestBrowser(t *testing.T) {
 			t.Errorf("j, j, k lead to %s, not to %s", at, first)
 		}
 
+		const firstIsSelected = `document.querySelector('#palette [data-selected]').pathname === '/console/policies/profile/tls-server'`
 		tb.do(t, press("k", ", ctrlKey: true"), browse.Until(`document.activeElement.id === 'jump'`), paste("tls-ser"),
-			browse.Shown("#jump-hits .hits"), press("ArrowDown", ""),
-			browse.Until(`document.activeElement.pathname === '/console/policies/profile/tls-server'`),
-			press("Escape", ""),
-			browse.Until(`document.querySelector('#jump-hits .hits') === null && document.activeElement.id === 'main'`))
+			browse.Until(firstIsSelected), press("ArrowDown", ""), browse.Until("!("+firstIsSelected+")"),
+			press("ArrowUp", ""), browse.Until(firstIsSelected), press("Escape", ""),
+			browse.Until(`!document.getElementById('palette').open && document.activeElement.href?.endsWith('`+first+`')`))
 
 		tb.clean(t)
 	})
@@ -446,6 +446,7 @@ type slowSearch struct{ services.AuditLog }
 
 func (s slowSearch) FindQuickly(ctx context.Context, below uint64, filter audit.Filter, limit int) (audit.FoundPage, error) {
 	if filter.Actor == "acme:4821" && below > 100 {
+		time.Sleep(time.Second / 2) // as long as one part may take
 		return audit.FoundPage{Next: max(100, min(below, 200)-50), Looked: 50}, nil
 	}
 	return s.AuditLog.FindQuickly(ctx, below, filter, limit)

@@ -15,6 +15,6 @@ func TestIssuersInWords(t *testing.T) {
 	for renews, want := range map[string]string{"true": "New certificate for an existing CA", "false": "CA to adopt"} {
 		a := f.Approvals.Put("admin-token", admin.AdoptIssuer, `{"name":"corp","key":"corp","certificate":"`+
 			base64.StdEncoding.EncodeToString(c.DER)+`","renews":`+renews+`,"crl_number":7,"revoked":3}`, "adopt-issuer x")
-		Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, want, "CN=Corp CA", "2030-11-25 09:30:00 UTC", c.Serial)
+		Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, want, "CN=Corp CA", "25 Nov 2030, 09:30:00 UTC", c.Serial)
 	}
 }

@@ -147,7 +147,7 @@ func TestRegistrationOfficerAsks(t *testing.T) {
 	raw := Must(hex.DecodeString(h["proposal"]))
 	sum := quorum.ApprovalDigest(quorum.Request, raw)
 
-	to := regexp.MustCompile(`<form method="post" action="([^"]+)" data-passkey="vote"`).FindStringSubmatch(page)[1]
+	to := regexp.MustCompile(`<form class="ballot" method="post" action="([^"]+)" data-passkey="vote"`).FindStringSubmatch(page)[1]
 	ask := func(action string) *httptest.ResponseRecorder {
 		return v.Post(to, "form_token", h["form_token"], "action", action, "parameters", h["parameters"], "proposal", h["proposal"],
 			"digest", hex.EncodeToString(sum[:]), "fingerprint", h["fingerprint"], "assertion", Passkeys()["dan"].Answer(make([]byte, 32)))

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"strings"
 	"testing"
 
 	"chancery/admin"
@@ -38,7 +39,8 @@ func TestEachDeviceHasOneRow(t *testing.T) {
 	Lacks(t, Has(t, ada.Get("/console/devices?q=sw1"), 200, current.Serial), lapsed.Serial)
 	Has(t, ada.Get("/console/devices?q=state:x"), 200, `role="alert"`)
 	Has(t, ada.Get("/console/devices?from=x"), 400)
-	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/devices"), 200, current.Serial), "/revoke")
+	_, content, _ := strings.Cut(Has(t, f.As(t, "cyd").Get("/console/devices"), 200, current.Serial), "<main")
+	Lacks(t, content, "/revoke")
 }
 
 func TestEachWayLeadsToItsCertificates(t *testing.T) {
@@ -123,8 +125,8 @@ func TestOfficersReadTheWarningsOfAProvisioner(t *testing.T) {
 	request := f.Approvals.Put("officer:bob", admin.ConnectProgram, `{"name":"lan","use":"devices","owner":"officer:bob","replaces":3,`+
 		`"provisioner":{"protocols":["scep"],"names":["*"],"scep":{"allow_des":true}}}`, "an act")
 	ada := f.As(t, "ada")
-	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to allow devices to enrol", "any name that the profile allows",
-		"it replaces provisioner lan", "accepts single DES")
+	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "<h1>Allow devices to enrol", "Requested by bob",
+		"any name that the profile allows", "it replaces provisioner lan", "accepts single DES")
 	ada.Lang = "ja"
 	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "プロビジョナー lan はシングル DES")
 }

@@ -35,7 +35,7 @@ func TestOneKeyHasOnePage(t *testing.T) {
 
 func TestActivity(t *testing.T) {
 	v := Filled(t).SignedIn(t)
-	Has(t, v.Get("/console/keys/orders/activity?from=2026-01-01&to=2026-01-31"), 200, "2026-01-31: 4,800", "4,711", "Decrypt")
+	Has(t, v.Get("/console/keys/orders/activity?from=2026-01-01&to=2026-01-31"), 200, "31 Jan: 4,800", "4,711", "Decrypt")
 	Has(t, v.Get("/console/keys/orders/activity?from=2026-02-01&to=2026-01-31"), 200, "Invalid date range", `aria-invalid`)
 	Has(t, v.Get("/console/keys/orders/activity-report?period=all&format=csv"), 200, "machine:app/officer:ada,Decrypt,4711", "'=machine:ci")
 }

@@ -58,7 +58,7 @@ func TestPrivateEntriesAreShown(t *testing.T) {
 		event(audit.OpRefusals, field(audit.TagReason, []byte("new-order")), field(audit.TagCount, Uint64(4711)), field(audit.TagAddress,
 			make([]byte, 32)), field(audit.TagSince, Uint64(uint64(Start.Unix()))), field(audit.TagRefusal, []byte("acme:unauthorized"))): {
 			"Refusal counts", "Reason</dt><dd>acme:unauthorized", "Refused at</dt><dd>new-order", "4,711",
-			"2026-11-25 09:30:00 UTC", "Client address (commitment)"},
+			"<dd>25 Nov 2026, 09:30:00 UTC", "Client address (commitment)"},
 		event(audit.OpSession, field(audit.TagOutcome,
 			[]byte("signed in"))): {"Sign-in or sign-out", "signed in"},
 		event(audit.OpErase, field(audit.TagCount, Uint64(1)),

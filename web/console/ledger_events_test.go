@@ -58,12 +58,13 @@ func TestASignatureIsOneRowWithTheNameOfItsCertificate(t *testing.T) {
 
 	expect.Equal(t, "the row of the done entry", rows[fmt.Sprint(c.Done)], "")
 	row := rows[fmt.Sprint(c.Done-1)]
-	for _, want := range []string{
-		">tea.corp.example</a>", `href="/console/certificates/` + c.Serial, ">issuing</a>", "Done", fmt.Sprint("/console/ledger/", c.Done),
-	} {
+	for _, want := range []string{">Issued certificate</a>", ">tea.corp.example</a>", `href="/console/certificates/` + c.Serial} {
 		expect.Contains(t, "the row of the intent", row, want)
 	}
 	expect.Lacks(t, "the row of the intent", row, ">"+c.Serial+"<")
+
+	details := f.SignedIn(t).Get(fmt.Sprint("/console/ledger/", c.Done-1))
+	Has(t, details, 200, ">issuing</a>", "Done</span>", fmt.Sprintf(`<dd><a href="/console/ledger/%d">`, c.Done))
 }
 
 func TestOnlySelfTestsThatPassedAreHidden(t *testing.T) {
@@ -105,6 +106,9 @@ func TestEveryEntryCanBeListed(t *testing.T) {
 
 	c := f.CA.Certs[0]
 	expect.Contains(t, "the row of an intent", rows[fmt.Sprint(c.Done-1)], ">"+c.Serial+"<")
+
+	details := f.SignedIn(t).Get(fmt.Sprint("/console/ledger/", c.Done-1))
+	Has(t, details, 200, ">issuing</a>", "Done</span>", fmt.Sprintf(`<dd><a href="/console/ledger/%d">`, c.Done))
 }
 
 func TestExportHasColumnsForKeySerialAndRequester(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"chancery/admin/sessions"
 	"chancery/audit"
@@ -68,7 +69,12 @@ func TestSearchGoesOnCalmly(t *testing.T) {
 	f := Filled(t, func(_ *Fixture, c *Backend) { c.AuditLog = findsNothing{c.AuditLog} })
 
 	v := f.As(t, "ada")
-	Has(t, v.Get("/console/ledger/find?before=90&actor=nobody"), 200, "before=80") // a page is there at once
+	begin := time.Now()
+	Has(t, v.Get("/console/ledger/find?before=9000000000000000&actor=nobody"), 200, `hx-trigger="load"`)
+	if took := time.Since(begin); took < 30*time.Second/100 {
+		t.Errorf("a search that has found nothing asks again after %v", took)
+	}
+
 	part := v.Get("/console/ledger/find?before=90&actor=nobody", Header("HX-Request", "true"), Header("HX-Request-Type", "partial"))
 	body := part.Body.String()
 	expect.Equal(t, "the next part of a search: status", part.Code, 200)
@@ -91,11 +97,11 @@ func TestAttack_SearchKeepsSession(t *testing.T) {
 
 func TestSearchCountsAllMatches(t *testing.T) {
 	v := Filled(t).As(t, "ada")
-	Has(t, v.Get("/console/ledger/find?op=key-generate"), 200, ">8 matches in the entire audit log<")
+	Has(t, v.Get("/console/ledger/find?op=key-generate"), 200, ">8 results<")
 	page := Has(t, v.Get("/console/ledger/find?outcome=done"), 200, "Searching…")
 	next := html.UnescapeString(regexp.MustCompile(`id="count" hx-get="([^"]+)"`).FindStringSubmatch(page)[1])
 	part := v.Get(next, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")).Body.String()
-	expect.Contains(t, "the count: page", part, ">119 matches in the entire audit log<")
+	expect.Contains(t, "the count: page", part, ">119 results<")
 	expect.Lacks(t, "the count of more than a page", part, "data-all-shown")
 	expect.Lacks(t, "a page with matches", page, "Searched ")
 }
@@ -104,7 +110,7 @@ func TestSearchOffersNoOlderEntriesIfAllMatchesAreShown(t *testing.T) {
 	v := Filled(t).As(t, "ada")
 	const belowTheOnlyMatch = "/console/ledger/find?op=key-generate&before=1&counted=1&shown=1"
 	Has(t, v.Get(belowTheOnlyMatch, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")), 200, "data-all-shown",
-		">1 match in the entire audit log<")
+		">1 result<")
 }
 
 // findsNothing looks at ten entries in each search.

@@ -63,7 +63,7 @@ func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 	f := Busy(t)
 	f.Findings = []healthcheck.Finding{{Kind: health.EndpointBroken, Severity: healthcheck.Warning, Text: "www.lab is expired"}}
 	v := f.As(t, "ada")
-	Has(t, v.Get("/console/live"), 200, `data-tone="bad"`, "Unavailable: hsm-c.")
+	Has(t, v.Get("/console/live"), 200, `data-tone="bad"`, "Unavailable: HSM hsm-c.")
 
 	// What is left are the troubles of clients.
 	f.HSMs = slices.DeleteFunc(f.HSMs, func(m hsmstore.HSMStatus) bool { return m.State != hsmstore.Up })

@@ -105,7 +105,7 @@ func wellFormed(t *testing.T, what, page string) {
 
 	ids := map[string]bool{}
 	var open []string
-	void := []string{"meta", "link", "input", "br", "path", "circle", "rect"}
+	void := []string{"meta", "link", "input", "img", "br", "path", "circle", "rect"}
 	for z := html.NewTokenizer(strings.NewReader(page)); ; {
 		switch tt := z.Next(); tt {
 		case html.ErrorToken:
@@ -302,6 +302,9 @@ func TestTemplateRules(t *testing.T) {
 	// Data of continue.html is a Path; html/template cares for href and action, but not for hx-*
 	fixed := map[string]bool{"href #main": true, "hx-replace-url true": true, "href {{.Data}}": true, "href {{.}}": true}
 	fixed["action {{.Data.To}}"], fixed["href {{.Here.Path}}"], fixed["href #without-order"] = true, true, true
+	fixed["href #compare"] = true
+	fixed["formaction {{.To}}"] = true
+	fixed["signing/release.html href {{.URL}}"] = true // the only links to another site, which signing.SourceOf builds
 	for _, path := range []string{"To", "Back", "Parent", "More", "Has", "Signed", "KeyTo", "Issued", "Join", "Manual"} {
 		fixed["href {{."+path+"}}"] = true
 	}
@@ -326,7 +329,7 @@ func TestTemplateRules(t *testing.T) {
 
 		for _, m := range urlAttr.FindAllStringSubmatch(string(b), -1) {
 			seen++
-			if !built.MatchString(m[2]) && !fixed[m[1]+" "+m[2]] {
+			if !built.MatchString(m[2]) && !fixed[m[1]+" "+m[2]] && !fixed[p+" "+m[1]+" "+m[2]] {
 				t.Errorf("%s: %s=%q is not from the URL builder", p, m[1], m[2])
 			}
 		}

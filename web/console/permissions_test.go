@@ -186,7 +186,7 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 		}
 	}
 
-	if n != 43 {
+	if n != 44 {
 		t.Errorf("%d routes are dangerous", n)
 	}
 	if len(f.CA.Revocations())+len(f.Approvals.Cancelled) != 0 || f.Enrolments.Items[0].State != admin.EnrolmentOpen ||

@@ -39,7 +39,7 @@ func TestNewTokenAndHandOver(t *testing.T) {
 	Has(t, ada.Get("/console/machines/a1/revoke"), 200, `name="replaced"`)
 	Has(t, ada.Post("/console/machines/a1/rotate", "form_token", form, "overlap", "999"), 422, "the overlap must be")
 	Has(t, ada.Post("/console/machines/a1/rotate", "form_token", form, "overlap", "24"), 200, "chy_next_secret")
-	Has(t, ada.Post("/console/machines/b1/adopt", "form_token", form), 200, "transfer the service account bobs to the organisation")
+	Has(t, ada.Post("/console/machines/b1/adopt", "form_token", form), 200, "Transfer the service account bobs to the organisation")
 
 	page := Has(t, ada.Post("/console/machines/c1/rotate", "form_token", form, "overlap", "2"), 200, "only after officers approve")
 	digest := admin.TokenDigest(regexp.MustCompile(`chy_\w+`).FindString(page))

@@ -171,8 +171,8 @@ func TestOfficersReadTheWarningsOfACA(t *testing.T) {
 		`"generate":["ssh-lab-user"],`+
 		`"provisioner":{"users":{"roles":{"ops":{"requesters":["group:ops"],"principals":["root"]}}}}}`, "an act")
 	ada := f.As(t, "ada")
-	page := Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to set up the SSH CA lab", "key ssh-lab-user is generated",
-		"P-256", "it replaces SSH CA lab", "no host gets", "lets group:ops log in as root")
+	page := Has(t, ada.Get("/console/approvals/"+request.ID), 200, "<h1>Set up the SSH CA lab", "Requested by bob",
+		"key ssh-lab-user is generated", "P-256", "it replaces SSH CA lab", "No host gets", "lets group:ops log in as root")
 	Lacks(t, page, "API token")
 	ada.Lang = "ja"
 	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "root でログインできます", "証明書を group:ops に発行します")
@@ -201,6 +201,6 @@ func TestTheAuditLogLeadsToARevokedCertificate(t *testing.T) {
 		Kind: audit.KindEvent, Op: audit.OpSSHRevoke, ID: audit.OpID{1}, Time: Start, Closes: audit.NoIndex, Fields: entry.Fields,
 	})
 	ada := f.As(t, "ada")
-	Has(t, ada.Get("/console/ledger"), 200, "SSH revocation", sshUser)
+	Has(t, ada.Get("/console/ledger"), 200, "Revoked SSH certificate", sshUser)
 	Has(t, ada.Get(fmt.Sprint("/console/ledger/", index)), 200, "SSH CA keys</dt><dd>"+f.Keys[0].Name)
 }

@@ -35,8 +35,11 @@ var waivers = []string{"accept_weak", "weak_unwrap"}
 
 func (d *proposalData) sortParameters(all []parameterRow) (out parameterRows) {
 	hasOwnFacts := slices.ContainsFunc(d.Words, func(e kit.Explanation) bool { return e.Rows != nil })
+	isExplained := len(d.Words)+len(d.Terms) > 0
+
 	for _, row := range all {
-		isFact := slices.Contains(facts, string(row.Name)) && !hasOwnFacts && !row.nested
+		isRestated := hasOwnFacts || row.nested && isExplained
+		isFact := slices.Contains(facts, string(row.Name)) && !isRestated
 		if isFact || slices.Contains(waivers, string(row.Name)) {
 			out.Facts = append(out.Facts, row)
 		} else {

@@ -21,11 +21,11 @@ type story struct {
 // targetTags name what an entry is about. The first that it has is its target.
 var targetTags = []audit.Tag{
 	audit.TagSerial, audit.TagSSHSerial, audit.TagPolicyName, audit.TagKeyName, audit.TagKey, audit.TagIssuerName, audit.TagRecipient,
-	audit.TagMember, audit.TagBlocked, audit.TagRefusal,
+	audit.TagMember, audit.TagBlocked,
 }
 
 // noteTags say why.
-var noteTags = []audit.Tag{audit.TagReason, audit.TagComment}
+var noteTags = []audit.Tag{audit.TagRefusal, audit.TagReason, audit.TagComment}
 
 // tell returns the story of an entry that begins an operation, or is an event.
 func tell(v *kit.View, n names, l audit.Leaf) story {
