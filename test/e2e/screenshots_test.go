@@ -79,6 +79,10 @@ func pictureScenes(t *testing.T, d *site.Desk, dir string) {
 	pictureInAllLooks(d, dir, "palette", "", browse.Click("#open-palette"), site.Enter("#jump", "rotaet"), browse.Shown("[data-query=rotaet]"))
 	pictureInAllLooks(d, dir, "panel", "ledger/find?op=certificate", browse.Click(".entries th a"), browse.Shown("#overlay h1"))
 	pictureInAllLooks(d, dir, "dialog", "connect", browse.Click("[data-connection=shop] .danger"), browse.Shown("#overlay h1"))
+	pictureInAllLooks(d, dir, "revoke", "certificates?q=wiki.prod", browse.Click("#results tbody a"), browse.Click("#revoke"),
+		browse.Shown("#overlay h1"))
+	pictureInAllLooks(d, dir, "connect-steps", "connect?use=acme", site.Enter("#domains", "wiki.corp.internal"), browse.Click("#review"),
+		browse.Click("#ask"), browse.Shown("#setup"))
 	pictureInAllLooks(d, dir, "connect-form", "connect?use=github")
 	pictureInAllLooks(d, dir, "review", "connect?use=acme",
 		site.Enter("#domains", "lab.corp.internal"), site.Enter("#name", "lab-servers"), browse.Click("#review"), browse.Shown("#ask"))
