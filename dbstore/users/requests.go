@@ -199,7 +199,8 @@ func (s *Reader) ProposalsExpiring(ctx context.Context, from, until time.Time, b
 // ProposalsDone lists the IDs of the proposals for an action that were carried out, newest first.
 func (s *Reader) ProposalsDone(ctx context.Context, action string) (ids []string, err error) {
 	offset, field := quorum.ActionField(action)
-	query := fmt.Sprintf("SELECT id FROM proposal WHERE state = ? AND substr(proposal, %d, %d) = ? ORDER BY leaf DESC", offset+1, len(field))
+	query := fmt.Sprintf("SELECT id FROM proposal WHERE state = ? AND substr(proposal, %d, %d) = ? ORDER BY leaf DESC",
+		offset+1, len(field))
 	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var id string
 		err := rows.Scan(&id)

@@ -128,7 +128,8 @@ func withoutRole(document []byte, role string) (rest []byte, hadRole bool, err e
 
 // LastUse returns when a connection last got a certificate or used its key; zero: never.
 func (s *Service) LastUse(ctx context.Context, c Connection) (time.Time, error) {
-	for _, find := range []func(context.Context, Connection) (*connect.Arrival, error){s.arrivalAtFeature, s.useOfKey, s.newestCertificate} {
+	finders := []func(context.Context, Connection) (*connect.Arrival, error){s.arrivalAtFeature, s.useOfKey, s.newestCertificate}
+	for _, find := range finders {
 		found, err := find(ctx, c)
 		if err != nil {
 			return time.Time{}, err

@@ -41,7 +41,9 @@ func (s Service) Report(_ context.Context, _ [][32]byte, p activity.Period) (act
 
 // Totals has some of each kind on the last day.
 func (Service) Totals(_ context.Context, p activity.Period) (map[string]map[activity.Day]uint64, uint64, error) {
-	return map[string]map[activity.Day]uint64{"certificate": {p.To: 1200, p.To - 1: 34}, "sign": {p.To: 89}, activity.Failure: {p.To: 1}}, 0, nil
+	return map[string]map[activity.Day]uint64{
+		"certificate": {p.To: 1200, p.To - 1: 34}, "sign": {p.To: 89}, activity.Failure: {p.To: 1},
+	}, 0, nil
 }
 
 // LastUses knows none.

@@ -40,7 +40,9 @@ func (pg *Handlers) Table() kit.Table {
 			Page: "ledger", Text: "nav.ledger", Icon: "ledger", Shortcut: "l",
 			AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Ledger.List(),
 		}},
-		Unlisted: []kit.MenuItem{{Text: "find.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Ledger.Explorer()}},
+		Unlisted: []kit.MenuItem{
+			{Text: "find.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Ledger.Explorer()},
+		},
 		Topics:   []kit.Topic{{Name: "ledger", Permission: rbac.ReadAuditLog, State: pg.Ledger.State}},
 		FindByID: pg.findByID,
 	}

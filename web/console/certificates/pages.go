@@ -90,7 +90,10 @@ func (pg *Handlers) Table() kit.Table {
 			},
 		},
 		Unlisted: []kit.MenuItem{
-			{Text: "jump.revokeMany", IsAction: true, AnyOf: []rbac.Permission{rbac.RevokeCertificates}, To: urls.Certificates.Search("state:valid", 0)},
+			{
+				Text: "jump.revokeMany", IsAction: true, AnyOf: []rbac.Permission{rbac.RevokeCertificates},
+				To: urls.Certificates.Search("state:valid", 0),
+			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "certificates", Text: "nav.certificates", Icon: "certificate", Shortcut: "c",

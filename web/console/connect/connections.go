@@ -121,7 +121,8 @@ func mayDisconnect(who admin.Principal, status setup.Status) bool {
 func (pg *Handlers) disconnectForm() kit.Form {
 	return kit.Form{
 		Path: "/console/connect/{id}/disconnect", Permission: rbac.Propose, StepUp: true, Page: "connect", Parent: urls.Connect.New("", ""),
-		Title: "disconnect.title", Danger: true, Inputs: []kit.Input{kit.ActionReason}, Prepare: pg.prepareDisconnect, Submit: pg.disconnect,
+		Title: "disconnect.title", Danger: true, Inputs: []kit.Input{kit.ActionReason},
+		Prepare: pg.prepareDisconnect, Submit: pg.disconnect,
 	}
 }
 

@@ -40,7 +40,9 @@ func (pg *Handlers) Table() kit.Table {
 			{Path: "/console/evidence/{id}", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: pg.show},
 			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.download},
 		},
-		Unlisted: []kit.MenuItem{{Text: "pack.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Evidence.New("", "")}},
+		Unlisted: []kit.MenuItem{
+			{Text: "pack.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Evidence.New("", "")},
+		},
 	}
 }
 

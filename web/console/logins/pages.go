@@ -39,7 +39,10 @@ func (pg *Handlers) Table() kit.Table {
 			},
 			{Path: "/console/logins", Permission: kit.SignedIn, Get: pg.list, Post: pg.revoke, Fields: []string{"id"}},
 		},
-		Unlisted: []kit.MenuItem{{Text: "logins.title", To: urls.Logins.List()}, {Text: "login.title", IsAction: true, To: urls.Logins.Code()}},
+		Unlisted: []kit.MenuItem{
+			{Text: "logins.title", To: urls.Logins.List()},
+			{Text: "login.title", IsAction: true, To: urls.Logins.Code()},
+		},
 	}
 }
 

@@ -51,7 +51,10 @@ func (pg *Handlers) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadServiceAccounts}, To: urls.ServiceAccounts.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "newmachine.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageServiceAccounts}, To: urls.ServiceAccounts.New()},
+			{
+				Text: "newmachine.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageServiceAccounts},
+				To: urls.ServiceAccounts.New(),
+			},
 		},
 		FindByName: pg.findByName,
 	}
