@@ -51,10 +51,10 @@ func describeOffer(p connect.Parameters) officers.Description {
 	registers := phrase.Of("The requester receives a key to register one client. Its certificates are issued without further approval.")
 	if p.Many {
 		registers = phrase.Of(
-			"The requester receives a key to register any number of clients. Their certificates are issued without further approval.")
+			"The requester gets an EAB key. Any number of clients can use it to get certificates without further approval.")
 	}
 
-	others := phrase.Of("The default directory is unchanged and may also issue certificates for these names.")
+	others := phrase.Of("The default ACME directory may also issue certificates for these names.")
 	if p.Default != nil {
 		others = phrase.Of("The default directory will refuse these names, including for renewals.")
 	}

@@ -79,7 +79,7 @@ func checkRows(by audit.CheckedBy) []request.Row {
 }
 
 func signatureIsTrusted(key string) phrase.Phrase {
-	return phrase.Of("Anyone who trusts %s will accept the signed files. A signature cannot be undone.", key)
+	return phrase.Of("Anyone who trusts the key “%s” will accept the signed files. A signature cannot be undone.", key)
 }
 
 func timestampRow(hasTimestamp bool) request.Row {

@@ -99,8 +99,8 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 	})
 
 	t.Step("officers end the connection of ACME clients", func() {
-		d.Contains(row("web"), "Connected", "Never", "web.localhost")
-		d.Do(browse.Click("[data-connection=web] .danger"), browse.Click("#overlay #do-act"))
+		d.Contains(row("web"), "Awaiting first use", "Never", "web.localhost")
+		d.Do(browse.Click("[data-connection=web] .button"), browse.Click("#overlay #do-act"))
 		submitAndApprove()
 
 		d.Contains(row("web"), "Disconnected")
@@ -120,8 +120,9 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 		}
 
 		d.Contains(row("build"), "Connected", time.Now().UTC().Format("Jan 2006"))
-		d.Do(browse.Click("[data-connection=build] .danger"), browse.Shown("#overlay #reason"), site.Enter("#overlay #reason", "moved"))
-		d.Do(browse.Click("#overlay #do-act"), browse.Shown("[data-connection=build] .badge.idle"))
+		d.Do(browse.Click("[data-connection=build] .button"), browse.Shown("#overlay #reason"), site.Enter("#overlay #reason", "moved"))
+		d.Do(browse.Click("#overlay #do-act"))
+		d.Do(browse.Until(`document.querySelector("[data-connection=build]").innerText.includes("Disconnected")`))
 		if out, code := sign(); code != 4 {
 			t.Errorf("signing after the disconnection ends with %d, want 4: %s", code, out)
 		}

@@ -175,7 +175,12 @@ func proposalState(v *kit.View, a *admin.Approval) kit.Badge {
 	if !ok {
 		return kit.Badge{Tone: "bad", Icon: "bad", Text: kit.Sanitize(string(a.State), 20)}
 	}
-	return v.Badge(tone, "proposal."+string(a.State))
+
+	badge := v.Badge(tone, "proposal."+string(a.State))
+	if a.State == admin.Pending {
+		badge.Icon = "clock"
+	}
+	return badge
 }
 
 // NewRow describes a request for a list.

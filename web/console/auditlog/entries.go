@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"chancery/api/rbac"
 	"chancery/audit"
@@ -56,6 +57,9 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 		n, err := strconv.ParseUint(strings.TrimPrefix(strings.ReplaceAll(typed, ",", ""), "#"), 10, 63)
 		if err == nil && n < size {
 			return kit.Redirect(w, urls.Ledger.Entry(n))
+		}
+		if strings.ContainsFunc(typed, unicode.IsLetter) {
+			return kit.Redirect(w, urls.Ledger.Find(urls.LedgerFilter{Actor: typed}))
 		}
 		d.Index = kit.Sanitize(typed, 40)
 		v.Reject("index", v.Lang.Text("ledger.noIndex"))
@@ -111,7 +115,7 @@ type entryData struct {
 	Ledger  string
 	Hash    string // Merkle leaf hash, RFC 6962 §2.1
 	Fields  []kit.Fact
-	Hashes  []kit.Fact // and other fields that only programs compare
+	Others  []kit.Fact // the technical fields
 	Octets  string
 	Raw     string
 	Before  uint64
@@ -174,8 +178,8 @@ func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 
 		d.Fields = append(d.Fields, n.accountFacts(v, l)...)
 		for _, f := range l.Fields {
-			if fact := decodeField(v, n, l, f.Tag, f.Value); fact.Mono && fact.To == "" {
-				d.Hashes = append(d.Hashes, fact)
+			if fact := decodeField(v, n, l, f.Tag, f.Value); !slices.Contains(summaryTags, f.Tag) && f.Tag != audit.TagProposalHash {
+				d.Others = append(d.Others, fact)
 			} else {
 				d.Fields = append(d.Fields, fact)
 			}

@@ -12,10 +12,11 @@ import (
 
 // story says who did what to which. The other fields of an entry are on its own page.
 type story struct {
-	Actor  kit.Untrusted
-	Action string
-	Target kit.Fact
-	Notes  []kit.Fact
+	Actor   kit.Untrusted
+	Action  string
+	Target  kit.Fact
+	IsTyped bool // the target means nothing without its label
+	Notes   []kit.Fact
 }
 
 // targetTags name what an entry is about. The first that it has is its target.
@@ -32,6 +33,7 @@ func tell(v *kit.View, n names, l audit.Leaf) story {
 	s := story{Actor: actorOf(v, n, l), Action: actionOf(v, l), Target: n.requestFact(v, l)}
 	if about := targetsOf(v, n, l); len(about) > 0 {
 		s.Target = about[0]
+		s.IsTyped = s.Target.Label != v.Lang.Text("col.name")
 	}
 	s.Notes = fieldsOf(v, n, l, noteTags)
 	return s

@@ -62,6 +62,7 @@ func (pg *Handlers) connections(ctx context.Context, v *kit.View) (rows []connec
 		row := connectionRow{
 			ID: a.ID, Use: string(pg.formUse(c.Use)), Name: nameOf(c), Scope: scopeOf(v, c), State: v.Badge("warn", "connection.pending"),
 		}
+		row.State.Icon = "clock"
 		if a.State == admin.Done {
 			if err := pg.addStatus(ctx, v, c, &row, searchEnds); err != nil {
 				return nil, err
@@ -79,7 +80,7 @@ func (pg *Handlers) addStatus(ctx context.Context, v *kit.View, c setup.Connecti
 	}
 	row.State = v.Badge(stateTones[status.State], "connection."+string(status.State))
 	if mayDisconnect(v.Session.Principal, status) {
-		row.Acts = []kit.ActionLink{{Text: v.Lang.Text("disconnect.link"), To: urls.Connect.Disconnect(row.ID), Danger: true}}
+		row.Acts = []kit.ActionLink{{Text: v.Lang.Text("disconnect.link"), To: urls.Connect.Disconnect(row.ID)}}
 	}
 
 	search, cancel := context.WithDeadline(ctx, searchEnds)
@@ -91,6 +92,9 @@ func (pg *Handlers) addStatus(ctx context.Context, v *kit.View, c setup.Connecti
 	}
 	row.LastUse = v.Timestamp(last)
 	row.NeverUsed = err == nil && last.IsZero()
+	if row.NeverUsed && status.State == setup.Connected {
+		row.State = v.Badge("idle", "connection.unused")
+	}
 	return nil
 }
 
@@ -108,9 +112,9 @@ func scopeOf(v *kit.View, c setup.Connection) kit.Untrusted {
 		parts = append(parts, c.Repository)
 	}
 	if c.Template.IsForKey() {
-		parts = append(parts, v.Lang.Text("limit.key", c.Key))
+		parts = append(parts, v.Lang.Text("connection.key", c.Key))
 	}
-	return kit.Untrusted(strings.Join(parts, ", "))
+	return kit.Untrusted(strings.Join(parts, " · "))
 }
 
 // mayDisconnect reports whether a user can end a connection. The routes require the permission to submit requests.

@@ -21,6 +21,7 @@ type setupData struct {
 	Have, Want int // approvals
 	Problem    kit.Untrusted
 	Manifests  kit.Untrusted
+	Scope      kit.Untrusted
 	Buttons    []kit.ActionLink
 	Panes      []kit.Pane
 	Token      string
@@ -69,6 +70,7 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 		return kit.RedirectPage(w, r, urls.Connect.Show(a.ID))
 	}
 
+	d.Scope = scopeOf(v, p)
 	d.Buttons = []kit.ActionLink{{ID: "request", Text: v.Lang.Text("connect.request"), To: urls.Approvals.Show(a.ID)}}
 	site := r.Site.Shell.Site()
 	site.ForBrowser = true

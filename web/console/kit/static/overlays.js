@@ -87,7 +87,8 @@ if (overlay) {
     overlay.ariaLabel = overlay.querySelector('h1').textContent;
     Object.assign(overlay.dataset, { kind, page: link.pathname + link.search });
     overlay.showModal();
-    (overlay.querySelector('form :is(input:not([type=hidden]), select, textarea)') ?? overlay).focus();
+    const field = overlay.querySelector('form :is(input:not([type=hidden]), select, textarea)');
+    (field && field.type !== 'radio' ? field : overlay).focus(); // a focused radio button looks chosen
     overlay.scrollTop = 0;
     document.dispatchEvent(new Event('overlay'));
   };
