@@ -31,10 +31,15 @@ func SourceOf(issuer string, claims map[string]string) Source {
 	}
 
 	ref, isTag := strings.CutPrefix(claims["ref"], "refs/tags/")
-	ref = strings.TrimPrefix(ref, "refs/heads/")
+	if !isTag {
+		ref = strings.TrimPrefix(ref, "refs/heads/")
+	}
+
 	pages := repository
 	run := link(claims["run_id"], repository, "actions/runs", claims["run_id"])
 	if isGitLab := claims["repository"] == ""; isGitLab {
+		ref = claims["ref"] // it has no prefix, so a branch may be named refs/tags/v1
+		isTag = claims["ref_type"] == "tag"
 		pages += "/-"
 		run = link(claims["pipeline_id"], pages, "pipelines", claims["pipeline_id"])
 	}

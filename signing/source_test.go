@@ -40,5 +40,11 @@ func TestSourceOf(t *testing.T) {
 		expect.Equal(t, c.issuer+": the text of the commit", source.Commit.Text, "abc")
 	}
 
+	gitlab["ref"] = "refs/tags/v1"
+	gitlab["ref_type"] = "branch"
+	branch := SourceOf("https://git.example", gitlab)
+	expect.Equal(t, "the name of a branch that looks like a tag", branch.Ref.Text, "refs/tags/v1")
+	expect.Equal(t, "whether that branch is a tag", branch.IsTag, false)
+
 	expect.Equal(t, "the source of a pod", SourceOf("https://git.example", map[string]string{"namespace": "shop"}), Source{})
 }

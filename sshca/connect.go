@@ -49,7 +49,8 @@ func (s *Service) arrival(ctx context.Context, p connect.Parameters, since conne
 
 	for _, c := range newest {
 		if c.CA == p.Name && c.Entry > since.Entry {
-			return &connect.Arrival{Progress: connect.Arrived, Requester: c.Requester, Names: c.ValidPrincipals}, nil
+			from, _ := Validity(c.Certificate)
+			return &connect.Arrival{Progress: connect.Arrived, At: from, Requester: c.Requester, Names: c.ValidPrincipals}, nil
 		}
 	}
 	return nil, nil

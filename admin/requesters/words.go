@@ -47,6 +47,13 @@ func InWords(requester string) phrase.Phrase {
 	return phrase.Of("%s", requester)
 }
 
+// exactInWords matches the patterns that no other pattern shares its words with.
+var exactInWords = regexp.MustCompile(`^(\*|api:admin-token|(officer|group):.+|machine:[^/]+(/\*)?|login:[^/*]+/[^/*]+/\*)$`)
+
+// LosesDetailInWords reports whether [InWords] may leave out something that decides whom a pattern admits. Approvers see such a pattern
+// as it is written.
+func LosesDetailInWords(pattern string) bool { return !exactInWords.MatchString(pattern) }
+
 func anyoneOr(name string) phrase.Phrase {
 	if name == "*" {
 		return phrase.Of("anyone")

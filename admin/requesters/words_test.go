@@ -33,3 +33,15 @@ func TestInWords(t *testing.T) {
 		}
 	}
 }
+
+func TestLosesDetailInWords(t *testing.T) {
+	for pattern, want := range map[string]bool{
+		"*": false, "officer:alice": false, "group:pki": false, "machine:shop/*": false, "login:ci/release/*": false,
+		"login:ci/release/repo:acme/app:ref:refs/heads/v1": true, // a tag of that name has the same words
+		"login:*/release/*": true, "est:routers/other": true, "machine:*/officer:alice": true,
+	} {
+		if got := requesters.LosesDetailInWords(pattern); got != want {
+			t.Errorf("LosesDetailInWords(%q) = %t", pattern, got)
+		}
+	}
+}

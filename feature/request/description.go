@@ -29,6 +29,8 @@ type Description struct {
 	Notes []Row
 	// Policies are shown as their differences from the policies in force.
 	Policies []policy.Change
+	// CoversNewPolicies is set if the rows say all that those policies do which replace nothing.
+	CoversNewPolicies bool
 
 	// These keep the released layout of some requests in a pipe.
 	PipedHeading       string // the rows are indented below it

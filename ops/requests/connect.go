@@ -99,6 +99,7 @@ func describeConnection(template connect.Template, p connect.Parameters) (d requ
 	if template.Gives != connect.NoCredential {
 		d.Heading = phrase.Of("Access for %s", p.Name)
 		d.Rows = slices.Concat(scopeRows(p), connectedKeyRows(template, p), []request.Row{credentialRow(template, p)})
+		d.CoversNewPolicies = !template.IsForKey() || slices.Contains(p.Generate, p.Key)
 	}
 	return d
 }
@@ -146,6 +147,7 @@ func scopeRows(p connect.Parameters) []request.Row {
 	return []request.Row{
 		request.Fact("Allowed to", phrase.Term{Set: "connect.use.", Code: string(p.Use)}),
 		request.Fact("Domains and networks", strings.Join(p.Domains, ", ")),
+		request.Fact("Profile", p.Profile),
 		request.Fact("Namespace", p.Namespace),
 		request.Fact("Repository", p.Repository),
 		request.Fact("Allowed tags", strings.Join(p.Tags, ", ")),

@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"encoding/json/v2"
+	"time"
 
 	"chancery/admin"
 	"chancery/feature/connect"
@@ -17,6 +18,7 @@ type Connection struct {
 	// These are set once the request is done.
 	Result connect.Result
 	Since  connect.Since
+	Until  time.Time // the expiry of the request
 }
 
 // Read returns a requester's request to connect something. Errors: *refusal.Error, also for the request of somebody else.
@@ -44,6 +46,7 @@ func ConnectionOf(templates connect.Templates, a *admin.Approval) (c Connection,
 
 	if a.State == admin.Done {
 		c.Since = connect.Since{Time: a.Asked.NotBefore, Entry: a.EndLeaf}
+		c.Until = a.Asked.Expires
 		err = json.Unmarshal(a.Result, &c.Result)
 	}
 	return c, err

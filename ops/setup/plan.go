@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
@@ -48,7 +49,20 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Options)
 	default:
 		err = s.handler(p.Use).Plan(ctx, p)
 	}
+
+	if err == nil && p.Template.GivesSecret() {
+		err = s.checkNeverUsed(ctx, p)
+	}
 	return p.Parameters, err
+}
+
+// checkNeverUsed refuses the name of a retired provisioner. Its accounts are still stored, and would get the access of the new one.
+func (s *Service) checkNeverUsed(ctx context.Context, p *connect.Plan) error {
+	earlier, err := s.Policies.Book.Versions(ctx, p.Template.PolicyKind, p.Name)
+	if slices.ContainsFunc(earlier, func(d policy.Document) bool { return d.Leaf != 0 }) {
+		return connect.Refuse("name", "the name %s was used before, and its clients would get access again; choose another name", p.Name)
+	}
+	return err
 }
 
 // newPlan checks and fills in what all uses have in common.

@@ -59,11 +59,15 @@ func (s *Service) Status(ctx context.Context, c Connection) (Status, error) {
 	return status, nil
 }
 
-// accountStatus looks for the first account of the connection's name since its request. A later one belongs to something else.
+// accountStatus looks for the account that a connection's request created. Others of its name may have been created and revoked while
+// the request was pending, and one that was created after its expiry belongs to something else.
 func accountStatus(c Connection, all []admin.ServiceAccount, now time.Time) Status {
 	var own *admin.ServiceAccount
 	for _, one := range all {
 		isCandidate := one.Name == c.Name && one.Replaced.IsZero() && !one.Created.Before(c.Since.Time)
+		if isCandidate && one.HasAccess(now) && one.Created.Before(c.Until) {
+			return Status{State: Connected, Account: one.AccountID()}
+		}
 		if isCandidate && (own == nil || one.Created.Before(own.Created)) {
 			own = &one
 		}
@@ -91,6 +95,10 @@ func policyStatus(c Connection, inForce *policy.Set) (Status, error) {
 	status := Status{State: Disconnected}
 	for _, kind := range kinds {
 		document, admits := inForce.Find(kind, c.Name)
+		if admits && kind == workload.PolicyKind && !trustsSameIssuer(document.JSON, c.Login) {
+			return status, nil // the name now belongs to something else
+		}
+
 		change := policy.Change{Kind: kind, Name: c.Name}
 		if admits && c.Template.GivesPodLogin() { // other namespaces may share both policies
 			var err error
@@ -105,6 +113,15 @@ func policyStatus(c Connection, inForce *policy.Set) (Status, error) {
 		}
 	}
 	return status, nil
+}
+
+// trustsSameIssuer compares a login with the one that a request set. The request has none if it left the login as it was.
+func trustsSameIssuer(inForce, requested []byte) bool {
+	var now, then workload.Login
+	if json.Unmarshal(inForce, &now) != nil || json.Unmarshal(requested, &then) != nil {
+		return true
+	}
+	return now.Method == then.Method && now.Issuer == then.Issuer
 }
 
 // withoutRole removes a role from a policy. The result is nil if no role remains.

@@ -14,7 +14,7 @@ import (
 func TestAccountStatus(t *testing.T) {
 	asked := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	now := asked.AddDate(0, 1, 0)
-	c := Connection{Name: "shop", Since: connect.Since{Time: asked}}
+	c := Connection{Name: "shop", Since: connect.Since{Time: asked}, Until: asked.Add(24 * time.Hour)}
 	account := func(id string, createdAfter time.Duration) admin.ServiceAccount {
 		return admin.ServiceAccount{ID: id, Name: "shop", Created: asked.Add(createdAfter), Expires: now.Add(time.Hour)}
 	}
@@ -27,6 +27,8 @@ func TestAccountStatus(t *testing.T) {
 	replaced.Revoked = now
 	successor.ID = "second"
 	successor.Account = "own"
+	meanwhile := account("meanwhile", time.Minute)
+	meanwhile.Revoked = asked.Add(2 * time.Minute)
 
 	for name, test := range map[string]struct {
 		accounts []admin.ServiceAccount
@@ -34,6 +36,7 @@ func TestAccountStatus(t *testing.T) {
 	}{
 		"valid":                       {[]admin.ServiceAccount{earlier, own}, Status{State: Connected, Account: "own"}},
 		"rotated":                     {[]admin.ServiceAccount{replaced, successor}, Status{State: Connected, Account: "own"}},
+		"another one while pending":   {[]admin.ServiceAccount{meanwhile, own}, Status{State: Connected, Account: "own"}},
 		"expired":                     {[]admin.ServiceAccount{expired}, Status{State: Expired}},
 		"revoked, and the name taken": {[]admin.ServiceAccount{later, revoked}, Status{State: Disconnected}},
 		"gone":                        {[]admin.ServiceAccount{earlier}, Status{State: Disconnected}},
@@ -64,6 +67,7 @@ func TestPolicyStatus(t *testing.T) {
 		{Connection{Template: pods, Name: "k8s", Namespace: "shop"}, "connected login/k8s=" + onlyBlog + " mount/k8s="},
 		{Connection{Template: pods, Name: "k8s", Namespace: "gone"}, "disconnected"},
 		{Connection{Template: connect.Template{Gives: connect.Login, PolicyKind: "signing"}, Name: "app"}, "connected login/app="},
+		{Connection{Template: pods, Name: "k8s", Namespace: "shop", Login: []byte(`{"method":"jwt"}`)}, "disconnected"},
 		{Connection{Template: acme, Name: "web"}, "connected provisioner/web="},
 		{Connection{Template: acme, Name: "gone"}, "disconnected"},
 	} {

@@ -107,6 +107,9 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 		if status, _ := s.Get(s.Client(), "/acme/web/directory"); status != http.StatusNotFound {
 			t.Errorf("the directory answers %d, want 404", status)
 		}
+
+		out, _ := s.Try("connect", "web", "--for", "acme", "--domain", "other.localhost")
+		d.Contains(out, "the name web was used before")
 	})
 
 	t.Step("an application is disconnected at once", func() {

@@ -60,10 +60,12 @@ func (d *proposalData) describe(ctx context.Context, v *kit.View, action string,
 	}
 
 	d.addRows(v, description.Heading, slices.Concat(description.Rows, description.Notes, assessment.Rows))
-	if len(d.Words) > 0 { // the rows say what the policies do
-		d.Folded = append(d.Folded, policies...)
-	} else {
-		d.Words = policies
+	for _, policy := range policies {
+		if policy.IsNew && description.CoversNewPolicies {
+			d.Folded = append(d.Folded, policy)
+		} else {
+			d.Words = append(d.Words, policy)
+		}
 	}
 	for _, warning := range assessment.Warnings {
 		d.Warnings = append(d.Warnings, asSentence(v.SayInFull(warning)))

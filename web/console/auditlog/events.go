@@ -114,13 +114,9 @@ func (rd *Reader) rowWithReason(ctx context.Context, v *kit.View, n names, one a
 	row := newFoundRow(v, n, one)
 	if one.Leaf.Kind == audit.KindIntent && !row.HasEnd {
 		row.Kind = v.Badge("idle", "ledger.inProgress")
-		row.Action = row.Op
 	}
 	if !row.HasEnd {
 		return row, nil
-	}
-	if one.Ended == audit.KindDone {
-		return row, rd.addFileName(ctx, &row, one)
 	}
 
 	closing, err := rd.decoded(ctx, one.End)
@@ -128,7 +124,12 @@ func (rd *Reader) rowWithReason(ctx context.Context, v *kit.View, n names, one a
 		return row, err
 	}
 
-	row.Action = row.Op // the past tense would say that it succeeded
+	row.Action = actionOf(v, one.Leaf)
+	row.setOutcome(v, closing)
+	if one.Ended == audit.KindDone {
+		return row, rd.addFileName(ctx, &row, one)
+	}
+
 	row.Notes = fieldsOf(v, n, closing, noteTags)
 	return row, nil
 }

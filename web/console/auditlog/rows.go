@@ -54,9 +54,10 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 		row.story = tell(v, n, in)
 		row.Notes = fieldsOf(v, n, l, noteTags)
 	}
-	if l.Kind == audit.KindFailed || l.Kind == audit.KindOrphan {
-		row.Action = row.Op
+	if !hasIntent && row.Closed {
+		row.Actor = "–"
 	}
+	row.setOutcome(v, l)
 
 	said, about := sentence(v, n, index, l)
 	if said != "" {
@@ -76,6 +77,18 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 	}
 
 	return row
+}
+
+// setOutcome uses the past tense only if an entry says that the whole operation succeeded.
+func (row *Row) setOutcome(v *kit.View, last audit.Leaf) {
+	withheld, _ := last.Get(audit.TagWithheld)
+	if len(withheld) > 0 {
+		row.Kind = v.Badge("warn", "entry.withheld", len(withheld))
+	}
+
+	if len(withheld) > 0 || slices.Contains([]audit.Kind{audit.KindIntent, audit.KindFailed, audit.KindOrphan}, last.Kind) {
+		row.Action = row.Op
+	}
 }
 
 // summaryTags are the tags that the export has, in its order.

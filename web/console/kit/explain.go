@@ -22,6 +22,7 @@ type Explanation struct {
 	Changes []Change
 	Diff    []DiffLine // the same, as lines of JSON
 	Same    bool       // nothing would change
+	IsNew   bool       // nothing is replaced
 	// RequestTitle replaces the title of a request that has only this explanation.
 	RequestTitle phrase.Phrase
 }

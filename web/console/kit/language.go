@@ -21,6 +21,7 @@ const (
 type Lang struct {
 	Tag   string
 	texts map[string]string
+	isCSV bool // programs read the result, so a reworded text keeps its released wording as csv.KEY
 }
 
 var matcher = language.NewMatcher([]language.Tag{language.English, language.Japanese})
@@ -63,6 +64,10 @@ func (s *Site) languageTag(r *http.Request) string {
 
 // lookup is a text with its arguments filled in.
 func (l Lang) lookup(key string, args ...any) (string, error) {
+	if l.isCSV && l.Has("csv."+key) {
+		key = "csv." + key
+	}
+
 	s, ok := l.texts[key]
 	if !ok {
 		return "", fmt.Errorf("no text %q in language %q", key, l.Tag)

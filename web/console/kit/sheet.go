@@ -51,6 +51,8 @@ func Export(w http.ResponseWriter, r *Request, v *View, s Sheet) error {
 	ctx, cancel := r.UntilDisconnect(w)
 	defer cancel()
 
+	v.Lang.isCSV = r.URL.Query().Get("format") == "csv"
+
 	var filter Explanation
 	v.AddRows(&filter, s.Filter...)
 	d := reportData{Filter: filter.Rows, Made: v.Timestamp(v.Now), To: s.URL.CSV()}
@@ -58,7 +60,7 @@ func Export(w http.ResponseWriter, r *Request, v *View, s Sheet) error {
 		d.Columns = append(d.Columns, v.Lang.Text(key))
 	}
 
-	if r.URL.Query().Get("format") == "csv" {
+	if v.Lang.isCSV {
 		if err := s.writeCSV(ctx, w, d.Columns); err != nil {
 			r.Site.Log.Warn("export ends early", "id", r.ID, "err", err)
 			panic(http.ErrAbortHandler) // a partial file must not look complete

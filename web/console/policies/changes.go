@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"slices"
 	"strings"
 
+	"chancery/admin/requesters"
 	"chancery/feature"
 	"chancery/internal/jsondiff"
 	"chancery/web/console/kit"
@@ -37,7 +39,7 @@ func valueText(v *kit.View, path string, value jsontext.Value) (kit.Verbatim, bo
 		words = v.Lang.Text(words)
 	case isList && len(list) == 0:
 		words = v.Lang.Text("policy.emptyList")
-	case isList && strings.HasSuffix(path, "requesters"):
+	case isList && strings.HasSuffix(path, "requesters") && !slices.ContainsFunc(list, requesters.LosesDetailInWords):
 		words = v.RequesterList(list)
 	case value.Kind() == '[' || value.Kind() == '{':
 		return kit.Verbatim(words), words != string(value)

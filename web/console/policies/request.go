@@ -82,6 +82,7 @@ func (pg *Handlers) compare(ctx context.Context, v *kit.View, changes []policy.C
 			return nil, err
 		}
 
+		e.IsNew = before == nil
 		e.Changes = changedFields(v, pg.kind(change.Kind), before, change.Document)
 		if change.Document == nil {
 			v.AddRows(&e, "policy.change", v.Lang.Text("policy.leaves"))

@@ -70,7 +70,9 @@
   } else if (draft.reviewed && performance.getEntriesByType('navigation')[0]?.type === 'back_forward') {
     location.replace(draft.page); // the form was in a dialog
     keep({ ...draft, reviewed: false, interrupted: true });
-  } else if (!form || !answersForm) {
+  } else if (form && answersForm) {
+    keep({ ...draft, values: {} }); // the page has the input, which may be a plaintext
+  } else {
     sessionStorage.removeItem('draft');
   }
 }
