@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strconv"
@@ -75,9 +76,11 @@ func memberInBrowser(t *testing.T, s *site.Site, b *site.Browser) {
 // check the proof that the page gives.
 func provenInBrowser(t *testing.T, s *site.Site, b *site.Browser, cert site.Issued) {
 	base := site.ConsoleURL(s)
+	outcome := fmt.Sprint("/console/ledger/", cert.Receipt.Index)
 	b.Do(browse.Open(base+"ledger/find?certificate="+cert.Serial+"&outcome=done"), browse.Shown(`table[data-rows="1"]`),
-		browse.Click(`td:nth-child(2) a`), browse.Click("#show-way"), browse.Shown("svg.way"))
-	expect.Contains(t, "the proof: page", b.Text("#main"), "Verified against the signed root")
+		browse.Click(`tbody th a`), browse.Click(`#overlay dd a[href="`+outcome+`"]`), browse.Shown(`#overlay[data-page="`+outcome+`"]`),
+		browse.Click("#show-way"), browse.Shown("svg.way"))
+	expect.Contains(t, "the proof: panel", b.Text("#overlay"), "Verified against the signed root")
 
 	bundle := b.Script(`fetch(document.getElementById('bundle').href).then(r => r.text())`)
 	dir := t.TempDir()

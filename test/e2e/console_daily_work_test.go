@@ -60,7 +60,7 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	b.Do(browse.Open(base+"policies/signing/document/edit?view=text"), browse.Shown("#draft"))
 	b.JS(`document.getElementById('document').value = '{"approval": true}'`)
 	b.Do(browse.Click("#draft"), browse.Click("#ask"), browse.Shown("#vote-rows"))
-	s.Approve(b.Text("#proposal-id"))
+	s.Approve(b.RequestID())
 
 	sum := sha256.Sum256([]byte("a contract"))
 	var asked struct{ ID string }

@@ -79,7 +79,7 @@ func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	b.Do(browse.Open(base+"certificates/revoke?q=chart"), browse.Shown("#officers"), site.Enter("#why", "superseded"),
 		browse.Click("#draft"), browse.Click("#ask"), browse.Shown("#vote-rows"))
 
-	id := b.Text("#proposal-id")
+	id := b.RequestID()
 	if _, err := s.Issue(s.Client(), s.Token(), "chart-later.example.lab"); err != nil {
 		t.Fatal(err)
 	}

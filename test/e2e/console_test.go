@@ -123,7 +123,7 @@ func TestQuorumInBrowsers(t *testing.T) {
 	if !strings.Contains(shown, "reason     contracts of 2027") {
 		t.Errorf("the command line does not show what it is for:\n%s", shown)
 	}
-	bob.Do(browse.Open(base+"approvals/"+id), chromedp.WaitEnabled("#approve"))
+	bob.Do(browse.Open(base+"approvals/"+id), chromedp.WaitEnabled("#approve"), browse.Reveal("#fingerprint"))
 	if print := strings.Join(strings.Fields(bob.Text("#fingerprint")), " "); !strings.Contains(shown, "fingerprint "+print) ||
 		len(print) != 71 {
 		t.Errorf("the browser shows %q, the command line\n%s", print, shown)

@@ -100,8 +100,8 @@ func TestFireDrill(whole *testing.T) {
 		b.Admitted(site.CommandLine{T: t, S: s}, site.LinkIn(t, s.Banner))
 		b.SignIn(base)
 		b.DownloadTo(dir)
-		b.Do(browse.Open(base+"cas"), browse.Shown(`[data-ca="issuing"]`), browse.Click(`a[href="/console/cas/issuing/drill"]`),
-			browse.Shown("#begin"),
+		b.Do(browse.Open(base+"cas"), browse.Shown(`[data-ca="issuing"]`),
+			browse.ClickInMenu(`a[href="/console/cas/issuing/drill"]`), browse.Shown("#begin"),
 			chromedp.SendKeys("#reason", "yearly exercise"), browse.Click("#begin"), browse.Shown("#kept a"),
 			browse.Click("#kept a"), browse.Shown("#file"))
 

@@ -75,7 +75,7 @@ func TestKeyPage(whole *testing.T) {
 			k.Step(browse.Click("#draft"), browse.Shown("#ask"))
 			k.Step(browse.Click("#ask"), browse.Shown("#vote-rows"))
 			k.Done(3)
-			text("approvals/"+approve(), "The versions of "+name+" have changed")
+			text("approvals/"+approve(), "The versions of "+name+" were updated")
 		}
 
 		d.Open("keys/release/schedule")
@@ -131,7 +131,7 @@ func TestKeyPage(whole *testing.T) {
 		})
 	})
 	t.Step("the ledger names who encrypted, over all versions", func() {
-		text("ledger/find?key=orders", "Generate data key", "admin token", "in the entire audit log")
+		text("ledger/find?key=orders", "Generate data key", "admin token", " results")
 		text("keys/issuing/disable", "signs no certificates", "CRL")
 		text("keys/issuing/activity", "Sign certificate")
 		text("keys/orders/access", "Who has access")

@@ -419,13 +419,13 @@ func TestApproverChecksFilesInTheBrowser(t *testing.T) {
 	id := s.ask(dir)
 	b.SignIn(site.ConsoleURL(s.Site))
 	expect.Contains(t, "the overview", b.Text("main"), "needs your approval")
-	b.Do(browse.Open(site.ConsoleURL(s.Site)+"approvals/"+id), browse.Click("#check-first"))
+	b.Do(browse.Open(site.ConsoleURL(s.Site)+"approvals/"+id), browse.Shown("#check-first"), browse.Shown("#approve-later:disabled"))
 
 	check := func(files ...string) {
-		b.Do(chromedp.SetUploadFiles("#files", files), browse.Click("#do-check"))
+		b.Do(chromedp.SetUploadFiles("#files", files))
 	}
 	check(filepath.Join(dir, "s0.ps1"), filepath.Join(dir, "readme.txt"))
-	await.Until(t, "one file is checked", func() bool { return strings.Contains(b.Text("#progress"), "1 of 2") })
+	await.Until(t, "one file is checked", func() bool { return strings.Contains(b.Text("#checked"), "1 of 2") })
 	expect.Contains(t, "the files that are not in the request", b.Text("#unlisted"), "readme.txt")
 
 	check(s.TempFile("s1.ps1", "Write-Host other\r\n"))
@@ -435,9 +435,9 @@ func TestApproverChecksFilesInTheBrowser(t *testing.T) {
 	expect.Contains(t, "the request", b.Text(".mismatch"), "s1.ps1 differs from your copy")
 	expect.Contains(t, "what others see", s.Command(0, "approve", "show", id), "s1.ps1 DIFFERS from the copy of rita")
 
-	b.Do(browse.Click("#check-first"))
+	b.Do(browse.Shown("#approve-later:disabled"))
 	check(filepath.Join(dir, "s1.ps1"))
-	b.Do(browse.Click("#decide"), browse.Click("#approve"), browse.Shown("#outcome"))
+	b.Do(browse.Click("#approve"), browse.Shown("#outcome"))
 
 	s.sign(0, "build-a", dir)
 	expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(2))

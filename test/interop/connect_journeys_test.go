@@ -141,7 +141,7 @@ func (p production) connectNamespace() {
 	needPrograms(p.t, "etcd", "kube-apiserver", "kubectl")
 
 	task := p.Task("a namespace gets certificates")
-	task.Step(chromedp.SendKeys("#jump", "kubernetes"+kb.Enter), browse.Shown("#namespace"))
+	task.Step(browse.Click("#open-palette"), chromedp.SendKeys("#jump", "kubernetes"+kb.Enter), browse.Shown("#namespace"))
 	task.Step(site.Enter("#namespace", "shop"))
 
 	dir := p.t.TempDir()

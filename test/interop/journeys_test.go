@@ -246,7 +246,7 @@ func stolenKey(d *site.Desk) {
 	}
 	d.Open("")
 	k := d.Task("stolen key with nine certificates")
-	k.Step(site.Enter("#jump", "stolen4"), browse.Shown("#jump-hits a"))
+	k.Step(browse.Click("#open-palette"), site.Enter("#jump", "stolen4"), browse.Shown("[data-query=stolen4]"))
 	k.Step(browse.Click("#jump-hits a"), browse.Shown("#revoke"))
 	k.Step(browse.Click("#revoke"), browse.Shown("#same-key"))
 	d.Contains(d.Text("#same-key"), "stolen0.", "stolen8.")
@@ -327,7 +327,7 @@ func withApproval(d *site.Desk) {
 	d.Do(browse.Click("#more"), browse.Click(`[name="f.approval"]`), site.Enter(`[name="f.validity"]`, "30 days"))
 	click(d, "#draft", "#ask")
 	click(d, "#ask", "#vote-rows")
-	id := d.Text("#proposal-id")
+	id := d.RequestID()
 	d.S.Approve(id)
 	d.Open("approvals/" + id)
 	d.Contains(d.Text("#decided"), "officer-1, officer-2", "JST")
@@ -362,7 +362,7 @@ func newCA(d *site.Desk) {
 	d.Do(site.Enter("#permit", "devices.lab 10.8.0.0/16"))
 	click(d, "#draft", "#ask")
 	click(d, "#ask", "#vote-rows")
-	d.S.Approve(d.Text("#proposal-id"))
+	d.S.Approve(d.RequestID())
 	d.Contains(d.Fetch("cas"), "CN=Devices CA", "DNS devices.lab", "IP 10.8.0.0/16")
 	d.Line().Run(0, "cert", "issue", "a.devices.lab", "--issuer", "devices", "--out", d.T.TempDir()+"/a")
 }
@@ -510,7 +510,7 @@ func auditor(d *site.Desk) {
 		d.Do(browse.Click("#quarters li:nth-child(2) a"), browse.Click(`[data-export="csv"]`))
 		report += string(must1(os.ReadFile(downloaded(d, "approvals.csv"))))
 	}
-	d.Contains(report, "Request ID,Request,", "Done,officer-1,Approved,", "Done,officer-2,Approved,")
+	d.Contains(report, "Request ID,Request,", "Completed,officer-1,Approved,", "Completed,officer-2,Approved,")
 	d.Contains(d.Fetch("approvals/export"), "vault.example.lab", "for the vault", "Create the CA devices")
 	if old := d.Fetch("approvals/export?format=csv&to=2020-03-31"); strings.Count(old, "\n") != 1 {
 		d.T.Errorf("a quarter without requests:\n%s", old)
@@ -524,7 +524,7 @@ func auditor(d *site.Desk) {
 	d.Contains(d.Fetch("ledger/export?format=csv&op=events"), "invited audrey", "audrey registered passkeys",
 		"User list version 1 took effect",
 		"requested Activate the profile guarded", "officer-1, officer-2 gave the required approvals for",
-		"Done: Create the CA devices",
+		"Completed: Create the CA devices",
 		"created a report on issuer")
 	d.Contains(d.Fetch("officers/export?format=csv"), "audrey,Auditor,No,2 passkeys", "3 passkeys")
 	d.Contains(d.Fetch("certificates/export?format=csv&q=first.example"), "the console, by officer:", "CSR SHA-256")
@@ -543,7 +543,7 @@ func tokenGone(d *site.Desk) {
 		if !strings.Contains(page, "</svg>Down<") || strings.Contains(page, "In sync") {
 			d.T.Fatalf("the member does not stay down:\n%s", page)
 		}
-		return must1(strconv.Atoi(regexp.MustCompile(`starts: (\d+)`).FindStringSubmatch(page)[1]))
+		return must1(strconv.Atoi(regexp.MustCompile(`\((\d+) starts?\)`).FindStringSubmatch(page)[1]))
 	}
 	first := starts()
 	await.Until(d.T, "its worker was restarted twice", func() bool { return starts() >= first+2 })

@@ -98,6 +98,7 @@ func TestPlaceASignatureInTheConsole(t *testing.T) {
 	d.Do(chromedp.KeyEvent(kb.ArrowLeft), chromedp.KeyEvent(kb.ArrowDown, chromedp.KeyModifiers(chromedp.ModifierShift)))
 	expect.Equal(t, "a box that was moved and resized by keys", position(), "195,185,395,250")
 
+	d.Do(browse.Reveal("#picture"))
 	d.Do(site.Enter("#name", "山田 太郎"), chromedp.SetUploadFiles("#picture", []string{d.S.TempFile("seal.png", string(blackSquare()))}))
 	d.Clean()
 

@@ -264,7 +264,7 @@ func TestBrowser(t *testing.T) {
 		tb := newTab(t, browser, "en")
 		tb.signIn(t, base)
 		tb.open(t, base+"/console/ledger/find?actor=acme:4821")
-		tb.do(t, browse.Shown("#found table"), browse.Until(`location.search === '?actor=acme%3A4821&before=150'`))
+		tb.do(t, browse.Shown("#found table"), browse.Until(`location.search === '?actor=acme%3A4821&before=100'`))
 		tb.clean(t)
 	})
 

@@ -95,3 +95,20 @@ func Click(selector string) chromedp.Action[chromedp.Void] {
 			: e.matches('a[href]:not([download], [data-export=csv], [href*="#"])');
 		window.beingLeft = follows && !last.defaultPrevented;`)
 }
+
+// Reveal opens the closed menu or fold that hides an element, by a click on its summary.
+func Reveal(selector string) chromedp.Action[chromedp.Void] {
+	return Click("details:not([open]):has(" + selector + ") > summary")
+}
+
+// ClickInMenu opens the "…" menu that has an element, and presses the element.
+func ClickInMenu(selector string) chromedp.Action[chromedp.Void] {
+	return chromedp.Func(func(ctx context.Context, tg *chromedp.Target) error {
+		if _, err := Reveal(selector)(ctx, tg); err != nil {
+			return err
+		}
+
+		_, err := Click(selector)(ctx, tg)
+		return err
+	})
+}

@@ -196,6 +196,13 @@ func (b *Browser) Text(selector string) string {
 	return s
 }
 
+// RequestID opens the details on the page of a request, and reads its ID.
+func (b *Browser) RequestID() string {
+	b.T.Helper()
+	b.Do(browse.Reveal("#proposal-id"))
+	return b.Text("#proposal-id")
+}
+
 // JS runs script in the page.
 func (b *Browser) JS(script string) {
 	b.T.Helper()

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/web/console/kit"
 )
 
@@ -33,8 +34,22 @@ func tell(v *kit.View, n names, l audit.Leaf) story {
 	if about := targetsOf(v, n, l); len(about) > 0 {
 		s.Target = about[0]
 	}
-	s.Notes = fieldsOf(v, n, l, noteTags)
+	s.Notes = append(fieldsOf(v, n, l, noteTags), kindsOfUse(v, l)...)
 	return s
+}
+
+// kindsOfUse says what was done with an encryption key, as encryption and decryption are one operation in the log.
+func kindsOfUse(v *kit.View, l audit.Leaf) (kinds []kit.Fact) {
+	if l.Op != audit.OpSeal {
+		return nil
+	}
+
+	for _, use := range activity.UsesOf(l, audit.Leaf{}) {
+		if kind := (kit.Fact{Text: kit.Untrusted(v.Label("use.", use.Action))}); !slices.Contains(kinds, kind) {
+			kinds = append(kinds, kind)
+		}
+	}
+	return kinds
 }
 
 func targetsOf(v *kit.View, n names, l audit.Leaf) []kit.Fact {
