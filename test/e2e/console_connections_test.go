@@ -108,7 +108,7 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 			t.Errorf("the directory answers %d, want 404", status)
 		}
 
-		out, _ := s.Try("connect", "web", "--for", "acme", "--domain", "other.localhost")
+		out, _ := s.Try("connect", "web", "--for", "acme", "--domains", "other.localhost")
 		d.Contains(out, "the name web was used before")
 	})
 

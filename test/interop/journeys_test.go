@@ -510,7 +510,7 @@ func auditor(d *site.Desk) {
 		d.Do(browse.Click("#quarters li:nth-child(2) a"), browse.Click(`[data-export="csv"]`))
 		report += string(must1(os.ReadFile(downloaded(d, "approvals.csv"))))
 	}
-	d.Contains(report, "Request ID,Request,", "Completed,officer-1,Approved,", "Completed,officer-2,Approved,")
+	d.Contains(report, "Request ID,Request,", "Done,officer-1,Approved,", "Done,officer-2,Approved,")
 	d.Contains(d.Fetch("approvals/export"), "vault.example.lab", "for the vault", "Create the CA devices")
 	if old := d.Fetch("approvals/export?format=csv&to=2020-03-31"); strings.Count(old, "\n") != 1 {
 		d.T.Errorf("a quarter without requests:\n%s", old)
@@ -526,7 +526,7 @@ func auditor(d *site.Desk) {
 		"requested Activate the profile guarded", "officer-1, officer-2 gave the required approvals for",
 		"Completed: Create the CA devices",
 		"created a report on issuer")
-	d.Contains(d.Fetch("officers/export?format=csv"), "audrey,Auditor,No,2 passkeys", "3 passkeys")
+	d.Contains(d.Fetch("officers/export?format=csv"), "audrey,Auditor,No,Passkeys: 2", "Passkeys: 3")
 	d.Contains(d.Fetch("certificates/export?format=csv&q=first.example"), "the console, by officer:", "CSR SHA-256")
 }
 

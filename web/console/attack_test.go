@@ -108,6 +108,9 @@ func TestAttack_WEB_01_CrossSiteScripting(t *testing.T) {
 			}
 
 			w := v.Get(p)
+			if strings.HasPrefix(p, "/console/ledger?") && w.Code == 303 { // a name leads to the search
+				w = v.Get(w.Header().Get("Location"))
+			}
 			if w.Code != 200 {
 				t.Errorf("%q on %s: status %d, want 200", s, p, w.Code)
 			}

@@ -478,7 +478,8 @@ func TestExportsAndTargets(t *testing.T) {
 	f := Filled(t)
 	f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"k","purpose":"code","reason":"=1+1"}`, "x")
 	v := f.SignedIn(t)
-	Has(t, v.Get("/console/approvals/export?format=csv&from=2026-11-01"), 200, ",Create the code-signing key k,'=1+1,ada,")
+	Has(t, v.Get("/console/approvals/export?format=csv&from=2026-11-01"), 200,
+		"Request ID,Request,Justification,Requested by,State,Officer,Vote,", ",Create the code-signing key k,'=1+1,ada,")
 	Has(t, v.Get("/console/approvals/export?from=soon"), 400, "Invalid date")
 	if rows := strings.Count(Has(t, v.Get("/console/ledger/export?format=csv&op=certificate"), 200), "\r\n"); rows != 1+len(f.CA.Certs) {
 		t.Errorf("%d rows for %d certificates", rows, len(f.CA.Certs))

@@ -26,7 +26,7 @@ type parameterRows struct {
 
 // facts are the parameters that help to decide, and that no sentence has in full. An explanation with rows takes their place.
 var facts = []string{
-	"algorithm", "cause", "deny", "label", "machines", "manufacturer", "members", "model", "permit", "profile", "serial", "serials",
+	"algorithm", "cause", "deny", "label", "manufacturer", "members", "model", "permit", "profile", "serial", "serials",
 	"subject", "validity",
 }
 
