@@ -89,8 +89,12 @@ func TestLoginInProduction(t *testing.T) {
 	run(4, remedy, "cert", "issue", "sso.example.lab", "--profile", "guarded", "--out", filepath.Join(dir, "guarded"))
 	run(4, remedy, "cert", "revoke", "--search", "example.lab", "--cause", "superseded")
 	run(4, remedy, "sign", filepath.Join(dir, "secret"))
-	for _, page := range []string{"certificates/new", "approvals", "keys/new"} {
-		p.Contains(p.Fetch(page), "ith single sign-on", "ask an administrator to invite you")
+	for page, says := range map[string]string{
+		"certificates/new": "ith single sign-on",
+		"approvals":        "Single sign-on users cannot submit",
+		"keys/new":         "Single sign-on users cannot submit",
+	} {
+		p.Contains(p.Fetch(page), says, "ask an administrator to invite you")
 	}
 	run(0, "Logged out", "logout")
 }

@@ -87,7 +87,7 @@ func (p production) verifyWithoutTheToken() {
 
 	p.Open("backups")
 	p.Do(browse.Click("[data-verify=far]"), browse.Shown("#today"), browse.Shown("#refused"))
-	p.Contains(p.Text("#refused"), "backup token far", "no token with label", "Connect the correct backup HSM")
+	p.Contains(p.Text("#refused"), "backup HSM far", "no token with label", "Connect the correct backup HSM")
 	if err := errors.Join(os.Remove(tokens), os.Rename(tokens+".away", tokens)); err != nil {
 		p.t.Fatal(err)
 	}
