@@ -76,7 +76,8 @@ func pictureScenes(t *testing.T, d *site.Desk, dir string) {
 	release, _ := askForRelease(t, d.S)
 	pictureInAllLooks(d, dir, "release", "approvals/"+release)
 
-	pictureInAllLooks(d, dir, "palette", "", browse.Click("#open-palette"), site.Enter("#jump", "rotaet"), browse.Shown("[data-query=rotaet]"))
+	pictureInAllLooks(d, dir, "palette", "", browse.Click("#open-palette"), site.Enter("#jump", "rotaet"),
+		browse.Shown("[data-query=rotaet]"))
 	pictureInAllLooks(d, dir, "panel", "ledger/find?op=certificate", browse.Click(".entries th a"), browse.Shown("#overlay h1"))
 	pictureInAllLooks(d, dir, "dialog", "connect", browse.Click("[data-connection=shop] .button"), browse.Shown("#overlay h1"))
 	pictureInAllLooks(d, dir, "revoke", "certificates?q=wiki.prod", browse.Click("#results tbody a"), browse.Click("#revoke"),
@@ -85,7 +86,8 @@ func pictureScenes(t *testing.T, d *site.Desk, dir string) {
 		browse.Click("#ask"), browse.Shown("#setup"))
 	pictureInAllLooks(d, dir, "connect-form", "connect?use=github")
 	pictureInAllLooks(d, dir, "review", "connect?use=acme",
-		site.Enter("#domains", "lab.corp.internal"), site.Enter("#name", "lab-servers"), browse.Click("#review"), browse.Shown("#ask"))
+		site.Enter("#domains", "lab.corp.internal"), site.Enter("#name", "lab-servers"),
+		browse.Click("#review"), browse.Shown("#ask"))
 
 	contract := chromedp.SetUploadFiles("#file", []string{d.S.TempFile("contract.pdf", contractPDF)})
 	pictureInAllLooks(d, dir, "sign-pdf", "sign", contract, browse.Click("#visible"), site.Enter("#reason", "Approved"), browse.Shown("#box"))
