@@ -15,7 +15,8 @@ import (
 //
 //go:embed README.md */*.md diagrams/*.svg signing/git-sign
 //go:embed screenshots/overview-light-1280.png screenshots/keys-light-1280.png screenshots/hsm-light-1280.png
-//go:embed screenshots/ledger-light-1280.png screenshots/certificates-light-1280.png screenshots/approvals-ID-dark-1280.png
+//go:embed screenshots/ledger-light-1280.png screenshots/certificates-light-1280.png screenshots/release-dark-1280.png
+//go:embed screenshots/connect-light-1280.png
 var Files embed.FS
 
 // Index is the first page.
