@@ -99,7 +99,7 @@ func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certp
 		crossCertified: target.name,
 		grant:          g,
 		req: Request{Profile: prof.Name, Requester: "ceremony",
-			Evidence: audit.Evidence{{Name: "request", Value: "a cross-certificate, by the grant of the intent"}}},
+			Evidence: audit.Evidence{{Name: "request", Value: "approved request for a cross-certificate"}}},
 	}
 
 	// The profile's lifetime applies unless the target or the signer's chain expires first.

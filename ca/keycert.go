@@ -349,7 +349,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		pub:     key.Public(),
 		names:   addressOf(a.cfg.API, key.Purpose(), owner),
 		req: Request{Profile: profile, Requester: "key:" + name,
-			Evidence: audit.Evidence{{Name: "request", Value: "certificate of a key of the cluster, whose possession its birth proves"}}},
+			Evidence: audit.Evidence{{Name: "request", Value: "internal request for a key in the HSMs"}}},
 	}
 
 	if a.cfg.Keys.PurposeOf(key.SPKIHash()) == 0 {

@@ -44,7 +44,7 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 		newIssuer: &spec,
 		grant:     g,
 		req: Request{Profile: spec.Profile, Requester: "ceremony",
-			Evidence: audit.Evidence{{Name: "request", Value: "an issuer, by the grant of the intent"}}},
+			Evidence: audit.Evidence{{Name: "request", Value: "approved request for an issuer"}}},
 	}
 
 	// A root signs its own certificate. Its signer is an Issuer that has no certificate yet, and is not in the registry.

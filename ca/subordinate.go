@@ -100,7 +100,7 @@ func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	}
 
 	p, err := h.prepareOutside(ctx, r, Request{Requester: "ceremony",
-		Evidence: audit.Evidence{{Name: "request", Value: "a CA whose key is elsewhere, by the grant of the intent"}}})
+		Evidence: audit.Evidence{{Name: "request", Value: "approved request for an external CA"}}})
 	if err != nil {
 		return nil, err
 	}

@@ -73,7 +73,7 @@ func (a Certificates) issueGranted(ctx context.Context, g *admin.Grant, p admin.
 		return nil, err
 	}
 	r.Grant = g
-	r.Evidence = audit.Evidence{{Name: "request", Value: "by the officers' grant, asked for by " + p.Requester}}
+	r.Evidence = audit.Evidence{{Name: "request", Value: "approved request by " + p.Requester}}
 
 	prepared, err := a.Authority.Prepare(ctx, r)
 	if err != nil {

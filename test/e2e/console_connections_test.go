@@ -100,7 +100,7 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 
 	t.Step("officers end the connection of ACME clients", func() {
 		d.Contains(row("web"), "Awaiting first use", "Never", "web.localhost")
-		d.Do(browse.Click("[data-connection=web] .button"), browse.Click("#overlay #do-act"))
+		d.Do(disconnect("web"), browse.Click("#overlay #do-act"))
 		submitAndApprove()
 
 		d.Contains(row("web"), "Disconnected")
@@ -123,7 +123,7 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 		}
 
 		d.Contains(row("build"), "Connected", time.Now().UTC().Format("Jan 2006"))
-		d.Do(browse.Click("[data-connection=build] .button"), browse.Shown("#overlay #reason"), site.Enter("#overlay #reason", "moved"))
+		d.Do(disconnect("build"), browse.Shown("#overlay #reason"), site.Enter("#overlay #reason", "moved"))
 		d.Do(browse.Click("#overlay #do-act"))
 		d.Do(browse.Until(`document.querySelector("[data-connection=build]").innerText.includes("Disconnected")`))
 		if out, code := sign(); code != 4 {
@@ -139,6 +139,12 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 		files := must1(filepath.Glob(filepath.Join(dir, "*")))
 		d.Do(browse.Shown("#approve-later"), chromedp.SetUploadFiles("#files", files), browse.Shown("#checked.done"))
 		d.Do(browse.Click("#approve"), browse.Shown("#outcome"))
+	})
+
+	t.Step("a request is rejected with a reason", func() {
+		d.Open("approvals/" + s.Asked("key", "create", "spare", "--purpose", "code-signing"))
+		d.Do(browse.Click("#open-reject"), site.Enter("#objection", "not needed"), browse.Click("#reject"), browse.Shown("#vote-rows q"))
+		d.Contains(d.Text("#vote-rows"), "Rejected", "not needed")
 	})
 
 	t.Step("all pages count the same signatures", func() {
@@ -170,4 +176,9 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 			t.Error("the overview has no failure, want the refusal of the revoked API token")
 		}
 	})
+}
+
+// disconnect presses Disconnect in the menu of a connection.
+func disconnect(name string) chromedp.Action[chromedp.Void] {
+	return browse.ClickInMenu(".danger:is([data-connection=" + name + "] *)")
 }

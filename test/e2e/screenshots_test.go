@@ -79,7 +79,7 @@ func pictureScenes(t *testing.T, d *site.Desk, dir string) {
 	pictureInAllLooks(d, dir, "palette", "", browse.Click("#open-palette"), site.Enter("#jump", "rotaet"),
 		browse.Shown("[data-query=rotaet]"))
 	pictureInAllLooks(d, dir, "panel", "ledger/find?op=certificate", browse.Click(".entries th a"), browse.Shown("#overlay h1"))
-	pictureInAllLooks(d, dir, "dialog", "connect", browse.Click("[data-connection=shop] .button"), browse.Shown("#overlay h1"))
+	pictureInAllLooks(d, dir, "dialog", "connect", disconnect("shop"), browse.Shown("#overlay h1"))
 	pictureInAllLooks(d, dir, "revoke", "certificates?q=wiki.prod", browse.Click("#results tbody a"), browse.Click("#revoke"),
 		browse.Shown("#overlay h1"))
 	pictureInAllLooks(d, dir, "connect-steps", "connect?use=acme", site.Enter("#domains", "wiki.corp.internal"), browse.Click("#review"),
@@ -90,7 +90,8 @@ func pictureScenes(t *testing.T, d *site.Desk, dir string) {
 		browse.Click("#review"), browse.Shown("#ask"))
 
 	contract := chromedp.SetUploadFiles("#file", []string{d.S.TempFile("contract.pdf", contractPDF)})
-	pictureInAllLooks(d, dir, "sign-pdf", "sign", contract, browse.Click("#visible"), site.Enter("#reason", "Approved"), browse.Shown("#box"))
+	pictureInAllLooks(d, dir, "sign-pdf", "sign", contract, browse.Click("#visible"), site.Enter("#reason", "Approved"),
+		browse.Shown("#box"))
 }
 
 // contractPDF lacks its cross-reference table, which a viewer rebuilds.

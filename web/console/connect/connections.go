@@ -63,6 +63,7 @@ func (pg *Handlers) connections(ctx context.Context, v *kit.View) (rows []connec
 			ID: a.ID, Use: string(pg.formUse(c.Use)), Name: nameOf(c), Scope: scopeOf(v, c), State: v.Badge("warn", "connection.pending"),
 		}
 		row.State.Icon = "clock"
+		row.Acts = []kit.ActionLink{{Text: v.Lang.Text("connection.setup"), To: urls.Connect.Show(a.ID)}}
 		if a.State == admin.Done {
 			if err := pg.addStatus(ctx, v, c, &row, searchEnds); err != nil {
 				return nil, err
@@ -80,7 +81,7 @@ func (pg *Handlers) addStatus(ctx context.Context, v *kit.View, c setup.Connecti
 	}
 	row.State = v.Badge(stateTones[status.State], "connection."+string(status.State))
 	if mayDisconnect(v.Session.Principal, status) {
-		row.Acts = []kit.ActionLink{{Text: v.Lang.Text("disconnect.link"), To: urls.Connect.Disconnect(row.ID)}}
+		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("disconnect.link"), To: urls.Connect.Disconnect(row.ID), Danger: true})
 	}
 
 	search, cancel := context.WithDeadline(ctx, searchEnds)

@@ -193,7 +193,7 @@ func (pg *Handlers) addFiles(
 	}
 
 	for i, f := range list.Files {
-		state := v.Badge("warn", "signrelease.open")
+		state := v.Badge("idle", "signrelease.open")
 		switch {
 		case reviewed[i]:
 			state = v.Badge("ok", "signrelease.checkedByYou")
