@@ -142,7 +142,7 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 	})
 
 	t.Step("a request is rejected with a reason", func() {
-		d.Open("approvals/" + s.Asked("key", "create", "spare", "--purpose", "code-signing"))
+		d.Open("approvals/" + s.Asked("key", "create", "spare", "--purpose", "code", "--algorithm", "P-256"))
 		d.Do(browse.Click("#open-reject"), site.Enter("#objection", "not needed"), browse.Click("#reject"), browse.Shown("#vote-rows q"))
 		d.Contains(d.Text("#vote-rows"), "Rejected", "not needed")
 	})
