@@ -54,7 +54,7 @@ func describeOffer(p connect.Parameters) officers.Description {
 			"The requester gets an EAB key. Any number of clients can use it to get certificates without further approval.")
 	}
 
-	others := phrase.Of("The default ACME directory may also issue certificates for these names.")
+	others := phrase.Of("The default ACME directory may also issue for these names, unless they are blocked there.")
 	if p.Default != nil {
 		others = phrase.Of("The default directory will refuse these names, including for renewals.")
 	}
@@ -89,6 +89,10 @@ func (off *Office) planConnection(ctx context.Context, p *connect.Plan) error {
 
 	if p.Domains = connect.Domains(p.Domains...); len(p.Domains) == 0 {
 		return connect.Refuse("domains", "name the domains or networks for which the clients may get certificates")
+	}
+
+	if slices.ContainsFunc(p.Domains, isUnderLocalhost) && !off.cfg.Validation.LocalhostToLoopback {
+		return connect.Refuse("domains", "names under localhost can be certified only in development mode")
 	}
 
 	provisioner := Provisioner{Profile: p.Profile, Names: Names{Permit: p.Domains}, ExternalAccount: true}

@@ -222,9 +222,13 @@ func (pr *prover) checkAddress(dir directory, n san.Name) *Problem {
 	return nil
 }
 
+func isUnderLocalhost(domain string) bool {
+	return domain == "localhost" || strings.HasSuffix(domain, ".localhost")
+}
+
 func (pr *prover) checkDomain(allowed Names, n san.Name, order []requestedIdentifier) *Problem {
 	d := host(n)
-	localhost := d == "localhost" || strings.HasSuffix(d, ".localhost")
+	localhost := isUnderLocalhost(d)
 	if localhost && !pr.cfg.Validation.LocalhostToLoopback {
 		return rejected("names under localhost mean a different machine to every client (RFC 6761 §6.3) and cannot be certified")
 	}

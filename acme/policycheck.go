@@ -26,13 +26,14 @@ const PolicyKind = feature.ProvisionerPolicy
 
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
-		Name:     PolicyKind,
-		Called:   phrase.Form("the ACME provisioner %s"),
-		Folder:   "provisioners",
-		Read:     feature.Reads(ReadProvisioner),
-		Issuance: readIssuance,
-		Implied:  func(name string) bool { return name == DefaultProvisioner },
-		Example:  `{}`,
+		Name:          PolicyKind,
+		Called:        phrase.Form("the ACME provisioner %s"),
+		AdmitsClients: true,
+		Folder:        "provisioners",
+		Read:          feature.Reads(ReadProvisioner),
+		Issuance:      readIssuance,
+		Implied:       func(name string) bool { return name == DefaultProvisioner },
+		Example:       `{}`,
 		Form: []feature.Field{
 			{Path: "profile", Control: feature.OneLine, Values: "tls-server", Templates: feature.ProfileNames},
 			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Templates: feature.IssuerNames},

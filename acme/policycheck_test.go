@@ -117,5 +117,5 @@ func TestChangeOfAProvisionerNamesTheRenewalsThatItStops(t *testing.T) {
 	s.cfg.Storage.Accounts = labAccounts{}
 	warnings, err := s.stoppedRenewals(t.Context(), review{Review: r}, admin.Principal{})
 	expect.Outcome(t, "stoppedRenewals", err, "")
-	expect.Contains(t, "the warnings", strings.Join(warnings, "\n"), "1 valid certificate could not be renewed: pay.corp.test")
+	expect.Contains(t, "the warnings", strings.Join(warnings, "\n"), "1 valid certificate could no longer be renewed: pay.corp.test")
 }

@@ -38,6 +38,8 @@ type PolicyKind struct {
 
 	// RetiresVersions is set if the member oldest_version retires the earlier versions of its key.
 	RetiresVersions bool
+	// AdmitsClients is set if clients have no access without the document, unless it is implied.
+	AdmitsClients bool
 	// OfKey is set if a document is named after the key that it governs.
 	OfKey bool
 	// Implied reports whether the named object exists without a document. If it is nil, only keys do.
@@ -49,6 +51,12 @@ type PolicyKind struct {
 	Example string
 	// Form lists the members that the console has fields for. Without any, a document is edited as text.
 	Form []Field
+}
+
+// EndsAccess reports whether a change takes away the access of a policy's clients.
+func (k PolicyKind) EndsAccess(c policy.Change) bool {
+	isImplied := k.Implied != nil && k.Implied(c.Name)
+	return c.Document == nil && k.AdmitsClients && !isImplied
 }
 
 // Issuance is which certificates the clients of a policy can choose.

@@ -48,10 +48,10 @@ func (r *Review) StoppedRenewals(
 	}
 
 	if len(refused) == 1 {
-		warnings = append(warnings, fmt.Sprintf("1 valid certificate could not be renewed: %s", refused[0]))
+		warnings = append(warnings, fmt.Sprintf("1 valid certificate could no longer be renewed: %s", refused[0]))
 	}
 	if len(refused) > 1 {
-		warnings = append(warnings, fmt.Sprintf("%d valid certificates could not be renewed: %s", len(refused), Abbreviate(refused)))
+		warnings = append(warnings, fmt.Sprintf("%d valid certificates could no longer be renewed: %s", len(refused), Abbreviate(refused)))
 	}
 	if query.Before != 0 || query.Within != nil {
 		warnings = append(warnings, fmt.Sprintf("only the newest %d valid certificates that you may read were checked", examined))

@@ -14,12 +14,13 @@ import (
 // policyKind declares the policy of an SSH CA.
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
-		Name:       PolicyKind,
-		Called:     phrase.Form("the rules for the SSH CA %s"),
-		Folder:     "ssh",
-		Read:       feature.Reads(Read),
-		Requesters: feature.ListsOf(Read),
-		Mistakes:   feature.MistakesOf(Read),
+		Name:          PolicyKind,
+		Called:        phrase.Form("the rules for the SSH CA %s"),
+		AdmitsClients: true,
+		Folder:        "ssh",
+		Read:          feature.Reads(Read),
+		Requesters:    feature.ListsOf(Read),
+		Mistakes:      feature.MistakesOf(Read),
 		Example: `{"users": {"roles": {"default": {"requesters": ["officer:*"], "principals": ["{user}"], "ttl": "8h"}}}, ` +
 			`"hosts": {"roles": {"default": {"principals": ["dns:**.net.example"], "ttl": "30d"}}}}`,
 		Form: []feature.Field{

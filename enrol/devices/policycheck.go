@@ -15,12 +15,13 @@ import (
 // policyKind declares the provisioner of devices.
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
-		Name:       PolicyKind,
-		Called:     phrase.Form("the device provisioner %s"),
-		Folder:     "enrolments",
-		Read:       feature.Reads(Read),
-		Requesters: feature.ListsOf(Read),
-		Example:    `{"protocols": ["est", "scep"], "profile": "network-device", "names": ["dns:**.net.example"]}`,
+		Name:          PolicyKind,
+		Called:        phrase.Form("the device provisioner %s"),
+		AdmitsClients: true,
+		Folder:        "enrolments",
+		Read:          feature.Reads(Read),
+		Requesters:    feature.ListsOf(Read),
+		Example:       `{"protocols": ["est", "scep"], "profile": "network-device", "names": ["dns:**.net.example"]}`,
 		Form: []feature.Field{
 			{Path: "protocols", Control: feature.Ticks, Values: "est scep"},
 			{Path: "names", Control: feature.Lines, Values: "dns:**.net.example"},

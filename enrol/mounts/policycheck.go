@@ -25,6 +25,7 @@ func policyKinds() []feature.PolicyKind {
 	login := feature.PolicyKind{
 		Name:          workload.PolicyKind,
 		Called:        phrase.Form("the workload login %s"),
+		AdmitsClients: true,
 		Folder:        "logins",
 		Feature:       feature.Logins,
 		Read:          feature.Reads(workload.ReadLogin),
@@ -48,12 +49,13 @@ func policyKinds() []feature.PolicyKind {
 	}
 
 	mount := feature.PolicyKind{
-		Name:       PolicyKind,
-		Called:     phrase.Form("the PKI mount %s"),
-		Folder:     "mounts",
-		Read:       feature.Reads(ReadMount),
-		Requesters: feature.ListsOf(ReadMount),
-		Mistakes:   feature.MistakesOf(ReadMount),
+		Name:          PolicyKind,
+		Called:        phrase.Form("the PKI mount %s"),
+		AdmitsClients: true,
+		Folder:        "mounts",
+		Read:          feature.Reads(ReadMount),
+		Requesters:    feature.ListsOf(ReadMount),
+		Mistakes:      feature.MistakesOf(ReadMount),
 		Example: `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
 			`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`,
 		Form: []feature.Field{

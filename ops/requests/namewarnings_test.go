@@ -45,7 +45,7 @@ func warningsOf(t *testing.T, change policy.Change, inForce ...policy.Change) st
 }
 
 func TestNameRulesSayWhomTheyStop(t *testing.T) {
-	const stopsOne = "1 valid certificate could not be renewed: pay.corp.test"
+	const stopsOne = "1 valid certificate could no longer be renewed: pay.corp.test"
 	onlyLab := nameList(`{"permit": ["dns:lab.test"]}`)
 	both := nameList(`{"permit": ["dns:lab.test", "dns:corp.test"]}`)
 

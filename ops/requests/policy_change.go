@@ -54,14 +54,31 @@ func describePolicyChange(kinds feature.PolicyKinds, p policy.Parameters) reques
 	}
 	if retired != nil {
 		changes = append(changes, phrase.Of("retire %s", phrase.List(retired)))
-		consequences = append(consequences,
-			phrase.Of("A retired policy’s limits and approvals no longer apply, unless a built-in policy of the same name has them."))
+		consequences = append(consequences, retirementEffects(kinds, p.Changes)...)
 	}
 
 	consequences = append(consequences, phrase.Of("The change takes effect immediately. No certificates or signatures are revoked."))
 	d := request.Reversible(phrase.List(changes), consequences...)
 	d.Policies = p.Changes
 	return d
+}
+
+// retirementEffects tells apart the policies that admit clients from those that restrict them.
+func retirementEffects(kinds feature.PolicyKinds, changes []policy.Change) (consequences []phrase.Phrase) {
+	liftsLimits := false
+	for _, c := range changes {
+		if kind, _ := kinds.Find(c.Kind); kind.EndsAccess(c) {
+			consequences = append(consequences, phrase.Of("All clients that depend on %s lose their access.", policyCalled(kinds, c)))
+		} else if c.Document == nil {
+			liftsLimits = true
+		}
+	}
+
+	if liftsLimits {
+		consequences = append(consequences,
+			phrase.Of("A retired policy’s limits and approvals no longer apply, unless a built-in policy of the same name has them."))
+	}
+	return consequences
 }
 
 // retiredVersions tells of each policy under which old ciphertexts do not decrypt.

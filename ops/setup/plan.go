@@ -60,7 +60,8 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Options)
 func (s *Service) checkNeverUsed(ctx context.Context, p *connect.Plan) error {
 	earlier, err := s.Policies.Book.Versions(ctx, p.Template.PolicyKind, p.Name)
 	if slices.ContainsFunc(earlier, func(d policy.Document) bool { return d.Leaf != 0 }) {
-		return connect.Refuse("name", "the name %s was used before, and its clients would get access again; choose another name", p.Name)
+		return connect.Refuse("name",
+			"the name %s was used before; choose another, or reactivate that provisioner to give its clients access again", p.Name)
 	}
 	return err
 }

@@ -100,10 +100,14 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 
 	t.Step("officers end the connection of ACME clients", func() {
 		d.Contains(row("web"), "Awaiting first use", "Never", "web.localhost")
-		d.Do(disconnect("web"), browse.Click("#overlay #do-act"))
+		d.Do(disconnect("web"), browse.Shown("#overlay #reason"), site.Enter("#overlay #reason", "moved"), browse.Click("#overlay #do-act"))
+		d.Do(browse.Click("#edit-request"), browse.Until(`document.querySelector('main #reason')?.value === 'moved'`))
+		d.Do(browse.Click("#do-act"), browse.Shown("#ask"))
+		d.Contains(d.Text("#decision"), "All clients that depend on the ACME provisioner web lose their access.")
 		submitAndApprove()
 
 		d.Contains(row("web"), "Disconnected")
+		d.Do(browse.Click("[data-connection=web] th a"), browse.Shown("#ended"))
 		if status, _ := s.Get(s.Client(), "/acme/web/directory"); status != http.StatusNotFound {
 			t.Errorf("the directory answers %d, want 404", status)
 		}
@@ -175,6 +179,15 @@ func TestConnectionsInTheConsole(whole *testing.T) {
 		if failures := d.Text("#trend-failures b"); failures == "0" {
 			t.Error("the overview has no failure, want the refusal of the revoked API token")
 		}
+	})
+
+	t.Step("a dialog keeps its input while the server is down", func() {
+		d.Open("keys/document")
+		d.Do(browse.Click("a[href$='/disable']"), browse.Shown("#overlay #reason"), site.Enter("#overlay #reason", "lost"))
+		s.Stop()
+
+		d.Do(browse.Click("#overlay #do-act"), browse.Shown("#unreachable"))
+		expect.Equal(t, "the reason", d.Script("document.querySelector('#overlay #reason').value"), "lost")
 	})
 }
 

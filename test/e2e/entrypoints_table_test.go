@@ -70,14 +70,14 @@ var rulesAgainstEntryPoints = []row{
 	}},
 	{"approval is needed", requireApproval, []cell{
 		refused(`"state":"pending"`, restAPI),
-		refused("Not submitted Sign with your passkey to submit this request", consoleIssue),
+		refused("Draft Sign with your passkey to submit this request", consoleIssue),
 		refused("officers must approve", profileEntryPoints.but(restAPI, consoleIssue), signingEntryPoints, consoleSign),
 		notApplicable("the officers approve the mount once, and no single request", vaultCA),
 		notApplicable("its policy cannot ask for approval", sshEntryPoints, loginEntryPoints, kmsEntryPoints, consoleEncrypt),
 	}},
 	{"another built-in profile does not evade a narrowed one", narrowClientProfiles, []cell{
 		refused(`"state":"pending"`, restAPI),
-		refused("Not submitted Sign with your passkey to submit this request", consoleIssue),
+		refused("Draft Sign with your passkey to submit this request", consoleIssue),
 		refused("officers must approve", cfssl, cfsslAuth, selfRenewal),
 		notApplicable("officers choose its profile", acmeEntryPoints, vaultPKI, deviceEntryPoints),
 		notApplicable("it has no profile", sshEntryPoints, noCertificate),

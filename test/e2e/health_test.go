@@ -138,7 +138,7 @@ func TestHealth(test *testing.T) {
 
 		for name, want := range map[string][]string{
 			"web":        {"provisioner web would refuse every order with profile web: profile web is not for ACME accounts"},
-			"tls-server": {"provisioner default would refuse every order with profile tls-server", "could not be renewed"},
+			"tls-server": {"provisioner default would refuse every order with profile tls-server", "could no longer be renewed"},
 		} {
 			dir := t.TempDir()
 			write(t, dir, "p.json", []byte(`{"requesters": ["machine:*"], `+fmt.Sprintf(profile, "a.lab")[1:]))

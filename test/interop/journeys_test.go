@@ -524,7 +524,7 @@ func auditor(d *site.Desk) {
 	d.Contains(d.Fetch("ledger/export?format=csv&op=events"), "invited audrey", "audrey registered passkeys",
 		"User list version 1 took effect",
 		"requested Activate the profile guarded", "officer-1, officer-2 gave the required approvals for",
-		"Completed: Create the CA devices",
+		"Done: Create the CA devices",
 		"created a report on issuer")
 	d.Contains(d.Fetch("officers/export?format=csv"), "audrey,Auditor,No,Passkeys: 2", "Passkeys: 3")
 	d.Contains(d.Fetch("certificates/export?format=csv&q=first.example"), "the console, by officer:", "CSR SHA-256")

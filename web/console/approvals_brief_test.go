@@ -42,7 +42,7 @@ func TestRevokingACALeadsWithWhatFails(t *testing.T) {
 	a := f.Approvals.Put("officer:bob", admin.RevokeIssuer, `{"cause":"cACompromise","name":"issuing"}`, "x")
 	v, path := f.As(t, "ada"), "/console/approvals/"+a.ID
 
-	page := Has(t, v.Get(path), 200, `<button class="danger" id="approve"`, `<button id="reject"`)
+	page := Has(t, v.Get(path), 200, `<button class="danger" id="approve"`, `<summary id="open-reject" class="button">`)
 	wantInOrder(t, beforeTheButtons(t, page), "Revoke the CA issuing", "Requested by bob", `class="note bad"`,
 		"2,831 active certificates will stop working.", "This cannot be undone.", "cACompromise")
 	Has(t, v.Get("/console/cas/issuing/revoke"), 200, "2,831 active certificates will stop working.")

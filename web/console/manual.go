@@ -47,7 +47,7 @@ func searchManual(v *kit.View, q string) (hits []kit.Hit) {
 	scores := map[urls.Path]int{}
 	var found []manualSection
 	for _, reading := range []string{q, v.CorrectTypos(q)} {
-		words := strings.Fields(strings.ToLower(reading))
+		words := keywords(reading)
 		for _, section := range manualSections() {
 			lacks := func(word string) bool {
 				return !strings.Contains(section.lower, word) && !strings.Contains(section.text, word)
@@ -71,4 +71,16 @@ func searchManual(v *kit.View, q string) (hits []kit.Hit) {
 		hits = append(hits, v.Hit("jump.manual", section.title, section.to))
 	}
 	return hits
+}
+
+// keywords returns the words of a search, without those that only make it a question.
+func keywords(q string) []string {
+	words := strings.Fields(strings.ToLower(q))
+	isFiller := func(word string) bool {
+		return slices.Contains([]string{"how", "what", "is", "do", "can", "i", "to", "a", "an", "the"}, word)
+	}
+	if kept := slices.DeleteFunc(slices.Clone(words), isFiller); len(kept) > 0 {
+		return kept
+	}
+	return words
 }

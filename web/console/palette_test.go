@@ -32,20 +32,21 @@ func TestPaletteFinds(t *testing.T) {
 	v := Filled(t).SignedIn(t)
 
 	for q, want := range map[string]string{
-		"disable issuing":  "/console/keys/issuing/disable",
-		"destroy":          "/destroy",
-		"revoke":           "Revoke certificates",
-		"revoke vpn":       "/revoke",
-		"who used":         "/console/ledger/find",
-		"help":             `href="/docs/`,
-		"dark":             `name="theme" value="dark"`,
-		"people":           "/console/officers",
-		"bakcups":          "/console/backups",
-		"invte user":       "/console/officers/invite",
-		"offline root":     "authorities.html#keep-a-root-offline",
-		"single sign-on":   "users.html#single-sign-on-sso",
-		"rotaet a root":    "authorities.html#rotate-a-root",
-		"<b>zzzzqqqq</b> ": "data-query=\"&lt;b&gt;",
+		"disable issuing":         "/console/keys/issuing/disable",
+		"how to restore a backup": "/docs/operating/",
+		"destroy":                 "/destroy",
+		"revoke":                  "Revoke certificates",
+		"revoke vpn":              "/revoke",
+		"who used":                "/console/ledger/find",
+		"help":                    `href="/docs/`,
+		"dark":                    `name="theme" value="dark"`,
+		"people":                  "/console/officers",
+		"bakcups":                 "/console/backups",
+		"invte user":              "/console/officers/invite",
+		"offline root":            "authorities.html#keep-a-root-offline",
+		"single sign-on":          "users.html#single-sign-on-sso",
+		"rotaet a root":           "authorities.html#rotate-a-root",
+		"<b>zzzzqqqq</b> ":        "data-query=\"&lt;b&gt;",
 	} {
 		paletteHits(t, v, q, want)
 	}

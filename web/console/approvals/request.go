@@ -193,11 +193,16 @@ func (pg *Handlers) proposalLive(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // shownState changes when the whole page is out of date: with the state of the request, and when an approver finds that a file differs.
-func shownState(a *admin.Approval, mismatches []admin.Mismatch) string {
-	if len(mismatches) == 0 {
-		return string(a.State)
+func shownState(v *kit.View, a *admin.Approval, mismatches []admin.Mismatch) string {
+	state := string(a.State)
+	if HeldUp(v, a) {
+		state = "blocked"
 	}
-	return fmt.Sprint(a.State, "-", len(mismatches))
+
+	if len(mismatches) == 0 {
+		return state
+	}
+	return fmt.Sprint(state, "-", len(mismatches))
 }
 
 func (pg *Handlers) showProposal(w http.ResponseWriter, r *kit.Request, status int, problem string) error {
@@ -286,7 +291,7 @@ func (pg *Handlers) describeProgress(ctx context.Context, v *kit.View, a *admin.
 	d.ID = a.ID
 	d.Mismatches = DescribeMismatches(v, mismatches)
 	d.State = proposalState(v, a)
-	d.Shown = shownState(a, mismatches)
+	d.Shown = shownState(v, a, mismatches)
 	d.Pending, d.Applied = a.State == admin.Pending, a.State == admin.Done
 	d.Open = d.Pending || a.State == admin.Approved
 	d.Leaf, d.EndLeaf = a.Leaf, a.EndLeaf

@@ -167,6 +167,12 @@ func (pg *Handlers) prepareDisconnect(r *kit.Request, _ *kit.View, page *kit.For
 		page.Button = "ask.draft"
 		page.Inputs = []kit.Input{kit.RequestReason}
 	}
+
+	if c.Exclusive {
+		page.Explanation = "disconnect.exclusive"
+	} else if c.Template.GivesSecret() {
+		page.Explanation = "disconnect.acme"
+	}
 	return nil
 }
 

@@ -27,6 +27,8 @@ type setupData struct {
 	Token      string
 	Confirm    bool // the external account key is shown after a step-up
 	Arrival    *arrivalData
+	IsBlocked  bool // it has its approvals, and waits for something else
+	HasEnded   bool // it was disconnected, or has expired
 }
 
 // UseName is the use as a URL takes it.
@@ -63,6 +65,7 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("connect", "nav.connect", &d)
+	d.IsBlocked = a.WaitsFor != "" && d.Have >= d.Want
 	if r.Partial && d.Open() {
 		return bundle.ShowBlock(w, http.StatusOK, "setup", "state", v)
 	}
@@ -72,6 +75,16 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 
 	d.Scope = scopeOf(v, p)
 	d.Buttons = []kit.ActionLink{{ID: "request", Text: v.Lang.Text("connect.request"), To: urls.Approvals.Show(a.ID)}}
+	if d.State == admin.Done {
+		status, err := pg.Connections.Status(r.Context(), p)
+		if err != nil {
+			return err
+		}
+		if d.HasEnded = status.State != setup.Connected; d.HasEnded {
+			return bundle.Show(w, http.StatusOK, "setup", v)
+		}
+	}
+
 	site := r.Site.Shell.Site()
 	site.ForBrowser = true
 	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {

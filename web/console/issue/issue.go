@@ -86,7 +86,7 @@ func (pg *Handlers) issue(m mode) kit.Handler {
 
 		err = pg.issueOrAsk(w, r, values, earlier)
 		if refused := refusal.As(err); refused != nil {
-			return pg.showForm(w, r, m, values, earlier, refused.Error())
+			return pg.showForm(w, r, m, values, earlier, r.Site.Language(r.Request).Refusal(refused))
 		}
 
 		return err

@@ -2,6 +2,7 @@ package kit
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -31,11 +32,23 @@ func (v *View) Hit(kind, name string, to urls.Path) Hit {
 // Matches reports whether name contains q, ignoring case.
 func Matches(name, q string) bool { return strings.Contains(strings.ToLower(name), strings.ToLower(q)) }
 
-// MatchesWords reports whether each word of q is in one of the given texts, ignoring case.
+// MatchesWords reports whether each word of q is in one of the given texts, ignoring case. Among several words, a short one must begin a
+// word, so that "SO PIN" does not find "time-stamping".
 func MatchesWords(q string, texts ...string) bool {
+	const short = 3
 	all := strings.Join(texts, "\n")
-	return !slices.ContainsFunc(strings.Fields(q), func(word string) bool { return !Matches(all, word) })
+	words := strings.Fields(q)
+
+	lacks := func(word string) bool {
+		if len(words) > 1 && len(word) <= short && onlyLetters.MatchString(word) {
+			return !regexp.MustCompile(`(?i)\b` + word).MatchString(all)
+		}
+		return !Matches(all, word)
+	}
+	return !slices.ContainsFunc(words, lacks)
 }
+
+var onlyLetters = regexp.MustCompile(`^[a-zA-Z]+$`)
 
 // FindPages finds pages and actions by their titles, and by the other words that users have for them: the text synonyms.KEY, where KEY is
 // the key of the title. English words are found in every language.

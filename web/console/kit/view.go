@@ -3,6 +3,7 @@ package kit
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"chancery/api/rbac"
@@ -74,6 +75,11 @@ func (v *View) Message(text any) (any, error) {
 		return v.Lang.Message(text), nil
 	}
 	return nil, fmt.Errorf("a %T is not a message", text)
+}
+
+// MessageAbout is [View.Message] for what a request waits for. A command in it gets the ID of the request.
+func (v *View) MessageAbout(id string, text Untrusted) Untrusted {
+	return Untrusted(strings.Replace(v.Lang.Message(string(text)), "supply-so-pins REQUEST ", "supply-so-pins "+id+" ", 1))
 }
 
 // With is the view with other data, for a part of a page that repeats itself.

@@ -67,7 +67,7 @@ if (overlay) {
   const dialogs = matcher(overlay.dataset.dialogs, '[^/]+'), panels = matcher(overlay.dataset.panels, '\\d+');
 
   const kindOf = link => {
-    if (link.origin !== location.origin || link.pathname === '/console/') return '';
+    if (link.origin !== location.origin || link.pathname === '/console/' || link.id === 'edit-request') return '';
     if (dialogs.test(link.pathname)) return 'dialog';
     return panels.test(link.pathname) && link.closest('table, #overlay[data-kind=panel]') ? 'panel' : '';
   };
@@ -117,6 +117,23 @@ if (overlay) {
     if (!kind) return;
     e.preventDefault();
     show(link, kind);
+  });
+
+  // If the server is down, the dialog stays with its input, instead of giving way to the browser's error page.
+  let isReachable = false;
+  overlay.addEventListener('submit', async e => {
+    const form = e.target;
+    if (isReachable || form.dataset.passkey) return;
+    e.preventDefault();
+    form.querySelector('#unreachable')?.remove();
+
+    const answer = await fetch(overlay.dataset.page, { method: 'HEAD', redirect: 'manual' }).catch(() => null);
+    isReachable = !!answer && answer.status < 502;
+    if (isReachable) form.requestSubmit(e.submitter);
+    else form.lastElementChild.before(Object.assign(document.createElement('p'), {
+      id: 'unreachable', className: 'problem', role: 'alert', textContent: overlay.dataset.unreachable,
+    }));
+    isReachable = false;
   });
   overlay.addEventListener('close', () => overlay.open || overlay.firstElementChild.replaceChildren());
 }

@@ -134,7 +134,7 @@ async function voteOptions(form) {
 for (const form of document.querySelectorAll('form[data-passkey]')) {
   const able = !!publicKey?.parseRequestOptionsFromJSON && window.isSecureContext;
   for (const b of form.querySelectorAll('button')) b.disabled = !able;
-  if (!able) tell(form, 'unsupported');
+  if (able) form.querySelector('button[autofocus]')?.focus(); else tell(form, 'unsupported');
 }
 
 // The secret of an enrolment link comes after the #, which is sent nowhere; from here it

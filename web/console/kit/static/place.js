@@ -110,8 +110,8 @@
     if (!drawn) return;
 
     sheet.querySelector('canvas').replaceWith(drawn.canvas);
-    pageNumber.max = drawn.pages;
-    pageNumber.value = sheet.dataset.page = drawn.number;
+    pageNumber.max = drawn.pages; // the browser refuses a greater number
+    sheet.dataset.page = drawn.number;
     byID('pages').textContent = `/ ${drawn.pages}`;
     setPlace(readPlace() ?? { ...usual, left: page.width - usual.width - margin, bottom: margin });
   };
