@@ -1,8 +1,10 @@
 package acme
 
 import (
+	"strings"
 	"testing"
 
+	"chancery/admin/policy"
 	"chancery/feature/connect"
 	"chancery/internal/refusal"
 )
@@ -26,5 +28,15 @@ func TestConnectDoesNotSpeakOfADocument(t *testing.T) {
 	err := connect.Refuse("domains", "%v", refusal.New(refusal.BadDocument, "document", "too long"))
 	if got := refusal.As(err).Detail; got != "too long" {
 		t.Errorf("the detail is %q, want too long", got)
+	}
+}
+
+func TestConnectRefusesLocalhostInProduction(t *testing.T) {
+	office := Office{cfg: &Config{}}
+	plan := connect.Plan{Name: "web", Domains: []string{"web.localhost"}, InForce: policy.NewSet()}
+
+	err := office.planConnection(t.Context(), &plan)
+	if refused := refusal.As(err); refused == nil || !strings.Contains(refused.Detail, "only in development mode") {
+		t.Errorf("planConnection() = %v, want a refusal of the domain", err)
 	}
 }
