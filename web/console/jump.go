@@ -49,7 +49,10 @@ func (c *Console) jump(w http.ResponseWriter, r *kit.Request) error {
 // without the verb in "renew web1", as each resource's page has its operations.
 func (c *Console) hitsForSome(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	plain := width.Fold.String(q)
-	_, object, _ := strings.Cut(plain, " ")
+	verb, object, _ := strings.Cut(plain, " ")
+	if len(verb) < len("add") { // as in "SO PIN"
+		object = ""
+	}
 
 	for _, reading := range slices.Compact([]string{q, plain, v.CorrectTypos(plain), strings.TrimSpace(object)}) {
 		if reading == "" {

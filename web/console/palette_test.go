@@ -30,6 +30,9 @@ func TestPaletteHasEveryAction(t *testing.T) {
 
 func TestPaletteFinds(t *testing.T) {
 	v := Filled(t).SignedIn(t)
+	if hits := paletteHits(t, v, "SO PIN", "/docs/"); strings.Contains(hits, "time-stamping") {
+		t.Errorf("SO PIN finds a profile: %s", hits)
+	}
 
 	for q, want := range map[string]string{
 		"disable issuing":         "/console/keys/issuing/disable",

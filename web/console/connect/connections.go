@@ -12,6 +12,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/api/rbac"
 	"chancery/ops/setup"
+	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -61,6 +62,9 @@ func (pg *Handlers) connections(ctx context.Context, v *kit.View) (rows []connec
 
 		row := connectionRow{
 			ID: a.ID, Use: string(pg.formUse(c.Use)), Name: nameOf(c), Scope: scopeOf(v, c), State: v.Badge("warn", "connection.pending"),
+		}
+		if approvals.HeldUp(v, a) {
+			row.State = v.Badge("warn", "proposal.heldUp")
 		}
 		row.State.Icon = "clock"
 		row.Acts = []kit.ActionLink{{Text: v.Lang.Text("connection.setup"), To: urls.Connect.Show(a.ID)}}

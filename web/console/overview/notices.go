@@ -71,7 +71,7 @@ func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 		if approvals.HeldUp(v, a) {
 			out = append(out, notice{
 				State:  v.Badge("warn", "notice.heldUp", v.ListedTitle(a)),
-				Remedy: kit.Untrusted(a.WaitsFor), To: urls.Approvals.Show(a.ID),
+				Remedy: v.MessageAbout(a.ID, kit.Untrusted(a.WaitsFor)), To: urls.Approvals.Show(a.ID),
 			})
 		}
 		if approvals.AwaitsVote(v.Session, a, v.Now) {

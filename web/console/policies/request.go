@@ -83,11 +83,15 @@ func (pg *Handlers) compare(ctx context.Context, v *kit.View, changes []policy.C
 		}
 
 		e.IsNew = before == nil
-		if kind := pg.kind(change.Kind); !kind.EndsAccess(change) { // otherwise its rules would seem to be lifted
-			e.Changes = changedFields(v, kind, before, change.Document)
+		endsAccess := pg.kind(change.Kind).EndsAccess(change)
+		if !endsAccess { // otherwise its rules would seem to be lifted
+			e.Changes = changedFields(v, pg.kind(change.Kind), before, change.Document)
 		}
+
 		if change.Document == nil {
-			v.AddRows(&e, "policy.change", v.Lang.Text("policy.leaves"))
+			if !endsAccess {
+				v.AddRows(&e, "policy.change", v.Lang.Text("policy.leaves"))
+			}
 			e.Diff = diffLines(indentJSON(before), "")
 		} else {
 			text := ""
