@@ -150,6 +150,7 @@ func (p *ProofParts) Path(size uint64) ([]PathStep, error) {
 type Bundle struct {
 	Genesis     []byte          `json:"genesis"` // bytes of entry 0
 	Proof       string          `json:"proof"`
+	Intent      []byte          `json:"intent,omitempty"`      // bytes of the intent that the entry closes, if that signed a file
 	Use         *UseProof       `json:"use,omitempty"`         // of one use of the batch that the entry closes
 	Replacement json.RawMessage `json:"replacement,omitempty"` // an admin.Replacement, once lost HSMs were replaced
 

@@ -18,8 +18,11 @@ const (
 // CheckedByBuilder names another requester who has sent the same statement about the file.
 func CheckedByBuilder(requester string) CheckedBy { return CheckedBy("builder " + requester) }
 
+// SignsFile reports whether the operation signs a file or a bare digest.
+func (o Op) SignsFile() bool { return slices.Contains(fileOps, o) }
+
 // SignsFile reports whether the entry is the intent to sign a file or a bare digest.
-func (l Leaf) SignsFile() bool { return l.Kind == KindIntent && slices.Contains(fileOps, l.Op) }
+func (l Leaf) SignsFile() bool { return l.Kind == KindIntent && l.Op.SignsFile() }
 
 // Checked returns who has checked the hash of the file that an intent is for.
 func (l Leaf) Checked() CheckedBy {

@@ -54,7 +54,8 @@ Or verifies the file that chancery audit evidence wrote, packed or unpacked: the
 same way, and that its report and each of its tables follow from that log.
 
 Or verifies the proof bundle of one entry, from the console or the API: that a signed
-checkpoint contains it, and that it records each FILE.
+checkpoint contains it, and that it records each FILE. If the entry is the signature of a file,
+FILE can be that file as it was sent for signing, such as a file of a Chancery release.
 
 To follow a running CA, see chancery-verify watch --help.
 
@@ -241,6 +242,11 @@ func (s settings) proof(out, errs io.Writer) int {
 		}
 	}
 
+	if f := p.Signed; f != nil {
+		fmt.Fprintf(out, "signed file  SHA-256 %s\nkey          %s\n", f.SHA256, f.Key)
+		fmt.Fprintf(out, "requested by %s\nchecked by   %s\n", printable(f.Requester), printable(f.CheckedBy))
+	}
+
 	for _, f := range p.Files {
 		fmt.Fprintf(out, "recorded     %s\n", printable(f.Name))
 	}
@@ -267,12 +273,17 @@ func (s settings) prove() (p check.Proven, err error) {
 		return p, err
 	}
 
+	// The entry decides how the files are read, so the proof is first verified without them.
+	if p, err = check.Proof(b, opt); err != nil {
+		return p, err
+	}
+
 	for _, name := range s.files {
-		files, err := readArtefacts(name)
+		file, err := readProvenFile(name, p.Signed)
 		if err != nil {
 			return p, err
 		}
-		opt.Files = append(opt.Files, files[0]) // a chain follows the certificate
+		opt.Files = append(opt.Files, file)
 	}
 
 	return check.Proof(b, opt)

@@ -15,7 +15,33 @@ import (
 
 // Bundle returns the proof of an entry with entry 0, for chancery-verify.
 func (s *Service) Bundle(ctx context.Context, index uint64) ([]byte, error) {
-	return s.bundleWith(ctx, index, audit.Bundle{})
+	intent, err := s.fileIntent(ctx, index)
+	if err != nil {
+		return nil, err
+	}
+	return s.bundleWith(ctx, index, audit.Bundle{Intent: intent})
+}
+
+// fileIntent returns the intent that an entry closes if the entry completes a file's signature, and otherwise nil. Only the intent has
+// the file's SHA-256.
+func (s *Service) fileIntent(ctx context.Context, index uint64) ([]byte, error) {
+	if index >= s.Ledger.Head().Size {
+		return nil, audit.ErrNotFound
+	}
+
+	done, err := s.Ledger.Leaf(ctx, index)
+	if err != nil {
+		return nil, err
+	}
+	if done.Kind != audit.KindDone || !done.Op.SignsFile() {
+		return nil, nil
+	}
+
+	intent, err := s.Ledger.Leaf(ctx, done.Closes)
+	if err != nil {
+		return nil, err
+	}
+	return intent.Encode()
 }
 
 // UseBundle returns the proof of one use of the batch that a done entry closes.

@@ -31,6 +31,8 @@ type Proven struct {
 	Files  []File    `json:"files,omitempty"`
 	Use    *Use      `json:"use,omitempty"`
 
+	Signed *SignedFile `json:"signed_file,omitempty"` // if the entry completes the signature of a file
+
 	Replaced *Replacement `json:"replacement,omitempty"` // the replacement whose key is trusted besides the keys of leaf 0
 
 	Cosigned []policy.Cosignature `json:"cosigned,omitempty"` // by the witnesses of the policy
@@ -43,6 +45,7 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		Version int
 		Genesis []byte
 		Proof   string
+		Intent  []byte
 		Use     *useProof
 
 		Replacement *replaced
@@ -132,8 +135,15 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		}
 	}
 
+	if bundle.Intent != nil {
+		if p.Signed, err = signedFile(index, &l, bundle.Intent); err != nil {
+			return p, err
+		}
+	}
+
 	for _, f := range opt.Files {
-		if !records(&l, p.Use, f.Hash) {
+		isSignedFile := p.Signed != nil && p.Signed.SHA256 == f.Hash
+		if !isSignedFile && !records(&l, p.Use, f.Hash) {
 			return p, &Violation{Index: index, File: f.Name, What: fmt.Sprintf("entry %d does not record it", index)}
 		}
 		f.Index = index
