@@ -9,15 +9,17 @@ export PATH := $(GO_FOLDERS)$(subst $(GO_FOLDERS),,$(PATH))
 VERSION := $(shell sh deploy/version.sh)
 LDFLAGS = -buildid= -X main.version=$(or $(VERSION),$(error these sources have no version)) -X chancery/hsmstore/protocol.Build=$(VERSION)
 PKGS    := ./...
-GOLANGCI := bin/golangci-lint-v2.15.0/golangci-lint
+GOLANGCI := bin/golangci-lint-v2.16.0/golangci-lint
 STEPCA := bin/step-ca-v0.31.0/step-ca
-GOVULNCHECK := bin/govulncheck-v1.9.0/govulncheck
+GOVULNCHECK := bin/govulncheck-v1.11.0/govulncheck
 ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
+NFPM := bin/nfpm-v2.48.0/nfpm
 
 .PHONY: run build build-optimized build-server build-tools clients check check-style vulncheck released soak fuzz screenshots docs diagrams site hsmfault
 .PHONY: faults faults-planted mutants quick test test-all test-area test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
 .PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist image
+.PHONY: servers release test-release deps-release
 
 # The CPU profile that guides the compiler. With it every package is compiled again, so only what is released has it.
 PROFILE := cmd/chancery/release.pgo
@@ -45,11 +47,12 @@ run: deps-run build-server
 build: build-server build-tools
 
 # The tags are given here so that no GOFLAGS can bring failpoint, with its short transport keys, into a release.
-BUILD_SERVER = go build -tags=sqlite_fts5 -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/chancery ./cmd/chancery
+OUT := bin
+BUILD_SERVER = go build -tags=sqlite_fts5 -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o $(OUT)/chancery ./cmd/chancery
 define BUILD_TOOLS
-go build -tags= -ldflags '$(LDFLAGS)' -o bin/chancery-hsm ./cmd/chancery-hsm
-CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/chancery-verify ./cmd/chancery-verify
-CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/chancery-sign ./cmd/chancery-sign
+go build -tags= -ldflags '$(LDFLAGS)' -o $(OUT)/chancery-hsm ./cmd/chancery-hsm
+CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o $(OUT)/chancery-verify ./cmd/chancery-verify
+CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o $(OUT)/chancery-sign ./cmd/chancery-sign
 endef
 
 build-server:
@@ -62,6 +65,14 @@ build-tools:
 build-optimized:
 	$(BUILD_SERVER)
 	$(BUILD_TOOLS)
+
+# The server needs cgo, so each further architecture needs a cross compiler. Its programs go to bin/linux-ARCH.
+SERVERS = $(shell go env GOHOSTARCH)
+servers: deps-run build-optimized
+	@for arch in $(filter-out $(shell go env GOHOSTARCH),$(SERVERS)); do \
+		sh deploy/deps.sh cross-$$arch && GOARCH=$$arch CGO_ENABLED=1 CC=$$(sh deploy/triplet.sh $$arch)-gcc \
+			$(MAKE) --no-print-directory build-optimized OUT=bin/linux-$$arch || exit; \
+	done
 
 # The programs for other machines, without cgo: chancery-sign, and for macOS and Windows also the command line and the verifier.
 CLIENTS := linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64 windows-arm64
@@ -131,6 +142,8 @@ bin/actionlint-%/actionlint: | deps-go
 	$(INSTALL) github.com/rhysd/actionlint/cmd/actionlint@$*
 bin/cyclonedx-gomod-%/cyclonedx-gomod: go.mod | deps-go
 	$(INSTALL) github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@$*
+bin/nfpm-%/nfpm: go.mod | deps-go
+	$(INSTALL) github.com/goreleaser/nfpm/v2/cmd/nfpm@$*
 
 # What this version has and leaves behind, for the tests of all later ones: test/released/README.md.
 released: deps-test
@@ -238,6 +251,9 @@ deps-test:
 deps-all:
 	@sh deploy/deps.sh all
 
+deps-release:
+	@sh deploy/deps.sh release
+
 # These always run, so that a link follows a change of version.
 .PHONY: bin/foreign bin/foreign-kms bin/foreign-deploy bin/foreign-pq bin/foreign-dotnet bin/foreign-java bin/foreign-pdfa bin/foreign-caddy
 bin/foreign:
@@ -290,9 +306,9 @@ bin/test-base.tar: deploy/image/base.sh | deps-all
 	@[ "$$(id -u)" != 0 ] || sh deploy/image/base.sh $@
 
 bin/node: | deps-all
-	@if command -v npm >/dev/null && node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then \
+	@if command -v npm >/dev/null && node -e 'process.exit(+(parseInt(process.versions.node) < 26))'; then \
 		mkdir -p $@ && cp test/interop/testdata/encryption/package*.json $@ && (cd $@ && npm ci --silent --ignore-scripts --no-audit) || { rm -rf $@; exit 1; }; \
-	else echo "no npm with Node 20: the test with the AWS Encryption SDK is skipped"; fi
+	else echo "no npm with Node.js 26: the test with the AWS Encryption SDK is skipped"; fi
 
 # Installs programs, manual pages, completions and the systemd units: make install PREFIX=~/.local
 PREFIX ?= /usr/local
@@ -300,16 +316,27 @@ install: deps-run build-optimized
 	@sh deploy/install.sh "$(PREFIX)" "$(DESTDIR)"
 
 # The manual's way to a CA for production, in fresh machines with systemd. Needs root.
-test-machine: dist
-	@apt-get install -y -qq --no-install-recommends debootstrap systemd-container lintian >/dev/null
-	lintian --fail-on error bin/chancery.deb
+test-machine: bin/chancery-0.4.0.deb
+	@$(MAKE) --no-print-directory release RELEASE_URL= RELEASE_IMAGES= RELEASE_SERVERS=$$(go env GOHOSTARCH) CLIENTS=linux-amd64
+	@apt-get install -y -qq --no-install-recommends debootstrap systemd-container python3 >/dev/null
 	test/machine/run.sh bookworm postgres
 	test/machine/run.sh trixie sqlite
 	test/machine/run.sh bookworm sqlite archive
+	test/machine/run.sh bookworm sqlite $<
 
-deb dist image: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
-deb: deps-run build-optimized
-	@sh deploy/deb.sh "$$(sh deploy/version.sh deb)" bin/chancery.deb
+bin/chancery-0.4.0.deb: | deps-run
+	rm -rf bin/0.4.0 && git clone --quiet --no-checkout . bin/0.4.0 && git -C bin/0.4.0 checkout --quiet a9a34294
+	$(MAKE) -C bin/0.4.0 deb PGO=off
+	mv bin/0.4.0/bin/chancery.deb $@ && rm -rf bin/0.4.0
+
+# TestRelease with all platforms and the images, which the second lane leaves out.
+test-release: deps-lane-2
+	PATH="$(LANE_2_PATH)" CHANCERY_WHOLE_RELEASE=1 go test -count=1 -timeout 0 -run 'TestRelease$$' ./test/interop
+	@$(MAKE) --no-print-directory test-machine
+
+deb dist image release: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
+deb: deps-run build-optimized $(NFPM)
+	@sh deploy/package/build.sh $(NFPM) chancery $$(go env GOHOSTARCH) bin bin/chancery.deb
 
 # The image of the Dockerfile, without Docker or a registry. Its base is made each time, to have Debian's latest fixes.
 image: deb
@@ -317,7 +344,18 @@ image: deb
 	sh deploy/image/base.sh bin/base.tar
 	sh deploy/image/build.sh bin/base.tar bin/chancery.deb bin/chancery-image.tar
 
-# Archives, the package, bills of materials and checksums, in dist/.
-dist: deb clients $(SBOM)
+# Unsigned packages, archives, bills of materials and checksums, in dist/.
+dist: deb servers clients $(SBOM)
 	@sh deploy/deps.sh dist
-	@sh deploy/dist.sh $(VERSION) $(SBOM) $(CLIENTS)
+	@sh deploy/dist.sh $(VERSION) $(SBOM) $(NFPM) '$(SERVERS)' $(CLIENTS)
+
+# The signed release, as a web site in dist/release: docs/developing/releasing.md. Both builders must use the same compiler.
+RELEASE_SERVERS := amd64 arm64
+RELEASE_IMAGES = $(RELEASE_SERVERS)
+release: export GOTOOLCHAIN = $(shell sed -n 's/^toolchain //p' go.mod)
+release: export RELEASE_URL := $(patsubst %/,%,$(or $(RELEASE_URL),http://localhost:8000))
+release: deps-release
+	@sh deploy/release/check.sh
+	@$(MAKE) --no-print-directory dist SERVERS='$(RELEASE_SERVERS)'
+	@[ -z '$(RELEASE_IMAGES)' ] || sh deploy/image/multiarch.sh dist/chancery_$(VERSION)_image.tar $(RELEASE_IMAGES)
+	@sh deploy/release/release.sh $(VERSION) dist dist/release

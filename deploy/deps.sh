@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs what is missing on Debian or Ubuntu: sh deploy/deps.sh go|run|test|all|dist|image|peers|screenshots
+# Installs what is missing on Debian or Ubuntu: sh deploy/deps.sh go|run|test|all|dist|image|release|cross-ARCH|emulate|peers|screenshots
 # go: a Go that can fetch the right one; run: also a C compiler and SoftHSM; test: also what make test starts;
 # all: also the other programs that make test-all compares with.
 set -eu
@@ -47,6 +47,21 @@ fi
 if [ "$what" = dist ] || [ "$what" = all ]; then
 	have zip zip
 fi
+if [ "$what" = release ] || [ "$what" = all ]; then
+	have apt-ftparchive apt-utils
+	have createrepo_c createrepo-c
+	have curl curl
+	have jq jq
+	have openssl openssl
+fi
+case $what in
+cross-amd64) have x86_64-linux-gnu-gcc "gcc-x86-64-linux-gnu libc6-dev-amd64-cross" ;;
+cross-arm64) have aarch64-linux-gnu-gcc "gcc-aarch64-linux-gnu libc6-dev-arm64-cross" ;;
+emulate) # runs another architecture's programs while its image is built
+	have qemu-aarch64-static qemu-user-static
+	have arch-test arch-test
+	;;
+esac
 if [ "$what" = image ] || [ "$what" = all ]; then
 	have mmdebstrap mmdebstrap
 	have buildah buildah
@@ -82,6 +97,10 @@ if [ "$what" = all ]; then
 	have xmllint libxml2-utils
 	have rpmkeys rpm
 	have rpmbuild rpm
+	have dnf dnf # what follows checks the release
+	have rpmlint rpmlint
+	have lintian lintian
+	have skopeo skopeo
 	have debsig-verify debsig-verify
 	have dscverify devscripts
 	have apksigner apksigner
@@ -108,7 +127,6 @@ if [ "$what" = all ]; then
 	have ffmpeg ffmpeg
 	wished cryptsetup cryptsetup-bin
 	if command -v systemctl >/dev/null 2>&1; then wished systemd-cryptenroll systemd-cryptsetup; fi # apart from systemd since Debian 13
-	[ "${VERSION_CODENAME:-}" = bookworm ] || wished npm npm # the Node of Debian 12 is too old for AWS's SDK
 	wished keymgr knot
 	wished kzonesign knot-dnssecutils
 	wished p11-kit p11-kit # the HSMs of TestDevices

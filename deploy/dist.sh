@@ -1,8 +1,8 @@
 #!/bin/sh
-# Collects a release in dist/ from what `make deb clients` made: dist.sh VERSION SBOM-TOOL OS-ARCH...
+# Collects the unsigned files of a release in dist/: dist.sh VERSION SBOM-TOOL NFPM "SERVER-ARCH..." CLIENT-OS-ARCH...
 set -eu
-version=$1 sbom=$2
-shift 2
+version=$1 sbom=$2 nfpm=$3 servers=$4
+shift 4
 umask 022
 export TZ=UTC LC_ALL=C # zip stores local times
 stage=$(mktemp -d)
@@ -21,21 +21,35 @@ pack() {
 	esac
 }
 
+# pack_client NAME also adds the archive to the package chancery-clients.
+pack_client() {
+	pack "$1"
+	for archive in "dist/$1.tar.gz" "dist/$1.zip"; do
+		[ ! -e "$archive" ] || cp "$archive" "$stage/clients"
+	done
+}
+
 # describe NAME PROGRAM lists the modules in a program, in the CycloneDX format. The tool takes the platform from GOOS and GOARCH.
 describe() { "$sbom" bin -json -std -noserial -notimestamp -version "v$version" -output "dist/$1.cdx.json" "$2"; }
 
-# The server needs cgo, so it is built for this machine only. Its archive is a tree for /usr/local.
-host=$(go env GOOS)-$(go env GOARCH)
-name=chancery_${version}_$host
-sh deploy/install.sh /usr/local "$stage/tree"
-mv "$stage/tree/usr/local" "$stage/$name"
-cp LICENSE "$stage/$name/share/doc/chancery"
-pack "$name"
-describe "$name" bin/chancery
-describe "chancery-hsm_${version}_$host" bin/chancery-hsm
-describe "chancery-verify_${version}_$host" bin/chancery-verify
-cp bin/chancery.deb "dist/$(dpkg-deb --show --showformat='${Package}_${Version}_${Architecture}.deb' bin/chancery.deb)"
+# The server's archive is a tree for /usr/local.
+for arch in $servers; do
+	export GOOS=linux GOARCH="$arch"
+	programs=bin/linux-$arch
+	[ "$arch" != "$(go env GOHOSTARCH)" ] || programs=bin
 
+	name=chancery_${version}_linux-$arch
+	CGO_ENABLED=1 PROGRAMS=$programs sh deploy/install.sh /usr/local "$stage/tree"
+	mv "$stage/tree/usr/local" "$stage/$name"
+	cp LICENSE "$stage/$name/share/doc/chancery"
+	pack "$name"
+	for program in chancery chancery-hsm chancery-verify; do
+		describe "${program}_${version}_linux-$arch" "$programs/$program"
+	done
+	CGO_ENABLED=1 sh deploy/package/build.sh "$nfpm" chancery "$arch" "$programs" dist/.deb dist/.rpm
+done
+
+mkdir "$stage/clients"
 for platform; do
 	export GOOS="${platform%-*}" GOARCH="${platform#*-}"
 	case $platform in windows-*) ending=.exe ;; *) ending= ;; esac
@@ -43,7 +57,7 @@ for platform; do
 	install -D "bin/chancery-sign-$platform$ending" "$stage/$name/chancery-sign$ending"
 	cp LICENSE "$stage/$name"
 	sh deploy/licences.sh ./cmd/chancery-sign >"$stage/$name/third-party.txt"
-	pack "$name"
+	pack_client "$name"
 	describe "$name" "bin/chancery-sign-$platform$ending"
 	[ "$GOOS" != linux ] || continue
 
@@ -54,8 +68,10 @@ for platform; do
 	done
 	cp LICENSE "$stage/$name"
 	CGO_ENABLED=0 sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-verify >"$stage/$name/third-party.txt"
-	pack "$name"
+	pack_client "$name"
 done
+(cd "$stage/clients" && sha256sum -- chancery* >SHA256SUMS)
+sh deploy/package/build.sh "$nfpm" chancery-clients all "$stage/clients" dist/.deb dist/.rpm
 
 if [ -e .git ] && command -v git >/dev/null; then
 	name=chancery_${version}_source
@@ -68,4 +84,3 @@ fi
 cd dist
 sha256sum -- * >"$stage/SHA256SUMS"
 mv "$stage/SHA256SUMS" .
-ls

@@ -1,14 +1,15 @@
 #!/bin/sh
 # Installs what `make build-optimized` made: install.sh PREFIX [DESTDIR]. The checkout is not needed
-# afterwards.
+# afterwards. PROGRAMS names a folder with the programs for another architecture; those in bin/ still write the manual pages.
 set -e
+programs=${PROGRAMS:-bin}
 prefix=$1
 root=${2:-}$prefix
 folders="bin sbin lib/systemd/system share/man/man1 share/bash-completion/completions share/zsh/vendor-completions share/fish/vendor_completions.d share/doc/chancery/examples share/chancery/monitoring"
 for folder in $folders; do
 	mkdir -p "$root/$folder"
 done
-install -m 755 bin/chancery bin/chancery-hsm bin/chancery-sign bin/chancery-verify "$root/bin"
+install -m 755 "$programs/chancery" "$programs/chancery-hsm" "$programs/chancery-sign" "$programs/chancery-verify" "$root/bin"
 install -m 755 deploy/softhsm-token.sh "$root/sbin/chancery-softhsm-token"
 
 pages="$root/share/man/man1"
@@ -24,7 +25,7 @@ page_from_help() {
 	} >"$pages/$1.1"
 }
 page_from_help chancery-hsm "keep the PINs of Chancery's HSMs from its server"
-page_from_help chancery-verify "check an export of a ledger without Chancery"
+page_from_help chancery-verify "verify an audit log without Chancery"
 cat >"$pages/chancery-softhsm-token.1" <<'END'
 .TH CHANCERY-SOFTHSM-TOKEN 1 "" Chancery
 .SH NAME
@@ -35,7 +36,7 @@ sudo chancery-softhsm-token NAME
 Creates the token ca-NAME with two random PINs. The SO PIN goes to /root/NAME-so-pin. It overwrites no PIN.
 .PP
 If /etc/chancery/chancery.yaml has hsm.signer, the token belongs to the user chancery-hsm, who takes the place of the user chancery in
-the group softhsm, and the user PIN goes to /etc/chancery/pins/NAME-pin. Otherwise the token belongs to the user chancery, and the user
+the group of the tokens, and the user PIN goes to /etc/chancery/pins/NAME-pin. Otherwise the token belongs to the user chancery, and the user
 PIN goes to /etc/chancery/credentials/NAME-pin.
 END
 gzip -9nf "$pages"/chancery*.1
@@ -67,5 +68,6 @@ ln -sf ../hsms/README.md "$manual/docs/devices"
 ln -sf ../hsms/README.md "$manual/docs/devices/qualifying.md"
 sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-hsm ./cmd/chancery-sign ./cmd/chancery-verify >"$manual/third-party.txt"
 install -m 644 deploy/chancery.yaml "$manual/examples"
-install -m 644 deploy/debian/postinst "$manual/examples/prepare.sh"
+install -m 644 deploy/chancery.yaml "$root/share/chancery"
+sed "s|/usr/share/|$prefix/share/|" deploy/package/postinstall.sh >"$manual/examples/prepare.sh"
 install -m 644 deploy/monitoring/* "$root/share/chancery/monitoring"

@@ -32,15 +32,18 @@ for file in "$pin" "$so_pin"; do
 	[ ! -e "$file" ] || fail 1 "$file exists, and a token may need it; choose another name"
 done
 
-# The group softhsm can rename and add tokens, so the signer takes the server's place in it.
+# The group of the tokens is softhsm on Debian, and ods on Red Hat's systems (softhsm.spec). Its members can rename and add tokens, so
+# the signer takes the server's place in it.
+group=$(stat -c %G /var/lib/softhsm/tokens)
+[ "$group" != root ] || fail 1 "/var/lib/softhsm/tokens belongs to the group root; give it a group of its own"
 if [ $owner = chancery-hsm ]; then
 	[ -z "$(find /var/lib/softhsm -user chancery)" ] ||
 		fail 1 "the server's user has tokens in /var/lib/softhsm; first move them to the signer, as docs/operating/upgrade.md#move-to-the-signer says"
-	usermod -aG softhsm chancery-hsm
-	if id -nG chancery | tr ' ' '\n' | grep -qx softhsm; then
-		gpasswd --delete chancery softhsm >/dev/null
+	if id -nG chancery | tr ' ' '\n' | grep -qx "$group"; then
+		gpasswd --delete chancery "$group" >/dev/null
 	fi
 fi
+usermod -aG "$group" $owner
 
 # The PINs are stored before the token exists, and removed again if it cannot be created.
 umask 077

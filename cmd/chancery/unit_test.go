@@ -70,7 +70,7 @@ func TestUnitLetsModulesWork(t *testing.T) {
 		t.Errorf("the unit: ReadWritePaths is %v, want it to contain \"-/var/lib/softhsm/tokens\"", u["ReadWritePaths"])
 	}
 	expect.Equal(t, "the unit: SystemCallErrorNumber", u["SystemCallErrorNumber"], []string{"EPERM"})
-	script, err := os.ReadFile("../../deploy/debian/postinst")
+	script, err := os.ReadFile("../../deploy/package/postinstall.sh")
 	if err != nil || !strings.Contains(string(script), "usermod -aG softhsm chancery") {
 		t.Errorf("the service cannot read its token: %v", err)
 	}
