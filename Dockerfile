@@ -15,6 +15,8 @@ COPY chancery.deb /chancery.deb
 FROM ${PACKAGE} AS package
 
 FROM ${BASE}
+# useradd writes this date instead of today's. With it, and without the logs and caches below, two builds are identical.
+ARG SOURCE_DATE_EPOCH
 # A container may lack the user's further groups, so SoftHSM's folders do not rely on the group softhsm.
 RUN --mount=type=bind,from=package,target=/package set -e; \
     if ! dpkg -s softhsm2 ca-certificates sqlite3 >/dev/null 2>&1; then \
@@ -25,6 +27,7 @@ RUN --mount=type=bind,from=package,target=/package set -e; \
     groupadd --gid 65532 chancery; \
     useradd -K UID_MAX=65532 --uid 65532 --gid chancery --no-log-init --home-dir /var/lib/chancery --shell /usr/sbin/nologin chancery; \
     dpkg -i /package/chancery.deb; \
+    rm -f /var/log/dpkg.log /var/cache/ldconfig/aux-cache; \
     chmod -R a+rX /etc/softhsm; \
     chown -R chancery:chancery /var/lib/softhsm
 LABEL org.opencontainers.image.title="Chancery" org.opencontainers.image.licenses="Apache-2.0"

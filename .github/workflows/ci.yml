@@ -52,12 +52,16 @@ jobs:
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make test-lane-2
 
-  dist:
+  # The first of the two builders: docs/developing/releasing.md.
+  release:
     if: startsWith(github.ref, 'refs/tags/v')
     needs: [check, lane-1, lane-2]
     runs-on: ubuntu-24.04
-    container: debian:12 # the server needs a C library as new as the one that it was linked with
-    timeout-minutes: 30
+    environment: release
+    container:
+      image: debian:12 # the server needs a C library as new as the one that it was linked with
+      options: --privileged # the images are built in a chroot, and one of them under QEMU
+    timeout-minutes: 240 # it waits for the second builder
     steps:
       - run: apt-get update && apt-get install -y ca-certificates git make
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -65,8 +69,36 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
-      - run: make dist
-      - uses: actions/upload-artifact@v4
+          cache: false # a release uses nothing that another job has built
+      - run: make release
+        env:
+          RELEASE_URL: ${{ vars.RELEASE_URL }}
+          RELEASE_CA_URL: ${{ vars.RELEASE_CA_URL }}
+          RELEASE_TOKEN: ${{ secrets.RELEASE_TOKEN }}
+          RELEASE_AUDITOR_TOKEN: ${{ secrets.RELEASE_AUDITOR_TOKEN }}
+          RELEASE_TRUST: deploy/release/trust # with this, a missing CA is an error instead of a test release
+      - uses: actions/upload-pages-artifact@v3
         with:
-          name: dist
-          path: dist/
+          path: dist/release
+
+  publish:
+    needs: release
+    runs-on: ubuntu-24.04
+    environment: github-pages
+    permissions:
+      contents: write
+      id-token: write
+      pages: write
+    timeout-minutes: 30
+    steps:
+      - uses: actions/deploy-pages@v4
+      # The site has only the newest release, so each release's downloads are also kept with its tag.
+      - uses: actions/download-artifact@v4
+        with:
+          name: github-pages
+      - run: |
+          tar -xf artifact.tar
+          gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." download/* apt/pool/* rpm/packages/*
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
