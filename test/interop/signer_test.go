@@ -176,7 +176,7 @@ func TestInitTakesCorrectedPIN(t *testing.T) {
 
 	m := machine.Boot(t, []string{"ca.lab.internal"}, packageFile(t))
 	var create string
-	for _, step := range manual.Steps(manual.Read(t, installation)) {
+	for _, step := range stepsOf(t, installation) {
 		if strings.HasPrefix(step.Commands, "sudo chancery init") {
 			create = step.Commands
 			break

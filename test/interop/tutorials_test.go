@@ -77,7 +77,10 @@ func migrationGuide(name string) string {
 	return "migrating/README#" + name
 }
 
-const installation = "docs/operating/install.md"
+const (
+	installation = "docs/operating/install.md"
+	downloadPage = "docs/operating/download.md"
+)
 
 // packageFile returns the path of the package. CHANCERY_DEB names one to use instead of building it.
 func packageFile(t *testing.T) string {
@@ -144,10 +147,40 @@ func prepare(t *testing.T, m *machine.Machine, page string) {
 func follow(t *testing.T, m *machine.Machine, reader *manual.Reader, page string) {
 	t.Helper()
 
-	steps := manual.Steps(manual.Read(t, page))
+	steps := stepsOf(t, page)
 	if len(steps) == 0 {
 		t.Fatalf("%s has nothing to type", page)
 	}
+	typeSteps(t, m, reader, page, steps)
+}
+
+// stepsOf returns the steps of a page. These machines have the package as a file, so they install it as the manual says for that case.
+// TestRelease types the installation's own first step.
+func stepsOf(t *testing.T, page string) []manual.Step {
+	t.Helper()
+
+	steps := manual.Steps(manual.Read(t, page))
+	if page == installation {
+		steps[0].Commands = namedBlock(t, downloadPage, "package-file")
+	}
+	return steps
+}
+
+// namedBlock returns the commands of a code block that begins with "```sh NAME".
+func namedBlock(t *testing.T, page, name string) string {
+	t.Helper()
+
+	for _, block := range tested.FindAllStringSubmatch(manual.Read(t, page), -1) {
+		if block[1] == name {
+			return block[2]
+		}
+	}
+	t.Fatalf("%s has no code block %s", page, name)
+	return ""
+}
+
+func typeSteps(t *testing.T, m *machine.Machine, reader *manual.Reader, page string, steps []manual.Step) {
+	t.Helper()
 
 	for _, step := range steps {
 		commands := reader.Type(step.Commands)

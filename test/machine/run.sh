@@ -1,7 +1,8 @@
 #!/bin/bash
 # Types the manual's production chapter (docs/operating/install.md) into a fresh machine with
 # systemd, and looks what the package does when it is upgraded and removed:
-#   sudo test/machine/run.sh bookworm|trixie [sqlite|postgres] [package|archive]
+#   sudo test/machine/run.sh bookworm|trixie [sqlite|postgres] [package|archive|OLD.deb]
+# It installs from dist/release, which it serves at http://localhost:8000. With an old package, it creates the CA with that, and upgrades.
 # Needs debootstrap and systemd-container. The system is made once, in MACHINES, and each
 # run works on a layer above it that is thrown away.
 set -euo pipefail
@@ -18,7 +19,10 @@ mkdir "$layer/work/upper" "$layer/work/work"
 mount -t overlay overlay -o "lowerdir=$base,upperdir=$layer/work/upper,workdir=$layer/work/work" "$layer/root"
 root=$layer/root
 nspawn=
+python3 -m http.server --bind 127.0.0.1 --directory dist/release 8000 >"$layer/http.log" 2>&1 &
+http=$!
 end() {
+	kill $http
 	if [ -n "$nspawn" ]; then
 		kill "$nspawn" 2>/dev/null || true # systemd-nspawn has the machine shut down
 		wait "$nspawn" 2>/dev/null || true
@@ -34,8 +38,7 @@ chroot "$root" useradd -m -s /bin/bash admin
 echo 'admin ALL=(ALL) NOPASSWD: ALL' >"$root/etc/sudoers.d/admin"
 cp --dereference /etc/resolv.conf "$root/etc/resolv.conf"
 printf '127.0.0.1 localhost ca\n127.0.0.1 ca.lab.internal\n' >"$root/etc/hosts"
-cp bin/chancery.deb "$root/home/admin/chancery.deb"
-[ "$from" = package ] || cp dist/SHA256SUMS dist/chancery_*_linux-*.tar.gz "$root/home/admin"
+[ "${from##*.}" != deb ] || cp "$from" "$root/home/admin/chancery.deb"
 
 boot() {
 	systemd-nspawn -q -D "$root" -b --hostname=ca --register=no --keep-unit --resolv-conf=off </dev/null >"$layer/console.log" 2>&1 &
@@ -55,7 +58,7 @@ boot() {
 	exit 1
 }
 in_machine() { nsenter --target "$leader" --all -- env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive "$@"; }
-as_admin() { in_machine runuser -l admin -c "$1"; }
+as_admin() { in_machine runuser -l admin -c "RELEASE_URL=http://localhost:8000; $1"; }
 
 # The commands of the manual: the blocks that begin with ```$1, in the page $2 or else in install.md.
 blocks() { awk -v want="$1" '/^```/ { if (on) { on = 0; printf "%c", 0 } else on = ($0 ~ "^```" want "( exit=5)?$"); next } on' "docs/operating/${2:-install.md}"; }
@@ -80,6 +83,7 @@ check() { # what, command
 }
 
 boot
+as_admin "sudo apt-get update -qq && sudo apt-get install -y -qq curl jq certbot dnsmasq-base" >/dev/null
 blocks sh >"$layer/blocks"
 if [ "$database" = postgres ]; then # before the CA is made, which is the fifth block
 	{
@@ -89,15 +93,31 @@ if [ "$database" = postgres ]; then # before the CA is made, which is the fifth 
 	} >"$layer/with"
 	mv "$layer/with" "$layer/blocks"
 fi
-if [ "$from" = archive ]; then # instead of the first block
-	as_admin "sudo apt-get install -y softhsm2 curl jq" >/dev/null
+if [ "$from" != package ]; then # instead of the first block
+	as_admin "sudo apt-get install -y softhsm2" >/dev/null
 	{
-		blocks "sh archive"
+		if [ "$from" = archive ]; then blocks "sh archive" download.md; else blocks "sh package-file" download.md; fi
 		tail -z -n +2 "$layer/blocks"
 	} >"$layer/with"
 	mv "$layer/with" "$layer/blocks"
 fi
 type_in <"$layer/blocks"
+ready='for i in $(seq 100); do curl -fs --cacert root.pem https://ca.lab.internal/readyz && exit 0; sleep 0.2; done; exit 1'
+if [ "${from##*.}" = deb ]; then
+	old=$(as_admin "chancery version")
+	blocks sh | head -z -n 1 | type_in
+	check "the install script leaves the old version alone" "[ \"\$(chancery version)\" = '$old' ]"
+	{ sed -n '/```sh check-apt/,/```$/s/^   \([a-z]\)/\1/p' docs/operating/upgrade.md && printf '\0'; } | type_in
+	check "the upgrade asks nothing" "sudo apt-get install -y chancery chancery-clients </dev/null"
+	check "the new version serves" "[ \"\$(chancery version)\" != '$old' ] && { $ready; }"
+fi
+
+# As in the tutorial on HTTPS, the CA finds the web server through a small DNS server, and on another port.
+as_admin "echo '127.0.0.1 www.lab.internal' | sudo tee -a /etc/hosts" >/dev/null
+blocks sh ../tutorials/company-https.md | grep -z dnsmasq | type_in
+check "the server is ready" "$ready"
+check "certbot gets a certificate" "sudo REQUESTS_CA_BUNDLE=root.pem certbot certonly -n --agree-tos --register-unsafely-without-email \
+	--server https://ca.lab.internal/acme/directory --standalone --http-01-address 127.0.0.1 --http-01-port 8080 -d www.lab.internal"
 check "the certificate verifies" "openssl verify -CAfile root.pem -untrusted www.pem www.pem"
 check "root checks the ledger as the service's user" "sudo chancery audit verify --config /etc/chancery/chancery.yaml"
 check "root examines the HSM as the service's user" "sudo chancery doctor --config /etc/chancery/chancery.yaml"
@@ -117,10 +137,9 @@ if [ "$from" = archive ]; then # the rest is about the package
 fi
 check "manual page and completions" "zcat /usr/share/man/man1/chancery-doctor.1.gz | grep -q HSM && test -s /usr/share/bash-completion/completions/chancery"
 
-ready='for i in $(seq 100); do curl -fs --cacert root.pem https://ca.lab.internal/readyz && exit 0; sleep 0.2; done; exit 1'
 main_pid() { in_machine systemctl show -p MainPID --value chancery; }
 before=$(main_pid)
-as_admin "sudo apt-get install -y --reinstall ./chancery.deb" >/dev/null 2>&1
+as_admin "sudo apt-get install -y --reinstall chancery" >/dev/null 2>&1
 [ "$(main_pid)" != "$before" ] || { echo "FAILED: an upgrade leaves the old version running"; exit 1; }
 check "after an upgrade the new version serves" "$ready"
 in_machine systemctl kill -s KILL chancery
@@ -147,8 +166,8 @@ else
 fi
 as_admin "sudo apt-get remove -y chancery" >/dev/null 2>&1
 check "removed, it is stopped and disabled" '! pgrep -u chancery,chancery-hsm && ! systemctl is-enabled chancery chancery-hsm'
-as_admin "sudo apt-get install -y ./chancery.deb && sudo systemctl enable --now chancery-hsm chancery" >/dev/null 2>&1
+as_admin "sudo apt-get install -y chancery && sudo systemctl enable --now chancery-hsm chancery" >/dev/null 2>&1
 check "installed again, it goes on with its keys and data" "$ready"
 as_admin "sudo apt-get purge -y chancery" 2>&1 | grep "data stays in" || { echo "FAILED: purge does not say what stays"; exit 1; }
-check "the data is there after a purge" "sudo test -s /var/lib/chancery-journal/intents"
+check "the data is there after a purge" "sudo test -s /var/lib/chancery-journal/intents && sudo grep -q ca.lab.internal /etc/chancery/chancery.yaml"
 echo "$release with $database: 1 passed, 0 failed"
