@@ -79,7 +79,7 @@ func (s *Server) authorized(op api.Operation, next Handler) Handler {
 		if needs == api.Authenticated {
 			open = s.cfg.Bodies.OpenWithoutRole
 		}
-		body := open(c.Response().Writer, c.Request(), p)
+		body := open(BaseWriter(c), c.Request(), p)
 		defer body.Close()
 		c.Set(keyBody, body)
 

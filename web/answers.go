@@ -9,13 +9,23 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 )
+
+// response returns the record of what has been sent. It is always there, because no middleware replaces the writer.
+func response(c Context) *echo.Response { return c.Response().(*echo.Response) }
+
+// Committed reports whether the response has begun, so that an error can no longer become a problem document.
+func Committed(c Context) bool { return response(c).Committed }
+
+// BaseWriter returns the writer below the framework's, for [http.MaxBytesReader], which does not unwrap writers. Responses are
+// written to c.Response() instead, which records their status and size.
+func BaseWriter(c Context) http.ResponseWriter { return response(c).ResponseWriter }
 
 // ServeBytes answers with bytes that have a strong ETag, including 304 and HEAD (RFC 9110
 // §13). Ranges are ignored, as §14.2 allows, and with them the preconditions that
@@ -48,7 +58,7 @@ func ServeTagged(c Context, contentType string, body []byte, sum [32]byte, modif
 // Stream answers with the bytes that write writes. If that fails half-way the connection is cut, so that nobody mistakes a
 // partial response for a complete one.
 func Stream(c Context, status int, write func(io.Writer) error) error {
-	w := c.Response()
+	w := response(c)
 	err := write(&lateStatus{w, status})
 	if err != nil && w.Committed {
 		panic(http.ErrAbortHandler)

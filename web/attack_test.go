@@ -344,6 +344,18 @@ func TestACMEIsLeftAlone(t *testing.T) {
 	}
 }
 
+// A mounted handler gets the standard methods and those that it names. The router refuses all others.
+func TestMountGetsNoUnknownMethod(t *testing.T) {
+	f := NewFixture(t)
+	for _, m := range []string{"LIST", "QUERY", "BREW"} {
+		w := f.Do(Call{Method: m, Path: "/acme/directory", NoToken: true})
+		WantProblem(t, w, 405, "method-not-allowed")
+		if allow := w.Header().Get("Allow"); !strings.Contains(allow, "POST") || strings.Contains(allow, m) {
+			t.Errorf("%s: Allow is %q, want the standard methods only", m, allow)
+		}
+	}
+}
+
 // One address that keeps a thousand requests in progress gets no more, and others are
 // served all the same.
 func TestAttack_WEB_14_RequestsUnderWay(t *testing.T) {

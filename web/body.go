@@ -22,7 +22,7 @@ func ReadBody(c Context, limit int64) ([]byte, error) {
 	if budgeted, ok := c.Get(keyBody).(*bodies.Body); ok {
 		body, err = budgeted.ReadAll(limit)
 	} else {
-		body, err = bodies.ReadSmall(c.Response().Writer, c.Request())
+		body, err = bodies.ReadSmall(BaseWriter(c), c.Request())
 	}
 
 	if long, ok := errors.AsType[*http.MaxBytesError](err); ok {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"chancery/api"
 	"chancery/audit"
@@ -18,17 +18,13 @@ import (
 )
 
 // fail is the one place where an error becomes a response; it is echo's HTTPErrorHandler.
-func (s *Server) fail(err error, c Context) {
+func (s *Server) fail(c Context, err error) {
 	p := *problem.For(err)
-	if he, ok := errors.AsType[*echo.HTTPError](err); ok && p.Slug == problem.Internal {
-		p = *ofStatus(he.Code)
-		if he.Code == http.StatusNotFound && c.Request().URL.Path == api.RenewCertificate.Path {
-			p.Detail = "renewal is served on the listener for client certificates, listen.admin, and not here"
-			p.Listener = s.adminURL
-		}
-		if he.Code == http.StatusNotFound && c.QueryParam("operation") != "" {
-			p.Detail = "SCEP is served at " + s.site.HTTPBase + "/scep/PROVISIONER; chancery enrol list shows the URLs"
-		}
+	switch {
+	case errors.Is(err, ErrNoRoute):
+		p = *s.noRoute(c)
+	case errors.Is(err, echo.ErrMethodNotAllowed):
+		p = *problem.New(problem.MethodNotAllowed, "the URL does not support this method; the Allow header lists the supported ones")
 	}
 
 	s.countRefusal(c, err, p.Slug)
@@ -50,7 +46,7 @@ func (s *Server) fail(err error, c Context) {
 		s.site.Log.Log(c.Request().Context(), level, "request failed", "id", RequestID(c), "problem", string(p.Slug), "err", err)
 	}
 
-	if c.Response().Committed {
+	if Committed(c) {
 		return // the response had begun; it ends here
 	}
 
@@ -93,25 +89,17 @@ func (s *Server) fail(err error, c Context) {
 	}
 }
 
-// ofStatus is for the errors that echo itself makes.
-func ofStatus(status int) *problem.Problem {
-	switch status {
-	case http.StatusNotFound:
-		return problem.New(problem.NotFound, "there is nothing at this URL; openapi.yaml lists the available routes")
-	case http.StatusMethodNotAllowed:
-		return problem.New(problem.MethodNotAllowed, "the URL does not support this method; the Allow header lists the supported ones")
-	case http.StatusRequestEntityTooLarge:
-		return TooLong()
-	case http.StatusUnsupportedMediaType:
-		return problem.New(problem.UnsupportedMediaType, "the body must be JSON: Content-Type: application/json")
+// noRoute describes a URL that has no route, and points the clients of other listeners and protocols to the right URL.
+func (s *Server) noRoute(c Context) *problem.Problem {
+	p := problem.New(problem.NotFound, "there is nothing at this URL; openapi.yaml lists the available routes")
+	if c.Request().URL.Path == api.RenewCertificate.Path {
+		p.Detail = "renewal is served on the listener for client certificates, listen.admin, and not here"
+		p.Listener = s.adminURL
 	}
-
-	if status >= 400 && status < 500 {
-		return problem.New(problem.MalformedRequest, "the request cannot be understood; openapi.yaml describes every request")
+	if c.QueryParam("operation") != "" {
+		p.Detail = "SCEP is served at " + s.site.HTTPBase + "/scep/PROVISIONER; chancery enrol list shows the URLs"
 	}
-
-	return problem.New(problem.Internal,
-		"the server failed; its log has the cause under the \"instance\" ID of this error; give that ID to the operator")
+	return p
 }
 
 // acmeTypes are for the errors that hit a request to ACME before or in its handler (too many, a panic): ACME's clients know

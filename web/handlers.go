@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"chancery/api"
 	"chancery/feature"
@@ -37,7 +37,7 @@ func (s Site) PageListeners() Listener {
 }
 
 // Context is a request with its response. Handlers use this name, so that only this package imports the framework.
-type Context = echo.Context
+type Context = *echo.Context
 
 // Handler answers a request. An error becomes a problem document.
 type Handler = echo.HandlerFunc

@@ -12,14 +12,14 @@ import (
 	"time"
 	"uuid"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/web/problem"
 )
 
-// keyRequestID is where a request's id is kept in its echo.Context.
+// keyRequestID is where a request's id is kept in its Context.
 const keyRequestID = "chancery.request-id"
 
 // keyListener is where the listener of a request is kept.
@@ -29,7 +29,7 @@ const keyListener = "chancery.door"
 const keyPeer = "chancery.peer"
 
 // RequestID returns the id of a request, which is generated when it is first needed.
-func RequestID(c echo.Context) string {
+func RequestID(c Context) string {
 	id, _ := c.Get(keyRequestID).(string)
 	if id == "" {
 		id = uuid.NewV4().String()
@@ -62,7 +62,7 @@ var browserHeaders = http.Header{
 // have.
 func (s *Server) identify(d Listener) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
-		return func(c echo.Context) error {
+		return func(c Context) error {
 			c.Set(keyListener, d)
 			h := c.Response().Header()
 			h.Set("X-Content-Type-Options", "nosniff")
@@ -93,14 +93,14 @@ func (s *Server) identify(d Listener) echo.MiddlewareFunc {
 // so that the log has their status.
 func (s *Server) logged(d Listener) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
-		return func(c echo.Context) error {
+		return func(c Context) error {
 			start := time.Now()
 			if err := next(c); err != nil {
-				s.fail(err, c)
+				s.fail(c, err)
 			}
 
-			r, res := c.Request(), c.Response()
-			if a, ok := res.Writer.(*firstAnswer); !ok || a.begin() { // else the answer given on its behalf was counted
+			r, res := c.Request(), response(c)
+			if a, ok := res.ResponseWriter.(*firstAnswer); !ok || a.begin() { // else the answer given on its behalf was counted
 				s.traffic.count(r, countedStatus(c), time.Since(start))
 			}
 
@@ -123,7 +123,7 @@ func (s *Server) logged(d Listener) echo.MiddlewareFunc {
 
 // recovered turns a panic into a response that reveals nothing about it.
 func (s *Server) recovered(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) (err error) {
+	return func(c Context) (err error) {
 		defer func() {
 			v := recover()
 			if v == nil {
@@ -141,7 +141,7 @@ func (s *Server) recovered(next echo.HandlerFunc) echo.HandlerFunc {
 
 // limitRequests refuses requests beyond what the process can handle at once.
 func (s *Server) limitRequests(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
+	return func(c Context) error {
 		leave := s.underWay.enter(c.Request().RemoteAddr)
 		if leave == nil {
 			return problem.New(problem.Busy,
@@ -157,7 +157,7 @@ func (s *Server) limitRequests(next echo.HandlerFunc) echo.HandlerFunc {
 // each of its requests is signed and says for which URL, and OCSP, which changes nothing.
 func (s *Server) guarded(d Listener) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
-		return func(c echo.Context) error {
+		return func(c Context) error {
 			r := c.Request()
 			if d == ListenerHTTP && r.ProtoMajor != 1 { // HTTP/2 with prior knowledge: net/http hands its preface on as a request
 				c.Response().Header().Set("Connection", "close")
@@ -199,7 +199,7 @@ func (s *Server) guarded(d Listener) echo.MiddlewareFunc {
 
 // Detach gives an operation that changes something its own timeout: a client that hangs up does not leave it half-way, where the serial
 // would be used up for nothing.
-func Detach(c echo.Context) (context.Context, context.CancelFunc) {
+func Detach(c Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(c.Request().Context()), requestTime)
 }
 
@@ -207,7 +207,7 @@ func Detach(c echo.Context) (context.Context, context.CancelFunc) {
 const slowTime = 15 * time.Minute
 
 // UntilHangUp gives a response that changes nothing that longer timeout, until the requester hangs up.
-func UntilHangUp(c echo.Context) (context.Context, context.CancelFunc) {
+func UntilHangUp(c Context) (context.Context, context.CancelFunc) {
 	_ = http.NewResponseController(c.Response()).SetWriteDeadline(time.Now().Add(slowTime)) // otherwise the server's deadline applies
 	peer, ok := c.Get(keyPeer).(context.Context)
 	if !ok {
@@ -217,7 +217,7 @@ func UntilHangUp(c echo.Context) (context.Context, context.CancelFunc) {
 }
 
 // DetachSlow is Detach for such responses.
-func DetachSlow(c echo.Context) (context.Context, context.CancelFunc) {
+func DetachSlow(c Context) (context.Context, context.CancelFunc) {
 	_ = http.NewResponseController(c.Response()).SetWriteDeadline(time.Now().Add(slowTime)) // otherwise the server's deadline applies
 	return context.WithTimeout(context.WithoutCancel(c.Request().Context()), slowTime)
 }

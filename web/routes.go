@@ -1,6 +1,7 @@
 package web
 
 import (
+	"net/http"
 	"strings"
 
 	"chancery/api"
@@ -30,6 +31,13 @@ func (d Listener) String() string {
 
 // anyMethod marks a route whose handler examines the method itself.
 const anyMethod = "*"
+
+// standardMethods reach the handler of a route with [anyMethod]. The router answers 405 to other methods, unless the route names them.
+// Echo's Any would pass on every method.
+var standardMethods = []string{
+	http.MethodConnect, http.MethodDelete, http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPatch, http.MethodPost,
+	http.MethodPut, http.MethodTrace, "PROPFIND", "REPORT",
+}
 
 // Route is one line of the table.
 type Route struct {

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -13,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"chancery/admin"
 	"chancery/api"
@@ -125,8 +124,7 @@ func baseURL(text, scheme string) (string, error) {
 // listener makes the handler of one listener from the route table.
 func (s *Server) listener(d Listener) (http.Handler, error) {
 	e := echo.New()
-	e.HideBanner, e.HidePort = true, true
-	e.Logger.SetOutput(io.Discard) // anything worth logging goes to slog
+	e.Logger = slog.New(slog.DiscardHandler) // the default writes to standard output; anything worth logging goes to the site's log
 	e.IPExtractor = echo.ExtractIPDirect()
 	e.HTTPErrorHandler = s.fail
 	e.Use(s.identify(d), s.logged(d), s.recovered, s.limitRequests, s.guarded(d))
@@ -141,7 +139,7 @@ func (s *Server) listener(d Listener) (http.Handler, error) {
 			return nil, err
 		}
 		if r.op.Method == anyMethod {
-			e.Any(r.echoPath(), h)
+			e.Match(standardMethods, r.echoPath(), h)
 			e.Match(r.moreMethods, r.echoPath(), h)
 			continue
 		}

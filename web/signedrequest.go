@@ -58,7 +58,7 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 		return officer, nil
 	}
 
-	budgeted := s.cfg.Bodies.OpenWithoutRole(c.Response().Writer, r, officer)
+	budgeted := s.cfg.Bodies.OpenWithoutRole(BaseWriter(c), r, officer)
 	defer budgeted.Close()
 	c.Set(keyBody, budgeted)
 	defer c.Set(keyBody, nil)

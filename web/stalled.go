@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"chancery/audit"
 	"chancery/web/problem"
@@ -33,7 +33,7 @@ var errStalled = problem.New(problem.TimedOut,
 // answerIfStalled answers 503 for a handler that waits for a database that hangs. The handler continues in the background: an
 // intent that is being recorded must be closed, whether or not the client is still there.
 func (s *Server) answerIfStalled(d Listener, e *echo.Echo) http.Handler {
-	refuse := s.logged(d)(s.identify(d)(func(echo.Context) error { return errStalled }))
+	refuse := s.logged(d)(s.identify(d)(func(Context) error { return errStalled }))
 	handlers := make(goroutinePool)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || asksOCSP(r) { // which have their own timeouts

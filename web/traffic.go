@@ -67,7 +67,7 @@ func countedStatus(c Context) int {
 	if status, ok := c.Get(keyCountAs).(int); ok {
 		return status
 	}
-	return c.Response().Status
+	return response(c).Status
 }
 
 func (t *traffic) count(r *http.Request, status int, took time.Duration) {

@@ -55,7 +55,7 @@ func TestAttack_CFG_13_VulnerableOrReplacedDependency(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		const echo = "github.com/labstack/echo/v4 v"
+		const echo = "github.com/labstack/echo/v5 v"
 		if i := bytes.Index(b, []byte(echo)); name == "go.sum" && i > 0 {
 			at := i + bytes.Index(b[i:], []byte("h1:")) + 3
 			b[at] = map[bool]byte{true: 'B', false: 'A'}[b[at] == 'A']

@@ -171,7 +171,7 @@ func (s *API) forEach(c web.Context, q ca.Query, fn func(*ca.Certificate) error)
 				err = fn(f)
 			}
 		}
-		if err != nil && c.Response().Committed {
+		if err != nil && web.Committed(c) {
 			s.site.Log.Warn("export ends early", "id", web.RequestID(c), "err", err)
 			panic(http.ErrAbortHandler)
 		}

@@ -85,7 +85,7 @@ func readTokenRequest(c web.Context, into *api.TokenRequest) error {
 		return web.ReadJSON(c, into)
 	}
 
-	text, err := bodies.ReadSmall(c.Response().Writer, r)
+	text, err := bodies.ReadSmall(web.BaseWriter(c), r)
 	var long *http.MaxBytesError
 	if errors.As(err, &long) {
 		return web.TooLong()
