@@ -9,19 +9,22 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	htmlrenderer "github.com/yuin/goldmark/v2/renderer/html"
+	"github.com/yuin/goldmark/v2/text"
 
 	"chancery/docs"
 	"chancery/internal/doclink"
 )
 
-// markdown omits raw HTML and script links, which is goldmark's default. Cells are aligned by an attribute, because the content
+var markdownParser = parser.New(parser.WithExtensions(extension.NewTableParser()))
+
+// renderer omits raw HTML and script links, which is goldmark's default. Cells are aligned by an attribute, because the content
 // security policy forbids inline styles.
-var markdown = goldmark.New(goldmark.WithExtensions(
-	extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute)),
+var renderer = htmlrenderer.New(htmlrenderer.WithExtensions(
+	extension.NewTableHTMLRenderer(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute)),
 ))
 
 // callout matches the beginning of an alert (GitHub Docs, "Basic writing and formatting syntax") as goldmark renders it.
@@ -30,11 +33,11 @@ var callout = regexp.MustCompile(`<blockquote>\n<p>\[!(NOTE|TIP|IMPORTANT|WARNIN
 // renderPage returns the HTML of a page's text.
 func renderPage(page docs.Page) (template.HTML, error) {
 	source := []byte(page.Text)
-	tree := markdown.Parser().Parse(text.NewReader(source))
+	tree := markdownParser.Parse(source)
 
-	anchors := map[int]string{} // by the offset of the heading's text
+	anchors := map[int]string{} // by the offset of the heading
 	for _, heading := range docs.Headings(page.Text) {
-		anchors[heading.Offset+heading.Level+1] = heading.Anchor
+		anchors[heading.Offset] = heading.Anchor
 	}
 
 	var outside []*ast.Link
@@ -44,10 +47,10 @@ func renderPage(page docs.Page) (template.HTML, error) {
 		}
 		switch node := node.(type) {
 		case *ast.Heading:
-			node.SetAttributeString("id", anchors[node.Lines().At(0).Start])
+			node.SetAttribute("id", text.NewMultiLineValue(anchors[node.Pos()], text.IdentityDecoder))
 		case *ast.Link:
-			target, served := siteLink(page.Name, string(node.Destination))
-			node.Destination = []byte(target)
+			target, served := siteLink(page.Name, node.Destination.Value(source))
+			node.Destination = text.NewSingleLineValue(target, text.IdentityDecoder)
 			if !served {
 				outside = append(outside, node)
 			}
@@ -59,7 +62,7 @@ func renderPage(page docs.Page) (template.HTML, error) {
 	}
 
 	var out bytes.Buffer
-	if err := markdown.Renderer().Render(&out, source, tree); err != nil {
+	if err := renderer.Render(&out, source, tree); err != nil {
 		return "", err
 	}
 	return template.HTML(callout.ReplaceAllStringFunc(out.String(), calloutStart)), nil
@@ -84,9 +87,9 @@ func siteLink(from, target string) (link string, served bool) {
 func unlink(link *ast.Link) {
 	parent := link.Parent()
 	for link.HasChildren() {
-		parent.InsertBefore(parent, link, link.FirstChild())
+		parent.InsertBefore(link, link.FirstChild())
 	}
-	parent.RemoveChild(parent, link)
+	parent.RemoveChild(link)
 }
 
 func calloutStart(start string) string {
@@ -97,9 +100,10 @@ func calloutStart(start string) string {
 var tag = regexp.MustCompile(`<[^>]*>`)
 
 // plainText returns the words of some Markdown, for the search index and for titles.
-func plainText(source string) (string, error) {
+func plainText(markdown string) (string, error) {
+	source := []byte(markdown)
 	var out bytes.Buffer
-	if err := markdown.Convert([]byte(source), &out); err != nil {
+	if err := renderer.Render(&out, source, markdownParser.Parse(source)); err != nil {
 		return "", err
 	}
 
