@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // object is a node of a YAML document, usually a mapping. It keeps the order and the style of what was written by hand.
