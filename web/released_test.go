@@ -16,6 +16,15 @@ import (
 	"chancery/test/released"
 )
 
+// additions are the changes to a response that clients must tolerate: a new state or kind, or a new member. oasdiff reports new
+// members because the schemas have additionalProperties: false, which is there so that tests find undocumented members.
+var additions = map[string]bool{
+	compat.ResponsePropertyEnumValueAddedId:  true,
+	compat.ResponseMediaTypeEnumValueAddedId: true,
+	compat.ResponseOptionalPropertyAddedId:   true,
+	compat.ResponseRequiredPropertyAddedId:   true,
+}
+
 // Clients of the API of every release keep working: no route, parameter or member is gone, none has another type, and
 // requests need nothing more. Other tests keep the description true to the routes and answers.
 func TestReleasedAPI(t *testing.T) {
@@ -29,14 +38,14 @@ func TestReleasedAPI(t *testing.T) {
 	for _, release := range released.All(t) {
 		was := filepath.Join(t.TempDir(), "openapi.yaml")
 		unzipped(t, filepath.Join(released.Dir(t, release), file), was)
-		changes, sources, err := diff.GetWithOperationsSourcesMap(diff.NewConfig(), described(t, was), now)
+		changes, err := diff.GetFromSpecInfo(diff.NewConfig(), described(t, was), now)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		for _, c := range compat.CheckBackwardCompatibility(compat.NewConfig(compat.GetAllChecks()), changes, sources) {
-			if c.GetId() == compat.ResponsePropertyEnumValueAddedId || c.GetId() == compat.ResponseMediaTypeEnumValueAddedId {
-				continue // a new state or kind in a response is an addition
+		for _, c := range compat.CheckBackwardCompatibility(compat.NewConfig(compat.GetAllChecks()), changes) {
+			if additions[c.GetId()] {
+				continue
 			}
 			released.Differs(t, release, c.GetOperation()+" "+c.GetPath()+": "+c.GetUncolorizedText(compat.NewDefaultLocalizer()))
 		}
