@@ -1,10 +1,13 @@
 package protocol
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
+	"chancery/hsmstore/softhsm/distro"
 	"chancery/internal/safefile"
 )
 
@@ -13,6 +16,9 @@ import (
 // [ErrModule].
 func CheckModule(path string) error {
 	st, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) && distro.IsModule(path) {
+		return missingSoftHSM(err)
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %v; install the module or correct its path", ErrModule, err)
 	}
@@ -42,6 +48,14 @@ func CheckModule(path string) error {
 	}
 
 	return checkFolders(filepath.Dir(real))
+}
+
+// missingSoftHSM names the installed module, because a configuration may have been written for another distribution.
+func missingSoftHSM(cause error) error {
+	if module, installed := distro.Module(); installed {
+		return fmt.Errorf("%w: %v; SoftHSM is installed at %s, so specify that path in the configuration file", ErrModule, cause, module)
+	}
+	return fmt.Errorf("%w: %v; SoftHSM is not installed; run %s", ErrModule, cause, distro.InstallCommands)
 }
 
 func isRootOrSelf(uid uint32) bool { return uid == 0 || int(uid) == os.Getuid() }

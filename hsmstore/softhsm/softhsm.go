@@ -13,14 +13,9 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/softhsm/distro"
 	"chancery/internal/safefile"
 )
-
-// modulePaths are where distributions put SoftHSM's module.
-var modulePaths = []string{
-	"/usr/lib/softhsm/libsofthsm2.so", "/usr/lib64/pkcs11/libsofthsm2.so", "/usr/lib/x86_64-linux-gnu/softhsm/libsofthsm2.so",
-	"/usr/local/lib/softhsm/libsofthsm2.so",
-}
 
 // WriteConfig lays out DIR/hsm/<member> for a software HSM in dev mode or a test: softhsm2.conf, tokens/, and random PINs in
 // pin and so-pin (files 0600, directories 0700). Existing files are kept, so it can be called at every start. The token
@@ -35,25 +30,19 @@ func WriteConfig(dir, hsm string) (hsmconfig.HSM, error) {
 		return hsmconfig.HSM{}, err
 	}
 
+	module, installed := distro.Module()
+	if !installed {
+		return hsmconfig.HSM{}, fmt.Errorf("%w: SoftHSM is not installed; run %s", protocol.ErrModule, distro.InstallCommands)
+	}
+
 	c := hsmconfig.HSM{
 		Name:        hsm,
+		Module:      module,
 		TokenLabel:  "chancery-dev-" + hsm,
 		PIN:         hsmconfig.FileSecret(filepath.Join(home, "pin")),
 		SOPIN:       hsmconfig.FileSecret(filepath.Join(home, "so-pin")),
 		Env:         []string{"SOFTHSM2_CONF=" + filepath.Join(home, "softhsm2.conf")},
 		JournalPath: filepath.Join(home, "worker.journal"),
-	}
-
-	for _, p := range modulePaths {
-		if _, err := os.Stat(p); err == nil {
-			c.Module = p
-			break
-		}
-	}
-
-	if c.Module == "" {
-		return hsmconfig.HSM{}, fmt.Errorf("%w: SoftHSM is not installed (looked for %v); apt install softhsm2",
-			protocol.ErrModule, modulePaths)
 	}
 
 	tokens := filepath.Join(home, "tokens")

@@ -88,8 +88,8 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 	if err != nil {
 		return order, nil, err
 	}
-	if err := protocol.CheckProtected(m.Module); err != nil {
-		return order, nil, protocol.Faultf(protocol.ExitModule, "%w: %w", protocol.ErrModule, err)
+	if err := checkModule(m.Module); err != nil {
+		return order, nil, protocol.Faultf(protocol.ExitModule, "%w", err)
 	}
 
 	// What a module prints may contain a PIN, so it goes to the signer's own log.
@@ -172,4 +172,20 @@ func (r *running) supervise(ctx context.Context, conn *net.UnixConn, keeper *run
 	case <-time.After(stopTimeout):
 		r.child.Kill()
 	}
+}
+
+// checkModule refuses a module that another user could replace. Errors wrap [protocol.ErrModule].
+func checkModule(path string) error {
+	err := protocol.CheckProtected(path)
+	if err == nil {
+		return nil
+	}
+
+	// CheckModule has advice for a missing file. If the file has appeared since, it is still refused: its protection is unverified.
+	if errors.Is(err, os.ErrNotExist) {
+		if advice := protocol.CheckModule(path); advice != nil {
+			return advice
+		}
+	}
+	return fmt.Errorf("%w: %w", protocol.ErrModule, err)
 }

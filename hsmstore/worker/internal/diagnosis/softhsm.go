@@ -12,12 +12,8 @@ import (
 	"syscall"
 
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/softhsm/distro"
 )
-
-// defaultSoftHSMConf is what SoftHSM reads when neither SOFTHSM2_CONF nor the home folder names a
-// configuration (softhsm2.conf(5); the path is Debian's). Debian closes its folder to users
-// outside the group softhsm, and the module then says no more than CKR_GENERAL_ERROR.
-const defaultSoftHSMConf = "/etc/softhsm/softhsm2.conf"
 
 // softHSMHint finds common mistakes in SoftHSM's configuration, and how to fix them. cause is "" if the configuration is in
 // order, or if the module is not SoftHSM.
@@ -29,9 +25,12 @@ func (e *examiner) softHSMHint() (cause, next string) {
 		}
 		reads := "SoftHSM is reading a different configuration file, which has other tokens"
 		next = "write SOFTHSM2_CONF: PATH-OF-softhsm2.conf under env: of HSM MEMBER, then " + protocol.NextDoctor
-		if _, err := os.ReadFile(defaultSoftHSMConf); err != nil {
+
+		// Debian closes this file to users outside the group softhsm, and the module then says no more than CKR_GENERAL_ERROR.
+		defaultConf := distro.Config()
+		if _, err := os.ReadFile(defaultConf); err != nil {
 			reads = fmt.Sprintf("SoftHSM looks for its default configuration, which user %s cannot read: %v", userName(), err)
-			next += "; or " + accessAdvice(defaultSoftHSMConf, err)
+			next += "; or " + accessAdvice(defaultConf, err)
 		}
 		return "SOFTHSM2_CONF is not in env: of the HSM (the HSM's process does not inherit the shell's environment), so " + reads, next
 	}
