@@ -25,16 +25,15 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/config"
 	"chancery/feature"
+	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/distro"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/internal/safefile"
 	"chancery/web/landing"
 )
-
-// softHSM is where Debian and Ubuntu install the module.
-const softHSM = "/usr/lib/softhsm/libsofthsm2.so"
 
 // devHSMs are the HSMs that chancery dev makes, on SoftHSM.
 var devHSMs = []string{"alpha", "beta"}
@@ -84,6 +83,9 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	}
 	if err := cfg.Check(); err != nil {
 		return err
+	}
+	if err := checkSoftHSM(cfg); err != nil { // the next start must look for the module again
+		return errors.Join(err, d.restoreConfig())
 	}
 	n, err := newNode(cfg, o)
 	if err != nil {
@@ -206,14 +208,28 @@ func (d *DevCA) writeConfig() (err error) {
 // devHSM returns the configuration of a SoftHSM token in a folder of chancery dev.
 func devHSM(dir, name string) config.HSMConfig {
 	base := filepath.Join(dir, "hsm", name)
+	module, _ := distro.Module() // checkSoftHSM reports a missing module, unless an overlay names other HSMs
 	return config.HSMConfig{
 		Name:   name,
-		Module: softHSM,
+		Module: module,
 		Token:  config.DevTokenLabel + name,
 		PIN:    "file:" + filepath.Join(base, "pin"),
 		SOPIN:  "file:" + filepath.Join(base, "so-pin"),
 		Env:    map[string]string{"SOFTHSM2_CONF": filepath.Join(base, "softhsm2.conf")},
 	}
+}
+
+// checkSoftHSM returns an error if an HSM needs a SoftHSM module that is missing.
+func checkSoftHSM(cfg *config.Config) error {
+	for _, m := range cfg.HSM.Members {
+		if !distro.IsModule(m.Module) {
+			continue
+		}
+		if _, err := os.Stat(m.Module); errors.Is(err, fs.ErrNotExist) {
+			return exit.Errorf(exit.HSM, "HSM %s: %v", m.Name, protocol.CheckModule(m.Module))
+		}
+	}
+	return nil
 }
 
 // readdress changes addresses in the configuration, and the URLs that follow from them. Other edits are preserved.
@@ -271,13 +287,6 @@ func everyAddress(addr string) bool {
 func (d *DevCA) open(ctx context.Context, n *node) (*openCA, error) {
 	if err := os.MkdirAll(filepath.Dir(n.cfg.Ledger.Journal), 0o700); err != nil {
 		return nil, err
-	}
-	if _, err := os.Stat(softHSM); err != nil {
-		for _, m := range n.cfg.HSM.Members {
-			if m.Module == softHSM {
-				return nil, exit.Errorf(exit.HSM, "the SoftHSM module %s is missing; install it: apt-get install softhsm2", softHSM)
-			}
-		}
 	}
 
 	token, err := LoadAdminToken(d.path("admin.token"))
