@@ -10,8 +10,10 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,8 +22,10 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/softhsm/distro"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
 )
 
 func hsmPrepareCommand() *cobra.Command {
@@ -60,7 +64,7 @@ func checkRoot() error {
 	return nil
 }
 
-// The users of the package, and the folder of Debian's SoftHSM.
+// The users of the package, and SoftHSM's folder on both Debian and Red Hat.
 const (
 	serverUser    = "chancery"
 	signerUser    = "chancery-hsm"
@@ -97,7 +101,7 @@ func prepareMachine(ctx context.Context, out io.Writer, cfg *config.Config) erro
 		}
 
 		hasOwnSettings := slices.ContainsFunc(m.Env, func(v string) bool { return strings.HasPrefix(v, "SOFTHSM2_CONF=") })
-		if filepath.Base(m.Module) == "libsofthsm2.so" && !hasOwnSettings {
+		if distro.IsModule(m.Module) && !hasOwnSettings {
 			soft = append(soft, m)
 			continue
 		}
@@ -141,15 +145,19 @@ func (p preparation) placePIN(m hsmstore.HSMConfig) error {
 
 // giveSoftHSM changes the owner of the configured tokens, and leaves other programs' tokens alone.
 func (p preparation) giveSoftHSM(ctx context.Context, tokens []hsmstore.HSMConfig) error {
-	if _, err := os.Stat(softHSMTokens); err != nil {
-		return fmt.Errorf("%w; install softhsm2", err)
+	group, err := tokensGroup(softHSMTokens)
+	if err != nil {
+		return err
+	}
+	if err := p.checkMayJoin(group); err != nil {
+		return err
 	}
 
-	steps := [][]string{{"usermod", "--append", "--groups", "softhsm", p.user}}
+	steps := [][]string{{"usermod", "--append", "--groups", group.Name, p.user}}
 	if p.user == signerUser {
 		// The group can rename and add tokens, so the signer takes the server's place in it.
-		if isMember(ctx, serverUser, "softhsm") {
-			steps = append(steps, []string{"gpasswd", "--delete", serverUser, "softhsm"})
+		if isMember(ctx, serverUser, group.Name) {
+			steps = append(steps, []string{"gpasswd", "--delete", serverUser, group.Name})
 		}
 		steps = append(steps, []string{"chown", "--recursive", "--from", serverUser, signerUser, softHSMTokens})
 	}
@@ -161,7 +169,7 @@ func (p preparation) giveSoftHSM(ctx context.Context, tokens []hsmstore.HSMConfi
 			report = append(report, fmt.Sprintf("to do: copy the token of %s into %s, unless that HSM is lost", m.Name, softHSMTokens))
 			continue
 		}
-		steps = append(steps, []string{"chown", "--recursive", p.user + ":softhsm", folder})
+		steps = append(steps, []string{"chown", "--recursive", p.user + ":" + group.Name, folder})
 		report = append(report, fmt.Sprintf("The token of %s belongs to %s.", m.Name, p.user))
 	}
 
@@ -176,8 +184,37 @@ func (p preparation) giveSoftHSM(ctx context.Context, tokens []hsmstore.HSMConfi
 	return nil
 }
 
-func isMember(ctx context.Context, user, group string) bool {
-	groups, _ := exec.CommandContext(ctx, "id", "--name", "--groups", user).Output() // chown reports a user who is missing
+// tokensGroup returns the group that owns SoftHSM's token folder: softhsm on Debian, ods on Red Hat.
+func tokensGroup(folder string) (*user.Group, error) {
+	info, err := os.Stat(folder)
+	if err != nil {
+		return nil, fmt.Errorf("%w; install SoftHSM: %s", err, distro.InstallCommands)
+	}
+	_, gid, ok := safefile.Owner(info)
+	if !ok {
+		return nil, fmt.Errorf("the group of %s is unknown on this system", folder)
+	}
+
+	group, err := user.LookupGroupId(strconv.FormatUint(uint64(gid), 10))
+	if err != nil {
+		return nil, fmt.Errorf("looking up the group of %s: %w", folder, err)
+	}
+	return group, nil
+}
+
+// checkMayJoin refuses a group that would give the service more than the tokens, or that the server could not leave to the signer.
+func (p preparation) checkMayJoin(group *user.Group) error {
+	isRoot := group.Gid == "0"
+	sharedWithServer := p.user == signerUser && group.Name == serverUser
+	if isRoot || sharedWithServer {
+		return fmt.Errorf("%s belongs to the group %s, which the user %s must not join; "+
+			"use chgrp to give the folder to SoftHSM's group (softhsm on Debian, ods on Red Hat)", softHSMTokens, group.Name, p.user)
+	}
+	return nil
+}
+
+func isMember(ctx context.Context, name, group string) bool {
+	groups, _ := exec.CommandContext(ctx, "id", "--name", "--groups", name).Output() // chown reports a user who is missing
 	return slices.Contains(strings.Fields(string(groups)), group)
 }
 
