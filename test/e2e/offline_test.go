@@ -99,6 +99,7 @@ func pin(c site.CommandLine) string {
 			c.T.Fatal(err)
 		}
 
+		//nolint:staticcheck // shares are on P-256
 		one := secretsharing.Share{ID: group.P256.NewScalar().SetUint64(uint64(b[0])), Value: group.P256.NewScalar()}
 		if err := one.Value.UnmarshalBinary(b[1:]); err != nil {
 			c.T.Fatal(err)

@@ -16,7 +16,7 @@ import (
 
 // NewKey generates a recovery key, and returns the contents of its two files. They have the form of age-keygen's.
 func NewKey() (private, public []byte, err error) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateX25519Identity() //nolint:staticcheck // a hybrid key needs age 1.3 wherever a backup is opened by hand
 	if err != nil {
 		return nil, nil, err
 	}
@@ -72,11 +72,11 @@ func ParsePublicKeys(text string) (keys []age.Recipient, err error) {
 func parsePublicKey(line string) (age.Recipient, error) {
 	switch {
 	case strings.HasPrefix(line, "age1tag1"), strings.HasPrefix(line, "age1tagpq1"):
-		return tag.ParseRecipient(line)
+		return tag.ParseRecipient(line) //nolint:staticcheck // keys on hardware are mostly P-256
 	case strings.HasPrefix(line, "age1pq1"):
 		return age.ParseHybridRecipient(line)
 	}
-	return age.ParseX25519Recipient(line)
+	return age.ParseX25519Recipient(line) //nolint:staticcheck // existing recovery keys must keep working
 }
 
 // ParseKeys reads recovery keys. Its errors never repeat the text.

@@ -28,6 +28,7 @@ func encodeShare(id int, v group.Scalar) ([]byte, error) {
 	return append([]byte{byte(id)}, b...), nil
 }
 
+//nolint:staticcheck // existing shares have P-256 scalars and Feldman commitments
 func decodeShare(b []byte) (s secretsharing.Share, err error) {
 	// The ID is the share's x coordinate. The value at 0 is the secret itself, and never a share.
 	if len(b) != 1+scalarSize || b[0] == 0 {
@@ -39,6 +40,8 @@ func decodeShare(b []byte) (s secretsharing.Share, err error) {
 }
 
 // verifyShare checks a share against the set's Feldman commitments, so that a wrong share costs no attempt at the token's PIN.
+//
+//nolint:staticcheck // existing shares have P-256 scalars and Feldman commitments
 func verifyShare(s protocol.ShareSet, share secretsharing.Share) error {
 	commitment := make(secretsharing.SecretCommitment, len(s.Commitments))
 	for i, b := range s.Commitments {
@@ -59,6 +62,8 @@ func verifyShare(s protocol.ShareSet, share secretsharing.Share) error {
 
 // splitNewPIN generates a secret, splits it among officers, and returns the set of encrypted shares and the PIN that is derived
 // from it.
+//
+//nolint:staticcheck // existing shares have P-256 scalars and Feldman commitments
 func splitNewPIN(of protocol.PINOf, hsm, serial string, officers []quorum.Officer, threshold int) (protocol.ShareSet, string, error) {
 	validQuorum := threshold >= quorum.MinQuorum && threshold <= quorum.MaxQuorum
 	enoughOfficers := len(officers) >= threshold

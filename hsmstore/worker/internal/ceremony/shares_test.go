@@ -97,7 +97,7 @@ func TestShareMustMatchTheCommitments(t *testing.T) {
 	}
 
 	// With a threshold of 1, the share is the secret, and matches the only commitment.
-	commitment, err := group.P256.NewElement().MulGen(share.Value).MarshalBinary()
+	commitment, err := group.P256.NewElement().MulGen(share.Value).MarshalBinary() //nolint:staticcheck // shares are on P-256
 	check(t, err)
 	set.Threshold = 1
 	set.Commitments = [][]byte{commitment}
