@@ -76,7 +76,7 @@ func Start(t testing.TB) Witness {
 	})
 
 	log.Await(t, "listening")
-	key := regexp.MustCompile(`vkey="?([^"\s]+)`).FindStringSubmatch(log.String())[1]
+	key := regexp.MustCompile(`vkeys="?([^"\s]+)`).FindStringSubmatch(log.String())[1]
 	return Witness{URL: "http://" + address, Key: key, database: database}
 }
 
