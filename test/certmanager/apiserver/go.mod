@@ -1,3 +1,3 @@
 module k8s.io/apiserver
 
-go 1.26
+go 1.27.0

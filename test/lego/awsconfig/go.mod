@@ -1,3 +1,3 @@
 module github.com/aws/aws-sdk-go-v2/config
 
-go 1.26
+go 1.27.0

@@ -1,3 +1,3 @@
 module gitlab.com/greyxor/slogor
 
-go 1.26
+go 1.27.0

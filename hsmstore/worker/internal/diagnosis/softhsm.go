@@ -81,7 +81,7 @@ func accessAdvice(path string, err error) string {
 	if st, err := os.Stat(closed); err == nil && st.Mode().Perm()&0o040 != 0 {
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && sys.Gid != 0 {
 			if g, err := user.LookupGroupId(strconv.Itoa(int(sys.Gid))); err == nil {
-				return fmt.Sprintf("sudo adduser %s %s, and restart the server and this shell", userName(), g.Name)
+				return fmt.Sprintf("sudo usermod -aG %s %s, and restart the server and this shell", g.Name, userName())
 			}
 		}
 	}
