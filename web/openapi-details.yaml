@@ -3071,6 +3071,19 @@ paths:
         '200': {description: 'A page, or a picture, style sheet or script of the pages.', content: {text/html: {schema: {type: string}}}}
         '302': {description: A redirect from another spelling of a page's name.}
         default: {$ref: '#/components/responses/Problem'}
+  /downloads/{file}:
+    parameters: [{name: file, in: path, required: true, schema: {type: string}}]
+    get:
+      tags: [pages]
+      operationId: downloadClient
+      summary: An archive of a client program, or SHA256SUMS, which lists the current archives
+      description: The package chancery-clients must be installed. Archives of chancery-sign from earlier versions stay available.
+      responses:
+        '200':
+          description: The file.
+          content: {application/octet-stream: {schema: {type: string, format: binary}}, text/plain: {schema: {type: string}}}
+        '206': {description: The part of the file that the Range header asks for.}
+        default: {$ref: '#/components/responses/Problem'}
   /problems:
     get:
       tags: [pages]

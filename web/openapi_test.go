@@ -29,6 +29,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/sshca/sshapi"
+	"chancery/test/fake/fakeclients"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/manual"
@@ -58,11 +59,11 @@ func TestDocsGeneratedOpenAPI(t *testing.T) {
 
 // Requirement (RFC 8555 §6.1, MUST): ACME is served only over HTTPS.
 func TestEveryRouteIsServedWhereTheTableSays(t *testing.T) {
-	f := NewFixture(t)
+	f := NewFixture(t, func(p *Parts) { p.Clients = fakeclients.New(t) })
 	fill := strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "/sign/requests/{id}", "/sign/requests/"+SignatureID,
 		"/certificate-requests/{id}", "/certificate-requests/"+RequestID, "/members/{name}", "/members/alpha", "{serial}", f.Leaf,
 		"/ssh/{name}", "/ssh/default", "/tasks/{id}", "/tasks/done", "/connections/{id}", "/connections/"+ConnectionID,
-		"/docs/{path}", "/docs/index.html",
+		"/docs/{path}", "/docs/index.html", "/downloads/{file}", "/downloads/SHA256SUMS",
 		"{issuer}", "issuing", "{slug}", "bad-csr", "/tile/{path}", "/tile/0/000", "{path}", "directory", "{index}", "7", "{entry}", "7",
 		"{file}", "all.pem", "{key}", strings.Repeat("ab", 32), "{id}", ApprovalID, "{name}", "issuing", "{target}", "ops", "{use}", "0")
 
@@ -131,7 +132,7 @@ func (k *checker) check(r *http.Request, w *httptest.ResponseRecorder) {
 
 func TestAnswersMatchOpenAPI(t *testing.T) {
 	k := newChecker(t)
-	f := NewFixture(t)
+	f := NewFixture(t, func(p *Parts) { p.Clients = fakeclients.New(t) })
 	post, certs := "POST", "/api/v1/certificates"
 	ok := f.IssueBody()
 	revoke := `{"reason": "keyCompromise"}`
@@ -812,6 +813,8 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"landing", Call{Path: "/", NoToken: true}, nil, 200, ""},
 		{"manual", Call{Path: "/docs", NoToken: true}, nil, 302, ""},
 		{"page of the manual", Call{Path: "/docs/index.html", NoToken: true}, nil, 200, ""},
+		{"client", Call{Path: "/downloads/" + fakeclients.Linux, NoToken: true}, nil, 200, ""},
+		{"no client", Call{Path: "/downloads/luck", NoToken: true}, nil, 404, "not-found"},
 		{"problems", Call{Path: "/problems", NoToken: true}, nil, 200, ""},
 		{"problem", Call{Path: "/problems/bad-csr", NoToken: true}, nil, 200, ""},
 		{"no problem", Call{Path: "/problems/luck", NoToken: true}, nil, 404, "not-found"},

@@ -56,7 +56,8 @@ var routeFamilies = []routeFamily{
 
 	noEntryPoint("it serves everybody, and takes no credential that a rule could end",
 		"/tsa", "/ocsp*", "/crl/*", "/ca/*", "/roots.*", "/ssh/*", "/healthz", "/readyz", "/problems*", "/static/*", "/api/v1/openapi.yaml",
-		"/docs*", "vault pki ca", "vault pki ca/pem", "vault pki ca_chain", "vault pki crl*", "vault pki cert/*", "vault ssh public_key"),
+		"/docs*", "/downloads/*",
+		"vault pki ca", "vault pki ca/pem", "vault pki ca_chain", "vault pki crl*", "vault pki cert/*", "vault ssh public_key"),
 	noEntryPoint("it only reads or checks",
 		"/ledger/*", "/api/v1/whoami", "/api/v1/status", "/api/v1/settings", "/api/v1/algorithms*", "/api/v1/reports/*", "/api/v1/verify",
 		"/api/v1/certificates.*", "/api/v1/certificates/expiry", "/api/v1/enrol", "/api/v1/enrol/refusals", "/api/v1/ssh/roles",

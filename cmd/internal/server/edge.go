@@ -9,9 +9,11 @@ import (
 	"chancery/ca/compromise"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/why"
+	"chancery/internal/clients"
 	"chancery/ops/descendants"
 	"chancery/ops/ra"
 	"chancery/web"
+	"chancery/web/downloads"
 	"chancery/web/landing"
 	"chancery/web/manual"
 	"chancery/web/repository"
@@ -40,6 +42,7 @@ func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeature
 		&repository.Handlers{Registry: s.authority.Registry, Publisher: s.crls, Responder: s.ocsp, Keyless: s.keyless},
 		&landing.Handlers{Landing: s.landing},
 		&manual.Handlers{},
+		&downloads.Handlers{Clients: clients.BesideProgram()},
 	}
 	s.edge, err = web.New(cfg, append(handlers, ofFeatures...)...)
 	return err

@@ -18,6 +18,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
+	"chancery/internal/clients"
 	"chancery/ops/algorithms"
 	"chancery/ops/ra"
 	"chancery/signing"
@@ -29,6 +30,7 @@ import (
 	"chancery/web"
 	"chancery/web/bodies"
 	"chancery/web/compat/gateway"
+	"chancery/web/downloads"
 	"chancery/web/landing"
 	"chancery/web/manual"
 	"chancery/web/repository"
@@ -71,6 +73,7 @@ type Parts struct {
 	PublicHTTPURL   string
 	Dev             bool
 	Landing         landing.Page
+	Clients         clients.Folder
 	Log             *slog.Logger
 	GetCertificate  func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 }
@@ -158,6 +161,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		},
 		&landing.Handlers{Landing: p.Landing},
 		&manual.Handlers{},
+		&downloads.Handlers{Clients: p.Clients},
 	)
 }
 
