@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json/v2"
-	"fmt"
 	"net/url"
 	"path"
 	"regexp"
@@ -200,79 +199,4 @@ func (s *Signer) planTimestamps(p *connect.Plan, rules *Policy) error {
 	}
 	p.Generate = append(p.Generate, timestampKey)
 	return nil
-}
-
-// githubWorkflow uses the action in deploy/github-action.
-func githubWorkflow(s connect.Site, w connect.Options) connect.Snippet {
-	lines := []string{"name: Sign", "on:", "  push:"}
-	filter := func(kind string, names []string) {
-		if len(names) > 0 { // there, a single * does not match a slash
-			lines = append(lines, fmt.Sprintf("    %s: ['%s']", kind, strings.ReplaceAll(strings.Join(names, "', '"), "*", "**")))
-		}
-	}
-	filter("tags", w.Tags)
-	filter("branches", w.Branches)
-
-	lines = append(lines,
-		"jobs:",
-		"  sign:",
-		"    runs-on: ubuntu-latest # a runner that reaches the server",
-		"    permissions:",
-		"      contents: read",
-		"      id-token: write",
-		"    steps:",
-		"      - uses: actions/checkout@v4",
-		"      - run: make dist # your build",
-		"      - uses: ./.github/actions/chancery-sign # a copy of Chancery's folder deploy/github-action",
-		"        with:",
-	)
-	lines = append(lines, workflowInputs("          ", s, w, "${{ vars.CHANCERY_CLIENT_URL }}", "${{ vars.CHANCERY_CLIENT_SHA256 }}")...)
-	return connect.NewSnippet("github", ".github/workflows/sign.yml", lines...)
-}
-
-// gitlabWorkflow uses the component in deploy/gitlab-component.
-func gitlabWorkflow(s connect.Site, w connect.Options) connect.Snippet {
-	lines := []string{
-		"include:",
-		"  - local: .gitlab/chancery-sign.yml # a copy of Chancery's file deploy/gitlab-component/templates/sign.yml",
-		"    inputs:",
-	}
-	lines = append(lines, workflowInputs("      ", s, w, "$CHANCERY_CLIENT_URL", "$CHANCERY_CLIENT_SHA256")...)
-	lines = append(lines, "      artifacts: [dist]", "      rules: # only protected tags and branches can log in")
-
-	rule := func(variable, name string) {
-		pattern := strings.NewReplacer(".", `\.`, "/", `\/`, "*", ".*").Replace(name)
-		lines = append(lines, fmt.Sprintf("        - if: %s && %[1]s =~ /^%s$/", variable, pattern))
-	}
-	for _, name := range w.Tags {
-		rule("$CI_COMMIT_TAG", name)
-	}
-	for _, name := range w.Branches {
-		rule("$CI_COMMIT_BRANCH", name)
-	}
-	return connect.NewSnippet("gitlab", ".gitlab-ci.yml", lines...)
-}
-
-// workflowInputs returns the inputs that the action and the component share. Names are quoted, as YAML takes some for numbers.
-func workflowInputs(indent string, s connect.Site, w connect.Options, clientURL, clientSHA256 string) []string {
-	inputs := []string{
-		"url: " + strings.TrimSuffix(s.URL, "/"),
-		fmt.Sprintf("fingerprint: %q", s.RootSHA256),
-		"client-url: " + clientURL,
-		"client-sha256: " + clientSHA256,
-		fmt.Sprintf("login: %q", w.Name),
-		fmt.Sprintf("key: %q", w.Key),
-		"files: dist",
-	}
-	if w.Approval { // the server checks the files, so approvers need not fetch them from the runner
-		inputs = append(inputs, "upload: true")
-	}
-	if w.NoTimestamps {
-		inputs = append(inputs, "timestamp: false")
-	}
-
-	for i := range inputs {
-		inputs[i] = indent + inputs[i]
-	}
-	return inputs
 }

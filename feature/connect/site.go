@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"chancery/internal/clients"
 	"chancery/internal/plaintext"
 )
 
@@ -12,6 +13,8 @@ type Snippet struct {
 	Client string `json:"client"`
 	Title  string `json:"title"`
 	Lines  string `json:"lines"`
+	// NeedsClients marks a workflow that needs copied files and CI variables, because the server lacks the package chancery-clients.
+	NeedsClients bool `json:"needs_clients,omitzero"`
 }
 
 // IsForACME reports whether the lines are for an [ACMEClient].
@@ -29,6 +32,8 @@ type Site struct {
 	HTTP01Port   int    // 0: 80
 	DevDir       string // "" in production
 	WithoutVault bool   // the server does not serve Vault's API
+
+	Clients clients.Folder // the archives that the server offers for download
 }
 
 // Credential is an API token, or the file that has it.

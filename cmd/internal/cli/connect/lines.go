@@ -55,6 +55,11 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 		shown = shown[:min(1, len(shown))]
 	}
 
+	if slices.ContainsFunc(shown, func(r connect.Snippet) bool { return r.NeedsClients }) {
+		plaintext.Printf(c.ErrOrStderr(), "This workflow needs copied files and CI variables. For a self-contained workflow, install the "+
+			"package chancery-clients on the server, and run: %s connect --request %s\n", command.Program(), id)
+	}
+
 	var text strings.Builder
 	for _, r := range shown {
 		plaintext.Printf(&text, "# %s\n", r.Title)
