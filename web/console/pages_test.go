@@ -78,7 +78,7 @@ func pagePaths(f *Fixture) []string {
 		"/console/policies/new", "/console/policies/new?kind=profile&name=a+b", "/console/policies/profile/tls-server",
 		"/console/policies/signing/release-signing", "/console/policies/profile/tls-server/edit", "/console/policies/issuer/issuing/edit",
 		"/console/signing", "/console/signing?before=11", "/console/keys/release-signing/access", "/console/keys/contracts",
-		"/console/verify", "/console/settings",
+		"/console/verify", "/console/settings", "/console/downloads",
 		"/console/certificates/new", "/console/certificates/" + good.Serial + "/reissue",
 		"/console/certificates/" + good.Serial + "/download",
 		"/console/certificates/" + f.CA.Certs[3].Serial, "/console/certificates?q=state:revoked&sort=name", "/console/certificates/dismiss",

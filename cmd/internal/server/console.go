@@ -14,6 +14,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/cmd/features"
 	"chancery/feature"
+	"chancery/internal/clients"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
 	"chancery/web/console"
@@ -63,6 +64,7 @@ func (s *storage) shell(page landing.Page) kit.Shell {
 	shell := kit.Shell{
 		URL: s.cfg.PublicURL, HTTPURL: s.cfg.PublicHTTPURL, RootSHA256: page.RootFingerprint, RootPEM: page.RootPEM,
 		CertbotLine: page.CertbotLine, HTTP01Port: s.cfg.ACME.Validation.HTTPPort, WithoutVault: !s.on.Has(feature.Vault),
+		Clients: clients.BesideProgram(),
 	}
 	if s.dev {
 		shell.DevDir = filepath.Dir(s.settings[0])

@@ -442,6 +442,7 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	open := &kit.Sessions{Store: cfg.Sessions, UserLists: cfg.Approvals.UserLists, Provider: cfg.Provider}
 	log := slog.New(slog.NewTextHandler(f.Logged, nil))
 	shell := kit.Shell{HTTPURL: cfg.PublicHTTPURL, RootSHA256: cfg.RootSHA256, CertbotLine: cfg.CertbotLine, HTTP01Port: cfg.HTTP01Port}
+	shell.Clients = cfg.Clients
 	c, err := console.New(console.Config{
 		Sessions: open, Shell: shell, PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: log, Now: cfg.Now,
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Features: cfg.Features, Describer: f.describer(cfg),

@@ -14,6 +14,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/internal/clients"
 	"chancery/internal/event"
 	"chancery/ops/notifications"
 	"chancery/ops/ra"
@@ -66,6 +67,7 @@ type Backend struct {
 	RevokeAlone   int
 	Dev           bool
 	Features      feature.Set
+	Clients       clients.Folder
 }
 
 func (c *fakeCluster) HSMs() []hsmstore.HSMStatus { return c.f.HSMs }

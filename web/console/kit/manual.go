@@ -20,6 +20,7 @@ var manualPages = map[string]string{
 	"connect":      "docs/operating/service-accounts.md",
 	"dashboard":    "docs/operating/monitoring.md",
 	"devices":      "docs/certificates/devices.md",
+	"downloads":    "docs/operating/console.md#download-the-clients",
 	"endpoints":    "docs/certificates/issuing.md",
 	"hsm":          "docs/operating/hsms.md",
 	"keys":         "docs/operating/keys.md",

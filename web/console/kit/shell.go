@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/feature/connect"
+	"chancery/internal/clients"
 )
 
 // Shell builds the lines that users paste. In development they are for the server's own machine and name its files. In
@@ -20,6 +21,8 @@ type Shell struct {
 	BinDir      string // the folder of the programs; "": they are on the PATH
 
 	WithoutVault bool // the server does not serve Vault's API
+
+	Clients clients.Folder // the archives that the server offers for download
 }
 
 // profileDir is where officers keep their CLI keys, beside the contexts of chancery login.

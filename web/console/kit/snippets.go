@@ -13,7 +13,7 @@ import (
 func (s Shell) Site() connect.Site {
 	return connect.Site{
 		URL: s.URL, HTTPURL: s.HTTPURL, RootSHA256: s.RootSHA256, BinDir: s.BinDir, HTTP01Port: s.HTTP01Port, DevDir: s.DevDir,
-		WithoutVault: s.WithoutVault, RootPEM: s.RootPEM,
+		WithoutVault: s.WithoutVault, RootPEM: s.RootPEM, Clients: s.Clients,
 	}
 }
 
@@ -46,6 +46,9 @@ func (v *View) Panes(snippets []connect.Snippet) (out []Pane) {
 		}
 		if r.IsForACME() {
 			part.Text = v.ACMEInstructions()
+		}
+		if r.NeedsClients {
+			part.Text = v.Lang.Text("recipe.needsClients")
 		}
 		out = append(out, Pane{Client: r.Client, Title: r.Title, Parts: []PanePart{part}})
 	}

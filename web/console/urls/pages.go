@@ -30,6 +30,7 @@ var (
 	Issue           issueURLs
 	Endpoints       endpointsURLs
 	Algorithms      algorithmsURLs
+	Downloads       downloadsURLs
 	Evidence        evidenceURLs
 	Account         accountURLs
 	Logins          loginsURLs
@@ -62,6 +63,7 @@ type All struct {
 	Issue           issueURLs
 	Endpoints       endpointsURLs
 	Algorithms      algorithmsURLs
+	Downloads       downloadsURLs
 	Evidence        evidenceURLs
 	Account         accountURLs
 	Logins          loginsURLs

@@ -12,6 +12,7 @@ import (
 	"chancery/web/console/cas"
 	"chancery/web/console/certificates"
 	"chancery/web/console/connect"
+	"chancery/web/console/downloads"
 	"chancery/web/console/endpoints"
 	"chancery/web/console/evidence"
 	"chancery/web/console/hsms"
@@ -72,6 +73,7 @@ func (s *Services) Parts() []console.Handlers {
 		&connect.Handlers{Core: s.Core, Drafts: drafts},
 		&use.Handlers{Core: s.Core, Signer: s.Signer, Cipher: s.Cipher},
 		&settings.Handlers{Core: s.Core},
+		&downloads.Handlers{},
 		&logins.Handlers{Core: s.Core},
 		&account.Handlers{Core: s.Core, Drafts: drafts},
 	}
