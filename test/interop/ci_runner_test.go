@@ -33,19 +33,23 @@ type ciService struct {
 	issuer *idp.Issuer
 	server *httptest.Server
 
+	archive      []byte // of the client
 	clientSHA256 string
 	minting      sync.Mutex // for the claims of issuer
 }
 
-func newCIService(t *testing.T) *ciService {
-	// The archive has the layout that deploy/dist.sh writes.
+// packClient returns an archive of a program, with the layout that deploy/dist.sh writes.
+func packClient(t *testing.T, client string) []byte {
 	const name = "chancery-sign_1.0.0_linux-amd64"
 	stage := t.TempDir()
-	program.Must(t, nil, "install", "-D", program.Signer(t), filepath.Join(stage, name, "chancery-sign"))
+	program.Must(t, nil, "install", "-D", client, filepath.Join(stage, name, "chancery-sign"))
 	program.Must(t, []string{"GZIP=-1"}, "tar", "-C", stage, "-czf", filepath.Join(stage, "client.tar.gz"), name)
-	archive := must1(os.ReadFile(filepath.Join(stage, "client.tar.gz")))
+	return must1(os.ReadFile(filepath.Join(stage, "client.tar.gz")))
+}
 
-	ci := &ciService{issuer: idp.New(t), clientSHA256: fmt.Sprintf("%x", sha256.Sum256(archive))}
+func newCIService(t *testing.T) *ciService {
+	archive := packClient(t, program.Signer(t))
+	ci := &ciService{issuer: idp.New(t), archive: archive, clientSHA256: fmt.Sprintf("%x", sha256.Sum256(archive))}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/client.tar.gz", func(w http.ResponseWriter, _ *http.Request) { w.Write(archive) })
 	mux.HandleFunc("/id-token", func(w http.ResponseWriter, r *http.Request) {
@@ -138,7 +142,7 @@ var (
 	gitlabInput   = regexp.MustCompile(`\$\[\[ inputs\.([\w-]+) \]\]`)
 )
 
-// github returns the step of the action, as the last step of a workflow calls it.
+// github returns the last step of a workflow: its own script, or the step of the action that it calls.
 func (ci *ciService) github(t *testing.T, workflow string, j job) *exec.Cmd {
 	type step struct {
 		Run  string
@@ -148,6 +152,15 @@ func (ci *ciService) github(t *testing.T, workflow string, j job) *exec.Cmd {
 	steps := fromYAML[struct {
 		Jobs map[string]struct{ Steps []step }
 	}](t, []byte(workflow)).Jobs["sign"].Steps
+
+	if last := steps[len(steps)-1]; last.Run != "" {
+		env := append(ci.githubVariables(j.repository, j.tag), "GITHUB_REF_NAME="+j.tag, "GITHUB_ACTOR=ada")
+		for name, value := range last.Env {
+			env = append(env, name+"="+value)
+		}
+		return j.shell(t, last.Run, env)
+	}
+
 	action := fromYAML[struct {
 		Inputs declaredInputs
 		Runs   struct{ Steps []step }
@@ -195,19 +208,25 @@ func readComponent(t *testing.T) (c component) {
 	return c
 }
 
-// gitlab returns the script of the component, as a pipeline includes it.
+// gitlab returns the script of a pipeline's job: its own, or that of the component that it includes.
 func (ci *ciService) gitlab(t *testing.T, pipeline string, j job) *exec.Cmd {
-	c := readComponent(t)
-	included := fromYAML[struct {
+	parsed := fromYAML[struct {
 		Include []struct{ Inputs map[string]any }
-	}](t, []byte(pipeline)).Include[0]
-	inputs := c.inputs.resolve(t, included.Inputs, j.inputs)
+		Sign    componentJob
+	}](t, []byte(pipeline))
+
+	c := component{job: parsed.Sign}
+	var inputs map[string]any
+	if len(parsed.Include) > 0 {
+		c = readComponent(t)
+		inputs = c.inputs.resolve(t, parsed.Include[0].Inputs, j.inputs)
+	}
 
 	predefined := map[string]string{
 		"CI_COMMIT_REF_NAME": j.tag, "GITLAB_USER_LOGIN": "ada",
 		"CHANCERY_CLIENT_URL": ci.server.URL + "/client.tar.gz", "CHANCERY_CLIENT_SHA256": ci.clientSHA256,
 	}
-	env := []string{"GITLAB_CI=true"}
+	env := []string{"GITLAB_CI=true", "CI_COMMIT_REF_NAME=" + j.tag, "GITLAB_USER_LOGIN=ada"}
 	for name, value := range c.job.Variables {
 		value = os.Expand(interpolate(t, gitlabInput, value, inputs), func(variable string) string { return predefined[variable] })
 		env = append(env, name+"="+value)
@@ -219,5 +238,7 @@ func (ci *ciService) gitlab(t *testing.T, pipeline string, j job) *exec.Cmd {
 			"project_path": j.repository, "ref_path": "refs/tags/" + j.tag, "ref_protected": "true",
 		}))
 	}
-	return j.shell(t, strings.Join(c.job.Script, "\n"), env)
+
+	// A script must not rely on the runner to stop it in the middle of a block.
+	return j.shell(t, "set +e\n"+strings.Join(c.job.Script, "\n"), env)
 }

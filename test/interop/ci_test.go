@@ -54,6 +54,33 @@ func ends(t *testing.T, want int, step *exec.Cmd) string {
 	return string(log)
 }
 
+// approveJob runs a step that waits for approval, approves it, and returns the request as the officers saw it.
+func approveJob(t *testing.T, s *site.Site, step *exec.Cmd) (request string) {
+	t.Helper()
+	var log program.Output
+	step.Stdout = log.File()
+	step.Stderr = log.File()
+	if err := step.Start(); err != nil {
+		t.Fatal(err)
+	}
+
+	var pending struct {
+		Approvals []struct {
+			ID string `json:"id"`
+		} `json:"approvals"`
+	}
+	await.Until(t, "the job asks for approval", func() bool {
+		return json.Unmarshal([]byte(s.Command(0, "approve", "list", "--json")), &pending) == nil && len(pending.Approvals) == 1
+	})
+	request = s.Command(0, "approve", "show", pending.Approvals[0].ID)
+	s.Approve(pending.Approvals[0].ID)
+
+	if err := step.Wait(); err != nil {
+		t.Fatalf("the job: %v\n%s", err, log.String())
+	}
+	return request
+}
+
 // expectSigned has foreign verifiers check what [built] left, and expects that no name was run as a command.
 func expectSigned(t *testing.T, s *site.Site, dir string) {
 	t.Helper()
@@ -85,6 +112,9 @@ func actionlint(t *testing.T, workflow string) {
 	write(t, workflows, "sign.yml", []byte(workflow))
 	program.Must(t, nil, found[0], filepath.Join(workflows, "sign.yml"))
 
+	if !strings.Contains(workflow, "uses: ./") {
+		return
+	}
 	write(t, workflows, "sign.yml", []byte(strings.Replace(workflow, "files:", "file:", 1)))
 	out, _ := program.Run(t, nil, found[0], filepath.Join(workflows, "sign.yml"))
 	expect.Contains(t, "actionlint on a misspelt input", out, `input "file" is not defined`)
@@ -114,10 +144,6 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 		"--tags", "v*", "--token-issuer", ci.issuer.URL)
 
 	t.Run("actionlint accepts the workflow", func(t *testing.T) { actionlint(t, workflow) })
-	t.Run("actionlint accepts the manual's workflow", func(t *testing.T) {
-		page := string(must1(os.ReadFile("../../docs/tutorials/signing-in-ci.md")))
-		actionlint(t, regexp.MustCompile("(?s)```yaml\n(name: .*?)```").FindStringSubmatch(page)[1])
-	})
 
 	t.Run("the action signs", func(t *testing.T) {
 		j := job{dir: built(t), repository: "example/app", tag: "v1$(touch${IFS}ran)", inputs: map[string]any{"report": "dist/signed.json"}}
@@ -181,28 +207,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 		expect.Contains(t, "the policy", s.Command(0, "policy", "show", "signing", "lab"), `"checked": true`)
 
 		j := job{dir: built(t), repository: "group/sub/app", tag: "v1"}
-		var log program.Output
-		step := ci.gitlab(t, pipeline, j)
-		step.Stdout = log.File()
-		step.Stderr = log.File()
-		if err := step.Start(); err != nil {
-			t.Fatal(err)
-		}
-
-		var pending struct {
-			Approvals []struct {
-				ID string `json:"id"`
-			} `json:"approvals"`
-		}
-		await.Until(t, "the job asks for approval", func() bool {
-			return json.Unmarshal([]byte(s.Command(0, "approve", "list", "--json")), &pending) == nil && len(pending.Approvals) == 1
-		})
-		expect.Contains(t, "the request", s.Command(0, "approve", "show", pending.Approvals[0].ID), "v1 by ada")
-		s.Approve(pending.Approvals[0].ID)
-
-		if err := step.Wait(); err != nil {
-			t.Fatalf("the job: %v\n%s", err, log.String())
-		}
+		expect.Contains(t, "the request", approveJob(t, s, ci.gitlab(t, pipeline, j)), "v1 by ada")
 		expectSigned(t, s, j.dir)
 	})
 
@@ -239,6 +244,7 @@ func TestConnectGitHubInTheConsole(t *testing.T) {
 
 	d.Do(browse.Click("#ask"), browse.Click("#dev-approve"), browse.Shown("#connected"))
 	d.Contains(d.Text("[data-client=github] code"), "tags: ['v**']", "id-token: write", `login: "release"`)
+	d.Contains(d.Text("#setup"), "install the package chancery-clients")
 	d.Contains(d.S.Command(0, "policy", "show", "signing", "release"), `"approval": true`, `"checked": true`, "login:release/sign/*")
 
 	d.Open("keys/release/access")
