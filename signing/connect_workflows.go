@@ -39,7 +39,8 @@ func githubWorkflow(s connect.Site, w connect.Options) connect.Snippet {
 		lines = append(lines, "        run: |")
 		lines = append(lines, indent(10, jobScript(w, "$GITHUB_REF_NAME by $GITHUB_ACTOR"))...)
 	} else {
-		lines = append(lines, "      - uses: ./.github/actions/chancery-sign # a copy of Chancery's folder deploy/github-action", "        with:")
+		lines = append(lines, "      - uses: ./.github/actions/chancery-sign # a copy of Chancery's folder deploy/github-action")
+		lines = append(lines, "        with:")
 		lines = append(lines, indent(10, workflowInputs(s, w, "${{ vars.CHANCERY_CLIENT_URL }}", "${{ vars.CHANCERY_CLIENT_SHA256 }}"))...)
 	}
 
