@@ -1,9 +1,10 @@
 package interop
 
 import (
+	"html"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
 	clientfiles "chancery/internal/clients"
@@ -25,6 +26,7 @@ func TestWorkflowsNeedOnlyTheServer(t *testing.T) {
 	s.Program = filepath.Join(prefix, "bin", "chancery")
 	program.Must(t, nil, "install", "-D", program.Chancery, s.Program)
 	s.Start()
+	cookie := s.SignedInCookie()
 
 	ask := func(args ...string) (id string) {
 		id = s.Asked(append([]string{"connect", "--algorithm", "P-256", "--token-issuer", ci.issuer.URL}, args...)...)
@@ -63,6 +65,15 @@ func TestWorkflowsNeedOnlyTheServer(t *testing.T) {
 		expectSigned(t, s, dir)
 	})
 
+	t.Run("the commands of the page Downloads get the client", func(t *testing.T) {
+		page := program.Must(t, nil, "curl", "-fsS", "--noproxy", "*", "-H", "Cookie: "+cookie, site.ConsoleURL(s)+"downloads")
+		commands := regexp.MustCompile(`(?s)<pre><code>(curl .*?)</code>`).FindStringSubmatch(page)
+		if commands == nil {
+			t.Fatalf("the page has no commands:\n%s", page)
+		}
+		ends(t, 0, job{dir: t.TempDir()}.shell(t, html.UnescapeString(commands[1])+" && test -x */chancery-sign", nil))
+	})
+
 	t.Run("a changed archive is refused before it runs", func(t *testing.T) {
 		changed := packClient(t, s.TempFile("chancery-sign", "#!/bin/sh\ntouch ran\n"))
 		fakeclients.Write(t, folder, pinned, changed)
@@ -87,7 +98,7 @@ func TestWorkflowsNeedOnlyTheServer(t *testing.T) {
 		program.Must(t, nil, "rm", "-r", string(folder))
 		const curlHTTPError = 22
 		expect.Contains(t, "the log", ends(t, curlHTTPError, onGitHub(t, built(t))), "404")
-		expect.Equal(t, "the workflow uses the action again", strings.Contains(printed(github), "uses: ./.github/actions"), true)
+		expect.Contains(t, "the workflow, printed again", printed(github), "uses: ./.github/actions")
 	})
 	s.Settled()
 }
