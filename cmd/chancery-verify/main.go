@@ -54,8 +54,9 @@ Or verifies the file that chancery audit evidence wrote, packed or unpacked: the
 same way, and that its report and each of its tables follow from that log.
 
 Or verifies the proof bundle of one entry, from the console or the API: that a signed
-checkpoint contains it, and that it records each FILE. If the entry is the signature of a file,
-FILE can be that file as it was sent for signing, such as a file of a Chancery release.
+checkpoint contains it, and that it records each FILE. If the entry is the signature of a file
+that a second builder, an approver or the server has checked, FILE can be that file as it was
+sent for signing, such as a file of a Chancery release.
 
 To follow a running CA, see chancery-verify watch --help.
 
@@ -249,6 +250,9 @@ func (s settings) proof(out, errs io.Writer) int {
 
 	for _, f := range p.Files {
 		fmt.Fprintf(out, "recorded     %s\n", printable(f.Name))
+		if f.IsSignature {
+			fmt.Fprintln(out, "             as the signature; it is NOT the signed file")
+		}
 	}
 
 	fmt.Fprintln(out, "OK")
@@ -443,9 +447,12 @@ func writeAtomically(name string, b []byte) error {
 	return nil
 }
 
+// maxArtefact bounds a certificate, CRL, signature or report, in bytes.
+const maxArtefact = 256 << 20
+
 // readArtefacts reads the PEM blocks of a file, or its one DER object.
 func readArtefacts(name string) (files []check.File, err error) {
-	b, err := readFile(name, 256<<20)
+	b, err := readFile(name, maxArtefact)
 	if err != nil {
 		return nil, err
 	}

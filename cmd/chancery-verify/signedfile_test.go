@@ -3,9 +3,11 @@ package main_test
 import (
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/pem"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/mod/sumdb/tlog"
@@ -25,12 +27,14 @@ const (
 	releasedSignature = `{"the": "signature"}`
 )
 
-func newSignedRelease(t *testing.T, op audit.Op, outcome audit.Kind) signedRelease {
+var secondBuilder = audit.CheckedByBuilder("machine:second/officer:ada")
+
+func newSignedRelease(t *testing.T, op audit.Op, outcome audit.Kind, checked audit.CheckedBy) signedRelease {
 	l := newMade(t, nil)
 	index := l.intent(op, audit.PurposeCode, []byte(releaseKey), []byte("attributes"), func(f *audit.Fields) {
 		*f = slices.DeleteFunc(*f, func(field audit.Field) bool { return field.Tag == audit.TagEvidence })
 		f.Hash(audit.TagEvidence, sha256.Sum256([]byte(releasedContent)))
-		f.Text(audit.TagChecked, string(audit.CheckedByBuilder("machine:second/officer:ada")))
+		f.Text(audit.TagChecked, string(checked))
 	})
 	intent := l.leaves[index]
 
@@ -80,19 +84,37 @@ func tempFile(t *testing.T, content string) string {
 
 func TestProofRecordsTheSignedFile(t *testing.T) {
 	t.Parallel()
-	r := newSignedRelease(t, audit.OpCode, audit.KindDone)
+	r := newSignedRelease(t, audit.OpCode, audit.KindDone, secondBuilder)
 	bundle := r.bundle(t, r.intent)
 
 	says(t, 0, "checked by   builder machine:second/officer:ada", bundle, tempFile(t, releasedContent))
-	says(t, 0, "recorded", bundle, tempFile(t, releasedSignature))
-	for _, other := range []string{releasedContent + "!", releasedSignature + " ", ""} {
+
+	armored := string(pem.EncodeToMemory(&pem.Block{Type: "CMS", Bytes: []byte(releasedSignature)}))
+	for _, signature := range []string{releasedSignature, armored, "\ufeff" + strings.ReplaceAll(armored, "\n", "\r\n")} {
+		says(t, 0, "as the signature; it is NOT the signed file", bundle, tempFile(t, signature))
+	}
+
+	for _, other := range []string{
+		"", releasedContent + "!", releasedSignature + " ", "echo another script; exit\n" + armored, armored + "echo another script\n",
+		strings.Replace(armored, "-----\n", "-----\necho: $(another script)\n\n", 1),
+	} {
 		says(t, 7, "does not record it", bundle, tempFile(t, other))
 	}
 }
 
+// A requester can state the SHA-256 of one file, and have the digest of another signed.
+func TestProofDoesNotVouchForAnUncheckedFile(t *testing.T) {
+	t.Parallel()
+	r := newSignedRelease(t, audit.OpCode, audit.KindDone, audit.Unchecked)
+	bundle := r.bundle(t, r.intent)
+
+	says(t, 1, "nobody checked that", bundle, tempFile(t, releasedContent))
+	says(t, 0, "checked by   nobody", bundle, tempFile(t, releasedSignature))
+}
+
 func TestProofRefusesAnotherIntent(t *testing.T) {
 	t.Parallel()
-	r := newSignedRelease(t, audit.OpCode, audit.KindDone)
+	r := newSignedRelease(t, audit.OpCode, audit.KindDone, secondBuilder)
 
 	fields := audit.Fields(slices.Clone(r.intent.Fields))
 	fields = slices.DeleteFunc(fields, func(field audit.Field) bool { return field.Tag == audit.TagEvidence })
@@ -107,8 +129,8 @@ func TestProofOfAnotherOutcomeRecordsNoFile(t *testing.T) {
 	t.Parallel()
 
 	for name, r := range map[string]signedRelease{
-		"a failed signature": newSignedRelease(t, audit.OpCode, audit.KindFailed),
-		"a certificate":      newSignedRelease(t, audit.OpCertificate, audit.KindDone),
+		"a failed signature": newSignedRelease(t, audit.OpCode, audit.KindFailed, secondBuilder),
+		"a certificate":      newSignedRelease(t, audit.OpCertificate, audit.KindDone, secondBuilder),
 	} {
 		t.Run(name, func(t *testing.T) {
 			says(t, 7, "does not complete the signature of a file", r.bundle(t, r.intent), tempFile(t, releasedContent))

@@ -48,7 +48,9 @@ type File struct {
 	Index uint64    `json:"index"`  // of its done entry
 	// Checked is set for the signature of a file: who besides the requester has checked that file's hash, or "nobody".
 	Checked string `json:"file_hash_checked_by,omitempty"`
-	found   bool
+	// IsSignature is set if a proof is about a signed file, and this file is the signature instead.
+	IsSignature bool `json:"is_signature,omitempty"`
+	found       bool
 }
 
 // Trusted is a checkpoint that the auditor has kept.

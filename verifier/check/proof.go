@@ -143,9 +143,15 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 
 	for _, f := range opt.Files {
 		isSignedFile := p.Signed != nil && p.Signed.SHA256 == f.Hash
+		if isSignedFile && p.Signed.CheckedBy == nobody {
+			return p, fmt.Errorf("%s is NOT verified: the requester stated its SHA-256, and nobody checked that; "+
+				"verify the file's signature instead", f.Name)
+		}
 		if !isSignedFile && !records(&l, p.Use, f.Hash) {
 			return p, &Violation{Index: index, File: f.Name, What: fmt.Sprintf("entry %d does not record it", index)}
 		}
+
+		f.IsSignature = p.Signed != nil && !isSignedFile
 		f.Index = index
 		p.Files = append(p.Files, f)
 	}

@@ -17,6 +17,8 @@ type SignedFile struct {
 	CheckedBy string    `json:"checked_by"` // who besides the requester has checked the file's hash, or "nobody"
 }
 
+const nobody = "nobody"
+
 // signedFile reads the intent of a proven entry. The intent needs no proof of its own, because that entry has its hash.
 func signedFile(index uint64, done *leaf.Leaf, encodedIntent []byte) (*SignedFile, error) {
 	if done.Kind != leaf.Done || !signsFile(done.Op) {
@@ -38,7 +40,7 @@ func signedFile(index uint64, done *leaf.Leaf, encodedIntent []byte) (*SignedFil
 		return nil, bad(done.Closes, "%v", err)
 	}
 
-	file := &SignedFile{Requester: intent.Text(leaf.TagRequester), CheckedBy: cmp.Or(intent.Text(leaf.TagChecked), "nobody")}
+	file := &SignedFile{Requester: intent.Text(leaf.TagRequester), CheckedBy: cmp.Or(intent.Text(leaf.TagChecked), nobody)}
 	file.SHA256, _ = intent.Hash(leaf.TagEvidence)
 	file.Key, _ = intent.Hash(leaf.TagKey)
 	return file, nil
