@@ -34,7 +34,13 @@ func (r fakeRecorder) Refused(refused audit.Refusal) {
 	r.f.Refused = append(r.f.Refused, refused)
 }
 
-func (*fakeLedger) Replacement(context.Context) ([]byte, error) { return nil, nil }
+func (l *fakeLedger) Bundle(ctx context.Context, index uint64) ([]byte, error) {
+	proof, err := l.CosignedProof(ctx, index)
+	if err != nil {
+		return nil, audit.ErrProofPending
+	}
+	return audit.Bundle{Genesis: l.Raw[0], Proof: string(proof)}.Encode()
+}
 
 func (*fakeApprovals) ProposalOfGrant(context.Context, [32]byte) (string, error) {
 	return "", audit.ErrNotFound

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -116,30 +115,14 @@ func (pg *Handlers) bundle(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	proof, err := pg.AuditLog.CosignedProof(r.Context(), index)
-	if errors.Is(err, audit.ErrNotFound) {
+	bundle, err := pg.AuditLog.Bundle(r.Context(), index)
+	if errors.Is(err, audit.ErrProofPending) || errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
 	}
 	if err != nil {
 		return err
 	}
-
-	genesis, err := pg.Ledger.Leaf(r.Context(), 0)
-	if err != nil {
-		return err
-	}
-
-	bundle := audit.Bundle{Genesis: genesis, Proof: string(proof)}
-	if bundle.Replacement, err = pg.AuditLog.Replacement(r.Context()); err != nil {
-		return err
-	}
-
-	b, err := bundle.Encode()
-	if err != nil {
-		return fmt.Errorf("making a proof bundle: %w", err)
-	}
-
-	return kit.Download(w, "application/json", bundleName(index), b)
+	return kit.Download(w, "application/json", bundleName(index), bundle)
 }
 
 func bundleName(index uint64) string { return "entry-" + strconv.FormatUint(index, 10) + ".proof.json" }

@@ -39,8 +39,8 @@ type AuditLog interface {
 	CosignedProof(ctx context.Context, index uint64) ([]byte, error)
 	// FindQuickly looks for operations below an index, newest first, as long as a page may take.
 	FindQuickly(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
-	// Replacement returns that member of an [audit.Bundle].
-	Replacement(ctx context.Context) ([]byte, error)
+	// Bundle returns the proof of an entry for chancery-verify, or audit.ErrProofPending while no checkpoint covers it.
+	Bundle(ctx context.Context, index uint64) ([]byte, error)
 }
 
 // AuditTasks verifies the audit log and collects evidence in the background.
