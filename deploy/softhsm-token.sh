@@ -35,7 +35,11 @@ done
 # The group of the tokens is softhsm on Debian, and ods on Red Hat's systems (softhsm.spec). Its members can rename and add tokens, so
 # the signer takes the server's place in it.
 group=$(stat -c %G /var/lib/softhsm/tokens)
-[ "$group" != root ] || fail 1 "/var/lib/softhsm/tokens belongs to the group root; give it a group of its own"
+case $owner:$group in
+*:root | chancery:chancery-hsm | chancery-hsm:chancery)
+	fail 1 "/var/lib/softhsm/tokens belongs to the group $group, which the user $owner must not join; give it to SoftHSM's own group"
+	;;
+esac
 if [ $owner = chancery-hsm ]; then
 	[ -z "$(find /var/lib/softhsm -user chancery)" ] ||
 		fail 1 "the server's user has tokens in /var/lib/softhsm; first move them to the signer, as docs/operating/upgrade.md#move-to-the-signer says"

@@ -206,7 +206,8 @@ func tokensGroup(folder string) (*user.Group, error) {
 func (p preparation) checkMayJoin(group *user.Group) error {
 	isRoot := group.Gid == "0"
 	sharedWithServer := p.user == signerUser && group.Name == serverUser
-	if isRoot || sharedWithServer {
+	readsThePINs := p.user == serverUser && group.Name == signerUser
+	if isRoot || sharedWithServer || readsThePINs {
 		return fmt.Errorf("%s belongs to the group %s, which the user %s must not join; "+
 			"use chgrp to give the folder to SoftHSM's group (softhsm on Debian, ods on Red Hat)", softHSMTokens, group.Name, p.user)
 	}

@@ -47,6 +47,7 @@ func TestServiceJoinsNoGroupWithOtherPrivileges(t *testing.T) {
 		{serverUser, user.Group{Gid: "990", Name: "ods"}, ""},
 		{serverUser, user.Group{Gid: "991", Name: serverUser}, ""},
 		{signerUser, user.Group{Gid: "991", Name: serverUser}, "must not join"},
+		{serverUser, user.Group{Gid: "992", Name: signerUser}, "must not join"},
 		{signerUser, user.Group{Gid: "0", Name: "root"}, "must not join"},
 		{serverUser, user.Group{Gid: "0", Name: "root"}, "must not join"},
 	} {
