@@ -19,7 +19,7 @@ NFPM := bin/nfpm-v2.48.0/nfpm
 .PHONY: run build build-optimized build-server build-tools clients check check-style vulncheck released soak fuzz screenshots docs diagrams site hsmfault
 .PHONY: faults faults-planted mutants quick test test-all test-area test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
 .PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist image
-.PHONY: servers release test-release deps-release
+.PHONY: servers release compare-release test-release deps-release
 
 # The CPU profile that guides the compiler. With it every package is compiled again, so only what is released has it.
 PROFILE := cmd/chancery/release.pgo
@@ -359,3 +359,7 @@ release: deps-release
 	@$(MAKE) --no-print-directory dist SERVERS='$(RELEASE_SERVERS)'
 	@[ -z '$(RELEASE_IMAGES)' ] || sh deploy/image/multiarch.sh dist/chancery_$(VERSION)_image.tar $(RELEASE_IMAGES)
 	@sh deploy/release/release.sh $(VERSION) dist dist/release
+
+# For the second builder, after the first has published.
+compare-release:
+	@sh deploy/release/compare.sh dist/release '$(or $(RELEASE_URL),$(error set RELEASE_URL to the address of the release))'

@@ -7,7 +7,7 @@ set -e
 # Packages up to 0.4.0 owned the configuration file. dpkg remembers that after an upgrade, and deletes the file between these two calls.
 settings=/etc/chancery/chancery.yaml kept=/etc/chancery/.chancery.yaml.kept
 if [ "$1" = remove ] && [ -e $settings ]; then
-	cp -pf $settings $kept
+	ln -f $settings $kept 2>/dev/null || cp -pf $settings $kept
 elif [ "$1" = purge ] && [ -e $kept ]; then
 	[ -e $settings ] || cp -p $kept $settings
 	rm $kept

@@ -45,6 +45,7 @@ func TestRelease(t *testing.T) {
 
 	agreed := first.path("dist/release")
 	expect.Equal(t, "the second builder's release", fileHashes(t, second.path("dist/release")), fileHashes(t, agreed))
+	checkComparison(t, release{dir: agreed}, second.path("dist/release"))
 	if _, err := os.Stat(filepath.Join(agreed, "TEST-RELEASE.txt")); err == nil {
 		t.Error("the release of a configured CA is marked as a test")
 	}
@@ -70,6 +71,19 @@ func TestRelease(t *testing.T) {
 			test(t)
 		})
 	}
+}
+
+// checkComparison has the second builder compare its release with the published release, before and after a file is replaced.
+func checkComparison(t *testing.T, published release, own string) {
+	t.Helper()
+
+	compare := []string{repo.Path("deploy/release/compare.sh"), own, published.serve(t)}
+	program.Must(t, nil, "sh", compare...)
+
+	write(t, published.dir, "install.sh", []byte("echo another script\n"))
+	out, code := program.Run(t, nil, "sh", compare...)
+	expect.Equal(t, "the comparison after a change", out, "DIFFERS: install.sh\n")
+	expect.Equal(t, "its exit code", code, 1)
 }
 
 // checkout is a builder's copy of the sources, with uncommitted changes too. All copies have the same commit.
