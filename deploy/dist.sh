@@ -14,7 +14,7 @@ dist=$PWD/dist
 # pack NAME makes an archive of the folder NAME in the stage.
 pack() {
 	chmod -R u=rwX,go=rX "$stage/$1"
-	find "$stage/$1" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
+	find "$stage/$1" -exec touch --no-dereference -d "@$SOURCE_DATE_EPOCH" {} +
 	case $1 in
 	*_windows-*) (cd "$stage" && find "$1" -type f | sort | zip -qX "$dist/$1.zip" -@) ;;
 	*) tar --sort=name --owner=0 --group=0 --numeric-owner -C "$stage" -cf - "$1" | gzip -n >"dist/$1.tar.gz" ;;

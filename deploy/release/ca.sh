@@ -59,7 +59,7 @@ sign() {
 		# The exit code 5 means that the statement is noted, and waits for the other builder.
 		CHANCERY_TOKEN=$second_token chancery-sign sign "$@" >"$work/second.log" 2>&1 || [ $? = 5 ] || fail "$(cat "$work/second.log")"
 	fi
-	chancery-sign sign --wait --json "$@" >"$work/signed.json"
+	timeout --foreground "${RELEASE_WAIT:-3h}" chancery-sign sign --wait --json "$@" >"$work/signed.json"
 }
 
 sign_with_openpgp() { sign --key $package_key "$@"; }

@@ -145,6 +145,7 @@ func releaseTogether(t *testing.T, first, second checkout) {
 		env := []string{
 			"RELEASE_URL=https://releases.example.org/chancery", "RELEASE_CA_URL=" + url, "RELEASE_TOKEN=" + token(name),
 			"RELEASE_AUDITOR_TOKEN=" + token("auditor"), "RELEASE_TRUST=" + filepath.Join(ca, "trust"),
+			"RELEASE_WAIT=10m", // builds that differ wait for each other
 		}
 		builders.Go(func() error {
 			err := c.run(env, "release")
