@@ -66,11 +66,18 @@ sign_with_openpgp() { sign --key $package_key "$@"; }
 
 # attest FOLDER writes a Sigstore bundle and a proof beside each file.
 attest() {
-	sign "$1" --key $file_key --detached --format sigstore \
-		--field predicateType=$predicate_type --field "predicate={\"version\":\"$version\"}"
+	# Given a folder, chancery-sign would pass over what is named like a signature, such as the OpenPGP key.
+	folder=$1
+	find "$folder" -type f | sort >"$work/files"
+	set --
+	while read -r file; do
+		set -- "$@" "$file"
+	done <"$work/files"
+	sign --key $file_key --detached --format sigstore \
+		--field predicateType=$predicate_type --field "predicate={\"version\":\"$version\"}" "$@"
 
 	jq -r '.files[] | "\(.entry) \(.file)"' "$work/signed.json" >"$work/entries"
-	hint=$(openssl pkey -pubin -in "$1/keys/release.pub" -outform DER | openssl dgst -sha256 -binary | openssl base64)
+	hint=$(openssl pkey -pubin -in "$folder/keys/release.pub" -outform DER | openssl dgst -sha256 -binary | openssl base64)
 	while read -r entry bundle; do
 		# A bundle that names the key instead of its certificate needs no root, and stays valid when the certificate expires
 		# (VerificationMaterial in sigstore_bundle.proto). That member is not signed.
