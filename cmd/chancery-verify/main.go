@@ -248,6 +248,9 @@ func (s settings) proof(out, errs io.Writer) int {
 		fmt.Fprintf(out, "requested by %s\nchecked by   %s\n", printable(f.Requester), printable(f.CheckedBy))
 	}
 
+	if p.Signed != nil && len(p.Files) == 0 {
+		fmt.Fprintln(out, "no file was compared; to verify a file, name it after the proof")
+	}
 	for _, f := range p.Files {
 		fmt.Fprintf(out, "recorded     %s\n", printable(f.Name))
 		if f.IsSignature {

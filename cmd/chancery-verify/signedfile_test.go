@@ -88,6 +88,7 @@ func TestProofRecordsTheSignedFile(t *testing.T) {
 	bundle := r.bundle(t, r.intent)
 
 	says(t, 0, "checked by   builder machine:second/officer:ada", bundle, tempFile(t, releasedContent))
+	says(t, 0, "no file was compared", bundle)
 
 	armored := string(pem.EncodeToMemory(&pem.Block{Type: "CMS", Bytes: []byte(releasedSignature)}))
 	for _, signature := range []string{releasedSignature, armored, "\ufeff" + strings.ReplaceAll(armored, "\n", "\r\n")} {

@@ -45,6 +45,7 @@ contents:
     # These belong to other packages.
     disown_subtree: [/usr/lib/systemd, /usr/lib/systemd/*, /usr/share/bash-completion/*, /usr/share/fish/*, /usr/share/zsh/*]
   - {src: manuals, dst: /, type: tree, packager: deb}
+  - {dst: /etc/chancery, type: dir, packager: deb} # as in 0.4.0, or dpkg would try to delete it during an upgrade
   - {src: package/copyright, dst: /usr/share/doc/chancery/copyright, packager: deb, file_info: {mode: 0644}}
   - {src: package/lintian-overrides, dst: /usr/share/lintian/overrides/chancery, packager: deb, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/licenses/chancery/LICENSE, packager: rpm, type: license, file_info: {mode: 0644}}

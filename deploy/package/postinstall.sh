@@ -13,6 +13,12 @@ configure) upgrade=${2:+yes} ;;
 *) exit 0 ;;
 esac
 
+# dpkg and rpm pass an argument, and prepare.sh gets none.
+if [ $# -gt 0 ] && [ -e /usr/local/lib/systemd/system/chancery.service ]; then
+	echo "WARNING: another Chancery is installed in /usr/local, and its units override those of this package." \
+		"Remove it, as docs/operating/install.md#uninstall says." >&2
+fi
+
 getent passwd chancery >/dev/null || useradd --system --home-dir /var/lib/chancery --shell /usr/sbin/nologin chancery
 install -d -m 0750 -o root -g chancery /etc/chancery /etc/chancery/credentials
 for folder in /var/lib/chancery /var/lib/chancery-journal /var/backups/chancery; do

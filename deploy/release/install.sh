@@ -1,10 +1,18 @@
 #!/bin/sh
-# Installs @TITLE@ @VERSION@: sh install.sh [--archive] [--url URL]
-#
-# With apt or dnf, it adds Chancery's repository and installs the package, which they verify with the key below. On other Linux systems,
-# or with --archive, it unpacks the server into /usr/local. On macOS, it installs the clients there. Archives must have the checksums
-# below. It starts no service, and does not upgrade an installed server. --url names a mirror.
+# Installs @TITLE@ @VERSION@. Packages must be signed by the key below, and archives must have the checksums below.
 set -eu
+
+usage() {
+	cat <<'END'
+Usage: sh install.sh [--archive] [--url URL]
+
+With apt or dnf, this script adds Chancery's repository and installs the package. On other Linux systems, it unpacks the
+server into /usr/local. On macOS, it installs the clients there. It starts no service, and never upgrades a server.
+
+  --archive   unpack the server into /usr/local, even if apt or dnf is available
+  --url URL   download from this mirror of the release
+END
+}
 
 key() {
 	cat <<'END'
@@ -26,40 +34,83 @@ fail() {
 has() { command -v "$1" >/dev/null 2>&1; }
 
 # An upgrade migrates the database, so it must be a deliberate step.
-stop_if_installed() {
-	[ -e /usr/bin/chancery ] || [ -e /usr/local/bin/chancery ] || return 0
-	echo "Chancery is already installed, and was left unchanged. To upgrade it, follow $url/docs/operating/upgrade.html"
+leave_installed() {
+	echo "Chancery is already installed, and was not upgraded. To upgrade it, continue with $url/docs/operating/upgrade.html"
 	exit 0
 }
 
-install_with_apt() {
-	key >"$work/key"
-	printf '%s\n' "Types: deb" "URIs: $url/apt" "Suites: stable" "Components: main" "Signed-By: /etc/apt/keyrings/chancery.asc" \
-		>"$work/chancery.sources"
-	$sudo install -D -m 644 "$work/key" /etc/apt/keyrings/chancery.asc
-	$sudo install -D -m 644 "$work/chancery.sources" /etc/apt/sources.list.d/chancery.sources
+# The units in /usr/local would override those of the package.
+refuse_beside_archive() {
+	[ ! -e /usr/local/lib/systemd/system/chancery.service ] ||
+		fail "Chancery is installed in /usr/local; first remove it, as $url/docs/operating/install.html#uninstall says"
+}
 
-	# Another repository may be broken, but ours must verify.
-	if ! $sudo apt-get update -qq --error-on=any --no-list-cleanup \
-		-o Dir::Etc::SourceList=/etc/apt/sources.list.d/chancery.sources -o Dir::Etc::SourceParts=/dev/null; then
-		dpkg-query -W chancery >/dev/null 2>&1 || $sudo rm /etc/apt/sources.list.d/chancery.sources
-		fail "apt could not reach or verify the repository at $url/apt; nothing was installed"
+# restore FILE undoes what add_repository did to a file.
+restore() {
+	if [ -e "$work/before/${1##*/}" ]; then
+		$sudo install -m 644 "$work/before/${1##*/}" "$1"
+	else
+		$sudo rm -f "$1"
 	fi
+}
+
+# add_repository KEY-FILE SOURCE-FILE CHECK... installs the key, and the standard input as the source. They stay only if the check passes.
+add_repository() {
+	key_file=$1 source_file=$2
+	shift 2
+	cat >"$work/source"
+	key >"$work/key"
+	mkdir "$work/before"
+	for file in "$key_file" "$source_file"; do
+		[ ! -e "$file" ] || cp "$file" "$work/before"
+	done
+
+	$sudo install -D -m 644 "$work/key" "$key_file"
+	$sudo install -D -m 644 "$work/source" "$source_file"
+	if ! $sudo "$@"; then
+		restore "$key_file"
+		restore "$source_file"
+		fail "could not reach or verify the repository at $url; nothing was changed"
+	fi
+	echo "$source_file now names the repository at $url."
+}
+
+install_with_apt() {
+	refuse_beside_archive
+
+	# Another repository may be broken, so the check reads only ours.
+	add_repository /etc/apt/keyrings/chancery.asc /etc/apt/sources.list.d/chancery.sources \
+		apt-get update -qq --error-on=any --no-list-cleanup \
+		-o Dir::Etc::SourceList=/etc/apt/sources.list.d/chancery.sources -o Dir::Etc::SourceParts=/dev/null <<END
+Types: deb
+URIs: $url/apt
+Suites: stable
+Components: main
+Signed-By: /etc/apt/keyrings/chancery.asc
+END
 	$sudo apt-get update -qq || true
 
-	stop_if_installed
-	$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y --install-recommends chancery
+	# After an interrupted installation, the package has another status, and apt finishes it.
+	[ "$(dpkg-query -W -f '${db:Status-Status}' chancery 2>/dev/null)" != installed ] || leave_installed
+	$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y --install-recommends chancery chancery-clients </dev/null ||
+		fail "apt could not install the package; fix the error above, and run this script again"
 }
 
 install_with_dnf() {
-	key >"$work/key"
-	printf '%s\n' "[chancery]" "name=@TITLE@" "baseurl=$url/rpm" "gpgcheck=1" "repo_gpgcheck=1" \
-		"gpgkey=file:///etc/pki/rpm-gpg/RPM-GPG-KEY-chancery" >"$work/chancery.repo"
-	$sudo install -D -m 644 "$work/key" /etc/pki/rpm-gpg/RPM-GPG-KEY-chancery
-	$sudo install -D -m 644 "$work/chancery.repo" /etc/yum.repos.d/chancery.repo
+	refuse_beside_archive
+	add_repository /etc/pki/rpm-gpg/RPM-GPG-KEY-chancery /etc/yum.repos.d/chancery.repo \
+		dnf makecache -y --refresh --repo chancery --setopt chancery.skip_if_unavailable=0 <<END
+[chancery]
+name=@TITLE@
+baseurl=$url/rpm
+gpgcheck=1
+repo_gpgcheck=1
+gpgkey=file:///etc/pki/rpm-gpg/RPM-GPG-KEY-chancery
+END
 
-	stop_if_installed
-	$sudo dnf install -y chancery
+	! rpm --quiet --query chancery || leave_installed
+	$sudo dnf install -y chancery chancery-clients </dev/null ||
+		fail "dnf could not install the package; fix the error above, and run this script again"
 }
 
 # fetch NAME downloads an archive, verifies it, and unpacks it into the work folder.
@@ -76,7 +127,10 @@ fetch() {
 }
 
 install_server_archive() {
-	stop_if_installed
+	if [ -e /usr/bin/chancery ] || [ -e /usr/local/bin/chancery ]; then
+		leave_installed
+	fi
+
 	name=chancery_${version}_linux-$arch
 	fetch "$name"
 	"$work/$name/bin/chancery" version >/dev/null || fail "the server does not run here; it needs glibc 2.34 or newer"
@@ -98,15 +152,20 @@ main() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		--archive) archive=yes ;;
+		--url=*) url=${1#*=} ;;
 		--url)
 			[ $# -ge 2 ] || fail "--url needs the address of a mirror"
-			url=${2%/}
+			url=$2
 			shift
 			;;
-		*) fail "usage: sh install.sh [--archive] [--url URL]" ;;
+		-h | --help) usage && exit 0 ;;
+		*) fail "unknown argument $1; see sh install.sh --help" ;;
 		esac
 		shift
 	done
+
+	url=${url%/}
+	printf '%s\n' "$url" | grep -Eqx 'https?://[^[:space:]#]+' || fail "--url must be an address like https://HOST/PATH, not '$url'"
 	[ -z "$warning" ] || echo "WARNING: $warning" >&2
 
 	case $(uname -m) in
@@ -117,7 +176,7 @@ main() {
 
 	sudo=
 	if [ "$(id -u)" != 0 ]; then
-		has sudo || fail "run this script as root, or install sudo"
+		{ has sudo && sudo true; } || fail "run this script as root, or as a user who may use sudo"
 		sudo=sudo
 	fi
 	work=$(mktemp -d)
@@ -136,7 +195,13 @@ main() {
 		;;
 	*) fail "this script is for Linux and macOS; the clients for Windows are at $url/" ;;
 	esac
-	echo "Chancery is installed. Next: $url/docs/operating/install.html"
+
+	if $sudo test -s /var/lib/chancery-journal/intents; then
+		echo "Chancery is installed, and this machine has the data of a CA. To start it: sudo systemctl enable --now chancery-hsm chancery"
+		echo "Omit chancery-hsm if the configuration file has no hsm.signer."
+	else
+		echo "Chancery is installed. Next: $url/docs/operating/install.html"
+	fi
 }
 
 main "$@"

@@ -27,7 +27,7 @@ fill() {
 	sed -e "s|@URL@|$RELEASE_URL|g" -e "s|@VERSION@|$version|g" -e "s|@TITLE@|$title|g" -e "s|@WARNING@|$warning|g" \
 		-e "/^@KEY@\$/{r $site/keys/packages.asc" -e 'd;}' \
 		-e "/^@DOWNLOADS@\$/{r $work/downloads.html" -e 'd;}' \
-		-e "/^@CHECKSUMS@\$/{r $site/download/SHA256SUMS" -e 'd;}' "$here/$1"
+		-e "/^@CHECKSUMS@\$/{r $work/archive-checksums" -e 'd;}' "$here/$1"
 }
 
 if [ -n "${RELEASE_CA_URL:-}" ]; then
@@ -48,9 +48,14 @@ rpm_repository "$site/rpm"
 helm_repository "$site/helm"
 
 find "$dist" -maxdepth 1 -type f ! -name '*.deb' ! -name '*.rpm' ! -name SHA256SUMS -exec cp -t "$site/download" {} +
-(cd "$site/download" && sha256sum -- chancery* >SHA256SUMS)
-sign_with_openpgp "$site/download/SHA256SUMS"
+(cd "$site/download" && sha256sum -- *.tar.gz) >"$work/archive-checksums"
 fill install.sh >"$site/install.sh"
+
+# Users keep their downloads in one folder, so the list has no paths.
+(cd "$site" && sha256sum download/* apt/pool/* rpm/packages/* install.sh) | sed 's|  .*/|  |' >"$work/SHA256SUMS"
+cp "$work/SHA256SUMS" "$site/download"
+sign_with_openpgp "$site/download/SHA256SUMS"
+
 (cd "$site" && find download apt/pool rpm/packages -type f | sort | sed 's|\(.*\)/\(.*\)|<li><a href="\1/\2">\2</a></li>|; s|+|%2B|') \
 	>"$work/downloads.html"
 fill index.html >"$site/index.html"

@@ -80,6 +80,8 @@ func (r release) installsWithApt(t *testing.T) {
 
 	c.refuses(script, "apt/dists/stable/InRelease", `sed -i 's/^Suite: .*/&\nVersion: 2/' "$f"`, "could not reach or verify")
 	c.refuses(script, "apt/pool/chancery_*.deb", changeAByte, "Hash Sum mismatch")
+
+	c.must("sudo dpkg --unpack release/apt/pool/chancery_*_$(dpkg --print-architecture).deb") // an interrupted installation
 	expect.Contains(t, "the output of the script", c.must(script), "This is a test release")
 	c.createCA()
 
@@ -90,9 +92,14 @@ func (r release) installsWithApt(t *testing.T) {
 	running := mainPID(t, c.Machine, "chancery")
 	expect.Contains(t, "the script on an installed server", c.must(script), "already installed")
 	expect.Equal(t, "the server's process after the script", mainPID(t, c.Machine, "chancery"), running)
+	for _, mirror := range []string{"''", "localhost:8000", releaseURL + "/mistyped"} {
+		c.must("! sh install.sh --url " + mirror + " || exit 1; cmp /etc/apt/sources.list.d/chancery.sources release/apt/chancery.sources")
+	}
 	c.must(checkBeforeUpgrade(t))
 
-	c.keepsData(namedBlock(t, installation, "uninstall-apt"), namedBlock(t, downloadPage, "apt"))
+	uninstall := namedBlock(t, installation, "uninstall-apt")
+	c.keepsData(uninstall, namedBlock(t, downloadPage, "apt"))
+	expect.Contains(t, "the script beside a CA's data", c.must(uninstall+script), "has the data of a CA")
 }
 
 // checkBeforeUpgrade returns the first step of an upgrade, whose code block is indented in a list.
@@ -150,4 +157,10 @@ func (r release) installsArchive(t *testing.T) {
 	c.must(script)
 	expect.Contains(t, "the version", c.must("/usr/local/bin/chancery version"), r.version)
 	c.must("sudo /usr/local/sbin/chancery-softhsm-token alpha; sudo -u chancery test -r /etc/chancery/chancery.yaml")
+
+	out, _ := c.Run("sh install.sh")
+	expect.Contains(t, "installing the package beside the archive", out, "first remove it")
+	c.must(namedBlock(t, installation, "uninstall-archive"))
+	expect.Equal(t, "what is left", c.must("find /usr/local/{bin,sbin,lib/systemd,share} -name '*chancery*'"), "")
+	c.must("sh install.sh")
 }

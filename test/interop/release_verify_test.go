@@ -81,6 +81,7 @@ func (r release) verifies(t *testing.T) {
 		"gpg":    namedBlock(t, downloadPage, "gpg"),
 		"rpm":    `rpmkeys --dbpath "$PWD/rpm" --import packages.asc; rpmkeys --dbpath "$PWD/rpm" -K chancery.rpm | grep 'signatures OK'`,
 	}
+	expect.Contains(t, "the checksums", r.read("download/SHA256SUMS"), "  "+filepath.Base(rpm)+"\n")
 	for name, check := range checks {
 		expect.Equal(t, name+" accepts the release", passes(check), true)
 	}
