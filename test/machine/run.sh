@@ -129,7 +129,11 @@ if [ "$database" = postgres ]; then
 	blocks "sh restore" recovery.md | sed "s/--ledger ID/--ledger $(sed -n 's/^ *Ledger ID *//p' "$log")/" | type_in
 	as_admin "sudo systemctl start chancery"
 	check "after the restore it serves" 'for i in $(seq 100); do curl -fs --cacert root.pem https://ca.lab.internal/readyz && exit 0; sleep 0.2; done; exit 1'
-	check "what was issued after the backup is revoked" 'for i in $(seq 50); do curl -fsS http://ca.lab.internal/crl/issuing.crl | openssl crl -inform DER -noout -text | grep -qi "$(cat lost)" && exit 0; sleep 0.2; done; exit 1'
+	# The backup's updates follow within seconds, so they may or may not have the certificate.
+	check "what was issued after the backup is restored or revoked" 'test -s lost && for i in $(seq 50); do
+		curl -fs --cacert root.pem "https://ca.lab.internal/api/v1/certificates/$(cat lost)/proof" && exit 0
+		curl -fsS http://ca.lab.internal/crl/issuing.crl | openssl crl -inform DER -noout -text | grep -qi "$(cat lost)" && exit 0
+		sleep 0.2; done; exit 1'
 fi
 if [ "$from" = archive ]; then # the rest is about the package
 	echo "$release from the archive: 1 passed, 0 failed"
