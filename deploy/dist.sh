@@ -42,6 +42,11 @@ for arch in $servers; do
 	CGO_ENABLED=1 PROGRAMS=$programs sh deploy/install.sh /usr/local "$stage/tree"
 	mv "$stage/tree/usr/local" "$stage/$name"
 	cp LICENSE "$stage/$name/share/doc/chancery"
+
+	# Uninstalling removes exactly these files, because users keep their own in the same folders.
+	list=$stage/$name/share/chancery/installed-files
+	touch "$list"
+	find "$stage/$name" ! -type d -printf '/usr/local/%P\n' | sort >"$list"
 	pack "$name"
 	for program in chancery chancery-hsm chancery-verify; do
 		describe "${program}_${version}_linux-$arch" "$programs/$program"

@@ -16,7 +16,7 @@ esac
 # dpkg and rpm pass an argument, and prepare.sh gets none.
 if [ $# -gt 0 ] && [ -e /usr/local/lib/systemd/system/chancery.service ]; then
 	echo "WARNING: another Chancery is installed in /usr/local, and its units override those of this package." \
-		"Remove it, as docs/operating/install.md#uninstall says." >&2
+		"Remove it, as /usr/share/doc/chancery/docs/operating/install.md#uninstall says." >&2
 fi
 
 getent passwd chancery >/dev/null || useradd --system --home-dir /var/lib/chancery --shell /usr/sbin/nologin chancery

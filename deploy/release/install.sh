@@ -72,7 +72,7 @@ add_repository() {
 		restore "$source_file"
 		fail "could not reach or verify the repository at $url; nothing was changed"
 	fi
-	echo "$source_file now names the repository at $url."
+	echo "Using the repository at $url, in $source_file."
 }
 
 install_with_apt() {

@@ -160,7 +160,10 @@ func (r release) installsArchive(t *testing.T) {
 
 	out, _ := c.Run("sh install.sh")
 	expect.Contains(t, "installing the package beside the archive", out, "first remove it")
+
+	const ownScript = "/usr/local/sbin/chancery-renew-www"
+	c.must("sudo touch " + ownScript)
 	c.must(namedBlock(t, installation, "uninstall-archive"))
-	expect.Equal(t, "what is left", c.must("find /usr/local/{bin,sbin,lib/systemd,share} -name '*chancery*'"), "")
+	expect.Equal(t, "what is left", c.must("find /usr/local/{bin,sbin,lib/systemd,share} -name '*chancery*'"), ownScript+"\n")
 	c.must("sh install.sh")
 }
