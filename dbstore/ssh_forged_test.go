@@ -57,7 +57,7 @@ func TestSSHChangedCertificatesAreRefused(t *testing.T) {
 	signer, err := ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
 	r.succeed(err)
 	put := func(serial uint64) {
-		cert := &ssh.Certificate{Key: signer.PublicKey(), Serial: serial, CertType: ssh.HostCert}
+		cert := &ssh.Certificate{Key: signer.PublicKey(), Serial: serial, CertType: ssh.HostCert, ValidPrincipals: []string{"www"}}
 		r.succeed(cert.SignCert(rand.Reader, signer))
 		r.write(nil, sshca.PutCertificate{Certificate: sshca.Certificate{Certificate: cert, Entry: serial}})
 	}

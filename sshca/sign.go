@@ -274,7 +274,7 @@ const (
 func (s *Service) checkKey(ctx context.Context, key ssh.PublicKey) error {
 	const field = "public_key"
 	plain, ok := key.(ssh.CryptoPublicKey)
-	if !ok || key.Type() == "ssh-dss" {
+	if !ok {
 		return refusal.New(refusal.BadPublicKey, field, "a key of the type %s is not certified; create one with ssh-keygen -t ed25519",
 			key.Type())
 	}

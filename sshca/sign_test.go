@@ -3,6 +3,7 @@ package sshca_test
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"math/big"
 	"slices"
@@ -25,14 +26,8 @@ func rsaKey(bits int) ssh.PublicKey {
 	return must(ssh.NewPublicKey(&rsa.PublicKey{N: new(big.Int).SetBit(big.NewInt(1), bits-1, 1), E: 65537}))
 }
 
-// dsaKey returns a public key with the sizes that SSH requires (RFC 4253 §6.6).
-func dsaKey() ssh.PublicKey {
-	two := big.NewInt(2)
-	wire := struct {
-		Type       string
-		P, Q, G, Y *big.Int
-	}{"ssh-dss", new(big.Int).Lsh(two, 1022), new(big.Int).Lsh(two, 158), two, two}
-	return must(ssh.ParsePublicKey(ssh.Marshal(wire)))
+func mldsaKey() ssh.PublicKey {
+	return must(ssh.NewPublicKey(must(mldsa.GenerateKey(mldsa.MLDSA44())).PublicKey()))
 }
 
 func fidoKey(application string) ssh.PublicKey {
@@ -66,7 +61,7 @@ func TestSignRefuses(t *testing.T) {
 		{"negative lifetime", "for at most", func(r *request) { r.order.Lifetime = -time.Second }},
 
 		{"certificate as the key", "is not certified", func(r *request) { r.order.Key = r.signUser().Certificate }},
-		{"DSA key", "is not certified", func(r *request) { r.order.Key = dsaKey() }},
+		{"ML-DSA key", "ML-DSA", func(r *request) { r.order.Key = mldsaKey() }},
 		{"oversized key", "more than 4096 bytes", func(r *request) { r.order.Key = fidoKey(strings.Repeat("a", 4096)) }},
 		{"short RSA key", "2048 to 8192 bits", func(r *request) { r.order.Key = rsaKey(2047) }},
 		{"long RSA key", "2048 to 8192 bits", func(r *request) { r.order.Key = rsaKey(8193) }},

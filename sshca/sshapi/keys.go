@@ -29,6 +29,8 @@ func Read(file []byte) (ssh.PublicKey, error) {
 	switch {
 	case strings.Contains(text, "PRIVATE KEY-") || strings.HasPrefix(text, "PuTTY-User-Key-File"):
 		return nil, errors.New("it is a private key; give the public one, whose name ends in .pub")
+	case strings.HasPrefix(text, "ssh-dss "):
+		return nil, errors.New("it is a DSA key, which is not supported; create a key with ssh-keygen -t ed25519")
 	case strings.HasPrefix(text, "-----BEGIN PUBLIC KEY"):
 		return readPEM(text)
 	case strings.HasPrefix(text, "---- BEGIN SSH2 PUBLIC KEY"):

@@ -48,7 +48,7 @@ func TestWrongFilesAreNamed(t *testing.T) {
 	for file, want := range map[string]string{
 		"-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA": "private key", "PuTTY-User-Key-File-3: ssh-ed25519": "private key",
 		line + "\n" + line: "several", `command="ls" ` + line: "options", "": "not an SSH public key", line[:40]: "not an SSH public key",
-		strings.Repeat("A", sshapi.MaxKeyFile+1): "more than",
+		strings.Repeat("A", sshapi.MaxKeyFile+1): "more than", "ssh-dss AAAAB3NzaC1kc3M=": "DSA key",
 	} {
 		_, err := sshapi.ReadKey([]byte(file))
 		expect.Error(t, fmt.Sprintf("ReadKey(%.40q)", file), err, want)

@@ -52,7 +52,7 @@ func newSamples() samples {
 	s.key = whyapi.Key{Name: "document", SPKI: cert.RawSubjectPublicKeyInfo}
 
 	authority := must(ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))))
-	sshCert := &ssh.Certificate{Key: authority.PublicKey(), CertType: ssh.UserCert}
+	sshCert := &ssh.Certificate{Key: authority.PublicKey(), CertType: ssh.UserCert, ValidPrincipals: []string{"ada"}}
 	if err := sshCert.SignCert(rand.Reader, authority); err != nil {
 		panic(err)
 	}
