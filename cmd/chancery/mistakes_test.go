@@ -49,7 +49,7 @@ func TestSuggestions(t *testing.T) {
 		"key delete k":              "(did you mean destroy?)",
 		"rotate":                    "key rotate",
 		"whoami x":                  "usage: chancery whoami",
-		"cert list --limit x":       `--limit takes a whole number, not "x"`,
+		"cert list --limit x":       `"x" for "--limit" flag: must be an integer`,
 		"cert list --sort shoesize": "allowed: newest",
 	} {
 		refuses(t, exit.Usage, want, strings.Fields(line)...)

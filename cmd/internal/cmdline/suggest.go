@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -66,29 +65,6 @@ func suggestBelow(group *cobra.Command, word string) string {
 	return fmt.Sprintf(" (did you mean %s?)", strings.Join(found, " or "))
 }
 
-// inPlainWords rewords the error for a flag's value that strconv could not read.
-func inPlainWords(err error) error {
-	invalid, isValue := errors.AsType[*pflag.InvalidValueError](err)
-	number, isNumber := errors.AsType[*strconv.NumError](err)
-	if !isValue || !isNumber {
-		return err
-	}
-
-	wanted := "a whole number"
-	switch {
-	case errors.Is(number, strconv.ErrRange):
-		wanted = "a number with fewer digits"
-	case number.Func == "ParseBool":
-		wanted = "true or false"
-	case number.Func == "ParseFloat":
-		wanted = "a number"
-	case number.Func == "ParseUint":
-		wanted = "a whole number from 0"
-	}
-
-	return fmt.Errorf("--%s takes %s, not %q", invalid.GetFlag().Name, wanted, number.Num)
-}
-
 func flagError(c *cobra.Command, err error) error {
 	hint := ""
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
@@ -106,7 +82,7 @@ func flagError(c *cobra.Command, err error) error {
 		hint = suggest(word, names)
 	}
 
-	return exit.Errorf(exit.Usage, "%w%s; see %s --help", inPlainWords(err), hint, c.CommandPath())
+	return exit.Errorf(exit.Usage, "%w%s; see %s --help", err, hint, c.CommandPath())
 }
 
 // suggest names what is nearest to a word. names leads from each known word to how it is shown.
