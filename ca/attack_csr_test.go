@@ -300,7 +300,7 @@ func TestAttack_CA_07_MalformedNames(t *testing.T) {
 // Threat CA-08 (certificates): Raw Unicode, bad punycode. Defence: only valid A-labels.
 func TestAttack_CA_08_UnicodeAndPunycode(t *testing.T) {
 	h := home(t)
-	a := func(u string) string { return must(idna.Punycode.ToASCII(u)) } // encodes anything
+	a := func(u string) string { return must(idna.Punycode.ToASCII(u)) } // encodes nearly anything
 	for what, name := range map[string]string{
 		"raw UTF-8":            "bücher.lab",
 		"full stop look-alike": "a。lab",
@@ -318,7 +318,7 @@ func TestAttack_CA_08_UnicodeAndPunycode(t *testing.T) {
 		"bidi rule":            a("a\u05d0") + ".lab",
 		"symbol":               a("a\u2603") + ".lab",
 		"emoji":                a("\U0001f4a9") + ".lab",
-		"begins with a mark":   a("\u0301a") + ".lab",
+		"begins with a mark":   "xn--a-wbb.lab", // U+0301 and a, which the library no longer encodes
 	} {
 		h.Refuses(t, what, func() error { return h.Prepare(csrtest.Good(name)) }, refusal.BadCSR)
 	}
