@@ -55,7 +55,7 @@ func TestRelease(t *testing.T) {
 	env := []string{"RELEASE_URL=" + releaseURL, "SOURCE_DATE_EPOCH=1798761600"}
 	program.Must(t, env, "env", "-C", first.dir, "sh", "deploy/release/release.sh", r.version, "dist", r.dir)
 
-	for name, test := range map[string]func(*testing.T){
+	tests := map[string]func(*testing.T){
 		"it is marked as a test": r.isMarked,
 		"every file has a proof": r.hasProofs,
 		"the manual's checks":    r.verifies,
@@ -64,8 +64,12 @@ func TestRelease(t *testing.T) {
 		"apt":                    r.installsWithApt,
 		"dnf":                    r.installsWithDNF,
 		"archive":                r.installsArchive,
-		"images":                 r.imagesIssue,
-	} {
+	}
+	if isWholeRelease {
+		tests["images"] = r.imagesIssue
+	}
+
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t)

@@ -127,10 +127,6 @@ func (r release) hasChart(t *testing.T) {
 
 // imagesIssue has each architecture's image create a CA and issue a certificate. QEMU runs the foreign architecture.
 func (r release) imagesIssue(t *testing.T) {
-	if !isWholeRelease {
-		t.Skip("only make test-release builds the images")
-	}
-
 	for arch, machine := range map[string]string{"amd64": "x86_64", "arm64": "aarch64"} {
 		archive := filepath.Join(t.TempDir(), "image.tar")
 		program.Must(t, nil, "skopeo", "--override-arch", arch, "copy", "--quiet",
