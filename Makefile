@@ -317,7 +317,8 @@ install: deps-run build-optimized
 
 # The manual's way to a CA for production, in fresh machines with systemd. Needs root.
 test-machine: bin/chancery-0.4.0.deb
-	@$(MAKE) --no-print-directory release RELEASE_URL= RELEASE_IMAGES= RELEASE_SERVERS=$$(go env GOHOSTARCH) CLIENTS=linux-amd64
+	@$(MAKE) --no-print-directory release RELEASE_URL=http://localhost:8000 RELEASE_IMAGES= \
+		RELEASE_SERVERS=$$(go env GOHOSTARCH) CLIENTS=linux-amd64
 	@apt-get install -y -qq --no-install-recommends debootstrap systemd-container python3 >/dev/null
 	test/machine/run.sh bookworm postgres
 	test/machine/run.sh trixie sqlite
