@@ -208,7 +208,7 @@ func readComponent(t *testing.T) (c component) {
 	return c
 }
 
-// gitlab returns the script of a pipeline's job: its own, or that of the component that it includes.
+// gitlab returns the script of a pipeline's job: the job's own script, or the included component's script.
 func (ci *ciService) gitlab(t *testing.T, pipeline string, j job) *exec.Cmd {
 	parsed := fromYAML[struct {
 		Include []struct{ Inputs map[string]any }
