@@ -59,6 +59,10 @@
 // Nodes take turns under the lock on the head. A node that finds the head ahead of its own first reads the entries in between, checks them,
 // and copies them to its journals. So every entry is written by a node that knows all earlier entries.
 //
+// A batch without events or decisions is optimistic ([Tx.Optimistic]): step 1 only collects its statements, which travel with the commit
+// of step 3. So the database may refuse a batch that the intent journal has already, because another node has written first or because an
+// item fails. The journal then marks those lines as void, and the batch is repeated.
+//
 // # Recovery
 //
 // If the database has lost entries, the officers can let the audit log continue from the older copy. [FindLoss] finds out what is missing,

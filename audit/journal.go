@@ -29,6 +29,7 @@ import (
 //	<size before the batch> <index> <leaf hash> <issuer> <serial>   an entry
 //	<size> - - - -                                                  a tree of this size is committed
 //	<size> - <leaf hash> - -                                        the same, naming the last decision record
+//	<size> void - - -                                               the database has refused the batch before this line
 //	<index> recovering <grant> - -                                  earlier lines from this index on are abandoned
 //	<size> recovered <grant> - -                                    that recovery is complete
 //	<size> archived <SHA-256> - -                                   the journal's beginning is archived; see trim.go
@@ -170,6 +171,11 @@ func ReadJournal(
 			continue
 		}
 
+		if f[1] == markVoid {
+			batch = batch[:0]
+			continue
+		}
+
 		index, indexErr := strconv.ParseUint(f[1], 10, 63)
 		hash, hashErr := hex.DecodeString(f[2])
 		hasHash := hashErr == nil && len(hash) == tlog.HashSize
@@ -276,6 +282,16 @@ func (j *Journal) write(base uint64, recs []journalRecord) error {
 	j.base = max(j.base, base)
 	j.lastMarkAt = marked
 	return nil
+}
+
+// markVoid is the second field of the line that [Journal.void] writes.
+const markVoid = "void"
+
+// void records that the last batch, which began at base, was not committed. The next sync makes that durable.
+func (j *Journal) void(base uint64) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.append(fmt.Appendf(nil, "%d %s - - -\n", base, markVoid))
 }
 
 // confirm records durably that a tree of this size is committed. decided are the decision records of its last batch.

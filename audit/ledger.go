@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -133,6 +134,14 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	}
 	if err := compareWitnesses(ctx, l); err != nil {
 		return nil, err
+	}
+
+	// A crash may have left the lines of a batch that was never committed, in whose place other nodes have written as many entries. The
+	// next line would confirm that batch, unless one with the earlier size comes first.
+	if j := opt.Journal; j != nil && opt.Shared && j.Base() < head.Size {
+		if err := j.confirm(j.Base()); errors.Is(err, ErrDisk) {
+			return nil, err
+		}
 	}
 
 	// This must follow the comparison. It voids the decisions that the database lacks, which is right only if nothing was lost.

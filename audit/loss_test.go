@@ -32,6 +32,8 @@ func TestFindLoss(t *testing.T) {
 		{"the tail", line(20, 30) + line(31, 31), 21, 32, false},
 		{"known by its end only", "40 - - - -\n", 21, 40, false},
 		{"one that differs", line(15, 15) + line(16, 16), 15, 21, false},
+		{"refused by the database", line(21, 21) + line(21, 22) + "21 void - - -\n", 21, 21, false},
+		{"refused, and then lost", line(21, 21) + line(21, 22) + "21 void - - -\n" + line(21, 21), 21, 22, false},
 		{"begun", line(15, 15) + line(40, 40) + mark(15, "recovering"), 15, 41, true},
 		{"begun, with entries of its own",
 			line(21, 22) + line(23, 23) + mark(19, "recovering") + line(21, 70) + mark(50, "recovering"), 19, 24, true},

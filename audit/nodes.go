@@ -74,8 +74,13 @@ func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
 	return fmt.Errorf("%w: the first %d entries differ from those that this process knows: %w", ErrTampered, head.Size, ErrLost)
 }
 
+// leafReader is a [Reader] or a [Tx].
+type leafReader interface {
+	Leaves(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
+}
+
 // catchUp loads what other nodes have written, up to head, which differs from this node's own. Only the sequencer calls it.
-func (l *Ledger) catchUp(ctx context.Context, head Head) error {
+func (l *Ledger) catchUp(ctx context.Context, from leafReader, head Head) error {
 	// The only innocent reason for another head is that other nodes have appended to an existing audit log.
 	unexpected := otherHead(head.Size, l.edge.Size())
 	switch {
@@ -96,7 +101,7 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 	next := l.edge.clone()
 	var recs []journalRecord
 	var leaves []Leaf
-	err := l.st.Leaves(ctx, l.edge.Size(), head.Size, func(index uint64, b []byte) error {
+	err := from.Leaves(ctx, l.edge.Size(), head.Size, func(index uint64, b []byte) error {
 		leaf, err := DecodeLeaf(b)
 		if err != nil {
 			return fmt.Errorf("%w: entry %d of another node in the table ledger_leaf: %v", ErrTampered, index, err)
@@ -190,7 +195,7 @@ func (l *Ledger) pollHead() error {
 		return nil
 	}
 
-	if err := l.catchUp(ctx, head); errors.Is(err, ErrTampered) || errors.Is(err, ErrDisk) {
+	if err := l.catchUp(ctx, l.st, head); errors.Is(err, ErrTampered) || errors.Is(err, ErrDisk) {
 		l.fence(err)
 		if !l.isHalted() {
 			return l.Broken()

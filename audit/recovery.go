@@ -192,8 +192,10 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 
 	// The second pass reads every line, confirmed or not: the HSM may have signed under the last batch, which nothing confirms.
 	lines := map[uint64][]serialLine{}
-	var known uint64    // the largest size since the last complete recovery, not counting the lines of an unfinished one
-	recovering := false // the lines being read were written by a recovery
+	var known uint64       // the largest size since the last complete recovery, not counting the lines of an unfinished one
+	recovering := false    // the lines being read were written by a recovery
+	var batch []uint64     // the indexes at which the last batch has added to lines
+	var knownBefore uint64 // that batch
 	sc := bufio.NewScanner(j.contents())
 	for sc.Scan() {
 		f := strings.Fields(sc.Text())
@@ -204,6 +206,18 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 		base, err := strconv.ParseUint(f[0], 10, 63)
 		if err != nil {
 			continue
+		}
+
+		switch f[1] {
+		case f[0]: // the first line of a batch
+			batch = batch[:0]
+			knownBefore = max(known, base)
+		case markVoid:
+			for _, index := range batch {
+				lines[index] = lines[index][:len(lines[index])-1]
+			}
+			batch = batch[:0]
+			known = max(knownBefore, base)
 		}
 
 		// The third field is a leaf hash, or in the mark of a recovery its grant. A plain confirmation has neither.
@@ -246,6 +260,7 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 
 		if serial, ok := parseJournalSerial(f[3], f[4]); ok && !l.Decided.Seen[tlog.Hash(hash)] {
 			lines[index] = append(lines[index], serialLine{tlog.Hash(hash), serial})
+			batch = append(batch, index)
 		}
 	}
 	if err := sc.Err(); err != nil {

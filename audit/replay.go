@@ -19,7 +19,7 @@ var errRehearsed = errors.New("only rehearsed")
 
 // Replay runs fn in one transaction, and commits what it appends. The sequencer must not be running.
 func (l *Ledger) Replay(fn func(*Replay) error) error {
-	next, err := l.transact(true, func(tx Tx, w *pendingBatch) error { return fn(&Replay{l, tx, w}) })
+	next, err := l.transact(apart, func(tx Tx, w *pendingBatch) error { return fn(&Replay{l, tx, w}) })
 	if err != nil {
 		return err
 	}

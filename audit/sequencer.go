@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,6 +132,9 @@ func (l *Ledger) commit(batch []*item) error {
 	// server up to say why. Any other error fails only this batch.
 	next, err := l.storeBatch(batch)
 	switch {
+	case errors.Is(err, errSplit):
+		// After a fault of the first half, the second half is refused.
+		return cmp.Or(l.commit(batch[:len(batch)/2]), l.commit(batch[len(batch)/2:]))
 	case err == nil:
 		l.advance(next)
 	case errors.Is(err, ErrTampered), errors.Is(err, ErrDisk):
@@ -163,6 +167,9 @@ func (l *Ledger) commit(batch []*item) error {
 	return l.Broken()
 }
 
+// errSplit means that an item of a batch has failed, and that each half is to be committed by itself.
+var errSplit = errors.New("the batch must be split")
+
 // storeBatch stores a batch in one transaction and returns the new edge of the tree. After an error nothing of the batch was
 // committed, unless the error wraps ErrDisk: then the outcome is unknown, and the next start closes any open intents.
 func (l *Ledger) storeBatch(batch []*item) (next *Edge, err error) {
@@ -179,15 +186,40 @@ func (l *Ledger) storeBatch(batch []*item) (next *Edge, err error) {
 		return nil
 	}
 
-	// Almost every batch succeeds as a whole, so the first attempt does without savepoints. If an item fails, the batch is repeated with
-	// savepoints, so that the item fails alone.
-	next, err = l.transact(false, fill)
-	if errors.Is(err, ErrTogether) {
-		next, err = l.transact(true, fill)
+	// Almost every batch succeeds as a whole, so the first attempt does without savepoints.
+	mode := optimistic
+	if slices.ContainsFunc(batch, (*item).isFinal) {
+		mode = together
+	}
+	next, err = l.transact(mode, fill)
+	if errors.Is(err, ErrStale) {
+		next, err = l.transact(mode, fill)
+	}
+	if !errors.Is(err, ErrTogether) && !errors.Is(err, ErrStale) {
+		return next, err
 	}
 
-	return next, err
+	// With savepoints, an item fails alone. But each statement then takes a round trip, so a binary search finds the item first.
+	if l.opt.Shared && len(batch) > 1 {
+		return nil, errSplit
+	}
+	return l.transact(apart, fill)
 }
+
+// isFinal reports whether a recovery would repeat an item from its line in a journal, as it does a revocation. Such a line must not be
+// written before the database has accepted the item.
+func (it *item) isFinal() bool {
+	return it.decisionRows != nil || it.leaf != nil && it.leaf.Kind == KindEvent
+}
+
+// txMode says how a transaction stores its items.
+type txMode int
+
+const (
+	together   txMode = iota // all succeed or fail as one
+	optimistic               // the same, with [Tx.Optimistic]
+	apart                    // each has a savepoint
+)
 
 // pendingBatch is what a transaction has added to the audit log so far. It takes effect in memory only after the commit.
 type pendingBatch struct {
@@ -207,22 +239,25 @@ func (l *Ledger) beginBatch(tx Tx) (*pendingBatch, error) {
 		return nil, err
 	}
 	if !l.edge.Equal(head) {
-		if err := l.catchUp(context.Background(), head); err != nil {
+		if err := l.catchUp(context.Background(), tx, head); err != nil {
 			return nil, err
 		}
 	}
 	return &pendingBatch{from: head.Size, next: l.edge.clone()}, nil
 }
 
-// transact commits the entries that fill adds, to the database and to the journals. With apart, each item gets a savepoint.
-func (l *Ledger) transact(apart bool, fill func(Tx, *pendingBatch) error) (*Edge, error) {
+// transact commits the entries that fill adds, to the database and to the journals.
+func (l *Ledger) transact(mode txMode, fill func(Tx, *pendingBatch) error) (*Edge, error) {
 	var w *pendingBatch
 	var synced chan error // result of the journals' fsync; nil if there is nothing to sync
 	hasDecisions := false // the batch has been written to the decision journal
 
 	// The transaction has no deadline, because its outcome must be known.
 	err := l.st.Update(context.Background(), func(tx Tx) (err error) {
-		if apart {
+		switch mode {
+		case optimistic:
+			tx.Optimistic(l.edge.Head())
+		case apart:
 			tx.Apart()
 		}
 
@@ -277,6 +312,12 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *pendingBatch) error) (*Edge
 	// was committed.
 	if syncErr != nil {
 		return nil, errors.Join(syncErr, err)
+	}
+
+	// The items of a refused batch are tried again, at other indexes. A recovery must not take their first lines for lost entries.
+	refused := errors.Is(err, ErrStale) || errors.Is(err, ErrTogether)
+	if refused && synced != nil {
+		err = cmp.Or(l.opt.Journal.void(w.from), err)
 	}
 
 	if hasDecisions {
@@ -351,7 +392,7 @@ func (l *Ledger) addToBatch(tx Tx, w *pendingBatch, it *item) error {
 
 	it.err = tx.Item(func() error { return it.store(tx) })
 	switch {
-	case errors.Is(it.err, ErrUnavailable), errors.Is(it.err, ErrTampered), errors.Is(it.err, ErrTogether):
+	case errors.Is(it.err, ErrUnavailable), errors.Is(it.err, ErrTampered), errors.Is(it.err, ErrTogether), errors.Is(it.err, ErrStale):
 		return it.err
 	case it.err != nil: // this item fails alone
 		return nil

@@ -37,6 +37,9 @@ var (
 	ErrUncertain = errors.New("outcome of a commit is not known")
 	// ErrTogether means that one item spoiled the whole transaction, which must be repeated item by item; see [Tx].
 	ErrTogether = errors.New("an item of the batch failed")
+	// ErrStale means that another node has written since the head that [Tx.Optimistic] was given. Nothing was changed, and the storage
+	// will ask for the head in the next transaction.
+	ErrStale = errors.New("another node has written first")
 	// ErrDisk means that a disk lost data that it had accepted (fsync failed). Nothing more is written until a restart, which
 	// reads what is really there.
 	ErrDisk = errors.New("disk failed; repair it, then restart")
@@ -105,7 +108,13 @@ type Storage interface {
 
 // Tx is one write transaction of [Storage.Update].
 type Tx interface {
+	// Optimistic lets the storage save round trips. Head may then return known without asking the database, and the statements may
+	// be sent only with the commit. So a later call, or Update itself, can fail with ErrStale or ErrTogether. It must be the first call of
+	// the transaction.
+	Optimistic(known Head)
 	Head() (Head, error)
+	// Leaves is [Reader.Leaves] for the entries that other nodes have written before Head.
+	Leaves(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
 	// Item runs fn as under a savepoint: if fn fails, its changes are undone and no others. Savepoints are expensive, so a
 	// storage may do without them and report a failure as ErrTogether, either here or later when it stores buffered writes.
 	// The caller then rolls back, and repeats the transaction after a call of Apart.
@@ -117,6 +126,7 @@ type Tx interface {
 	// Append stores an entry and maintains the list of open intents. It refuses to close an intent twice (ErrIntentClosed).
 	Append(leaf StoredLeaf) error
 	PutTiles([]Tile) error
+	// SetHead advances the head. Unless the transaction is optimistic, a nil result means that only the commit can still fail.
 	SetHead(Head) error
 }
 

@@ -136,15 +136,20 @@ func (s *plainStorage) LastCheckpoint(context.Context) (string, error) {
 }
 
 func (s *plainStorage) Update(_ context.Context, fn func(audit.Tx) error) error {
-	return fn(dryTx{head: s.head})
+	return fn(dryTx{storage: s})
 }
 
 type dryTx struct {
 	audit.Tx
-	head audit.Head
+	storage *plainStorage
 }
 
-func (tx dryTx) Head() (audit.Head, error)  { return tx.head, nil }
+func (tx dryTx) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+	return tx.storage.Leaves(ctx, from, to, fn)
+}
+
+func (tx dryTx) Head() (audit.Head, error)  { return tx.storage.head, nil }
+func (dryTx) Optimistic(audit.Head)         {}
 func (dryTx) Apart()                        {}
 func (dryTx) SetHead(audit.Head) error      { return nil }
 func (dryTx) Item(fn func() error) error    { return fn() }

@@ -49,7 +49,7 @@ func (pl *pipeline) takeBulk() []bulkRows {
 func (pl *pipeline) queueBulk() {
 	for _, b := range pl.takeBulk() {
 		statement, arrays := b.insert.Arrays(b.rows)
-		pl.queue(statement, arrays)
+		pl.queue(queuedStatement{form: asItIs, query: statement, args: arrays})
 	}
 }
 

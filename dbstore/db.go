@@ -23,8 +23,9 @@ type DB struct {
 	rodb    reads
 	rwdb    *sql.DB
 	archive *archive.Archive
-	parts   bool // there is an index of substrings of names
-	older   bool // a snapshot of a database from before there was an archive
+	quiet   *quietPeriod // nil on SQLite, and in a snapshot
+	parts   bool         // there is an index of substrings of names
+	older   bool         // a snapshot of a database from before there was an archive
 
 	withoutEndings bool // a snapshot of a database from before the table evidence_ending
 
@@ -196,10 +197,13 @@ func (r reads) QueryRowContext(ctx context.Context, query string, args ...any) (
 }
 
 // retries is one more than the connections that a pool may hold.
-var retries = poolSize() + 1
+var retries = postgresPoolSize() + 1
 
 // poolSize returns the fixed number of connections for reading.
 func poolSize() int { return 2 * runtime.GOMAXPROCS(0) }
+
+// postgresPoolSize is [poolSize] for connections that mostly wait for the network. Sixteen make 800 reads a second from 20 ms away.
+func postgresPoolSize() int { return max(poolSize(), 16) }
 
 // gormConfig is for reading: gorm neither logs, nor pings, nor wraps in transactions.
 func gormConfig(prepare bool) *gorm.Config {

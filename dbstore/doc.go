@@ -49,8 +49,12 @@
 // On PostgreSQL, nodes take turns writing under the lock on the head row. The committing connection also holds its node's advisory lock,
 // which is released only when that session ends. So a restart waits for the old backend to exit before it evaluates open intents, and a
 // dead node's intents are closed under that node's lock. If the connection is lost during COMMIT, the head is reread under that lock: the
-// batch is either there or not, and is never written twice. The entries and openings of a batch take one statement each, and the statements
-// of issuance travel together (pipeline.go).
+// batch is either there or not, and is never written twice.
+//
+// The database may be far away, so round trips count. A batch's statements travel with its commit (pipeline.go), on the head row that the
+// node already knows (head.go). A writer keeps that up with [Tx.Put], [Tx.Swap], [Tx.Require] and [Tx.Forbid]; every [Tx.Exec] and [Tx.Row]
+// on the database's own tables costs a round trip under the lock. A read of the protected tables first asks for the head row, and
+// concurrent requests share that query (package sharedread).
 //
 // Different versions can run side by side. Every write first locks ledger_head, which names the migration a writer must know,
 // so the version check cannot race with a migration. Migrations that older nodes can tolerate, which is nearly all, leave it

@@ -6,15 +6,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/mattn/go-sqlite3"
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/dbstore/internal/manyrows"
-	"chancery/dbstore/protection"
-	"chancery/internal/redolog"
 )
 
 // LedgerReader reads the audit log: its entries, tiles, checkpoints and openings, in the database and in the archive.
@@ -22,212 +18,6 @@ type LedgerReader struct{ db *DB }
 
 // Ledger returns the reader of the audit log.
 func (db *DB) Ledger() LedgerReader { return LedgerReader{db} }
-
-// Update implements [audit.Storage]. The transaction begins as a write transaction, so that the head read in it cannot change
-// before it commits. Once begun it runs to completion regardless of ctx: a COMMIT or ROLLBACK that is abandoned would leave
-// the one write connection inside the transaction.
-func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
-	}
-	if s.wal != nil && s.wal.failed != nil {
-		return s.wal.failed
-	}
-
-	// What other nodes have changed is best loaded before they have to wait for this one. If that fails, it fails again below.
-	if p := s.db.protector; p.working != nil && s.db.Postgres() {
-		_ = p.catchUp(ctx, s.db, p.working)
-	}
-
-	idle := s.conn != nil
-	t, err := s.beginTx(ctx)
-	if err != nil && idle && s.conn == nil { // the connection broke while it was idle; the database may be back
-		t, err = s.beginTx(ctx)
-	}
-	if err != nil {
-		return err
-	}
-
-	err = fn(t)
-	if err == nil { // what belongs to no entry
-		err = t.store()
-	}
-	if err == nil {
-		err = t.protected.finish()
-	}
-	if err == nil {
-		err = t.writeRedo()
-	}
-	if err == nil {
-		err = t.pipeline.flush()
-	}
-	if err != nil {
-		err = errors.Join(err, t.rollback(), t.protected.rollback())
-		if errors.Is(err, audit.ErrUnavailable) {
-			s.dropConnection()
-		}
-		return err
-	}
-
-	_, err = t.Exec("COMMIT")
-	unsettled := t.protected.settle(err)
-	t.updateCaches()
-	if unsettled != nil {
-		return fmt.Errorf("%w: keeping the protected tables: %v", audit.ErrDisk, unsettled)
-	}
-	if err != nil {
-		return t.commitFailed(err)
-	}
-
-	if s.wal != nil {
-		s.wal.afterCommit()
-	}
-	return nil
-}
-
-// beginTx begins a write transaction, and connects first if there is no connection.
-func (s *Store) beginTx(ctx context.Context) (*Tx, error) {
-	if s.conn == nil {
-		if err := s.connect(ctx); err != nil {
-			return nil, unavailable(err)
-		}
-	}
-
-	t := &Tx{ctx: context.WithoutCancel(ctx), s: s, deferred: deferred{fast: true}}
-	t.pipeline.tx = t
-	t.protected.tx = t
-
-	if _, err := t.Exec(s.db.begin); err != nil {
-		s.dropConnection()
-		return nil, fmt.Errorf("%w: beginning: %v", audit.ErrUnavailable, err)
-	}
-
-	return t, nil
-}
-
-// dropConnection discards a connection that may be broken; the next Update makes a new connection.
-func (s *Store) dropConnection() {
-	if s.db.Postgres() {
-		s.disconnect()
-	}
-}
-
-// commitFailed reports what a failed COMMIT means, see [audit.Storage].
-func (t *Tx) commitFailed(err error) error {
-	var se sqlite3.Error
-	var pe *pgconn.PgError
-	is := audit.ErrUncertain
-	switch {
-	case errors.As(err, &se):
-		is = commitErrorSQLite(se)
-	case errors.As(err, &pe) && !connectionLost(err): // a terminated session reports this even if it has committed
-		is = audit.ErrUnavailable // the server itself says that it was rolled back
-	case t.Postgres():
-		t.s.disconnect()
-		t.s.reconnect()
-		return fmt.Errorf("%w: COMMIT: %v", is, err)
-	}
-
-	return errors.Join(fmt.Errorf("%w: COMMIT: %v", is, err), t.rollback())
-}
-
-func (t *Tx) rollback() error {
-	t.deferred = deferred{}
-	t.pipeline = pipeline{tx: t}
-	if _, err := t.Exec("ROLLBACK"); err != nil {
-		if t.Postgres() {
-			t.s.disconnect() // the end of its session rolls back the transaction
-			return nil
-		}
-
-		// SQLite itself rolls back on some errors (full disk); there is then nothing left to undo.
-		var one int
-		if t.s.conn.QueryRowContext(t.ctx, "SELECT 1").Scan(&one) == nil {
-			return nil
-		}
-
-		return fmt.Errorf("rolling back: %w", err)
-	}
-
-	return nil
-}
-
-// Item implements [audit.Tx].
-func (t *Tx) Item(fn func() error) error {
-	if t.fast {
-		err := fn()
-		if err != nil && !errors.Is(err, audit.ErrUnavailable) && !errors.Is(err, audit.ErrTampered) {
-			err = fmt.Errorf("%w: %w", audit.ErrTogether, err)
-		}
-		return err
-	}
-
-	if _, err := t.Exec("SAVEPOINT item"); err != nil {
-		return unavailable(err)
-	}
-
-	applied := len(t.applied)
-	changes := len(t.protected.changes)
-	state := t.protected.head.State
-	recorded := len(t.redo.Calls)
-
-	ferr := fn()
-	if ferr != nil {
-		t.protected.head.State = state
-		t.applied = t.applied[:applied]
-		t.redo.Calls = t.redo.Calls[:recorded]
-		if err := t.protected.undoChanges(changes); err != nil {
-			return unavailable(err)
-		}
-		if _, err := t.Exec("ROLLBACK TO item"); err != nil {
-			return unavailable(err)
-		}
-	}
-
-	if _, err := t.Exec("RELEASE item"); err != nil {
-		return unavailable(err)
-	}
-
-	return ferr
-}
-
-func unavailable(err error) error { return fmt.Errorf("%w: %v", audit.ErrUnavailable, err) }
-
-// Head implements [audit.Tx].
-func (t *Tx) Head() (audit.Head, error) {
-	known := t.s.db.protector.newest.Load()
-
-	var row protection.Head
-	var needs int64
-	if err := t.Row([]any{&row.Size, &row.Nodes, &row.Protection, &needs}, t.s.db.head); err != nil {
-		return audit.Head{}, unavailable(err)
-	}
-	if !t.s.schema.knows(needs) {
-		return audit.Head{}, fmt.Errorf("%w: schema %d is from a newer version; run that one on this node too", audit.ErrSchema, needs)
-	}
-
-	if t.protected.began == nil {
-		t.redo.Before = redolog.HeadOf(row.Nodes, row.Protection)
-	}
-	if err := t.protected.begin(row, known); err != nil {
-		return audit.Head{}, err
-	}
-	return parseHead(row.Size, row.Nodes)
-}
-
-func parseHead(size int64, nodes []byte) (audit.Head, error) {
-	if size < 0 || len(nodes)%tlog.HashSize != 0 {
-		return audit.Head{}, fmt.Errorf("%w: the row of the table ledger_head is malformed", audit.ErrTampered)
-	}
-	h := audit.Head{Size: uint64(size)}
-	for ; len(nodes) > 0; nodes = nodes[tlog.HashSize:] {
-		h.Range = append(h.Range, tlog.Hash(nodes[:tlog.HashSize]))
-	}
-	return h, nil
-}
 
 var insertLeaf = manyrows.New("ledger_leaf",
 	[]string{"idx", "kind", "closes", "leaf"}, []string{"BIGINT", "SMALLINT", "BIGINT", "BLOB"}, "")
@@ -291,7 +81,7 @@ func (t *Tx) insertLeaf(l audit.StoredLeaf) error {
 // PutTiles implements [audit.Tx].
 func (t *Tx) PutTiles(tiles []audit.Tile) error {
 	for _, x := range tiles {
-		if _, err := t.Exec("INSERT INTO ledger_tile (level, n, data) VALUES (?, ?, ?)", x.Level, int64(x.N), x.Data); err != nil {
+		if err := t.Put("INSERT INTO ledger_tile (level, n, data) VALUES (?, ?, ?)", x.Level, int64(x.N), x.Data); err != nil {
 			if errors.Is(err, audit.ErrExists) {
 				return fmt.Errorf("%w: tile %d/%d already exists in the table ledger_tile", audit.ErrTampered, x.Level, x.N)
 			}
@@ -299,30 +89,6 @@ func (t *Tx) PutTiles(tiles []audit.Tile) error {
 		}
 	}
 	return nil
-}
-
-// SetHead implements [audit.Tx].
-func (t *Tx) SetHead(h audit.Head) error {
-	if err := t.store(); err != nil {
-		return err
-	}
-
-	nodes := make([]byte, 0, len(h.Range)*tlog.HashSize)
-	for _, n := range h.Range {
-		nodes = append(nodes, n[:]...)
-	}
-
-	t.protected.head.size = h.Size
-	t.protected.nodes = nodes
-	if err := t.protected.writeHead(); err != nil {
-		return err
-	}
-
-	// Here the record shares a round trip with the head row.
-	if err := t.writeRedo(); err != nil {
-		return err
-	}
-	return t.pipeline.flush() // the journal is written next, and only for a batch that was stored
 }
 
 // Head implements [audit.Reader]. A node with the database secret checks the MAC, so it takes no entry from anybody without it.
@@ -508,37 +274,47 @@ func (s LedgerReader) OpenIntents(ctx context.Context, node string) ([]audit.Sto
 
 // PutCheckpoint implements [audit.CheckpointStorage].
 func (s *Store) PutCheckpoint(ctx context.Context, size uint64, body, note string) error {
-	return s.Update(ctx, func(atx audit.Tx) error {
-		t := atx.(*Tx)
-		var entries, needs int64
-		if err := t.Row([]any{&entries, &needs}, "SELECT size, needs FROM ledger_head WHERE id = 1"); err != nil {
-			return err
-		}
+	err := s.Update(ctx, func(tx audit.Tx) error { return putCheckpoint(tx.(*Tx), size, body, note) })
+	if !errors.Is(err, audit.ErrTogether) {
+		return err
+	}
+
+	return s.Update(ctx, func(tx audit.Tx) error {
+		tx.Apart()
+		return putCheckpoint(tx.(*Tx), size, body, note)
+	})
+}
+
+func putCheckpoint(t *Tx, size uint64, body, note string) error {
+	var entries, needs int64
+	checkHead := func() error {
 		if !t.s.schema.knows(needs) {
-			return fmt.Errorf("%w: schema %d is from a newer version; run that one on this node too", audit.ErrSchema, needs)
+			return newerSchema(needs)
 		}
 		if uint64(entries) < size { // a failover between two transactions: its checkpoint must not stay behind
 			return fmt.Errorf("checkpoint: %w", audit.Lost(uint64(entries), size))
 		}
+		return nil
+	}
+	doubtfulHead := "SELECT size, needs FROM ledger_head WHERE id = 1 AND (size < ? OR needs NOT IN (" + t.s.schema.list() + "))"
+	if err := t.Forbid([]any{&entries, &needs}, checkHead, doubtfulHead, int64(size)); err != nil {
+		return err
+	}
 
-		if _, err := t.Exec("INSERT INTO ledger_checkpoint (size, body, note) VALUES (?, ?, '') ON CONFLICT (size) DO NOTHING",
-			int64(size), body); err != nil {
-			return err
-		}
+	const insert = "INSERT INTO ledger_checkpoint (size, body, note) VALUES (?, ?, '') ON CONFLICT (size) DO NOTHING"
+	if err := t.Put(insert, int64(size), body); err != nil {
+		return err
+	}
 
-		var have string
-		if err := t.Row([]any{&have}, "SELECT body FROM ledger_checkpoint WHERE size = ?", int64(size)); err != nil {
-			return err
-		}
-		if have != body {
-			return fmt.Errorf("%w: checkpoint %d has a different body in the table ledger_checkpoint", audit.ErrTampered, size)
-		}
-		if note == "" {
-			return nil
-		}
+	otherBody := fmt.Errorf("%w: checkpoint %d has a different body in the table ledger_checkpoint", audit.ErrTampered, size)
+	if err := t.Require(otherBody, "SELECT 1 FROM ledger_checkpoint WHERE size = ? AND body = ?", int64(size), body); err != nil {
+		return err
+	}
+	if note == "" {
+		return nil
+	}
 
-		return t.CAS("UPDATE ledger_checkpoint SET note = ? WHERE size = ?", note, int64(size))
-	})
+	return t.Swap("UPDATE ledger_checkpoint SET note = ? WHERE size = ?", note, int64(size))
 }
 
 // LastCheckpoint implements [audit.CheckpointStorage].

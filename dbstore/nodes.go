@@ -11,6 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
 	"chancery/audit"
 )
 
@@ -183,6 +186,32 @@ func (s *Store) nodesWithoutLock(ctx context.Context, class int, least, most int
 		SELECT count(*) FROM held WHERE class = ? AND pid NOT IN (SELECT pid FROM held WHERE class = ? AND key BETWEEN ? AND ?)`
 	err = s.db.QueryRow(ctx, count, nodeLock, class, least, most).Scan(&n)
 	return n, MapError(err)
+}
+
+// ensureConnected replaces a writing connection that is missing, or that has broken while it was idle. Otherwise the next commit would
+// find that out, and its outcome would be unknown.
+func (s *Store) ensureConnected(ctx context.Context) error {
+	if s.conn == nil {
+		return s.connect(ctx)
+	}
+
+	err := s.withDriver(func(conn *pgx.Conn) error {
+		if !mayBeClosed(conn) {
+			return nil
+		}
+		return conn.Ping(context.WithoutCancel(ctx))
+	})
+	if err == nil {
+		return nil
+	}
+
+	s.disconnect()
+	return s.connect(ctx)
+}
+
+// withDriver calls fn with the writing connection as pgx has it.
+func (s *Store) withDriver(fn func(*pgx.Conn) error) error {
+	return s.conn.Raw(func(c any) error { return fn(c.(*stdlib.Conn).Conn()) })
 }
 
 // connect makes the writing connection, with the node's lock on it.

@@ -12,10 +12,9 @@ import (
 )
 
 func keepNotes(t *Tx, p audit.KeepNotes, at *audit.StoredLeaf) error {
-	_, err := t.Exec(
+	return t.Put(
 		"INSERT INTO kept_notes (intent, erasure) VALUES (?, ?) ON CONFLICT (intent) DO UPDATE SET erasure = excluded.erasure",
 		int64(p.Intent), int64(at.Index))
-	return err
 }
 
 // upsertOpening overwrites a row that somebody has put in its way, for the reason given at [upsertDecision].

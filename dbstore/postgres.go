@@ -2,6 +2,7 @@ package dbstore
 
 import (
 	"context"
+	"crypto/tls"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -29,12 +30,7 @@ import (
 )
 
 func postgresDialect() dialect {
-	return dialect{
-		name:   "postgres",
-		begin:  "BEGIN",
-		head:   "SELECT size, nodes, protection, needs FROM ledger_head WHERE id = 1 FOR UPDATE",
-		rebind: NumberPlaceholders,
-	}
+	return dialect{name: "postgres", rebind: NumberPlaceholders}
 }
 
 // NumberPlaceholders writes ? as $1, $2 …. No statement here holds a question mark otherwise.
@@ -100,6 +96,7 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	}
 
 	s.db.parts = true
+	s.db.quiet = &quietPeriod{}
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
@@ -108,8 +105,8 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	if err != nil {
 		return err
 	}
-	db.SetMaxOpenConns(poolSize())
-	db.SetMaxIdleConns(poolSize())
+	db.SetMaxOpenConns(postgresPoolSize())
+	db.SetMaxIdleConns(postgresPoolSize())
 	s.db.rodb = reads{ConnPool: db, db: db, rebind: s.db.rebind}
 	s.db.ro, err = gorm.Open(postgres.New(postgres.Config{Conn: s.db.rodb}), gormConfig(false)) // pgx keeps prepared statements itself
 	return err
@@ -164,13 +161,43 @@ func openPool(dsn string, set ...string) (*sql.DB, error) {
 	}, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: deadTime / 2, Interval: deadTime / 8, Count: 4}}).DialContext
 
 	begin := strings.Join(append(set, serverSide, noJIT), "; ")
-	return stdlib.OpenDB(*c, stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
+	afterConnect := stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
 		if err := checkEncoding(conn.PgConn()); err != nil {
 			return errors.Join(err, conn.Close(ctx))
 		}
 		_, err := conn.Exec(ctx, begin, pgx.QueryExecModeSimpleProtocol)
 		return err
-	})), nil
+	})
+
+	// By default, a connection that has been idle for a second costs a round trip more.
+	shouldPing := stdlib.OptionShouldPing(func(_ context.Context, p stdlib.ShouldPingParams) bool {
+		return p.IdleDuration > time.Second && mayBeClosed(p.Conn)
+	})
+	return stdlib.OpenDB(*c, afterConnect, shouldPing), nil
+}
+
+// mayBeClosed reports, without a round trip, whether anything has arrived on an idle connection. That is mostly the end of its session,
+// or the failure of its keepalive probes.
+func mayBeClosed(conn *pgx.Conn) bool {
+	socket := conn.PgConn().Conn()
+	if encrypted, ok := socket.(*tls.Conn); ok {
+		socket = encrypted.NetConn()
+	}
+
+	withDescriptor, ok := socket.(syscall.Conn)
+	if !ok {
+		return true
+	}
+	raw, err := withDescriptor.SyscallConn()
+	if err != nil {
+		return true
+	}
+
+	var peeked error
+	err = raw.Control(func(fd uintptr) {
+		_, _, peeked = unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
+	})
+	return err != nil || !errors.Is(peeked, unix.EAGAIN)
 }
 
 const createDatabase = "CREATE DATABASE chancery OWNER chancery ENCODING 'UTF8' TEMPLATE template0"
@@ -350,6 +377,12 @@ func postgresError(err error) error {
 	}
 
 	return nil
+}
+
+// isFailedCondition reports whether a statement has raised the error of a [statementForm].
+func isFailedCondition(err error) bool {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pe.Code == "22P02" // invalid_text_representation
 }
 
 // oldPlan is the code of "cached plan must not change result type": another node has changed a table since the statement was

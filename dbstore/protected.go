@@ -10,9 +10,9 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore/dbkey"
-	"chancery/dbstore/internal/sharedread"
 	"chancery/dbstore/protection"
 	"chancery/dbstore/replica"
+	"chancery/internal/sharedread"
 	"chancery/migrations"
 )
 
@@ -61,8 +61,9 @@ type protector struct {
 // sighting is an authentic head row.
 type sighting struct {
 	protection.State
-	size uint64     // the size of the audit log
-	key  *dbkey.Key // of the epoch; nil if the database is not protected
+	row  protection.Head // as it is stored
+	size uint64          // the size of the audit log
+	key  *dbkey.Key      // of the epoch; nil if the database is not protected
 }
 
 func newProtector() *protector {
@@ -161,7 +162,7 @@ func (s *Store) KeepMark(ctx context.Context, path string) error {
 		if err != nil {
 			return err
 		}
-		return checkContinues(ctx, snap.Each, marked, now.State)
+		return checkContinues(ctx, recordsIn(snap.Each), marked, now.State)
 	})
 	if err != nil {
 		return err
@@ -184,12 +185,19 @@ func (p *protector) openMark(path string, at protection.Position) (err error) {
 
 // headRow reads the head row as it is stored.
 func (db *DB) headRow(ctx context.Context) (row protection.Head, err error) {
-	query := "SELECT size, nodes, protection FROM ledger_head WHERE id = 1"
-	if db.unprotectable {
-		query = "SELECT size, nodes, NULL FROM ledger_head WHERE id = 1"
+	query := "SELECT size, nodes, protection, '' FROM ledger_head WHERE id = 1"
+	switch {
+	case db.unprotectable:
+		query = "SELECT size, nodes, NULL, '' FROM ledger_head WHERE id = 1"
+	case db.quiet != nil:
+		query = "SELECT size, nodes, protection, pg_catalog.txid_current_snapshot() FROM ledger_head WHERE id = 1"
 	}
 
-	err = db.One(ctx, []any{&row.Size, &row.Nodes, &row.Protection}, query)
+	var snapshot string
+	err = db.One(ctx, []any{&row.Size, &row.Nodes, &row.Protection, &snapshot}, query)
+	if err == nil && db.quiet != nil {
+		db.quiet.note(snapshot)
+	}
 	if errors.Is(err, audit.ErrNotFound) {
 		return row, fmt.Errorf("%w: the table ledger_head is empty", audit.ErrTampered)
 	}
@@ -226,7 +234,7 @@ func (p *protector) accept(row protection.Head, known *sighting) (*sighting, err
 		return nil, err
 	}
 
-	seen := &sighting{State: state, size: uint64(row.Size), key: known.key}
+	seen := &sighting{State: state, row: row, size: uint64(row.Size), key: known.key}
 	if known.Protected() && seen.size < known.size {
 		return nil, audit.Lost(seen.size, known.size)
 	}

@@ -94,7 +94,7 @@ func (s *Store) DamagedSnapshot(ctx context.Context, secret []byte, marked prote
 		return tables, nil
 	}
 
-	err = checkContinues(ctx, s.db.Each, marked, p.newest.Load().State)
+	err = checkContinues(ctx, recordsIn(s.db.Each), marked, p.newest.Load().State)
 	if errors.Is(err, audit.ErrTampered) {
 		return []string{"ledger_head"}, nil
 	}
@@ -148,7 +148,7 @@ func damagedMirrors(ctx context.Context, snap *DB, schema replica.Schema, seen *
 	}
 
 	sums := map[*replica.Layout]uint64{}
-	err = eachChange(ctx, snap.Each, schema, seen.Start(), seen, func(c replica.Change) error {
+	err = eachChange(ctx, recordsIn(snap.Each), schema, seen.Start(), seen, func(c replica.Change) error {
 		c = c.Redacted()
 		sums[c.Table] += weight(c.New) - weight(c.Old)
 		return nil

@@ -22,22 +22,34 @@ var errDamagedLog = fmt.Errorf("%w: the table protected_change does not hold the
 // eachRow is [DB.Each], of a snapshot or of the write transaction.
 type eachRow func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
 
+// readRange calls fn for the rows of a log whose keys are from..to-1, in order.
+type readRange func(ctx context.Context, from, to uint64, fn func(key uint64, value []byte) error) error
+
+// recordsIn returns the reader of the table protected_change.
+func recordsIn(each eachRow) readRange {
+	return func(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+		return each(ctx, func(rows *sql.Rows) error {
+			var seq uint64
+			var record sql.RawBytes
+			if err := rows.Scan(&seq, &record); err != nil {
+				return err
+			}
+			return fn(seq, record)
+		}, "SELECT seq, data FROM protected_change WHERE seq >= ? AND seq < ? ORDER BY seq", int64(from), int64(to))
+	}
+}
+
 // eachRecord calls fn for the records between two positions. Only a nil result says that they were the right ones.
-func eachRecord(ctx context.Context, each eachRow, from, to protection.Position, fn func(record []byte) error) error {
+func eachRecord(ctx context.Context, log readRange, from, to protection.Position, fn func(record []byte) error) error {
 	at := from
-	err := each(ctx, func(rows *sql.Rows) error {
-		var seq uint64
-		var record sql.RawBytes
-		if err := rows.Scan(&seq, &record); err != nil {
-			return err
-		}
+	err := log(ctx, from.Next, to.Next, func(seq uint64, record []byte) error {
 		if seq != at.Next {
 			return errDamagedLog
 		}
 
 		at = at.After(record)
 		return fn(record)
-	}, "SELECT seq, data FROM protected_change WHERE seq >= ? AND seq < ? ORDER BY seq", int64(from.Next), int64(to.Next))
+	})
 	if err != nil {
 		return err
 	}
@@ -50,9 +62,9 @@ func eachRecord(ctx context.Context, each eachRow, from, to protection.Position,
 
 // eachChange is [eachRecord] for the changes in the records.
 func eachChange(
-	ctx context.Context, each eachRow, schema replica.Schema, from protection.Position, to *sighting, fn func(replica.Change) error,
+	ctx context.Context, log readRange, schema replica.Schema, from protection.Position, to *sighting, fn func(replica.Change) error,
 ) error {
-	return eachRecord(ctx, each, from, to.Position, func(record []byte) error {
+	return eachRecord(ctx, log, from, to.Position, func(record []byte) error {
 		changes, err := to.key.Decrypt(recordLabel, record)
 		if err != nil {
 			return errDamagedLog
@@ -65,7 +77,7 @@ func eachChange(
 }
 
 // checkContinues checks that the log continues from an earlier position, as far as it still has the records in between.
-func checkContinues(ctx context.Context, each eachRow, earlier protection.Position, now protection.State) error {
+func checkContinues(ctx context.Context, log readRange, earlier protection.Position, now protection.State) error {
 	if !now.MayFollow(earlier) {
 		return protection.ErrRolledBack
 	}
@@ -74,7 +86,7 @@ func checkContinues(ctx context.Context, each eachRow, earlier protection.Positi
 	if !isComparable {
 		return nil
 	}
-	return eachRecord(ctx, each, earlier, now.Position, func([]byte) error { return nil })
+	return eachRecord(ctx, log, earlier, now.Position, func([]byte) error { return nil })
 }
 
 // records collects changes for the log.

@@ -12,10 +12,12 @@ import (
 	"chancery/audit"
 	"chancery/dbstore/protection"
 	"chancery/dbstore/replica"
+	"chancery/internal/sharedread"
 )
 
-// ProtectedReader reads the protected tables, and no others, from this node's memory. It sees every commit that came before the call, on
-// any node. In a snapshot, and while the database is not protected, it reads the database's own tables.
+// ProtectedReader reads the protected tables, and no others, from this node's memory. It sees every commit that came before the call, or
+// before [sharedread.AsOfNow], on any node. In a snapshot, and while the database is not protected, it reads the database's own
+// tables.
 type ProtectedReader struct {
 	db      *DB
 	asKnown bool
@@ -30,8 +32,13 @@ func (r ProtectedReader) AsKnown() ProtectedReader {
 	return r
 }
 
-// Refresh loads what other nodes have committed.
+// Refresh loads what other nodes have committed up to this call, whatever the context says.
 func (r ProtectedReader) Refresh(ctx context.Context) error {
+	return r.CatchUp(sharedread.AsOfNow(ctx))
+}
+
+// CatchUp loads what the next read with this context would have to load.
+func (r ProtectedReader) CatchUp(ctx context.Context) error {
 	return r.with(ctx, func(*DB, uint64) error { return nil })
 }
 
@@ -74,7 +81,11 @@ func (r ProtectedReader) with(ctx context.Context, fn func(*DB, uint64) error) e
 
 	// On SQLite every commit passes through this process, so the database need not be asked.
 	wantsNews := r.db.Postgres() && !r.asKnown
-	if wantsNews || p.unsure.Load() {
+	if p.unsure.Load() { // an earlier read says nothing about that commit
+		wantsNews = true
+		ctx = sharedread.AsOfNow(ctx)
+	}
+	if wantsNews {
 		err := p.news.Do(ctx, func() error {
 			_, err := p.sight(ctx, r.db)
 			return err
@@ -140,23 +151,38 @@ func newFollower(rows *replica.Replica) (_ *follower, err error) {
 	return &follower{Replica: rows, db: db}, err
 }
 
+// workingIsFarBehind reports whether the working copy lacks more records than come with the lock on the head row. Only the writer calls it.
+func (p *protector) workingIsFarBehind() bool {
+	if p.working == nil {
+		return false
+	}
+	at, newest := p.working.at, p.newest.Load()
+	return at.Epoch != newest.Epoch || at.Next < newest.First || at.Next+mostPrefetched < newest.Next
+}
+
 // catchUp brings a follower at least to the newest head row that this node has seen.
 func (p *protector) catchUp(ctx context.Context, db *DB, f *follower) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	if newest := p.newest.Load(); f.at == newest.Position {
+	newest := p.newest.Load()
+	if f.at == newest.Position {
 		f.size = newest.size
 		return nil
 	}
 
-	// The head is read again in the snapshot, because another node may have compacted the log since.
+	// One query nearly always suffices. If it fails, another node may have compacted the log since, so the head is read again, in a
+	// snapshot.
+	if f.follow(ctx, recordsIn(db.Each), p.schema, newest) == nil {
+		return p.advanceMark(f.at)
+	}
+
 	err := db.Snapshot(ctx, func(snap *DB) error {
 		seen, err := p.sight(ctx, snap)
 		if err != nil {
 			return err
 		}
-		return f.follow(ctx, snap.Each, p.schema, seen)
+		return f.follow(ctx, recordsIn(snap.Each), p.schema, seen)
 	})
 	if err != nil {
 		return err
@@ -165,12 +191,12 @@ func (p *protector) catchUp(ctx context.Context, db *DB, f *follower) error {
 }
 
 // follow applies the records up to a head row, all or none.
-func (f *follower) follow(ctx context.Context, each eachRow, schema replica.Schema, to *sighting) error {
+func (f *follower) follow(ctx context.Context, log readRange, schema replica.Schema, to *sighting) error {
 	err := f.Atomically(func() error {
 		// A compaction lists all rows again, so it is applied to empty tables.
 		from := f.at
 		if from.Epoch != to.Epoch || from.Next <= to.First {
-			if err := checkContinues(ctx, each, from, to.State); err != nil {
+			if err := checkContinues(ctx, log, from, to.State); err != nil {
 				return err
 			}
 			from = to.Start()
@@ -178,7 +204,7 @@ func (f *follower) follow(ctx context.Context, each eachRow, schema replica.Sche
 				return err
 			}
 		}
-		return eachChange(ctx, each, schema, from, to, f.Apply)
+		return eachChange(ctx, log, schema, from, to, f.Apply)
 	})
 	if err != nil {
 		return err

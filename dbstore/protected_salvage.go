@@ -81,11 +81,11 @@ func (s *Store) salvage(ctx context.Context, found salvage) error {
 		case !seen.Protected(): // there is no log to compare with
 			found.checks = checkNothing
 		case found.checks != checkNothing:
-			if err := checkContinues(ctx, snap.Each, found.marked, seen.State); err != nil {
+			if err := checkContinues(ctx, recordsIn(snap.Each), found.marked, seen.State); err != nil {
 				return err
 			}
 		}
-		return eachChange(ctx, snap.Each, p.schema, seen.Start(), seen, found.apply)
+		return eachChange(ctx, recordsIn(snap.Each), p.schema, seen.Start(), seen, found.apply)
 	})
 	if err != nil {
 		return err

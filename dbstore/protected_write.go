@@ -26,8 +26,6 @@ type protectedTx struct {
 
 	began *sighting // the head row as it was locked; nil before that
 	head  sighting  // the new head
-	nodes []byte    // the nodes of that head
-	mac   []byte    // the head row's column protection
 
 	open    bool // the working copy is in a transaction
 	changes []replica.Change
@@ -52,12 +50,13 @@ func (pt *protectedTx) begin(row protection.Head, known *sighting) error {
 	p.unsure.Store(false)
 
 	if seen.Protected() && p.working.at != seen.Position {
-		if err := p.working.follow(pt.tx.ctx, pt.tx.eachStored, p.schema, seen); err != nil {
+		log := pt.tx.newRecords.orElse(recordsIn(pt.tx.eachStored))
+		if err := p.working.follow(pt.tx.ctx, log, p.schema, seen); err != nil {
 			return err
 		}
 	}
 
-	*pt = protectedTx{tx: pt.tx, began: seen, head: *seen, nodes: row.Nodes, mac: row.Protection}
+	*pt = protectedTx{tx: pt.tx, began: seen, head: *seen}
 	return nil
 }
 
@@ -151,18 +150,17 @@ func (pt *protectedTx) logChanges() error {
 // writeHead stores the head row, with a MAC over the audit log and the log of changes.
 func (pt *protectedTx) writeHead() error {
 	head := &pt.head
-	var authenticated []byte
+	head.row.Protection = nil
 	if head.Protected() {
 		if err := pt.logChanges(); err != nil {
 			return err
 		}
 		pt.newReceipts = false
-		authenticated = pt.tx.s.db.protector.secret.Authenticate(int64(head.size), pt.nodes, head.State)
+		head.row.Protection = pt.tx.s.db.protector.secret.Authenticate(head.row.Size, head.row.Nodes, head.State)
 	}
 
-	pt.mac = authenticated
 	err := pt.tx.Swap("UPDATE ledger_head SET size = ?, nodes = ?, protection = ? WHERE id = 1",
-		int64(head.size), pt.nodes, authenticated)
+		head.row.Size, head.row.Nodes, head.row.Protection)
 	if errors.Is(err, audit.ErrConflict) {
 		return fmt.Errorf("%w: the table ledger_head is empty", audit.ErrTampered)
 	}

@@ -77,7 +77,7 @@ func (t *Tx) writeRedo() error {
 	}
 
 	record := t.redo.Record
-	record.After = redolog.HeadOf(t.protected.nodes, t.protected.mac)
+	record.After = redolog.HeadOf(t.protected.head.row.Nodes, t.protected.head.row.Protection)
 	data := []byte{}
 	if !t.redo.incomplete {
 		var err error

@@ -233,5 +233,5 @@ func (r *logRepair) changes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return eachRecord(ctx, r.view.Each, r.state.Start(), r.state.Position, func([]byte) error { return nil })
+	return eachRecord(ctx, recordsIn(r.view.Each), r.state.Start(), r.state.Position, func([]byte) error { return nil })
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strconv"
 
 	"github.com/pressly/goose/v3"
 
@@ -18,6 +19,15 @@ type schema []int64
 
 // knows reports whether this program can write what a migration has made; 0 is none.
 func (s schema) knows(migration int64) bool { return migration == 0 || slices.Contains(s, migration) }
+
+// list returns the numbers that [schema.knows], for SQL.
+func (s schema) list() string {
+	text := []byte{'0'}
+	for _, migration := range s {
+		text = strconv.AppendInt(append(text, ','), migration, 10)
+	}
+	return string(text)
+}
 
 func (s schema) newest() int64 { return slices.Max(s) }
 

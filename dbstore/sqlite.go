@@ -22,12 +22,7 @@ import (
 )
 
 func sqliteDialect() dialect {
-	return dialect{
-		name:   "sqlite",
-		begin:  "BEGIN IMMEDIATE",
-		head:   "SELECT size, nodes, protection, needs FROM ledger_head WHERE id = 1",
-		rebind: hideValues,
-	}
+	return dialect{name: "sqlite", rebind: hideValues}
 }
 
 // hideValues puts a unary plus, which changes no value, before compared placeholders. Otherwise the planner may look at what

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"chancery/audit"
 	"chancery/audit/archive"
@@ -23,8 +24,10 @@ type Store struct {
 
 	mu    sync.Mutex // one Update at a time
 	conn  *sql.Conn  // the only connection that writes; nil while there is none
-	stmts map[string]*sql.Stmt
+	stmts map[statementKey]preparedStatement
 	node  string // the node whose advisory lock that connection holds (PostgreSQL)
+
+	contendedUntil time.Time // see contentionTime
 
 	wal         *checkpointer // nil on PostgreSQL
 	recordsRedo bool
@@ -32,7 +35,7 @@ type Store struct {
 
 func newStore(d dialect) *Store {
 	db := &DB{dialect: d, protector: newProtector()}
-	return &Store{LedgerReader: db.Ledger(), stmts: map[string]*sql.Stmt{}}
+	return &Store{LedgerReader: db.Ledger(), stmts: map[statementKey]preparedStatement{}}
 }
 
 // DB returns the connections for reading.
@@ -43,9 +46,7 @@ func (s *Store) SetArchive(files *archive.Archive) { s.db.archive = files }
 
 // dialect is what differs between the databases.
 type dialect struct {
-	name  string
-	begin string // begins the write transaction
-	head  string // reads the head row, and locks it where others may write
+	name string
 	// rebind rewrites the placeholders of a statement, ?, as the database expects them.
 	rebind func(string) string
 }

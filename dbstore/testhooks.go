@@ -23,7 +23,10 @@ func ForTest(s *Store) StoreHooks { return StoreHooks{s} }
 func (s StoreHooks) Stores(p audit.RowChange) bool { return len(s.declared.writersOf(p)) > 0 }
 
 // Reading is how many connections for reading are in use, and how many there are.
-func (s StoreHooks) Reading() (used, all int) { return s.db.rodb.db.Stats().InUse, poolSize() }
+func (s StoreHooks) Reading() (used, all int) {
+	stats := s.db.rodb.db.Stats()
+	return stats.InUse, stats.MaxOpenConnections
+}
 
 // Reader takes a connection for reading from the pool.
 func (s StoreHooks) Reader(ctx context.Context) (*sql.Conn, error) { return s.db.rodb.db.Conn(ctx) }

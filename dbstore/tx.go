@@ -22,6 +22,10 @@ type Tx struct {
 	protected protectedTx
 	redo      redoTx
 
+	assumed    *audit.Head // see [Tx.Optimistic]; nil without it
+	newLeaves  prefetched
+	newRecords prefetched // of the table protected_change
+
 	// What the caches must learn of after COMMIT.
 	applied     []audit.RowChange
 	afterCommit []func()
@@ -33,23 +37,44 @@ func (t *Tx) Postgres() bool { return t.s.db.Postgres() }
 // HasTextIndex is [DB.HasTextIndex].
 func (t *Tx) HasTextIndex() bool { return t.s.db.HasTextIndex() }
 
-// stmt prepares a statement once for the lifetime of the writing connection.
+// stmt sends what is queued, and returns the next statement.
 func (t *Tx) stmt(query string) (*sql.Stmt, error) {
 	if err := t.pipeline.flush(); err != nil {
 		return nil, err
 	}
 
 	AtStatement()
-	if st, ok := t.s.stmts[query]; ok {
-		return st, nil
+	prepared, err := t.prepare(asItIs, query)
+	return prepared.Stmt, err
+}
+
+// statementKey identifies a [preparedStatement].
+type statementKey struct {
+	form  statementForm
+	query string
+}
+
+type preparedStatement struct {
+	*sql.Stmt
+	text string // as the driver knows it
+}
+
+// prepare prepares a statement once for the lifetime of the writing connection. pgx would forget the statements that it prepares by
+// itself whenever a batch fails.
+func (t *Tx) prepare(form statementForm, query string) (preparedStatement, error) {
+	key := statementKey{form, query}
+	if prepared, ok := t.s.stmts[key]; ok {
+		return prepared, nil
 	}
 
-	st, err := t.s.conn.PrepareContext(t.ctx, t.s.db.rebind(query))
+	text := t.s.db.rebind(fmt.Sprintf(string(form), query))
+	st, err := t.s.conn.PrepareContext(t.ctx, text)
 	if err != nil {
-		return nil, fmt.Errorf("preparing %q: %w", query, t.mapStored(err))
+		return preparedStatement{}, fmt.Errorf("preparing %q: %w", query, t.mapStored(err))
 	}
-	t.s.stmts[query] = st
-	return st, nil
+
+	t.s.stmts[key] = preparedStatement{st, text}
+	return t.s.stmts[key], nil
 }
 
 // Exec runs a statement and returns the number of rows that it changed. A row that already exists is audit.ErrExists.

@@ -90,5 +90,9 @@ func NewReader(db *dbstore.DB, c Cache) *Reader { return &Reader{db: db, cache: 
 
 // Storage returns what the ACME server reads.
 func (s *Reader) Storage() acme.Storage {
-	return acme.Storage{Accounts: s, Orders: s, Backlog: s, Inspector: s}
+	storage := acme.Storage{Accounts: s, Orders: s, Backlog: s, Inspector: s}
+	if s.db.Postgres() {
+		storage.Remote = s.db.Protected()
+	}
+	return storage
 }

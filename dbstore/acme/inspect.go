@@ -41,10 +41,9 @@ func (w writer) putIncident(t *dbstore.Tx, p acme.PutIncident) error {
 		return err
 	}
 	i := p.Incident
-	_, err := t.Exec(
+	return t.Put(
 		"INSERT INTO acme_incident (id, at, account, order_id, path, client, agent, problem) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
 		i.ID, micros(i.At), i.Account, i.Order, i.Path, i.Client, i.Agent, toJSON(i.Problem))
-	return err
 }
 
 func toSteps(s string) (out []validation.Step) {

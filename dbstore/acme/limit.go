@@ -16,8 +16,7 @@ const bucketFull = "SELECT full_at FROM rate_bucket WHERE bucket = ?"
 // pay applies charges, or returns an [*acme.Limited] for the first that exceeds its limit.
 func (w writer) pay(t *dbstore.Tx, charges []acme.Charge) error {
 	for _, c := range charges {
-		var full int64
-		if err := t.Require([]any{&full}, func(bool) error { return affordable(c, full) }, bucketFull, c.Bucket); err != nil {
+		if err := refuseIfExhausted(t, c); err != nil {
 			return err
 		}
 		if c.CheckOnly {
@@ -41,6 +40,21 @@ func (w writer) pay(t *dbstore.Tx, charges []acme.Charge) error {
 	return nil
 }
 
+func refuseIfExhausted(t *dbstore.Tx, c acme.Charge) error {
+	if c.Always {
+		return nil
+	}
+
+	var full int64
+	refusal := func() error { return affordable(c, full) }
+	return t.Forbid([]any{&full}, refusal, bucketFull+" AND full_at > ? AND full_at <= ?", c.Bucket, exhaustedAfter(c), staleAfter(c))
+}
+
+// exhaustedAfter returns the time beyond which a row says that its bucket has no token left.
+func exhaustedAfter(c acme.Charge) int64 {
+	return micros(c.Now.Add(c.Per - c.Per/time.Duration(c.Size)))
+}
+
 // nodeSkew is how far the clocks of nodes may differ before one takes the other's charges for stale.
 const nodeSkew = 5 * time.Minute
 
@@ -51,14 +65,11 @@ func emptyUntil(c acme.Charge) int64 { return micros(c.Now.Add(c.Per + c.Per/tim
 func staleAfter(c acme.Charge) int64 { return emptyUntil(c) + nodeSkew.Microseconds() }
 
 func affordable(c acme.Charge, full int64) error {
-	if full > staleAfter(c) {
+	exhausted := full > exhaustedAfter(c) && full <= staleAfter(c)
+	if !exhausted || c.Always {
 		return nil
 	}
-	one := c.Per / time.Duration(c.Size)
-	if until := fromMicros(full).Add(one - c.Per); !c.Always && full != 0 && until.After(c.Now) {
-		return &acme.Limited{Charge: c, Until: until}
-	}
-	return nil
+	return &acme.Limited{Charge: c, Until: fromMicros(full).Add(c.Per/time.Duration(c.Size) - c.Per)}
 }
 
 // ACMEAfford implements [acme.AccountRows].

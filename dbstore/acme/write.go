@@ -128,18 +128,16 @@ const openOrders = "FROM acme_order WHERE account = ? AND status IN ('pending', 
 // checkOpenOrders refuses an account that has too many open orders, or too many names in them. It reads the index alone, and at most as
 // many entries of it as are allowed. An id has 22 characters, and ids are comma-separated.
 func checkOpenOrders(t *dbstore.Tx, o acme.Order, limit int) error {
-	var n, names int
+	// SQLite would plan the statement again for each value bound to LIMIT.
+	open := "SELECT expires, length(authzs) AS len " + openOrders + " ORDER BY expires LIMIT " + strconv.Itoa(limit)
+	tooMany := "SELECT min(expires) FROM (" + open + ") AS open HAVING count(*) > 0 AND (count(*) >= ? OR sum(len + 1) / 23 > ?)"
+
 	var first int64
-	return t.Require([]any{&n, &names, &first}, func(bool) error {
-		if n > 0 && (n >= limit || names+len(o.Names) > limit*acme.NamesPerOpen) {
-			return &acme.TooManyOrders{Until: fromMicros(first)}
-		}
-		return nil
-	}, "SELECT count(*), CAST(coalesce(sum(len + 1), 0) / 23 AS BIGINT), coalesce(min(expires), 0) FROM "+
-		// SQLite would plan the statement again for each value bound to LIMIT.
-		"(SELECT expires, length(authzs) AS len "+openOrders+" ORDER BY expires LIMIT "+strconv.Itoa(limit)+") AS open",
-		o.Account, micros(o.Created))
+	refusal := func() error { return &acme.TooManyOrders{Until: fromMicros(first)} }
+	return t.Forbid([]any{&first}, refusal, tooMany, o.Account, micros(o.Created), limit, limit*acme.NamesPerOpen-len(o.Names))
 }
+
+var errAuthzNotValid = fmt.Errorf("authorization is not valid: %w", audit.ErrConflict)
 
 func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 	o := p.Order
@@ -150,12 +148,9 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 	}
 
 	if p.FirstRenewal {
-		if err := t.Require([]any{new(int)}, func(found bool) error {
-			if found {
-				return fmt.Errorf("successor of the certificate: %w", audit.ErrExists)
-			}
-			return nil
-		}, "SELECT 1 FROM acme_order WHERE "+Successor+" LIMIT 1", o.Replaces, micros(o.Created)); err != nil {
+		exists := func() error { return fmt.Errorf("successor of the certificate: %w", audit.ErrExists) }
+		const successor = "SELECT 1 FROM acme_order WHERE " + Successor + " LIMIT 1"
+		if err := t.Forbid([]any{new(int)}, exists, successor, o.Replaces, micros(o.Created)); err != nil {
 			return err
 		}
 	}
@@ -182,13 +177,8 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 		}
 
 		if !fresh[id] {
-			if err := t.Require([]any{new(int)}, func(found bool) error {
-				if !found {
-					return fmt.Errorf("authorization is not valid: %w", audit.ErrConflict)
-				}
-				return nil
-			}, "SELECT 1 FROM acme_authz WHERE id = ? AND account = ? AND status = 'valid' AND expires > ?",
-				id, o.Account, micros(o.Expires)); err != nil {
+			const valid = "SELECT 1 FROM acme_authz WHERE id = ? AND account = ? AND status = 'valid' AND expires > ?"
+			if err := t.Require(errAuthzNotValid, valid, id, o.Account, micros(o.Expires)); err != nil {
 				return err
 			}
 		}

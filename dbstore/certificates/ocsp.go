@@ -73,7 +73,7 @@ func putOCSP(t *dbstore.Tx, p responder.PutBatch) error {
 
 func dropOCSP(t *dbstore.Tx, p responder.Drop) error {
 	for _, serial := range p.Serials {
-		if _, err := t.Exec("DELETE FROM ocsp_answer WHERE issuer = ? AND serial = ?", p.Issuer[:], serial); err != nil {
+		if err := t.Put("DELETE FROM ocsp_answer WHERE issuer = ? AND serial = ?", p.Issuer[:], serial); err != nil {
 			return err
 		}
 	}

@@ -39,13 +39,7 @@ func toRevoke(t *dbstore.Tx, p ca.RevokeSerial) (*ca.KnownCertificate, error) {
 		return &ca.KnownCertificate{Row: row, Parsed: parseOrNil(row.DER)}, nil
 	}
 
-	mustExist := func(found bool) error {
-		if !found {
-			return audit.ErrNotFound
-		}
-		return nil
-	}
-	return p.Known, t.Require([]any{new(int)}, mustExist, "SELECT 1 FROM certificate c WHERE "+bySerial, p.Issuer[:], p.Serial)
+	return p.Known, t.Require(audit.ErrNotFound, "SELECT 1 FROM certificate c WHERE "+bySerial, p.Issuer[:], p.Serial)
 }
 
 // putRevocation stores a revocation, unless there is a revocation that it does not replace (ca.Revocation.Replaces): then it returns

@@ -74,7 +74,7 @@ func countTenantUses(t *dbstore.Tx, p audit.IndexUses) error {
 	}
 
 	for who, n := range counts {
-		if _, err := t.Exec(`INSERT INTO tenant_use_day (tenant, day, action, requester, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
+		if err := t.Put(`INSERT INTO tenant_use_day (tenant, day, action, requester, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
 			ON CONFLICT (tenant, day, action, requester) DO UPDATE SET n = tenant_use_day.n + excluded.n, last_at = excluded.last_at`,
 			who[0], int64(activity.DayOf(p.At)), who[1], who[2], n, p.At.Unix(), p.At.Unix()); err != nil {
 			return err

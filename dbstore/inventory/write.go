@@ -12,14 +12,14 @@ import (
 func putInventory(t *dbstore.Tx, p ca.PutInventory) error {
 	if len(p.Rows) > 0 {
 		last := int64(p.Rows[len(p.Rows)-1].Done)
-		if err := t.CAS("UPDATE inventory_mark SET done = ? WHERE id = 1 AND done = ?", last, int64(p.After)); err != nil {
+		if err := t.Swap("UPDATE inventory_mark SET done = ? WHERE id = 1 AND done = ?", last, int64(p.After)); err != nil {
 			return err
 		}
 		if err := insertInventory(t, p.Rows); err != nil {
 			return err
 		}
 
-		if _, err := t.Exec(`UPDATE inventory SET successor = n.done FROM (SELECT n.done, (SELECT max(x.done) FROM inventory x
+		if err := t.Put(`UPDATE inventory SET successor = n.done FROM (SELECT n.done, (SELECT max(x.done) FROM inventory x
 			WHERE x.chain = n.chain AND x.done < n.done) AS before
 			FROM inventory n WHERE n.done > ? AND n.done <= ?) n WHERE inventory.done = n.before`, int64(p.After), last); err != nil {
 			return err
@@ -61,8 +61,7 @@ func linkPastRevoked(t *dbstore.Tx, after, last int64) error {
 	link := func(among string) func() error {
 		const update = "UPDATE inventory SET successor = (SELECT l.successor FROM inventory_link l WHERE l.done = inventory.done)"
 		return func() error {
-			_, err := t.Exec(update+" WHERE done "+among, after, last)
-			return err
+			return t.Put(update+" WHERE done "+among, after, last)
 		}
 	}
 
@@ -117,13 +116,11 @@ func insertArrays(t *dbstore.Tx, rows []ca.InventoryRow) error {
 		names = append(names, r.Names)
 	}
 
-	_, err := t.Exec(inventoryColumns+`SELECT x.*, r.reason FROM unnest(?::bigint[], ?::bytea[], ?::bytea[], ?::text[], ?::text[],
+	return t.Put(inventoryColumns+`SELECT x.*, r.reason FROM unnest(?::bigint[], ?::bytea[], ?::bytea[], ?::text[], ?::text[],
 		?::text[], ?::text[], ?::bigint[], ?::bigint[], ?::smallint[], ?::bytea[], ?::bytea[])
 		AS x (done, issuer, serial, profile, requester, cn, names, not_after, due, span, chain, spki_hash)
 		LEFT JOIN revocation r ON r.issuer = x.issuer AND r.serial = x.serial`,
 		done, issuer, serial, profile, requester, cn, names, notAfter, due, spans, chain, spki)
-
-	return err
 }
 
 // span returns the bit length of the seconds between renewal time and expiry.

@@ -47,13 +47,8 @@ type Reader struct{ db *dbstore.DB }
 func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
 
 func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error {
-	notMade := func(found bool) error {
-		if found {
-			return audit.ErrConflict
-		}
-		return nil
-	}
-	if err := t.Require([]any{new(int)}, notMade, "SELECT 1 FROM document_signature WHERE request = ?", p.ID[:]); err != nil {
+	made := func() error { return audit.ErrConflict }
+	if err := t.Forbid([]any{new(int)}, made, "SELECT 1 FROM document_signature WHERE request = ?", p.ID[:]); err != nil {
 		return err
 	}
 

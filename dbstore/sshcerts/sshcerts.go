@@ -59,7 +59,7 @@ func put(t *dbstore.Tx, p sshca.PutCertificate) error {
 	if old := from.Add(-sshca.KeptAfterEnd); c.Serial%sweepEvery == 0 {
 		const sweep = "DELETE FROM ssh_certificate WHERE serial IN " +
 			"(SELECT serial FROM ssh_certificate WHERE ends > ? AND ends < ? LIMIT 256)"
-		if _, err := t.Exec(sweep, old.Add(-sweptSpan).Unix(), old.Unix()); err != nil {
+		if err := t.Put(sweep, old.Add(-sweptSpan).Unix(), old.Unix()); err != nil {
 			return err
 		}
 	}
@@ -84,8 +84,7 @@ func put(t *dbstore.Tx, p sshca.PutCertificate) error {
 
 	values := r.values()
 	values = append(values, t.RowKey().Tag(tagLabel, values...))
-	_, err := t.Exec("INSERT INTO ssh_certificate ("+columns+", tag) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values...)
-	return err
+	return t.Put("INSERT INTO ssh_certificate ("+columns+", tag) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values...)
 }
 
 // BySerial implements [sshca.Storage].

@@ -11,12 +11,12 @@ import (
 )
 
 func countUses(t *dbstore.Tx, p activity.Put) error {
-	if err := t.CAS("UPDATE key_use_mark SET counted = ? WHERE id = 1 AND counted = ?", int64(p.To), int64(p.From)); err != nil {
+	if err := t.Swap("UPDATE key_use_mark SET counted = ? WHERE id = 1 AND counted = ?", int64(p.To), int64(p.From)); err != nil {
 		return err
 	}
 
 	for _, c := range p.Counts {
-		if _, err := t.Exec(`INSERT INTO key_use_day (key_spki, day, requester, action, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
+		if err := t.Put(`INSERT INTO key_use_day (key_spki, day, requester, action, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
 			ON CONFLICT (key_spki, day, requester, action) DO UPDATE SET n = key_use_day.n + excluded.n,
 			first_at = CASE WHEN excluded.first_at < key_use_day.first_at THEN excluded.first_at ELSE key_use_day.first_at END,
 			last_at = CASE WHEN excluded.last_at > key_use_day.last_at THEN excluded.last_at ELSE key_use_day.last_at END`,

@@ -61,8 +61,7 @@ func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 	insert := func(postgres bool) func() error {
 		return func() error {
 			table, subjects := numberTable(postgres, numbers)
-			_, err := t.Exec("INSERT INTO key_use (subject, intent) SELECT value, CAST(? AS BIGINT) FROM "+table, intent, subjects)
-			return err
+			return t.Put("INSERT INTO key_use (subject, intent) SELECT value, CAST(? AS BIGINT) FROM "+table, intent, subjects)
 		}
 	}
 	if err := t.WithShortcut(insert(false), insert(true)); err != nil {
@@ -80,7 +79,7 @@ func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 		}
 
 		// In a rebuild, a sum that has stayed includes this intent already.
-		if _, err := t.Exec(`INSERT INTO key_use_hour (key_spki, hour, action, requester, n, first_intent, last_intent, last_at)
+		if err := t.Put(`INSERT INTO key_use_hour (key_spki, hour, action, requester, n, first_intent, last_intent, last_at)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (key_spki, hour, action, requester) DO UPDATE
 			SET n = key_use_hour.n + excluded.n, last_intent = excluded.last_intent, last_at = excluded.last_at
 			WHERE key_use_hour.last_intent < excluded.last_intent`,

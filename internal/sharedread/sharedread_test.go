@@ -1,6 +1,7 @@
 package sharedread
 
 import (
+	"context"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -41,4 +42,29 @@ func TestWhichReadsAreShared(t *testing.T) {
 			expect.Equal(t, name+": the reads", reads.Load(), c.reads)
 		})
 	}
+}
+
+func TestOneReadServesAWholeRequest(t *testing.T) {
+	reads := 0
+	shared := New()
+	do := func(ctx context.Context, result error) {
+		_ = shared.Do(ctx, func() error {
+			reads++
+			return result
+		})
+	}
+
+	do(t.Context(), nil)
+	request := AsOfNow(t.Context())
+	do(request, io.EOF)
+	expect.Equal(t, "the reads after one from before the request", reads, 2)
+
+	do(request, nil)
+	expect.Equal(t, "the reads after a failure", reads, 3)
+
+	do(request, nil)
+	expect.Equal(t, "the reads after a success", reads, 3)
+
+	do(AsOfNow(request), nil)
+	expect.Equal(t, "the reads after a later request", reads, 4)
 }

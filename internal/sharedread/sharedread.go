@@ -4,6 +4,7 @@ package sharedread
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,10 +12,21 @@ import (
 // singleflight, nobody gets the result of a read that is older than their call.
 type Group struct {
 	mu                sync.Mutex
-	begun             uint64        // counts the reads
+	begun             uint64        // the number of the newest read
 	succeeded, failed uint64        // the highest number of a read with that outcome
 	nextAt            time.Time     // when another read may begin
 	ended             chan struct{} // is closed and replaced when a read ends
+}
+
+// reads numbers the reads of all groups, so that a context need not know which group it will meet.
+var reads atomic.Uint64
+
+type arrivalKey struct{}
+
+// AsOfNow returns a context for work that needs to see only what was there when it began, such as one request. Any read that begins
+// after this call serves all later calls of [Group.Do] with that context.
+func AsOfNow(ctx context.Context) context.Context {
+	return context.WithValue(ctx, arrivalKey{}, reads.Load())
 }
 
 // New returns a group in which no read has begun.
@@ -24,10 +36,14 @@ func New() *Group { return &Group{ended: make(chan struct{})} }
 // themselves then, a database that is slow for a moment would get many times the load, and stay slow.
 const longestShare = 100 * time.Millisecond
 
-// Do calls read, unless another call of it begins later than this one and succeeds.
+// Do calls read, unless another call of it begins later than this one, or than [AsOfNow], and succeeds.
 func (s *Group) Do(ctx context.Context, read func() error) error {
+	arrived, ok := ctx.Value(arrivalKey{}).(uint64)
+	if !ok {
+		arrived = reads.Load()
+	}
+
 	s.mu.Lock()
-	arrived := s.begun
 	for s.succeeded <= arrived && s.failed <= arrived && time.Now().Before(s.nextAt) {
 		ended, wait := s.ended, time.Until(s.nextAt)
 		s.mu.Unlock()
@@ -46,7 +62,7 @@ func (s *Group) Do(ctx context.Context, read func() error) error {
 		return nil
 	}
 
-	s.begun++
+	s.begun = reads.Add(1)
 	number := s.begun
 	s.nextAt = time.Now().Add(longestShare)
 	s.mu.Unlock()
