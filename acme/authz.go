@@ -99,15 +99,23 @@ func (s *Server) authz(ctx context.Context, req *request) (*reply, error) {
 
 // ownAuthz reads the authorization in the URL. An authorization of another account is treated as if it did not exist.
 func (s *Server) ownAuthz(ctx context.Context, req *request) (Authz, error) {
-	list, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, req.id)
+	a, err := earlyOr(&req.earlyAuthz, func() (Authz, error) { return s.readAuthz(ctx, req.id) })
 	if errors.Is(err, audit.ErrNotFound) {
 		return Authz{}, noSuch("authorization")
 	}
 	if err != nil {
 		return Authz{}, fmt.Errorf("reading authorization: %w", err)
 	}
-	if !slices.ContainsFunc(list, func(a Authz) bool { return a.Account == req.account.ID }) {
+	if a.Account != req.account.ID {
 		return Authz{}, noSuch("authorization")
+	}
+	return a, nil
+}
+
+func (s *Server) readAuthz(ctx context.Context, id string) (Authz, error) {
+	list, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, id)
+	if err != nil {
+		return Authz{}, err
 	}
 	return list[0], nil
 }

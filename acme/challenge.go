@@ -107,7 +107,12 @@ func (s *Server) challenge(ctx context.Context, req *request) (*reply, error) {
 		}
 	}
 
-	// The response shows what is stored, whichever request or node stored it.
+	// The response shows what is stored, whichever request or node stored it. After this request's own success, that needs no read.
+	if validated, ok := deferred.validated(); ok {
+		c.Status = Proved.Challenge.To
+		c.Validated = validated
+		return challengeReply(req.dir, c), nil
+	}
 	if _, c, err = s.ownChallenge(ctx, req); err != nil {
 		return nil, err
 	}
@@ -117,7 +122,7 @@ func (s *Server) challenge(ctx context.Context, req *request) (*reply, error) {
 
 // ownChallenge reads the challenge in the URL, with its authorization. A challenge of another account is treated as if it did not exist.
 func (s *Server) ownChallenge(ctx context.Context, req *request) (Authz, Challenge, error) {
-	a, err := s.cfg.Storage.Orders.ACMEAuthzByChallenge(ctx, req.id)
+	a, err := earlyOr(&req.earlyAuthz, func() (Authz, error) { return s.cfg.Storage.Orders.ACMEAuthzByChallenge(ctx, req.id) })
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Authz{}, Challenge{}, fmt.Errorf("reading challenge: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 func newUncachedHouse(t *testing.T) *fixture {
 	h := newHouse(t)
 	h.cfg.Storage = acmerows.NewReader(h.store.DB(), acmerows.Cache{}).Storage()
+	h.cfg.Storage.Remote = distant{}
 	h.restart()
 	return h
 }

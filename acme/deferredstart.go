@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"chancery/audit"
 )
@@ -15,6 +16,18 @@ type deferredStart struct {
 	mu     sync.Mutex
 	change ChallengeProcessing
 	stored bool
+	valid  *ChallengeValid // the result, if it is this one and was stored
+}
+
+// validated reports when the challenge was validated, if that is stored.
+func (l *deferredStart) validated() (at time.Time, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.valid == nil {
+		return at, false
+	}
+	return l.valid.Validated, true
 }
 
 // write stores the start, unless it is already stored, and the result, if there is one. With a nil l it stores only the result.
@@ -40,6 +53,9 @@ func (l *deferredStart) write(ctx context.Context, to Ledger, result ...audit.Ro
 	// After a conflict the challenge can no longer be started, so that is not tried again either.
 	if err == nil || errors.Is(err, audit.ErrConflict) {
 		l.stored = true
+	}
+	if valid, ok := result[len(result)-1].(ChallengeValid); ok && err == nil {
+		l.valid = &valid
 	}
 	return err
 }

@@ -202,11 +202,18 @@ func (s *Server) composeOrder(
 	o.Created = s.cfg.Now().UTC()
 	o.Expires = now.Add(s.cfg.OrderLifetime)
 
+	reusable := map[san.Name]func() (Authz, error){}
+	for _, n := range names {
+		if !req.dir.preapproved(req.account, n) {
+			reusable[n] = readEarly(req.reads, func() (Authz, error) { return s.validAuthz(ctx, req, n, now.Add(minReuse)) })
+		}
+	}
+
 	var fresh []Authz
 	for _, n := range names {
 		// A pre-approved name gets an authorization that is valid at once. No other order reuses it, so it does not outlive the
 		// approval.
-		if req.dir.preapproved(req.account, n) {
+		if reusable[n] == nil {
 			a := Authz{
 				ID:      newTimedID(),
 				Account: req.account.ID,
@@ -222,7 +229,7 @@ func (s *Server) composeOrder(
 			continue
 		}
 
-		a, err := s.validAuthz(ctx, req, n, now.Add(minReuse))
+		a, err := reusable[n]()
 		switch {
 		case err == nil:
 			// An order must not outlive an authorization that it reuses.
@@ -283,7 +290,7 @@ func (s *Server) validAuthz(ctx context.Context, req *request, n san.Name, until
 
 // ownOrder reads the order in the URL. An order of another account is treated as if it did not exist.
 func (s *Server) ownOrder(ctx context.Context, req *request) (Order, error) {
-	o, err := s.cfg.Storage.Orders.ACMEOrder(ctx, req.id)
+	o, err := earlyOr(&req.earlyOrder, func() (Order, error) { return s.cfg.Storage.Orders.ACMEOrder(ctx, req.id) })
 	if errors.Is(err, audit.ErrNotFound) {
 		return Order{}, noSuch("order")
 	}

@@ -16,6 +16,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/internal/sharedread"
 )
 
 // Config is the configuration of a [Server].
@@ -149,7 +150,7 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// request is a POST whose signature has been verified and whose nonce is spent. Only Server.authenticate makes one.
+// request is a POST. A handler gets it only after Server.authenticate has verified its signature and spent its nonce.
 type request struct {
 	http    *http.Request
 	dir     directory   // of the provisioner in the URL
@@ -158,6 +159,10 @@ type request struct {
 	key     *accountKey // the key that signed the request
 	byJWK   bool        // the request carries its key instead of an account's URL, so account is empty
 	env     *envelope
+
+	reads      *earlyReads
+	earlyOrder func() (Order, error) // nil once it has been used; see earlyOr
+	earlyAuthz func() (Authz, error) // the same
 }
 
 // isPostAsGet reports whether this is a POST-as-GET (RFC 8555 §6.3), an authenticated read.
@@ -185,25 +190,26 @@ const (
 // endpoint is a resource that takes a signed POST.
 type endpoint struct {
 	signer signer
+	object objectKind
 	post   func(context.Context, *request) (*reply, error)
 }
 
 func (s *Server) endpoints() map[string]endpoint {
 	return map[string]endpoint{
-		"directory":           {byKID, s.postAsGetDirectory},
-		"new-nonce":           {byKID, s.postAsGetNonce},
-		"new-account":         {byJWK, s.newAccount},
-		"account/{id}":        {byKID, s.account},
-		"account/{id}/orders": {byKID, s.orders},
-		"key-change":          {byKID, s.keyChange},
-		"new-authz":           {byKID, s.newAuthz},
-		"new-order":           {byKID, s.newOrder},
-		"order/{id}":          {byKID, s.order},
-		"order/{id}/finalize": {byKID, s.finalize},
-		"authz/{id}":          {byKID, s.authz},
-		"challenge/{id}":      {byKID, s.challenge},
-		"certificate/{id}":    {byKID, s.certificate},
-		"revoke-cert":         {byEither, s.revokeCert},
+		"directory":           {byKID, noObject, s.postAsGetDirectory},
+		"new-nonce":           {byKID, noObject, s.postAsGetNonce},
+		"new-account":         {byJWK, noObject, s.newAccount},
+		"account/{id}":        {byKID, noObject, s.account},
+		"account/{id}/orders": {byKID, noObject, s.orders},
+		"key-change":          {byKID, noObject, s.keyChange},
+		"new-authz":           {byKID, noObject, s.newAuthz},
+		"new-order":           {byKID, noObject, s.newOrder},
+		"order/{id}":          {byKID, anOrder, s.order},
+		"order/{id}/finalize": {byKID, anOrder, s.finalize},
+		"authz/{id}":          {byKID, anAuthz, s.authz},
+		"challenge/{id}":      {byKID, aChallenge, s.challenge},
+		"certificate/{id}":    {byKID, anOrder, s.certificate},
+		"revoke-cert":         {byEither, noObject, s.revokeCert},
 	}
 }
 
@@ -283,80 +289,84 @@ func notAllowed(allow string) *Problem {
 
 // post verifies a request and runs its endpoint.
 func (s *Server) post(r *http.Request, dir directory, e endpoint, id string) (*reply, *request, error) {
-	req, err := s.authenticate(r, dir, e.signer)
-	if err != nil {
+	ctx := sharedread.AsOfNow(r.Context())
+	req := &request{http: r, dir: dir, id: id, reads: s.newEarlyReads()}
+	defer req.reads.wait()
+
+	if err := s.authenticate(ctx, req, e); err != nil {
 		return nil, nil, err
 	}
-	req.id = id
-	rep, err := e.post(r.Context(), req)
+	rep, err := e.post(ctx, req)
 	return rep, req, err
 }
 
 // authenticate implements RFC 8555 §6.2 to §6.5. It checks the form of the JWS, its URL, its nonce and its signature, and then
 // that the account and the key may still be used.
-func (s *Server) authenticate(r *http.Request, dir directory, want signer) (*request, error) {
-	body, err := readBody(r)
+func (s *Server) authenticate(ctx context.Context, req *request, e endpoint) error {
+	body, err := readBody(req.http)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	env, err := parseJWS(body)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
 	// The signed URL keeps a request for one resource or server from being sent to another.
-	if !s.dirs.isRequestURL(r, env.header.URL) {
-		return nil, problem(http.StatusUnauthorized, Unauthorized,
+	if !s.dirs.isRequestURL(req.http, env.header.URL) {
+		return problem(http.StatusUnauthorized, Unauthorized,
 			"url in the protected header must be exactly the URL of the request, as this server wrote it (RFC 8555 §6.4); "+
 				"all its URLs begin with %s/", s.dirs.base)
 	}
 
 	// A nonce that is not base64url is malformed, and not a badNonce (RFC 8555 §6.5.2).
 	if _, err := decode64("nonce", env.header.Nonce); err != nil {
-		return nil, err
+		return err
 	}
 	requestNonce, ok := s.nonces.check(env.header.Nonce)
 	if !ok {
-		return nil, badNonce()
+		return badNonce()
 	}
 
-	req := &request{http: r, dir: dir, env: env, byJWK: env.header.KID == nil}
+	req.env = env
+	req.byJWK = env.header.KID == nil
 	switch {
-	case req.byJWK && want == byKID:
-		return nil, malformed("this URL needs kid, the account's URL, instead of jwk (RFC 8555 §6.2)")
-	case !req.byJWK && want == byJWK:
-		return nil, malformed("this URL needs jwk instead of kid (RFC 8555 §6.2)")
+	case req.byJWK && e.signer == byKID:
+		return malformed("this URL needs kid, the account's URL, instead of jwk (RFC 8555 §6.2)")
+	case !req.byJWK && e.signer == byJWK:
+		return malformed("this URL needs jwk instead of kid (RFC 8555 §6.2)")
 	case req.byJWK:
 		req.key, err = parseKey(env.header.JWK)
 	default:
-		err = s.resolveKID(r.Context(), req)
+		s.beginReads(ctx, req, e.object)
+		err = s.resolveKID(ctx, req)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := env.verify(req.key); err != nil {
-		return nil, err
+		return err
 	}
 
 	// The nonce is spent only after the signature has verified, so that a forged request neither uses one up nor costs memory.
 	if !s.nonces.spend(requestNonce) {
-		return nil, badNonce()
+		return badNonce()
 	}
 
 	// A deactivated account gets 401, whatever it asks for (RFC 8555 §7.3.6).
 	if !req.byJWK && req.account.Status != Valid {
-		return nil, problem(http.StatusUnauthorized, Unauthorized, "the account is %s and cannot be used any more; register another key",
+		return problem(http.StatusUnauthorized, Unauthorized, "the account is %s and cannot be used any more; register another key",
 			req.account.Status)
 	}
 
 	// A blocked key can do one thing: have its own certificates revoked (RFC 8555 §7.6), the only request that takes either form.
-	revokesOwnCertificate := req.byJWK && want != byJWK
+	revokesOwnCertificate := req.byJWK && e.signer != byJWK
 	if !revokesOwnCertificate {
-		if err := s.refuseBlockedKey(r.Context(), req.key); err != nil {
-			return nil, err
+		if err := s.refuseBlockedKey(ctx, req.key); err != nil {
+			return err
 		}
 	}
-	return req, nil
+	return nil
 }
 
 func badNonce() *Problem {

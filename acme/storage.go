@@ -178,6 +178,13 @@ type Storage struct {
 	Orders    OrderRows
 	Backlog   BacklogRows
 	Inspector Inspector
+	Remote    Remote // nil if a read takes no round trip
+}
+
+// Remote is a database that other nodes write to as well.
+type Remote interface {
+	// CatchUp loads the changes of access that later reads with this context would otherwise wait for.
+	CatchUp(ctx context.Context) error
 }
 
 // AccountRows reads accounts, external account keys and rate limits.

@@ -46,6 +46,9 @@ const (
 	Unscoped
 	// AnyBody is for a POST that was released as accepting any body, or none. A body that is not its request counts as empty.
 	AnyBody
+	// Frequent is for what programs ask for all day. It sees the changes of access that other nodes made before the request arrived,
+	// which takes one read of the database. So it must not wait for another node.
+	Frequent
 )
 
 // Has reports whether the operation has any of the options.

@@ -7,7 +7,7 @@ import (
 // The operations on certificates.
 var (
 	// IssueCertificate issues a certificate, or requests approval if its profile requires that.
-	IssueCertificate = Post[IssueRequest, CertificateDetail]("/api/v1/certificates", rbac.IssueCertificates, Created)
+	IssueCertificate = Post[IssueRequest, CertificateDetail]("/api/v1/certificates", rbac.IssueCertificates, Created, Frequent)
 	// RenewCertificate renews the client certificate of the connection.
 	RenewCertificate = Post[RenewRequest, CertificateDetail]("/api/v1/renew", Public, Created)
 	// ShowCertificateRequest shows its requester the state of a certificate request that needs approval.

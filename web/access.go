@@ -6,6 +6,7 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/api/rbac"
+	"chancery/internal/sharedread"
 	"chancery/web/problem"
 )
 
@@ -62,6 +63,10 @@ func basicAsBearer(next Handler) Handler {
 func (s *Server) authorized(op api.Operation, next Handler) Handler {
 	needs := op.Permission
 	return func(c Context) error {
+		if op.Has(api.Frequent) {
+			c.SetRequest(c.Request().WithContext(sharedread.AsOfNow(c.Request().Context())))
+		}
+
 		p, err := s.authenticate(c)
 		if err != nil {
 			return err

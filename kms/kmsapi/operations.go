@@ -10,15 +10,15 @@ import (
 // The operations on encryption keys.
 var (
 	// Encrypt encrypts `plaintext` with `key`.
-	Encrypt = api.Post[Request, Result]("/api/v1/sealing/seal", rbac.EncryptData, api.Cancellable)
+	Encrypt = api.Post[Request, Result]("/api/v1/sealing/seal", rbac.EncryptData, api.Cancellable, api.Frequent)
 	// GenerateDataKey generates a data key, and encrypts it with `key`.
-	GenerateDataKey = api.Post[Request, Result]("/api/v1/sealing/data-key", rbac.EncryptData, api.Cancellable)
+	GenerateDataKey = api.Post[Request, Result]("/api/v1/sealing/data-key", rbac.EncryptData, api.Cancellable, api.Frequent)
 	// Reencrypt encrypts `ciphertext` again with `key`; a different key also needs data.open.
-	Reencrypt = api.Post[Request, Result]("/api/v1/sealing/reseal", rbac.EncryptData, api.Cancellable)
+	Reencrypt = api.Post[Request, Result]("/api/v1/sealing/reseal", rbac.EncryptData, api.Cancellable, api.Frequent)
 	// Decrypt decrypts `ciphertext`; `key` is optional.
-	Decrypt = api.Post[Request, Result]("/api/v1/sealing/open", rbac.DecryptData, api.Cancellable)
+	Decrypt = api.Post[Request, Result]("/api/v1/sealing/open", rbac.DecryptData, api.Cancellable, api.Frequent)
 	// DecryptRSA decrypts with an RSA key.
-	DecryptRSA = api.Post[DecryptRequest, Result]("/api/v1/sealing/decrypt", rbac.DecryptData, api.Cancellable)
+	DecryptRSA = api.Post[DecryptRequest, Result]("/api/v1/sealing/decrypt", rbac.DecryptData, api.Cancellable, api.Frequent)
 	// ShowAccessKey returns the AWS access key that stands for the API token of this request.
 	ShowAccessKey = api.Get[kms.AccessKey]("/api/v1/sealing/access-key", api.Authenticated)
 	// ListKeys lists the encryption and decryption keys that the caller may use or read.

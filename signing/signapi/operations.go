@@ -9,20 +9,20 @@ import (
 // The operations that sign.
 var (
 	// SignStatement signs a file without uploading it.
-	SignStatement = api.Post[Request, Signature]("/api/v1/sign/attributes", rbac.SignDocuments, api.Created).UpTo(maxBody)
+	SignStatement = api.Post[Request, Signature]("/api/v1/sign/attributes", rbac.SignDocuments, api.Created, api.Frequent).UpTo(maxBody)
 	// SignUpload uploads and signs a file.
 	SignUpload = api.Post[api.Raw, api.Raw]("/api/v1/sign/file", rbac.SignDocuments, api.Created, api.Slow)
 	// SignCMS signs a document by its SHA-256, and returns a detached CMS (RFC 5652, CAdES B-B).
-	SignCMS = api.Post[CMSRequest, CMS]("/api/v1/sign/cms", rbac.SignDocuments, api.Created)
+	SignCMS = api.Post[CMSRequest, CMS]("/api/v1/sign/cms", rbac.SignDocuments, api.Created, api.Frequent)
 	// SignDigest signs a bare digest, with a key that was generated for that purpose.
-	SignDigest = api.Post[DigestRequest, Signature]("/api/v1/sign/digest", rbac.SignDocuments, api.Created)
+	SignDigest = api.Post[DigestRequest, Signature]("/api/v1/sign/digest", rbac.SignDocuments, api.Created, api.Frequent)
 	// SignBatch signs several bare digests under one audit log entry.
-	SignBatch = api.Post[BatchRequest, Batch]("/api/v1/sign/batched", rbac.SignDocuments, api.Cancellable)
+	SignBatch = api.Post[BatchRequest, Batch]("/api/v1/sign/batched", rbac.SignDocuments, api.Cancellable, api.Frequent)
 	// GetValidationData returns long-term validation data for certificates.
 	GetValidationData = api.Post[ValidationRequest, Validation](
 		"/api/v1/sign/validation", rbac.SignDocuments, api.Cancellable).UpTo(maxBody)
 	// TimestampDocument returns a timestamp for a whole document.
-	TimestampDocument = api.Post[DigestRequest, Timestamp]("/api/v1/sign/timestamp", rbac.SignDocuments, api.Created)
+	TimestampDocument = api.Post[DigestRequest, Timestamp]("/api/v1/sign/timestamp", rbac.SignDocuments, api.Created, api.Frequent)
 	// ListSignatures lists the signatures by the keys that the caller may sign with, newest first.
 	ListSignatures = api.Get[Page]("/api/v1/sign/requests", rbac.SignDocuments)
 	// ShowRequest shows the outcome of a signing request.

@@ -8,7 +8,7 @@ import (
 // The operations.
 var (
 	// SignKey certifies a public key for a caller whom a role of the SSH CA lists.
-	SignKey = api.Post[SignRequest, Certificate]("/api/v1/ssh/certificates", rbac.EnrolCertificates, api.Created)
+	SignKey = api.Post[SignRequest, Certificate]("/api/v1/ssh/certificates", rbac.EnrolCertificates, api.Created, api.Frequent)
 	// InviteHost creates a one-time password with which a host gets an SSH certificate for certain names.
 	InviteHost = api.Post[InvitationRequest, api.Invitation]("/api/v1/ssh/invitations", rbac.IssueCertificates, api.Created)
 	// EnrolHost exchanges an invitation for a host's first certificate.
