@@ -154,7 +154,7 @@ func (inv *Inventory) addBatch(ctx context.Context) (added int, err error) {
 
 	err = inv.cfg.Ledger.Write(ctx, put)
 	if errors.Is(err, audit.ErrConflict) {
-		return 0, nil // another node has added this batch
+		return len(put.Rows), nil // another node has added this batch, or a part of it
 	}
 	if u.Names {
 		return inventoryBatch, err
@@ -163,17 +163,33 @@ func (inv *Inventory) addBatch(ctx context.Context) (added int, err error) {
 	return len(put.Rows), err
 }
 
+// advance is [Inventory.addBatch] together with a step of the substring index.
+func (inv *Inventory) advance(ctx context.Context) (added int, err error) {
+	if added, err = inv.addBatch(ctx); err != nil {
+		return added, err
+	}
+
+	more, err := inv.cfg.Storage.Inventory.IndexNames(ctx)
+	if more {
+		return inventoryBatch, err
+	}
+	return added, err
+}
+
 // RunInventory keeps the inventory up to date until ctx is done. It retries after a failure, and meanwhile searches examine the
 // missing certificates directly.
 func (inv *Inventory) RunInventory(ctx context.Context) error {
 	failing := false
+	var caughtUp uint64 // a size of the audit log at which there was nothing to add
 	for {
 		begin := time.Now()
-		n, err := inv.addBatch(ctx)
-		if err == nil {
-			var more bool
-			if more, err = inv.cfg.Storage.Inventory.IndexNames(ctx); more {
-				n = inventoryBatch
+
+		var n int
+		var err error
+		if size := inv.cfg.Ledger.Head().Size; size != caughtUp {
+			n, err = inv.advance(ctx)
+			if n == 0 && err == nil {
+				caughtUp = size
 			}
 		}
 

@@ -89,14 +89,14 @@ func (i *Issuer) LoadRevoked(ctx context.Context) error {
 	}
 
 	// The certificate of a restored or adopted issuer has no row here, but its revocation has.
-	state, err := i.registry.cfg.Storage.Certificates.SerialState(ctx, up.spki, i.cert.SerialNumber.Bytes())
+	unrevoked, err := i.registry.cfg.Storage.Keys.Unrevoked(ctx, up.spki, i.cert.SerialNumber.Bytes())
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", i.name, err)
 	}
 
 	// An adopted issuer at the top has no parent here, and the serial of its certificate may equal a serial that it has issued itself.
 	mayBeNamesake := i.IsTop() && i.adoption != nil
-	revoked := state.Revoked != nil && !mayBeNamesake
+	revoked := !unrevoked && !mayBeNamesake
 	if revoked && i.revoked.CompareAndSwap(false, true) {
 		i.registry.cfg.Log.Warn("issuer is revoked and issues no more certificates", "issuer", i.name)
 	}

@@ -92,10 +92,19 @@ const (
 
 // Run counts until ctx is done. With a backlog it takes a third of one core at most.
 func (c *Counter) Run(ctx context.Context) error {
+	var caughtUp uint64 // a size of the audit log at which there was nothing to count
 	for {
 		begun := time.Now()
 		pause := idlePause
-		more, err := c.Step(ctx)
+
+		var more bool
+		var err error
+		if size := c.Size(); size != caughtUp {
+			more, err = c.Step(ctx)
+			if !more && err == nil {
+				caughtUp = size
+			}
+		}
 		if more {
 			pause = 2 * time.Since(begun)
 		}

@@ -53,7 +53,9 @@ type SweepOptions struct {
 	Counts func(lost map[uint64]bool) (CountsReading, error)
 	// OnlyRows reports whether a violation is damage to rows that leaves the content of CRLs known. It may be nil.
 	OnlyRows func(context.Context, *audit.Violation) bool
-	Log      *slog.Logger
+	// UnchangedSince reports whether nobody has written to the database since a time. It may be nil.
+	UnchangedSince func(time.Time) bool
+	Log            *slog.Logger
 }
 
 // Alarm is a promise that is currently broken.
@@ -100,6 +102,8 @@ type Sweeper struct {
 
 	// Only the goroutine of Run uses the fields up to mu.
 	front, round *verifier // nil when the pass has to begin again
+	checked      time.Time // when the last check began that could read the database
+	signedSize   uint64    // of the newest checkpoint at that time
 	reached      bool      // the front has been at the head
 	tally        *Tally    // of the front
 	archived     uint64    // number of entries that a pass has found in the archive
@@ -224,7 +228,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 	audit.Failpoint("sweep")
 
 	var nextCheck, nextStep time.Time // of the front and of the round
-	var nextFollow time.Time
+	var nextFollow, lastStep time.Time
 	for {
 		s.heartbeat()
 		now := time.Now()
@@ -244,7 +248,10 @@ func (s *Sweeper) Run(ctx context.Context) error {
 			s.checkCurrent(ctx)
 			nextCheck = now.Add(s.opt.Every)
 		case !now.Before(nextStep):
-			s.advanceRound(ctx)
+			if !s.canRest(lastStep, s.slowestPace()) {
+				lastStep = now
+				s.advanceRound(ctx)
+			}
 			nextStep = now.Add(s.pace())
 
 		case !now.Before(nextFollow):
@@ -298,13 +305,37 @@ func (s *Sweeper) follow(ctx context.Context) time.Duration {
 // pace returns the time between two steps of the round. A small audit log is reread quickly; a large log, where every step is full, more
 // slowly, so that an idle server stays idle.
 func (s *Sweeper) pace() time.Duration {
+	return min(s.opt.Every*time.Duration(min(1+s.roundSize()/10_000, 6)), s.slowestPace())
+}
+
+// roundSize returns the entries that a round reads. An archive segment takes one step.
+func (s *Sweeper) roundSize() uint64 {
 	size := s.ledger.Head().Size
-	size = size - min(size, s.archived) + s.segments*s.opt.Chunk // an archive segment takes one step
+	return size - min(size, s.archived) + s.segments*s.opt.Chunk
+}
+
+// slowestPace returns the time between two steps with which a round ends in time.
+func (s *Sweeper) slowestPace() time.Duration {
 	round := s.opt.Round
 	if s.archived > 0 { // the live part may be only a day's entries, and the round must outrun the new entries
 		round /= 4
 	}
-	return min(s.opt.Every*time.Duration(min(1+size/10_000, 6)), round/time.Duration(size/s.opt.Chunk+1))
+	return round / time.Duration(s.roundSize()/s.opt.Chunk+1)
+}
+
+// quietChecks is how many intervals the sweeper's reads can lie apart while nobody writes. Time alone can make a CRL stale.
+const quietChecks = 6
+
+// canRest reports whether a read of the database can wait for another interval, because nothing has changed since the last one. That was at
+// the time since, and the next one must follow within longest.
+func (s *Sweeper) canRest(since time.Time, longest time.Duration) bool {
+	if s.opt.UnchangedSince == nil || s.front == nil || len(s.State().Alarms) > 0 || len(s.unlisted) > 0 {
+		return false
+	}
+
+	inTime := time.Since(since)+s.opt.Every < min(longest, quietChecks*s.opt.Every+s.opt.Every/2)
+	atHead := s.front.edge.Size() == s.ledger.Head().Size
+	return inTime && atHead && s.opt.UnchangedSince(since)
 }
 
 // newPass returns a pass of the sweeper, positioned before entry 0. To save memory it keeps no serial numbers, and asks the database for
@@ -655,6 +686,14 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 		counts, countsErr = s.opt.Counts(s.tally.Lost())
 	}
 
+	if s.canRest(s.checked, s.opt.Round) {
+		s.checkOpenIntents()
+		s.checkWitnesses()
+		s.checkCounts(counts, countsErr)
+		return
+	}
+
+	began := time.Now()
 	reached := s.advanceFront(ctx)
 	if s.ledger.Broken() != nil || !reached {
 		return
@@ -666,9 +705,12 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 		if err = s.front.rows.approvals.checkUserListsKept(ctx, src); err != nil {
 			return err
 		}
-		if err = s.checkWitnesses(ctx, src); err == nil {
-			renew, err = s.checkRevocations(ctx, src)
+		if s.signedSize, err = signedSize(ctx, src); err != nil {
+			return err
 		}
+
+		s.checkWitnesses()
+		renew, err = s.checkRevocations(ctx, src)
 		return err
 	})
 
@@ -679,6 +721,7 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 		return
 	case err == nil:
 		s.noteReadable(checkJob)
+		s.checked = began
 	case ctx.Err() == nil:
 		s.noteUnreadable(checkJob, err)
 	}
@@ -754,11 +797,8 @@ func (s *Sweeper) checkOpenIntents() {
 
 // checkWitnesses raises alarms for P9 (changes to the audit log can be detected): if a file outside the database is no longer intact, or if
 // new entries get no signed checkpoint.
-func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
-	covered, err := signedSize(ctx, src)
-	if err != nil {
-		return err
-	}
+func (s *Sweeper) checkWitnesses() {
+	covered := s.signedSize
 
 	var bad []Alarm
 	for _, k := range s.witnesses {
@@ -777,7 +817,6 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 	}
 
 	s.replaceAlarms("P9", bad)
-	return nil
 }
 
 // checkpointIsLate reports whether entries that an earlier check saw have waited too long for a signed checkpoint.

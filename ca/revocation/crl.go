@@ -26,6 +26,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/crlentry"
 	"chancery/internal/refusal"
+	"chancery/internal/sharedread"
 )
 
 // Publisher issues CRLs when they are due, and serves the newest ones.
@@ -33,9 +34,10 @@ type Publisher struct {
 	cfg      *ca.Config
 	registry *ca.Registry
 
-	mu     sync.Mutex // held for a whole round of issuing, within which CRLs are computed in parallel
-	cache  *crlcache.Cache
-	future aheadCRLs
+	mu      sync.Mutex // held for a whole round of issuing, within which CRLs are computed in parallel
+	cache   *crlcache.Cache
+	future  aheadCRLs
+	counted uint64 // the size of the audit log at which the certificates of the open shards were last counted
 
 	firstRound     chan struct{} // closed when [Publisher.Run] has ended its first round
 	firstRoundOnce sync.Once
@@ -133,6 +135,10 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	pub.mu.Lock()
 	defer pub.mu.Unlock()
 
+	// What another node changes during a round is left to the next one.
+	issuing := ctx
+	ctx = sharedread.AsOfNow(ctx)
+
 	next = crlTick
 	if _, err := pub.registry.Refresh(ctx); err != nil {
 		return next, fmt.Errorf("reading the settings of issuers: %w", err)
@@ -206,14 +212,19 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 			continue
 		}
 
-		tasks.run(func() (*ca.Issuer, error) { return is, pub.reissueUnlessBegun(ctx, is, r) })
+		tasks.run(func() (*ca.Issuer, error) { return is, pub.reissueUnlessBegun(issuing, is, r) })
 	}
 	tasks.wait(failed)
 
+	// Only an entry can fill a shard, or change its size.
+	size := pub.cfg.Ledger.Head().Size
 	for _, is := range issuers {
-		if !is.KeyUnavailable() {
-			failed(is, pub.openNextShard(ctx, is))
+		if size != pub.counted && !is.KeyUnavailable() {
+			failed(is, pub.openNextShard(issuing, is))
 		}
+	}
+	if len(errs) == 0 {
+		pub.counted = size
 	}
 
 	return next, errors.Join(errs...)

@@ -8,6 +8,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/crlcache"
 	"chancery/internal/refusal"
+	"chancery/internal/sharedread"
 )
 
 // Published is a CRL as it is served.
@@ -110,9 +111,10 @@ func (pub *Publisher) OwnCRLs(ctx context.Context, issuer string) ([]*Published,
 // followCRLs loads the CRLs of other nodes until ctx is done. It runs apart from issuing, which must not wait for a large read.
 func (pub *Publisher) followCRLs(ctx context.Context) {
 	for more := true; more; more = sleep(ctx, crlTick) == nil {
+		round := sharedread.AsOfNow(ctx)
 		for _, is := range pub.registry.All() {
 			// An outage is what the cache is for, so neither that nor a shutdown is logged here.
-			err := pub.cache.Refresh(ctx, is.SPKI())
+			err := pub.cache.Refresh(round, is.SPKI())
 			expected := ctx.Err() != nil || crlcache.IsUnreachable(err)
 			if err != nil && !expected {
 				pub.cfg.Log.Error("CRLs cannot be read", "issuer", is.Name(), "err", err)

@@ -16,8 +16,9 @@ const (
 	// clockTolerance is the backdating of certificates and CRLs: with a clock that is further ahead, clients reject them.
 	clockTolerance = 5 * time.Minute
 	// jumpRemembered is how long a jump is reported. It may have been a correction, which nothing here can tell.
-	jumpRemembered  = time.Hour
-	clockWatchEvery = 2 * time.Second
+	jumpRemembered    = time.Hour
+	clockWatchEvery   = 2 * time.Second
+	clockCompareEvery = 10 * time.Second
 )
 
 // clockWatch notices a wall clock that jumps, or that differs from the database server's.
@@ -51,9 +52,14 @@ func uptime() time.Duration {
 }
 
 func (w *clockWatch) run(ctx context.Context) error {
+	var compared time.Time
 	for {
-		w.checkJump()
-		w.checkDatabase(ctx)
+		// Only a jump changes the difference quickly, and a jump of this machine's clock needs no database.
+		if w.checkJump() || time.Since(compared) >= clockCompareEvery {
+			compared = time.Now()
+			w.checkDatabase(ctx)
+		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -62,13 +68,13 @@ func (w *clockWatch) run(ctx context.Context) error {
 	}
 }
 
-func (w *clockWatch) checkJump() {
+func (w *clockWatch) checkJump() (stepped bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	up := w.uptime()
 	booted := w.wall().Add(-up)
-	stepped := !w.booted.IsZero() && booted.Sub(w.booted).Abs() > clockTolerance
+	stepped = !w.booted.IsZero() && booted.Sub(w.booted).Abs() > clockTolerance
 	w.booted = booted
 
 	off := booted.Sub(w.settled)
@@ -81,6 +87,7 @@ func (w *clockWatch) checkJump() {
 		w.jump = ""
 		w.settled = booted
 	}
+	return stepped
 }
 
 func (w *clockWatch) checkDatabase(ctx context.Context) {

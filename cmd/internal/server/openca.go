@@ -170,6 +170,7 @@ func (s *openCA) buildLedgerCare(context.Context) error {
 
 	s.sweeper = verify.NewSweeper(s.ledger, s.db, verify.SweepOptions{
 		Every: s.cfg.SweepInterval(), CRLs: s.crls, Counts: s.countsReader(), OnlyRows: s.db.OnlyRowsDamaged, Log: s.log,
+		UnchangedSince: s.db.UnchangedSince,
 	})
 
 	s.archiver, err = s.newArchiver()

@@ -73,8 +73,19 @@ func (w *tableWatch) run(
 		case <-time.After(rest(min(took, previous))):
 		}
 		previous = took
+
+		for err == nil && w.db.UnchangedSince(began) && time.Since(began) < longestQuietRest {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-time.After(w.every):
+			}
+		}
 	}
 }
+
+// longestQuietRest is how long a comparison is put off while nobody writes. Damage to the database's files needs no transaction.
+const longestQuietRest = 10 * time.Minute
 
 func (w *tableWatch) answers(ctx context.Context) bool {
 	_, err := w.db.Head(ctx)

@@ -1,0 +1,39 @@
+package verify
+
+import (
+	"testing"
+	"time"
+
+	"chancery/audit"
+	"chancery/test/kit/expect"
+)
+
+// ledgerOfSize is an open audit log of which only the size is known.
+type ledgerOfSize struct {
+	LiveLedger
+	size uint64
+}
+
+func (l ledgerOfSize) Head() audit.Head { return audit.Head{Size: l.size} }
+func (ledgerOfSize) Broken() error      { return nil }
+
+func TestWhenTheSweeperSparesTheDatabase(t *testing.T) {
+	for name, c := range map[string]struct {
+		change   func(*Sweeper)
+		lastRead time.Duration
+		rests    bool
+	}{
+		"nothing has changed":        {change: func(*Sweeper) {}, rests: true},
+		"it last read a minute ago":  {change: func(*Sweeper) {}, lastRead: time.Minute},
+		"somebody has written":       {change: func(s *Sweeper) { s.opt.UnchangedSince = func(time.Time) bool { return false } }},
+		"the database cannot tell":   {change: func(s *Sweeper) { s.opt.UnchangedSince = nil }},
+		"this node has just written": {change: func(s *Sweeper) { s.ledger = ledgerOfSize{size: 1} }},
+		"an alarm may have cleared":  {change: func(s *Sweeper) { s.state.Alarms = []Alarm{{Promise: "P4"}} }},
+		"a CRL is awaited":           {change: func(s *Sweeper) { s.unlisted = map[string]time.Time{"a serial": {}} }},
+	} {
+		s := &Sweeper{ledger: ledgerOfSize{}, front: newPass()}
+		s.opt = SweepOptions{Every: 10 * time.Second, UnchangedSince: func(time.Time) bool { return true }}
+		c.change(s)
+		expect.Equal(t, "whether it rests if "+name, s.canRest(time.Now().Add(-c.lastRead), time.Hour), c.rests)
+	}
+}
