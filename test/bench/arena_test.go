@@ -26,6 +26,7 @@ var (
 	benchRounds  = flag.Int("rounds", 3, "turns of each server in a comparison")
 	benchTurn    = flag.Duration("turn", 3*time.Second, "length of one turn")
 	benchProfile = flag.String("profiles", "", "folder for the CPU profiles of compared servers")
+	benchBuilds  = flag.String("builds", "", "other builds of the server for BenchmarkBuilds, as paths with commas between them")
 )
 
 const mostClients = 128
@@ -125,6 +126,14 @@ func (a *arena) enrol(c *contender, directory string, nodes ...*site.Site) {
 	}
 }
 
+// request gets one certificate by "ACME", or through the API under any other name, always for a new name and key.
+func (a *arena) request(c *contender, way string, caller int) error {
+	if way == "ACME" {
+		return a.host.Order(c.accounts[caller], newHostName())
+	}
+	return c.certificate(caller, newHostName())
+}
+
 // figures are rate, p50, p99, CPU per call, bytes per call in the page cache and on the device, and memory.
 type figures [7]float64
 
@@ -139,8 +148,7 @@ const (
 // aftermath is how long the sweeper and the inventory may take to process the last certificates. That work is counted too.
 const aftermath = 10 * time.Second
 
-// compare gives each contender turns of "ACME", or of its API under any other name, always for a new name and key. It prints
-// their figures, with the ratios to the first.
+// compare gives each contender turns of [arena.request]. It prints their figures, with the ratios to the first.
 func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender) []figures {
 	loads, before, memory := make([]meter.Load, len(all)), make([]meter.Usage, len(all)), make([]int64, len(all))
 	disk := make([]int64, len(all)) // true only on a quiet machine
@@ -151,13 +159,7 @@ func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender
 			}
 
 			disk[i] -= meter.Disk(os.TempDir())
-			if err := loads[i].Turn(clients, a.turn, func(caller int) error {
-				name := newHostName()
-				if way == "ACME" {
-					return a.host.Order(c.accounts[caller], name)
-				}
-				return c.certificate(caller, name)
-			}); err != nil {
+			if err := loads[i].Turn(clients, a.turn, func(caller int) error { return a.request(c, way, caller) }); err != nil {
 				b.Fatalf("a turn of %s: %v", c.name, err)
 			}
 

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/acme"
 
@@ -24,11 +25,12 @@ type cost struct {
 	statements  int // sent to the database, with BEGIN and COMMIT
 	syncs       int // of the server and its workers; so the commits of SQLite, but not those of PostgreSQL
 	hsmCalls    int
+	roundTrips  int // to PostgreSQL, in a row
 }
 
 func (c cost) within(budget cost) bool {
 	return c.allocations <= budget.allocations && c.statements <= budget.statements && c.syncs <= budget.syncs &&
-		c.hsmCalls <= budget.hsmCalls
+		c.hsmCalls <= budget.hsmCalls && c.roundTrips <= budget.roundTrips
 }
 
 // budgets are the most that a request may cost, by database. Allocations have a tenth to spare, and the rest is exact. If you must raise
@@ -36,37 +38,43 @@ func (c cost) within(budget cost) bool {
 var budgets = map[string]map[string]cost{
 	"sqlite": {
 		"certificate": {allocations: 2420, statements: 17, syncs: 4, hsmCalls: 2},
-		"order":       {allocations: 5650, statements: 51, syncs: 6, hsmCalls: 2},
+		"order":       {allocations: 5470, statements: 49, syncs: 6, hsmCalls: 2},
 		"signature":   {allocations: 900, statements: 19, syncs: 4, hsmCalls: 2},
 		"encryption":  {allocations: 640, statements: 15, syncs: 4, hsmCalls: 4},
 	},
 	"postgres": {
-		"certificate": {allocations: 2500, statements: 18, syncs: 2, hsmCalls: 2},
-		"order":       {allocations: 7900, statements: 66, syncs: 2, hsmCalls: 2},
-		"signature":   {allocations: 1380, statements: 22, syncs: 2, hsmCalls: 2},
-		"encryption":  {allocations: 940, statements: 16, syncs: 2, hsmCalls: 4},
+		"certificate": {allocations: 2500, statements: 14, syncs: 2, hsmCalls: 2, roundTrips: 4},
+		"order":       {allocations: 7400, statements: 55, syncs: 2, hsmCalls: 2, roundTrips: 14},
+		"signature":   {allocations: 1100, statements: 16, syncs: 2, hsmCalls: 2, roundTrips: 3},
+		"encryption":  {allocations: 800, statements: 12, syncs: 2, hsmCalls: 4, roundTrips: 3},
 	},
 }
 
 // TestBudget keeps what the benchmarks have gained. It counts and measures no time, so it holds on any machine.
 func TestBudget(t *testing.T) {
-	t.Run("sqlite", func(t *testing.T) { newAccounted(t, "").check(budgets["sqlite"]) })
-	t.Run("postgres", func(t *testing.T) { newAccounted(t, pgcluster.New(t).Database()).check(budgets["postgres"]) })
+	t.Run("sqlite", func(t *testing.T) { newAccounted(t, nil).check(budgets["sqlite"]) })
+	t.Run("postgres", func(t *testing.T) { newAccounted(t, pgcluster.New(t)).check(budgets["postgres"]) })
 }
 
 // accounted is a CA whose costs are counted.
 type accounted struct {
 	*site.Counted
-	t      *testing.T
-	host   *site.Responder
-	socket string // see cmd/chancery/counts.go
-	trace  string // has a line for each sync
+	t       *testing.T
+	host    *site.Responder
+	distant *pgcluster.Distant // nil on SQLite
+	socket  string             // see cmd/chancery/counts.go
+	trace   string             // has a line for each sync
 }
 
-func newAccounted(t *testing.T, database string) *accounted {
+func newAccounted(t *testing.T, pg *pgcluster.Cluster) *accounted {
 	port := ports.Free(t)
 	settings := validationSettings(port, nameserver.New(t).Addr) + "sealing:\n  timeout: 30s\n"
-	if database != "" {
+
+	var distant *pgcluster.Distant
+	var database string
+	if pg != nil {
+		distant = pg.Distant(t)
+		database = distant.URL(pg.Database())
 		settings += "database: " + database + "\n"
 	}
 
@@ -74,6 +82,7 @@ func newAccounted(t *testing.T, database string) *accounted {
 	a := &accounted{
 		Counted: site.NewCounted(t, settings, func(string) string { return "" }),
 		t:       t,
+		distant: distant,
 		host:    site.NewResponder(t, port),
 		socket:  filepath.Join(dir, "counts"),
 		trace:   filepath.Join(dir, "syncs"),
@@ -108,14 +117,12 @@ func (a *accounted) spent() (c cost) {
 
 // least returns the smallest counts among many requests. What the server does in the background, and a first request, only add to them.
 // On a busy machine few requests are free of that, so it tries longer while it is above the budget.
-func (a *accounted) least(request func() error, budget cost) (least cost) {
+func (a *accounted) least(request func() error, budget cost) (least cost, trips *pgcluster.Recording) {
 	const enough, most = 20, 500
 
 	for i := 0; i < enough || i < most && !least.within(budget); i++ {
 		before := a.spent()
-		if err := request(); err != nil {
-			a.t.Fatal(err)
-		}
+		recorded := a.record(request)
 		after := a.spent()
 
 		one := cost{
@@ -123,17 +130,37 @@ func (a *accounted) least(request func() error, budget cost) (least cost) {
 			statements:  after.statements - before.statements,
 			syncs:       after.syncs - before.syncs,
 			hsmCalls:    after.hsmCalls - before.hsmCalls,
+			roundTrips:  recorded.InRow,
 		}
 		if i == 0 {
 			least = one
+		}
+		if one.roundTrips <= least.roundTrips {
+			trips = recorded
 		}
 
 		least.allocations = min(least.allocations, one.allocations)
 		least.statements = min(least.statements, one.statements)
 		least.syncs = min(least.syncs, one.syncs)
 		least.hsmCalls = min(least.hsmCalls, one.hsmCalls)
+		least.roundTrips = min(least.roundTrips, one.roundTrips)
 	}
-	return least
+	return least, trips
+}
+
+// record makes a request, and returns its round trips to PostgreSQL.
+func (a *accounted) record(request func() error) *pgcluster.Recording {
+	mustSucceed := func() {
+		if err := request(); err != nil {
+			a.t.Fatal(err)
+		}
+	}
+
+	if a.distant == nil {
+		mustSucceed()
+		return &pgcluster.Recording{}
+	}
+	return a.distant.Record(mustSucceed)
 }
 
 // requests returns a way to make each kind of request.
@@ -159,15 +186,20 @@ func (a *accounted) requests() map[string]func() error {
 }
 
 func (a *accounted) check(budgets map[string]cost) {
-	for kind, request := range a.requests() {
-		got := a.least(request, budgets[kind])
+	requests := a.requests()
+	if a.distant != nil {
+		a.distant.SetDelay(5 * time.Millisecond) // otherwise one of two concurrent reads may end before the other begins
+	}
+
+	for kind, request := range requests {
+		got, trips := a.least(request, budgets[kind])
 		a.t.Logf("%s: %+v", kind, got)
 
 		if min(got.allocations, got.statements, got.syncs, got.hsmCalls) == 0 {
 			a.t.Errorf("%s: something was not counted", kind)
 		}
 		if !got.within(budgets[kind]) {
-			a.t.Errorf("%s costs %+v, above the budget of %+v", kind, got, budgets[kind])
+			a.t.Errorf("%s costs %+v, above the budget of %+v\n%s", kind, got, budgets[kind], trips)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"chancery/test/kit/meter"
@@ -25,6 +26,25 @@ func BenchmarkPeers(b *testing.B) {
 		a.comparePeers(peer, a.chancery("Chancery, PostgreSQL", pg, a.start(site.NewOn(b, pg.Database()))))
 	})
 	b.Run("vault", compareWithVault)
+}
+
+// BenchmarkBuilds runs other builds beside this one and step-ca, which tells a slower build from a slower machine.
+func BenchmarkBuilds(b *testing.B) {
+	if *benchBuilds == "" {
+		b.Skip("-builds names no other build")
+	}
+
+	a := newArena(b)
+	all := []*contender{a.stepCA("step-ca, Badger", nil), a.chancery("this build", nil, a.start(site.New(b)))}
+	for path := range strings.SplitSeq(*benchBuilds, ",") {
+		s := site.New(b)
+		s.Program = path
+		all = append(all, a.chancery(fmt.Sprint("other build ", len(all)-1), nil, a.start(s)))
+	}
+
+	for _, way := range []string{"ACME", "API"} {
+		b.Run(way, func(b *testing.B) { a.compare(b, way, goalClients, all...) })
+	}
 }
 
 // goalClients is the load under which the goals apply.
