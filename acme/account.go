@@ -152,6 +152,9 @@ func (s *Server) account(ctx context.Context, req *request) (*reply, error) {
 	if req.id != req.account.ID {
 		return nil, problem(http.StatusForbidden, Unauthorized, "an account can only be read or changed with its own key")
 	}
+	if err := s.readContacts(ctx, req); err != nil {
+		return nil, err
+	}
 	if req.isPostAsGet() {
 		return accountReply(req.dir, 0, req.account), nil
 	}
@@ -183,6 +186,16 @@ func (s *Server) account(ctx context.Context, req *request) (*reply, error) {
 	}
 
 	return accountReply(req.dir, 0, a), nil
+}
+
+// readContacts completes the requester's account for a response that shows it.
+func (s *Server) readContacts(ctx context.Context, req *request) error {
+	stored, err := s.cfg.Storage.Accounts.ACMEAccount(ctx, req.account.ID)
+	if err != nil {
+		return fmt.Errorf("reading account: %w", err)
+	}
+	req.account.Contact = stored.Contact
+	return nil
 }
 
 // normalizeContacts implements RFC 8555 §7.3: mailto with one address and no header fields. It removes spaces around each address in

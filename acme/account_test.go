@@ -13,7 +13,7 @@ import (
 // unavailableAccounts is a database in which lookups by ID fail.
 type unavailableAccounts struct{ acme.AccountRows }
 
-func (unavailableAccounts) ACMEAccount(context.Context, string) (acme.Account, error) {
+func (unavailableAccounts) ACMESigner(context.Context, string) (acme.Account, error) {
 	return acme.Account{}, errInjected
 }
 func (unavailableAccounts) ACMEBinding(context.Context, string) (acme.Binding, error) {

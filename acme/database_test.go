@@ -11,11 +11,11 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// newUncachedHouse reads every row from the database, as a node does on PostgreSQL or after a start.
+// newUncachedHouse reads every row from the database, and some of them early, as a node does on PostgreSQL or after a start.
 func newUncachedHouse(t *testing.T) *fixture {
 	h := newHouse(t)
 	h.cfg.Storage = acmerows.NewReader(h.store.DB(), acmerows.Cache{}).Storage()
-	h.cfg.Storage.Remote = distant{}
+	h.cfg.Storage.Remote = true
 	h.restart()
 	return h
 }

@@ -9,12 +9,18 @@ import (
 
 // earlyReads are the reads that one request has begun.
 type earlyReads struct {
-	concurrent bool // otherwise each read waits until its result is needed
-	running    sync.WaitGroup
+	allowed int // how many more may begin at once; the others wait until their result is needed
+	running sync.WaitGroup
 }
 
+// mostEarlyReads keeps an order with many names from taking all connections.
+const mostEarlyReads = 8
+
 func (s *Server) newEarlyReads() *earlyReads {
-	return &earlyReads{concurrent: s.cfg.Storage.Remote != nil}
+	if !s.cfg.Storage.Remote {
+		return &earlyReads{}
+	}
+	return &earlyReads{allowed: mostEarlyReads}
 }
 
 // wait must be called before the context of the reads ends, which would break their connections.
@@ -23,7 +29,8 @@ func (e *earlyReads) wait() { e.running.Wait() }
 // readEarly begins a read, and returns the function that waits for its result.
 func readEarly[T any](e *earlyReads, read func() (T, error)) func() (T, error) {
 	result := sync.OnceValues(read)
-	if e.concurrent {
+	if e.allowed > 0 {
+		e.allowed--
 		e.running.Go(func() {
 			defer func() { _ = recover() }() // result panics again in the request's own goroutine
 			_, _ = result()
@@ -53,11 +60,6 @@ const (
 
 // beginReads begins what a request needs besides its account. Nothing of it may be used before the request is authenticated.
 func (s *Server) beginReads(ctx context.Context, req *request, object objectKind) {
-	if remote := s.cfg.Storage.Remote; remote != nil {
-		// The check for a blocked key shares this read, or repeats it if it fails.
-		checkEarly(req.reads, func() error { return remote.CatchUp(ctx) })
-	}
-
 	orders := s.cfg.Storage.Orders
 	switch object {
 	case anOrder:

@@ -8,11 +8,6 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// distant makes a server read as it does from PostgreSQL.
-type distant struct{}
-
-func (distant) CatchUp(context.Context) error { return nil }
-
 // meeting is a storage in which the read of an account waits for the read of an order to begin.
 type meeting struct {
 	acme.AccountRows
@@ -20,9 +15,9 @@ type meeting struct {
 	orderRead chan struct{}
 }
 
-func (m meeting) ACMEAccount(ctx context.Context, id string) (acme.Account, error) {
+func (m meeting) ACMESigner(ctx context.Context, id string) (acme.Account, error) {
 	<-m.orderRead
-	return m.AccountRows.ACMEAccount(ctx, id)
+	return m.AccountRows.ACMESigner(ctx, id)
 }
 
 func (m meeting) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {

@@ -97,10 +97,6 @@ func (s *Server) AuthorizeIssuance(ctx context.Context, provisioner string, o Or
 	if err != nil {
 		return err
 	}
-	account, err := s.cfg.Storage.Accounts.ACMEAccount(ctx, o.Account)
-	if err != nil {
-		return err
-	}
-	_, err = s.authorizeIssuance(ctx, dir, account, o, authzs)
+	_, err = s.authorizeIssuance(ctx, dir, o, authzs)
 	return err
 }

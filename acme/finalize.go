@@ -217,11 +217,11 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalize
 	if err != nil {
 		return "", err
 	}
-	account, authzs, err := s.readEntitlement(ctx, o)
+	authzs, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, o.Authzs...)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("reading authorizations: %w", err)
 	}
-	evidence, err := s.authorizeIssuance(ctx, dir, account, o, authzs)
+	evidence, err := s.authorizeIssuance(ctx, dir, o, authzs)
 	if err != nil {
 		return "", err
 	}
@@ -281,23 +281,6 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalize
 	return p.Serial(), nil
 }
 
-// readEntitlement reads the account of an order and its authorizations.
-func (s *Server) readEntitlement(ctx context.Context, o Order) (Account, []Authz, error) {
-	reads := s.newEarlyReads()
-	defer reads.wait()
-	readAccount := readEarly(reads, func() (Account, error) { return s.cfg.Storage.Accounts.ACMEAccount(ctx, o.Account) })
-
-	authzs, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, o.Authzs...)
-	if err != nil {
-		return Account{}, nil, fmt.Errorf("reading authorizations: %w", err)
-	}
-	account, err := readAccount()
-	if err != nil {
-		return Account{}, nil, fmt.Errorf("reading account: %w", err)
-	}
-	return account, authzs, nil
-}
-
 // firstCreated returns when the oldest of some authorizations was created.
 func firstCreated(authzs []Authz) (first time.Time) {
 	for i, a := range authzs {
@@ -316,9 +299,13 @@ func requester(account string) string { return "acme:" + account }
 //
 // It returns the evidence: the order and, for each name, the authorization and the challenge that proved it. The evidence refers to a name
 // by its position, because the audit log has commitments to the names (audit.TagAsked) in the same order.
-func (s *Server) authorizeIssuance(ctx context.Context, dir directory, account Account, o Order, authzs []Authz) (audit.Evidence, error) {
+func (s *Server) authorizeIssuance(ctx context.Context, dir directory, o Order, authzs []Authz) (audit.Evidence, error) {
 	e := audit.Evidence{{Name: "request", Value: "ACME finalize (RFC 8555)"}, {Name: "order", Value: o.ID},
 		{Name: "account", Value: o.Account}}
+	account, err := s.cfg.Storage.Accounts.ACMESigner(ctx, o.Account)
+	if err != nil {
+		return nil, fmt.Errorf("reading account: %w", err)
+	}
 
 	// OrderProcessing checks this again, against a concurrent change, and fails with the same error. But it asks the database, which
 	// may lie, while what was read here is authenticated.

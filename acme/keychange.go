@@ -62,6 +62,9 @@ func (s *Server) keyChange(ctx context.Context, req *request) (*reply, error) {
 	if err := s.refuseCertifiedKey(ctx, next); err != nil {
 		return nil, err
 	}
+	if err := s.readContacts(ctx, req); err != nil {
+		return nil, err
+	}
 
 	// The entry stays in the audit log forever, so a change of key is rate-limited like a new account. The change is a compare-and-swap on
 	// the old key: of two concurrent changes, one fails.

@@ -155,7 +155,7 @@ type request struct {
 	http    *http.Request
 	dir     directory   // of the provisioner in the URL
 	id      string      // of the object in the URL
-	account Account     // the requester, if signed with kid
+	account Account     // the requester, if signed with kid; see [AccountRows.ACMESigner]
 	key     *accountKey // the key that signed the request
 	byJWK   bool        // the request carries its key instead of an account's URL, so account is empty
 	env     *envelope
@@ -388,7 +388,7 @@ func (s *Server) resolveKID(ctx context.Context, req *request) error {
 		return unknown()
 	}
 
-	req.account, err = s.cfg.Storage.Accounts.ACMEAccount(ctx, id)
+	req.account, err = s.cfg.Storage.Accounts.ACMESigner(ctx, id)
 	if errors.Is(err, audit.ErrNotFound) {
 		return unknown()
 	}

@@ -178,18 +178,14 @@ type Storage struct {
 	Orders    OrderRows
 	Backlog   BacklogRows
 	Inspector Inspector
-	Remote    Remote // nil if a read takes no round trip
-}
-
-// Remote is a database that other nodes write to as well.
-type Remote interface {
-	// CatchUp loads the changes of access that later reads with this context would otherwise wait for.
-	CatchUp(ctx context.Context) error
+	Remote    bool // each read takes a round trip
 }
 
 // AccountRows reads accounts, external account keys and rate limits.
 type AccountRows interface {
 	ACMEAccount(ctx context.Context, id string) (Account, error)
+	// ACMESigner is ACMEAccount for a caller that needs no contacts, which may be outdated.
+	ACMESigner(ctx context.Context, id string) (Account, error)
 	// ACMEAccountByKey finds the account of a key with a provisioner; "": with any.
 	ACMEAccountByKey(ctx context.Context, provisioner, thumbprint string) (Account, error)
 	ACMEBinding(ctx context.Context, id string) (Binding, error)

@@ -258,6 +258,36 @@ func (j *Journal) compareLeaves(ctx context.Context, r Reader, h Head, skip uint
 	})
 }
 
+// disownUncommitted is for a start among several nodes. A crash may have left the lines of a batch that was never committed, in whose
+// place other nodes have written as many entries. The next line would confirm that batch, unless one with the earlier size comes first.
+func (j *Journal) disownUncommitted(ctx context.Context, r Reader, h Head) error {
+	base := j.Base()
+	last := map[uint64]tlog.Hash{}
+	note := func(i uint64, hash tlog.Hash) {
+		if i >= base {
+			last[i] = hash
+		}
+	}
+
+	nextLine := strings.NewReader(fmt.Sprintf("%d - - - -\n", h.Size))
+	if _, err := ReadJournal(io.MultiReader(j.tail(), nextLine), note, func(uint64, bool) { clear(last) }); err != nil {
+		return fmt.Errorf("reading the intent journal %s: %w", j.path, err)
+	}
+	if len(last) == 0 {
+		return nil
+	}
+
+	committed := true
+	err := r.Leaves(ctx, base, h.Size, func(i uint64, leaf []byte) error {
+		committed = committed && last[i] == LeafHash(leaf)
+		return nil
+	})
+	if err == nil && committed {
+		return nil
+	}
+	return j.confirm(base)
+}
+
 // write appends the records of a batch, which only a later sync makes durable. base is the committed size before the batch. If it
 // fails, none of the records is in the file.
 func (j *Journal) write(base uint64, recs []journalRecord) error {

@@ -2,7 +2,6 @@ package audit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -136,10 +135,8 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 		return nil, err
 	}
 
-	// A crash may have left the lines of a batch that was never committed, in whose place other nodes have written as many entries. The
-	// next line would confirm that batch, unless one with the earlier size comes first.
-	if j := opt.Journal; j != nil && opt.Shared && j.Base() < head.Size {
-		if err := j.confirm(j.Base()); errors.Is(err, ErrDisk) {
+	if opt.Journal != nil && opt.Shared {
+		if err := opt.Journal.disownUncommitted(ctx, st, head); err != nil {
 			return nil, err
 		}
 	}

@@ -112,3 +112,15 @@ func TestEntriesOfAnotherNodeConfirmNoBatchThatACrashHasLeft(t *testing.T) {
 	a.open(t, bench) // it compares the journal with the database
 	a.expectNoLoss(t)
 }
+
+func TestStartKeepsTheLinesOfALastBatchThatWasCommitted(t *testing.T) {
+	bench, all := nodes(t, "a")
+	a := all[0]
+	a.operations(t, 1, 1)
+	path, beforeStop := a.journal.Path(), a.journalText()
+	a.close()
+
+	must(0, os.WriteFile(path, []byte(beforeStop), 0o600)) // as after a crash
+	a.open(t, bench)
+	expect.Equal(t, "the journal", a.journalText(), beforeStop)
+}

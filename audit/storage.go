@@ -87,6 +87,9 @@ type Storage interface {
 	// returns nil, all that fn did is durable: it survives a crash and a power failure. When it returns an error, nothing was
 	// done, unless the error wraps ErrUncertain or ErrDisk: then the outcome is unknown.
 	Update(ctx context.Context, fn func(Tx) error) error
+	// Reconnect is called after ErrUncertain. When it returns nil, that transaction has ended, and the head shows its outcome. After
+	// ErrUnavailable it is worth calling again.
+	Reconnect(ctx context.Context) error
 	// EachDeadNode calls fn for each node other than self that has open intents and is no longer running.
 	// It holds that node's lock meanwhile, so no process with that node_id can write.
 	EachDeadNode(ctx context.Context, self string, fn func(node string) error) error

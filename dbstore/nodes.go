@@ -251,17 +251,24 @@ func (s *Store) disconnect() {
 	}
 }
 
-// reconnect reconnects after a connection was lost in COMMIT: the lock of the node is free only when the old backend has
-// ended, so that the head then shows what became of the commit. It retries until the database answers.
-func (s *Store) reconnect() {
-	for wait := 10 * time.Millisecond; s.conn == nil; wait = min(2*wait, time.Second) {
-		if err := s.connect(context.Background()); err != nil {
-			if errors.Is(err, sql.ErrConnDone) || strings.Contains(err.Error(), "database is closed") {
-				return
-			}
-			time.Sleep(wait)
-		}
+// Reconnect implements [audit.Storage]. The lock of the node is free only when its old backend has ended.
+func (s *Store) Reconnect(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.conn != nil {
+		return nil
 	}
+
+	err := s.connect(ctx)
+	if err == nil {
+		return nil
+	}
+
+	closed := errors.Is(err, sql.ErrConnDone) || strings.Contains(err.Error(), "database is closed") // database/sql has no sentinel for it
+	if closed {
+		return err
+	}
+	return unavailable(err)
 }
 
 // Clock returns the time of the PostgreSQL server.

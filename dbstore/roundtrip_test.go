@@ -165,6 +165,56 @@ func TestOptimisticCommitCutOff(t *testing.T) {
 	expect.Equal(t, "the number of new entries", stored.Size-before, written.Load())
 }
 
+func TestOnlyTheBatchInDoubtWaitsForTheEndOfAnOutage(t *testing.T) {
+	n, proxy := newDistantNode(t)
+	n.beginWithAccount()
+	size := n.ledger.Head().Size
+	proxy.SetCut(true)
+
+	inDoubt := make(chan error, 1)
+	sent := make(chan struct{})
+	first := anIntent
+	first.Precondition = sync.OnceValue(func() error {
+		close(sent)
+		return nil
+	})
+	go func() {
+		_, err := n.ledger.Begin(t.Context(), first, tokenAccount("in doubt"))
+		inDoubt <- err
+	}()
+	<-sent
+
+	_, err := n.ledger.Begin(t.Context(), anIntent)
+	expect.ErrorIs(t, "a later Begin", err, audit.ErrUnavailable)
+	expect.ErrorIs(t, "PutCheckpoint", n.store.PutCheckpoint(t.Context(), size, "body", ""), audit.ErrUnavailable)
+
+	proxy.SetCut(false)
+	expect.ErrorIs(t, "the Begin in doubt", <-inDoubt, audit.ErrUnavailable)
+	n.beginWithAccount()
+	expect.Equal(t, "the size of the audit log", n.ledger.Head().Size, size+1)
+}
+
+func TestAccountInMemoryFollowsOtherNodes(t *testing.T) {
+	n, proxy := newDistantNode(t)
+	other := n.peer()
+	account := acme.Account{ID: "account", Provisioner: "default", Thumbprint: "first", JWK: []byte("{}"), Status: acme.Valid}
+	n.must(other.ledger.Write(t.Context(), acme.CreateAccount{Account: account}))
+
+	signer := func() acme.Account {
+		a, err := n.store.ACME().ACMESigner(t.Context(), account.ID)
+		n.must(err)
+		return a
+	}
+	expect.Equal(t, "the round trips for a known account", fewestTrips(proxy, func() {}, func() { signer() }), 1)
+
+	n.must(other.ledger.Write(t.Context(), acme.ChangeAccountKey{ID: account.ID, Old: "first", Thumbprint: "second", JWK: []byte("{ }")}))
+	expect.Equal(t, "the key after its change", signer().Thumbprint, "second")
+	expect.Equal(t, "the status before the deactivation", signer().Status, acme.Valid)
+
+	n.must(other.ledger.Write(t.Context(), acme.DeactivateAccount{ID: account.ID}))
+	expect.Equal(t, "the status after it", signer().Status, acme.Deactivated)
+}
+
 func TestRequestSeesWhatOtherNodesCommittedBeforeIt(t *testing.T) {
 	n, proxy := newDistantNode(t)
 	other := n.peer()

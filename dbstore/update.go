@@ -94,8 +94,7 @@ func (t *Tx) commitPostgres() error {
 		return unsettled
 	}
 	if err != nil {
-		t.s.disconnect()
-		t.s.reconnect()
+		t.s.disconnect() // see Store.Reconnect
 	}
 	return err
 }

@@ -34,6 +34,16 @@ func TestWhenTheSweeperSparesTheDatabase(t *testing.T) {
 		s := &Sweeper{ledger: ledgerOfSize{}, front: newPass()}
 		s.opt = SweepOptions{Every: 10 * time.Second, UnchangedSince: func(time.Time) bool { return true }}
 		c.change(s)
-		expect.Equal(t, "whether it rests if "+name, s.canRest(time.Now().Add(-c.lastRead), time.Hour), c.rests)
+		expect.Equal(t, "whether it rests if "+name, s.canRest(time.Now(), time.Now().Add(-c.lastRead), time.Hour), c.rests)
 	}
+}
+
+// The next step of a round reads other entries than the last, which may have been changed long before.
+func TestRoundRestsOnlyAfterItHasReadEverythingAgain(t *testing.T) {
+	written := time.Now().Add(-time.Minute)
+	s := &Sweeper{ledger: ledgerOfSize{}, front: newPass()}
+	s.opt = SweepOptions{Every: 10 * time.Second, UnchangedSince: written.Before}
+
+	expect.Equal(t, "whether it rests after a write during the round", s.canRest(written.Add(-time.Second), time.Now(), time.Hour), false)
+	expect.Equal(t, "whether it rests after a write before the round", s.canRest(written.Add(time.Second), time.Now(), time.Hour), true)
 }

@@ -104,6 +104,8 @@ type Sweeper struct {
 	front, round *verifier // nil when the pass has to begin again
 	checked      time.Time // when the last check began that could read the database
 	signedSize   uint64    // of the newest checkpoint at that time
+	roundBegan   time.Time
+	reread       time.Time // when the last complete round began
 	reached      bool      // the front has been at the head
 	tally        *Tally    // of the front
 	archived     uint64    // number of entries that a pass has found in the archive
@@ -248,7 +250,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 			s.checkCurrent(ctx)
 			nextCheck = now.Add(s.opt.Every)
 		case !now.Before(nextStep):
-			if !s.canRest(lastStep, s.slowestPace()) {
+			if !s.canRest(s.reread, lastStep, s.slowestPace()) {
 				lastStep = now
 				s.advanceRound(ctx)
 			}
@@ -326,16 +328,16 @@ func (s *Sweeper) slowestPace() time.Duration {
 // quietChecks is how many intervals the sweeper's reads can lie apart while nobody writes. Time alone can make a CRL stale.
 const quietChecks = 6
 
-// canRest reports whether a read of the database can wait for another interval, because nothing has changed since the last one. That was at
-// the time since, and the next one must follow within longest.
-func (s *Sweeper) canRest(since time.Time, longest time.Duration) bool {
+// canRest reports whether a read of the database can wait for another interval, because nothing has changed since the rows were
+// verified. The next read must follow the last one within longest.
+func (s *Sweeper) canRest(verified, last time.Time, longest time.Duration) bool {
 	if s.opt.UnchangedSince == nil || s.front == nil || len(s.State().Alarms) > 0 || len(s.unlisted) > 0 {
 		return false
 	}
 
-	inTime := time.Since(since)+s.opt.Every < min(longest, quietChecks*s.opt.Every+s.opt.Every/2)
+	inTime := time.Since(last)+s.opt.Every < min(longest, quietChecks*s.opt.Every+s.opt.Every/2)
 	atHead := s.front.edge.Size() == s.ledger.Head().Size
-	return inTime && atHead && s.opt.UnchangedSince(since)
+	return inTime && atHead && s.opt.UnchangedSince(verified)
 }
 
 // newPass returns a pass of the sweeper, positioned before entry 0. To save memory it keeps no serial numbers, and asks the database for
@@ -634,6 +636,7 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 
 	if s.round == nil {
 		// The round checks the rows of revocations, and leaves the CRLs to the front.
+		s.roundBegan = time.Now()
 		s.round = newPass()
 		s.round.rows.crls = nil
 		s.round.rows.revocations = newRevocationHistory()
@@ -672,6 +675,7 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 	}
 	if ended {
 		s.round = nil
+		s.reread = s.roundBegan
 		s.state.Whole = time.Now()
 	}
 }
@@ -686,7 +690,7 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 		counts, countsErr = s.opt.Counts(s.tally.Lost())
 	}
 
-	if s.canRest(s.checked, s.opt.Round) {
+	if s.canRest(s.checked, s.checked, s.opt.Round) {
 		s.checkOpenIntents()
 		s.checkWitnesses()
 		s.checkCounts(counts, countsErr)

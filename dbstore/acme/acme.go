@@ -17,6 +17,7 @@ import (
 // Cache is what is kept in memory. The zero value keeps nothing.
 type Cache struct {
 	accounts    *cache.Rows[acme.Account]
+	signers     *cache.Rows[acme.Account] // see [Reader.ACMESigner]
 	buckets     *cache.Rows[int64]
 	revocations *cache.Rows[string] // by subject, except those about accounts
 	thumbprints *cache.Filter       // of accounts
@@ -31,6 +32,9 @@ func NewCache() Cache {
 		thumbprints: cache.NewFilter(),
 	}
 }
+
+// NewSharedCache returns the cache for the readers of a database that other nodes write too. No writer needs it.
+func NewSharedCache() Cache { return Cache{signers: cache.NewRows[acme.Account](cache.Size)} }
 
 // writer has the writers that need the cache: to tell it which buckets they change, or to read the era.
 type writer struct{ cache Cache }
@@ -90,9 +94,5 @@ func NewReader(db *dbstore.DB, c Cache) *Reader { return &Reader{db: db, cache: 
 
 // Storage returns what the ACME server reads.
 func (s *Reader) Storage() acme.Storage {
-	storage := acme.Storage{Accounts: s, Orders: s, Backlog: s, Inspector: s}
-	if s.db.Postgres() {
-		storage.Remote = s.db.Protected()
-	}
-	return storage
+	return acme.Storage{Accounts: s, Orders: s, Backlog: s, Inspector: s, Remote: s.db.Postgres()}
 }

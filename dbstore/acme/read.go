@@ -168,6 +168,33 @@ func (s *Reader) ACMEAccount(ctx context.Context, id string) (acme.Account, erro
 	return s.cache.accounts.Get(id, func() (acme.Account, error) { return s.acmeAccount(ctx, isAsked, "id = ?", id) })
 }
 
+// ACMESigner implements [acme.AccountRows]. Apart from its contacts, an account can change only its status and its key. A protected table
+// has both, and so shows whether a copy in memory is current.
+func (s *Reader) ACMESigner(ctx context.Context, id string) (acme.Account, error) {
+	if s.cache.signers == nil || s.db.RowKey() == nil {
+		return s.ACMEAccount(ctx, id)
+	}
+
+	a, err := s.cache.signers.Get(id, func() (acme.Account, error) { return s.ACMEAccount(ctx, id) })
+	if err != nil {
+		return acme.Account{}, err
+	}
+	if err := s.db.Protected().CatchUp(ctx); err != nil {
+		return acme.Account{}, err
+	}
+	revoked, err := s.revocationsOf(ctx, ofAccount+id, ofKey+id)
+	if err != nil {
+		return acme.Account{}, err
+	}
+
+	row := &accountRow{ID: id, Thumbprint: a.Thumbprint}
+	if revoked.statusOf(row) != string(a.Status) || revoked.replacedKeyOf(row) {
+		s.cache.signers.Forget(id)
+		return s.ACMEAccount(ctx, id)
+	}
+	return a, nil
+}
+
 // ACMEAccountByKey implements [acme.AccountRows].
 func (s *Reader) ACMEAccountByKey(ctx context.Context, provisioner, thumbprint string) (acme.Account, error) {
 	if s.cache.thumbprints.Lacks(thumbprint, cache.Column(ctx, s.db.Each, "SELECT thumbprint FROM acme_account")) {

@@ -14,6 +14,7 @@ import (
 	"chancery/dbstore"
 	"chancery/dbstore/dbkey"
 	"chancery/dbstore/internal/column"
+	"chancery/internal/sharedread"
 )
 
 // A CRL is too large for a protected table. So in a protected database crl_state decides, which has a digest in the place of the DER.
@@ -135,6 +136,10 @@ const (
 func (s *Reader) authenticCRL(ctx context.Context, k ca.CRLKey) (*ca.CRLRecord, error) {
 	var mismatched *ca.CRLRecord
 	for range crlPauses {
+		if mismatched != nil { // the state must be newer than the DER that was read
+			ctx = sharedread.AsOfNow(ctx)
+		}
+
 		state, err := s.oneCRL(ctx, k, "crl_state", "c.digest")
 		if err != nil {
 			return nil, err

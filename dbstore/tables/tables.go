@@ -93,8 +93,8 @@ func Open(ctx context.Context, database string, without ...string) (*Store, erro
 		return nil, err
 	}
 
-	// This is the one place where readers get caches, and only where every commit passes through this Store.
-	r := readers{db: core.DB(), index: index}
+	// This is the one place where readers get caches. Nearly all need every commit to pass through this Store.
+	r := readers{db: core.DB(), index: index, cache: caches{acme: acme.NewSharedCache()}}
 	if core.DB().Cacheable() {
 		r.cache = kept
 	}

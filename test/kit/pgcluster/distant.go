@@ -22,6 +22,7 @@ type Distant struct {
 
 	mu        sync.Mutex
 	delay     time.Duration
+	cut       bool
 	recording *Recording // nil while nothing is recorded
 }
 
@@ -85,6 +86,19 @@ func (d *Distant) SetDelay(delay time.Duration) {
 	d.delay = delay
 }
 
+// SetCut begins or ends an outage that a client notices only when it sends something.
+func (d *Distant) SetCut(cut bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.cut = cut
+}
+
+func (d *Distant) isCut() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.cut
+}
+
 // Record returns the round trips that began while fn ran.
 func (d *Distant) Record(fn func()) *Recording {
 	recording := &Recording{}
@@ -130,7 +144,7 @@ func (s *session) forwardRequests(client io.Reader, server io.Writer) {
 	out := bufio.NewWriterSize(server, 64<<10)
 	for typeSize := 0; ; typeSize = 1 {
 		header, err := in.Peek(typeSize + 4)
-		if err != nil {
+		if err != nil || s.isCut() {
 			return
 		}
 		message := make([]byte, typeSize+int(binary.BigEndian.Uint32(header[typeSize:])))
