@@ -2,6 +2,7 @@ package dbstore_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -25,8 +26,9 @@ func TestWithdrawnAtOnce(t *testing.T) {
 
 	a, later := r.account(), r.now.Add(time.Hour)
 	order := r.newOrder(a.ID, nil, "a.example")
+	second := r.newOrder(a.ID, nil, "b.example")
 	charge := []acme.Charge{{Bucket: "once", Size: 1, Per: time.Hour, Now: r.now}}
-	r.write(nil, order,
+	r.write(nil, order, second,
 		acme.PutBinding{Binding: acme.Binding{ID: "binding", Key: []byte{1}, Created: r.now, Expires: later}},
 		admin.PutServiceAccount{
 			ServiceAccount: admin.ServiceAccount{
@@ -34,12 +36,26 @@ func TestWithdrawnAtOnce(t *testing.T) {
 			},
 		})
 
+	challenge := order.New[0].Challenges[0]
+	authzIs := func(status acme.Status) func() (bool, error) {
+		return func() (bool, error) {
+			authz, err := other.ACME().ACMEAuthzByChallenge(ctx, challenge.ID)
+			return authz.Status == status, err
+		}
+	}
+
 	for _, c := range []struct {
 		change audit.RowChange
 		holds  func() (bool, error)
 	}{
-		{acme.DeactivateAuthz{ID: order.New[0].ID, Account: a.ID}, func() (bool, error) {
-			o, err := other.ACME().ACMEOrder(ctx, order.Order.ID)
+		{acme.ChallengeProcessing{ID: challenge.ID, Authz: challenge.Authz, Now: r.now}, func() (bool, error) {
+			authz, err := other.ACME().ACMEAuthzByChallenge(ctx, challenge.ID)
+			return slices.ContainsFunc(authz.Challenges, func(c acme.Challenge) bool { return c.Status == acme.Processing }), err
+		}},
+		{acme.ChallengeValid{ID: challenge.ID, Authz: challenge.Authz, Validated: r.now, Expires: later}, authzIs(acme.Valid)},
+		{acme.DeactivateAuthz{ID: order.New[0].ID, Account: a.ID}, authzIs(acme.Deactivated)},
+		{acme.DeactivateAuthz{ID: second.New[0].ID, Account: a.ID}, func() (bool, error) {
+			o, err := other.ACME().ACMEOrder(ctx, second.Order.ID)
 			return o.Status == acme.Invalid, err
 		}},
 		{acme.ChangeAccountKey{ID: a.ID, Old: a.Thumbprint, Thumbprint: "new", JWK: a.JWK}, func() (bool, error) {

@@ -10,6 +10,7 @@ package acme
 
 import (
 	"chancery/acme"
+	"chancery/audit/archive"
 	"chancery/dbstore"
 	"chancery/dbstore/cache"
 )
@@ -17,7 +18,8 @@ import (
 // Cache is what is kept in memory. The zero value keeps nothing.
 type Cache struct {
 	accounts    *cache.Rows[acme.Account]
-	signers     *cache.Rows[acme.Account] // see [Reader.ACMESigner]
+	authzs      *cache.Rows[acme.Authz]
+	challenges  *cache.Rows[string] // the ID of each one's authorization, which never changes
 	buckets     *cache.Rows[int64]
 	revocations *cache.Rows[string] // by subject, except those about accounts
 	thumbprints *cache.Filter       // of accounts
@@ -27,14 +29,16 @@ type Cache struct {
 func NewCache() Cache {
 	return Cache{
 		accounts:    cache.NewRows[acme.Account](cache.Size),
+		authzs:      cache.NewRows[acme.Authz](cache.Size),
+		challenges:  cache.NewRows[string](cache.Size),
 		buckets:     cache.NewRows[int64](cache.Size),
 		revocations: cache.NewRows[string](cache.Size),
 		thumbprints: cache.NewFilter(),
 	}
 }
 
-// NewSharedCache returns the cache for the readers of a database that other nodes write too. No writer needs it.
-func NewSharedCache() Cache { return Cache{signers: cache.NewRows[acme.Account](cache.Size)} }
+// NewSharedCache returns the cache for the readers of a database that other nodes write too; see [Reader.ACMESigner].
+func NewSharedCache() Cache { return Cache{accounts: cache.NewRows[acme.Account](cache.Size)} }
 
 // writer has the writers that need the cache: to tell it which buckets they change, or to read the era.
 type writer struct{ cache Cache }
@@ -43,7 +47,7 @@ type writer struct{ cache Cache }
 func TableSet(c Cache) dbstore.TableSet {
 	w := writer{cache: c}
 	return dbstore.TableSet{
-		Caches: []dbstore.Cache{c.accounts, c.buckets, c.revocations, c.thumbprints},
+		Caches: []dbstore.Cache{c.accounts, c.authzs, c.challenges, c.buckets, c.revocations, c.thumbprints},
 		Protected: []dbstore.Table{
 			{Name: "acme_binding", Review: "external account keys", Redact: redactBinding},
 			{Name: "acme_withdrawal", Derived: true},
@@ -60,15 +64,16 @@ func TableSet(c Cache) dbstore.TableSet {
 				c.thumbprints.Add(p.Thumbprint)
 			}),
 
-			dbstore.Write(w.createOrder).KeepsCache(),
-			dbstore.Write(challengeProcessing).KeepsCache(),
-			dbstore.Write(challengeValid).KeepsCache(),
-			dbstore.Write(w.challengeInvalid).KeepsCache(),
-			dbstore.Write(w.deactivateAuthz).KeepsCache(),
+			dbstore.Write(w.createOrder).Forgets(c.addNewAuthzs),
+			dbstore.Write(challengeProcessing).Forgets(func(p acme.ChallengeProcessing) { c.authzs.Forget(p.Authz) }),
+			dbstore.Write(challengeValid).Forgets(func(p acme.ChallengeValid) { c.authzs.Forget(p.Authz) }),
+			dbstore.Write(w.challengeInvalid).Forgets(func(p acme.ChallengeInvalid) { c.authzs.Forget(p.Authz) }),
+			// One deactivation can end all authorizations of its account.
+			dbstore.Write(w.deactivateAuthz).Forgets(func(acme.DeactivateAuthz) { c.authzs.Clear() }),
 			dbstore.Write(orderProcessing).KeepsCache(),
 			dbstore.Write(orderValid).KeepsCache(),
 			dbstore.Write(orderInvalid).KeepsCache(),
-			dbstore.Write(purgeOrders).KeepsCache(),
+			dbstore.Write(purgeOrders).Forgets(func(acme.PurgeOrders) { c.authzs.Clear() }),
 
 			dbstore.Write(w.createAloneAuthz).KeepsCache(),
 			dbstore.Write(putBinding).KeepsCache(),
@@ -77,7 +82,7 @@ func TableSet(c Cache) dbstore.TableSet {
 			dbstore.Write(w.spend).KeepsCache(),
 			dbstore.Write(setWindow).KeepsCache(),
 
-			dbstore.Write(dropOrders).KeepsCache(),
+			dbstore.Write(dropOrders).Forgets(func(archive.DropOrders) { c.authzs.Clear() }),
 			dbstore.WriteAt(giveUpAll),
 		},
 	}

@@ -25,6 +25,7 @@ func adopt(t *dbstore.Tx) error {
 func (w writer) tagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	t.AfterCommit(func() {
 		w.cache.accounts.Clear()
+		w.cache.authzs.Clear()
 		w.cache.revocations.Clear()
 	})
 

@@ -3,7 +3,6 @@ package acme
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"chancery/acme"
 	"chancery/dbstore/dbkey"
@@ -140,6 +139,6 @@ func (a *storedAuthz) withChallenges() acme.Authz {
 	for _, c := range a.challenges {
 		out.Challenges = append(out.Challenges, c.challenge())
 	}
-	slices.SortFunc(out.Challenges, func(x, y acme.Challenge) int { return strings.Compare(x.Type, y.Type) })
+	slices.SortFunc(out.Challenges, byType)
 	return out
 }

@@ -164,18 +164,24 @@ func (r challengeRow) challenge() acme.Challenge {
 
 // ACMEAccount implements [acme.AccountRows].
 func (s *Reader) ACMEAccount(ctx context.Context, id string) (acme.Account, error) {
-	isAsked := func(r *accountRow) bool { return r.ID == id }
-	return s.cache.accounts.Get(id, func() (acme.Account, error) { return s.acmeAccount(ctx, isAsked, "id = ?", id) })
+	if !s.db.Cacheable() {
+		return s.storedAccount(ctx, id)
+	}
+	return s.cache.accounts.Get(id, func() (acme.Account, error) { return s.storedAccount(ctx, id) })
+}
+
+func (s *Reader) storedAccount(ctx context.Context, id string) (acme.Account, error) {
+	return s.acmeAccount(ctx, func(r *accountRow) bool { return r.ID == id }, "id = ?", id)
 }
 
 // ACMESigner implements [acme.AccountRows]. Apart from its contacts, an account can change only its status and its key. A protected table
 // has both, and so shows whether a copy in memory is current.
 func (s *Reader) ACMESigner(ctx context.Context, id string) (acme.Account, error) {
-	if s.cache.signers == nil || s.db.RowKey() == nil {
+	if s.db.Cacheable() || s.db.RowKey() == nil {
 		return s.ACMEAccount(ctx, id)
 	}
 
-	a, err := s.cache.signers.Get(id, func() (acme.Account, error) { return s.ACMEAccount(ctx, id) })
+	a, err := s.cache.accounts.Get(id, func() (acme.Account, error) { return s.storedAccount(ctx, id) })
 	if err != nil {
 		return acme.Account{}, err
 	}
@@ -189,8 +195,8 @@ func (s *Reader) ACMESigner(ctx context.Context, id string) (acme.Account, error
 
 	row := &accountRow{ID: id, Thumbprint: a.Thumbprint}
 	if revoked.statusOf(row) != string(a.Status) || revoked.replacedKeyOf(row) {
-		s.cache.signers.Forget(id)
-		return s.ACMEAccount(ctx, id)
+		s.cache.accounts.Forget(id)
+		return s.storedAccount(ctx, id)
 	}
 	return a, nil
 }
@@ -357,6 +363,18 @@ func (s *Reader) ACMEProcessingOrders(ctx context.Context, limit int) ([]acme.Or
 
 // ACMEAuthzs implements [acme.OrderRows].
 func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, error) {
+	if len(ids) != 1 { // several take one query, and so are as they were at one moment
+		return s.storedAuthzs(ctx, ids...)
+	}
+
+	a, err := s.recentAuthz(ctx, ids[0])
+	if err != nil {
+		return nil, err
+	}
+	return []acme.Authz{a}, nil
+}
+
+func (s *Reader) storedAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, error) {
 	out := make([]acme.Authz, len(ids))
 	if len(ids) == 0 {
 		return out, nil
@@ -421,6 +439,14 @@ func (s *Reader) authzs(ctx context.Context, where string, args ...any) (readAut
 
 // ACMEAuthzByChallenge implements [acme.OrderRows].
 func (s *Reader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (acme.Authz, error) {
+	isAsked := func(c acme.Challenge) bool { return c.ID == challenge }
+	if id, ok := s.cache.challenges.Peek(challenge); ok {
+		a, err := s.recentAuthz(ctx, id)
+		if err != nil || slices.ContainsFunc(a.Challenges, isAsked) {
+			return a, err
+		}
+	}
+
 	read, err := s.authzs(ctx, "r.id = (SELECT authz FROM acme_challenge WHERE id = ?)", challenge)
 	if err != nil {
 		return acme.Authz{}, err
@@ -430,7 +456,7 @@ func (s *Reader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (ac
 	}
 
 	for _, a := range read.trusted {
-		if slices.ContainsFunc(a.Challenges, func(c acme.Challenge) bool { return c.ID == challenge }) {
+		if slices.ContainsFunc(a.Challenges, isAsked) {
 			return a, nil
 		}
 	}

@@ -54,6 +54,26 @@ func (r *Rows[V]) Get(key string, read func() (V, error)) (V, error) {
 	return v, err
 }
 
+// Add keeps a row that has just been created.
+func (r *Rows[V]) Add(key string, v V) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.kept.Add(key, v)
+}
+
+// Peek returns a row if it is kept.
+func (r *Rows[V]) Peek(key string) (v V, ok bool) {
+	if r == nil {
+		return v, false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.kept.Get(key)
+}
+
 // Forget is called after a row has changed, or may have.
 func (r *Rows[V]) Forget(key string) {
 	if r == nil {
