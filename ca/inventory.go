@@ -137,7 +137,11 @@ const (
 	inventoryShare = 4
 )
 
-// addBatch adds the next batch of certificates to the inventory. A result of inventoryBatch means that there is more to do.
+// inventoryYield is how long a node leaves the inventory to another node that was faster. Each conflict holds up a batch of the audit log.
+const inventoryYield = 30 * time.Second
+
+// addBatch adds the next batch of certificates to the inventory. A result of inventoryBatch means that there is more to do. The error is
+// audit.ErrConflict if another node was faster.
 func (inv *Inventory) addBatch(ctx context.Context) (added int, err error) {
 	u, err := inv.cfg.Storage.Inventory.NotInInventory(ctx, inventoryBatch)
 	if err != nil {
@@ -153,9 +157,6 @@ func (inv *Inventory) addBatch(ctx context.Context) (added int, err error) {
 	}
 
 	err = inv.cfg.Ledger.Write(ctx, put)
-	if errors.Is(err, audit.ErrConflict) {
-		return len(put.Rows), nil // another node has added this batch, or a part of it
-	}
 	if u.Names {
 		return inventoryBatch, err
 	}
@@ -196,14 +197,19 @@ func (inv *Inventory) RunInventory(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err != nil && !failing {
+
+		overtaken := errors.Is(err, audit.ErrConflict)
+		if err != nil && !overtaken && !failing {
 			inv.cfg.Log.Warn("the inventory is falling behind the certificates; searches will be slower", "err", err)
 		}
 
-		failing = err != nil
+		failing = err != nil && !overtaken
 
 		pause := inventoryPause
-		if n == inventoryBatch {
+		switch {
+		case overtaken:
+			pause = inventoryYield
+		case n == inventoryBatch:
 			pause = inventoryShare * time.Since(begin)
 		}
 

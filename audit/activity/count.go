@@ -108,9 +108,13 @@ func (c *Counter) Run(ctx context.Context) error {
 		if more {
 			pause = 2 * time.Since(begun)
 		}
-		if err != nil && ctx.Err() == nil {
-			c.Log.Warn("the uses of keys could not be counted", "err", err)
+
+		// After a conflict, the counting is left to the other node for a while. Each conflict holds up a batch of the audit log.
+		if err != nil {
 			pause = time.Minute
+		}
+		if err != nil && !errors.Is(err, audit.ErrConflict) && ctx.Err() == nil {
+			c.Log.Warn("the uses of keys could not be counted", "err", err)
 		}
 
 		select {
@@ -121,7 +125,7 @@ func (c *Counter) Run(ctx context.Context) error {
 	}
 }
 
-// Step counts the next entries, and reports whether there are more.
+// Step counts the next entries, and reports whether there are more. The error is audit.ErrConflict if another node was faster.
 func (c *Counter) Step(ctx context.Context) (more bool, err error) {
 	size := c.Size()
 	from, err := c.Storage.Counted(ctx)
@@ -138,8 +142,7 @@ func (c *Counter) Step(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 
-	// A conflict means that another node has stored the same counts first.
-	if err := c.Write(ctx, Put{From: from, To: to, Counts: counts}); err != nil && !errors.Is(err, audit.ErrConflict) {
+	if err := c.Write(ctx, Put{From: from, To: to, Counts: counts}); err != nil {
 		return false, fmt.Errorf("storing the counts: %w", err)
 	}
 

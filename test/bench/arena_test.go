@@ -138,11 +138,10 @@ func (a *arena) request(c *contender, way string, caller int) error {
 type figures [7]float64
 
 const (
-	figureRate    = 0
-	figureP99     = 2
-	figureCPU     = 3
-	figureDirtied = 4
-	figureMemory  = 6
+	figureRate   = 0
+	figureP99    = 2
+	figureCPU    = 3
+	figureMemory = 6
 )
 
 // aftermath is how long the sweeper and the inventory may take to process the last certificates. That work is counted too.

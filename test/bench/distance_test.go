@@ -62,7 +62,8 @@ func (a *arena) atDistances(b *testing.B, proxy *pgcluster.Distant, way string, 
 		}
 	}
 
-	fmt.Printf("\n%-22s %14s %22s %10s %10s\n", way+", "+c.name, "1 client: ms", fmt.Sprint(distanceClients, ": per second"), "p50 ms", "p99 ms")
+	fmt.Printf("\n%-22s %14s %22s %10s %10s\n",
+		way+", "+c.name, "1 client: ms", fmt.Sprint(distanceClients, ": per second"), "p50 ms", "p99 ms")
 	for i, distance := range distances {
 		rates = append(rates, many[i].Rate())
 		reference := rates[0]

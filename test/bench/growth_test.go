@@ -3,6 +3,8 @@ package bench
 import (
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -33,8 +35,10 @@ func BenchmarkGrowth(b *testing.B) {
 		time.Since(began).Round(time.Second), meter.Alone(many.Cmd.Process.Pid).CPU)
 
 	both := []*contender{a.chancery("new", nil, a.start(site.New(b))), a.chancery("a million", nil, many)}
-	a.compare(b, "ACME", 32, both...)
-	a.compare(b, "API", 32, both...)
+	for _, way := range []string{"ACME", "API"} {
+		readIntoCache(b, filepath.Join(many.Dir, "chancery.db"))
+		a.compare(b, way, 32, both...)
+	}
 
 	const idle = time.Minute
 	before := []meter.Usage{meter.Of(both[0].pids...), meter.Of(both[1].pids...)}
@@ -42,6 +46,16 @@ func BenchmarkGrowth(b *testing.B) {
 	for i, c := range both {
 		fmt.Printf("%s: idle %.2f%% of a core with the workers; the server alone has %d MB\n", c.name,
 			100*meter.Of(c.pids...).Since(before[i]).CPU.Seconds()/idle.Seconds(), meter.Alone(c.pids[0]).Memory/1e6)
+	}
+}
+
+// readIntoCache has the kernel keep a file in memory, as it does on a server that has room for its database. A virtual machine may give
+// idle pages back to its host.
+func readIntoCache(b *testing.B, path string) {
+	file := must1(os.Open(path))
+	defer file.Close()
+	if _, err := io.Copy(io.Discard, file); err != nil {
+		b.Fatal(err)
 	}
 }
 

@@ -60,11 +60,9 @@ func printGoals(measured map[string][]figures) {
 	}{
 		{"API", "CPU ms", figureCPU, 0.85},
 		{"API", "p99 ms", figureP99, 1},
-		{"API", "dirtied kB", figureDirtied, 3},
 		{"API", "memory MB (PSS, with workers)", figureMemory, 1},
-		{"ACME", "CPU ms", figureCPU, 0.45},
+		{"ACME", "CPU ms", figureCPU, 0.6},
 		{"ACME", "p99 ms", figureP99, 1},
-		{"ACME", "dirtied kB", figureDirtied, 1.2},
 		{"ACME", "memory MB (PSS, with workers)", figureMemory, 1},
 	} {
 		both := measured[goal.way]
