@@ -87,6 +87,7 @@ func newCluster(t *testing.T, nodes, users int) *cluster {
 	c.check(os.Mkdir(filepath.Join(c.dir, "archive", "files"), 0o700))
 	c.linkArchive("files")
 	c.check(os.Mkdir(c.backups(), 0o700))
+	c.check(program.BuildChancery())
 	program.Must(t, nil, program.Chancery, "backup", "new-key", "--out", c.recoveryKey())
 	if nodes > 1 {
 		c.postgres = pgcluster.New(t, fmt.Sprint("max_connections=", 50*nodes))
