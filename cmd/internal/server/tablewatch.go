@@ -85,7 +85,7 @@ func (w *tableWatch) run(
 }
 
 // longestQuietRest is how long a comparison is put off while nobody writes. Damage to the database's files needs no transaction.
-const longestQuietRest = 10 * time.Minute
+const longestQuietRest = time.Minute
 
 func (w *tableWatch) answers(ctx context.Context) bool {
 	_, err := w.db.Head(ctx)
