@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"slices"
 	"strings"
 
 	"chancery/admin"
@@ -26,6 +27,12 @@ func forbidden(p admin.Principal, needs rbac.Permission) *Problem {
 		}
 		return New(Forbidden,
 			"granting and revoking access needs a login from the last %.0f minutes; run chancery login", logins.FreshTime.Minutes())
+	}
+
+	hasRole := slices.ContainsFunc(p.Assignments, func(a rbac.Assignment) bool { return a.AllowsAny(needs) })
+	if hasRole && !p.MaySome(needs) {
+		return New(Forbidden, "%s lacks the permission %s here; this kind of credential never has it, whatever its roles; "+
+			"ask a user who has the permission", p.Requester(), needs)
 	}
 
 	var roles []string
