@@ -197,13 +197,10 @@ func (r reads) QueryRowContext(ctx context.Context, query string, args ...any) (
 }
 
 // retries is one more than the connections that a pool may hold.
-var retries = postgresPoolSize() + 1
+var retries = max(poolSize(), distantPoolSize) + 1
 
 // poolSize returns the fixed number of connections for reading.
 func poolSize() int { return 2 * runtime.GOMAXPROCS(0) }
-
-// postgresPoolSize is [poolSize] for connections that mostly wait for the network. Sixteen make 800 reads a second from 20 ms away.
-func postgresPoolSize() int { return max(poolSize(), 16) }
 
 // gormConfig is for reading: gorm neither logs, nor pings, nor wraps in transactions.
 func gormConfig(prepare bool) *gorm.Config {

@@ -101,15 +101,36 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 		return err
 	}
 
+	size, err := readPoolSize(ctx, s.conn)
+	if err != nil {
+		return err
+	}
+
 	db, err := openPool(dsn)
 	if err != nil {
 		return err
 	}
-	db.SetMaxOpenConns(postgresPoolSize())
-	db.SetMaxIdleConns(postgresPoolSize())
+	db.SetMaxOpenConns(size)
+	db.SetMaxIdleConns(size)
 	s.db.rodb = reads{ConnPool: db, db: db, rebind: s.db.rebind}
 	s.db.ro, err = gorm.Open(postgres.New(postgres.Config{Conn: s.db.rodb}), gormConfig(false)) // pgx keeps prepared statements itself
 	return err
+}
+
+// distantPoolSize is for connections that mostly wait for the network. Sixteen make 800 reads a second from 20 ms away.
+const distantPoolSize = 16
+
+// readPoolSize returns the number of connections for reading. Beyond [poolSize], a node takes at most a sixth of the connections that its
+// role may have, which leaves room for other nodes and for commands.
+func readPoolSize(ctx context.Context, conn *sql.Conn) (int, error) {
+	const limit = `SELECT least(current_setting('max_connections')::int, nullif(r.rolconnlimit, -1), nullif(d.datconnlimit, -1))
+		FROM pg_roles r, pg_database d WHERE r.rolname = session_user AND d.datname = current_database()`
+
+	var allowed int
+	if err := conn.QueryRowContext(ctx, limit).Scan(&allowed); err != nil {
+		return 0, err
+	}
+	return max(poolSize(), min(distantPoolSize, allowed/6)), nil
 }
 
 // Timeouts for an unreachable PostgreSQL: a host that does not answer when it is dialled, and a host that stopped answering.
@@ -277,6 +298,9 @@ func withoutSecret(err error) error {
 		return fmt.Errorf("no host in the URL accepts writes; check that the primary is in the URL, and reachable: %w", errors.Unwrap(err))
 	}
 	var connect *pgconn.ConnectError
+	if errors.As(err, &connect) && IsOutOfConnections(err) {
+		return fmt.Errorf("cannot connect: %s: %w", moreConnections, errors.Unwrap(connect))
+	}
 	if errors.As(err, &connect) {
 		return fmt.Errorf("cannot connect: %w", errors.Unwrap(connect))
 	}
@@ -359,6 +383,8 @@ func postgresError(err error) error {
 			return audit.ErrExists
 		case pe.Code == "53100": // disk_full
 			return fmt.Errorf("%w: %w: %w", audit.ErrUnavailable, audit.ErrDiskFull, err)
+		case IsOutOfConnections(err):
+			return fmt.Errorf("%w: %s: %w", audit.ErrUnavailable, moreConnections, err)
 		case strings.HasPrefix(pe.Code, "08"), strings.HasPrefix(pe.Code, "53"), strings.HasPrefix(pe.Code, "57"),
 			strings.HasPrefix(pe.Code, "58"),
 			// connection, resources, operator, system, read-only, rollback, idle

@@ -3,6 +3,7 @@ package dbstore_test
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,8 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/internal/sharedread"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
@@ -26,7 +29,7 @@ func newDistantNode(t *testing.T) (*protectedNode, *pgcluster.Distant) {
 		t.Skip("SQLite has no round trips")
 	}
 
-	cluster := pgcluster.New(t, "autovacuum=off")
+	cluster := pgcluster.New(t, "autovacuum=off", "max_connections=100")
 	proxy := cluster.Distant(t)
 	url := cluster.Database()
 
@@ -253,4 +256,23 @@ func TestAnyWriteEndsAQuietPeriod(t *testing.T) {
 	n.tamper("DELETE FROM protected_change")
 	poll()
 	expect.Equal(t, "UnchangedSince after somebody else has written", n.store.UnchangedSince(since), false)
+}
+
+func TestPoolLeavesRoomUnderALimitOfConnections(t *testing.T) {
+	n, _ := newDistantNode(t)
+	_, roomy := dbstore.ForTest(n.store.Store).Reading()
+	expect.Equal(t, "the pool under the default limit", roomy, max(16, 2*runtime.GOMAXPROCS(0)))
+
+	limit := func(connections int) {
+		n.tamper(fmt.Sprintf("DO $$ BEGIN EXECUTE format('ALTER DATABASE %%I CONNECTION LIMIT %d', current_database()); END $$", connections))
+	}
+	limit(20)
+	n.must(n.start())
+	_, tight := dbstore.ForTest(n.store.Store).Reading()
+	expect.Equal(t, "the pool under a limit of 20", tight, max(3, 2*runtime.GOMAXPROCS(0)))
+
+	limit(1)
+	_, err := tables.Open(t.Context(), n.url)
+	expect.Error(t, "Open", err, "raise max_connections")
+	expect.Equal(t, "IsOutOfConnections", dbstore.IsOutOfConnections(err), true)
 }

@@ -13,9 +13,9 @@ import (
 func probe(t *Tx, p audit.Probe) error {
 	page := make([]byte, 4096) // different bytes each time, because SQLite skips unchanged pages
 	rand.Read(page)
-	_, err := t.run("INSERT INTO write_probe (node, page) VALUES (?, ?) ON CONFLICT (node) DO UPDATE SET page = excluded.page",
-		p.Node, page)
-	return err
+
+	const upsert = "INSERT INTO write_probe (node, page) VALUES (?, ?) ON CONFLICT (node) DO UPDATE SET page = excluded.page"
+	return t.inMode(runOnly, func() error { return t.putStored(upsert, p.Node, page) })
 }
 
 // Setting returns a small value that is kept under a name, or audit.ErrNotFound.

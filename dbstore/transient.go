@@ -13,6 +13,14 @@ import (
 	"github.com/mattn/go-sqlite3"
 )
 
+const moreConnections = "PostgreSQL has no free connection; raise max_connections, or the role's connection limit"
+
+// IsOutOfConnections reports whether PostgreSQL has refused a connection because it has too many.
+func IsOutOfConnections(err error) bool {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pe.Code == "53300" // too_many_connections
+}
+
 // IsTransient reports whether an error of [Open] will clear once the database is up, or its disk has room: a server that starts
 // before its database waits. Configuration errors (a name, a password, a privilege) do not clear.
 func IsTransient(err error) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery/audit"
@@ -36,8 +37,9 @@ type Monitor struct {
 
 // reading is one visit to disks and database.
 type reading struct {
-	begun time.Time
-	done  chan struct{}
+	begun     time.Time
+	done      chan struct{}
+	roundTrip atomic.Int64 // how long its test write took, if that has succeeded
 }
 
 const (
@@ -46,6 +48,9 @@ const (
 	lostPatience = time.Second      // the same, after a reading has failed
 	storedFor    = 10 * time.Second // in [Monitor.Recent]
 )
+
+// readingTrips is more than the round trips of a reading.
+const readingTrips = 64
 
 var errHangs = fmt.Errorf("%w: the database does not answer", audit.ErrUnavailable)
 
@@ -131,20 +136,32 @@ func (m *Monitor) await(ctx context.Context, recentEnough func(begun time.Time) 
 		}
 		m.mu.Unlock()
 
-		select {
-		case <-r.done:
-		case <-ctx.Done():
+		// A distant database needs longer.
+		over := r.await(ctx, wait)
+		if !over {
+			over = r.await(ctx, min(readingTrips*time.Duration(r.roundTrip.Load()), readTime))
+		}
+		if ctx.Err() != nil {
 			return false
-		case <-time.After(wait - time.Since(r.begun)):
-			if !r.finished() {
-				return true
-			}
+		}
+		if !over {
+			return true
 		}
 
 		if recentEnough(r.begun) {
 			return false
 		}
 	}
+}
+
+// await reports whether the reading has finished, at the latest when it is that old.
+func (r *reading) await(ctx context.Context, age time.Duration) bool {
+	select {
+	case <-r.done:
+	case <-ctx.Done():
+	case <-time.After(age - time.Since(r.begun)):
+	}
+	return r.finished()
 }
 
 func (r *reading) finished() bool {
@@ -163,6 +180,9 @@ func (m *Monitor) read(ctx context.Context, r *reading) {
 	defer cancel()
 
 	probed := m.sources.Probe(ctx)
+	if probed.Unwritten == nil {
+		r.roundTrip.Store(int64(time.Since(r.begun)))
+	}
 	stored, err := m.sources.Stored(ctx)
 
 	m.mu.Lock()

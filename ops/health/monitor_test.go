@@ -15,15 +15,19 @@ import (
 
 // database is a source that can fail, or hang whatever its context says.
 type database struct {
-	facts *facts
-	reads int
-	err   error
-	hang  chan struct{}
+	facts     *facts
+	reads     int
+	err       error
+	hang      chan struct{}
+	roundTrip time.Duration
 }
 
 func (d *database) Live(bool) health.Live { return d.facts.Live }
 
-func (d *database) Probe(context.Context) health.Probed { return health.Probed{Unwritten: d.err} }
+func (d *database) Probe(context.Context) health.Probed {
+	time.Sleep(d.roundTrip)
+	return health.Probed{Unwritten: d.err}
+}
 
 func (d *database) Stored(context.Context) (health.Stored, error) {
 	d.reads++
@@ -109,5 +113,17 @@ func TestDatabaseHangs(t *testing.T) {
 		close(d.hang)
 		synctest.Wait()
 		expect.Equal(t, "the report afterwards: findings", found(m.Report(t.Context())), "")
+	})
+}
+
+// A reading takes dozens of round trips, but the test write only one.
+func TestDistantDatabaseIsNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, d := newMonitor()
+		d.roundTrip = 200 * time.Millisecond
+		d.hang = make(chan struct{})
+		time.AfterFunc(7*time.Second, func() { close(d.hang) })
+
+		expect.Equal(t, "the report: findings", found(m.Report(t.Context())), "")
 	})
 }

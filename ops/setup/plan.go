@@ -35,7 +35,8 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Options)
 	case p.Template.Gives != connect.NoCredential && p.Provisioner != nil:
 		err = connect.Refuse("use", "a provisioner is for devices only")
 	case p.NamesJobs() && p.Template.Gives != connect.Login:
-		err = connect.Refuse("use", "a repository, its tags and its branches are for the uses github and gitlab only")
+		err = connect.Refuse("use",
+			"a repository, its issuer, tags and branches, and no-timestamps are for the uses github and gitlab only")
 	case (p.Many || p.Exclusive) && p.Template.Gives != connect.Secret:
 		err = connect.Refuse("use", "many and exclusive are for ACME clients only")
 	case p.Namespace+p.Cluster != "" && p.Template.Gives != connect.PodLogin:

@@ -49,11 +49,13 @@ func Serve(ctx context.Context, file string, o Options) error {
 
 	shell := kit.Shell{HTTP01Port: cfg.ACME.Validation.HTTPPort}
 	page := landingPage(opened.authority.Registry, shell.ACMEClient(cfg.PublicURL+"/acme/directory").Certbot())
-	err = opened.serve(ctx, l, page, nil, func() {
-		n.log.Info("serving", n.servingFacts(page)...)
-		notifyReady()
+	return runUntilStopped(ctx, opened.db, func() error {
+		err := opened.serve(ctx, l, page, nil, func() {
+			n.log.Info("serving", n.servingFacts(page)...)
+			notifyReady()
+		})
+		return errors.Join(err, opened.close())
 	})
-	return errors.Join(err, opened.close())
 }
 
 // servingFacts returns the attributes of the log line that says that the server is ready.

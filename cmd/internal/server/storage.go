@@ -359,8 +359,7 @@ func (s *storage) closeAfter(last func()) error {
 		case err := <-s.ledgerDone:
 			errs = append(errs, err)
 		case <-time.After(closeTimeout):
-			return errors.Join(append(errs,
-				errors.New("the database does not answer; operations in flight will be closed at the next start"))...)
+			return errors.Join(append(errs, errSilentDatabase)...)
 		}
 	}
 

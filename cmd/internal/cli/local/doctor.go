@@ -21,6 +21,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
+	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
@@ -240,7 +241,12 @@ func databaseStep(cfg *config.Config, err error) protocol.Step {
 		Skipped: cfg.Database == "" || !hasRunHere(cfg),
 		Detail:  fmt.Sprintf("the database cannot be read, so enrolled keys and serial numbers are not compared: %v", err),
 	}
-	if s.Failed() {
+	switch {
+	case !s.Failed():
+	case dbstore.IsOutOfConnections(err):
+		s.Cause = "PostgreSQL has no free connection"
+		s.Next = "raise max_connections, or the role's connection limit"
+	default:
 		s.Cause = "the database is stopped, unreachable or lost"
 		s.Next = "check the database and its network connection; if it is permanently lost: chancery recover --help"
 	}
