@@ -264,7 +264,8 @@ func TestPoolLeavesRoomUnderALimitOfConnections(t *testing.T) {
 	expect.Equal(t, "the pool under the default limit", roomy, max(16, 2*runtime.GOMAXPROCS(0)))
 
 	limit := func(connections int) {
-		n.tamper(fmt.Sprintf("DO $$ BEGIN EXECUTE format('ALTER DATABASE %%I CONNECTION LIMIT %d', current_database()); END $$", connections))
+		const alter = "DO $$ BEGIN EXECUTE format('ALTER DATABASE %%I CONNECTION LIMIT %d', current_database()); END $$"
+		n.tamper(fmt.Sprintf(alter, connections))
 	}
 	limit(20)
 	n.must(n.start())
