@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -97,6 +98,9 @@ func (m *Memory) Openings(context.Context, audit.OpeningQuery, func(audit.Stored
 	return nil
 }
 
+// Reconnect implements [audit.Storage].
+func (m *Memory) Reconnect(context.Context) error { return nil }
+
 // Scrub implements [audit.Storage].
 func (m *Memory) Scrub(context.Context) error { return nil }
 
@@ -158,6 +162,12 @@ type memoryTx struct {
 func (t *memoryTx) Head() (audit.Head, error) { return t.head, nil }
 
 func (t *memoryTx) Apart() {}
+
+func (t *memoryTx) Optimistic(audit.Head) {}
+
+func (t *memoryTx) Leaves(context.Context, uint64, uint64, func(uint64, []byte) error) error {
+	return errors.New("no other node writes to this storage")
+}
 
 func (t *memoryTx) Item(fn func() error) error {
 	l, a := len(t.leaves), len(t.applied)
