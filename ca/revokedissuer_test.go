@@ -28,6 +28,11 @@ func (s cutOff) SerialState(ctx context.Context, issuer [32]byte, serial []byte)
 	return c, err
 }
 
+func (s cutOff) Unrevoked(ctx context.Context, issuer [32]byte, serial []byte) (bool, error) {
+	unrevoked, err := s.Reader.Unrevoked(ctx, issuer, serial)
+	return unrevoked && !bytes.Equal(serial, s.serial), err
+}
+
 // When an issuer is revoked, nobody trusts what it has signed: keys of the cluster get certificates from its successor.
 func TestRevokedIssuerVouchesForNobody(t *testing.T) {
 	h := home(t)
