@@ -26,7 +26,7 @@ import (
 func newDistantNode(t *testing.T) (*protectedNode, *pgcluster.Distant) {
 	tier.Real(t)
 	if !strings.HasPrefix(ready(t), "postgres") {
-		t.Skip("SQLite has no round trips")
+		t.Skip("SQLite has no sessions")
 	}
 
 	cluster := pgcluster.New(t, "autovacuum=off", "max_connections=100")
