@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -30,9 +31,8 @@ type keyCerts struct {
 // keyCert is the slot of one certificate in that cache. Its lock is held while an HSM signs the renewal, so that there is only
 // one renewal, and only the callers that need this certificate wait for it.
 type keyCert struct {
-	lock *semaphore.Weighted // not a mutex, so that waiting ends with the context
-	*Certificate
-	checkedAt time.Time // when the last check that found it unrevoked began
+	lock    *semaphore.Weighted // not a mutex, so that waiting ends with the context
+	current atomic.Pointer[Certificate]
 }
 
 func (k *keyCerts) slotFor(id string) *keyCert {
@@ -105,28 +105,18 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 
 	key := k.Name()
 	slot := a.keyCerts.slotFor(issuer + " " + key + " " + profile)
-	calledAt := time.Now()
+	if c := a.cachedKeyCert(ctx, slot, issuer); c != nil {
+		return c, nil
+	}
+
 	if err := slot.lock.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("waiting for the certificate of key %s: %w", key, err)
 	}
 	defer slot.lock.Release(1)
 
-	// Any node may have revoked the cached certificate, so the database is asked for each call. A check that began after this
-	// call did is just as fresh, so one check serves all callers that waited for the lock.
-	now := a.cfg.Now()
-	if c := slot.Certificate; c != nil && !a.renewalIsDue(ctx, c, issuer, now) {
-		if slot.checkedAt.After(calledAt) {
-			return c, nil
-		}
-
-		checkBegan := time.Now()
-		if a.isUnrevoked(ctx, c, issuer == "") {
-			slot.checkedAt = checkBegan
-			return c, nil
-		}
-
-		// The callers that wait for this check must not get the certificate, even if no replacement can be issued.
-		slot.Certificate = nil
+	// The caller that held the lock may have renewed it.
+	if c := a.cachedKeyCert(ctx, slot, issuer); c != nil {
+		return c, nil
 	}
 
 	// An earlier start, or another node, may have stored a certificate that will do. A zero issuer matches any.
@@ -154,6 +144,7 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 		}
 	}
 
+	now := a.cfg.Now()
 	needsNew := c == nil || a.renewalIsDue(ctx, c, issuer, now)
 	if needsNew || !c.hasLoadedIssuer() {
 		next, err := a.certifyKey(ctx, issuer, k, profile)
@@ -169,8 +160,23 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 		}
 	}
 
-	slot.Certificate = c
+	slot.current.Store(c)
 	return c, nil
+}
+
+// cachedKeyCert returns the certificate in a slot, or nil if there is none or it must be replaced. Any node may have revoked it, so each
+// caller asks for itself: the answer to an older request may predate a revocation.
+func (a *Authority) cachedKeyCert(ctx context.Context, slot *keyCert, issuer string) *Certificate {
+	c := slot.current.Load()
+	if c == nil || a.renewalIsDue(ctx, c, issuer, a.cfg.Now()) {
+		return nil
+	}
+
+	if !a.isUnrevoked(ctx, c, issuer == "") {
+		slot.current.CompareAndSwap(c, nil)
+		return nil
+	}
+	return c
 }
 
 func signsFiles(p audit.Purpose) bool {

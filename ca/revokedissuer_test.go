@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,7 +13,9 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/drill"
 	"chancery/dbstore/certificates"
+	"chancery/test/kit/await"
 	"chancery/test/kit/csrtest"
+	"chancery/test/kit/expect"
 )
 
 // cutOff is storage in which a CA is revoked.
@@ -42,6 +46,44 @@ func TestRevokedIssuerVouchesForNobody(t *testing.T) {
 	if c, err := a.CertificateFor(t.Context(), "ocsp", "ocsp"); err != nil || c.Issuer != "limited" {
 		t.Errorf("the certificate %s of a revoked issuer is still used: %v %v", old.Serial, c, err)
 	}
+}
+
+// countedChecks is storage that calls a function at each check for a revocation.
+type countedChecks struct {
+	*certificates.Reader
+	onCheck func()
+}
+
+func (s *countedChecks) Unrevoked(ctx context.Context, issuer [32]byte, serial []byte) (bool, error) {
+	s.onCheck()
+	return s.Reader.Unrevoked(ctx, issuer, serial)
+}
+
+// A request reads as of its arrival, so its check says nothing to a request that arrived later.
+func TestEachCallerChecksItsKeyCertificate(t *testing.T) {
+	const callers = 3
+	h := home(t)
+	storage := &countedChecks{Reader: h.DB.CA(), onCheck: func() {}}
+	a := h.Another(t, "limited", h.Now, storage)
+	must(a.CertificateFor(t.Context(), "ocsp", "ocsp"))
+
+	var checking atomic.Int32
+	allCheck := make(chan struct{})
+	storage.onCheck = func() {
+		checking.Add(1)
+		<-allCheck
+	}
+
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer close(allCheck)
+	for range callers {
+		group.Go(func() {
+			_, err := a.CertificateFor(t.Context(), "ocsp", "ocsp")
+			expect.ErrorIs(t, "CertificateFor", err, nil)
+		})
+	}
+	await.Until(t, "every caller makes a check", func() bool { return checking.Load() == callers })
 }
 
 // A client that renews by the certificate itself gets the next one from the successor of its issuer, even if the profile
