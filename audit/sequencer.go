@@ -147,7 +147,7 @@ func (l *Ledger) commit(batch []*item) error {
 		err = fmt.Errorf("%w: %w: %v", ErrUnavailable, ErrDiskFull, err)
 	default:
 		l.opt.Log.Error("audit log cannot be written", "err", err)
-		err = fmt.Errorf("%w: %v", ErrUnavailable, err)
+		err = Unavailable(err)
 	}
 
 	for _, it := range batch {

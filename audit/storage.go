@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -47,6 +48,13 @@ var (
 	// was changed.
 	ErrSchema = errors.New("the database schema is not the one this program expects")
 )
+
+// Unavailable returns an [ErrUnavailable] with the text of cause. It does not wrap cause, which a caller could take for an answer to its
+// own request, such as [ErrExists].
+func Unavailable(cause error) error {
+	text := strings.TrimPrefix(cause.Error(), ErrUnavailable.Error()+": ")
+	return fmt.Errorf("%w: %s", ErrUnavailable, text)
+}
 
 // Head is the state of the tree: its size and its compact range, that is, the roots of its largest complete subtrees. The root
 // follows from them (RFC 6962 §2.1).

@@ -51,7 +51,7 @@ func (t *Tx) Head() (audit.Head, error) {
 	if t.canAssume(known) {
 		t.assumeHead(row)
 	} else if err := t.askForHead(&row, &needs, known); err != nil {
-		return audit.Head{}, unavailable(err)
+		return audit.Head{}, audit.Unavailable(err)
 	}
 	if !t.s.schema.knows(needs) {
 		return audit.Head{}, newerSchema(needs)

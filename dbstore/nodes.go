@@ -71,23 +71,26 @@ func (s *Store) HoldStoppedNode(ctx context.Context, node string) (release func(
 }
 
 // Exclusive waits until no other node is doing the work of that name, and locks them out until release is called or this
-// process ends.
+// process ends. The error wraps [audit.ErrBusy] only if the lock was taken.
 func (s *Store) Exclusive(ctx context.Context, work string) (release func(), err error) {
 	if !s.db.Postgres() {
 		return func() {}, nil
 	}
 
-	for {
-		release, ok, err := s.tryLock(ctx, exclusiveLock, work)
-		if err != nil || ok {
-			return release, err
-		}
+	release, ok, err := s.tryLock(ctx, exclusiveLock, work)
+	for err == nil && !ok {
 		select {
 		case <-time.After(200 * time.Millisecond):
+			release, ok, err = s.tryLock(ctx, exclusiveLock, work)
 		case <-ctx.Done():
+		}
+
+		// The wait may also end during a query.
+		if !ok && ctx.Err() != nil {
 			return nil, fmt.Errorf("%w: another node is busy with %s: %w", audit.ErrBusy, work, ctx.Err())
 		}
 	}
+	return release, err
 }
 
 // tryLock takes an advisory lock on a connection of its own, if it is free.
@@ -268,7 +271,7 @@ func (s *Store) Reconnect(ctx context.Context) error {
 	if closed {
 		return err
 	}
-	return unavailable(err)
+	return audit.Unavailable(err)
 }
 
 // Clock returns the time of the PostgreSQL server.

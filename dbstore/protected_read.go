@@ -3,6 +3,7 @@ package dbstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -108,7 +109,12 @@ func (r ProtectedReader) with(ctx context.Context, fn func(*DB, uint64) error) e
 }
 
 // refusedRead has callers answer "try later", and not take the failure for a missing row.
-func refusedRead(err error) error { return fmt.Errorf("%w: %w", audit.ErrUnavailable, err) }
+func refusedRead(err error) error {
+	if errors.Is(err, audit.ErrUnavailable) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
+}
 
 // follower is a replica with its place in the log of changes.
 type follower struct {

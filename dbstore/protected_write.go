@@ -87,7 +87,7 @@ func (pt *protectedTx) runInMemory(statement string, run func(working *follower)
 
 	if !pt.open {
 		if err := working.Exec("BEGIN"); err != nil {
-			return unavailable(err)
+			return audit.Unavailable(err)
 		}
 		pt.open = true
 	}

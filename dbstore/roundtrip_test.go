@@ -189,6 +189,7 @@ func TestOnlyTheBatchInDoubtWaitsForTheEndOfAnOutage(t *testing.T) {
 
 	_, err := n.ledger.Begin(t.Context(), anIntent)
 	expect.ErrorIs(t, "a later Begin", err, audit.ErrUnavailable)
+	expect.Equal(t, "how often its message says so", strings.Count(err.Error(), audit.ErrUnavailable.Error()), 1)
 	expect.ErrorIs(t, "PutCheckpoint", n.store.PutCheckpoint(t.Context(), size, "body", ""), audit.ErrUnavailable)
 
 	proxy.SetCut(false)

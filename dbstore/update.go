@@ -62,7 +62,7 @@ func (s *Store) beginTx(ctx context.Context) (*Tx, error) {
 
 	if t.Postgres() {
 		if err := s.ensureConnected(ctx); err != nil {
-			return nil, unavailable(err)
+			return nil, audit.Unavailable(err)
 		}
 		return t, nil
 	}
@@ -166,7 +166,7 @@ func (t *Tx) Item(fn func() error) error {
 	}
 
 	if _, err := t.Exec("SAVEPOINT item"); err != nil {
-		return unavailable(err)
+		return audit.Unavailable(err)
 	}
 
 	applied := len(t.applied)
@@ -180,18 +180,16 @@ func (t *Tx) Item(fn func() error) error {
 		t.applied = t.applied[:applied]
 		t.redo.Calls = t.redo.Calls[:recorded]
 		if err := t.protected.undoChanges(changes); err != nil {
-			return unavailable(err)
+			return audit.Unavailable(err)
 		}
 		if _, err := t.Exec("ROLLBACK TO item"); err != nil {
-			return unavailable(err)
+			return audit.Unavailable(err)
 		}
 	}
 
 	if _, err := t.Exec("RELEASE item"); err != nil {
-		return unavailable(err)
+		return audit.Unavailable(err)
 	}
 
 	return ferr
 }
-
-func unavailable(err error) error { return fmt.Errorf("%w: %v", audit.ErrUnavailable, err) }
