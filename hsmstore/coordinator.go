@@ -50,10 +50,14 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 		waits, cancel := context.WithDeadline(ctx, end)
 		release, err = co.nodes.Exclusive(waits, actLockName)
 		cancel()
-		if err != nil {
+
+		if errors.Is(err, audit.ErrBusy) {
 			return nil, fmt.Errorf(
 				"%w: another operation on keys or HSMs is in progress, here or on another node (it may be waiting for officers' shares: "+
 					"chancery hsm share); try again later: %w", ErrBusy, err)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("locking keys and HSMs against changes by other nodes: %w", err)
 		}
 	}
 
@@ -281,7 +285,10 @@ func (co *coordinator) syncKey(k *Key, r KeyRecord, was *KeyState) {
 	if was == nil || *was == KeyQuarantined {
 		return
 	}
-	if *was != r.State && k.state.CompareAndSwap(was, &r.State) {
+	changed := *was != r.State && k.state.CompareAndSwap(was, &r.State)
+
+	// Every new key becomes usable, and the sync may be the first to see that this node has proved it.
+	if proved := *was == KeyUnproved && r.State == KeyUsable; changed && !proved {
 		co.log.Warn("state of a key changed by another node", "key", r.Name, "from", *was, "to", r.State)
 	}
 }
@@ -298,7 +305,9 @@ func (co *coordinator) syncHSM(ctx context.Context, r HSMRecord, decisions uint6
 	if was == r.Standing || !applied {
 		return nil
 	}
-	m.log.Warn("state of an HSM changed by another node", "from", was, "to", r.Standing)
+	if enrolled := was == "" && r.Standing == StandingActive; !enrolled {
+		m.log.Warn("state of an HSM changed by another node", "from", was, "to", r.Standing)
+	}
 
 	if r.Standing == StandingDrained || r.Standing == StandingRemoved {
 		if err := co.cluster.deactivate(ctx, m, "another node took the member out"); err != nil {
