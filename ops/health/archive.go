@@ -1,6 +1,9 @@
 package health
 
 import (
+	"errors"
+
+	"chancery/audit"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 )
@@ -51,11 +54,16 @@ func (e backupChecks) archive() {
 	}
 
 	if err := e.Archive.Stopped; err != nil {
-		e.add(healthcheck.Finding{
+		stopped := healthcheck.Finding{
 			Kind: ArchiveStopped, Severity: healthcheck.Warning, Subject: "archive", Err: err,
 			Text:   healthcheck.Say("The archive cannot be used, so the database grows and old proofs may fail: %s", err.Error()),
 			Remedy: bucketRemedy(err, healthcheck.Say("Check the settings under archive; the server tries again every minute")),
-		})
+		}
+		if errors.Is(err, audit.ErrUnavailable) {
+			stopped.Text = healthcheck.Say("The last attempt to archive failed in the database: %s", err.Error())
+			stopped.Remedy = healthcheck.Say("Check the database; the server tries again every minute")
+		}
+		e.add(stopped)
 	}
 
 	if damaged := e.Archive.Damaged; len(damaged) > 0 {

@@ -55,6 +55,9 @@ func TestOneCauseGivesOneFinding(t *testing.T) {
 			f.Sets = []sets.State{{Name: "osaka", Err: audit.ErrUnavailable}}
 			f.Alarms = []verify.Alarm{{Promise: "sweep", Err: audit.ErrUnavailable}}
 		}, "database database!", "Check the database"},
+		"database back after an outage": {func(f *facts) {
+			f.Archive.Stopped = audit.ErrUnavailable
+		}, "archive archive", "Check the database"},
 		"one disk full under two folders": {func(f *facts) {
 			f.Unwritten = audit.ErrUnavailable
 			f.Disks = append(f.Disks, full)
