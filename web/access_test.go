@@ -12,6 +12,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/big"
 	"net/http/httptest"
@@ -27,6 +28,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/ca"
+	"chancery/internal/sharedread"
 	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
@@ -626,4 +628,24 @@ func TestLongSignedBodyMustMatchItsAnnouncedDigest(t *testing.T) {
 	expect.Equal(t, "without a digest", status(signed.Body, ""), 413)
 	expect.Equal(t, "another body", status(other, signed.Body), 401)
 	expect.Equal(t, "another body with its digest", status(other, other), 401)
+}
+
+// Any other operation may wait for another node, and must then see what that node has written.
+func TestOnlyFrequentOperationsReadAsOfTheirArrival(t *testing.T) {
+	var reads int
+	readTwice := func(ctx context.Context) (bool, error) {
+		group := sharedread.New()
+		read := func() error {
+			reads++
+			return nil
+		}
+		return true, errors.Join(group.Do(ctx, read), group.Do(ctx, read))
+	}
+	f := NewFixture(t, func(p *Parts) { p.TokenOver = readTwice })
+
+	for method, want := range map[string]int{"POST": 1, "GET": 2} {
+		reads = 0
+		f.As(Token, Call{Method: method, Path: "/api/v1/certificates"})
+		expect.Equal(t, "the reads of "+method+" /api/v1/certificates", reads, want)
+	}
 }

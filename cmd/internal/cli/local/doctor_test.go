@@ -4,12 +4,24 @@ import (
 	"os"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/refusals"
 	"chancery/internal/exit"
 	"chancery/test/kit/expect"
 )
+
+func TestDoctorTellsAFullDatabaseFromALostOne(t *testing.T) {
+	cfg := &config.Config{Database: "postgres:///chancery"}
+	cfg.Ledger.Journal = t.TempDir() // it exists, so a CA has run here
+
+	const tooManyConnections = "53300"
+	expect.Contains(t, "the advice without a free connection", databaseStep(cfg, &pgconn.PgError{Code: tooManyConnections}).Next,
+		"raise max_connections")
+	expect.Contains(t, "the advice after another error", databaseStep(cfg, os.ErrDeadlineExceeded).Next, "chancery recover")
+}
 
 func TestDoctorReportsAnAlarmUntilItIsAcknowledged(t *testing.T) {
 	folder := protocol.SignerFolder(t.TempDir())
