@@ -123,8 +123,7 @@ func (l *Ledger) catchUp(ctx context.Context, from leafReader, head Head) error 
 		return err
 	}
 	if !next.Equal(head) {
-		return fmt.Errorf("%w: entries %d to %d in the table ledger_leaf do not produce the tree in the table ledger_head",
-			ErrTampered, l.edge.Size(), head.Size-1)
+		return otherEntries(l.edge.Size(), head.Size)
 	}
 
 	// Every decision record is an event, or is followed by one: the result of its request. So mere issuance costs no query.
@@ -153,6 +152,12 @@ func (l *Ledger) catchUp(ctx context.Context, from leafReader, head Head) error 
 
 	l.advance(next)
 	return nil
+}
+
+// otherEntries is the error for entries from..to-1 that do not belong to the stored head.
+func otherEntries(from, to uint64) error {
+	return fmt.Errorf("%w: entries %d to %d in the table ledger_leaf do not produce the tree in the table ledger_head",
+		ErrTampered, from, to-1)
 }
 
 // noteFailedGrant remembers a grant that another node has ended as failed. It may be a grant of this node, which the other node presumed

@@ -27,6 +27,7 @@ type node struct {
 	journal *audit.Journal
 	ended   chan error
 	stop    context.CancelFunc
+	wrap    func(*tables.Store) audit.Storage // optional
 }
 
 // nodes makes a ledger and opens it as several nodes.
@@ -66,7 +67,11 @@ func (n *node) open(t *testing.T, b *bench) {
 		t.Fatal(err)
 	}
 
-	n.ledger, err = audit.Open(ctx, n.db,
+	var storage audit.Storage = n.db
+	if n.wrap != nil {
+		storage = n.wrap(n.db)
+	}
+	n.ledger, err = audit.Open(ctx, storage,
 		audit.Options{Node: n.name, Build: "test", Journal: n.journal, Shared: true, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,7 @@
 package audit_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 )
@@ -123,4 +125,68 @@ func TestStartKeepsTheLinesOfALastBatchThatWasCommitted(t *testing.T) {
 	must(0, os.WriteFile(path, []byte(beforeStop), 0o600)) // as after a crash
 	a.open(t, bench)
 	expect.Equal(t, "the journal", a.journalText(), beforeStop)
+}
+
+func TestFailedSyncOfARefusedBatchClosesTheAuditLog(t *testing.T) {
+	_, all := nodes(t, "a")
+	a := all[0]
+	a.operations(t, 1, 1)
+
+	reader, unsyncable, err := os.Pipe()
+	must(0, err)
+	defer reader.Close()
+	must(0, audit.ReplaceFileForTest(a.journal, unsyncable))
+
+	_, err = a.ledger.Begin(t.Context(), certificateIntent(1), acme.UpdateContact{ID: "nobody"})
+	expect.ErrorIs(t, "Begin", err, audit.ErrDisk)
+	expect.ErrorIs(t, "Broken", a.ledger.Broken(), audit.ErrDisk)
+}
+
+// lostAnswer is storage that loses the answer to one COMMIT, and lets the test act before the node has found out the outcome.
+type lostAnswer struct {
+	*tables.Store
+	meanwhile atomic.Pointer[func()]
+	forges    atomic.Bool // changes the entries that are read
+}
+
+func (s *lostAnswer) Update(ctx context.Context, fn func(audit.Tx) error) error {
+	if err := s.Store.Update(ctx, fn); err != nil {
+		return err
+	}
+
+	if act := s.meanwhile.Swap(nil); act != nil {
+		(*act)()
+		return audit.ErrUncertain
+	}
+	return nil
+}
+
+func (s *lostAnswer) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+	return s.Store.Leaves(ctx, from, to, func(index uint64, leaf []byte) error {
+		if s.forges.Load() && index > from {
+			leaf = []byte("forged")
+		}
+		return fn(index, leaf)
+	})
+}
+
+func TestCommitInDoubtIsFoundOnlyUnderTheAuthenticHead(t *testing.T) {
+	for forges, want := range map[bool]error{false: nil, true: audit.ErrTampered} {
+		bench, all := nodes(t, "a", "b")
+		a, b := all[0], all[1]
+		storage := &lostAnswer{}
+		a.close()
+		a.wrap = func(db *tables.Store) audit.Storage {
+			storage.Store = db
+			return storage
+		}
+		a.open(t, bench)
+
+		storage.meanwhile.Store(new(func() {
+			must(b.ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil)))
+			storage.forges.Store(forges)
+		}))
+		_, err := a.ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil))
+		expect.ErrorIs(t, fmt.Sprint("Append with forged entries = ", forges), err, want)
+	}
 }

@@ -191,10 +191,10 @@ func (l *Ledger) storeBatch(batch []*item) (next *Edge, err error) {
 		mode = together
 	}
 	next, err = l.transact(mode, fill)
-	if errors.Is(err, ErrStale) {
+	if mayRepeat(err) && errors.Is(err, ErrStale) {
 		next, err = l.transact(mode, fill)
 	}
-	if !errors.Is(err, ErrTogether) && !errors.Is(err, ErrStale) {
+	if !mayRepeat(err) {
 		return next, err
 	}
 
@@ -203,6 +203,12 @@ func (l *Ledger) storeBatch(batch []*item) (next *Edge, err error) {
 		return nil, errSplit
 	}
 	return l.transact(apart, fill)
+}
+
+// mayRepeat reports whether the database has refused a batch, and no journal's disk has failed at the same time.
+func mayRepeat(err error) bool {
+	refused := errors.Is(err, ErrStale) || errors.Is(err, ErrTogether)
+	return refused && !errors.Is(err, ErrDisk)
 }
 
 // isFinal reports whether a recovery would repeat an item from its line in a journal, as it does a revocation. Such a line must not be
@@ -314,8 +320,7 @@ func (l *Ledger) transact(mode txMode, fill func(Tx, *pendingBatch) error) (*Edg
 	}
 
 	// The items of a refused batch are tried again, at other indexes. A recovery must not take their first lines for lost entries.
-	refused := errors.Is(err, ErrStale) || errors.Is(err, ErrTogether)
-	if refused && synced != nil {
+	if mayRepeat(err) && synced != nil {
 		err = cmp.Or(l.opt.Journal.void(w.from), err)
 	}
 

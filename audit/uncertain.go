@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -30,17 +31,19 @@ func (l *Ledger) resolveCommit(w *pendingBatch, cause error) error {
 		case w.next.Equal(head):
 			return nil
 		case l.edge.Equal(head):
-			return fmt.Errorf("%w: COMMIT did not take effect: %v", ErrUnavailable, cause)
+			return notCommitted(cause)
 		case l.opt.Shared && head.Size > l.edge.Size():
 			// Other nodes have written since. The batch was committed if its first entry is in its place.
-			var stored []byte
-			err = l.st.Leaves(context.Background(), l.edge.Size(), l.edge.Size()+1,
-				func(_ uint64, b []byte) error { stored = b; return nil })
-			if err == nil {
-				if bytes.Equal(stored, w.first) {
-					return nil
-				}
-				return fmt.Errorf("%w: COMMIT did not take effect: %v", ErrUnavailable, cause)
+			var next []byte
+			next, err = l.nextEntryUnder(head)
+			switch {
+			case errors.Is(err, ErrTampered):
+				return err
+			case err != nil: // try again
+			case bytes.Equal(next, w.first):
+				return nil
+			default:
+				return notCommitted(cause)
 			}
 		default:
 			return otherHead(head.Size, l.edge.Size())
@@ -50,6 +53,32 @@ func (l *Ledger) resolveCommit(w *pendingBatch, cause error) error {
 			return fmt.Errorf("%w: %w; reading the head: %v", ErrDisk, cause, err)
 		}
 	}
+}
+
+// notCommitted is the error for a COMMIT whose outcome was in doubt, and is now known.
+func notCommitted(cause error) error {
+	text := strings.TrimPrefix(cause.Error(), ErrUncertain.Error()+": ")
+	return fmt.Errorf("%w: COMMIT did not take effect: %s", ErrUnavailable, text)
+}
+
+// nextEntryUnder returns the first entry that this node does not have yet. Only the head is authentic, so all new entries must produce it.
+func (l *Ledger) nextEntryUnder(head Head) (next []byte, err error) {
+	tree := l.edge.clone()
+	err = l.st.Leaves(context.Background(), l.edge.Size(), head.Size, func(index uint64, leaf []byte) error {
+		if index == l.edge.Size() {
+			next = bytes.Clone(leaf)
+		}
+		tree.Add(LeafHash(leaf))
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	if !tree.Equal(head) {
+		return nil, otherEntries(l.edge.Size(), head.Size)
+	}
+	return next, nil
 }
 
 // awaitDatabase waits for the end of an outage. The callers of the batch in doubt must wait too, but all others are refused meanwhile.
