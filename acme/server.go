@@ -289,11 +289,17 @@ func notAllowed(allow string) *Problem {
 
 // post verifies a request and runs its endpoint.
 func (s *Server) post(r *http.Request, dir directory, e endpoint, id string) (*reply, *request, error) {
+	body, err := readBody(r)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	// The request has arrived only now. A client could otherwise hold back its body, and act after the deactivation of its account.
 	ctx := sharedread.AsOfNow(r.Context())
 	req := &request{http: r, dir: dir, id: id, reads: s.newEarlyReads()}
 	defer req.reads.wait()
 
-	if err := s.authenticate(ctx, req, e); err != nil {
+	if err := s.authenticate(ctx, req, e, body); err != nil {
 		return nil, nil, err
 	}
 	rep, err := e.post(ctx, req)
@@ -302,11 +308,7 @@ func (s *Server) post(r *http.Request, dir directory, e endpoint, id string) (*r
 
 // authenticate implements RFC 8555 §6.2 to §6.5. It checks the form of the JWS, its URL, its nonce and its signature, and then
 // that the account and the key may still be used.
-func (s *Server) authenticate(ctx context.Context, req *request, e endpoint) error {
-	body, err := readBody(req.http)
-	if err != nil {
-		return err
-	}
+func (s *Server) authenticate(ctx context.Context, req *request, e endpoint, body []byte) error {
 	env, err := parseJWS(body)
 	if err != nil {
 		return err
