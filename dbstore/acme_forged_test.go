@@ -355,6 +355,17 @@ func TestACMEReplacedKeyFinalizesNothingOnAnotherNode(t *testing.T) {
 	there.write(nil, there.processing(order, authz, "new"))
 }
 
+// A request may wait for CAA records between the check of its signature and its commit.
+func TestACMEKeyThatIsReplacedDuringARequestFinalizesNothing(t *testing.T) {
+	r := newForgeryRoom(t, true)
+	account := r.account()
+	order, authz := r.provedOrder(account.ID, "a.lab")
+	r.write(nil, acme.ChangeAccountKey{ID: account.ID, Old: account.Thumbprint, Thumbprint: "new", JWK: []byte("{}")})
+
+	r.write(audit.ErrConflict, r.processing(order, authz, account.Thumbprint))
+	r.write(nil, r.processing(order, authz, "new"))
+}
+
 func (r *forgeryRoom) revocations() (n int) {
 	r.succeed(r.store.DB().Protected().One(r.t.Context(), []any{&n}, "SELECT count(*) FROM acme_withdrawal"))
 	return n

@@ -90,9 +90,9 @@ func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
 	return t.Put(setRevocation, ofAllAuthzs+p.Account, strconv.FormatInt(micros(p.Now), 10), micros(p.Until))
 }
 
-// checkNotWithdrawn refuses an order whose account, key or authorization another node has only just revoked; see [Reader.revocationsOf].
+// checkNotWithdrawn refuses an order whose account, key or authorization was revoked after its request was read; see [Reader.revocationsOf].
 func checkNotWithdrawn(t *dbstore.Tx, p acme.OrderProcessing) error {
-	if t.RowKey() == nil || !t.Postgres() {
+	if t.RowKey() == nil {
 		return nil
 	}
 
