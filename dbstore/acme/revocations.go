@@ -90,7 +90,7 @@ func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
 	return t.Put(setRevocation, ofAllAuthzs+p.Account, strconv.FormatInt(micros(p.Now), 10), micros(p.Until))
 }
 
-// checkNotWithdrawn refuses an order whose account, key or authorization was revoked after its request was read; see [Reader.revocationsOf].
+// checkNotWithdrawn refuses an order whose account, key or authorization was revoked during the request; see [Reader.revocationsOf].
 func checkNotWithdrawn(t *dbstore.Tx, p acme.OrderProcessing) error {
 	if t.RowKey() == nil {
 		return nil
