@@ -47,7 +47,7 @@ func BenchmarkLedgerLimit(b *testing.B) {
 type ledgerRig struct {
 	b       *testing.B
 	pg      *pgcluster.Cluster
-	url     string
+	site    *site.Site
 	db      *tables.Store
 	pattern like       // of all certificates
 	authz   acme.Authz // pattern of all authorizations
@@ -59,15 +59,15 @@ type ledgerRig struct {
 
 func newLedgerRig(b *testing.B) *ledgerRig {
 	r := &ledgerRig{b: b, pg: pgcluster.New(b, "shared_buffers=2GB", "max_wal_size=8GB")}
-	r.url = r.pg.Database()
-	s := site.NewOn(b, r.url)
+	s := site.NewOn(b, r.pg.Database())
+	r.site = s
 	s.Start()
 	s.OneOrder()
 	must1(s.Issue(s.Client(), s.Token(), firstHost+".eu.corp.example"))
 	s.Stop()
 
 	ctx := b.Context()
-	r.db = must1(tables.Open(ctx, r.url))
+	r.db = s.OpenAsNode()
 	b.Cleanup(func() { r.db.Close() })
 
 	ledger, stop := r.node("pattern")
@@ -82,7 +82,7 @@ func newLedgerRig(b *testing.B) *ledgerRig {
 
 // node runs a sequencer with a connection and a journal of its own.
 func (r *ledgerRig) node(name string) (ledger *audit.Ledger, stop func()) {
-	db := must1(tables.Open(r.b.Context(), r.url))
+	db := r.site.OpenAsNode()
 	journal := must1(audit.OpenJournal(filepath.Join(r.b.TempDir(), "intents")))
 	ledger = must1(audit.Open(r.b.Context(), db,
 		audit.Options{Node: name, Build: "test", Journal: journal, Log: slog.New(slog.DiscardHandler), Shared: true}))
