@@ -155,7 +155,7 @@ bench bench-all bench-peers: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bi
 bench bench-all bench-peers bench-growth bench-ledger pgo: export CHANCERY_PROGRAM = $(CURDIR)/bin/chancery
 bench: bench-peers bin/foreign bin/foreign-pq
 	go test ./test/bench -v -run '^$$' -bench 'HSMLimit|MassRevocation|Distance' -benchtime 1x -timeout 30m
-	go test ./test/bench -run '^$$' -bench 'Limits|Signing$$|SignFile|SignRelease|Sealing|OCSP|Devices|PostQuantum|AgentAES|TwoUsers' -benchtime 3s -timeout 30m
+	go test ./test/bench -run '^$$' -bench 'Limits|Signing$$|SignFile|SignRelease|Encryption|OCSP|Devices|PostQuantum|AgentAES|TwoUsers' -benchtime 3s -timeout 30m
 
 # Every part, as ratios to its limit and with its goal: docs/developing/testing.md#benchmarks.
 bench-all: bench-peers bin/foreign bin/foreign-pq
