@@ -55,6 +55,17 @@ type credentials struct {
 	RevokedHost  keyed  // is revoked by its serial number
 	RevokedUser  keyed  // is revoked by its key
 	HostPassword string // unused, for new.net.example
+
+	Escaped *escaped // from 0.5.0 on
+}
+
+// escaped are certificates that 0.5.0 left valid, and let renew, although their holders should have lost access.
+type escaped struct {
+	RenewalOfRevoked     keyed // its predecessor is revoked
+	PredecessorOfRevoked keyed // its renewal is revoked
+	OfCompromisedKey     keyed // another certificate of its key is revoked for keyCompromise
+	PastChosenEnd        keyed // its predecessor was issued for two hours
+	OfRevokedAccount     keyed // its predecessor was requested by a service account that is revoked
 }
 
 // keyed is a private key in PKCS #8 with its certificate: DER for X.509, or the line of an SSH certificate.
@@ -105,9 +116,12 @@ func (c clients) presenting(k keyed) *http.Client {
 
 // certify gets a client certificate for a key.
 func (c clients) certify(k keyed, name string) (keyed, error) {
+	return c.certifyWith(c.Token(), k, members{"csr": k.csrPEM(name), "profile": "tls-client"})
+}
+
+func (c clients) certifyWith(token string, k keyed, request members) (keyed, error) {
 	var issued site.Issued
-	request := members{"csr": k.csrPEM(name), "profile": "tls-client"}
-	if _, err := c.API(c.Client(), c.Token(), "POST", "/api/v1/certificates", request, &issued); err != nil {
+	if _, err := c.API(c.Client(), token, "POST", "/api/v1/certificates", request, &issued); err != nil {
 		return k, err
 	}
 
@@ -186,6 +200,7 @@ func (c clients) handOutCredentials() {
 	held := credentials{Account: c.Machine("desk", "registration-officer").Token}
 	c.handOutLogins(&held)
 	c.handOutCertificates(&held)
+	held.Escaped = c.handOutEscaped()
 	c.handOutToDevices(&held)
 	c.handOutSSH(&held)
 
@@ -223,6 +238,36 @@ func (c clients) handOutCertificates(held *credentials) {
 	c.Command(0, "cert", "revoke", file, "--reason", "keyCompromise")
 
 	held.ExternalKey = c.newExternalKey("partner")
+}
+
+func (c clients) handOutEscaped() *escaped {
+	var e escaped
+	revoke := func(k keyed, cause string) {
+		c.Command(0, "cert", "revoke", c.TempFile("revoked.pem", string(certfile.PEM(k.Certificate))), "--cause", cause)
+	}
+
+	first := must1(c.certify(newKeyed(), "partner.example"))
+	e.RenewalOfRevoked = must1(c.renew(first, "partner.example"))
+	revoke(first, "cessationOfOperation")
+
+	e.PredecessorOfRevoked = must1(c.certify(newKeyed(), "supplier.example"))
+	revoke(must1(c.renew(e.PredecessorOfRevoked, "supplier.example")), "privilegeWithdrawn")
+
+	stolen := must1(c.certify(newKeyed(), "stolen.example"))
+	e.OfCompromisedKey = must1(c.certify(stolen, "twin.example"))
+	revoke(stolen, "keyCompromise")
+
+	k := newKeyed()
+	end := c.Now().Add(2 * time.Hour).UTC().Format(time.RFC3339)
+	first = must1(c.certifyWith(c.Token(), k, members{"csr": k.csrPEM("contractor.example"), "profile": "tls-client", "not_after": end}))
+	e.PastChosenEnd = must1(c.renew(first, "contractor.example"))
+
+	k = newKeyed()
+	leaked := c.Machine("leaked", "registration-officer").Token
+	first = must1(c.certifyWith(leaked, k, members{"csr": k.csrPEM("thief.example"), "profile": "tls-client"}))
+	e.OfRevokedAccount = must1(c.renew(first, "thief.example"))
+	c.Command(0, "service-account", "revoke", "leaked", "--reason", "its token has leaked")
+	return &e
 }
 
 func (c clients) newExternalKey(name string) acme.ExternalAccountBinding {

@@ -3,8 +3,6 @@ package interop
 import (
 	"database/sql"
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,17 +24,7 @@ import (
 // forEachSigner runs a subtest for each release that has an [oldSigner].
 func forEachSigner(t *testing.T, test func(t *testing.T, archive string)) {
 	tier.Real(t)
-	if released.Recording() != "" {
-		t.Skip("there is nothing to compare yet")
-	}
-
-	for _, release := range released.All(t) {
-		archive := filepath.Join(released.Dir(t, release), oldSigner)
-		if _, err := os.Stat(archive); errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		t.Run(release, func(t *testing.T) { test(t, archive) })
-	}
+	forEachArchive(t, oldSigner, func(t *testing.T, release string) { test(t, filepath.Join(released.Dir(t, release), oldSigner)) })
 }
 
 func readSignerFacts(t testing.TB, dir string) (facts signerFacts) {

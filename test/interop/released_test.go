@@ -4,7 +4,9 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -24,6 +26,10 @@ const (
 	oldFolder   = "data.tar.gz"     // on SQLite
 	oldExport   = "export.tar.gz"   // of its ledger
 	oldPostgres = "postgres.tar.gz" // on PostgreSQL: the file dump is its database, in far is a backup token, in backups its manifest
+
+	// From 0.5.0 on.
+	oldUnprotected = "postgres-without-secret.tar.gz" // on PostgreSQL without a database secret: the file dump is its database
+	oldShards      = "shards.tar.gz"                  // on SQLite, with a second CRL shard
 )
 
 // TestReleasedFolder has today's program continue with the folder and the export of each release, with one user and then behind a signer.
@@ -78,6 +84,33 @@ func TestReleasedDatabase(t *testing.T) {
 				goesOnBehindSigner(s)
 			}
 		})
+	}
+}
+
+// TestReleasedWithoutSecret has today's program continue with a PostgreSQL database that no secret has ever protected.
+func TestReleasedWithoutSecret(t *testing.T) {
+	t.Parallel()
+	forEachArchive(t, oldUnprotected, func(t *testing.T, release string) {
+		c := pgcluster.New(t)
+		s := site.NewOn(t, c.Database())
+		s.WithoutSecret = true
+		unpackOld(t, release, oldUnprotected, s.Dir)
+		c.Restore(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
+		goesOn(s)
+	})
+}
+
+// forEachArchive runs a subtest for each release that has an archive.
+func forEachArchive(t *testing.T, archive string, test func(t *testing.T, release string)) {
+	if released.Recording() != "" {
+		t.Skip("there is nothing to compare yet")
+	}
+
+	for _, release := range released.All(t) {
+		if _, err := os.Stat(filepath.Join(released.Dir(t, release), archive)); errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		t.Run(release, func(t *testing.T) { test(t, release) })
 	}
 }
 
@@ -325,6 +358,22 @@ func TestRecordRelease(t *testing.T) {
 		s.Stop()
 		c.Dump(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
 		pack(t, oldPostgres, s.Dir)
+	})
+
+	t.Run("database without a secret", func(t *testing.T) {
+		c := pgcluster.New(t)
+		s := site.NewOn(t, c.Database())
+		s.WithoutSecret = true
+		live(s)
+		s.Stop()
+		c.Dump(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
+		pack(t, oldUnprotected, s.Dir)
+	})
+
+	t.Run("shards", func(t *testing.T) {
+		s := site.New(t)
+		recordShards(s)
+		pack(t, oldShards, s.Dir)
 	})
 
 	t.Run("signer", func(t *testing.T) { recordSigner(t, filepath.Join(released.Dir(t, release), oldSigner)) })

@@ -22,7 +22,7 @@ func versionIn(t *testing.T, dir string, args ...string) string {
 func TestPackageVersionRises(t *testing.T) {
 	packaged(t)
 	version := strings.TrimSpace(program.Must(t, nil, "dpkg-deb", "-f", repo.Path("bin/chancery.deb"), "Version"))
-	for _, earlier := range []string{"0.1.0~f5f3348", "0.1.0~git20261225235959.ce5275cc", "0.2.0", "0.3.0", "0.4.0"} {
+	for _, earlier := range []string{"0.1.0~f5f3348", "0.1.0~git20261225235959.ce5275cc", "0.2.0", "0.3.0", "0.4.0", "0.5.0"} {
 		program.Must(t, nil, "dpkg", "--compare-versions", version, "gt", earlier)
 	}
 
