@@ -100,6 +100,8 @@ type Signature struct {
 	Err error
 	// Notes are facts that a reader should know, such as objects that were changed after a signature.
 	Notes []string
+	// Change describes the first change after signing that the platform tolerates, and that no signer vouches for; "": none.
+	Change string
 }
 
 // Hashes are the hash functions that signatures use, by their names in statements.

@@ -155,6 +155,7 @@ func (Format) Signatures(f *os.File, _ []byte) ([]formats.Signature, error) {
 	}
 
 	all[0].Notes = a.unsignedValues()
+	all[0].Change = cmp.Or(all[0].Notes...)
 	return all, nil
 }
 
@@ -184,7 +185,7 @@ func (a *archive) check(s signer, at int, digest []byte) formats.Signature {
 	return found
 }
 
-// unsignedValues warns of data in the signing block that no signature covers.
+// unsignedValues describes data in the signing block that no signature covers.
 func (a *archive) unsignedValues() []string {
 	size := 0
 	for _, p := range a.pairs {
@@ -197,7 +198,7 @@ func (a *archive) unsignedValues() []string {
 	if size == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("warning: %d bytes in the signing block are not signed, and anyone could have added them", size)}
+	return []string{fmt.Sprintf("%d bytes in the signing block are not signed, and anyone could have added them", size)}
 }
 
 // jarSignatureKind returns the extension of a file that belongs to a signature of scheme v1; "" for other files.

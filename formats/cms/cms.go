@@ -49,7 +49,7 @@ func (s *SignedData) UnknownAttributes() (notes []string) {
 			size += len(v)
 		}
 		notes = append(notes, fmt.Sprintf(
-			"warning: %d bytes in an unsigned attribute of the unknown type %v, which anyone could have added", size, a.oid))
+			"%d bytes in an unsigned attribute of the unknown type %v, which anyone could have added", size, a.oid))
 	}
 
 	return notes

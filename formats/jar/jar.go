@@ -94,9 +94,12 @@ func (format) Prepare(f *os.File, o formats.Options) (formats.Prepared, error) {
 	}
 
 	// A build that repacks a signed archive often keeps its manifest, whose digests then no longer match.
-	if o.Replace && c.manifest != nil {
+	// The digest of a file that it has left out would be taken for that of a file that was removed after signing.
+	if c.manifest != nil {
 		for _, s := range c.manifest.sections[1:] {
-			s.dropDigests()
+			if o.Replace || s.hasDigest() && c.Find(s.name) == nil {
+				s.dropDigests()
+			}
 		}
 	}
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -136,6 +137,9 @@ func TestRemovedFile(t *testing.T) {
 		if found[0].Err != nil {
 			t.Errorf("Signatures: Err is %+v, want none", found[0].Err)
 		}
+		if hasNotes := len(found[0].Notes) > 0; hasNotes != (found[0].Change != "") {
+			t.Errorf("Signatures: Change is %q beside the notes %q", found[0].Change, found[0].Notes)
+		}
 
 		return found[0].Notes
 	}
@@ -159,6 +163,18 @@ func TestRemovedFile(t *testing.T) {
 	if out, _ := exec.Command("jarsigner", quick, "-verify", "-verbose", less).
 		CombinedOutput(); !strings.Contains(string(out), "jar verified") {
 		t.Errorf("jarsigner must say jar verified: %s", out)
+	}
+
+	signedAgain := filepath.Join(t.TempDir(), "again.jar")
+	s.Sign(t, jar.JAR, less, signedAgain, formats.Options{}, false)
+	if n := notes(must(os.ReadFile(signedAgain))); len(n) > 0 {
+		t.Errorf("signed again without b.txt, the archive has the notes %q, want none", n)
+	}
+
+	manifest := slices.Index(rest, "META-INF/MANIFEST.MF") + 1
+	rest[manifest], _, _ = strings.Cut(rest[manifest], "Name: b.txt")
+	if n := notes(pack(t, rest...)); len(n) != 1 || !strings.Contains(n[0], `"b.txt"`) {
+		t.Errorf("without b.txt and its section the notes are %q, want one that names it", n)
 	}
 }
 

@@ -1,12 +1,10 @@
 package jar
 
 import (
-	"crypto"
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 
 	"chancery/formats"
@@ -95,40 +93,66 @@ func (c *content) read(s *signer) (found formats.Signature, err error) {
 
 	h := parsed.Hash.New()
 	h.Write(text)
+	changes := c.changes(stated)
 	return formats.Signature{
-		Frame: frame(h.Sum(nil)),
-		Value: parsed.Raw,
-		Err:   c.manifest.checkSignatureFile(stated, c.Entries),
-		Notes: c.removed(stated),
+		Frame:  frame(h.Sum(nil)),
+		Value:  parsed.Raw,
+		Err:    c.manifest.checkSignatureFile(stated, c.Entries),
+		Notes:  changes,
+		Change: cmp.Or(changes...),
 	}, nil
 }
 
-// maxNotes bounds how many missing files are named.
+// maxNotes bounds how many changes are named.
 const maxNotes = 20
 
-// removed names files that were signed and are missing. Java runs such an archive, as files may be removed without the
-// signer's consent; jarsigner warns too.
-func (c *content) removed(stated *manifest) (notes []string) {
+// changes lists what Java tolerates: files that were removed after signing, and sections of the manifest that are about no file.
+func (c *content) changes(stated *manifest) (notes []string) {
 	there := map[string]bool{}
 	for _, e := range c.Entries {
 		there[e.Name] = true
 	}
 
-	n := 0
-	for _, s := range c.manifest.sections[1:] {
-		if there[s.name] || stated.byName[s.name] == nil || !s.hasDigest() {
-			continue
-		}
-		if n++; n <= maxNotes {
-			notes = append(notes, fmt.Sprintf("warning: %q was signed and is missing from the archive", s.name))
+	for _, theirs := range stated.sections[1:] {
+		s := c.manifest.byName[theirs.name]
+		if !there[theirs.name] && (s == nil || s.hasDigest()) {
+			notes = append(notes, fmt.Sprintf("%q was signed and is missing from the archive", theirs.name))
 		}
 	}
 
-	if n > maxNotes {
-		notes = append(notes, fmt.Sprintf("warning: %d more files were signed and are missing", n-maxNotes))
+	if !stated.coversWhole(c.manifest) {
+		for _, s := range c.manifest.sections[1:] {
+			if !stated.covers(s) {
+				notes = append(notes, fmt.Sprintf("the manifest's section %q is not covered by the signature", s.name))
+			}
+		}
 	}
 
+	if len(notes) > maxNotes {
+		return append(notes[:maxNotes], fmt.Sprintf("there are %d more changes", len(notes)-maxNotes))
+	}
 	return notes
+}
+
+// coversWhole reports whether a signature file has the digest of a whole manifest.
+func (m *manifest) coversWhole(signed *manifest) bool {
+	return m.sections[0].statesDigest("-manifest", signed.text())
+}
+
+// covers reports whether a signature file has the digest of a section of the manifest.
+func (m *manifest) covers(s *section) bool {
+	theirs := m.byName[s.name]
+	return theirs != nil && theirs.statesDigest("", s.text())
+}
+
+// statesDigest reports whether an attribute such as SHA-256-Digest, followed by suffix, is the digest of text.
+func (s *section) statesDigest(suffix string, text []byte) bool {
+	for h, name := range hashNames {
+		if value, ok := s.attributes[attributeOf(name)+suffix]; ok && value == digest(h, text) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasDigest distinguishes sections for files from sections for packages, which have other attributes only.
@@ -144,13 +168,8 @@ func (s *section) hasDigest() bool {
 // checkSignatureFile checks that a signature file is about this manifest and has all files. If something was added to the manifest later,
 // the whole has another digest, but the sections are as they were.
 func (m *manifest) checkSignatureFile(stated *manifest, entries []*zipfile.Entry) error {
-	head := stated.sections[0].attributes
-	whole, main := false, false
-	for h, name := range hashNames {
-		whole = whole || head[attributeOf(name)+"-manifest"] == digest(h, m.text())
-		main = main || head[attributeOf(name)+"-manifest-main-attributes"] == digest(h, m.sections[0].text())
-	}
-
+	whole := stated.coversWhole(m)
+	main := stated.sections[0].statesDigest("-manifest-main-attributes", m.sections[0].text())
 	if !whole && !main {
 		return fmt.Errorf("%w: the manifest is not the one that was signed", formats.ErrTampered)
 	}
@@ -159,10 +178,8 @@ func (m *manifest) checkSignatureFile(stated *manifest, entries []*zipfile.Entry
 		if !signed(e) {
 			continue
 		}
-		s, theirs := m.byName[e.Name], stated.byName[e.Name]
-		if s == nil || theirs == nil || !whole && !slices.ContainsFunc(slices.Collect(maps.Keys(hashNames)), func(h crypto.Hash) bool {
-			return theirs.attributes[attributeOf(hashNames[h])] == digest(h, s.text())
-		}) {
+		s := m.byName[e.Name]
+		if s == nil || stated.byName[e.Name] == nil || !whole && !stated.covers(s) {
 			return fmt.Errorf("%w: %q is not covered by the signature", formats.ErrTampered, e.Name)
 		}
 	}

@@ -243,6 +243,7 @@ func TestAttack_SIG_04_ChangeOfCertifiedDocument(t *testing.T) {
 			t.Errorf("P%s, an annotation over the page: got %+v, %v; want a note on object 40, and valid: %t",
 				p, all, err, test.annotate)
 		}
+		expect.Contains(t, "the change that nobody vouches for", all[0].Change, "object 40")
 		if test.sign {
 			valid(t, sign(t, s, certified), 2)
 		}
@@ -294,4 +295,14 @@ func TestAttack_SIG_05_ActiveContent(t *testing.T) {
 	if err := prepare(t, packed, "active", "refuse"); err == nil || !strings.Contains(err.Error(), "JavaScript") {
 		t.Errorf("in an object stream: %v", err)
 	}
+}
+
+func TestALaterSignerVouchesForAChange(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	once := sign(t, s, document(base()))
+	changed := resave(once, map[int]string{3: annotated(once, "40 0 R"), 40: "<</Subtype /FreeText /Rect [0 0 9 9]>>"})
+
+	all, err := signatures(t, sign(t, s, changed))
+	expect.Outcome(t, "Signatures", err, "")
+	expect.Equal(t, "the changes that nobody vouches for", all[0].Change+all[1].Change, "")
 }

@@ -73,6 +73,13 @@ func (Format) Signatures(f *os.File, _ []byte) ([]formats.Signature, error) {
 		if err != nil {
 			return nil, err
 		}
+
+		// A signer vouches for what was changed before. A time-stamp does not, because anyone can get one.
+		if s.dict["SubFilter"] != name("ETSI.RFC3161") {
+			for earlier := range i {
+				all[earlier].Change = ""
+			}
+		}
 	}
 
 	return all, nil
@@ -152,6 +159,10 @@ func (f *file) check(s signature, signed *file, uses map[int][]use) (formats.Sig
 	}
 	if found, err = f.checkTrailingData(from, found); err != nil {
 		return out, err
+	}
+
+	if i := slices.IndexFunc(found, func(c change) bool { return c.level > signing }); i >= 0 {
+		out.Change = fmt.Sprintf("%s (object %d)", found[i].what, found[i].num)
 	}
 
 	out.Notes, out.Err, err = f.verdict(s.field, found)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"chancery/formats"
@@ -92,6 +93,11 @@ func CheckKey(format string, key crypto.PublicKey) error {
 		return apk.CheckKey(key)
 	}
 	return nil
+}
+
+// TakesDetached reports whether a format checks a signature that accompanies the file. The others look only into the file.
+func TakesDetached(format formats.Format) bool {
+	return slices.Contains([]string{"cms", "openpgp", "ssh", "dsse", "sigstore", "jws", "cose", "xml"}, format.Name())
 }
 
 // beginnings are the prefixes of detached signature files.

@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
@@ -30,25 +31,23 @@ const (
 // trusted Authenticode signature vouches for all of the file except its signatures. So anyone can add one, with any data in it, but
 // cannot change the content. That is not so in a PDF or a JAR, where another signer can add content.
 func (a Anchors) excuseForeign(found []formats.Signature, verdicts []Verdict) bool {
-	if !slices.ContainsFunc(verdicts, func(v Verdict) bool { return v.Valid }) {
+	// If only its revocation status is missing, a signature is not valid, but the foreign ones must not be blamed for that.
+	isTrusted := func(v Verdict) bool { return v.Valid || errors.Is(v.err, ErrRevocationUnknown) }
+	if !slices.ContainsFunc(verdicts, isTrusted) {
 		return false
 	}
 
-	valid := true
 	for i, v := range verdicts {
-		if v.Valid {
+		if isTrusted(v) {
 			continue
 		}
 
-		excused, ok := a.evaluateForeign(found[i])
-		if !ok {
-			valid = false
-			continue
+		if excused, ok := a.evaluateForeign(found[i]); ok {
+			excused.Artefact = v.Artefact
+			verdicts[i] = excused
 		}
-		excused.Artefact = v.Artefact
-		verdicts[i] = excused
 	}
-	return valid
+	return !slices.ContainsFunc(verdicts, func(v Verdict) bool { return v.err != nil })
 }
 
 // evaluateForeign returns the verdict on an Authenticode signature that fits the file and leads to none of the roots. So a signature that
@@ -78,6 +77,10 @@ func (a Anchors) evaluateForeign(s formats.Signature) (v Verdict, isForeign bool
 		} else if !errors.As(err, new(x509.UnknownAuthorityError)) {
 			return Verdict{}, false
 		}
+	}
+
+	if err := a.checkChange(cmp.Or(unknown...)); err != nil {
+		return Verdict{Problem: err.Error(), Signer: signer.Subject.String(), err: err}, true
 	}
 
 	v = Verdict{Foreign: true, Problem: notChecked, Signer: signer.Subject.String(), Notes: slices.Concat(s.Notes, unknown)}

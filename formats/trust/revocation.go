@@ -86,10 +86,10 @@ func (a Anchors) evaluateRevocation(v *Verdict, chain []*x509.Certificate, at ti
 	var revokedLater, unknown bool
 	for i, c := range chain[:len(chain)-1] {
 		revocation, err := a.revoked(v, c, chain[i+1], at)
-		if err != nil && !unknown && !revokedLater {
-			v.Notes = append(v.Notes, fmt.Sprintf("whether %s is revoked could not be determined: %v", c.Subject, err))
+		if err != nil {
+			a.noteUnknown(v, c, err)
+			unknown = true
 		}
-		unknown = unknown || err != nil
 		if revocation == nil {
 			continue
 		}
@@ -109,6 +109,13 @@ func (a Anchors) evaluateRevocation(v *Verdict, chain []*x509.Certificate, at ti
 		v.Revocation = "good"
 	}
 	return nil
+}
+
+// noteUnknown records a status that could not be learnt. The evaluation goes on, because it may find a definite fault.
+func (a Anchors) noteUnknown(v *Verdict, c *x509.Certificate, cause error) {
+	if a.Revoked != nil && v.unknown == nil {
+		v.unknown = fmt.Errorf("%w for %s: %v", ErrRevocationUnknown, c.Subject, cause)
+	}
 }
 
 // revoked checks revocation online. If that fails, it uses the newest embedded CRL that was still valid at signing time. An

@@ -49,6 +49,10 @@ func TestStrangeData(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AddCert(s.Root)
 	r, err := trust.File(signed, "", nil, trust.Anchors{Roots: roots})
+	expect.Outcome(t, "File", err, "")
+	expect.ErrorIs(t, "the verdict", r.Err(), trust.ErrUnsignedChange)
+
+	r, err = trust.File(signed, "", nil, trust.Anchors{Roots: roots, AllowChanges: true})
 	if err != nil {
 		t.Fatalf("the verifier's report: %v", err)
 	}
@@ -60,6 +64,5 @@ func TestStrangeData(t *testing.T) {
 	}
 
 	notes := strings.Join(r.Signatures[0].Notes, "\n")
-	expect.Contains(t, "the signature: notes", notes, "warning")
 	expect.Contains(t, "the signature: notes", notes, "1.3.6.1.4.1.99999.1")
 }

@@ -4,6 +4,7 @@ package trust
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/x509"
 	"encoding/asn1"
@@ -34,9 +35,11 @@ type Anchors struct {
 	// Signer is the expected signer's certificate and chain, for formats that may omit certificates or CA certificates; nil
 	// accepts any signer whose certificate is included.
 	Signer []*x509.Certificate
-	// Revoked returns the revocation of an issuer's certificate, or nil if it has none. An error means that the status is unknown.
-	// If the function is nil, nothing is looked up.
+	// Revoked returns the revocation of an issuer's certificate, or nil if it has none. An error means that the status is unknown, which
+	// fails the signature. If the function is nil, nothing is looked up, and an unknown status is accepted.
 	Revoked func(c, issuer *x509.Certificate) (*Revocation, error)
+	// AllowChanges accepts what would otherwise be [ErrUnsignedChange].
+	AllowChanges bool
 
 	lists []*x509.RevocationList // embedded in the file
 }
@@ -48,14 +51,26 @@ type Report struct {
 	Signatures []Verdict `json:"signatures"`
 }
 
-// Problem returns why the file is not valid, or "".
-func (r *Report) Problem() string {
+// Sentinels for the failures that a user may choose to accept.
+var (
+	// ErrRevocationUnknown means that the signature is good in every other respect.
+	ErrRevocationUnknown = errors.New("revocation could not be checked")
+	// ErrUnsignedChange means that the file's platform would accept the signature, although the file is not as it was signed.
+	ErrUnsignedChange = errors.New("file has a change that no signature covers")
+)
+
+// Err returns why the file is not valid, or nil. It is [ErrRevocationUnknown] only if nothing else is wrong.
+func (r *Report) Err() (err error) {
+	if r.Valid {
+		return nil
+	}
+
 	for _, v := range r.Signatures {
-		if !v.Valid && !v.Foreign {
-			return v.Problem
+		if v.err != nil && (err == nil || errors.Is(err, ErrRevocationUnknown)) {
+			err = v.err
 		}
 	}
-	return ""
+	return cmp.Or(err, formats.ErrUnsigned)
 }
 
 // Verdict is the result of verifying one signature.
@@ -74,6 +89,10 @@ type Verdict struct {
 	Revocation string   `json:"revocation,omitempty"`
 	Notes      []string `json:"notes,omitempty"`
 	Artefact   []byte   `json:"-"` // the signature's own bytes, by which the audit log knows it
+
+	err     error  // see Problem
+	change  string // see [formats.Signature.Change]
+	unknown error  // the first revocation status that could not be learnt
 }
 
 // File examines a file. format is "" to detect it; detached is a detached signature, or nil. Errors: formats.ErrUnsigned,
@@ -92,6 +111,10 @@ func File(f *os.File, format string, detached []byte, a Anchors) (*Report, error
 		if of, err = registry.Detect(f); err != nil {
 			return nil, err
 		}
+	}
+
+	if detached != nil && !registry.TakesDetached(of) {
+		return nil, fmt.Errorf("%w: the detached signature has no known format, and %s embeds its own", formats.ErrMalformed, of.Name())
 	}
 
 	if a.Roots == nil { // package x509 would use the system roots
@@ -134,7 +157,7 @@ func hasSigner(s formats.Signature) bool {
 }
 
 func (a Anchors) evaluate(format string, s formats.Signature) (v Verdict) {
-	v.Notes, v.Artefact = s.Notes, s.Value
+	v = Verdict{Notes: s.Notes, Artefact: s.Value, change: s.Change}
 	err := s.Err
 	if err == nil {
 		switch frame := s.Frame.(type) {
@@ -155,11 +178,19 @@ func (a Anchors) evaluate(format string, s formats.Signature) (v Verdict) {
 		}
 	}
 
-	if err != nil {
-		v.Problem = err.Error()
+	v.err = cmp.Or(err, a.checkChange(v.change), v.unknown)
+	if v.err != nil {
+		v.Problem = v.err.Error()
 	}
-	v.Valid = err == nil
+	v.Valid = v.err == nil
 	return v
+}
+
+func (a Anchors) checkChange(change string) error {
+	if change == "" || a.AllowChanges {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", ErrUnsignedChange, change)
 }
 
 // OIDDocumentSigning is id-kp-documentSigning (RFC 9336 §3.1).
@@ -216,7 +247,9 @@ func (a Anchors) evaluateCMS(v *Verdict, code bool, frame *formats.CMS, value []
 		return err
 	}
 
-	v.Notes = append(v.Notes, signed.UnknownAttributes()...)
+	added := signed.UnknownAttributes()
+	v.Notes = append(v.Notes, added...)
+	v.change = cmp.Or(v.change, cmp.Or(added...))
 	if frame.ContentType.Equal(timestamp.ContentType) { // a time-stamp over a document, as in PDF
 		stamp, err := a.evaluateStamp(v, value)
 		if err == nil {
@@ -266,7 +299,7 @@ func (a Anchors) evaluateStamp(v *Verdict, token []byte) (*timestamp.Token, erro
 	for i, c := range chain[:len(chain)-1] {
 		revocation, err := a.revoked(v, c, chain[i+1], stamp.Time)
 		if err != nil {
-			v.Notes = append(v.Notes, fmt.Sprintf("whether %s is revoked could not be determined: %v", c.Subject, err))
+			a.noteUnknown(v, c, err)
 		} else if revocation != nil {
 			return nil, fmt.Errorf("%w: the certificate of %s was revoked on %s, and its time-stamps with it",
 				timestamp.ErrUntrusted, c.Subject, revocation.date().Format(time.RFC3339))

@@ -16,7 +16,7 @@ const (
 	Pending     = 5 // the request is waiting for the officers
 	HSM         = 6 // an HSM needs an operator; trying again may lock it
 	Verify      = 7 // a signature, a proof or the audit log does not verify
-	Unavailable = 8 // no HSM can be reached, or a proof is missing; trying again may help
+	Unavailable = 8 // no HSM or CRL can be reached, or a proof is missing; trying again may help
 )
 
 // Error is an error with an exit code.

@@ -117,7 +117,10 @@ func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 		return a, err
 	}
 
+	inGoodStanding := map[string]bool{} // by DER; an offline root's intermediates are not in the inventory
 	for _, i := range issuers {
+		inGoodStanding[string(i.DER)] = !i.Revoked && i.ExternalParent == ""
+
 		c, err := certfile.Parse(i.DER)
 		if err != nil {
 			return a, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
@@ -129,8 +132,10 @@ func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 		found, err := e.CA.CertificateByDER(ctx, c.Raw)
 		var denial *refusal.Error
 		switch {
+		case errors.As(err, &denial) && inGoodStanding[string(c.Raw)]:
+			return nil, nil
 		case errors.As(err, &denial):
-			return nil, errors.New("another CA issued it, or this one before its audit log began")
+			return nil, errors.New("this CA has no record of it; chancery-sign verify can fetch its issuer's CRL")
 		case err != nil:
 			e.Log.Warn("revocation could not be looked up", "err", err)
 			return nil, errors.New("the database does not respond")

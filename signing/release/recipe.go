@@ -77,6 +77,11 @@ func (r Recipe) fieldsOf(format string) map[string]string {
 		}
 	}
 
+	// The fields for all formats are meant for embedded signatures. A release also has files that only get a detached one.
+	if format == "cms" || format == "openpgp" {
+		maps.DeleteFunc(fields, func(name, _ string) bool { return name != "armor" && r.Fields[format+":"+name] == "" })
+	}
+
 	if len(fields) == 0 {
 		return nil
 	}

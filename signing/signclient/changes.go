@@ -31,7 +31,10 @@ const stageCount = 3
 func (s *session) stagesOf(files []*outcome) (stages [stageCount][]*outcome) {
 	for _, f := range files {
 		n := 0
-		if !s.options.detached {
+		switch {
+		case f.follows:
+			n = 1
+		case !s.options.detached:
 			n = stageOf(f.path)
 		}
 		stages[n] = append(stages[n], f)
@@ -45,7 +48,7 @@ func isListedBy(listed, by string, extensions ...string) bool {
 	return beside && stageOf(listed) < stageOf(by) && hasExtension(listed, extensions...)
 }
 
-// keepUploadsWhole takes the binary packages of Debian uploads out of a run, since an archive wants them as they were built. It
+// keepUploadsWhole leaves the binary packages of Debian uploads unchanged, since an archive wants them as they were built. It
 // refuses an upload that cannot be signed, before any of its files is changed.
 func (s *session) keepUploadsWhole(jobs []job) (kept []job, err error) {
 	w := s.options
@@ -60,6 +63,8 @@ func (s *session) keepUploadsWhole(jobs []job) (kept []job, err error) {
 		}
 
 		switch {
+		case isListed(".deb", ".udeb", ".ddeb") && w.out == "":
+			kept = append(kept, job{path: j.path, detached: true})
 		case isListed(".deb", ".udeb", ".ddeb"):
 			s.warn("%s stays unsigned: its upload lists its checksum", j.path)
 		case isListed(".dsc", ".buildinfo") && w.out != "":

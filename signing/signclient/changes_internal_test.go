@@ -19,9 +19,11 @@ func TestAnUploadStaysWhole(t *testing.T) {
 
 	var paths []string
 	for _, j := range kept {
-		paths = append(paths, j.path)
+		if !j.detached {
+			paths = append(paths, j.path)
+		}
 	}
-	expect.Equal(t, "the files that are signed", paths, []string{"up/a.changes", "up/a.dsc", "other/b.deb"})
+	expect.Equal(t, "the files that are changed", paths, []string{"up/a.changes", "up/a.dsc", "other/b.deb"})
 
 	s.options.out = "signed"
 	_, err = s.keepUploadsWhole(jobs)

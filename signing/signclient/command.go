@@ -16,8 +16,9 @@ import (
 
 // options are the arguments and flags of the sign command.
 type options struct {
-	paths []string
-	many  bool // there may be more than one signature, so a summary is printed, and --out is a folder
+	paths   []string
+	exclude exclusions
+	many    bool // there may be more than one signature, so a summary is printed, and --out is a folder
 
 	key, format, reason string
 	fields              map[string]string
@@ -38,6 +39,7 @@ type options struct {
 func (w options) of(j job) options {
 	w.path = j.path
 	w.out = j.out
+	w.detached = w.detached || j.detached
 	return w
 }
 
@@ -53,8 +55,9 @@ produces InRelease next to it. All other files, formats that the key does not si
 detached signature: FILE.p7s (CMS), or FILE.asc with an OpenPGP key. A detached signature is never written to an --out
 that is named like a signed file. A file whose content does not match its name is refused, with the reason.
 
-A FOLDER stands for the files below it whose names imply an embedded signature, or with --detached for all of them. Many files
-need one approval. If a run is interrupted, the same command resumes it, and signs nothing twice.
+A FOLDER stands for all files below it: those that cannot embed a signature get a detached one. With --out or --format,
+only the files that embed one are signed. Many files need one approval.
+If a run is interrupted, the same command resumes it, and signs nothing twice.
 
 Exit code 5: an approval or a second builder is missing; the message says how to continue.`
 
@@ -81,7 +84,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 			w.paths, w.many = expandPatterns(args)
 			intoFolder := isFolder(w.out) || w.out != "" && os.IsPathSeparator(w.out[len(w.out)-1])
 			w.many = w.many || len(w.paths) > 1 || isFolder(w.paths[0]) || w.inside || intoFolder
-			if err := errors.Join(w.setLevel(level), w.setRequest(request), w.check()); err != nil {
+			if err := errors.Join(w.setLevel(level), w.setRequest(request), w.check(), w.exclude.check()); err != nil {
 				return err
 			}
 			return run(c, s, w)
@@ -97,6 +100,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 	f.BoolVar(&w.detached, "detached", false, "leave FILE unchanged and write a detached signature")
 	f.BoolVar(&w.replace, "replace", false, "remove the signatures of others")
 	f.BoolVar(&w.inside, "inside", false, "first sign the programs and other files inside ZIP, NuGet and MSIX packages")
+	w.exclude.addFlag(c)
 	f.StringVarP(&w.out, "out", "o", "",
 		"`FILE` to write, or - for standard output; a folder for many files; the default depends on the format")
 

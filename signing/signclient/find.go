@@ -1,15 +1,21 @@
 package signclient
 
 import (
+	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
+	"chancery/formats"
+	"chancery/formats/cms"
 	"chancery/formats/container"
+	"chancery/formats/openpgp"
 	"chancery/formats/registry"
 	"chancery/signing/release"
 )
@@ -37,19 +43,19 @@ type finder struct {
 	*session
 	jobs       []job
 	passedOver int
-	seen       map[string]bool   // the real paths of the jobs
+	seen       map[string]int    // the index in jobs, by the real path
 	outs       map[string]string // by path in the folder of --out: the file that is written there
 }
 
 // findFiles lists the files that the user has named, and those below the named folders that the key signs. passedOver counts the
 // other files of those folders.
 func (s *session) findFiles() (jobs []job, passedOver int, err error) {
-	f := &finder{session: s, seen: map[string]bool{}, outs: map[string]string{}}
+	f := &finder{session: s, seen: map[string]int{}, outs: map[string]string{}}
 	for _, path := range s.options.paths {
 		if isFolder(path) {
 			err = f.addFolder(path)
 		} else {
-			err = f.add(path, filepath.Base(path))
+			err = f.add(job{path: path}, filepath.Base(path))
 		}
 		if err != nil {
 			return nil, 0, err
@@ -75,34 +81,95 @@ func (f *finder) addFolder(folder string) error {
 		path := filepath.Join(folder, filepath.FromSlash(name))
 		if entry.IsDir() {
 			info, _ := entry.Info()
-			if isOutput := name != "." && os.SameFile(info, out); isOutput || entry.Name() == ".git" {
+			if isOutput := name != "." && os.SameFile(info, out); isOutput || entry.Name() == ".git" || f.options.exclude.match(name) {
 				return fs.SkipDir
 			}
 			return nil
 		}
-		if entry.Type().IsRegular() && f.takesSignature(path) {
-			return f.add(path, filepath.FromSlash(name))
-		}
 
 		switch {
-		case !registry.ImpliesEmbedded(path) || f.options.format != "auto":
+		case isSignatureOf(path, isRegular) || isLeftover(path):
+			return nil
+		case f.options.exclude.match(name):
 		case !entry.Type().IsRegular():
-			f.warn("%s stays unsigned: links in a folder are not followed", path)
-		default:
-			f.warn("%s stays unsigned: key %s does not sign its type; name the file itself to see why", path, f.options.key)
+			if !leadsInto(folder, path) {
+				f.warn("%s stays unsigned: links in a folder are not followed", path)
+			}
+		case f.takesSignature(path):
+			return f.addOwn(path, filepath.FromSlash(name))
+		case f.takesDetached(path):
+			return f.add(job{path: path, detached: true}, filepath.FromSlash(name))
+		case f.options.format == "auto" && (f.options.out == "" || registry.ImpliesEmbedded(path)):
+			f.warn("%s stays unsigned: key %s does not sign its type, or it has another signer's detached signature", path, f.options.key)
 		}
 		f.passedOver++
 		return nil
 	})
 }
 
-// takesSignature reports whether a file in a folder is signed.
+// addOwn adds a file that is signed in the way that the options ask for.
+func (f *finder) addOwn(path, name string) error {
+	if err := f.add(job{path: path}, name); err != nil {
+		return err
+	}
+
+	// A ZIP archive has no place for a signature, and its digest is known only after its content is signed: too late for an approval.
+	switch {
+	case !f.options.inside || !hasExtension(path, ".zip") || !f.takesDetached(path):
+	case f.key.Policy.Approval:
+		f.warn("%s itself stays unsigned; after this run, sign it without --inside", path)
+	default:
+		f.jobs = append(f.jobs, job{path: path, detached: true, follows: true})
+	}
+	return nil
+}
+
+// takesDetached reports whether a file that embeds no signature of this key gets a detached one.
+func (f *finder) takesDetached(path string) bool {
+	format := f.key.detachedFormat()
+	if format == nil || f.options.out != "" || f.options.format != "auto" {
+		return false
+	}
+
+	// A file that cannot be read is taken, so that its error is reported.
+	content, err := open(path)
+	if err != nil {
+		return true
+	}
+	defer content.Close()
+
+	// The key for the file's own format will change the file, which would break a detached signature.
+	if own, _ := release.EmbeddedFormat(content, registry.Names()); own != nil {
+		return false
+	}
+	return f.options.replace || !f.key.hasSignatureOfOthers(content, format)
+}
+
+// hasSignatureOfOthers reports whether signing would overwrite somebody else's detached signature, such as that of an upstream archive.
+func (k *key) hasSignatureOfOthers(content *os.File, format formats.Format) bool {
+	if format.Name() == "cms" {
+		signature, _ := readFile(content.Name()+".p7s", maxDetached) // there is usually none
+		signed, err := cms.Parse(signature)
+		return err == nil && k.signer != nil && !bytes.Equal(signed.Chain[0].RawSubject, k.signer.RawSubject)
+	}
+
+	signature, err := readFile(content.Name()+".asc", maxDetached)
+	if err != nil {
+		return false
+	}
+
+	found, _ := format.Signatures(content, signature) // what cannot be read is not worth keeping
+	return slices.ContainsFunc(found, func(s formats.Signature) bool {
+		return s.Err == nil && errors.Is(k.checkSignature(s.Frame, s.Value), openpgp.ErrUnknownKey)
+	})
+}
+
+// takesSignature reports whether a file in a folder is signed in the way that the options ask for.
 func (f *finder) takesSignature(path string) bool {
 	w := f.options
 	switch {
 	case w.detached:
-		isHidden := strings.HasPrefix(filepath.Base(path), ".")
-		return !isHidden && !hasExtension(path, ".p7s", ".asc", ".sig", ".xmlsig")
+		return true
 	case w.inside && hasExtension(path, ".zip"), w.format == "jscript" && hasExtension(path, ".js"):
 		return true
 	case !registry.MayEmbed(path):
@@ -124,7 +191,8 @@ func (f *finder) takesSignature(path string) bool {
 }
 
 // add adds a file once, however it is reached. name is its place in the folder of --out.
-func (f *finder) add(path, name string) error {
+func (f *finder) add(j job, name string) error {
+	path := j.path
 	resolved, err := filepath.EvalSymlinks(path)
 	if err == nil {
 		resolved, err = filepath.Abs(resolved)
@@ -132,12 +200,12 @@ func (f *finder) add(path, name string) error {
 	if err != nil {
 		return err
 	}
-	if f.seen[resolved] {
+	if i, seen := f.seen[resolved]; seen {
+		f.jobs[i].detached = f.jobs[i].detached && j.detached // a file that is also named is signed in its own format
 		return nil
 	}
-	f.seen[resolved] = true
+	f.seen[resolved] = len(f.jobs)
 
-	j := job{path: path}
 	if f.options.out != "" {
 		j.out = filepath.Join(f.options.out, name)
 		if other, taken := f.outs[j.out]; taken {
@@ -162,6 +230,17 @@ func isSameFile(a, b string) bool {
 
 // leftover matches the name of a temporary file of safefile.Temp, and gives the name that it was to have.
 var leftover = regexp.MustCompile(`^\.(.+)\.[0-9]+$`)
+
+// isLeftover reports whether a file is named like a half-written copy of its neighbour, or of that neighbour's signature.
+func isLeftover(path string) bool {
+	match := leftover.FindStringSubmatch(filepath.Base(path))
+	if match == nil {
+		return false
+	}
+
+	meant := filepath.Join(filepath.Dir(path), match[1])
+	return isRegular(meant) || isSignatureOf(meant, isRegular)
+}
 
 // removeLeftovers deletes the half-written copies that a killed run has left beside the files, so that they are not shipped.
 func removeLeftovers(jobs []job) {

@@ -30,8 +30,15 @@ func open(path string) (*os.File, error) {
 	return f, nil
 }
 
-// detachedFormats lists the detached formats that any file can be signed in, without a change to it.
-var detachedFormats = []string{"cms", "openpgp"}
+// detachedFormat returns the format in which the key signs any file without a change to it, or nil.
+func (k *key) detachedFormat() formats.Format {
+	for _, name := range []string{"cms", "openpgp"} {
+		if slices.Contains(k.Formats, name) {
+			return registry.ByName(name)
+		}
+	}
+	return nil
+}
 
 // chooseFormat finds the format: the format that the user names, or the file's own format if the key signs that, or a detached format.
 func chooseFormat(f *os.File, k *key, w options) (formats.Format, error) {
@@ -53,12 +60,9 @@ func chooseFormat(f *os.File, k *key, w options) (formats.Format, error) {
 		return nil, err
 	}
 
-	for _, name := range detachedFormats {
-		if slices.Contains(k.Formats, name) {
-			return registry.ByName(name), nil
-		}
+	if detached := k.detachedFormat(); detached != nil {
+		return detached, nil
 	}
-
 	return nil, fmt.Errorf("%s has the format %s; key %s signs %v", w.path, of.Name(), w.key, k.Formats)
 }
 

@@ -215,7 +215,7 @@ func (j *journal) noteSigned(path string, signed *os.File, r result) error {
 // repeats its signature, which is written again.
 func (j *journal) recognize(_ context.Context, f *outcome) error {
 	line, noted := j.signed[f.path]
-	if !noted {
+	if !noted || f.detached {
 		return nil
 	}
 

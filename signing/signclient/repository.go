@@ -20,7 +20,7 @@ func (s *session) warnOfIndexes(jobs []job) {
 
 	warned := map[string]bool{}
 	for _, j := range jobs {
-		if index := findIndex(j.path); index != "" && !warned[index] {
+		if index := findIndex(j.path); index != "" && !j.detached && !warned[index] {
 			warned[index] = true
 			s.warn("signing changes the checksums that %s lists; index the repository again before you sign and publish its index", index)
 		}

@@ -38,6 +38,9 @@ type session struct {
 type job struct {
 	path string
 	out  string // as --out has it for one file; "": the format decides
+	// detached is set for a file that gets a detached signature only so that its folder verifies.
+	detached bool
+	follows  bool // another job rewrites the file first
 }
 
 // result is the output that sign prints about a file with --json.
@@ -183,7 +186,10 @@ func (s *session) describe(ctx context.Context, f *source) (release.File, *targe
 	described := release.File{Name: filepath.ToSlash(f.path)}
 
 	var err error
-	if described.Package, err = s.describePackage(ctx, f); err != nil {
+	if !f.detached {
+		described.Package, err = s.describePackage(ctx, f)
+	}
+	if err != nil {
 		return described, nil, err
 	}
 	if described.Package != nil {
@@ -194,7 +200,7 @@ func (s *session) describe(ctx context.Context, f *source) (release.File, *targe
 	if err != nil {
 		return described, nil, err
 	}
-	if err := s.checkPDFOptions(f.path, format); err != nil {
+	if err := s.checkFormatOptions(f.path, format); err != nil {
 		return described, nil, err
 	}
 
@@ -210,11 +216,13 @@ func (s *session) describe(ctx context.Context, f *source) (release.File, *targe
 	return described, t, nil
 }
 
-// checkPDFOptions refuses options that only a PDF takes for another file. Among many files they are for the PDFs.
-func (s *session) checkPDFOptions(path string, format formats.Format) error {
+// checkFormatOptions refuses options that the format of a single file does not take. Among many files they are for the others.
+func (s *session) checkFormatOptions(path string, format formats.Format) error {
 	switch w := s.options; {
 	case w.many || format.Name() == "pdf":
 		return nil
+	case len(w.fields) > 0 && format.Name() == "cms":
+		return usage("%s would be signed as cms, which takes no --field", path)
 	case w.level != "":
 		return usage("--level is for the format pdf; %s would be signed as %s", path, format.Name())
 	case len(s.recipe.Attachments) > 0:
@@ -246,7 +254,7 @@ func (s *session) prepare(ctx context.Context, content *os.File, j job, format f
 
 	t := &target{format: format, prepared: prepared, source: content}
 	t.lasting = longTermSource{server: s.server, key: w.key, warn: func(text string) { s.warn("%s: %s", j.path, text) }}
-	if _, alone := prepared.Detached(); alone && w.format == "auto" && !w.detached {
+	if _, alone := prepared.Detached(); alone && w.format == "auto" && !s.options.detached {
 		t.notice = unsignedNotice(content, w)
 	}
 	return t, nil

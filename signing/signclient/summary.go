@@ -23,7 +23,7 @@ type summary struct {
 	Inside   int          `json:"signed_inside"`
 	Failed   int          `json:"failed"`
 	NotTried int          `json:"not_tried"`
-	Skipped  int          `json:"skipped"` // files in folders that take no signature of this key
+	Skipped  int          `json:"skipped"` // files in folders that are excluded, or take no signature of this key
 	Files    []result     `json:"files"`
 	Failures []fileFailed `json:"failures"`
 }
@@ -115,7 +115,7 @@ func (sum summary) totals(p policy) string {
 		text string
 	}{
 		{sum.Resumed, "signed by an earlier run"}, {sum.Failed, "failed"}, {sum.NotTried, "not signed yet"},
-		{sum.Skipped, "of other types left unchanged"},
+		{sum.Skipped, "skipped"},
 	} {
 		if more.n > 0 {
 			line += fmt.Sprintf("; %d %s", more.n, more.text)

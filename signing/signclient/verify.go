@@ -2,11 +2,13 @@ package signclient
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,7 +24,8 @@ import (
 // verifyOptions are the flags of the verify command.
 type verifyOptions struct {
 	path, format, sig, trust, keyring, signer string
-	offline, asJSON                           bool
+	offline, allowChanges, asJSON             bool
+	exclude                                   exclusions
 }
 
 // VerifyCommand is `verify FILE|FOLDER…`, which needs no server. roots names the file of trusted roots that is used without --trust; "":
@@ -33,12 +36,12 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 		Use: "verify FILE|FOLDER...", Short: "Check the signatures of files, without the server",
 		Long: "Every signature in FILE, or its detached signature (FILE.p7s, FILE.asc, FILE.sig …), must be valid and chain to a\n" +
 			"trusted root. The only exception is a vendor's Authenticode signature beside a trusted signature. A FOLDER stands for\n" +
-			"the files below it that have a format with embedded signatures, or a detached signature beside them. With several\n" +
-			"files, each gets one line. Revocation is checked against the CRL that the signer's certificate names; an unreachable\n" +
-			"CRL is reported but is not an error. After a key compromise, only signatures that were time-stamped before the\n" +
-			"compromise are valid, and none are if it has no date. Exit code 7: a signature is invalid, or there is none.",
+			"all files below it, and each must be signed unless it is excluded. Revocation is checked against the CRLs that the\n" +
+			"certificates name. After a key compromise, only signatures that were time-stamped before the compromise are valid,\n" +
+			"and none are if it has no date.\n\n" +
+			"Exit code 7: a signature is invalid or missing, or the file was changed. Exit code 8: revocation could not be checked.",
 		Example: "  verify setup.exe --roots root.pem\n  verify notes.txt --sig notes.txt.p7s --roots root.pem --offline\n" +
-			"  verify app.deb --keyring packages.asc\n  verify dist --roots root.pem --json",
+			"  verify app.deb --keyring packages.asc\n  verify dist --roots root.pem --exclude '*.md' --json",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return usage("give a FILE or FOLDER; see %s --help", c.CommandPath())
@@ -70,6 +73,9 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 	f.StringVar(&v.signer, "signer", "",
 		"PEM `FILE` of the expected signer's certificate and chain, for signatures that carry none (ssh, dsse)")
 	f.BoolVar(&v.offline, "offline", false, "do not check whether certificates are revoked")
+	f.BoolVar(&v.allowChanges, "allow-changes", false,
+		"accept later changes that the file's platform tolerates, such as annotations in a PDF or files removed from a JAR")
+	v.exclude.addFlag(c)
 	f.BoolVar(&v.asJSON, "json", false, "print the report as JSON")
 	return c
 }
@@ -102,13 +108,14 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 		}
 	}
 
+	if err := r.Err(); err != nil {
+		return exit.Errorf(exitCodeOf(err), "%s: %s", v.path, visible(withRemedy(err)))
+	}
+	if v.asJSON {
+		return nil
+	}
+
 	for _, s := range r.Signatures {
-		if !s.Valid && !s.Foreign {
-			return exit.Errorf(exit.Verify, "%s: %s", v.path, visible(s.Problem))
-		}
-		if v.asJSON {
-			continue
-		}
 		if s.Foreign {
 			plaintext.Printf(c.OutOrStdout(), "NOTE: %s is %s\n", v.path, foreignNote(s))
 			printNotes(c.OutOrStdout(), s)
@@ -128,6 +135,25 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 	}
 
 	return nil
+}
+
+// exitCodeOf tells a signature that is not valid from one that could not be checked.
+func exitCodeOf(err error) int {
+	if errors.Is(err, trust.ErrRevocationUnknown) {
+		return exit.Unavailable
+	}
+	return exit.Verify
+}
+
+// withRemedy names the flag that accepts a failure, if there is one.
+func withRemedy(err error) string {
+	switch {
+	case errors.Is(err, trust.ErrRevocationUnknown):
+		return err.Error() + "; try again, or add --offline to skip this check"
+	case errors.Is(err, trust.ErrUnsignedChange):
+		return err.Error() + "; --allow-changes accepts that"
+	}
+	return err.Error()
 }
 
 func printNotes(w io.Writer, s trust.Verdict) {
@@ -160,19 +186,26 @@ func (v *verifyOptions) examine(f *os.File, a trust.Anchors) (*trust.Report, err
 		return r, err
 	}
 
-	for _, e := range DetachedExtensions {
-		signature, missing := readFile(f.Name()+e.Ending, maxDetached)
-		if missing != nil {
-			continue
-		}
-		format := v.format
-		if format == "" {
-			format = e.Format
-		}
-		return trust.File(f, format, signature, a)
+	if beside := signaturesBeside(f.Name()); len(beside) > 0 {
+		return v.examineDetached(f, beside[0], a)
+	}
+	return nil, err
+}
+
+// examineDetached checks a file against a signature that is named as in [DetachedExtensions].
+func (v *verifyOptions) examineDetached(f *os.File, path string, a trust.Anchors) (*trust.Report, error) {
+	signature, err := readFile(path, maxDetached)
+	if err != nil {
+		return nil, err
 	}
 
-	return nil, err
+	format := v.format
+	for _, e := range DetachedExtensions {
+		if strings.HasSuffix(path, e.Ending) {
+			format = cmp.Or(format, e.Format)
+		}
+	}
+	return trust.File(f, format, signature, a)
 }
 
 func (v *verifyOptions) anchors(c *cobra.Command) (a trust.Anchors, err error) {
@@ -197,6 +230,7 @@ func (v *verifyOptions) anchors(c *cobra.Command) (a trust.Anchors, err error) {
 		}
 	}
 
+	a.AllowChanges = v.allowChanges
 	if !v.offline {
 		a.Revoked = (&crlCache{ctx: c.Context()}).revoked
 	}

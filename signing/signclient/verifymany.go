@@ -1,6 +1,7 @@
 package signclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,10 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/formats"
-	"chancery/formats/authenticode"
-	"chancery/formats/cms"
-	"chancery/formats/registry"
 	"chancery/formats/trust"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
@@ -24,11 +21,11 @@ import (
 
 // verifySummary is the report on several files.
 type verifySummary struct {
-	Valid      bool           `json:"valid"` // there is a file, and none has failed
-	Verified   int            `json:"verified"`
-	Failed     int            `json:"failed"`
-	PassedOver []string       `json:"passed_over"` // files of folders that hold no signature, and have none beside them
-	Files      []verifiedFile `json:"files"`
+	Valid    bool           `json:"valid"` // there is a file, and none has failed
+	Verified int            `json:"verified"`
+	Failed   int            `json:"failed"`
+	Excluded []string       `json:"passed_over"` // the files and folders that match --exclude
+	Files    []verifiedFile `json:"files"`
 }
 
 // verifiedFile is the report on one file.
@@ -46,11 +43,7 @@ type manyVerifier struct {
 	command *cobra.Command
 	anchors trust.Anchors
 	summary verifySummary
-}
-
-func isFolder(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
+	invalid bool // a file has failed for another reason than an unknown revocation status
 }
 
 // runMany verifies files and folders. A file that fails does not keep the others from being checked.
@@ -59,22 +52,26 @@ func (v *verifyOptions) runMany(c *cobra.Command, paths []string) error {
 		return usage("--sig is the signature of one FILE; with several files, each signature must be beside its file")
 	}
 
+	if err := v.exclude.check(); err != nil {
+		return err
+	}
+
 	anchors, err := v.anchors(c)
 	if err != nil {
 		return err
 	}
 
 	m := manyVerifier{options: v, command: c, anchors: anchors}
-	m.summary = verifySummary{PassedOver: []string{}, Files: []verifiedFile{}}
+	m.summary = verifySummary{Excluded: []string{}, Files: []verifiedFile{}}
+
+	// A pattern such as dist/* names both a file and its signatures.
+	isNamed := func(file string) bool { return slices.Contains(paths, file) && isRegular(file) }
 	for _, path := range paths {
 		switch {
 		case isFolder(path):
-			// With the separator, a link to a folder is followed if it is named itself.
-			err = filepath.WalkDir(filepath.Clean(path)+string(filepath.Separator), m.visit)
-		case isSignatureOf(path, func(file string) bool { return slices.Contains(paths, file) }):
-			// A pattern such as dist/* names both a file and its signature.
-		default:
-			err = m.verify(path, false)
+			err = m.verifyFolder(path)
+		case !isRegular(path) || !isSignatureOf(path, isNamed):
+			err = m.verify(path, slices.DeleteFunc(signaturesBeside(path), func(file string) bool { return !isNamed(file) }))
 		}
 		if err != nil {
 			return err
@@ -84,130 +81,107 @@ func (v *verifyOptions) runMany(c *cobra.Command, paths []string) error {
 	return m.finish()
 }
 
-// isSignatureOf reports whether path is named like the detached signature of a file for which exists is true.
-func isSignatureOf(path string, exists func(file string) bool) bool {
-	for _, e := range DetachedExtensions {
-		if file, ok := strings.CutSuffix(path, e.Ending); ok && exists(file) {
-			return true
+// verifyFolder accounts for every entry below a folder: it is verified, fails, or is excluded by the user.
+func (m *manyVerifier) verifyFolder(folder string) error {
+	// With the separator, a link to a folder is followed if it is named itself.
+	return filepath.WalkDir(filepath.Clean(folder)+string(filepath.Separator), func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case m.isExcluded(folder, path):
+			m.summary.Excluded = append(m.summary.Excluded, path)
+			if entry.IsDir() {
+				return fs.SkipDir
+			}
+		case err != nil:
+			m.record(verifiedFile{File: path}, err)
+		case entry.IsDir():
+		case isFolder(path) && leadsInto(folder, path): // a link to files that are checked where they are
+		case !isRegular(path):
+			m.record(verifiedFile{File: path}, errors.New("it is neither a file nor a link within the folder"))
+		case !isSignatureOf(path, isRegular):
+			return m.verify(path, m.signaturesOf(folder, path))
 		}
+		return nil
+	})
+}
+
+func (m *manyVerifier) isExcluded(folder, path string) bool {
+	name, err := filepath.Rel(folder, path)
+	return err == nil && m.options.exclude.match(filepath.ToSlash(name))
+}
+
+// signaturesOf returns the detached signatures of a file below a folder. A link that has none shares those of its target.
+func (m *manyVerifier) signaturesOf(folder, path string) []string {
+	found := signaturesBeside(path)
+	if target, err := filepath.EvalSymlinks(path); err == nil && len(found) == 0 {
+		found = signaturesBeside(target)
 	}
-	return false
+	return slices.DeleteFunc(found, func(signature string) bool { return m.isExcluded(folder, signature) })
 }
 
-func isRegular(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular()
-}
-
-// visit deals with one entry below a folder. A link to a file stands for that file; links to folders are not followed.
-func (m *manyVerifier) visit(path string, entry fs.DirEntry, err error) error {
-	switch {
-	case err != nil:
-		m.record(verifiedFile{File: path, Problem: err.Error()})
-	case entry.IsDir() && entry.Name() == ".git":
-		return fs.SkipDir
-	case entry.IsDir(), isSignatureOf(path, isRegular):
-	case !isRegular(path):
-		m.summary.PassedOver = append(m.summary.PassedOver, path)
-	default:
-		return m.verify(path, true)
+// leadsInto reports whether the target of a link is below a folder.
+func leadsInto(folder, link string) bool {
+	name, err := filepath.Rel(folder, link)
+	if err != nil {
+		return false
 	}
-	return nil
-}
 
-// errPassedOver means that a file of a folder is not expected to be signed.
-var errPassedOver = errors.New("the file is passed over")
+	target, err := os.OpenInRoot(folder, name)
+	return err == nil && target.Close() == nil
+}
 
 // verify checks one file. It returns an error only if the command was interrupted.
-func (m *manyVerifier) verify(path string, inFolder bool) error {
+func (m *manyVerifier) verify(path string, signatures []string) error {
 	done := showProgress(m.command, "reading "+path)
-	report, err := interrupt.Call(m.command.Context(), func() (*trust.Report, error) { return m.examine(path, inFolder) })
+	report, err := interrupt.Call(m.command.Context(), func() (*trust.Report, error) { return m.examine(path, signatures) })
 	done()
 	if err := interrupt.Err(m.command.Context()); err != nil {
 		return err
 	}
 
-	switch {
-	case errors.Is(err, errPassedOver):
-		m.summary.PassedOver = append(m.summary.PassedOver, path)
-	case err != nil:
-		m.record(verifiedFile{File: path, Problem: err.Error()})
-	default:
-		m.record(verifiedFile{
-			File: path, Valid: report.Valid, Problem: report.Problem(), Format: report.Format, Signatures: report.Signatures,
-		})
+	if err != nil {
+		m.record(verifiedFile{File: path}, err)
+		return nil
 	}
+
+	m.record(verifiedFile{File: path, Format: report.Format, Signatures: report.Signatures}, report.Err())
 	return nil
 }
 
-func (m *manyVerifier) examine(path string, inFolder bool) (*trust.Report, error) {
+// examine checks all of the given detached signatures. Each covers the whole file, with any signature that is embedded in it.
+func (m *manyVerifier) examine(path string, signatures []string) (*trust.Report, error) {
 	f, err := open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 
-	if !inFolder || hasDetached(path) {
+	if len(signatures) == 0 {
 		return m.options.examine(f, m.anchors)
 	}
 
-	format, err := registry.Detect(f)
-	if err != nil {
-		return nil, err
-	}
-	if format.Name() == (cms.Document{}).Name() {
-		return nil, passOver(f)
-	}
-
-	// A file must have a signature if signing its folder would have given it one. Others, such as XML, only may.
-	report, err := m.options.examine(f, m.anchors)
-	hasNone := errors.Is(err, formats.ErrUnsigned) || errors.Is(err, formats.ErrMalformed) || errors.Is(err, formats.ErrUnsupported)
-	if hasNone && !registry.Embeds(f) && format != authenticode.JScript {
-		return nil, passOver(f)
-	}
-	return report, err
-}
-
-// passOver returns errPassedOver for a file in which no signature could be read, unless it shows that something was signed,
-// or has a name that promises a signature.
-func passOver(f *os.File) error {
-	switch implied := registry.Promised(f); {
-	case isDetachedSignature(f):
-		return errors.New("the file of this signature is missing")
-	case authenticode.HasTraceOfSignature(f):
-		return errors.New("its signature is damaged or out of place: the file was changed after it was signed")
-	case implied != "":
-		return fmt.Errorf("it is named like a file of the format %s, but has other content, and no signature", implied)
-	}
-	return errPassedOver
-}
-
-// isDetachedSignature goes by the name, except for .asc, which keys and messages have too.
-func isDetachedSignature(f *os.File) bool {
-	if !strings.HasSuffix(f.Name(), ".asc") {
-		return isSignatureOf(f.Name(), func(string) bool { return true })
-	}
-
-	head := make([]byte, 64)
-	n, _ := f.ReadAt(head, 0) // the file may be shorter
-	return strings.Contains(string(head[:n]), "-----BEGIN PGP SIGNATURE-----")
-}
-
-func hasDetached(path string) bool {
-	for _, e := range DetachedExtensions {
-		if isRegular(path + e.Ending) {
-			return true
+	all := &trust.Report{Valid: true}
+	for _, signature := range signatures {
+		report, err := m.options.examineDetached(f, signature, m.anchors)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", filepath.Base(signature), err)
 		}
+
+		all.Format = cmp.Or(all.Format, report.Format)
+		all.Valid = all.Valid && report.Valid
+		all.Signatures = append(all.Signatures, report.Signatures...)
 	}
-	return false
+	return all, nil
 }
 
-// record counts a file, and prints its line or keeps it for the JSON.
-func (m *manyVerifier) record(file verifiedFile) {
-	if file.Valid {
+// record counts a file, and prints its line or keeps it for the JSON. err is why the file is not valid.
+func (m *manyVerifier) record(file verifiedFile, err error) {
+	if err == nil {
+		file.Valid = true
 		m.summary.Verified++
 	} else {
+		file.Problem = withRemedy(err)
 		m.summary.Failed++
+		m.invalid = m.invalid || exitCodeOf(err) == exit.Verify
 	}
 
 	if m.options.asJSON {
@@ -249,17 +223,18 @@ func (m *manyVerifier) finish() error {
 	if m.options.asJSON {
 		err = plaintext.PrintJSON(m.command.OutOrStdout(), sum)
 	} else {
-		err = plaintext.Printf(m.command.OutOrStdout(), "%d verified, %d failed, %d passed over\n",
-			sum.Verified, sum.Failed, len(sum.PassedOver))
+		err = plaintext.Printf(m.command.OutOrStdout(), "%d verified, %d failed, %d excluded\n", sum.Verified, sum.Failed, len(sum.Excluded))
 	}
 
 	switch {
 	case err != nil:
 		return err
-	case sum.Failed > 0:
+	case m.invalid:
 		return exit.Errorf(exit.Verify, "%d of %d files failed", sum.Failed, sum.Failed+sum.Verified)
+	case sum.Failed > 0:
+		return exit.Errorf(exit.Unavailable, "%w for %s", trust.ErrRevocationUnknown, count(sum.Failed, "file"))
 	case !sum.Valid:
-		return exit.Errorf(exit.Verify, "no file has a signature, or a format that holds one")
+		return exit.Errorf(exit.Verify, "there is no file to verify")
 	}
 	return nil
 }

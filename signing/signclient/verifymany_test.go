@@ -17,6 +17,7 @@ import (
 	"chancery/formats"
 	"chancery/formats/registry"
 	"chancery/signing/signclient"
+	"chancery/test/fake/packages"
 	"chancery/test/fake/softsigner"
 	"chancery/test/kit/expect"
 )
@@ -66,20 +67,91 @@ func (r releaseFolder) verify(args ...string) (code int, said string) {
 	return code, strings.ReplaceAll(said, r.dir+string(filepath.Separator), "")
 }
 
-func TestVerifyFolder(t *testing.T) {
+func TestVerifyFolderSkipsOnlyWhatIsExcluded(t *testing.T) {
 	r := newReleaseFolder(t)
 	r.signedScript("bin/setup.ps1")
 	r.signedText("notes.txt")
-	r.write("README", "no signature\n")
-	r.write("settings.xml", "<settings/>\n")
-	r.write("app.js", "alert(1)\n")
-	r.write(".git/hooks/unsigned.ps1", "exit\r\n")
+	unsigned := []string{"README.md", "bin/settings.xml", "docs/drafts/app.js", ".git/hooks/run"}
+	for _, name := range unsigned {
+		r.write(name, "no signature\n")
+	}
 
 	code, said := r.verify(r.dir, "--offline")
-	expect.Equal(t, "the exit code", code, 0)
-	expect.Equal(t, "the output", said, "OK: bin/setup.ps1 signed by CN=Test Signer,O=Test\n"+
+	expect.Equal(t, "the exit code", code, 7)
+	for _, name := range unsigned {
+		expect.Contains(t, "the output", said, "FAILED: "+name+": ")
+	}
+
+	code, said = r.verify(r.dir, "--offline", "--exclude=*.md", "--exclude=*.xml", "--exclude=docs/drafts/", "--exclude=.git")
+	expect.Equal(t, "the exit code with exclusions", code, 0)
+	expect.Equal(t, "the output with exclusions", said, "OK: bin/setup.ps1 signed by CN=Test Signer,O=Test\n"+
 		"OK: notes.txt signed by CN=Test Signer,O=Test\n"+
-		"2 verified, 0 failed, 3 passed over\n")
+		"2 verified, 0 failed, 4 excluded\n")
+}
+
+func TestVerifyFolderFailsWhatWasAdded(t *testing.T) {
+	for _, added := range []string{"setup.ps1.p7s", "notes.txt.sig", "notes.txt.p7s.p7s", "link-to-folder", "link-to-nothing"} {
+		t.Run(added, func(t *testing.T) {
+			r := newReleaseFolder(t)
+			r.signedScript("setup.ps1")
+			r.signedText("notes.txt")
+
+			if target, isLink := map[string]string{"link-to-folder": t.TempDir(), "link-to-nothing": "gone"}[added]; isLink {
+				expect.Outcome(t, "Symlink", os.Symlink(target, filepath.Join(r.dir, added)), "")
+			} else {
+				r.write(added, "echo unsigned\n")
+			}
+
+			code, said := r.verify(r.dir, "--offline")
+			expect.Equal(t, "the exit code", code, 7)
+			expect.Contains(t, "the output", said, added+": ")
+		})
+	}
+}
+
+func TestASignedFolderVerifies(t *testing.T) {
+	r := newReleaseFolder(t)
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	r.write("setup.ps1", "Write-Output 'hello'\r\n")
+	r.write("tools.zip", string(packages.ZIP(t, packages.File{Name: "a.ps1", Content: "Write-Host a"})))
+	for _, name := range []string{"README", ".htaccess", "lib/libapp.so.1", "KEYS.asc"} {
+		r.write(name, name)
+	}
+	r.write("empty", "")
+	expect.Outcome(t, "Symlink", os.Symlink("libapp.so.1", filepath.Join(r.dir, "lib/libapp.so")), "")
+	expect.Outcome(t, "Symlink", os.Symlink("lib", filepath.Join(r.dir, "lib64")), "")
+
+	for _, run := range []string{"first", "second"} {
+		sign := signclient.SignCommand(&server{t: t, shown: r.signer, signs: r.signer}, "release")
+		code, said := command(t, sign, r.dir, "--inside")
+		expect.Equal(t, "the exit code of the "+run+" run: "+said, code, 0)
+
+		code, said = r.verify(r.dir, "--offline")
+		expect.Equal(t, "the exit code of verify: "+said, code, 0)
+		expect.Contains(t, "the output of verify", said, "8 verified, 0 failed")
+		r.write("README", "changed before the next run")
+	}
+}
+
+func TestSigningAFolderKeepsTheDetachedSignaturesOfOthers(t *testing.T) {
+	r := newReleaseFolder(t)
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	r.write("README", "ours")
+	signature := r.signedText("upstream.tar") + ".p7s"
+	before := readText(t, signature)
+
+	ours := softsigner.New(t, "P-256")
+	template := *ours.Chain[0]
+	template.RawSubject = nil
+	template.Subject.CommonName = "Ours"
+	der, err := x509.CreateCertificate(rand.Reader, &template, ours.Issuer(), template.PublicKey, ours.IssuerKey)
+	expect.Outcome(t, "CreateCertificate", err, "")
+	ours.Chain[0], err = x509.ParseCertificate(der)
+	expect.Outcome(t, "ParseCertificate", err, "")
+
+	_, said := command(t, signclient.SignCommand(&server{t: t, shown: ours, signs: ours}, "release"), r.dir)
+	expect.Contains(t, "the output", said, "upstream.tar stays unsigned")
+	expect.Equal(t, "upstream's signature", readText(t, signature), before)
 }
 
 func TestVerifyFolderGoesOnAfterAFailure(t *testing.T) {
@@ -97,50 +169,10 @@ func TestVerifyFolderGoesOnAfterAFailure(t *testing.T) {
 	code, said := r.verify(r.dir, "--offline")
 	expect.Equal(t, "the exit code", code, 7)
 	for _, want := range []string{
-		"FAILED: a-unsigned.ps1: ", "FAILED: b-changed.txt: ", "FAILED: c-gone.txt.p7s: the file of this signature is missing",
-		"OK: d-good.ps1 ", "FAILED: e-empty.exe: ", "FAILED: f-page.msi: ", "1 verified, 5 failed, 0 passed over",
+		"FAILED: a-unsigned.ps1: ", "FAILED: b-changed.txt: ", "FAILED: c-gone.txt.p7s: this is a detached signature",
+		"OK: d-good.ps1 ", "FAILED: e-empty.exe: ", "FAILED: f-page.msi: ", "1 verified, 5 failed, 0 excluded",
 	} {
 		expect.Contains(t, "the output", said, want)
-	}
-}
-
-func TestVerifyFolderFailsWhatWasSigned(t *testing.T) {
-	r := newReleaseFolder(t)
-	goroot := strings.TrimSpace(softsigner.Must(t, "", "go", "env", "GOROOT"))
-	program := filepath.Join(goroot, "src/debug/pe/testdata/gcc-amd64-mingw-exec")
-	sources := releaseFolder{t: t, dir: t.TempDir()}
-	script := sources.write("plain.js", "WScript.Echo(1)\r\n")
-	wide := sources.write("wide.js", "\xff\xfef\x00(\x00)\x00")
-
-	failing := []string{"gone.asc", "gone.sig", "gone.xmlsig", "unsigned.pyd"}
-	for name, c := range map[string]struct{ format, plain, before, after string }{
-		"appended.js":   {"jscript", script, "", "run()\r\n"},
-		"wide.js":       {"jscript", wide, "", "g\x00(\x00)\x00"},
-		"two-blocks.js": {"jscript", script, "// SIG // Begin signature block\r\n", ""},
-		"appended.node": {"pe", program, "", "payload"},
-		"appended.bin":  {"pe", program, "", "payload"},
-	} {
-		path := r.write(name, "")
-		r.signer.Sign(t, registry.ByName(c.format), c.plain, path, formats.Options{}, false)
-		r.write(name, c.before+readText(t, path)+c.after)
-		failing = append(failing, name)
-	}
-	r.write("unsigned.pyd", readText(t, program))
-	r.write("gone.asc", "\ufeff-----BEGIN PGP SIGNATURE-----\r\n")
-	r.write("gone.sig", "\x01\x02")
-	r.write("gone.xmlsig", "<ds:Signature ")
-
-	r.write("unsigned.bin", readText(t, program))
-	r.write("linux.node", "\x7fELF")
-	r.write("keys.asc", "-----BEGIN PGP PUBLIC KEY BLOCK-----\n")
-	r.write("tool.js", `const marker = "// SIG // Begin signature block"`)
-	r.write("initials.txt", "MZ"+strings.Repeat(" wrote this.", 10))
-
-	code, said := r.verify(r.dir, "--offline")
-	expect.Equal(t, "the exit code", code, 7)
-	expect.Contains(t, "the output", said, "0 verified, 9 failed, 5 passed over")
-	for _, name := range failing {
-		expect.Contains(t, "the output", said, "FAILED: "+name+": ")
 	}
 }
 
@@ -189,9 +221,9 @@ func TestVerifyFolderWithNothingToVerify(t *testing.T) {
 	r := newReleaseFolder(t)
 	r.write("README", "no signature\n")
 
-	code, said := r.verify(r.dir)
+	code, said := r.verify(r.dir, "--exclude", "*")
 	expect.Equal(t, "the exit code", code, 7)
-	expect.Contains(t, "the output", said, "no file has a signature")
+	expect.Contains(t, "the output", said, "there is no file to verify")
 
 	code, _ = r.verify(r.dir, "--sig", "README.p7s")
 	expect.Equal(t, "the exit code with --sig", code, 2)
@@ -205,7 +237,7 @@ func TestVerifyFetchesEachCRLOnce(t *testing.T) {
 	}{
 		"a compromise":                 {http.StatusOK, 7, time.Hour, "0 verified, 3 failed"},
 		"on a CRL that is out of date": {http.StatusOK, 7, -time.Minute, "0 verified, 3 failed"},
-		"no CRL":                       {http.StatusNotFound, 0, time.Hour, "could not be determined"},
+		"no CRL":                       {http.StatusNotFound, 8, time.Hour, "add --offline"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newReleaseFolder(t)

@@ -117,8 +117,11 @@ func TestVerifyNamesDataInAForeignSignature(t *testing.T) {
 	for _, hash := range []string{"sha1", "sha256"} {
 		both := r.vendorsScript(stranger, "-h", hash, "-addUnauthenticatedBlob")
 		for _, path := range []string{both, r.dir} {
-			code, said := r.verify(path, "--offline")
-			expect.Equal(t, "the exit code with "+hash, code, 0)
+			code, _ := r.verify(path, "--offline")
+			expect.Equal(t, "the exit code with "+hash, code, 7)
+
+			code, said := r.verify(path, "--offline", "--allow-changes")
+			expect.Equal(t, "the exit code with --allow-changes and "+hash, code, 0)
 			expect.Contains(t, "the output with "+hash, said, "bytes in an unsigned attribute of the unknown type")
 		}
 	}

@@ -130,7 +130,7 @@ func addRawVerification(c *cobra.Command, server func() client.Remote) {
 		"check a raw RSA or ECDSA signature in --sig with the key of this `NAME`; needs a login with keys.read")
 	c.Flags().StringVar(&hash, "hash", "", "with --key: SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512; default: the key's own")
 	command.CompleteFlag(c, "key", client.KeyNames(nil))
-	for _, other := range []string{"format", "trust", "keyring", "signer", "offline"} {
+	for _, other := range []string{"format", "trust", "keyring", "signer", "offline", "allow-changes", "exclude"} {
 		c.MarkFlagsMutuallyExclusive("key", other)
 	}
 
