@@ -323,7 +323,7 @@ func approveCancel() *cobra.Command {
 				return err
 			}
 
-			// Every state needs a proof here, because an officer would also take "expired" to mean that the request cannot run.
+			// A request that is still open has no proof, so it fails here too.
 			if err := VerifyEnd(c, &r, id, after.Proposal, after.State); err != nil {
 				return err
 			}

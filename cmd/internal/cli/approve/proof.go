@@ -3,6 +3,7 @@ package approve
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,13 +19,18 @@ import (
 // proofTime bounds the wait for a proof, which normally exists at once. Tests shorten it.
 var proofTime = 15 * time.Second
 
-// verifyState is [VerifyEnd] for a request in any state. A request that is open, has failed or has expired needs no proof: nobody relies
-// on it for a change, and its reason must be readable while no HSM can sign a checkpoint.
+// verifyState is [VerifyEnd] for a request in any state. Only an open request needs no proof.
 func (a *Proposal) verifyState(c *cobra.Command, r *client.Remote, id string, proposal []byte) error {
-	if a.open() || a.State == admin.Failed || a.State == admin.Expired {
+	if a.open() {
 		return nil
 	}
-	return VerifyEnd(c, r, id, proposal, a.State)
+
+	// A request often fails because no HSM answers, and then no checkpoint can be signed either. Its reason must still be readable.
+	err := VerifyEnd(c, r, id, proposal, a.State)
+	if err != nil && a.State == admin.Failed {
+		return fmt.Errorf("%w; the reason that it gives: %s", err, plaintext.Visible(a.Reason))
+	}
+	return err
 }
 
 // VerifyEnd has the server prove that a signed checkpoint covers the end of a request. A command calls it before it reports that state,
@@ -37,10 +43,6 @@ func VerifyEnd(c *cobra.Command, r *client.Remote, id string, proposal []byte, s
 	}
 
 	bundle, err := awaitProof(c.Context(), r, id)
-	if client.IsNotFound(err) {
-		return plaintext.Printf(c.ErrOrStderr(), "Warning: %s, but has not proved it. Servers up to version 0.4.0 cannot. "+
-			"If yours is newer, %s.\n", claim, distrust)
-	}
 	if err != nil {
 		return exit.Errorf(exit.Unavailable, "%s, but has not proved it: %w; do not rely on it yet: check chancery status, "+
 			"then run chancery approve show %s, and tell the other officers if that fails too", claim, err, id)
@@ -60,7 +62,7 @@ func VerifyEnd(c *cobra.Command, r *client.Remote, id string, proposal []byte, s
 
 const distrust = "do not rely on it, and tell the other officers that the server may be compromised"
 
-// awaitProof asks until the server sends a proof, or says that it has no such route.
+// awaitProof asks until the server sends a proof.
 func awaitProof(ctx context.Context, r *client.Remote, id string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, proofTime)
 	defer cancel()
@@ -68,8 +70,8 @@ func awaitProof(ctx context.Context, r *client.Remote, id string) ([]byte, error
 	reason := errors.New("it did not answer in time")
 	for {
 		bundle, err := r.GetBytes(ctx, adminapi.ProveApproval.For(id))
-		if err == nil || client.IsNotFound(err) {
-			return bundle, err
+		if err == nil {
+			return bundle, nil
 		}
 		if ctx.Err() == nil {
 			reason = err

@@ -181,9 +181,9 @@ func TestOnlyAValidProofIsAccepted(t *testing.T) {
 		{"later key", log.bundle(done, second, log.proof(addsSecond, log.key)), 0, laterKey},
 		{"chain of keys", log.bundle(done, third, log.proof(addsSecond, log.key), log.proof(addsThird, second)), 0, laterKey},
 		{"key listed twice", log.bundle(done, second, log.proof(addsSecond, log.key), log.proof(addsSecond, second)), 0, laterKey},
-		{"older server", refuses(http.StatusNotFound), 0, "Warning: the server reports request " + a.ID + " as done, but has not proved"},
 
 		{"no proof", refuses(http.StatusServiceUnavailable), exit.Unavailable, "as done, but has not proved it"},
+		{"proof not found", refuses(http.StatusNotFound), exit.Unavailable, "as done, but has not proved it"},
 		{"proof refused", refuses(http.StatusForbidden), exit.Unavailable, "as done, but has not proved it"},
 		{"no answer", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, exit.Unavailable, "did not answer in time"},
 
@@ -237,6 +237,9 @@ func TestEveryCommandNeedsTheProofOfItsOwnRequest(t *testing.T) {
 		op           audit.Op
 	}{
 		{"show", approveShow, "", admin.Cancelled, admin.Cancelled, audit.OpProposalEnd},
+		{"show expired", approveShow, "", admin.Expired, admin.Expired, audit.OpProposalEnd},
+		{"show failed", approveShow, "", admin.Failed, admin.Failed, audit.OpGrantResult},
+		{"reject too late", reject, asAda, admin.Pending, admin.Expired, audit.OpProposalEnd},
 		{"show --json", approveShow, "--json", admin.Done, admin.Done, audit.OpGrantResult},
 		{"sign", sign, asAda, admin.Pending, admin.Done, audit.OpGrantResult},
 		{"sign --json", sign, asAda + " --json", admin.Pending, admin.Done, audit.OpGrantResult},
@@ -300,13 +303,13 @@ func TestTheCommandWaitsForALateProof(t *testing.T) {
 	expect.Equal(t, "stderr", stderr, "")
 }
 
-func TestAFailureIsShownWithoutAProof(t *testing.T) {
+func TestTheReasonOfAFailureIsShownWithoutAProof(t *testing.T) {
 	a := inState(newTestLog().keyRequest(t), admin.Failed)
 	a.Reason = "no HSM is up"
 
-	stdout, _, code := claimingServer{a, a, refuses(http.StatusServiceUnavailable)}.run(t, approveShow(), a.ID)
-	expect.Equal(t, "the exit code", code, 0)
-	expect.Contains(t, "stdout", stdout, a.Reason)
+	_, stderr, code := claimingServer{a, a, refuses(http.StatusServiceUnavailable)}.run(t, approveShow(), a.ID)
+	expect.Equal(t, "the exit code", code, exit.Unavailable)
+	expect.Contains(t, "stderr", stderr, a.Reason)
 }
 
 func TestARetiredHSMProvesOnlyTheRetirementOfTheCluster(t *testing.T) {

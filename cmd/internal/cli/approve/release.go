@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -178,9 +177,6 @@ func (a *Proposal) printMismatches(ctx context.Context, w io.Writer, r *client.R
 		all, err = r.Post(ctx, signapi.ReportMismatches.For(a.ID), *own)
 	} else {
 		all, err = r.Get(ctx, signapi.ListMismatches.For(a.ID))
-	}
-	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Status == http.StatusNotFound { // a server of 0.4.0
-		return nil
 	}
 
 	for _, m := range all.Mismatches {
