@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -139,16 +140,21 @@ func (b *bootstrap) remove(c *cobra.Command, fingerprints map[[32]byte]bool) err
 		return err
 	}
 
-	changed := false
+	// The store is rebuilt after a failure too, so that what was removed stops being trusted.
+	var failures []error
 	for fingerprint := range fingerprints {
 		found, err := store.remove(c.Context(), fingerprint)
-		if err != nil {
+		if errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("removing the root from the trust store: %w; run it as %s", err, superuser)
 		}
-		changed = changed || found
+		if err == nil && !found {
+			err = fmt.Errorf("%s holds no root with the fingerprint %x", store, fingerprint)
+		}
+		failures = append(failures, err)
 	}
-	if !changed {
-		return errors.New("the store holds no root with that fingerprint that chancery bootstrap installed")
+
+	if err := errors.Join(failures...); err != nil {
+		return errors.Join(err, store.apply(c.Context(), c.ErrOrStderr()))
 	}
 	return finish(c, store)
 }
