@@ -31,7 +31,7 @@ func TestChats(t *testing.T) {
 	send := func(f notifications.Format, into any) {
 		t.Helper()
 
-		chat, err := notifications.NewChat(srv.URL+"/hook/secret", f, g)
+		chat, err := notifications.NewChat(func() (string, error) { return srv.URL + "/hook/secret", nil }, f, g)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ const sendTime = 15 * time.Second
 // Webhook posts notifications as JSON.
 type Webhook struct {
 	format Format
-	url    string
+	url    func() (string, error)
 	secret func() ([]byte, error) // nil: for a chat, whose URL is the secret
 	client *http.Client
 }
@@ -32,11 +32,11 @@ type Webhook struct {
 // NewWebhook checks the URL. secret returns the text of the key, whsec_ and base64 of 24 to 64 bytes; it is read each time,
 // so that it can be changed while the server runs.
 func NewWebhook(to string, secret func() (string, error), g *egress.Guard) (*Webhook, error) {
-	w, err := newWebhook(to, Standard, g)
-	if err != nil {
+	if err := CheckURL(to); err != nil {
 		return nil, err
 	}
 
+	w := &Webhook{format: Standard, url: func() (string, error) { return to, nil }, client: g.Client(sendTime)}
 	w.secret = func() ([]byte, error) {
 		text, err := secret()
 		if err != nil {
@@ -48,20 +48,22 @@ func NewWebhook(to string, secret func() (string, error), g *egress.Guard) (*Web
 	return w, nil
 }
 
-// NewChat makes a webhook for a chat room. Nothing is signed: anyone who knows the URL can post there.
-func NewChat(to string, format Format, g *egress.Guard) (*Webhook, error) {
+// NewChat makes a webhook for a chat room. Nothing is signed: anyone who knows the URL can post there. So the URL is a secret, which is
+// read for each notification.
+func NewChat(to func() (string, error), format Format, g *egress.Guard) (*Webhook, error) {
 	if format != Slack && format != Teams {
 		return nil, fmt.Errorf("%q is not a chat format; allowed: %s, %s", format, Slack, Teams)
 	}
-	return newWebhook(to, format, g)
+	return &Webhook{format: format, url: to, client: g.Client(sendTime)}, nil
 }
 
-func newWebhook(to string, format Format, g *egress.Guard) (*Webhook, error) {
+// CheckURL refuses what cannot be the address of a webhook. The error does not repeat it.
+func CheckURL(to string) error {
 	u, err := url.Parse(to)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.Fragment != "" {
-		return nil, errors.New("it must be an https URL without user name, e.g. https://hooks.example.com/chancery")
+		return errors.New("it must be an https URL without user name, e.g. https://hooks.example.com/chancery")
 	}
-	return &Webhook{url: to, format: format, client: g.Client(sendTime)}, nil
+	return nil
 }
 
 // parseSecret reads the text of a key (Standard Webhooks, "Signature scheme").
@@ -81,7 +83,15 @@ func (w *Webhook) Send(ctx context.Context, id string, n Notification) error {
 		return err
 	}
 
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, w.url, bytes.NewReader(body))
+	to, err := w.url()
+	if err == nil {
+		err = CheckURL(to)
+	}
+	if err != nil {
+		return fmt.Errorf("reading the URL: %w", err)
+	}
+
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

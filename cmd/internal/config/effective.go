@@ -128,10 +128,11 @@ func hostOf(value string) string {
 
 // redact shows a value without the secrets in it.
 func redact(key, value string) string {
+	_, notReference := Secret(value)
 	switch {
 	case key == "database":
 		return DatabaseName(value)
-	case targetURL.MatchString(key):
+	case targetURL.MatchString(key) && notReference != nil:
 		return hostOf(value)
 	case strings.HasSuffix(key, ".uri"):
 		return pinInURI.ReplaceAllString(value, "${1}xxxxx")

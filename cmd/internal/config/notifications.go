@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -29,7 +30,7 @@ type TargetConfig struct {
 	// `certificate.issued` and `signing.decided`. The target of an owner gets only the events about that owner's names.
 	Events []string `yaml:"events,omitempty"`
 
-	// URL is the address of a webhook.
+	// URL is the address of a webhook. For `slack` and `teams`, it can be a secret reference.
 	URL string `yaml:"url,omitempty"`
 
 	// Secret is the key with which webhook messages are signed. It is a secret reference.
@@ -170,11 +171,11 @@ func (t TargetConfig) webhook(g *egress.Guard) (notifications.Sender, error) {
 		if t.Secret != "" {
 			return nil, fmt.Errorf("secret: %s does not check signatures; its URL is the secret", f)
 		}
-		out, err := notifications.NewChat(t.URL, f, g)
+		to, err := chatURL(t.URL)
 		if err != nil {
 			return nil, fmt.Errorf("url: %w", err)
 		}
-		return out, nil
+		return notifications.NewChat(to, f, g)
 	default:
 		return nil, fmt.Errorf("format: %q is unknown; allowed: %s, %s, %s", t.Format, notifications.Standard, notifications.Slack,
 			notifications.Teams)
@@ -190,6 +191,14 @@ func (t TargetConfig) webhook(g *egress.Guard) (notifications.Sender, error) {
 	}
 
 	return out, nil
+}
+
+// chatURL reads the setting url of a chat, which is a URL or a secret reference.
+func chatURL(setting string) (func() (string, error), error) {
+	if read, err := Secret(setting); err == nil {
+		return read, nil
+	}
+	return func() (string, error) { return setting, nil }, notifications.CheckURL(setting)
 }
 
 // checkNotifications refuses a configuration with which notifications could not be sent later.
@@ -231,7 +240,7 @@ func (c *Config) NotificationSummaries() (out []notifications.TargetSummary) {
 		if s.Mail {
 			s.To = strings.Join(t.SMTP.To, ", ")
 		} else if u, err := url.Parse(t.URL); err == nil {
-			s.To = u.Host
+			s.To = cmp.Or(u.Host, t.Format)
 		}
 
 		for _, o := range c.Owners {

@@ -37,6 +37,11 @@ publish.targets.*.url
 {{- range include "chancery.secretSettings" . | splitList "\n" }}
 {{- include "chancery.eachSetting" (list "chancery.checkSecret" (splitList "." .) "config" $.Values.config) }}
 {{- end }}
+{{- range $i, $target := dig "notices" "targets" list .Values.config }}
+{{- if has $target.format (list "slack" "teams") }}
+{{- include "chancery.checkSecret" (list (printf "config.notices.targets.%d.url" $i) (toString $target.url)) }}
+{{- end }}
+{{- end }}
 {{- range include "chancery.urlSettings" . | splitList "\n" }}
 {{- include "chancery.eachSetting" (list "chancery.checkURL" (splitList "." .) "config" $.Values.config) }}
 {{- end }}
