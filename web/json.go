@@ -11,6 +11,7 @@ import (
 	"mime"
 	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -202,9 +203,9 @@ func WriteJSON(c Context, status int, v any) error {
 		return fmt.Errorf("encoding the response: %w", err)
 	}
 
-	// Users read responses too, as curl prints them. In UTF-8 every direction control begins with one of these two bytes.
-	if bytes.IndexByte(b, 0xe2) >= 0 || bytes.IndexByte(b, 0xd8) >= 0 {
-		b = []byte(plaintext.ShowDirections(string(b)))
+	// Users read responses too, as curl prints them. In UTF-8 every control that JSON leaves begins with one of these bytes.
+	if slices.ContainsFunc([]byte{0x7f, 0xc2, 0xd8, 0xe2}, func(first byte) bool { return bytes.IndexByte(b, first) >= 0 }) {
+		b = []byte(plaintext.ShowControls(string(b)))
 	}
 
 	h := c.Response().Header()

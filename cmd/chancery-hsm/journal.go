@@ -128,8 +128,8 @@ func (s *search) print(w io.Writer, u journal.Use) {
 		return
 	}
 
-	_ = json.MarshalWrite(w, u)
-	fmt.Fprintln(w)
+	text, _ := json.Marshal(u) // it has only plain values
+	fmt.Fprintln(w, plaintext.ShowControls(string(text)))
 }
 
 func printUse(w io.Writer, indent string, u journal.Use) {

@@ -13,6 +13,7 @@ import (
 	"chancery/cmd/internal/login"
 	"chancery/cmd/internal/sshclient"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/signing/signclient"
 )
 
@@ -26,7 +27,7 @@ func main() {
 	if err == nil {
 		return
 	}
-	fmt.Fprintln(os.Stderr, "chancery-sign: "+strings.ReplaceAll(err.Error(), "\n", "; "))
+	fmt.Fprintln(os.Stderr, "chancery-sign: "+plaintext.ShowControls(strings.ReplaceAll(err.Error(), "\n", "; ")))
 	os.Exit(exit.Code(err))
 }
 
@@ -36,7 +37,7 @@ func root() *cobra.Command {
 		Use: "chancery-sign", Short: "Sign files with keys in a Chancery server's HSMs, and check signatures",
 		Long: "Sign files with keys in a Chancery server's HSMs, and check signatures. Files stay on this machine: " +
 			"only digests leave it,\nexcept with --upload, and for a package whose content is signed under an approval.\n\n" +
-			"Exit codes: 0 ok, 1 error, 2 usage, 4 authentication, 5 waits for approval, 7 verification failed.",
+			"Exit codes: 0 ok, 1 error, 2 usage, 4 authentication, 5 waits for approval, 7 verification failed, 8 CRL unavailable.",
 		Example: "  chancery-sign login https://ca.example --fingerprint AB:CD:… --token-file token.txt\n" +
 			"  chancery-sign sign setup.exe --key release --timestamp",
 		SilenceUsage: true, SilenceErrors: true, Version: cmdline.Version(version),

@@ -47,7 +47,7 @@ func (*watchedOutput) Sync() error { return os.Stdout.Sync() }
 func printError(w io.Writer, err error, asJSON bool) {
 	message := strings.ReplaceAll(docs.WithCommands(err.Error()), "\n", "; ")
 	if !asJSON {
-		fmt.Fprintln(w, "chancery: "+message)
+		fmt.Fprintln(w, "chancery: "+plaintext.ShowControls(message))
 		return
 	}
 

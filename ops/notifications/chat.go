@@ -34,14 +34,14 @@ func (f Format) body(n Notification) ([]byte, error) {
 // standard returns a notification for a program. The sentences that it may pass on to users show their direction controls. In the other
 // members these are only escaped, so that names keep their values.
 func (n Notification) standard() ([]byte, error) {
-	n.Data.Text = plaintext.ShowDirections(n.Data.Text)
-	n.Data.Remedy = plaintext.ShowDirections(n.Data.Remedy)
+	n.Data.Text = plaintext.ShowControls(n.Data.Text)
+	n.Data.Remedy = plaintext.ShowControls(n.Data.Remedy)
 
 	text, err := json.Marshal(n)
 	if err != nil {
 		return nil, err
 	}
-	return []byte(plaintext.ShowDirections(string(text))), nil
+	return []byte(plaintext.ShowControls(string(text))), nil
 }
 
 // slackText keeps names from becoming links or mentions of everyone (Slack, "Formatting text for app surfaces").
@@ -85,5 +85,5 @@ func (n Notification) short() string {
 			c.Serial, c.Issuer, c.NotAfter.Format("2006-01-02 15:04 MST")))
 	}
 
-	return plaintext.ShowDirections(strings.Join(lines, "\n"))
+	return plaintext.ShowControls(strings.Join(lines, "\n"))
 }

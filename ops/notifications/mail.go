@@ -226,7 +226,7 @@ func (m *Mail) message(id string, n Notification) []byte {
 	if n.Data.Over {
 		state = "over: "
 	}
-	subject := plaintext.ShowDirections("[chancery] " + state + string(n.Type) + ": " + n.Data.Subject)
+	subject := plaintext.ShowControls("[chancery] " + state + string(n.Type) + ": " + n.Data.Subject)
 
 	header("From", m.from.String())
 	header("To", strings.Join(to, ",\r\n "))
@@ -264,5 +264,5 @@ func (n Notification) plain() string {
 			strings.ReplaceAll(c.PEM, "\n", "\r\n"))
 	}
 
-	return plaintext.ShowDirections(b.String())
+	return plaintext.ShowControls(b.String())
 }

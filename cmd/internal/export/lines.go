@@ -12,6 +12,7 @@ import (
 	"chancery/api/whyapi"
 	"chancery/audit"
 	"chancery/cmd/internal/why"
+	"chancery/internal/plaintext"
 )
 
 // linesPage is how many entries are read at once.
@@ -108,7 +109,7 @@ func syslogLine(l whyapi.Event, leaf audit.Leaf) string {
 
 // sdValue quotes a PARAM-VALUE (RFC 5424 §6.3.3). Line ends would end the record.
 func sdValue(s string) string {
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, `]`, `\]`, "\n", " ", "\r", " ").Replace(s) + `"`
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, `]`, `\]`, "\n", " ", "\r", " ").Replace(plaintext.ShowControls(s)) + `"`
 }
 
 // syslogName keeps what a header field may hold: printable ASCII without spaces.

@@ -85,5 +85,5 @@ func printJSON(c *cobra.Command, v any) error {
 	if err != nil {
 		return err
 	}
-	return plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(plaintext.ShowDirections(string(text))))
+	return plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(plaintext.ShowControls(string(text))))
 }

@@ -163,7 +163,7 @@ func printJSON(c *cobra.Command, raw jsontext.Value) error {
 	if err := raw.Indent(jsontext.WithIndent("  ")); err != nil {
 		return fmt.Errorf("reading the response: %w", err)
 	}
-	return plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(plaintext.ShowDirections(strings.TrimSpace(string(raw)))))
+	return plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(plaintext.ShowControls(strings.TrimSpace(string(raw)))))
 }
 
 // Read parses a small file.

@@ -59,7 +59,7 @@ func PrintJSON(w io.Writer, raw json.RawMessage) error {
 		return fmt.Errorf("reading the server's response: %w", err)
 	}
 	b.WriteByte('\n')
-	_, err := io.WriteString(w, plaintext.ShowDirections(b.String()))
+	_, err := io.WriteString(w, plaintext.ShowControls(b.String()))
 	return err
 }
 
