@@ -29,11 +29,11 @@ func (p *Provisioner) checkGroups() error {
 		if !provisionerName.MatchString(name) {
 			return fmt.Errorf("groups: a name must be 1 to 32 characters from a-z, 0-9 and -; got %s", quote(name))
 		}
-		if err := g.Names.check(); err != nil {
+		if err := g.Names.Check(); err != nil {
 			return fmt.Errorf("group %s: %w", name, err)
 		}
 
-		if err := (Names{Permit: g.Preapproved}).check(); err != nil {
+		if err := (Names{Permit: g.Preapproved}).Check(); err != nil {
 			return fmt.Errorf("group %s: preapproved: %w", name, err)
 		}
 		if err := g.Devices.check("devices"); err != nil {

@@ -304,7 +304,8 @@ func entryCovers(entry string, n san.Name) bool {
 	return n.Value == entry || strings.HasSuffix(n.Value, "."+entry)
 }
 
-func (p Names) check() error {
+// Check refuses an entry that could never match.
+func (p Names) Check() error {
 	if err := p.checkEntries(); err != nil {
 		return fmt.Errorf("names: %w", err)
 	}

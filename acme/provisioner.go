@@ -108,7 +108,7 @@ func ReadProvisioner(name string, text []byte) (*Provisioner, error) {
 		}
 	}
 
-	return p, errors.Join(p.Names.check(), p.checkGroups(), p.Validation.Check(), p.checkAttestation())
+	return p, errors.Join(p.Names.Check(), p.checkGroups(), p.Validation.Check(), p.checkAttestation())
 }
 
 // profile returns the profile that an order has asked for, or the provisioner's default if that is "".

@@ -133,7 +133,7 @@ func New(cfg Config) (*Server, error) {
 		}
 	}
 
-	if err := cfg.Names.check(); err != nil {
+	if err := cfg.Names.Check(); err != nil {
 		return nil, err
 	}
 

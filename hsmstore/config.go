@@ -49,18 +49,15 @@ type Config struct {
 	CeremonyOnly func(key string) bool                // keys that sign in ceremonies only, such as a root's: no regular proof; nil: none
 }
 
-// validate checks the configuration and fills in its defaults.
-func (c *Config) validate() error {
-	if c.Ledger == nil {
-		return errors.New("hsmstore: an audit log is required: no key is used without one")
-	}
-	if len(c.HSMs) == 0 {
+// CheckHSMs reports why a cluster cannot consist of these HSMs.
+func CheckHSMs(hsms []HSMConfig) error {
+	if len(hsms) == 0 {
 		return errors.New("hsmstore: at least one HSM is required")
 	}
 
 	seen := map[string]bool{}
 	someHoldsAllKeys := false
-	for _, m := range c.HSMs {
+	for _, m := range hsms {
 		if err := m.Validate(); err != nil {
 			return err
 		}
@@ -73,6 +70,17 @@ func (c *Config) validate() error {
 
 	if !someHoldsAllKeys {
 		return errors.New("hsmstore: every HSM has a role; at least one must have none and hold the other keys")
+	}
+	return nil
+}
+
+// validate checks the configuration and fills in its defaults.
+func (c *Config) validate() error {
+	if c.Ledger == nil {
+		return errors.New("hsmstore: an audit log is required: no key is used without one")
+	}
+	if err := CheckHSMs(c.HSMs); err != nil {
+		return err
 	}
 
 	if c.Log == nil {

@@ -488,17 +488,17 @@ func TestArchiveSettingsAreChecked(t *testing.T) {
 	t.Parallel()
 
 	s := site.New(t)
-	const hsm = "public_url: https://ca.example\nhsm: {members: [{name: a, module: /m.so, token: %s, pin: 'env:PIN'}]}\n"
+	const hsm = "public_url: https://ca.example\nhsm: {members: [{name: a, module: /bin/sh, token: %s, pin: 'env:PIN'}]}\n"
 	for _, c := range []struct {
 		token, archive string
 		code           int
 		says           string
 	}{
 		{"ca", "{after: 3m, folder: /}", 3, "three months as 90d"},
-		{"chancery-dev-a", "{after: 3m, folder: /}", 0, "is good"},
-		{"ca", `{after: 90d, folder: "/srv\n"}`, 0, `"/srv\n" cannot be used`},
-		{"ca", "{after: 90d, folder: /etc/passwd}", 0, "not a directory"},
-		{"ca", "{after: 90d, folder: /dev/shm}", 0, "is in memory"},
+		{"chancery-dev-a", "{after: 3m, s3: {bucket: old, region: eu-west-1}}", 0, "is good"},
+		{"ca", `{after: 90d, folder: "/srv\n"}`, 3, `"/srv\n" cannot be used`},
+		{"ca", "{after: 90d, folder: /etc/passwd}", 3, "not a directory"},
+		{"ca", "{after: 90d, folder: /dev/shm}", 3, "is in memory"},
 	} {
 		file := s.TempFile("chancery.yaml", fmt.Sprintf(hsm, c.token)+"archive: "+c.archive)
 		out, code := program.Run(t, nil, program.Chancery, "config", "check", "--config", file)

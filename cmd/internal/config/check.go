@@ -34,7 +34,12 @@ func (c *Config) Check() error {
 		if name != "listen.https" && name != "listen.http" && v == "" {
 			continue
 		}
-		if _, _, err := net.SplitHostPort(v); err != nil {
+
+		_, port, err := net.SplitHostPort(v)
+		if err == nil {
+			_, err = net.LookupPort("tcp", port)
+		}
+		if err != nil {
 			return bad("%s: %q is not an address; write host:port, e.g. 127.0.0.1:8443", name, v)
 		}
 	}
@@ -57,7 +62,7 @@ func (c *Config) Check() error {
 		if name == "public_http_url" {
 			want = "http"
 		}
-		if err != nil || u.Scheme != want || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
+		if err != nil || u.Scheme != want || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil {
 			return bad("%s: %q must be %s://host[:port] without a path", name, v, want)
 		}
 	}

@@ -232,7 +232,7 @@ type Config struct {
 	//	      url: https://hooks.example.internal/chancery
 	//	      secret: credential:ops-webhook
 	//	      events: [certificate.expiring, ledger.alarm]
-	//	    - {name: chat, url: "https://chat.example.internal/services/T0/B0/X0", format: slack}
+	//	    - {name: chat, url: "file:/etc/chancery/chat.url", format: slack}
 	//	    - name: pay-team
 	//	      smtp:
 	//	        address: mail.example.internal:587
@@ -320,7 +320,24 @@ func (c *Config) OIDCProvider(network *egress.Network, dev bool) (*oidc.Provider
 	if err != nil {
 		return nil, fmt.Errorf("oidc.client_secret: %w", err)
 	}
+	return c.newOIDCProvider(network, dev, text)
+}
 
+// CheckOIDC is [Config.OIDCProvider] for a command that may be unable to read the client's secret.
+func (c *Config) CheckOIDC(network *egress.Network, dev bool) error {
+	if c.OIDC == nil {
+		return nil
+	}
+	if _, err := Secret(c.OIDC.ClientSecret); err != nil {
+		return fmt.Errorf("oidc.client_secret: %w", err)
+	}
+
+	_, err := c.newOIDCProvider(network, dev, "not read")
+	return err
+}
+
+func (c *Config) newOIDCProvider(network *egress.Network, dev bool, secret string) (*oidc.Provider, error) {
+	o := c.OIDC
 	roles := map[string][]rbac.Assignment{}
 	for group, texts := range o.Roles {
 		for _, t := range texts {
@@ -341,7 +358,7 @@ func (c *Config) OIDCProvider(network *egress.Network, dev bool) (*oidc.Provider
 		Client:       g.Client(10 * time.Second),
 		Issuer:       o.Issuer,
 		ClientID:     o.ClientID,
-		ClientSecret: text,
+		ClientSecret: secret,
 		GroupsClaim:  o.GroupsClaim,
 		UserClaim:    o.UserClaim,
 		Scopes:       o.Scopes,

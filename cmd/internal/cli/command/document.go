@@ -1,6 +1,8 @@
 package command
 
 import (
+	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -11,8 +13,8 @@ import (
 	"chancery/internal/yamlfile"
 )
 
-// ReadDocument reads a policy in JSON or YAML as chancery apply does.
-func ReadDocument(path string) ([]byte, error) {
+// ReadDocument reads a policy in JSON or YAML, and returns it as canonical JSON. Every command that takes a policy reads it so.
+func ReadDocument(path string) (jsontext.Value, error) {
 	text, err := ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -24,9 +26,16 @@ func ReadDocument(path string) ([]byte, error) {
 		}
 	}
 
-	document := textfile.Text(text)
+	document := jsontext.Value(textfile.Text(text))
+	if content := string(bytes.TrimSpace(document)); content == "" || content == "null" {
+		return nil, fmt.Errorf("%s is empty; write {} for a document with no settings", path)
+	}
 	if err := jsondoc.CheckSpaces(document); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+
+	if err := document.Canonicalize(); err != nil {
+		return nil, fmt.Errorf("%s: it is not valid JSON: %w", path, err)
 	}
 	if err := CheckValues(document); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

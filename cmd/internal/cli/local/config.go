@@ -2,13 +2,13 @@ package local
 
 import (
 	"encoding/json"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
 	"chancery/internal/plaintext"
 )
 
@@ -60,12 +60,13 @@ func configShow() *cobra.Command {
 
 func configCheck() *cobra.Command {
 	var file string
-	var beforeUpgrade bool
+	var beforeUpgrade, fileOnly bool
 	c := &cobra.Command{
 		Use: "check", Short: "Check whether a server would start with a file; exit code 3 if not",
 		Example: "  chancery config check --config new.yaml && cp new.yaml /etc/chancery/chancery.yaml\n" +
 			"  chancery config check --upgrade",
-		Long: "With --upgrade, run the new version's program as root before you install it. It also reads the database, whether or not\n" +
+		Long: "Checks the settings, and the folders, modules and secret files that they name. chancery doctor also tries the HSMs.\n\n" +
+			"With --upgrade, run the new version's program as root before you install it. It also reads the database, whether or not\n" +
 			"the server is running, and lists the steps that apply to this CA. It changes nothing. Exit code 3 if a step must come first.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -73,19 +74,12 @@ func configCheck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if _, err := cfg.HSMs(); err != nil {
+			if err := server.CheckSettings(cfg); err != nil {
 				return err
 			}
-
-			if !slices.ContainsFunc(cfg.HSM.Members, config.OfDev) {
-				if err := cfg.Archive.CheckProduction(); err != nil {
+			if !fileOnly {
+				if err := server.CheckMachine(cfg); err != nil {
 					return err
-				}
-			}
-
-			for _, risk := range slices.Concat(cfg.Backup.Risks(), []string{cfg.Archive.Risk()}, cfg.SignerRisks()) {
-				if risk != "" {
-					plaintext.Printf(c.ErrOrStderr(), "warning: %s\n", risk)
 				}
 			}
 
@@ -96,6 +90,7 @@ func configCheck() *cobra.Command {
 		},
 	}
 
+	c.Flags().BoolVar(&fileOnly, "file-only", false, "skip the folders, modules and secret files that it names: it is for another machine")
 	c.Flags().BoolVar(&beforeUpgrade, "upgrade", false, "also list what an upgrade to this program needs")
 	c.Flags().StringVar(&file, "config", config.InstalledFile, "configuration `FILE`")
 	return command.NeedsNone(c, "reads the configuration of this machine")

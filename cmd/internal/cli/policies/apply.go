@@ -1,7 +1,6 @@
 package policies
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"encoding/json/jsontext"
@@ -32,10 +31,7 @@ import (
 	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/versions"
 	"chancery/internal/exit"
-	"chancery/internal/jsondoc"
 	"chancery/internal/plaintext"
-	"chancery/internal/textfile"
-	"chancery/internal/yamlfile"
 	"chancery/ops/requests"
 )
 
@@ -145,33 +141,10 @@ func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 
 // readPolicy reads one document and checks it as the server does.
 func readPolicy(kind feature.PolicyKind, name, path string) (none policy.Change, _ error) {
-	b, err := command.ReadFile(path)
+	v, err := command.ReadDocument(path)
 	if err != nil {
 		return none, err
 	}
-
-	ext := filepath.Ext(path)
-	if !strings.EqualFold(ext, ".json") {
-		if b, err = yamlfile.JSON(b); err != nil {
-			return none, fmt.Errorf("%s: %w", path, err)
-		}
-	}
-
-	v := jsontext.Value(textfile.Text(b))
-	if len(bytes.TrimSpace(v)) == 0 || string(bytes.TrimSpace(v)) == "null" {
-		return none, fmt.Errorf("%s is empty; write {} for a document with no settings", path)
-	}
-	if err := jsondoc.CheckSpaces(v); err != nil {
-		return none, fmt.Errorf("%s: %w", path, err)
-	}
-
-	if err := v.Canonicalize(); err != nil {
-		return none, fmt.Errorf("%s: it is not valid JSON: %w", path, err)
-	}
-	if err := command.CheckValues(v); err != nil {
-		return none, fmt.Errorf("%s: %w", path, err)
-	}
-
 	if err := kind.Read(name, v); err != nil {
 		return none, fmt.Errorf("%s: %w", path, err)
 	}

@@ -126,21 +126,9 @@ func profileShowCommand() *cobra.Command {
 
 // ReadFile reads a profile and checks it before it is sent.
 func ReadFile(name, file string) (jsontext.Value, error) {
-	b, err := command.ReadFile(file)
+	v, err := command.ReadDocument(file)
 	if err != nil {
-		return nil, fmt.Errorf("--file: %w", err)
-	}
-
-	v := jsontext.Value(textfile.Text(b))
-	if err := jsondoc.CheckSpaces(v); err != nil {
-		return nil, exit.Errorf(exit.Usage, "%s: %w", file, err)
-	}
-
-	if err := v.Canonicalize(); err != nil {
-		return nil, exit.Errorf(exit.Usage, "%s is not valid JSON: %w", file, err)
-	}
-	if err := command.CheckValues(v); err != nil {
-		return nil, exit.Errorf(exit.Usage, "%s: %w", file, err)
+		return nil, exit.With(exit.Usage, err)
 	}
 	if err := ca.CheckProfile(name, v); err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %w", file, err)
@@ -171,7 +159,7 @@ func profileDraftCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with the profile, JSON")
+	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with the profile, JSON or YAML")
 	command.CompleteArg(c, client.ProfileNames)
 	return command.Needs(c, rbac.WritePolicies)
 }
@@ -218,7 +206,7 @@ func profilePreviewCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().StringVar(&csrFile, "csr", "", "`FILE` with the CSR, PEM")
-	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with a profile that is not in force, JSON")
+	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with a profile that is not in force, JSON or YAML")
 	c.Flags().StringVar(&issuer, "issuer", "", "issuer to use; default: the profile's")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, client.ProfileNames)

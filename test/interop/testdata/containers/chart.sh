@@ -28,7 +28,7 @@ has statefulset/ca '.spec.volumeClaimTemplates[] | select(.metadata.name == "sig
 has poddisruptionbudget/ca '.spec | .maxUnavailable == 1 and .unhealthyPodEvictionPolicy == "AlwaysAllow"'
 
 kubectl -n pki get configmap ca -o jsonpath='{.data.chancery\.yaml}' > chancery.yaml
-POD_NAME=ca-0 command chancery config check --config chancery.yaml
+POD_NAME=ca-0 command chancery config check --file-only --config chancery.yaml
 objects=$(sed -n 's/.*bucket: \([^,]*\), prefix: \([^}]*\)}.*/\1\/\2/p' values.yaml)
 jq -e --arg objects "arn:aws:s3:::$objects*" 'any(.Statement[]; .Resource == $objects)' doc.aws-policy
 
