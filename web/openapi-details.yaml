@@ -2278,7 +2278,7 @@ paths:
                   entry: {type: integer, description: Audit log entry index.}
                   sha256: {type: string, pattern: '^[0-9a-f]{64}$'}
                   report: {type: string, format: uri}
-                  proof: {type: string, format: uri, description: 'For chancery-verify PROOF.json REPORT.json, as soon as a checkpoint covers the entry.'}
+                  proof: {type: string, format: uri, description: 'For chancery-verify --ledger ID PROOF.json REPORT.json, as soon as a checkpoint covers the entry.'}
   /api/v1/reports/{entry}:
     parameters: [{name: entry, in: path, required: true, description: Ledger entry of the report., schema: {type: integer, minimum: 0}, example: 7}]
     get:

@@ -51,6 +51,10 @@ func (s settings) verifyEvidence() (result, error) {
 		return result{}, err
 	}
 
+	if err := s.checkIdentified(opt); err != nil {
+		return result{}, err
+	}
+
 	files, closer, err := openEvidence(s.folder)
 	if err != nil {
 		return result{}, err
@@ -62,9 +66,6 @@ func (s settings) verifyEvidence() (result, error) {
 		return result{Report: report}, err
 	}
 
-	if s.ledger == "" {
-		report.Notes = append(report.Notes, "without --ledger, a log that was fabricated from the start would pass too")
-	}
 	return result{Report: report, Period: &summary}, nil
 }
 

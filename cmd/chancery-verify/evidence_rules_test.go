@@ -52,7 +52,8 @@ func TestEvidenceSaysThatNothingHappenedAndNoSignerChecked(t *testing.T) {
 	top := p.belowVerdict()
 	expect.Contains(t, "the report", top, "records no alarm, repair, adoption of rows or recovery")
 	expect.Contains(t, "the report", top, "No signer checked this period")
-	expect.Contains(t, "the output", program.Must(t, nil, program.Verifier(t), p.dir), "note         no signer checked this period")
+	out := program.Must(t, nil, program.Verifier(t), "--any-ledger", p.dir)
+	expect.Contains(t, "the output", out, "note         no signer checked this period")
 }
 
 func TestEvidenceShowsASignersCheck(t *testing.T) {
@@ -70,7 +71,7 @@ func TestEvidenceShowsASignersCheck(t *testing.T) {
 		[][]string{{fingerprint, "node-1", "2026-09-22 10:00:00", fmt.Sprint(size), "1", "2", "0"}})
 	expect.Equal(t, "the verdict", p.Verdict(), "1 use of a key, all accounted for.")
 	expect.Lacks(t, "the report", p.belowVerdict(), "No signer checked")
-	expect.Lacks(t, "the output", program.Must(t, nil, program.Verifier(t), p.dir), "no signer checked")
+	expect.Lacks(t, "the output", program.Must(t, nil, program.Verifier(t), "--any-ledger", p.dir), "no signer checked")
 	program.VerifyExport(t, 0, p.zipped(nil))
 }
 

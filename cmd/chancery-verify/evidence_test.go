@@ -381,7 +381,7 @@ func TestFilesAsPeopleBringThemAreNoViolation(t *testing.T) {
 func TestAKeptCheckpointMayComeThroughAPipe(t *testing.T) {
 	l := aDay(t)
 	dir := l.finish()
-	program.Must(t, nil, "bash", "-c", `"$0" --trusted-checkpoint <(cat "$1/checkpoint") "$1"`, program.Verifier(t), dir)
+	program.Must(t, nil, "bash", "-c", `"$0" --any-ledger --trusted-checkpoint <(cat "$1/checkpoint") "$1"`, program.Verifier(t), dir)
 }
 
 func TestUsersTextStaysTextInEvidence(t *testing.T) {

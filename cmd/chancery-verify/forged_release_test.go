@@ -142,6 +142,6 @@ func TestVerifierTellsCheckedHashesFromStatedOnes(t *testing.T) {
 	l.signFile(releaseKey, [32]byte{}, audit.CheckedByServer)
 	l.signFile(releaseKey, [32]byte{}, audit.Unchecked)
 
-	out := program.Must(t, nil, program.Verifier(t), l.finish())
+	out := program.Must(t, nil, program.Verifier(t), "--any-ledger", l.finish())
 	expect.Contains(t, "the report", out, "2 checked by somebody besides the requester, 1 only stated")
 }

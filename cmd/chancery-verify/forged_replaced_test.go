@@ -108,7 +108,8 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 				t.Errorf("the verifier saw %d entries, want 2", v.Size)
 			}
 
-			out, code := program.Run(t, nil, program.Verifier(t), "--replacement-key", k.digest(), l.bundleWith(t, r, note))
+			bundle := l.bundleWith(t, r, note)
+			out, code := program.Run(t, nil, program.Verifier(t), "--any-ledger", "--replacement-key", k.digest(), bundle)
 			if (code == 0) != x.alone || x.alone && !strings.Contains(out, k.digest()) {
 				t.Errorf("in a bundle: exit code %d\n%s", code, out)
 			}

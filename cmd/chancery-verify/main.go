@@ -41,9 +41,9 @@ var version = "unknown"
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-const usage = `usage: chancery-verify [flags] FOLDER [FILE…]
-       chancery-verify [flags] EVIDENCE.zip [FILE…]
-       chancery-verify [--ledger ID] [--policy FILE] [--json] PROOF.json [FILE…]
+const usage = `usage: chancery-verify --ledger ID [flags] FOLDER [FILE…]
+       chancery-verify --ledger ID [flags] EVIDENCE.zip [FILE…]
+       chancery-verify --ledger ID [--policy FILE] [--json] PROOF.json [FILE…]
 
 Verifies the audit log that chancery audit export wrote to FOLDER, without Chancery: the
 order and hashes of all entries, the signed checkpoints, that each use of a key has one outcome,
@@ -60,11 +60,11 @@ sent for signing, such as a file of a Chancery release.
 
 To follow a running CA, see chancery-verify watch --help.
 
-Exit code 0: all is well. 7: a check failed; the first bad entry is named. 1: nothing is verified,
-because the input cannot be read, or is newer than this program.
+Exit code 0: all is well. 7: a check failed; the first bad entry is named. 1: it is not verified,
+because the input cannot be read, is incomplete, or is newer than this program.
 
 Examples:
-  chancery-verify --ledger 4f2a… --signatures ledger-export
+  chancery-verify --ledger 4f2a… ledger-export
   chancery-verify --ledger 4f2a… --trusted-checkpoint last-audit.txt december.zip
   chancery-verify --ledger 4f2a… proof.json www.pem
 
@@ -73,6 +73,8 @@ Flags:`
 type settings struct {
 	asJSON        bool
 	signatures    bool
+	anyLedger     bool
+	missingCRLs   bool
 	ledger, state string
 	keysFrom      string
 	archive       string
@@ -100,6 +102,8 @@ func run(args []string, out, errs io.Writer) int {
 	fl.Usage = func() { fmt.Fprint(errs, usage, "\n"); fl.PrintDefaults() }
 	fl.BoolVar(&s.asJSON, "json", false, "print the report as JSON")
 	fl.StringVar(&s.ledger, "ledger", "", "the audit log `ID`, 64 hexadecimal digits, from your own records")
+	fl.BoolVar(&s.anyLedger, "any-ledger", false, "verify without --ledger; a log that was fabricated from the start then passes")
+	fl.BoolVar(&s.missingCRLs, "allow-missing-crls", false, "accept an export that says that it lacks the newest CRL of an issuer")
 	fl.Var((*list)(&s.trusted), "trusted-checkpoint",
 		"`FILE` with a signed checkpoint or evidence that you have kept: the log must continue it; may be given more than once")
 
@@ -107,8 +111,7 @@ func run(args []string, out, errs io.Writer) int {
 		"checkpoint `KEY` that replaced lost HSMs, 64 hexadecimal digits, from your own records; may be given more than once")
 	fl.StringVar(&s.state, "state", "", "state `FILE`, which is read if it exists and then written, "+
 		"so that the next run continues where this run stopped")
-	fl.BoolVar(&s.signatures, "signatures", false,
-		"verify the signature of each certificate too, not only that it matches the recorded certificate")
+	fl.BoolVar(&s.signatures, "signatures", true, "verify the signature of each certificate; --signatures=false is ten times as fast")
 	fl.StringVar(&s.keysFrom, "keys-from", "", "any proof `BUNDLE` of the same audit log, whose keys are used to verify a bare tlog-proof")
 	fl.StringVar(&s.archive, "archive", "", "`FOLDER` with the archive or a copy of it, for an export that was made with --without-archive")
 	fl.StringVar(&s.policy, "policy", "", "`FILE` that names witnesses (C2SP tlog-policy): their quorum must have cosigned the checkpoint")
@@ -147,6 +150,10 @@ func run(args []string, out, errs io.Writer) int {
 	}
 
 	report, err := verify()
+	if err == nil && report.MissingCRLs > 0 && !s.missingCRLs {
+		err = errMissingCRLs
+	}
+
 	var broken *check.Violation
 	code := exitOK
 	switch {
@@ -181,6 +188,18 @@ func run(args []string, out, errs io.Writer) int {
 
 	show(out, report)
 	return code
+}
+
+var errMissingCRLs = errors.New("the newest CRL of an issuer is left out, as happens when it is replaced during the export; " +
+	"export again, or add --allow-missing-crls")
+
+// checkIdentified requires something from the auditor that says which audit log is meant. Anybody can make a log that is consistent.
+func (s settings) checkIdentified(opt check.Options) error {
+	namedByPolicy := opt.Policy != nil && opt.Policy.NamesLogs()
+	if opt.Ledger != "" || opt.State != nil || namedByPolicy || s.anyLedger {
+		return nil
+	}
+	return errors.New("--ledger is missing: give the audit log ID from your own records; --any-ledger accepts any log, even a forged one")
 }
 
 // emptyFlag names a flag that was given without a value, as by a script whose variable is not set.
@@ -263,8 +282,8 @@ func (s settings) proof(out, errs io.Writer) int {
 }
 
 func (s settings) prove() (p check.Proven, err error) {
-	if s.state != "" || s.signatures || len(s.trusted) > 0 || s.archive != "" {
-		return p, errors.New("--archive, --state, --signatures and --trusted-checkpoint are for the folder of an export")
+	if s.state != "" || len(s.trusted) > 0 || s.archive != "" {
+		return p, errors.New("--archive, --state and --trusted-checkpoint are for the folder of an export")
 	}
 
 	b, err := readFile(s.folder, check.MaxProof)
@@ -277,6 +296,10 @@ func (s settings) prove() (p check.Proven, err error) {
 
 	opt := check.Options{Ledger: strings.ToLower(s.ledger), ReplacementKeys: s.replacements}
 	if opt.Policy, err = s.readPolicy(); err != nil {
+		return p, err
+	}
+
+	if err := s.checkIdentified(opt); err != nil {
 		return p, err
 	}
 
@@ -316,7 +339,7 @@ func (s settings) bundleAround(proof []byte) ([]byte, error) {
 	return json.Marshal(bundle)
 }
 
-// printJSON escapes the characters that would reorder the text on a screen. Their value stays the same (RFC 8259 §7).
+// printJSON escapes the characters that would control a terminal or reorder its text. Their value stays the same (RFC 8259 §7).
 func printJSON(out io.Writer, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -325,7 +348,7 @@ func printJSON(out io.Writer, v any) error {
 
 	var escaped strings.Builder
 	for _, r := range string(text) {
-		if unicode.Is(unicode.Bidi_Control, r) {
+		if unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
 			fmt.Fprintf(&escaped, `\u%04x`, r)
 		} else {
 			escaped.WriteRune(r)
@@ -392,6 +415,10 @@ func (s settings) verifyExport() (r result, err error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return r, err
 		}
+	}
+
+	if err := s.checkIdentified(opt); err != nil {
+		return r, err
 	}
 
 	f, err := folder.Open(s.folder)

@@ -99,7 +99,7 @@ func TestUsage(t *testing.T) {
 		{[]string{filepath.Join(dir, "none")}, exitError, "no such file"},
 		{[]string{file}, exitError, "neither the folder of an export nor a proof bundle"},
 		{[]string{"--json", file}, exitError, `"ok":false`},
-		{[]string{"--signatures", file}, exitError, "are for the folder"},
+		{[]string{"--archive", dir, file}, exitError, "are for the folder"},
 		{[]string{dir}, exitError, "export.json"},
 		{[]string{"--json", dir}, exitError, `"ok":false`},
 		{[]string{dir, file}, exitError, "neither PEM nor DER"},
@@ -110,7 +110,7 @@ func TestUsage(t *testing.T) {
 		{[]string{"--trusted-checkpoint", filepath.Join(dir, "none"), dir}, exitError, "no such file"},
 	} {
 		var out bytes.Buffer
-		if code := run(x.args, &out, &out); code != x.code || !strings.Contains(out.String(), x.says) {
+		if code := run(append([]string{"--any-ledger"}, x.args...), &out, &out); code != x.code || !strings.Contains(out.String(), x.says) {
 			t.Errorf("%q: exit code %d, want %d and %q\n%s", x.args, code, x.code, x.says, out.String())
 		}
 	}
@@ -123,7 +123,30 @@ func TestUsage(t *testing.T) {
 	}
 
 	var out bytes.Buffer
-	if code := run([]string{dir}, &out, &out); code != exitError || !strings.Contains(out.String(), "not a regular file") {
+	if code := run([]string{"--any-ledger", dir}, &out, &out); code != exitError || !strings.Contains(out.String(), "not a regular file") {
 		t.Errorf("exit code %d: %s", code, out.String())
+	}
+}
+
+func TestTheAuditorMustNameTheLog(t *testing.T) {
+	dir := t.TempDir()
+	files := map[string]string{"proof.json": "{}", "evidence.zip": "PK\x03\x04", "witnesses.policy": "quorum none\n"}
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for _, args := range [][]string{
+		{dir},
+		{filepath.Join(dir, "proof.json")},
+		{filepath.Join(dir, "evidence.zip")},
+		{"--state", filepath.Join(dir, "first-run"), dir},
+		{"--policy", filepath.Join(dir, "witnesses.policy"), dir},
+	} {
+		var out bytes.Buffer
+		if code := run(args, &out, &out); code != exitError || !strings.Contains(out.String(), "--ledger is missing") {
+			t.Errorf("%q: exit code %d, want %d and a demand for --ledger\n%s", args, code, exitError, out.String())
+		}
 	}
 }

@@ -37,7 +37,7 @@ func (l *made) addLater(change func([]byte) []byte) []byte {
 // says runs chancery-verify, and checks its exit code and its message.
 func says(t *testing.T, code int, text string, args ...string) {
 	t.Helper()
-	out, got := program.Run(t, nil, program.Verifier(t), args...)
+	out, got := program.Run(t, nil, program.Verifier(t), append([]string{"--any-ledger"}, args...)...)
 	expect.Equal(t, "the exit code of chancery-verify", got, code)
 	expect.Contains(t, "the output of chancery-verify", out, text)
 }

@@ -32,7 +32,7 @@ func BenchmarkEvidence(b *testing.B) {
 
 	file := filepath.Join(b.TempDir(), "evidence.zip")
 	measured(b, "making it", program.Chancery, "audit", "evidence", "--dir", s.Dir, "--period", "all", "--out", file)
-	measured(b, "verifying it", program.Verifier(b), file)
+	measured(b, "verifying it", program.Verifier(b), "--any-ledger", file)
 	fmt.Printf("the file: %d MB\n", must1(os.Stat(file)).Size()/1e6)
 }
 

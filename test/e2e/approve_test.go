@@ -87,7 +87,7 @@ func TestApprove(whole *testing.T) {
 		if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals/"+id+"/proof.json", nil, &bundle); err != nil {
 			t.Fatal(err)
 		}
-		program.Must(t, nil, program.Verifier(t), s.TempFile("proof.json", string(bundle)))
+		program.Must(t, nil, program.Verifier(t), "--any-ledger", s.TempFile("proof.json", string(bundle)))
 
 		var shown struct {
 			State, Reason string

@@ -92,7 +92,7 @@ func TestEverydayCommands(whole *testing.T) {
 		})
 
 		file := s.TempFile("proof.json", string(proof))
-		matches("OK", program.Must(t, nil, program.Verifier(t), file, s.TempFile("www.pem", cert.Certificate)))
+		matches("OK", program.Must(t, nil, program.Verifier(t), "--any-ledger", file, s.TempFile("www.pem", cert.Certificate)))
 	})
 	t.Step("a name stands for its certificate, whose state a terminal gives in the console's word", func() {
 		await.Until(t, "it can be found", func() bool { return strings.Contains(s.Command(0, "cert", "list"), "www.example.org") })

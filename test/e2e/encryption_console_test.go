@@ -38,7 +38,7 @@ func tracesInConsole(s *site.KMS, app site.KMSClient) {
 	}
 	file := filepath.Join(s.T.TempDir(), "proof.json")
 	s.Check(os.WriteFile(file, []byte(d.Script("fetch(document.querySelector('"+proofLink+"').href).then(r => r.text())")), 0o600))
-	d.Contains(program.Must(s.T, nil, program.Verifier(s.T), file), "open by machine:app")
+	d.Contains(program.Must(s.T, nil, program.Verifier(s.T), "--any-ledger", file), "open by machine:app")
 
 	d.StayConfirmed()
 	d.Open("key-stores/aws")

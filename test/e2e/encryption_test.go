@@ -233,7 +233,7 @@ func prove(s *site.KMS, e kms.Event, code int, says string, replace ...string) {
 
 	file := filepath.Join(s.T.TempDir(), "proof.json")
 	s.Check(os.WriteFile(file, []byte(strings.NewReplacer(replace...).Replace(string(proof))), 0o600))
-	if out, got := program.Run(s.T, nil, bin, file); got != code || !strings.Contains(out, says) {
+	if out, got := program.Run(s.T, nil, bin, "--any-ledger", file); got != code || !strings.Contains(out, says) {
 		s.T.Errorf("exit code %d, want %d and %q:\n%s", got, code, says, out)
 	}
 }

@@ -92,7 +92,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 	line.Run(0, "audit", "verify")
 	export := filepath.Join(t.TempDir(), "ledger")
 	line.Run(0, "audit", "export", "--out", export)
-	run(0, "", program.Verifier(t), export)
+	run(0, "", program.Verifier(t), "--any-ledger", export)
 	b.Clean()
 }
 

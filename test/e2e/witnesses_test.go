@@ -70,7 +70,7 @@ func TestWitnesses(test *testing.T) {
 	either := s.TempFile("either.policy", fmt.Sprintf(policy, one.Key(), two.Key(), "any"))
 	verify := func(want int, policy, input string) string {
 		t.Helper()
-		out, code := program.Run(t, nil, program.Verifier(t), "--policy", policy, input)
+		out, code := program.Run(t, nil, program.Verifier(t), "--any-ledger", "--policy", policy, input)
 		if code != want {
 			t.Fatalf("chancery-verify --policy %s: exit code %d, want %d\n%s", filepath.Base(policy), code, want, out)
 		}

@@ -40,7 +40,8 @@ func TestLitewitness(test *testing.T) {
 		program.Must(t, nil, program.Torchwood(t), "verify", policy, s.TempFile("proof", proof))
 
 		bundle := s.TempFile("proof.json", s.AwaitCosignedProof(".json", litewitnessName))
-		expect.Contains(t, "chancery-verify", program.Must(t, nil, program.Verifier(t), "--policy", policy, bundle), litewitnessName)
+		verdict := program.Must(t, nil, program.Verifier(t), "--any-ledger", "--policy", policy, bundle)
+		expect.Contains(t, "chancery-verify", verdict, litewitnessName)
 
 		stripped, _, _ := strings.Cut(proof, "\u2014 "+litewitnessName)
 		if out, code := program.Run(t, nil, program.Torchwood(t), "verify", policy, s.TempFile("stripped", stripped)); code != 1 {
@@ -62,7 +63,7 @@ func TestLitewitness(test *testing.T) {
 		expect.ErrorIs(t, "the server's check", err, nil)
 
 		expect.ErrorIs(t, "writing the checkpoint", os.WriteFile(checkpoint, []byte(cosigned), 0o600), nil)
-		program.Must(t, nil, program.Verifier(t), "--policy", s.TempFile("pq", "witness pq "+key+"\nquorum pq\n"), export)
+		program.VerifyExport(t, 0, "--policy", s.TempFile("pq", "witness pq "+key+"\nquorum pq\n"), export)
 	})
 
 	t.Step("it refuses after the database, the journals and the anchors were rolled back together", func() {
@@ -89,8 +90,8 @@ func TestLitewitness(test *testing.T) {
 		})
 
 		bundle := s.TempFile("proof.json", s.AwaitCosignedProof(".json"))
-		program.Must(t, nil, program.Verifier(t), bundle)
-		out, code := program.Run(t, nil, program.Verifier(t), "--policy", policy, bundle)
+		program.Must(t, nil, program.Verifier(t), "--any-ledger", bundle)
+		out, code := program.Run(t, nil, program.Verifier(t), "--any-ledger", "--policy", policy, bundle)
 		expect.Equal(t, "the exit code of chancery-verify --policy", code, 7)
 		expect.Contains(t, "its message", out, "there is none of lite")
 	})

@@ -129,7 +129,7 @@ func (c *signerCA) expectRecordedRevocations() {
 func expectCosigned(t testing.TB, dir, file string) {
 	t.Helper()
 
-	out := program.Must(t, nil, program.Verifier(t), "--policy", filepath.Join(dir, "witness.policy"), file)
+	out := program.Must(t, nil, program.Verifier(t), "--any-ledger", "--policy", filepath.Join(dir, "witness.policy"), file)
 	expect.Contains(t, "the report on "+filepath.Base(file), out, "by "+oldWitness)
 }
 

@@ -160,7 +160,7 @@ func TestWindows(whole *testing.T) {
 	t.Step("the audit log is exported twice, and verified", func() {
 		chancery(0, "audit", "export", "--out", "log")
 		chancery(0, "audit", "export", "--out", "log")
-		expect.Contains(t, "chancery-verify", w.run(0, program.ForWindows(t, "chancery-verify"), "log"), "OK")
+		expect.Contains(t, "chancery-verify", w.run(0, program.ForWindows(t, "chancery-verify"), "--any-ledger", "log"), "OK")
 	})
 	t.Step("a root is installed in the store of the computer, and another is removed", func() {
 		stored := func() string {

@@ -115,7 +115,8 @@ type Report struct {
 	Exported     []Export      `json:"exported,omitempty"`
 	Hashes       Hashes        `json:"file_hashes,omitzero"`
 	Files        []File        `json:"files,omitempty"`
-	Notes        []string      `json:"notes,omitempty"` // what could not be checked
+	Notes        []string      `json:"notes,omitempty"`        // what could not be checked
+	MissingCRLs  uint64        `json:"missing_crls,omitempty"` // the newest CRLs that the export says it lacks
 
 	Cosigned []policy.Cosignature `json:"cosigned,omitempty"` // the newest checkpoint, by the witnesses of the policy
 }

@@ -442,6 +442,7 @@ func (v *verifier) crls() error {
 	var first *Violation
 	for _, c := range missing {
 		if slices.Contains(v.about.LeftOut, c.leftOut()) {
+			v.report.MissingCRLs++
 			v.report.Notes = append(v.report.Notes,
 				"the newest CRL of issuer "+c.Issuer.String()+" is left out, as export.json says: it was not checked")
 		} else if !c.Delta && (first == nil || c.Leaf < first.Index) { // delta CRLs may be discontinued

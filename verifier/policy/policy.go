@@ -35,6 +35,11 @@ type Cosignature struct {
 	Time    time.Time `json:"time"`
 }
 
+// NamesLogs reports whether the policy has the keys of logs, one of which must then have signed.
+func (p *Policy) NamesLogs() bool {
+	return slices.ContainsFunc(p.keys, func(k *key) bool { return !k.isWitness() })
+}
+
 // Check returns the valid cosignatures of a signed note, or why it does not satisfy the policy.
 func (p *Policy) Check(signed string) ([]Cosignature, error) {
 	verifiers := make([]note.Verifier, len(p.keys))
@@ -68,8 +73,7 @@ func (p *Policy) Check(signed string) ([]Cosignature, error) {
 	}
 
 	// A policy without logs leaves them to the ledger ID.
-	namesLogs := slices.ContainsFunc(p.keys, func(k *key) bool { return !k.isWitness() })
-	if namesLogs && !signedByLog {
+	if p.NamesLogs() && !signedByLog {
 		return nil, errors.New("none of the policy's logs has signed it")
 	}
 	if p.quorum != nil && !p.quorum.hasWitnessed(hasSigned) {

@@ -418,7 +418,7 @@ service-accounts.jsonl, logins.jsonl, external-account-keys.jsonl, invitations.j
                       who had access, without the secrets; ledger/chancery/roster.json has the officers
 `
 
-const readmeEnd = `ledger/               the ledger with its proofs; chancery-verify ledger checks it without this CA
+const readmeEnd = `ledger/               the ledger with its proofs; chancery-verify --ledger ID ledger checks it without this CA
 
 Private keys stay in the HSMs. With the same HSMs, or their vendor's cloning or backup, the next CA uses them in place
 under their CKA_ID. Keys that were generated here are sensitive: they leave a token only wrapped, to a

@@ -38,7 +38,7 @@ await $ca personal_files 2
 chancery audit why jane.pem --dir data --config archive.yaml | grep '^asked .*erased'
 chancery audit verify --dir data --config archive.yaml | grep '^archived  *256 '
 chancery audit export --dir data --config archive.yaml --out export
-"$VERIFIER" export jane.pem
+"$VERIFIER" --any-ledger export jane.pem
 
 # A refusal is not taken for damage.
 code=0

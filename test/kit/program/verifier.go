@@ -2,6 +2,7 @@ package program
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -26,11 +27,14 @@ type Verdict struct {
 	Recoveries []struct{ Entry, Known uint64 }
 }
 
+// Lenient are the flags of chancery-verify for a test that has not kept the audit log ID, and whose server may sign a CRL at any time.
+var Lenient = []string{"--any-ledger", "--allow-missing-crls"}
+
 // VerifyExport runs chancery-verify and expects an exit code.
 func VerifyExport(t testing.TB, want int, args ...string) (v Verdict) {
 	t.Helper()
 	bin := Verifier(t)
-	out, code := Run(t, []string{"PATH=/nonexistent"}, bin, append([]string{"--json"}, args...)...)
+	out, code := Run(t, []string{"PATH=/nonexistent"}, bin, slices.Concat([]string{"--json"}, Lenient, args)...)
 	if err := json.Unmarshal([]byte(out), &v); err != nil {
 		t.Fatalf("chancery-verify: exit code %d, %v\n%s", code, err, out)
 	}

@@ -32,7 +32,7 @@ func evidenceCommand(local Local) *cobra.Command {
 		Long: "Writes a zip file with a report to print, tables for a spreadsheet, and the audit log from which they are derived: each\n" +
 			"key's signatures and whether all are accounted for, incidents, the signers' reports, policies, signing limits,\n" +
 			"certificates, revocations, roles, votes, ceremonies, keys, HSMs, witnesses, and a sample of certificates that were\n" +
-			"linted again. chancery-verify FILE.zip recomputes everything, offline. Days are in UTC, and the first and last day\n" +
+			"linted again. chancery-verify recomputes everything, offline. Days are in UTC, and the first and last day\n" +
 			"are included. Exit code 7 if the log does not verify.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -201,7 +201,7 @@ func caDrillCommand() *cobra.Command {
 		Use: "drill ISSUER [--out FILE]", Short: "Rehearse an issuer key compromise and report the result",
 		Long: "Prepares a replacement for each certificate that the issuer has signed, for the same names and key, with all checks,\n" +
 			"and signs none of them. The report says how many would renew automatically, who must reapply, what would be refused and\n" +
-			"by which rule, and how long it takes. Its hash is recorded in the audit log: chancery-verify PROOF.json FILE verifies\n" +
+			"by which rule, and how long it takes. Its hash is recorded in the audit log: chancery-verify with the proof verifies\n" +
 			"it. During a real replacement (chancery ca rotate --compromised) the report is the evidence of what was done.",
 		Example: "  chancery ca drill issuing --out drill.json\n  chancery ca drill issuing --reason \"yearly exercise\" --json",
 		RunE: command.WithName(func(c *cobra.Command, name string) error {
