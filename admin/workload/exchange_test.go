@@ -92,3 +92,24 @@ func TestExchangeWithoutVaultAPI(t *testing.T) {
 	_, err := must(workload.New(f.Config)).Exchange(t.Context(), i.Token(), "app")
 	expect.ErrorIs(t, "Exchange", err, nil)
 }
+
+func TestTheNextOwnerOfARepositoryNameIsRefused(t *testing.T) {
+	i := idp.New(t)
+	job(i)
+	f := logintest.New(t)
+	f.SetLogins(map[string]string{"app": signingLogin(i, "example/app")})
+
+	exchangeAs := func(id any) error {
+		i.Claims["repository_id"] = id
+		_, err := f.Exchange(t.Context(), i.Token(), "")
+		return err
+	}
+
+	expect.Outcome(t, "the first login", exchangeAs("17"), "")
+	expect.Error(t, "another ID", exchangeAs("18"), "had another ID at its first login")
+	expect.Error(t, "no ID", exchangeAs(nil), "had another ID at its first login")
+	expect.Outcome(t, "the same ID", exchangeAs("17"), "")
+
+	f.SetLogins(map[string]string{"app": strings.Replace(signingLogin(i, "example/app"), `"ref":`, `"repository_id": ["18"], "ref":`, 1)})
+	expect.Outcome(t, "the ID that officers have named", exchangeAs("18"), "")
+}

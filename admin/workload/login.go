@@ -134,9 +134,13 @@ func (s *Service) byJWT(ctx context.Context, l *Login, p Proof) (content, error)
 	}
 
 	r := l.Roles[c.Role]
+	requester := "login:" + l.Name + "/" + audit.Text(c.Role, 64) + "/" + c.Subject
 	if wrong := l.admits(t, audiences, c); wrong != nil {
-		wrong.Requester = "login:" + l.Name + "/" + audit.Text(c.Role, 64) + "/" + c.Subject
+		wrong.Requester = requester
 		return content{}, wrong
+	}
+	if err := s.checkPins(ctx, l, r, t, requester); err != nil {
+		return content{}, err
 	}
 
 	// The token records the role's digest, so that it is revoked when officers change the role.

@@ -24,7 +24,7 @@ import (
 // revokes all tokens that exist. That needs neither a list of the tokens nor a clock.
 type State struct {
 	ID      string
-	Mark    string // of a token: [Revoked], its hash (see [Secret.InDatabase]) or ""; of a scope: random
+	Mark    string // of a token: [Revoked], its hash (see [Secret.InDatabase]) or ""; of a scope: random; see also pin.go
 	Expires int64  // after a renewal, in seconds since 1970
 	Keep    int64  // until when the row matters; 0: always
 }
