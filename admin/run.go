@@ -157,7 +157,10 @@ const maxResult = 16 << 10
 // and the next start records the request as interrupted.
 func (b *Approvals) execute(ctx context.Context, j job) {
 	// The acts may need the request's own signing limits, as a new CA does for its first CRL.
-	b.cfg.SignerTerms.Granted(ctx)
+	if err := b.bringTermsIntoForce(ctx, j.p.Action, j.rec.Parameters); err != nil {
+		b.recordOutcome(j, nil, err)
+		return
+	}
 
 	result, err := b.carryOut(ctx, j)
 	if errors.Is(err, errEndedElsewhere) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/admin/terms"
 	"chancery/internal/refusal"
 )
@@ -17,15 +18,15 @@ type SignerTerms interface {
 	InUse(ctx context.Context) bool
 	// For returns the terms that a request needs now. Its parameters have none.
 	For(ctx context.Context, action string, parameters []byte) (terms.Terms, error)
-	// Granted brings the terms of all granted requests into force on this node.
-	Granted(ctx context.Context)
+	// Granted brings the terms of all granted requests into force on this node, and returns the signing limits after that.
+	Granted(ctx context.Context) signlimit.Entries
 }
 
 // noTerms is the [SignerTerms] of an approvals service that is given none.
 type noTerms struct{}
 
-func (noTerms) InUse(context.Context) bool { return false }
-func (noTerms) Granted(context.Context)    {}
+func (noTerms) InUse(context.Context) bool                { return false }
+func (noTerms) Granted(context.Context) signlimit.Entries { return nil }
 func (noTerms) For(context.Context, string, []byte) (terms.Terms, error) {
 	return terms.Terms{}, nil
 }
@@ -110,6 +111,24 @@ func (b *Approvals) checkTerms(ctx context.Context, action string, rec Record) e
 		return err
 	}
 	if !bytes.Equal(now, rec.Parameters) {
+		return errTermsChanged
+	}
+	return nil
+}
+
+// bringTermsIntoForce returns errTermsChanged for a granted request whose signing limits are ignored, because another request has
+// taken their version. That happens if two nodes grant at the same time.
+func (b *Approvals) bringTermsIntoForce(ctx context.Context, action string, parameters []byte) error {
+	inForce := b.cfg.SignerTerms.Granted(ctx)
+	if !terms.In(parameters) {
+		return nil
+	}
+
+	t, err := terms.Of(action, parameters)
+	if err != nil {
+		return err
+	}
+	if inForce.Contradicts(t.SigningLimits) {
 		return errTermsChanged
 	}
 	return nil

@@ -32,6 +32,16 @@ func (e Entries) With(change Entries) Entries {
 	return next
 }
 
+// Contradicts reports whether an entry of a change is without effect, because the limits have other allowances under its version.
+func (e Entries) Contradicts(change Entries) bool {
+	for name, entry := range change {
+		if now := e[name]; now.Version == entry.Version && !same(now.Allowances, entry.Allowances) {
+			return true
+		}
+	}
+	return false
+}
+
 // Digest identifies signing limits in 64 hex digits, so that users can compare the limits of two nodes. It is "" if there are none.
 func (e Entries) Digest() string {
 	if len(e) == 0 {

@@ -91,7 +91,11 @@ func (a SigningLimits) Report(ctx context.Context) (adminapi.SigningLimits, erro
 func (a SigningLimits) InUse(ctx context.Context) bool { return a.HSM.HasSigningLimits(ctx) }
 
 // Granted implements [admin.SignerTerms].
-func (a SigningLimits) Granted(ctx context.Context) { a.HSM.NoteGrant(ctx) }
+func (a SigningLimits) Granted(ctx context.Context) signlimit.Entries {
+	a.HSM.NoteGrant(ctx)
+	approved, _, _ := a.HSM.SigningLimits(ctx) // if they cannot be read, nothing is signed either
+	return approved
+}
 
 // For implements [admin.SignerTerms].
 func (a SigningLimits) For(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
