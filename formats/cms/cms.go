@@ -30,11 +30,18 @@ func (s *SignedData) Unsigned(oid asn1.ObjectIdentifier) [][]byte {
 	return values
 }
 
+// Stamps returns the time-stamp tokens that accompany the signature, in the attribute of CMS or of Authenticode. They are not verified.
+func (s *SignedData) Stamps() [][]byte {
+	return slices.Concat(s.Unsigned(oidStampToken), s.Unsigned(oidAuthenticodeStamp))
+}
+
+var oidAuthenticodeStamp = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 3, 3, 1}
+
 // known are the OID prefixes of unsigned attributes that describe a signature: the attributes of S/MIME and CAdES (RFC 5126 §6, ETSI EN 319
 // 122-1 §5.5), and Authenticode's further signatures and time-stamps.
 var known = []asn1.ObjectIdentifier{
 	oidCounter, {1, 2, 840, 113549, 1, 9, 16, 2}, {0, 4, 0, 1733, 2}, {0, 4, 0, 19122, 1},
-	{1, 3, 6, 1, 4, 1, 311, 2, 4, 1}, {1, 3, 6, 1, 4, 1, 311, 3, 3, 1},
+	{1, 3, 6, 1, 4, 1, 311, 2, 4, 1}, oidAuthenticodeStamp,
 }
 
 // UnknownAttributes lists unrecognized unsigned attributes with their size. Anyone who had the file could have added them, and some

@@ -74,7 +74,12 @@ func (s *session) signature(ctx context.Context, statement formats.Statement) (*
 	if err != nil {
 		return nil, serverError{err}
 	}
-	return sig.(*signapi.Signature), nil
+
+	made := sig.(*signapi.Signature)
+	if err := s.external.check(made, s.key.Policy); err != nil {
+		return nil, serverError{err}
+	}
+	return made, nil
 }
 
 func (s *session) requestSignature(ctx context.Context, name string, statement formats.Statement) (*signapi.Signature, error) {

@@ -51,18 +51,20 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 		v.CRLs = append(v.CRLs, list)
 	}
 
-	for _, warning := range completeValidation(&crlCache{ctx: ctx}, v, of) {
+	warnings, err := completeValidation(&crlCache{ctx: ctx}, v, of)
+	for _, warning := range warnings {
 		l.warn(warning)
 	}
-	return v, nil
+	return v, err
 }
 
 // maxFetchedIssuers bounds the chains that are followed from certificate to certificate.
 const maxFetchedIssuers = 16
 
 // completeValidation adds the certificates and CRLs of other CAs, up to their roots. Signatures and timestamps usually omit these roots.
-// It returns a warning for each CA below an omitted issuer whose status stays unknown. [pdf.Extend] refuses any other gap.
-func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certificate) (warnings []string) {
+// It returns a warning for each CA below an omitted issuer that does not say where its status is. Any other gap is an error,
+// here or in [pdf.Extend].
+func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certificate) (warnings []string, _ error) {
 	given := slices.Concat(of, v.Certificates)
 	known := slices.Clone(given)
 
@@ -74,6 +76,9 @@ func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certifica
 
 		issuer, list, err := fetchStatus(lists, c, known)
 		if err != nil {
+			if slices.ContainsFunc(c.IssuingCertificateURL, isHTTP) && slices.ContainsFunc(c.CRLDistributionPoints, isHTTP) {
+				return nil, fmt.Errorf("fetching the revocation data of %s: %w; try again, or use the level B-T", c.Subject, err)
+			}
 			if c.IsCA && issuerAmong(given, c) == nil {
 				v.Unchecked = append(v.Unchecked, c)
 				warnings = append(warnings, fmt.Sprintf("the document has no revocation data for the CA %s, "+
@@ -89,7 +94,7 @@ func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certifica
 		}
 	}
 
-	return warnings
+	return warnings, nil
 }
 
 // fetchStatus returns the issuer of a certificate, which it downloads unless it is known, and the CRL that covers the certificate.

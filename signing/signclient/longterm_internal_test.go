@@ -7,7 +7,6 @@ import (
 	"math/big"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
@@ -42,7 +41,7 @@ func TestValidationDataReachTheRoot(t *testing.T) {
 	defer server.Close()
 
 	for _, c := range []struct {
-		root, list, warning string
+		root, list, failure string
 		certificates, lists int
 	}{
 		{"/root.cer", "/root.crl", "", 1, 2},
@@ -58,11 +57,10 @@ func TestValidationDataReachTheRoot(t *testing.T) {
 		of := []*x509.Certificate{&signer, &intermediate}
 
 		var v pdf.Validation
-		warnings := strings.Join(completeValidation(&crlCache{ctx: t.Context()}, &v, of), "\n")
+		_, err := completeValidation(&crlCache{ctx: t.Context()}, &v, of)
 
 		what := c.root + " and " + c.list
-		expect.Contains(t, what+": the warning", warnings, c.warning)
-		expect.Equal(t, what+": whether it warns", warnings != "", c.warning != "")
+		expect.Outcome(t, what, err, c.failure)
 		expect.Equal(t, what+": the number of certificates", len(v.Certificates), c.certificates)
 		expect.Equal(t, what+": the number of CRLs", len(v.CRLs), c.lists)
 		expect.Equal(t, what+": the number of certificates that lack a CRL", len(v.Missing(of)), 0)

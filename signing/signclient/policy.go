@@ -29,6 +29,8 @@ type policy struct {
 	Stamp    string `json:"stamp"`
 	StampURL string `json:"stamp_url"`
 
+	Certificates string `json:"certificates"`
+
 	Approval  bool `json:"approval"`
 	Checked   bool `json:"checked"`
 	Approvers *struct {

@@ -1,7 +1,6 @@
 package signclient
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +26,8 @@ type session struct {
 	options options
 	key     *key
 	recipe  release.Recipe
+
+	external *externalChecker
 
 	journal *journal
 	stage   int                // see [session.stagesOf]
@@ -66,7 +67,7 @@ func run(c *cobra.Command, server Server, w options) error {
 		return err
 	}
 
-	s := &session{cmd: c, server: server, options: w, key: k}
+	s := &session{cmd: c, server: server, options: w, key: k, external: newExternalChecker(c.Context())}
 	if s.recipe, err = k.recipe(w); err != nil {
 		return err
 	}
@@ -209,7 +210,7 @@ func (s *session) describe(ctx context.Context, f *source) (release.File, *targe
 		return described, nil, err
 	}
 	if s.options.apkCertificate != "" && hasExtension(f.path, ".aab") {
-		t.notice = cmp.Or(t.notice, f.path+": --apk-certificate is only for APKs; an app bundle gets the key's current certificate")
+		return described, nil, usage("%s: --apk-certificate is only for APKs; an app bundle gets the key's current certificate", f.path)
 	}
 
 	described.Statement = new(t.prepared.Statement())

@@ -234,10 +234,11 @@ func TestVerifyFetchesEachCRLOnce(t *testing.T) {
 		status, code int
 		ends         time.Duration
 		says         string
+		signCode     int
 	}{
-		"a compromise":                 {http.StatusOK, 7, time.Hour, "0 verified, 3 failed"},
-		"on a CRL that is out of date": {http.StatusOK, 7, -time.Minute, "0 verified, 3 failed"},
-		"no CRL":                       {http.StatusNotFound, 8, time.Hour, "add --offline"},
+		"a compromise":                 {http.StatusOK, 7, time.Hour, "0 verified, 3 failed", 7},
+		"on a CRL that is out of date": {http.StatusOK, 7, -time.Minute, "0 verified, 3 failed", 0},
+		"no CRL":                       {http.StatusNotFound, 8, time.Hour, "add --offline", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newReleaseFolder(t)
@@ -268,7 +269,13 @@ func TestVerifyFetchesEachCRLOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			code, said := r.verify(r.signedText("a"), r.signedText("b"), r.signedScript("c.ps1"))
+			// Signing refuses what it can see to be revoked, and does not depend on the CRL.
+			unsigned := r.write("new.txt", "new")
+			code, said := command(t, signclient.SignCommand(&server{t: t, shown: r.signer, signs: r.signer}, "release"), unsigned)
+			expect.Equal(t, "the exit code of sign: "+said, code, c.signCode)
+			fetched.Store(0)
+
+			code, said = r.verify(r.signedText("a"), r.signedText("b"), r.signedScript("c.ps1"))
 			expect.Equal(t, "the exit code", code, c.code)
 			expect.Contains(t, "the output", said, c.says)
 			expect.Equal(t, "requests for the CRL", fetched.Load(), 1)
