@@ -35,6 +35,18 @@ func TestGoogleGeneratesSSHKey(t *testing.T) {
 	expect.Equal(t, "the findings", f.verify(t), nil)
 }
 
+func TestGoogleKeepsNoKeyOfAFailedGeneration(t *testing.T) {
+	t.Parallel()
+	f := copyFaulty(t)
+	f.HSMs[0].Env = append(f.HSMs[0].Env, "KMS_FAILS_AFTER_CREATION=1")
+	f.startAsGoogle(t)
+
+	spec := hsmstore.KeySpec{Name: "users", Purpose: audit.PurposeSSHUser, Algorithm: "P-256"}
+	_, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	expect.Error(t, "GenerateKey", err, "CKR_DEVICE_ERROR")
+	expect.Equal(t, "the findings", f.verify(t), nil)
+}
+
 func TestGoogleRefusesImports(t *testing.T) {
 	t.Parallel()
 	f := copyFaulty(t)

@@ -138,7 +138,10 @@ static CK_RV generate_key_pair(CK_SESSION_HANDLE s, CK_MECHANISM_PTR m, CK_ATTRI
 		{ CKA_SIGN, &yes, 1 }, { CKA_SIGN_RECOVER, &no, 1 }, { CKA_DECRYPT, &no, 1 }, { CKA_UNWRAP, &no, 1 },
 		{ CKA_ALLOWED_MECHANISMS, (void *)a->mechanisms, sizeof a->mechanisms }, { CKA_MODIFIABLE, &no, 1 },
 	};
-	return real->C_GenerateKeyPair(s, m, pub, LENGTH(pub), priv, LENGTH(priv), hpub, hpriv);
+	CK_RV made = real->C_GenerateKeyPair(s, m, pub, LENGTH(pub), priv, LENGTH(priv), hpub, hpriv);
+
+	// The real module reads the new key from the service, which can fail after the key was created.
+	return made == CKR_OK && getenv("KMS_FAILS_AFTER_CREATION") ? CKR_DEVICE_ERROR : made;
 }
 
 // generate_key answers as the real module does to a standard template (session.cc). It reads none of its arguments.

@@ -80,9 +80,14 @@ type pairRequest struct {
 
 // generateChecked generates a key pair, and destroys it again unless it has the required attributes.
 func (t *Token) generateChecked(q pairRequest) (*Pair, protocol.CreatedKey, error) {
+	mayClean := t.Vendor.Catalogue != nil && t.restartPIN != "" && t.lacks(q.ID)
 	pair, without, err := t.generateStrictest(q)
 	if err != nil {
-		return nil, protocol.CreatedKey{}, t.explainGenerationFailure(err, q)
+		err = t.explainGenerationFailure(err, q)
+		if mayClean {
+			err = errors.Join(err, t.removeUnfinished(q.ID))
+		}
+		return nil, protocol.CreatedKey{}, err
 	}
 
 	var created protocol.CreatedKey
@@ -105,6 +110,26 @@ func (t *Token) generateChecked(q pairRequest) (*Pair, protocol.CreatedKey, erro
 		return nil, protocol.CreatedKey{}, fmt.Errorf("reading the new key: %w", err)
 	}
 	return pair, created, nil
+}
+
+// lacks reports whether the token certainly has no key with this CKA_ID, so that no older key can be taken for a new one.
+func (t *Token) lacks(id protocol.KeyID) bool {
+	_, err := t.Find(pkcs11.CKO_PRIVATE_KEY, id)
+	return errors.Is(err, protocol.ErrAbsent)
+}
+
+// removeUnfinished destroys what a failed generation has left. Google's module creates the key with its first call to the service, and
+// fails if a later call does. It shows such a key only after a restart.
+func (t *Token) removeUnfinished(id protocol.KeyID) error {
+	var left Pair
+	err := t.findAfterRestart(&left, id)
+	if err == nil {
+		err = left.Remove(t)
+	}
+	if err != nil && !errors.Is(err, protocol.ErrAbsent) {
+		return fmt.Errorf("an unused key with the CKA_ID %x may remain on the token: %v", id, err)
+	}
+	return nil
 }
 
 // lacksAccessFlags reports whether a module describes a stored key that it has just generated as neither sensitive nor generated on the
