@@ -16,7 +16,8 @@ esac
 [ "$(id -u)" = 0 ] || fail 2 "run it with sudo"
 command -v softhsm2-util >/dev/null || fail 1 "softhsm2-util is missing; install SoftHSM"
 
-settings=$("$(dirname "$0")/../bin/chancery" config show --config /etc/chancery/chancery.yaml) ||
+chancery=$(cd "$(dirname "$0")/../bin" && pwd)/chancery
+settings=$("$chancery" config show --config /etc/chancery/chancery.yaml) ||
 	fail 1 "the settings decide who gets the token; correct them first"
 if printf '%s\n' "$settings" | grep -q '^hsm\.signer  */'; then
 	owner=chancery-hsm
@@ -49,6 +50,10 @@ if [ $owner = chancery-hsm ]; then
 fi
 usermod -aG "$group" $owner
 
+if runuser -u $owner -- softhsm2-util --show-slots | grep -q "Label: *ca-$name *$"; then
+	fail 1 "there is a token ca-$name already; choose another name"
+fi
+
 # The PINs are stored before the token exists, and removed again if it cannot be created.
 umask 077
 trap 'rm -f "$pin" "$so_pin"' EXIT
@@ -56,6 +61,6 @@ for file in "$pin" "$so_pin"; do
 	od -An -N8 -tx1 /dev/urandom | tr -d ' ' >"$file"
 done
 
-runuser -u $owner -- softhsm2-util --init-token --free --label "ca-$name" --pin "$(cat "$pin")" --so-pin "$(cat "$so_pin")" >/dev/null
+cat "$pin" "$so_pin" | runuser -u $owner -- "$chancery" hsm init-softhsm "ca-$name"
 trap - EXIT
 echo "token ca-$name, user PIN in $pin, SO PIN in $so_pin"

@@ -26,6 +26,7 @@ var linuxOnly = map[string]string{
 
 	"hsm qualify": onServer, "hsm rehearse": onServer, "hsm replace": onServer, "hsm restore": onServer, "hsm retry-pin": onServer,
 	"hsm trust": onServer, "hsm supply-so-pins": onServer, "hsm prepare": onServer, "hsm iam-policy": onServer,
+	"hsm init-softhsm": onServer,
 }
 
 // addStandIns adds a hidden command for each command of [linuxOnly]. Whatever its arguments, it says where to run the real command.

@@ -23,7 +23,7 @@ func Commands() []*cobra.Command {
 func HSMCommands() []*cobra.Command {
 	return []*cobra.Command{
 		hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand("replace"), hsmRestoreCommand("restore"), hsmRetryPINCommand(),
-		hsmTrustCommand(), hsmSupplyCommand(), hsmPrepareCommand(), hsmIAMPolicyCommand(),
+		hsmTrustCommand(), hsmSupplyCommand(), hsmPrepareCommand(), hsmIAMPolicyCommand(), hsmInitSoftHSMCommand(),
 	}
 }
 
