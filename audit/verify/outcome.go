@@ -12,6 +12,7 @@ import (
 type NodeReport struct {
 	Report
 	TablesChecked bool `json:"tables_checked"`
+	LacksSecret   bool `json:"-"` // the tables are protected by a secret that this machine does not have
 }
 
 // IsViolation reports whether an error says that the audit log does not verify, as opposed to that it could not be read.

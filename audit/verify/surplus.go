@@ -395,6 +395,7 @@ type Comparison struct {
 	Name        string // the name of the key, "" if the audit log does not know it
 	Least, Most uint64 // signatures that the audit log accounts for
 	Surplus     bool   // the HSM made more
+	Gap         bool   // it was not compared, but could be with other input
 	Note        string // why the count was not compared, or what is odd; "" if nothing
 }
 
@@ -443,6 +444,7 @@ func (t *Tally) compare(c SignatureCount, e beforeSpan, w Witness, skew time.Dur
 		return out
 	case t.usedBefore[c.Key] && c.From.IsZero():
 		out.Note = "not compared: it was adopted or restored and may have signed before; give a count that starts later"
+		out.Gap = true
 		return out
 	case purpose == audit.PurposeCheckpoint || purpose == audit.PurposeProbe:
 		if !c.From.IsZero() {
@@ -454,6 +456,7 @@ func (t *Tally) compare(c SignatureCount, e beforeSpan, w Witness, skew time.Dur
 		if !t.coversAllNodes(journals) {
 			out.Note = fmt.Sprintf("not compared: %d nodes have signed, and the journals of %d of their workers are here",
 				len(t.nodes), journals)
+			out.Gap = true
 			return out
 		}
 

@@ -233,7 +233,8 @@ func TestOfflineRoot(whole *testing.T) {
 		}
 
 		cli.Run(0, "ceremony", "run", file, "--transcript", out)
-		if text := program.Must(t, nil, program.Chancery, "ceremony", "verify", out); strings.Count(text, "signed by     officer-2") != 4 {
+		text := program.Must(t, nil, program.Chancery, "ceremony", "verify", "--any-ledger", out)
+		if strings.Count(text, "signed by     officer-2") != 4 {
 			t.Errorf("the transcript must have 4 signatures of officer-2:\n%s", text)
 		}
 		if m := member(cli, "vault"); m.State != "inactive" {

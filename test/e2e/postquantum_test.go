@@ -136,7 +136,8 @@ func TestPostQuantum(whole *testing.T) {
 	t.Step("one ceremony adds the root, and old clients see what they saw", func() {
 		file := s.TempFile("pq.yaml", postQuantumCeremony(t))
 		says(s.RunCeremony(file), "HSM beta has no ML-DSA-87", "issuer ML-DSA-65")
-		says(program.Must(t, nil, program.Chancery, "ceremony", "verify", strings.TrimSuffix(file, ".yaml")+".transcript.json"), "OK")
+		transcript := strings.TrimSuffix(file, ".yaml") + ".transcript.json"
+		says(program.Must(t, nil, program.Chancery, "ceremony", "verify", "--any-ledger", transcript), "OK")
 		says(s.Command(0, "policy", "show", "provisioner", "default"), "example.lab", "tls-server-pq")
 		if !bytes.Equal(s.Published("/roots.pem"), classicalRoots) {
 			t.Error("/roots.pem has changed")

@@ -118,7 +118,7 @@ func (c *cluster) checkSurplus() {
 
 	file := filepath.Join(c.dir, "counts.csv")
 	c.check(os.WriteFile(file, []byte(counts), 0o600))
-	command := []string{"audit", "surplus", "--counts", file}
+	command := []string{"audit", "surplus", "--allow-gaps", "--counts", file}
 	for _, other := range c.nodes[1:] {
 		for _, name := range hsms {
 			command = append(command, "--journal", other.workerJournal(name))

@@ -36,7 +36,11 @@ func (n Node) Verify(ctx context.Context) (verify.NodeReport, error) {
 	if err := checkWorkerJournals(n.Config); err != nil {
 		return verify.NodeReport{}, err
 	}
-	return verify.NodeReport{Report: rep, TablesChecked: hasCheckedTables(ctx, n.Config, st)}, nil
+
+	secret, _ := n.Config.DatabaseSecret() // CheckAllTables has read it
+	state, err := st.ProtectionBy(ctx, secret)
+	lacksSecret := errors.Is(err, protection.ErrOtherSecret)
+	return verify.NodeReport{Report: rep, TablesChecked: err == nil && state.Protected(), LacksSecret: lacksSecret}, nil
 }
 
 // checkWorkerJournals verifies the hash chains of this node's worker journals.

@@ -47,10 +47,3 @@ func CheckAllTables(ctx context.Context, cfg *config.Config, snapshot *tables.St
 	}
 	return nil
 }
-
-// hasCheckedTables reports whether [CheckAllTables] had anything to go by.
-func hasCheckedTables(ctx context.Context, cfg *config.Config, snapshot *tables.Store) bool {
-	secret, _ := cfg.DatabaseSecret() // without it, the state is not protected
-	state, err := snapshot.ProtectionBy(ctx, secret)
-	return err == nil && state.Protected()
-}

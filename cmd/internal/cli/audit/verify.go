@@ -15,7 +15,7 @@ import (
 
 func verifyCommand(local Local) *cobra.Command {
 	var at sourceFlags
-	var asJSON bool
+	var asJSON, withoutSecret bool
 	var transcript string
 	var check ceremony.TranscriptCheck
 	c := &cobra.Command{
@@ -27,7 +27,7 @@ func verifyCommand(local Local) *cobra.Command {
 			"decided. With the database secret it also finds tables that somebody else has written to.\n" +
 			"Exit code 7 and the first bad entry, or the tables, if a check fails.\n\n" +
 			"With --transcript it checks and prints the transcript of one ceremony instead, without a server: the officers'\n" +
-			"signatures, and each step and certificate against its entry. Without --ledger, that shows only that it is consistent.",
+			"signatures, and each step and certificate against its entry.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			switch {
@@ -37,7 +37,7 @@ func verifyCommand(local Local) *cobra.Command {
 				return exit.Errorf(exit.Usage, "--transcript reads no database and asks no server; name the CA with --ledger ID")
 			case c.Flags().Changed("transcript"):
 				return check.Verify(c, transcript)
-			case firstGiven(c, "ledger", "replacement-key") != "":
+			case firstGiven(c, "ledger", "any-ledger", "replacement-key") != "":
 				return exit.Errorf(exit.Usage, "--ledger and --replacement-key require --transcript; to check a whole audit log against "+
 					"them, use chancery-verify")
 			}
@@ -51,6 +51,10 @@ func verifyCommand(local Local) *cobra.Command {
 				return err
 			}
 
+			if rep.LacksSecret && !withoutSecret {
+				return exit.Errorf(exit.Config, "the tables cannot be checked without the database secret, which is not on this machine; "+
+					"name it in ledger.secret, or add --without-secret to check only the audit log")
+			}
 			if asJSON {
 				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(rep)
 			}
@@ -67,6 +71,7 @@ func verifyCommand(local Local) *cobra.Command {
 	at.flags(c, local)
 	c.Flags().StringVar(&transcript, "transcript", "", "verify only this `FILE` of chancery ceremony run")
 	check.Flags(c)
+	c.Flags().BoolVar(&withoutSecret, "without-secret", false, "accept that the tables are not checked, as in a copy of the database")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
 	return command.Needs(c, rbac.ReadAuditLog)
 }

@@ -8,7 +8,6 @@ import (
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
-	"chancery/internal/plaintext"
 	"chancery/ops/cas"
 )
 
@@ -17,8 +16,7 @@ func ceremonyVerifyCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify TRANSCRIPT", Short: "Check a ceremony's transcript without the server, and print it",
 		Long: "Checks the officers' signatures, that each step is in the audit log, and that its certificate is the one recorded\n" +
-			"there. Specify the audit log ID with --ledger, from an independent source. Without the ID, the command checks only that\n" +
-			"the transcript is consistent.",
+			"there. Specify the audit log ID with --ledger, from an independent source.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
 			if err != nil {
@@ -35,17 +33,23 @@ func ceremonyVerifyCommand() *cobra.Command {
 // TranscriptCheck has what the reader of a transcript knows from other sources.
 type TranscriptCheck struct {
 	ledger       string
+	anyLedger    bool
 	replacements command.ReplacementKeys
 }
 
-// Flags adds --ledger and --replacement-key.
+// Flags adds --ledger, --any-ledger and --replacement-key.
 func (check *TranscriptCheck) Flags(c *cobra.Command) {
 	c.Flags().StringVar(&check.ledger, "ledger", "", "the audit log ID, 64 hex digits, from a source other than the transcript")
+	c.Flags().BoolVar(&check.anyLedger, "any-ledger", false, "check only that the transcript is consistent, whichever CA it is from")
 	check.replacements.Flag(c)
 }
 
 // Verify checks a transcript without a server, and prints it.
 func (check *TranscriptCheck) Verify(c *cobra.Command, file string) error {
+	if check.ledger == "" && !check.anyLedger {
+		return exit.Errorf(exit.Usage, "--ledger is missing: give the audit log ID from your own records; --any-ledger accepts any CA")
+	}
+
 	b, err := command.ReadLargeFile(file)
 	if err != nil {
 		return err
@@ -67,10 +71,6 @@ func (check *TranscriptCheck) Verify(c *cobra.Command, file string) error {
 		}
 	}
 
-	if check.ledger == "" {
-		plaintext.Printf(c.ErrOrStderr(), "warning: without --ledger ID, this shows only that the transcript is consistent, "+
-			"and not that it is from your CA\n")
-	}
 	_, err = text.WriteTo(c.OutOrStdout())
 	return err
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"fmt"
 	"io"
 	"time"
 
@@ -19,13 +20,14 @@ func auditSurplusCommand() *cobra.Command {
 	var at snapshotFlags
 	var files, others []string
 	var skew time.Duration
+	var allowGaps bool
 	c := &cobra.Command{
 		Use:     "surplus --counts FILE.csv [--counts LATER.csv] [--dir DIR | --config FILE]",
 		Short:   "Compare the HSMs' own counts of signatures with the audit log",
 		Example: "  chancery audit surplus --counts january.csv --counts february.csv",
 		Long: `Compares the signature counts from an HSM, or from its vendor's log, with Chancery's audit log. More signatures than
 the audit log accounts for mean that the server was bypassed: exit code 7, and the key is named. Fewer only produce a
-note: the counter began later or was reset.
+note: the counter began later or was reset. Exit code 1 if a key that the token has used could not be compared.
 
 FILE.csv has a header and one line for each key on each token:
 
@@ -56,8 +58,8 @@ counted between the two is compared. Signatures in flight when a counter was rea
 			}
 
 			counts := read[len(read)-1]
+			var reset []verify.SignatureCount
 			if len(read) == 2 {
-				var reset []verify.SignatureCount
 				counts, reset = verify.CountsBetween(read[0], read[1])
 				for _, r := range reset {
 					plaintext.Printf(c.OutOrStdout(),
@@ -86,18 +88,26 @@ counted between the two is compared. Signatures in flight when a counter was rea
 				return err
 			}
 
-			return showSurplus(c.OutOrStdout(), tally, counts, witness, skew)
+			gaps, err := showSurplus(c.OutOrStdout(), tally, counts, witness, skew)
+			if gaps += len(reset); err == nil && gaps > 0 && !allowGaps {
+				return fmt.Errorf("%s could not be compared; --allow-gaps accepts that", cmdline.Count(gaps, "key"))
+			}
+			return err
 		},
 	}
 
 	at.flags(c)
 	c.Flags().StringArrayVar(&files, "counts", nil, "`FILE` of counts; give it twice for an earlier and a later one")
 	c.Flags().StringArrayVar(&others, "journal", nil, "journal of a worker of another node (hsm-MEMBER.journal); repeatable")
+	c.Flags().BoolVar(&allowGaps, "allow-gaps", false, "succeed although some keys could not be compared")
 	cmdline.Duration(c.Flags(), &skew, "skew", 5*time.Second, "how far the HSM's clock may be off")
 	return command.NeedsNone(c, "reads an HSM's log and the database")
 }
 
-func showSurplus(out io.Writer, tally *verify.Tally, counts []verify.SignatureCount, witness verify.Witness, skew time.Duration) error {
+// showSurplus returns how many keys it could not compare.
+func showSurplus(
+	out io.Writer, tally *verify.Tally, counts []verify.SignatureCount, witness verify.Witness, skew time.Duration,
+) (gaps int, err error) {
 	surplus := 0
 	for _, count := range counts {
 		found := tally.Compare(count, witness, skew)
@@ -106,6 +116,9 @@ func showSurplus(out io.Writer, tally *verify.Tally, counts []verify.SignatureCo
 		case found.Surplus:
 			surplus++
 			word = "ALARM"
+		case found.Gap:
+			gaps++
+			word = "note"
 		case found.Note != "":
 			word = "note"
 		}
@@ -114,13 +127,14 @@ func showSurplus(out io.Writer, tally *verify.Tally, counts []verify.SignatureCo
 	}
 
 	for _, missing := range tally.Uncounted(counts) {
+		gaps++
 		plaintext.Printf(out, "note: key %s (%x) on token %s has no count; the audit log shows that it was used\n",
 			missing.Name, missing.Key, missing.Token)
 	}
 
 	if surplus > 0 {
-		return exit.Errorf(exit.Verify, "%d of %d counts show signatures that bypassed the audit log", surplus, len(counts))
+		return gaps, exit.Errorf(exit.Verify, "%d of %d counts show signatures that bypassed the audit log", surplus, len(counts))
 	}
 
-	return nil
+	return gaps, nil
 }

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -54,7 +55,7 @@ func ApplyCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give -f DIR, a folder with profiles/NAME.json and the like")
 			}
 
-			wanted, err := readPolicies(dir, c.ErrOrStderr())
+			wanted, err := readPolicies(dir)
 			if err != nil {
 				return exit.With(exit.Usage, err)
 			}
@@ -105,8 +106,11 @@ func policyFolders() map[string]feature.PolicyKind {
 	return folders
 }
 
-// readPolicies reads a tree of documents. It tells w of the files that it skips where a document would be.
-func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
+// notPolicy matches the names of notes, and of the copies that editors and patch leave.
+var notPolicy = regexp.MustCompile(`(?i)^readme|(\.md|\.bak|\.orig|~)$`)
+
+// readPolicies reads a tree of documents.
+func readPolicies(dir string) ([]policy.Change, error) {
 	var out []policy.Change
 	folders := policyFolders()
 	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, d fs.DirEntry, err error) error { // dir may be a link
@@ -119,8 +123,10 @@ func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 
 		kind, inFolder := folders[strings.ToLower(filepath.Base(filepath.Dir(path)))]
 		if !slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(path))) {
-			if _, likeFolder := folders[d.Name()]; inFolder || likeFolder {
-				plaintext.Printf(w, "skipping %s: it is not a file that ends in .json, .yaml or .yml\n", path)
+			// To skip a policy, or a link to a folder of them, would leave it unapplied, and with --prune deactivate it.
+			_, likeFolder := folders[d.Name()]
+			if likeFolder || inFolder && !notPolicy.MatchString(d.Name()) {
+				return fmt.Errorf("%s: it is not a file that ends in .json, .yaml or .yml; rename it, or move it away", path)
 			}
 			return nil
 		}

@@ -3,7 +3,6 @@ package policies
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -28,7 +27,7 @@ func TestExampleProvisioner(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "internal.yaml"), text[1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := readPolicies(filepath.Dir(dir), io.Discard); err != nil || len(found) != 1 {
+	if found, err := readPolicies(filepath.Dir(dir)); err != nil || len(found) != 1 {
 		t.Errorf("readPolicies = %v, %v; want the example's one policy", found, err)
 	}
 }
@@ -47,7 +46,7 @@ func TestEmptyPolicies(t *testing.T) {
 			os.WriteFile(filepath.Join(dir, "signing", "release.yaml"), []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		_, err := readPolicies(dir, io.Discard)
+		_, err := readPolicies(dir)
 		expect.Outcome(t, fmt.Sprintf("readPolicies of %q", text), err, says)
 	}
 }
@@ -66,7 +65,7 @@ func TestJSONSavedOnWindows(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readPolicies(dir, io.Discard); err != nil || string(got[0].Document) != "{}" {
+		if got, err := readPolicies(dir); err != nil || string(got[0].Document) != "{}" {
 			t.Errorf("readPolicies of %q = %v, %v; want the document {}", text, got, err)
 		}
 	}
@@ -87,8 +86,11 @@ func TestNoPolicyIsSkippedSilently(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var said strings.Builder
-	got, err := readPolicies(link, &said)
+	_, err = readPolicies(link)
+	expect.Error(t, "readPolicies with a misnamed file", err, "other.json.txt")
+	expect.Outcome(t, "Rename", os.Rename(dir+"/other.json.txt", dir+"/README.md"), "")
+
+	got, err := readPolicies(link)
 	if err != nil {
 		t.Fatalf("readPolicies: %v", err)
 	}
@@ -96,5 +98,4 @@ func TestNoPolicyIsSkippedSilently(t *testing.T) {
 		t.Fatalf("readPolicies: got %d policies, want 1: %+v", len(got), got)
 	}
 	expect.Equal(t, "readPolicies: Name", got[0].Name, "orders")
-	expect.Contains(t, "readPolicies: its warnings", said.String(), "other.json.txt")
 }
