@@ -39,7 +39,7 @@ func (s *Service) checkPins(ctx context.Context, l *Login, r *Role, t *oidc.Toke
 		switch pin, isPinned := states[row]; {
 		case isPinned && pin.Mark != id:
 			denial := deny("%s, but the name %s had another ID at its first login", t.Describe(claim.id), name).
-				because("its %s was %s; if you have created it again, add the claim %[1]s with its new value to the role", claim.id, pin.Mark)
+				because("its %s was %s; if you have created it again, add the claim %[1]s with the new ID to the role", claim.id, pin.Mark)
 			denial.Requester = requester
 			return denial
 		case !isPinned && hasID:

@@ -44,7 +44,7 @@ func (e *externalChecker) check(sig *signapi.Signature, p policy) error {
 			e.revoked[string(c.Raw)] = err == nil && trust.Listed(list, c) != nil
 		}
 		if e.revoked[string(c.Raw)] {
-			return exit.Errorf(exit.Verify, "the certificate of %s is revoked, so verifiers would refuse the signature; nothing was written",
+			return exit.Errorf(exit.Verify, "the certificate of %s is revoked, so the signature is invalid; nothing was written",
 				visible(c.Subject.String()))
 		}
 	}

@@ -223,7 +223,8 @@ func (m *manyVerifier) finish() error {
 	if m.options.asJSON {
 		err = plaintext.PrintJSON(m.command.OutOrStdout(), sum)
 	} else {
-		err = plaintext.Printf(m.command.OutOrStdout(), "%d verified, %d failed, %d excluded\n", sum.Verified, sum.Failed, len(sum.Excluded))
+		err = plaintext.Printf(m.command.OutOrStdout(), "%d verified, %d failed, %d excluded\n",
+			sum.Verified, sum.Failed, len(sum.Excluded))
 	}
 
 	switch {
