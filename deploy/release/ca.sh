@@ -66,7 +66,7 @@ sign_with_openpgp() { sign --key $package_key "$@"; }
 
 # attest FOLDER writes a Sigstore bundle and a proof beside each file.
 attest() {
-	# Given a folder, chancery-sign would pass over what is named like a signature, such as the OpenPGP key.
+	# Given a folder, chancery-sign would skip the OpenPGP signatures in it.
 	folder=$1
 	find "$folder" -type f | sort >"$work/files"
 	set --

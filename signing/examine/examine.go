@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
 
 	"chancery/audit"
@@ -60,6 +61,7 @@ type Entry struct {
 type Examiner struct {
 	CA         Authority
 	Signatures Signatures
+	Client     *http.Client // fetches the CRLs of other CAs
 	Log        *slog.Logger
 }
 
@@ -128,14 +130,15 @@ func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 		a.Between = append(a.Between, c)
 	}
 
-	a.Revoked = func(c, _ *x509.Certificate) (*trust.Revocation, error) {
+	lists := trust.NewCRLCache(ctx, e.Client)
+	a.Revoked = func(c, issuer *x509.Certificate) (*trust.Revocation, error) {
 		found, err := e.CA.CertificateByDER(ctx, c.Raw)
 		var denial *refusal.Error
 		switch {
 		case errors.As(err, &denial) && inGoodStanding[string(c.Raw)]:
 			return nil, nil
-		case errors.As(err, &denial):
-			return nil, errors.New("this CA has no record of it; chancery-sign verify can fetch its issuer's CRL")
+		case errors.As(err, &denial): // another CA issued it, or this one before its audit log began
+			return lists.Revoked(c, issuer)
 		case err != nil:
 			e.Log.Warn("revocation could not be looked up", "err", err)
 			return nil, errors.New("the database does not respond")

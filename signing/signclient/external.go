@@ -18,12 +18,12 @@ import (
 // time-stamping authority or one of the server's own CAs. It is safe for concurrent use.
 type externalChecker struct {
 	mu      sync.Mutex
-	lists   *crlCache
+	lists   *trust.CRLCache
 	revoked map[string]bool // by DER
 }
 
 func newExternalChecker(ctx context.Context) *externalChecker {
-	return &externalChecker{lists: &crlCache{ctx: ctx}, revoked: map[string]bool{}}
+	return &externalChecker{lists: newCRLCache(ctx), revoked: map[string]bool{}}
 }
 
 // check refuses a signature that has a revoked certificate in it. Build machines often cannot reach CRLs, so an unknown status passes.

@@ -11,6 +11,7 @@ import (
 
 	"chancery/formats"
 	"chancery/formats/pdf"
+	"chancery/formats/trust"
 	"chancery/internal/certfile"
 	"chancery/signing/signapi"
 )
@@ -51,7 +52,7 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 		v.CRLs = append(v.CRLs, list)
 	}
 
-	warnings, err := completeValidation(&crlCache{ctx: ctx}, v, of)
+	warnings, err := completeValidation(newCRLCache(ctx), v, of)
 	for _, warning := range warnings {
 		l.warn(warning)
 	}
@@ -64,7 +65,7 @@ const maxFetchedIssuers = 16
 // completeValidation adds the certificates and CRLs of other CAs, up to their roots. Signatures and timestamps usually omit these roots.
 // It returns a warning for each CA below an omitted issuer that does not say where its status is. Any other gap is an error,
 // here or in [pdf.Extend].
-func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certificate) (warnings []string, _ error) {
+func completeValidation(lists *trust.CRLCache, v *pdf.Validation, of []*x509.Certificate) (warnings []string, _ error) {
 	given := slices.Concat(of, v.Certificates)
 	known := slices.Clone(given)
 
@@ -76,7 +77,7 @@ func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certifica
 
 		issuer, list, err := fetchStatus(lists, c, known)
 		if err != nil {
-			if slices.ContainsFunc(c.IssuingCertificateURL, isHTTP) && slices.ContainsFunc(c.CRLDistributionPoints, isHTTP) {
+			if slices.ContainsFunc(c.IssuingCertificateURL, trust.IsHTTP) && slices.ContainsFunc(c.CRLDistributionPoints, trust.IsHTTP) {
 				return nil, fmt.Errorf("fetching the revocation data of %s: %w; try again, or use the level B-T", c.Subject, err)
 			}
 			if c.IsCA && issuerAmong(given, c) == nil {
@@ -98,16 +99,16 @@ func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certifica
 }
 
 // fetchStatus returns the issuer of a certificate, which it downloads unless it is known, and the CRL that covers the certificate.
-func fetchStatus(lists *crlCache, c *x509.Certificate, known []*x509.Certificate) (*x509.Certificate, *x509.RevocationList, error) {
+func fetchStatus(lists *trust.CRLCache, c *x509.Certificate, known []*x509.Certificate) (*x509.Certificate, *x509.RevocationList, error) {
 	issuer := issuerAmong(known, c)
 	if issuer == nil {
 		var err error
-		if issuer, err = fetchIssuer(lists.ctx, c); err != nil {
+		if issuer, err = fetchIssuer(lists, c); err != nil {
 			return nil, nil, err
 		}
 	}
 
-	list, err := lists.crlFor(c, issuer)
+	list, err := lists.CRLFor(c, issuer)
 	return issuer, list, err
 }
 
@@ -125,7 +126,7 @@ func issuerAmong(certificates []*x509.Certificate, c *x509.Certificate) *x509.Ce
 const maxIssuerFile = 1 << 20
 
 // fetchIssuer finds the certificate of the CA that has signed c: among the system's roots, or where c says (RFC 5280 §4.2.2.1).
-func fetchIssuer(ctx context.Context, c *x509.Certificate) (*x509.Certificate, error) {
+func fetchIssuer(lists *trust.CRLCache, c *x509.Certificate) (*x509.Certificate, error) {
 	chains, err := c.Verify(x509.VerifyOptions{KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err == nil && len(chains[0]) > 1 {
 		return chains[0][1], nil
@@ -133,20 +134,20 @@ func fetchIssuer(ctx context.Context, c *x509.Certificate) (*x509.Certificate, e
 
 	err = errors.New("its certificate does not say where to get that of its issuer")
 	for _, url := range c.IssuingCertificateURL {
-		if !isHTTP(url) {
+		if !trust.IsHTTP(url) {
 			continue
 		}
 
 		var issuer *x509.Certificate
-		if issuer, err = fetchIssuerAt(ctx, url, c); err == nil {
+		if issuer, err = fetchIssuerAt(lists, url, c); err == nil {
 			return issuer, nil
 		}
 	}
 	return nil, err
 }
 
-func fetchIssuerAt(ctx context.Context, url string, c *x509.Certificate) (*x509.Certificate, error) {
-	file, err := download(ctx, url, maxIssuerFile)
+func fetchIssuerAt(lists *trust.CRLCache, url string, c *x509.Certificate) (*x509.Certificate, error) {
+	file, err := lists.Download(url, maxIssuerFile)
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func TestValidationDataReachTheRoot(t *testing.T) {
 		of := []*x509.Certificate{&signer, &intermediate}
 
 		var v pdf.Validation
-		_, err := completeValidation(&crlCache{ctx: t.Context()}, &v, of)
+		_, err := completeValidation(newCRLCache(t.Context()), &v, of)
 
 		what := c.root + " and " + c.list
 		expect.Outcome(t, what, err, c.failure)

@@ -3,6 +3,7 @@ package signclient
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"chancery/formats"
 	"chancery/formats/trust"
 	"chancery/internal/certfile"
+	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
@@ -232,10 +234,14 @@ func (v *verifyOptions) anchors(c *cobra.Command) (a trust.Anchors, err error) {
 
 	a.AllowChanges = v.allowChanges
 	if !v.offline {
-		a.Revoked = (&crlCache{ctx: c.Context()}).revoked
+		a.Revoked = newCRLCache(c.Context()).Revoked
 	}
 
 	return a, nil
+}
+
+func newCRLCache(ctx context.Context) *trust.CRLCache {
+	return trust.NewCRLCache(ctx, egress.PublicClient())
 }
 
 func rootsIn(path string) (*x509.CertPool, error) {

@@ -19,7 +19,7 @@ type SigningConfig struct {
 	Workloads []WorkloadConfig `yaml:"workloads,omitempty"`
 
 	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which CI systems, the identity providers of
-	// logins and outside timestamp services may be.
+	// logins, outside timestamp services and the CRLs of other CAs may be.
 	AllowNetworks []string `yaml:"allow_networks,omitempty"`
 
 	// Spool is the directory for files that are uploaded to be signed. By default it is the system's temporary

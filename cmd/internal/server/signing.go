@@ -95,7 +95,7 @@ func (s *servingCA) examiner() *examine.Examiner {
 		*ca.Registry
 		*ca.Inventory
 	}{s.authority.Registry, s.authority.Inventory}
-	return &examine.Examiner{CA: authority, Signatures: s.files, Log: s.log}
+	return &examine.Examiner{CA: authority, Signatures: s.files, Client: s.outbound.stamps.Client(20 * time.Second), Log: s.log}
 }
 
 // examineUpload spools an uploaded file to disk and reports on its signatures.

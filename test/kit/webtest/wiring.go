@@ -19,6 +19,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
 	"chancery/internal/clients"
+	"chancery/internal/egress"
 	"chancery/ops/algorithms"
 	"chancery/ops/ra"
 	"chancery/signing"
@@ -141,8 +142,10 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Refused:   p.Refused,
 		},
 		&signingrest.Verification{
-			Spool:    role[signingrest.Spool](p.Files),
-			Examiner: &examine.Examiner{CA: role[examine.Authority](p.CA), Signatures: role[examine.Signatures](p.Files), Log: p.Log},
+			Spool: role[signingrest.Spool](p.Files),
+			Examiner: &examine.Examiner{
+				CA: role[examine.Authority](p.CA), Signatures: role[examine.Signatures](p.Files), Client: egress.PublicClient(), Log: p.Log,
+			},
 		},
 		&signingrest.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
 		&encryptionrest.Handlers{

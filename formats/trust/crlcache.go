@@ -1,4 +1,4 @@
-package signclient
+package trust
 
 import (
 	"context"
@@ -11,16 +11,21 @@ import (
 	"time"
 
 	"chancery/formats/pdf"
-	"chancery/formats/trust"
 	"chancery/internal/certfile"
-	"chancery/internal/egress"
 )
 
-// crlCache fetches lists of revoked certificates (CRLs). It asks each URL once, even if that fails.
-type crlCache struct {
+// CRLCache fetches lists of revoked certificates (CRLs). It asks each URL once, even if that fails. It lives as long as one
+// verification, and is not safe for concurrent use.
+type CRLCache struct {
 	ctx      context.Context
+	client   *http.Client
 	seen     map[string]fetchedCRL        // by URL
 	statuses map[string]certificateStatus // by the DER of a certificate and its issuer
+}
+
+// NewCRLCache returns an empty cache, whose downloads end with ctx.
+func NewCRLCache(ctx context.Context, client *http.Client) *CRLCache {
+	return &CRLCache{ctx: ctx, client: client}
 }
 
 // fetchedCRL is a CRL that was fetched from a URL. The signature is not checked yet.
@@ -30,7 +35,7 @@ type fetchedCRL struct {
 }
 
 type certificateStatus struct {
-	revocation *trust.Revocation
+	revocation *Revocation
 	err        error
 }
 
@@ -40,9 +45,9 @@ const (
 	listTime = 15 * time.Second
 )
 
-// revoked looks a certificate up in the CRL that it names. The URL can be trusted, because the certificate chains to a
-// trusted root.
-func (l *crlCache) revoked(c, issuer *x509.Certificate) (*trust.Revocation, error) {
+// Revoked is for [Anchors.Revoked]. It looks a certificate up in the CRL that it names. The URL can be trusted, because the certificate
+// chains to a trusted root.
+func (l *CRLCache) Revoked(c, issuer *x509.Certificate) (*Revocation, error) {
 	// A release has many files by one signer, and a CRL can be long.
 	pair := string(c.Raw) + string(issuer.Raw)
 	if known, ok := l.statuses[pair]; ok {
@@ -57,10 +62,10 @@ func (l *crlCache) revoked(c, issuer *x509.Certificate) (*trust.Revocation, erro
 	return revocation, err
 }
 
-func (l *crlCache) lookUp(c, issuer *x509.Certificate) (*trust.Revocation, error) {
-	list, err := l.crlFor(c, issuer)
+func (l *CRLCache) lookUp(c, issuer *x509.Certificate) (*Revocation, error) {
+	list, err := l.CRLFor(c, issuer)
 	if err == nil {
-		return trust.Listed(list, c), nil
+		return Listed(list, c), nil
 	}
 
 	// A CRL that is out of date, or of which it is not certain that it would list the certificate, still proves what it does list.
@@ -69,7 +74,7 @@ func (l *crlCache) lookUp(c, issuer *x509.Certificate) (*trust.Revocation, error
 		if other == nil || other.CheckSignatureFrom(issuer) != nil {
 			continue
 		}
-		if revocation := trust.Listed(other, c); revocation.IsFinal() {
+		if revocation := Listed(other, c); revocation.IsFinal() {
 			return revocation, nil
 		}
 	}
@@ -77,11 +82,11 @@ func (l *crlCache) lookUp(c, issuer *x509.Certificate) (*trust.Revocation, error
 	return nil, err
 }
 
-// crlFor fetches the CRL that a certificate names.
-func (l *crlCache) crlFor(c, issuer *x509.Certificate) (list *x509.RevocationList, err error) {
+// CRLFor fetches the CRL that a certificate names.
+func (l *CRLCache) CRLFor(c, issuer *x509.Certificate) (list *x509.RevocationList, err error) {
 	err = errors.New("it names no CRL that can be fetched")
 	for _, url := range c.CRLDistributionPoints {
-		if !isHTTP(url) {
+		if !IsHTTP(url) {
 			continue
 		}
 		if list, err = l.current(url, issuer); err != nil {
@@ -97,7 +102,7 @@ func (l *crlCache) crlFor(c, issuer *x509.Certificate) (list *x509.RevocationLis
 }
 
 // current returns the CRL at a URL, if an issuer has signed it and it is not out of date.
-func (l *crlCache) current(url string, issuer *x509.Certificate) (*x509.RevocationList, error) {
+func (l *CRLCache) current(url string, issuer *x509.Certificate) (*x509.RevocationList, error) {
 	got, known := l.seen[url]
 	if !known {
 		got.list, got.err = l.fetch(url)
@@ -119,8 +124,8 @@ func (l *crlCache) current(url string, issuer *x509.Certificate) (*x509.Revocati
 	return got.list, nil
 }
 
-func (l *crlCache) fetch(url string) (*x509.RevocationList, error) {
-	der, err := download(l.ctx, url, maxList)
+func (l *CRLCache) fetch(url string) (*x509.RevocationList, error) {
+	der, err := l.Download(url, maxList)
 	if err != nil {
 		return nil, err
 	}
@@ -132,13 +137,14 @@ func (l *crlCache) fetch(url string) (*x509.RevocationList, error) {
 	return list, nil
 }
 
-func isHTTP(url string) bool {
+// IsHTTP reports whether [CRLCache.Download] can fetch a URL.
+func IsHTTP(url string) bool {
 	return strings.HasPrefix(url, "http://") || strings.HasPrefix(url, "https://")
 }
 
-// download returns at most limit bytes of a file that a certificate names.
-func download(ctx context.Context, url string, limit int64) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, listTime)
+// Download returns at most limit bytes of a file that a certificate names.
+func (l *CRLCache) Download(url string, limit int64) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(l.ctx, listTime)
 	defer cancel()
 
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -146,7 +152,7 @@ func download(ctx context.Context, url string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 
-	resp, err := egress.PublicClient().Do(req)
+	resp, err := l.client.Do(req)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package signclient
+package trust
 
 import (
 	"crypto/rand"
@@ -31,7 +31,7 @@ func TestAttack_OtherList(t *testing.T) {
 		way := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(der) }))
 		c := *s.Chain[0]
 		c.CRLDistributionPoints = []string{way.URL + "/issuing.crl"}
-		_, err = (&crlCache{ctx: t.Context()}).revoked(&c, s.Issuer())
+		_, err = NewCRLCache(t.Context(), way.Client()).Revoked(&c, s.Issuer())
 		way.Close()
 
 		reason := ""
@@ -59,7 +59,7 @@ func TestCRLCacheRefusesUntrustworthyLists(t *testing.T) {
 		list, err := x509.ParseRevocationList(der)
 		expect.ErrorIs(t, "ParseRevocationList", err, nil)
 
-		cache := crlCache{seen: map[string]fetchedCRL{"cached": {list: list}}}
+		cache := CRLCache{seen: map[string]fetchedCRL{"cached": {list: list}}}
 		_, err = cache.current("cached", s.Issuer())
 		expect.Outcome(t, c.name, err, c.reason)
 	}
