@@ -27,8 +27,8 @@ func TestFolderNamedWatchIsVerified(t *testing.T) {
 	says(exitError, "usage: chancery-verify watch", "watch")
 
 	expect.ErrorIs(t, "copying the export", os.CopyFS("watch", os.DirFS(export)), nil)
-	says(exitOK, "\nOK\n", "watch")
-	says(exitOK, `"ok":true`, "--json", "watch")
+	says(exitError, "watch: --ledger is missing", "watch")
+	says(exitOK, `"ok":true`, "--json", "--any-ledger", "watch")
 	says(exitError, "cert.pem: no such file", "watch", "cert.pem")
 	says(exitOK, "usage: chancery-verify watch", "watch", "--help")
 }

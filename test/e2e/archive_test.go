@@ -495,7 +495,7 @@ func TestArchiveSettingsAreChecked(t *testing.T) {
 		says           string
 	}{
 		{"ca", "{after: 3m, folder: /}", 3, "three months as 90d"},
-		{"chancery-dev-a", "{after: 3m, s3: {bucket: old, region: eu-west-1}}", 0, "is good"},
+		{"chancery-dev-a", "{after: 3m, folder: /absent}", 3, `"/absent" cannot be used`},
 		{"ca", `{after: 90d, folder: "/srv\n"}`, 3, `"/srv\n" cannot be used`},
 		{"ca", "{after: 90d, folder: /etc/passwd}", 3, "not a directory"},
 		{"ca", "{after: 90d, folder: /dev/shm}", 3, "is in memory"},

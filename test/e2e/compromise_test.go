@@ -66,6 +66,7 @@ func TestCompromise(whole *testing.T) {
 
 	t.Step("a key signs two files", func() {
 		s = site.New(t)
+		s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 		s.Start()
 		for name, purpose := range map[string]string{"release": "code", "tsa": "timestamp", "ocsp-issuing": "ocsp"} {
 			s.Decided("key", "generate", name, "--purpose", purpose, "--algorithm", "P-256")
@@ -176,6 +177,7 @@ func TestCompromiseAfterRotation(t *testing.T) {
 	t.Parallel()
 
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	for name, purpose := range map[string]string{"rec": "code", "tsa": "timestamp"} {
 		s.Decided("key", "generate", name, "--purpose", purpose, "--algorithm", "P-256")

@@ -128,6 +128,7 @@ func TestOnlySigning(whole *testing.T) {
 	t := story.Of(whole)
 
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	setFeatures(s, "[signing]")
 	s.Start()
 

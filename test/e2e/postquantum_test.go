@@ -110,6 +110,7 @@ func TestPostQuantum(whole *testing.T) {
 	ssl := func(args ...string) string { t.Helper(); return program.Must(t, nil, openssl, args...) }
 	old, far := site.NewBackupToken(t, "old"), site.WithMLDSA(t, site.NewBackupToken(t, "far"))
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	write(t, filepath.Dir(s.OverlayFile), "overlay.yaml",
 		fmt.Appendf(nil, "%s  names: {permit: [example.lab, localhost]}\nhsm:\n  backups:\n%s%s", s.ReadFile(s.OverlayFile), old, far))
 	s.Start()

@@ -39,6 +39,7 @@ type releaseSite struct {
 }
 
 func newReleaseSite(t testing.TB, s *site.Site) *releaseSite {
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "RSA-3072")
 	s.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
@@ -362,7 +363,7 @@ func TestApproversCheckARelease(whole *testing.T) {
 
 	t.Step("both verifiers accept the approvals, and count the checked hashes", func() {
 		// The same script is in both packages, and is signed once.
-		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(7))
+		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(9))
 		s.ExportVerify()
 	})
 
@@ -401,7 +402,7 @@ func TestTwoBuildersMustAgree(whole *testing.T) {
 		s.sign(0, "build-b", theirs)
 		s.sign(0, "build-a", ours)
 		expect.Equal(t, "the signed file", s.ReadFile(filepath.Join(ours, "s1.ps1")), s.ReadFile(filepath.Join(theirs, "s1.ps1")))
-		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(3))
+		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(4))
 		s.Command(0, "verify", ours)
 		s.ExportVerify()
 	})

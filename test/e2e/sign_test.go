@@ -18,6 +18,7 @@ func TestSignDocument(t *testing.T) {
 	t.Parallel()
 
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	dir := t.TempDir()
 	doc := filepath.Join(dir, "contract.txt")

@@ -64,6 +64,7 @@ func digests(s *site.Site) (n int) {
 func TestAgent(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
 	p := site.NewPKCS11Page(s)

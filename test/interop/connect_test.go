@@ -202,6 +202,7 @@ func recipes(out string) map[string]string {
 func TestConnectCommand(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	dir := t.TempDir()
 	connect := func(args ...string) map[string]string {
@@ -290,6 +291,7 @@ func TestConnectCommand(t *testing.T) {
 func TestKeysInTheBrowser(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	d := &site.Desk{Browser: site.NewBrowser(t), S: s, Base: site.ConsoleURL(s), Downloads: t.TempDir()}
 	d.DownloadTo(d.Downloads)

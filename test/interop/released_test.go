@@ -205,7 +205,7 @@ func doesDailyWork(s *site.Site) {
 	s.AwaitRevoked(fresh.Serial)
 	file := s.TempFile("contract.txt", "a contract")
 	s.Command(0, "sign", file, "--key", "document")
-	s.Command(0, "verify", file)
+	s.Command(0, "verify", file, "--offline") // the CRL addresses have the port of the recording
 	decryptsOld((&site.KMS{Site: s}), s.Dir)
 }
 

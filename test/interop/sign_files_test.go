@@ -154,6 +154,7 @@ func TestSignFiles(t *testing.T) {
 	t.Parallel()
 	ci := idp.New(t)
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	decided, secret := site.NewWebhook(t), filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("whsec_"+base64.StdEncoding.EncodeToString(decided.Key)), 0o600); err != nil {
 		t.Fatal(err)

@@ -106,7 +106,7 @@ func TestPlaceASignatureInTheConsole(t *testing.T) {
 	d.Do(browse.Click("#do-sign"), browse.Shown("#signed"))
 
 	signed := downloaded(d, "contract.pdf")
-	d.S.Command(0, "verify", signed)
+	d.S.Command(0, "verify", signed, "--offline")
 	d.Contains(program.Must(t, nil, "pdftotext", "-f", "2", signed, "-"), "山田 太郎", "Requested by admin")
 
 	// The seal is as high as the box, within its margin.

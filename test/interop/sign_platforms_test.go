@@ -27,6 +27,7 @@ const platformBlocks = "platform-"
 func TestSignPlatformPackages(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	certifyByRSA(s)
 	s.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "RSA-3072")

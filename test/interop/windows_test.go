@@ -101,6 +101,7 @@ func TestWindows(whole *testing.T) {
 	}
 
 	s := site.New(t)
+	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	root := site.Certificate(t, filepath.Join(s.Dir, "root.pem"))
 	fingerprint := fmt.Sprintf("%x", sha256.Sum256(root.Raw))
