@@ -39,6 +39,8 @@ type Config struct {
 	Queue       int // operations begun and not yet signed; 0: 4,096
 	// ExportCAKeys lets the officers export the keys of issuers, OCSP responders and timestamps.
 	ExportCAKeys bool
+	// MayStartDown lets [Open] succeed while no enrolled HSM answers. The store is then in the same state as if all had failed later.
+	MayStartDown bool
 
 	InUse        func(key string) (why string)        // what still needs a key, which then cannot be destroyed; nil or "": nothing
 	Backups      func(key KeyID) []string             // recipients that hold a backup of a key; nil: none

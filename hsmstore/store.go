@@ -104,9 +104,9 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	return s
 }
 
-// Open starts one worker per HSM and waits until each is up or has failed. It fails if no HSM comes up; the error then wraps ErrUnavailable
-// and each HSM's error. An HSM that fails while another works is logged and shows in [Store.HSMs]. HSMs are supervised until
-// [Store.Close].
+// Open starts one worker per HSM and waits until each is up or has failed. It fails if no HSM comes up, unless Config.MayStartDown is set;
+// the error then wraps ErrUnavailable and each HSM's error. An HSM that fails while another works is logged and shows in [Store.HSMs]. HSMs
+// are supervised until [Store.Close].
 //
 // The caller must then call [Store.Reconcile] before it uses any key, and after that keep [Store.Run] running.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
@@ -148,11 +148,13 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	}
 
 	// After a long absence this takes longer than a worker may wait. Any other failure shows when the workers start, or at a signature.
-	if err := s.cluster.approvals.Follow(ctx, nil); errors.Is(err, audit.ErrOtherHistory) {
+	followErr := s.cluster.approvals.Follow(ctx, nil)
+	if errors.Is(followErr, audit.ErrOtherHistory) {
 		s.cluster.cancel()
-		return nil, err
-	} else if err != nil {
-		s.log.Warn("the signer cannot follow the audit log", "err", err)
+		return nil, followErr
+	}
+	if followErr != nil {
+		s.log.Warn("the signer cannot follow the audit log", "err", followErr)
 	}
 
 	var runs []*supervision
@@ -175,26 +177,38 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 
 	// One HSM is enough to start with. The supervisors of the other HSMs keep trying.
 	s.cluster.awaitToken(ctx)
-	if s.cluster.anyUp() {
-		if cfg.Nodes != nil {
-			s.cluster.background(s.coordinator.followNodes)
+	if !s.cluster.anyUp() {
+		err := s.whyNoneIsUp(cfg.Enrolled != nil)
+
+		// Only an outage ends by itself. Without the signer, nobody has confirmed that the database has the history that it knows.
+		isOutage := cfg.Enrolled != nil && followErr == nil && !NeedsPerson(err) && !errors.Is(err, protocol.ErrSigner)
+		if !isOutage || !cfg.MayStartDown {
+			s.Close()
+			return nil, fmt.Errorf("opening the HSM store: %w", err)
 		}
-		return s, nil
+		s.log.Error("starting without an HSM: the last CRLs are served, and nothing is signed until an HSM answers", "err", err)
 	}
 
-	err = fmt.Errorf("%w: no HSM came up", ErrUnavailable)
+	if cfg.Nodes != nil {
+		s.cluster.background(s.coordinator.followNodes)
+	}
+	return s, nil
+}
+
+// whyNoneIsUp returns an error that wraps ErrUnavailable and the error of each HSM.
+func (s *Store) whyNoneIsUp(enrolled bool) error {
+	err := fmt.Errorf("%w: no HSM came up", ErrUnavailable)
 	for _, st := range s.HSMs() {
 		err = fmt.Errorf("%w; HSM %s: %w", err, st.Name, st.whyNotUp())
 	}
+
 	switch {
 	case errors.Is(err, protocol.ErrSigner):
-		err = fmt.Errorf("%w. Start the service chancery-hsm, and read its log", err)
-	case cfg.Enrolled != nil && !errors.Is(err, ErrPIN):
-		err = fmt.Errorf("%w. If every HSM is permanently lost, see chancery recover --help", err)
+		return fmt.Errorf("%w. Start the service chancery-hsm, and read its log", err)
+	case enrolled && !errors.Is(err, ErrPIN):
+		return fmt.Errorf("%w. If every HSM is permanently lost, see chancery recover --help", err)
 	}
-
-	s.Close()
-	return nil, fmt.Errorf("opening the HSM store: %w", err)
+	return err
 }
 
 // Close stops the workers. Signatures that are in progress fail; stop the callers first.

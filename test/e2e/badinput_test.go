@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -8,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -149,6 +152,28 @@ func TestBadSurroundings(t *testing.T) {
 	})
 }
 
+// A server that starts while no HSM answers serves its last CRLs, and signs again as soon as an HSM is back.
+func TestStartWithoutHSMs(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	s.Stop()
+
+	// An empty folder is a module without its token.
+	for _, m := range []string{"alpha", "beta"} {
+		tokens := filepath.Join(s.Dir, "hsm", m, "tokens")
+		expect.Outcome(t, "removing the token", errors.Join(os.Rename(tokens, tokens+".away"), os.Mkdir(tokens, 0o700)), "")
+	}
+
+	s.Start()
+	last := s.CRL("issuing")
+	expect.Contains(t, "the log", s.Log.String(), "starting without an HSM")
+
+	tokens := filepath.Join(s.Dir, "hsm", "alpha", "tokens")
+	expect.Outcome(t, "returning the token", errors.Join(os.Remove(tokens), os.Rename(tokens+".away", tokens)), "")
+	await.Until(t, "a new CRL is signed", func() bool { return s.CRL("issuing").Number.Cmp(last.Number) > 0 })
+}
+
 // TestHSMsAtTheStart: a wrong PIN is tried once and ends with exit code 6.
 func TestHSMsAtTheStart(t *testing.T) {
 	t.Parallel()
@@ -175,7 +200,7 @@ func TestHSMsAtTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// HSMs that cannot be reached have another code, after which a supervisor tries again.
+	// HSMs that cannot be reached do not keep the server from serving its last CRLs.
 	var back []func()
 	for _, m := range []string{"alpha", "beta"} {
 		tokens := filepath.Join(s.Dir, "hsm", m, "tokens")
@@ -193,7 +218,9 @@ func TestHSMsAtTheStart(t *testing.T) {
 			move(tokens+".away", tokens)
 		})
 	}
-	fail(s, 8, "HSM")
+	s.Start()
+	s.CRL("issuing")
+	s.Stop()
 
 	// Other tokens under the same labels and PINs stay wrong, however often the server is started.
 	for _, m := range []string{"alpha", "beta"} {

@@ -15,9 +15,11 @@ const (
 	awaitTold  = time.Minute // how often the log says that startup is waiting
 )
 
-// awaitDatabase opens a CA, and retries for as long as its database is unavailable: after a power cut it may come up later. Any other
-// error aborts the start.
+// awaitDatabase opens a CA for serving, and retries for as long as its database is unavailable: after a power cut it may come up later. Any
+// other error aborts the start.
 func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*openCA, error)) (*openCA, error) {
+	n.serves = true
+
 	var told time.Time
 	for {
 		opened, err := open(ctx)

@@ -31,6 +31,7 @@ type node struct {
 	build      string
 	clockRight bool // as asserted by the operator
 	dev        bool
+	serves     bool   // it is to answer clients, and not to carry out one command
 	rootsFile  string // is kept up to date with what clients of dev must trust; "": none
 	log        *slog.Logger
 

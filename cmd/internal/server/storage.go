@@ -196,6 +196,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 			InUse:         s.keyInUse,
 			CeremonyOnly:  ceremonyKey,
 			ExportCAKeys:  s.cfg.HSM.ExportCAKeys,
+			MayStartDown:  s.serves,
 			Backup:        s.db.Cluster(),
 			BackupToken:   s.tokens().backupToken,
 			Reread:        s.tokens().HSM,
