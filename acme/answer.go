@@ -26,7 +26,12 @@ func (s *Server) writeReply(w http.ResponseWriter, dir directory, rep *reply) {
 	}
 
 	h := w.Header()
-	s.setCommonHeaders(h, dir)
+	setCommonHeaders(h, dir)
+
+	// RFC 8555 §6.5 requires the nonce on successes too, so that a client needs newNonce only once.
+	if !rep.withoutNonce {
+		h["Replay-Nonce"] = []string{s.nonces.issue()}
+	}
 	if rep.location != "" {
 		h.Set("Location", rep.location)
 	}
@@ -54,11 +59,9 @@ func (s *Server) writeReply(w http.ResponseWriter, dir directory, rep *reply) {
 	w.Write(body)
 }
 
-// setCommonHeaders sets the headers that all responses have. RFC 8555 §6.5 requires the nonce on successes too, so that a client
-// needs newNonce only once.
-func (s *Server) setCommonHeaders(h http.Header, dir directory) {
+// setCommonHeaders sets the headers that all responses have.
+func setCommonHeaders(h http.Header, dir directory) {
 	maps.Copy(h, fixedHeaders)
-	h["Replay-Nonce"] = []string{s.nonces.issue()}
 	h["Link"] = []string{"<" + dir.base + `/directory>;rel="index"`}
 }
 

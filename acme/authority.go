@@ -13,6 +13,8 @@ import (
 // Prepared is the permission to issue one certificate, spent once.
 type Prepared interface {
 	Serial() string // lower-case hex
+	// Warning names the extensions and usages that the CSR asks for and the certificate will lack, or is "".
+	Warning() string
 }
 
 // FromCA adapts the CA's authority and revoker to [Authority].

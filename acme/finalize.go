@@ -12,8 +12,8 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/ca/san"
-	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -263,7 +263,7 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalize
 				OldestAuthz: firstCreated(authzs),
 				Signer:      client.key,
 			}},
-			Done: []audit.RowChange{OrderValid{ID: o.ID, Serial: p.Serial(), Deadline: deadline}},
+			Done: []audit.RowChange{OrderValid{ID: o.ID, Serial: p.Serial(), Warning: p.Warning(), Deadline: deadline}},
 		})
 
 		// If the random serial was taken, nothing was committed, and Prepare picks another.
@@ -358,7 +358,7 @@ func badCSR(format string, args ...any) *Problem {
 
 // checkCSR checks what RFC 8555 §7.4 and §11.1 ask of a CSR; package ca checks the rest.
 func (s *Server) checkCSR(ctx context.Context, account *accountKey, o Order, der []byte) error {
-	r, err := certfile.ParseRequest(der)
+	r, err := certprofile.ReadCSR(der)
 	if err != nil {
 		return badCSR("csr is not a DER-encoded PKCS #10 request (RFC 2986) in base64url")
 	}

@@ -142,7 +142,10 @@ func TestDirectoryAndNonce(t *testing.T) {
 		expect.Equal(t, "the status of "+what, resp.StatusCode, c.status)
 		expect.Equal(t, "Cache-Control of "+what, resp.Header.Get("Cache-Control"), "no-store")
 		expect.Equal(t, "Link of "+what, resp.Header.Get("Link"), "<"+h.url+`/acme/directory>;rel="index"`)
-		if nonce := resp.Header.Get("Replay-Nonce"); !regexp.MustCompile(`^[A-Za-z0-9_-]{22,}$`).MatchString(nonce) {
+		nonce := resp.Header.Get("Replay-Nonce")
+		if c.path == "/acme/directory" && c.status == http.StatusOK {
+			expect.Equal(t, "the nonce of "+what, nonce, "")
+		} else if !regexp.MustCompile(`^[A-Za-z0-9_-]{22,}$`).MatchString(nonce) {
 			t.Errorf("the nonce of %s is %q, want at least 22 characters of base64url", what, nonce)
 		}
 	}

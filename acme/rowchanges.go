@@ -131,6 +131,7 @@ type OrderProcessing struct {
 type OrderValid struct {
 	ID       string
 	Serial   string
+	Warning  string    `json:",omitzero"`
 	Deadline time.Time // as in OrderProcessing
 }
 

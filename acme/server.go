@@ -176,6 +176,9 @@ type reply struct {
 	retryAfter  time.Duration
 	contentType string // "": application/json
 	body        any    // []byte is sent unchanged
+
+	// withoutNonce is for a GET of the directory. Ruby's acme-client before 2.0.16 crashes on a nonce there (see its changelog).
+	withoutNonce bool
 }
 
 // signer says how a request to an endpoint must name its key (RFC 8555 §6.2).
@@ -254,7 +257,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	case path == "directory" && get: // RFC 8555 §7.1.1
 		var object []byte
 		object, err = s.dirs.encodeDirectory(dir)
-		rep = &reply{body: object}
+		rep = &reply{body: object, withoutNonce: true}
 	case path == "new-nonce" && get: // RFC 8555 §7.2
 		rep = &reply{status: http.StatusNoContent}
 		if r.Method == http.MethodHead {

@@ -53,7 +53,8 @@ type softPrepared struct {
 	csr    *x509.CertificateRequest
 }
 
-func (p *softPrepared) Serial() string { return p.serial }
+func (p *softPrepared) Serial() string  { return p.serial }
+func (p *softPrepared) Warning() string { return "" }
 
 func newSoftCA(t testing.TB, l acme.Ledger) *softCA {
 	key := newKey(t)

@@ -63,6 +63,8 @@ type Order struct {
 	CSR    []byte   // DER, in processing only: its personal data should not outlive its use
 	Serial string   // of the attempt in progress (processing) or the certificate (valid)
 	Error  *Problem // why the order is invalid
+
+	Warning string // of a valid order: see [Prepared]
 }
 
 // At returns the status at a moment: an order not finalized in time is invalid.

@@ -116,7 +116,7 @@ func TestAttack_CA_03_AmbiguousDER(t *testing.T) {
 		"element behind the attributes": {csrtest.Request{Attrs: [][]byte{csrtest.Extensions(san)}, More: null}.DER(), false},
 		"element behind the signature":  {csrtest.Request{Attrs: [][]byte{csrtest.Extensions(san)}, Tail: null}.DER(), false},
 		"a certificate":                 {must(h.Authority.Registry.IssuerCertificate("root")), false},
-		"another version":               {csrtest.Request{}.Sign(bytes.Replace(info, []byte{2, 1, 0}, []byte{2, 1, 1}, 1)), false},
+		"another version":               {csrtest.Request{}.Sign(bytes.Replace(info, []byte{2, 1, 0}, []byte{2, 1, 3}, 1)), false},
 		"PEM":                           {[]byte("-----BEGIN CERTIFICATE REQUEST-----\n"), true},
 		"nested 10,000 deep": {csrtest.Request{Attrs: [][]byte{csrtest.Attribute(csrtest.OIDChallenge,
 			csrtest.Nested(10_000))}}.DER(), true},
@@ -233,6 +233,10 @@ func TestAttack_CA_06_UnknownExtension(t *testing.T) {
 	staple := pkix.Extension{Id: asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}, Value: []byte{0x30, 3, 2, 1, 5}}
 	if err := h.Prepare(csrtest.Asking(name, staple).DER()); err != nil {
 		t.Errorf("must-staple: %v", err)
+	}
+	prepared := must(h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Asking(name, staple).DER()}))
+	if warning := prepared.Warning(); !strings.Contains(warning, "must-staple") {
+		t.Errorf("the warning is %q, want one that names must-staple", warning)
 	}
 
 	otherName := append([]byte{0x30, 19, 0xa0, 17, 6, 10}, 0x2b, 6, 1, 4, 1, 0x82, 0x37, 0x14, 2, 3)

@@ -63,6 +63,14 @@ type Prepared struct {
 // Serial returns the serial in lower-case hex.
 func (p *Prepared) Serial() string { return hex.EncodeToString(p.serial) }
 
+// Warning names the extensions and usages that the CSR asks for and the certificate will lack, or returns "".
+func (p *Prepared) Warning() string {
+	if p.csr == nil {
+		return ""
+	}
+	return strings.Join(certprofile.ExtensionsLeftOut(p.csr, p.linted).Warnings(p.profile.Name), "")
+}
+
 // NotBefore returns the first second of validity.
 func (p *Prepared) NotBefore() time.Time { return p.tmpl.NotBefore }
 

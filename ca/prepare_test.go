@@ -138,7 +138,7 @@ func TestNumberOfTypedNamesIsLimited(t *testing.T) {
 func TestApprovalNeedsACSRWithAKnownKey(t *testing.T) {
 	for reason, der := range map[string][]byte{
 		"":                         csrtest.Good(),
-		"not a PKCS #10 request":   csrtest.Good()[:100],
+		"it is not DER":            csrtest.Good()[:100],
 		"csr.subjectPublicKeyInfo": csrtest.WithKey(csrtest.OtherSPKI([]byte{1}, []int{1, 2, 3})),
 	} {
 		_, err := ca.KeyInTerms(der)

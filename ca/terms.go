@@ -21,7 +21,6 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/tosign"
 	"chancery/ca/san"
-	"chancery/internal/certfile"
 	"chancery/internal/period"
 	"chancery/internal/refusal"
 )
@@ -162,9 +161,9 @@ func termsLike(tbs []byte, lifetime period.Duration) (signlimit.Approved, error)
 
 // KeyInTerms returns how terms name the key of a CSR: by the SPKI that its certificate will have. Errors: [*refusal.Error].
 func KeyInTerms(csr []byte) (string, error) {
-	req, err := certfile.ParseRequest(csr)
+	req, err := certprofile.ReadCSR(csr)
 	if err != nil {
-		return "", refusal.New(refusal.BadCSR, "csr", "it is not a PKCS #10 request (RFC 2986)")
+		return "", err
 	}
 	spki, err := x509.MarshalPKIXPublicKey(req.PublicKey)
 	if err != nil {

@@ -39,7 +39,8 @@ type Order struct {
 	Profile     string        `json:"profile,omitempty"` // if the client asked for one
 	Created     time.Time     `json:"created"`
 	Expires     time.Time     `json:"expires"`
-	Serial      string        `json:"serial,omitempty"` // of the certificate
+	Serial      string        `json:"serial,omitempty"`  // of the certificate
+	Warning     string        `json:"warning,omitempty"` // what the CSR asked for and the certificate lacks
 	Problem     *acme.Problem `json:"problem,omitempty"`
 }
 

@@ -26,6 +26,9 @@ const maxCSR = 64 << 10
 // maxNames bounds the names of one certificate.
 const maxNames = 100
 
+// maxVersionOfCSR is the highest version that a request may state.
+const maxVersionOfCSR = 2
+
 // maxExtensions bounds the extensions of a request.
 const maxExtensions = 32
 
@@ -50,9 +53,9 @@ func RequestedNames(der []byte) ([]string, error) { return RequestedWith(der, Be
 
 // RequestedWith is [RequestedNames] for a request with the names that accompany it.
 func RequestedWith(der []byte, b Beside) ([]string, error) {
-	r, err := certfile.ParseRequest(der)
+	r, err := ReadCSR(der)
 	if err != nil {
-		return nil, refusal.New(refusal.BadCSR, "csr", "it is not a PKCS #10 request (RFC 2986)")
+		return nil, err
 	}
 
 	c := &CSR{CertificateRequest: r}
@@ -182,7 +185,7 @@ func (c *CSR) readMailboxes(p *Profile) error {
 
 // provenCSR reads a request whose key the profile allows, and whose signature proves possession of that key.
 func provenCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
-	r, err := readCSR(der, p)
+	r, err := readCSR(der)
 	if err != nil {
 		return nil, err
 	}
@@ -211,8 +214,8 @@ func provenCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 	return r, nil
 }
 
-// readCSR parses a request, and checks only its syntax. p is used for the words of a refusal.
-func readCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
+// readCSR parses a request, and checks only its syntax.
+func readCSR(der []byte) (*x509.CertificateRequest, error) {
 	if len(der) > maxCSR {
 		return nil, refusal.New(refusal.BadCSR, "csr", "it has %d bytes, at most %d are accepted", len(der), maxCSR)
 	}
@@ -226,20 +229,36 @@ func readCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 		return nil, err
 	}
 
+	if err := checkKeyForm(spki); err != nil {
+		return nil, err
+	}
+
 	r, err := certfile.ParseRequest(der)
 	if err != nil {
 		if _, malformed := x509.ParsePKIXPublicKey(spki); malformed != nil {
 			return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
-				"the key is malformed or of an unknown kind; this profile allows %v", p.Keys)
+				"the key is malformed, of an unknown kind, or a point that is not on its curve; generate a new key")
 		}
 		return nil, refusal.New(refusal.BadCSR, "csr",
 			"it cannot be read as a PKCS #10 request (RFC 2986): %s; create a new one, e.g. with openssl req -new", parseProblem(err))
 	}
 
-	if r.Version != 0 {
+	// PKCS #10 has only version 0. Some firmware, and Ruby's acme-client before late 2024, write a version of X.509 there. The number
+	// does not reach the certificate.
+	if r.Version < 0 || r.Version > maxVersionOfCSR {
 		return nil, refusal.New(refusal.BadCSR, "csr", "its version is %d; there is only version 0 of PKCS #10 (RFC 2986 §4.1)", r.Version)
 	}
 
+	return r, nil
+}
+
+// ReadCSR parses a request for a caller that needs its content before the CA checks it. If it cannot be parsed, the error is the
+// [*refusal.Error] that the CA would give.
+func ReadCSR(der []byte) (*x509.CertificateRequest, error) {
+	r, err := certfile.ParseRequest(der)
+	if err != nil || r.PublicKey == nil {
+		return readCSR(der)
+	}
 	return r, nil
 }
 

@@ -109,7 +109,9 @@ func TestCSRMustProvePossessionOfAnAllowedKey(t *testing.T) {
 func TestCSRMustBeUnambiguous(t *testing.T) {
 	good := csrtest.Good()
 	info := must(x509.ParseCertificateRequest(good)).RawTBSCertificateRequest
-	version1 := bytes.Replace(info, []byte{asn1.TagInteger, 1, 0}, []byte{asn1.TagInteger, 1, 1}, 1)
+	withVersion := func(n byte) []byte {
+		return csrtest.Request{}.Sign(bytes.Replace(info, []byte{asn1.TagInteger, 1, 0}, []byte{asn1.TagInteger, 1, n}, 1))
+	}
 	null := csrtest.Ext(copiedExtension, asn1.NullBytes)
 	withFields := func(fields ...any) []byte {
 		return csrtest.Request{Attrs: [][]byte{csrtest.Attribute(csrtest.OIDExtRequest, must(asn1.Marshal([]any{fields})))}}.DER()
@@ -126,7 +128,9 @@ func TestCSRMustBeUnambiguous(t *testing.T) {
 	checkRequests(t, serverProfile(t, ""), []requestCase{
 		{"unchanged", good, ""},
 		{"BER", csrtest.LongForm(good, 4), "it is not DER"},
-		{"version 1", csrtest.Request{}.Sign(version1), "its version is 1"},
+		{"version 1", withVersion(1), ""},
+		{"version 2", withVersion(2), ""},
+		{"version 3", withVersion(3), "its version is 3"},
 		{"too large", requestFor(csrtest.Ext(null.Id, must(asn1.Marshal(make([]byte, 64<<10))))), "at most 65536"},
 		{"a field after the attributes", requestWith(func(r *csrtest.Request) { r.More = asn1.NullBytes }), "its fields are not"},
 		{"a field after the signature", requestWith(func(r *csrtest.Request) { r.Tail = asn1.NullBytes }), "its fields are not"},
@@ -202,7 +206,7 @@ func TestRequestedNamesNeedsACSR(t *testing.T) {
 	expect.Outcome(t, "a request", err, "")
 
 	_, err = certprofile.RequestedNames(csrtest.Good()[:100])
-	expect.Error(t, "a truncated request", err, "not a PKCS #10 request")
+	expect.Error(t, "a truncated request", err, "it is not DER")
 }
 
 func TestCSRForACAMustDescribeACA(t *testing.T) {

@@ -52,10 +52,15 @@ func LeftOutOf(r *x509.CertificateRequest, c *x509.Certificate) Omissions {
 		}
 	}
 
+	out = append(out, ExtensionsLeftOut(r, c)...)
+	return out[:min(len(out), maxOmissions)]
+}
+
+// ExtensionsLeftOut is the part of [LeftOutOf] that has no personal data: extensions and usages.
+func ExtensionsLeftOut(r *x509.CertificateRequest, c *x509.Certificate) (out Omissions) {
 	for _, e := range r.Extensions {
 		out = append(out, extensionLeftOut(e, c)...)
 	}
-
 	return out[:min(len(out), maxOmissions)]
 }
 
@@ -105,7 +110,11 @@ func extensionLeftOut(e pkix.Extension, c *x509.Certificate) (out Omissions) {
 			}
 		}
 	case !slices.ContainsFunc(c.Extensions, func(have pkix.Extension) bool { return have.Id.Equal(e.Id) }):
-		out = append(out, Omission{"extension", e.Id.String()})
+		name := e.Id.String()
+		if e.Id.Equal(oidTLSFeature) {
+			name = "must-staple (" + name + ")"
+		}
+		out = append(out, Omission{"extension", name})
 	}
 
 	return out

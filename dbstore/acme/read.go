@@ -76,6 +76,7 @@ type orderRow struct {
 	CSR                 []byte `gorm:"column:csr"`
 	Serial              string
 	Error               string
+	Warning             string
 	Tag                 []byte
 	Proof               []byte
 }
@@ -99,6 +100,7 @@ func (r orderRow) order() acme.Order {
 		CSR:         r.CSR,
 		Serial:      r.Serial,
 		Error:       fromJSON[acme.Problem](r.Error),
+		Warning:     r.Warning,
 	}
 }
 

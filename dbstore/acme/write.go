@@ -79,8 +79,8 @@ func orderValid(t *dbstore.Tx, p acme.OrderValid) error {
 	}
 
 	next := orderRow{ID: p.ID, Status: string(acme.Issued.Order.To), Serial: p.Serial}
-	return t.Swap("UPDATE acme_order SET "+set(acme.Issued.Order)+", csr = NULL, proof = ? WHERE id = ? AND serial = ? AND "+
-		in(acme.Issued.Order), next.proof(t.RowKey()), p.ID, p.Serial)
+	return t.Swap("UPDATE acme_order SET "+set(acme.Issued.Order)+", csr = NULL, warning = ?, proof = ? WHERE id = ? AND serial = ? AND "+
+		in(acme.Issued.Order), p.Warning, next.proof(t.RowKey()), p.ID, p.Serial)
 }
 
 func orderInvalid(t *dbstore.Tx, p acme.OrderInvalid) error {

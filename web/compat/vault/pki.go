@@ -119,9 +119,9 @@ func readCSR(in orderRequest) (*certprofile.CSR, error) {
 	if err != nil {
 		return nil, kms.Refuse(refusal.Invalid, "csr: %v", err)
 	}
-	parsed, err := certfile.ParseRequest(der)
+	parsed, err := certprofile.ReadCSR(der)
 	if err != nil {
-		return nil, kms.Refuse(refusal.Invalid, "csr cannot be read as a PKCS #10 request")
+		return nil, kms.Refuse(refusal.Invalid, "csr cannot be read as a PKCS #10 request: %s", refusal.As(err).Detail)
 	}
 
 	csr := &certprofile.CSR{CertificateRequest: parsed}

@@ -143,6 +143,7 @@ type authzRow struct {
 type orderData struct {
 	orderRow
 	Remedy  string
+	Warning kit.Untrusted
 	Who     accountRow
 	Authzs  []authzRow
 	Refused []refusedRow
@@ -157,6 +158,7 @@ func (pg *Handlers) order(w http.ResponseWriter, r *kit.Request) error {
 
 	v := r.View("acme", "order.title", nil)
 	d := orderData{orderRow: newOrderRow(v, t.Order), Who: newAccountRow(v, t.Account), Refused: refusedRows(v, t.Incidents)}
+	d.Warning = kit.Untrusted(t.Order.Warning)
 	if t.Remedy != (acme.Remedy{}) {
 		problems := []*acme.Problem{t.Order.Error}
 		for _, i := range t.Incidents {

@@ -77,6 +77,7 @@ func acmeOrderOf(o acme.Order) acmeapi.Order {
 		Created:     o.Created.UTC(),
 		Expires:     o.Expires.UTC(),
 		Problem:     o.Error,
+		Warning:     o.Warning,
 	}
 
 	if o.Status == acme.Valid {

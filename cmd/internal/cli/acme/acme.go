@@ -151,7 +151,7 @@ func printTimeline(w io.Writer, t *acmeapi.Timeline) {
 		{"order", t.Order.ID}, {"status", states.Shown(w, string(t.Order.Status))}, {"names", client.JoinNames(t.Order.Names)},
 		{"made", t.Order.Created.UTC().Format(time.RFC3339)}, {"expires", t.Order.Expires.UTC().Format(time.RFC3339)},
 		{"certificate", t.Order.Serial}, {"account", strings.TrimSpace(t.Account.ID + " " + strings.Join(t.Account.Contact, " "))},
-		{"provisioner", t.Order.Provisioner}, {"group", t.Account.Group},
+		{"provisioner", t.Order.Provisioner}, {"group", t.Account.Group}, {"warning", t.Order.Warning},
 	}
 	if t.Order.Problem != nil {
 		lines = append(lines, [2]string{"problem", problemText(t.Order.Problem)})
