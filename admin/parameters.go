@@ -313,6 +313,9 @@ type AdoptIssuerParameters struct {
 	CRL         string    `json:"crl_sha256,omitzero"` // of that CRL, hex, for comparison
 	Revoked     int       `json:"revoked"`             // entries of that CRL, all of which are here
 	CRLURLs     []string  `json:"crl_urls,omitempty"`  // named by earlier certificates
+
+	// OtherChains lead to other roots. Each has a certificate for the issuer's key, then those above it with the root, DER.
+	OtherChains [][][]byte `json:"other_chains,omitempty"`
 }
 
 // IssueParameters are the parameters of [IssueCertificate].

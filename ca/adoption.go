@@ -115,6 +115,7 @@ type PutRenewedIssuer struct {
 	DER    []byte
 	Above  [][]byte // see [Adoption]
 	Was    CrossCertificate
+	Cross  []CrossCertificate `json:",omitzero"` // the further chains of the new certificate
 }
 
 // RowChange marks the types as audit.RowChange; dbstore applies them.

@@ -13,11 +13,13 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
 // CrossCertificate is an additional certificate for an issuer's key, signed by another CA (RFC 5280 §3.2). It gives a chain to
-// clients that trust only that other CA. After a renewal, the issuer's previous certificate is kept as one too.
+// clients that trust only that other CA. After a renewal, the issuer's previous certificate is kept as one too. So is its
+// current certificate with another chain above it, as when an external root is cross-signed.
 type CrossCertificate struct {
 	By    string // the name of the issuer that signed it, or "" for an external CA
 	DER   []byte
@@ -25,6 +27,31 @@ type CrossCertificate struct {
 
 	ends time.Time // set once it is in the registry
 }
+
+// CrossCertificatesOf converts chains that begin with a certificate for an issuer's key, and end with an external root.
+func CrossCertificatesOf(chains [][][]byte) (all []CrossCertificate) {
+	for _, chain := range chains {
+		if len(chain) > 1 {
+			all = append(all, CrossCertificate{DER: chain[0], Above: chain[1:]})
+		}
+	}
+	return all
+}
+
+// Root returns the subject of the external root to which it leads, or "".
+func (c CrossCertificate) Root() string {
+	if len(c.Above) == 0 {
+		return ""
+	}
+	root, err := certfile.Parse(c.Above[len(c.Above)-1])
+	if err != nil {
+		return ""
+	}
+	return dn.Text(root.RawSubject)
+}
+
+// path returns the certificate and the external ones above it.
+func (c CrossCertificate) path() [][]byte { return append([][]byte{c.DER}, c.Above...) }
 
 func (c CrossCertificate) expired(now time.Time) bool { return now.After(c.ends) }
 
@@ -140,10 +167,14 @@ func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certp
 func (reg *Registry) addCross(of [32]byte, c CrossCertificate) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
+
+	isThis := func(have CrossCertificate) bool { return slices.EqualFunc(have.path(), c.path(), bytes.Equal) }
 	for _, i := range reg.issuers {
-		if i.spki == of && !slices.ContainsFunc(i.cross, func(have CrossCertificate) bool { return string(have.DER) == string(c.DER) }) {
-			if cert, err := certfile.Parse(c.DER); err == nil {
-				c.ends = cert.NotAfter
+		if i.spki == of && !slices.ContainsFunc(i.cross, isThis) {
+			for _, der := range c.path() {
+				if cert, err := certfile.Parse(der); err == nil && (c.ends.IsZero() || cert.NotAfter.Before(c.ends)) {
+					c.ends = cert.NotAfter
+				}
 			}
 
 			// Readers keep the slice after they release the lock. Clip makes append copy it.
@@ -159,9 +190,14 @@ func (reg *Registry) Chains(name string) ([][][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	first := i.defaultChain()
-	others := slices.DeleteFunc(i.chains(), func(chain [][]byte) bool { return slices.EqualFunc(chain, first, bytes.Equal) })
-	return slices.Insert(others, 0, first), nil
+
+	all := [][][]byte{i.defaultChain()}
+	for _, chain := range i.chains() {
+		if !slices.ContainsFunc(all, func(known [][]byte) bool { return slices.EqualFunc(known, chain, bytes.Equal) }) {
+			all = append(all, chain)
+		}
+	}
+	return all, nil
 }
 
 // chains returns the issuer's own chain, and one more for each unexpired cross-certificate of it or of an issuer above it.

@@ -1,6 +1,9 @@
 package ca
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // successors returns the issuers that took an issuer's place, as officers decided, nearest first.
 func (i *Issuer) successors() (line []*Issuer) {
@@ -76,12 +79,12 @@ func (i *Issuer) defaultChain() [][]byte {
 }
 
 // detour returns the cross-certificate that the setting chain_via asks for, followed by the chain of its signer, and the root at
-// which that chain ends. Both are nil if there is none.
+// which that chain ends. Without that setting it returns the [Issuer.externalDetour].
 func (i *Issuer) detour() (chain [][]byte, root []byte) {
 	top := i.top()
 	via := top.settings().ChainVia
 	if via == "" {
-		return nil, nil
+		return top.externalDetour()
 	}
 
 	by, err := i.registry.Issuer(via)
@@ -105,6 +108,26 @@ func (i *Issuer) detour() (chain [][]byte, root []byte) {
 	}
 
 	return nil, nil
+}
+
+// externalDetour returns the longest continuation of an adopted issuer's chain through cross-certificates of its root, and the root at
+// which that ends. Both are nil if there is none.
+func (i *Issuer) externalDetour() (chain [][]byte, root []byte) {
+	i.registry.mu.RLock()
+	cross := i.cross
+	i.registry.mu.RUnlock()
+
+	own := i.chain()
+	for _, c := range cross {
+		path := c.path()
+		below := len(path) - 1 // how many are below its root
+		continuesOwn := below > len(own)+len(chain) && slices.EqualFunc(path[:len(own)], own, bytes.Equal)
+		if continuesOwn && !c.expired(i.registry.cfg.Now()) {
+			chain = path[len(own):below]
+			root = path[below]
+		}
+	}
+	return chain, root
 }
 
 // top returns the highest local issuer above an issuer, which may be itself.

@@ -25,13 +25,14 @@ import (
 // revocations of its last CRL, see [Service.ImportCertificates].
 type Issuer struct {
 	Name, KeyName string
-	DER           []byte    // its certificate, which is kept
-	Above         [][]byte  // the certificates above the issuer, DER, nearest first, with the root
-	Points        []string  // see [ca.Adoption]
-	CRLNumber     uint64    // the last number that the other CA assigned; 0: there was no CRL
-	CRLThis       time.Time // thisUpdate of that CRL; zero: there was none
-	Revoked       int       // entries of that CRL
-	Renews        bool      // the issuer already exists and gets a new certificate: the officers grant that
+	DER           []byte     // its certificate, which is kept
+	Above         [][]byte   // the certificates above the issuer, DER, nearest first, with the root
+	Others        [][][]byte // see [admin.AdoptIssuerParameters].OtherChains
+	Points        []string   // see [ca.Adoption]
+	CRLNumber     uint64     // the last number that the other CA assigned; 0: there was no CRL
+	CRLThis       time.Time  // thisUpdate of that CRL; zero: there was none
+	Revoked       int        // entries of that CRL
+	Renews        bool       // the issuer already exists and gets a new certificate: the officers grant that
 }
 
 // Act returns the act that the officers grant for the adoption.
@@ -70,6 +71,7 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 		CRLThis:   time.Unix(0, 0),
 		Until:     cert.NotAfter,
 		Adoption:  &ca.Adoption{Above: in.Above, Points: in.Points},
+		Cross:     ca.CrossCertificatesOf(in.Others),
 	}
 
 	// Without an earlier CRL, thisUpdate has no lower bound but the epoch.
@@ -200,9 +202,27 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 	if err := certpath.Check(cert, above, now); err != nil {
 		return nil, err
 	}
+	for _, chain := range in.Others {
+		if err := checkOtherChain(cert, chain, now); err != nil {
+			return nil, err
+		}
+	}
 
 	// An issuer is recorded only if every later start can load it (P13: no stored object keeps the server from starting).
 	return cert, ca.CheckLoadable(in.DER, &ca.Adoption{Above: in.Above})
+}
+
+// checkOtherChain refuses a further chain unless it leads from the issuer's name and key to a root.
+func checkOtherChain(issuer *x509.Certificate, ders [][]byte, now time.Time) error {
+	chain, err := parseAbove(ders)
+	if err != nil {
+		return err
+	}
+	if len(chain) < 2 || !certpath.SameCA(chain[0], issuer) {
+		return refusal.New(refusal.BadProfile, "other_chains",
+			"each must begin with a certificate of this CA, and end with a root above it")
+	}
+	return certpath.Check(chain[0], chain[1:], now)
 }
 
 func plainURL(s string) bool {

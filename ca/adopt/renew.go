@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
+	"slices"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -26,6 +27,7 @@ func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 	}
 
 	describesCRL := in.CRLNumber > 0 || !in.CRLThis.IsZero()
+	addsChains := len(in.Others) > 0 && is.Adoption != nil && slices.EqualFunc(in.Above, is.Adoption.Above, bytes.Equal)
 	bringsRevocations := in.Revoked > 0 || len(in.Points) > 0
 	switch {
 	case is.KeyName != in.KeyName:
@@ -34,7 +36,7 @@ func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 		return bad("name",
 			"the certificate of issuer %s was not signed by an external CA; renew it with a local issuer (chancery ceremony)",
 			in.Name)
-	case bytes.Equal(is.Certificate.Raw, cert.Raw):
+	case bytes.Equal(is.Certificate.Raw, cert.Raw) && !addsChains:
 		return bad("certificate", "issuer %s already has it", in.Name)
 	case certpath.IsRoot(cert):
 		return bad("certificate", "it is self-signed; the certificate of issuer %s comes from a CA above it", in.Name)
@@ -66,6 +68,7 @@ func (s *Service) renew(ctx context.Context, g *admin.Grant, in Issuer, act stri
 		DER:    in.DER,
 		Above:  in.Above,
 		Was:    ca.CrossCertificate{DER: is.Certificate.Raw, Above: is.Adoption.Above},
+		Cross:  ca.CrossCertificatesOf(in.Others),
 	}
 
 	if is.Parent != is.Name {

@@ -191,6 +191,47 @@ func Above(cert *x509.Certificate, others []*x509.Certificate) (above []*x509.Ce
 	return above
 }
 
+// maxOthers bounds the further chains of an issuer.
+const maxOthers = 4
+
+// OtherChains returns the chains besides above that lead from a CA to a root and that [Check] accepts, such as those through a
+// cross-certificate. Each begins with a certificate for the CA's key, and ends with the root.
+func OtherChains(cert *x509.Certificate, above, others []*x509.Certificate, now time.Time) (chains [][]*x509.Certificate) {
+	main := append([]*x509.Certificate{cert}, above...)
+
+	var extend func(chain []*x509.Certificate)
+	extend = func(chain []*x509.Certificate) {
+		top := chain[len(chain)-1]
+		if IsRoot(top) {
+			isThis := func(known []*x509.Certificate) bool { return slices.EqualFunc(known, chain, (*x509.Certificate).Equal) }
+			if len(chain) > 1 && !isThis(main) && !slices.ContainsFunc(chains, isThis) && Check(chain[0], chain[1:], now) == nil {
+				chains = append(chains, chain)
+			}
+			return
+		}
+
+		for _, up := range others {
+			// No CA appears twice, so CAs that have signed each other do not make this loop forever.
+			repeats := slices.ContainsFunc(chain, func(below *x509.Certificate) bool { return SameCA(below, up) })
+			if len(chains) < maxOthers && len(chain) <= maxAbove && !repeats && signedBy(top, up) {
+				extend(append(slices.Clip(chain), up))
+			}
+		}
+	}
+
+	for _, first := range append([]*x509.Certificate{cert}, others...) {
+		if SameCA(first, cert) {
+			extend([]*x509.Certificate{first})
+		}
+	}
+	return chains[:min(len(chains), maxOthers)]
+}
+
+// SameCA reports whether two certificates have the same subject and key.
+func SameCA(a, b *x509.Certificate) bool {
+	return bytes.Equal(a.RawSubjectPublicKeyInfo, b.RawSubjectPublicKeyInfo) && SameName(a.RawSubject, b.RawSubject)
+}
+
 // Lowest returns the first certificate that signed none of the others.
 func Lowest(all []*x509.Certificate) *x509.Certificate {
 	for _, c := range all {

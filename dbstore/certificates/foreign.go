@@ -37,7 +37,10 @@ func renewIssuer(t *dbstore.Tx, p ca.PutRenewedIssuer, at *audit.StoredLeaf) err
 		int64(at.Index), append([]byte{}, bytes.Join(p.Above, nil)...), p.Issuer[:]); err != nil {
 		return err
 	}
-	return putCross(t, p.Issuer, p.Was, int64(at.Index))
+	if err := putCross(t, p.Issuer, p.Was, int64(at.Index)); err != nil {
+		return err
+	}
+	return putRestoredCross(t, ca.PutRestoredIssuer{PutIssuer: ca.PutIssuer{SPKI: p.Issuer}, Cross: p.Cross}, at)
 }
 
 // putRestoredCross stores the certificates of CAs that share the entry of an issuer. They get places below all entries.

@@ -239,6 +239,7 @@ func (r *run) adoptedIssuer(e *entry) (recoverypolicy.Change, error) {
 		CRLThis:   time.Unix(int64(this), 0),
 		Until:     cert.NotAfter,
 		Adoption:  &ca.Adoption{Above: above, Points: p.CRLURLs},
+		Cross:     ca.CrossCertificatesOf(p.OtherChains),
 	}
 
 	return recoverypolicy.Change{Rows: rows{row}, Says: "the imported CA " + p.Name, Then: func(uint64) {
@@ -258,6 +259,7 @@ func (r *run) renewedIssuer(e *entry) (recoverypolicy.Change, error) {
 	}
 
 	row := ca.PutRenewedIssuer{Issuer: is.SPKI, Parent: parent, DER: p.Certificate, Above: above}
+	row.Cross = ca.CrossCertificatesOf(p.OtherChains)
 	row.Was = ca.CrossCertificate{DER: is.DER, Above: is.Adoption.Above}
 	if is.Parent != is.Name {
 		row.Was.By = is.Parent

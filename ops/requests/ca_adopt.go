@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/certpath"
 	"chancery/feature/request"
@@ -40,6 +41,7 @@ func adoptedIssuer(p admin.AdoptIssuerParameters) adopt.Issuer {
 		KeyName:   p.Key,
 		DER:       p.Certificate,
 		Above:     p.Chain,
+		Others:    p.OtherChains,
 		Points:    p.CRLURLs,
 		CRLNumber: p.CRLNumber,
 		CRLThis:   p.CRLTime.Truncate(time.Second),
@@ -79,6 +81,9 @@ func describeAdoption(p admin.AdoptIssuerParameters) (d request.Description) {
 		if above, err := certfile.Parse(der); err == nil {
 			d.Rows = append(d.Rows, request.Fact("Parent CA", dn.Text(above.RawSubject)))
 		}
+	}
+	for _, other := range ca.CrossCertificatesOf(p.OtherChains) {
+		d.Rows = append(d.Rows, request.Fact("Also chains to", other.Root()))
 	}
 
 	if !p.Renews {

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -87,6 +88,9 @@ func (s *API) issuers(ctx context.Context, c web.Context) (none api.IssuerList, 
 					return none, fmt.Errorf("reading a certificate of issuer %s: %w", i.Name, err)
 				}
 				by = cert.Issuer.String()
+			}
+			if bytes.Equal(x.DER, i.DER) { // the cross-certificate is further up
+				by = x.Root()
 			}
 			one.Cross = append(one.Cross, api.CrossCertificate{By: by, Certificate: web.PEMText(x.DER)})
 		}

@@ -186,11 +186,7 @@ func (a *adoption) run(c *cobra.Command, args []string) error {
 		certs = append(certs, above...)
 	}
 
-	a.p.Certificate = own.Raw
-	for _, up := range certpath.Above(own, certs) {
-		a.p.Chain = append(a.p.Chain, up.Raw)
-	}
-
+	a.arrangeChains(c, own, certs)
 	if a.crl != "" {
 		if err := a.bringCRL(c, own); err != nil {
 			return err
@@ -198,6 +194,41 @@ func (a *adoption) run(c *cobra.Command, args []string) error {
 	}
 
 	return a.g.Run(c, admin.AdoptIssuer, a.p)
+}
+
+// arrangeChains puts every chain that the given certificates form into the request, and names each certificate that clients will not get.
+func (a *adoption) arrangeChains(c *cobra.Command, own *x509.Certificate, given []*x509.Certificate) {
+	above := certpath.Above(own, given)
+	a.p.Certificate = own.Raw
+	a.p.Chain = rawCertificates(above)
+
+	main := append([]*x509.Certificate{own}, above...)
+	used := slices.Clone(main)
+	for _, chain := range certpath.OtherChains(own, above, given, time.Now()) {
+		a.p.OtherChains = append(a.p.OtherChains, rawCertificates(chain))
+		used = append(used, chain...)
+
+		// One list of certificates can serve two roots only if the second has certified the first.
+		shared := min(len(main), len(chain)) - 1
+		if !slices.EqualFunc(main[:shared], chain[:shared], (*x509.Certificate).Equal) {
+			plaintext.Printf(c.ErrOrStderr(), "Certificates come with the chain to %s. The cross-signed chain to %s is offered to ACME "+
+				"clients as an alternate chain.\n", dn.Text(main[len(main)-1].RawSubject), dn.Text(chain[len(chain)-1].RawSubject))
+		}
+	}
+
+	for _, cert := range given {
+		if !slices.ContainsFunc(used, cert.Equal) {
+			plaintext.Printf(c.ErrOrStderr(), "Left out, because it is in no valid chain from this CA to a given root: %s, signed by %s\n",
+				dn.Text(cert.RawSubject), dn.Text(cert.RawIssuer))
+		}
+	}
+}
+
+func rawCertificates(all []*x509.Certificate) (ders [][]byte) {
+	for _, cert := range all {
+		ders = append(ders, cert.Raw)
+	}
+	return ders
 }
 
 // bringCRL reads the last CRL of the old CA and has its entries recorded.
