@@ -234,6 +234,7 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalize
 		p, err = s.cfg.Authority.Prepare(ctx, ca.Request{
 			Profile:            dir.profile(o.Profile),
 			Issuer:             dir.Issuer,
+			IssuerByPolicy:     true,
 			NotBefore:          o.NotBefore,
 			NotAfter:           o.NotAfter,
 			CSR:                csr,
@@ -360,7 +361,7 @@ func badCSR(format string, args ...any) *Problem {
 func (s *Server) checkCSR(ctx context.Context, account *accountKey, o Order, der []byte) error {
 	r, err := certprofile.ReadCSR(der)
 	if err != nil {
-		return badCSR("csr is not a DER-encoded PKCS #10 request (RFC 2986) in base64url")
+		return err
 	}
 	if err := s.refuseAccountKey(ctx, account, r); err != nil {
 		return err

@@ -44,7 +44,7 @@ func settingsIn(set *policy.Set, issuer string) *IssuerSettings {
 // Allowance returns the allowance of the issuer's key. A closed issuer keeps its allowance: a rotation closes it only after the ceremony
 // for its successor, and it must work until then.
 func (f IssuerFacts) Allowance(set *policy.Set) signlimit.Allowance {
-	usual := issuingCRLValidity
+	usual := IssuingCRLValidity
 	switch {
 	case f.Offline || f.Adopted: // the request to adopt an issuer does not say where its key is
 		usual = offlineCRLValidity
@@ -150,6 +150,15 @@ func withPredecessors(set *policy.Set, issuers []string) []string {
 	for _, d := range set.Kind(IssuerPolicy) {
 		if slices.Contains(issuers, settingsIn(set, d.Name).Successor) && !slices.Contains(all, d.Name) {
 			all = append(all, d.Name)
+		}
+	}
+
+	// An earlier predecessor still signs if its successor is replaced during the overlap. The loop visits what it adds.
+	for n := len(issuers); n < len(all); n++ {
+		for _, d := range set.Kind(IssuerPolicy) {
+			if s := settingsIn(set, d.Name); s.Successor == all[n] && s.Overlap != 0 && !slices.Contains(all, d.Name) {
+				all = append(all, d.Name)
+			}
 		}
 	}
 	return all

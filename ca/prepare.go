@@ -177,15 +177,19 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 }
 
 func (a *Authority) chooseIssuer(prof *certprofile.Profile, r Request) (*Issuer, error) {
-	is, err := a.Registry.issuerFor(prof, a.Registry.inPlaceOf(r.Issuer))
+	is, err := a.Registry.signerFor(prof, r.Issuer)
 
 	// A renewal names the issuer of the old certificate. If that one no longer serves the profile, the current one takes over.
-	issuerServes := err == nil && !is.settings().Closed
+	issuerServes := err == nil && is.checkOpen(prof) == nil
 	if r.Renews != nil && !issuerServes {
-		is, err = a.Registry.issuerFor(prof, "")
+		is, err = a.Registry.signerFor(prof, "")
 	}
 	if err != nil {
 		return nil, err
+	}
+
+	if r.IssuerByPolicy {
+		is = is.orPredecessor(prof)
 	}
 	return is, is.checkDirect(prof)
 }
@@ -214,7 +218,7 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, is *I
 func (a *Authority) decideOn(
 	ctx context.Context, prof *certprofile.Profile, is *Issuer, req *certprofile.CSR, r Request,
 ) (*Prepared, error) {
-	if err := is.checkOpen(); err != nil {
+	if err := is.checkOpen(prof); err != nil {
 		return nil, err
 	}
 

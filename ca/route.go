@@ -78,8 +78,8 @@ func (i *Issuer) checkDirect(p *certprofile.Profile) error {
 	return nil
 }
 
-func (i *Issuer) checkOpen() error {
-	if i.settings().Closed {
+func (i *Issuer) checkOpen(p *certprofile.Profile) error {
+	if i.settings().Closed && !i.overlaps(p) {
 		return refusal.New(refusal.BadProfile, "issuer",
 			"issuer %s is closed: it issues no more certificates; leave the issuer out, or name another one", i.name)
 	}

@@ -270,7 +270,7 @@ func (reg *Registry) Profiles(ctx context.Context) ([]*certprofile.Profile, erro
 // issuers. If no issuer would sign, it returns the requested name, or else the name of the configured issuer.
 func (reg *Registry) IssuerFor(ctx context.Context, profile, issuer string) string {
 	if p, err := reg.profileFor(ctx, profile, certprofile.Requests); err == nil {
-		if is, err := reg.issuerFor(p, reg.inPlaceOf(issuer)); err == nil {
+		if is, err := reg.signerFor(p, issuer); err == nil {
 			return is.name
 		}
 	}

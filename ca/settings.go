@@ -25,6 +25,10 @@ type IssuerSettings struct {
 	// this CA is closed, the successor serves the requests that name this CA.
 	Successor string `json:"successor,omitzero"`
 
+	// Overlap is how long this CA still signs client certificates after its successor was created, although it is closed. Servers
+	// that check clients fetch the successor's CRL in that time. A planned rotation sets it to the validity of this CA's CRLs.
+	Overlap certprofile.Duration `json:"overlap,omitzero"`
+
 	// Last marks a CA that is meant to expire, so that the server does not request a successor.
 	Last bool `json:"last,omitzero"`
 
@@ -54,7 +58,7 @@ type CRLSettings struct {
 
 // Limits and defaults of CRL settings.
 const (
-	issuingCRLValidity = 24 * time.Hour
+	IssuingCRLValidity = 24 * time.Hour
 	rootCRLValidity    = 30 * day
 	offlineCRLValidity = 180 * day // officers have half of this to activate the HSM
 	minCRLValidity     = 5 * time.Minute
@@ -91,7 +95,7 @@ func outOfRange(setting certprofile.Duration, least, most time.Duration) bool {
 func (i *Issuer) CRLSettings() CRLSettings {
 	c := i.settings().CRL
 	if c.Validity == 0 {
-		c.Validity = certprofile.Duration(issuingCRLValidity)
+		c.Validity = certprofile.Duration(IssuingCRLValidity)
 		if i.IsTop() && !i.SignedElsewhere() {
 			c.Validity = certprofile.Duration(rootCRLValidity)
 		}
@@ -191,6 +195,9 @@ func (o OCSPSettings) MaxLive() int { return o.withDefaults().Live }
 func (s *IssuerSettings) check() error {
 	if s.Last && s.Successor != "" {
 		return errors.New("last: an issuer that has a successor is not the last")
+	}
+	if s.Overlap < 0 {
+		return fmt.Errorf("overlap is %s; it cannot be negative", s.Overlap)
 	}
 	return errors.Join(s.CRL.Check(), s.OCSP.Check(), s.SigningLimit.Check())
 }

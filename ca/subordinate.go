@@ -129,7 +129,7 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 	if err != nil {
 		return nil, err
 	}
-	if err := is.checkOpen(); err != nil {
+	if err := is.checkOpen(prof); err != nil {
 		return nil, err
 	}
 

@@ -22,6 +22,9 @@ type Request struct {
 	Issuer  string // the name of the signing issuer; if empty, the profile's first issuer or else the default
 	CSR     []byte // PKCS#10 DER (RFC 2986); the profile says which parts of it are used
 
+	// IssuerByPolicy says that a policy names Issuer, and not the requester. Its predecessor may then sign: see [IssuerSettings].Overlap.
+	IssuerByPolicy bool
+
 	// Names are the names that the caller has verified. The CSR must ask for exactly these, but may omit accounts and
 	// devices. If Names is nil, the CSR's own are used.
 	Names []san.Name

@@ -1,17 +1,20 @@
 package cas
 
 import (
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/feature"
 	"chancery/internal/plaintext"
 )
@@ -64,7 +67,7 @@ func (e *editor) inherit(old, to string, more document) {
 	before := len(settings)
 	if before == 0 {
 		settings = e.read(ca.IssuerPolicy, old)
-		for _, own := range []string{"closed", "successor", "last", "chain_via"} {
+		for _, own := range []string{"closed", "successor", "overlap", "last", "chain_via"} {
 			delete(settings, own)
 		}
 	}
@@ -119,33 +122,55 @@ func isNamed(i api.Issuer, policies []adminapi.Policy) bool {
 	return len(e.changes) > 0
 }
 
+// handOverTerms say how an issuer makes way for its successor.
+type handOverTerms struct {
+	follow  bool          // roles and requests that name the old issuer follow it
+	overlap bool          // the old issuer signs client certificates until servers have the successor's CRL
+	waited  time.Duration // how long the successor has existed, which does not count towards that
+}
+
 // handOver returns the changes that put a successor in an issuer's place, in an order in which every state between them works: the
-// successor gets the settings, policies name it, and the old issuer is closed. With follow, roles and requests that name the old issuer
-// follow it too.
-func handOver(policies []adminapi.Policy, old api.Issuer, to string, follow bool) ([]policy.Change, error) {
+// successor gets the settings, policies name it, and the old issuer is closed.
+func handOver(policies []adminapi.Policy, old api.Issuer, to string, terms handOverTerms) ([]policy.Change, error) {
 	e := editor{policies: policies}
 	if !old.Closed {
 		e.inherit(old.Name, to, nil)
 	}
 	e.redirect(old, to)
 
-	if !old.Closed {
-		settings := e.read(ca.IssuerPolicy, old.Name)
-		settings["closed"] = true
-		if follow {
-			settings["successor"] = to
-			delete(settings, "last")
-		}
-		e.put(ca.IssuerPolicy, old.Name, settings)
+	settings := e.read(ca.IssuerPolicy, old.Name)
+	_, overlaps := settings["overlap"]
+	mustStop := overlaps && !terms.overlap
+	if old.Closed && !mustStop {
+		return e.changes, e.err
 	}
 
+	settings["closed"] = true
+	delete(settings, "overlap")
+	if terms.follow {
+		settings["successor"] = to
+		delete(settings, "last")
+	}
+	if terms.overlap && !old.Lost {
+		settings["overlap"] = certprofile.Duration(terms.waited + e.crlValidity(settings)).String()
+	}
+
+	e.put(ca.IssuerPolicy, old.Name, settings)
 	return e.changes, e.err
+}
+
+// crlValidity returns how long the CRLs of an issuing CA with these settings are valid.
+func (e *editor) crlValidity(settings document) time.Duration {
+	var typed ca.IssuerSettings
+	text, err := json.Marshal(settings)
+	e.err = errors.Join(e.err, err, json.Unmarshal(text, &typed))
+	return cmp.Or(typed.CRL.Validity.Std(), ca.IssuingCRLValidity)
 }
 
 // succession returns the changes of a rotation in one vote. A root stays open, since it signs issuers for years to come.
 func succession(policies []adminapi.Policy, old api.Issuer, to string) ([]policy.Change, error) {
 	if old.Parent != old.Name {
-		return handOver(policies, old, to, true)
+		return handOver(policies, old, to, handOverTerms{follow: true, overlap: true})
 	}
 
 	e := editor{policies: policies}

@@ -5,9 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
-	"strconv"
 	"text/tabwriter"
 	"time"
 
@@ -92,11 +90,21 @@ func PlanRotation(h *Snapshot, policies []adminapi.Policy, name, to, commonName 
 	if err := r.addCreation(h, policies, old, commonName, now != nil); err != nil {
 		return nil, err
 	}
-	// What has followed a predecessor to this issuer must go on following. After a loss, the CAs below must find their new parent.
+
 	above, _ := h.Issuer(old.Parent)
-	follows := slices.ContainsFunc(h.Issuers, func(i api.Issuer) bool { return i.Successor == name }) ||
-		(old.Lost || above.Lost) && len(h.children(old)) > 0
-	changes, err := handOver(policies, old, to, follows)
+	terms := handOverTerms{follow: true, overlap: true}
+	if next, made := h.Issuer(to); made {
+		terms.waited = max(0, time.Since(next.NotBefore).Truncate(24*time.Hour))
+	}
+
+	// Nothing follows a compromised issuer, with two exceptions. What has followed a predecessor to it must go on following, and after
+	// a loss, the CAs below must find their new parent.
+	if now != nil {
+		isSuccessor := slices.ContainsFunc(h.Issuers, func(i api.Issuer) bool { return i.Successor == name })
+		terms = handOverTerms{follow: isSuccessor || (old.Lost || above.Lost) && len(h.children(old)) > 0}
+	}
+
+	changes, err := handOver(policies, old, to, terms)
 	if err != nil {
 		return nil, err
 	}
@@ -186,18 +194,6 @@ func (r *Rotation) add(what string, done bool, act Step, when *time.Time) {
 	r.Steps = append(r.Steps, s)
 }
 
-var lastNumber = regexp.MustCompile(`^(.*?)[- ]?([0-9]{1,9})$`)
-
-// numbered returns a name with the next number: issuing, issuing-2, issuing-3.
-func numbered(name, between string) string {
-	n := 1
-	if m := lastNumber.FindStringSubmatch(name); m != nil {
-		name = m[1]
-		n, _ = strconv.Atoi(m[2])
-	}
-	return name + between + strconv.Itoa(n+1)
-}
-
 // successorName names an issuer's successor: the CA that a failed rotation has left, or the next number that is free or still issues.
 func successorName(h *Snapshot, old api.Issuer) (name, commonName string, err error) {
 	if name, commonName = h.unfinishedSuccessor(old); name != "" {
@@ -210,7 +206,7 @@ func successorName(h *Snapshot, old api.Issuer) (name, commonName string, err er
 	}
 	name, commonName = old.Name, cert.Subject.CommonName
 	for {
-		name, commonName = numbered(name, "-"), numbered(commonName, " ")
+		name, commonName = ca.Numbered(name, "-"), ca.Numbered(commonName, " ")
 		if next, there := h.Issuer(name); !there || !next.Revoked && !next.Closed {
 			return name, commonName, nil
 		}
@@ -229,7 +225,7 @@ func successorStep(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, 
 		return s, err
 	}
 	if commonName == "" {
-		commonName = numbered(cert.Subject.CommonName, " ")
+		commonName = ca.Numbered(cert.Subject.CommonName, " ")
 	}
 
 	subject = subject.WithCommonName(commonName)

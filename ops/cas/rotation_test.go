@@ -17,6 +17,7 @@ import (
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api"
+	"chancery/ca"
 	"chancery/hsmstore/hsmapi"
 )
 
@@ -24,7 +25,7 @@ func TestNumbered(t *testing.T) {
 	for name, want := range map[string]string{
 		"issuing": "issuing-2", "issuing-2": "issuing-3", "issuing9": "issuing-10", "lab-2026": "lab-2027",
 	} {
-		if got := numbered(name, "-"); got != want {
+		if got := ca.Numbered(name, "-"); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
@@ -43,7 +44,7 @@ func TestRotationSteps(t *testing.T) {
 		Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)),
 	}))
 	old := api.Issuer{Name: "issuing", Parent: "root", Key: "issuing", Certificate: cert, Default: true}
-	next := api.Issuer{Name: "issuing-2", Parent: "root", Certificate: cert}
+	next := api.Issuer{Name: "issuing-2", Parent: "root", Certificate: cert, NotBefore: time.Now()}
 
 	policies := []adminapi.Policy{
 		{Kind: "profile", Name: "web", Document: json.RawMessage(`{"issuers": ["issuing", "other"], "validity": "1d"}`)},
@@ -83,11 +84,23 @@ func TestRotationSteps(t *testing.T) {
 	got := string(must(json.Marshal(second.Steps[1].Act.Parameters.(policy.Parameters).Changes)))
 	for _, want := range []string{
 		`{"issuers":["issuing-2","other"],"validity":"1d"}`, `{"issuer":"issuing-2"}`,
-		`"name":"issuing-2","document":{"crl":{"validity":"2d"}}`, `{"closed":true,"crl":{"validity":"2d"}}`,
+		`"name":"issuing-2","document":{"crl":{"validity":"2d"}}`,
+		`{"closed":true,"crl":{"validity":"2d"},"overlap":"2d","successor":"issuing-2"}`,
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the second step lacks %s: %s", want, got)
 		}
+	}
+
+	// A compromise ends the overlap of a planned rotation.
+	closed := api.Issuer{Name: "issuing", Parent: "root", Certificate: cert, Closed: true, Successor: "issuing-2"}
+	overlapping := []adminapi.Policy{
+		{Kind: "issuer", Name: "issuing", Document: json.RawMessage(`{"closed": true, "successor": "issuing-2", "overlap": "1d"}`)},
+	}
+	stop := must(PlanRotation(&Snapshot{Issuers: []api.Issuer{closed, next}}, overlapping, "issuing", "", "", &Compromise{})).Steps[2]
+	got = string(must(json.Marshal(stop.Act.Parameters.(policy.Parameters).Changes)))
+	if stop.State != "next" || !strings.Contains(got, `{"closed":true,"successor":"issuing-2"}`) {
+		t.Errorf("after a compromise the hand-over is %s with %s, want it next and without the overlap", stop.State, got)
 	}
 
 	old.Default, old.Closed, old.LastEnds = false, true, time.Now().Add(time.Hour)

@@ -13,6 +13,7 @@ import (
 	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
@@ -213,7 +214,7 @@ func (h *Snapshot) freeName(old api.Issuer, cert *x509.Certificate) (name, commo
 
 	name, commonName = old.Name, cert.Subject.CommonName
 	for {
-		name, commonName = numbered(name, "-"), numbered(commonName, " ")
+		name, commonName = ca.Numbered(name, "-"), ca.Numbered(commonName, " ")
 		next, there := h.Issuer(name)
 		hasKey := slices.ContainsFunc(h.Keys, func(k hsmapi.Key) bool { return k.Name == name })
 		if !there && (!hasKey || h.hasUsableKey(name, audit.PurposeIssuer)) {

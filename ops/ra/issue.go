@@ -160,7 +160,8 @@ func (s *Service) UsableIssuers(ctx context.Context, by admin.Principal, profile
 	var usable []string
 	defaultIssuer := s.Registry.IssuerFor(ctx, profile.Name, "")
 	for _, issuer := range all {
-		if issuer.Revoked || issuer.Closed || !by.May(rbac.IssueCertificates, rbac.Resource{Issuer: issuer.Name, Profile: profile.Name}) {
+		closed := issuer.Closed && (issuer.Successor == "" || issuer.Name != defaultIssuer) // it can be the default during its overlap
+		if issuer.Revoked || closed || !by.May(rbac.IssueCertificates, rbac.Resource{Issuer: issuer.Name, Profile: profile.Name}) {
 			continue
 		}
 

@@ -38,8 +38,8 @@ var actionsOf040 = []string{admin.IssueCertificate, admin.SignFile, admin.SignRe
 // The actions that a release carries out, each with the members that its parameters may have besides "reason". These are facts about
 // released programs, so they never change, and whatever is added later is refused without a line here.
 //
-// The actions that put a requester's policies into force are left out on purpose. An older node must load each of them, and
-// nothing short of its own code can tell whether it does.
+// The actions that put a requester's policies into force, such as a rotation, are left out on purpose. An older node must load each of
+// them, and nothing short of its own code can tell whether it does.
 var (
 	actionsOf020 = map[string]string{
 		admin.AddHSM: "checkpoint_algorithm checkpoint_key firmware label manufacturer model module name probe_key replication " +
@@ -70,7 +70,6 @@ var (
 		admin.RenewServiceAccounts: "machines until",
 		admin.RevokeIssuer:         "cause name serials",
 		admin.RotateAccount:        "id name overlap_seconds owner roles token_digest token_lifetime_seconds",
-		admin.RotateIssuer:         "changes cross_sign exists issuer name successor",
 		admin.RotateKey:            "algorithm current_version generate members name planned_at purpose schedule wish",
 		admin.SignSubordinate:      "csr deny issuer name path_len permit profile validity",
 	}

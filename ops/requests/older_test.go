@@ -36,7 +36,7 @@ func TestRequestsBesideOlderNodes(t *testing.T) {
 		{admin.MakeIssuer, `{"name":"pq","algorithm":"ML-DSA-65"}`, v030},
 		{quorum.ChangeUserList, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"enroller"}]}]}}`, v030},
 		{admin.RevokeIssuer, `{"name":"partner","serials":["01"]}`, v030},
-		{admin.RotateIssuer, `{"name":"issuing"}`, v030},
+		{admin.RotateIssuer, `{"name":"issuing"}`, current},
 		{admin.RenewServiceAccounts, `{"machines":[]}`, v030},
 		{admin.IssueCertificate, `{"profile":"p","lifetime":"1d"}`, v040},
 		{admin.SignRelease, `{"key":"k"}`, v040},

@@ -318,10 +318,12 @@ func TestOfflineRoot(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
+		var issued struct{ Issuer string }
 		if _, err := s.API(c, token, "POST", "/api/v1/certificates", map[string]string{
 			"csr": csr, "profile": "tls-server", "issuer": "deep-issuing",
-		}, nil); err == nil || !strings.Contains(err.Error(), "closed") {
-			t.Errorf("the old issuer still issues: %v", err)
+		}, &issued); err != nil || issued.Issuer != "deep-issuing-2" {
+			t.Errorf("a request for the old issuer is signed by %q, want its successor: %v", issued.Issuer, err)
 		}
 	})
 

@@ -36,13 +36,14 @@ func caRotateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "rotate ISSUER", Short: "Replace an issuer with a new one, step by step",
 		Long: "Checks the current state, shows all steps, and asks the officers to approve the next step. First, a new issuer like the\n" +
-			"old one is created under the same parent. Then profiles, provisioners and the default issuer switch to the new issuer,\n" +
-			"and the old issuer stops issuing certificates. Its CRLs and OCSP responses continue until its last certificate has\n" +
-			"expired; then it can be revoked. Run the command again after each step.\n\n" +
-			"With --compromised, ACME clients are told to renew now, in waves, and the old issuer is then revoked without waiting\n" +
-			"for its certificates to expire. Rehearse this first with chancery ca drill.\n\n" +
-			"With --one-vote, and for an issuer in the last third of its lifetime, one request covers the first two steps; roles and\n" +
-			"programs that name the old issuer then use the new issuer. For a root, the command guides you through the rollover.\n" +
+			"old one is created under the same parent. Then profiles, provisioners, roles and the default issuer switch to the new\n" +
+			"issuer. The old issuer signs client certificates for one more day, while servers fetch the new issuer's CRL. Its CRLs\n" +
+			"and OCSP responses continue until its last certificate has expired; then it can be revoked. Run the command again\n" +
+			"after each step.\n\n" +
+			"With --compromised, the old issuer stops at once, ACME clients are told to renew now, in waves, and the old issuer is\n" +
+			"then revoked without waiting for its certificates to expire. Rehearse this first with chancery ca drill.\n\n" +
+			"With --one-vote, and for an issuer in the last third of its lifetime, one request covers the first two steps.\n" +
+			"For a root, the command guides you through the rollover.\n" +
 			"Under an external root, the first steps are key create, ca csr and ca import.",
 		Example: "  chancery ca rotate issuing --plan\n  chancery ca rotate issuing\n" +
 			"  chancery ca rotate issuing --to issuing-2027 --common-name \"Lab Issuing 2027\"\n" +
