@@ -60,6 +60,9 @@ func Origin(domain string, id LedgerID) string { return base.Origin(domain, id) 
 // ParseCheckpoint is [base.ParseCheckpoint].
 func ParseCheckpoint(text string) (Checkpoint, error) { return base.ParseCheckpoint(text) }
 
+// AnyShard is [base.AnyShard].
+const AnyShard = base.AnyShard
+
 // ShardOf is [base.ShardOf].
 func ShardOf(c *x509.Certificate) uint64 { return base.ShardOf(c) }
 

@@ -18,8 +18,9 @@ const (
 	Format2 Format = 2 // 0.3.0
 	Format3 Format = 3 // 0.4.0
 	Format4 Format = 4 // 0.5.0
+	Format5 Format = 5 // 0.6.0
 
-	NewestFormat = Format4
+	NewestFormat = Format5
 )
 
 // laterForms lists each form of entry that a released verifier would call a violation. Anyone who adds an operation, a mandatory tag

@@ -21,8 +21,7 @@ type Adoption struct {
 	// Above are the certificates above it that have no key here, DER, nearest first, with the root. There are none if it is a
 	// root itself, or if a local issuer signed it.
 	Above [][]byte
-	// Points are the URLs that earlier certificates name for their CRL. Our CRL for them names these too, so that it is valid
-	// there (RFC 5280 §6.3.3 b 2 i).
+	// Points are the URLs that earlier certificates name for their CRL. Such certificates are in shard 0, whatever the URLs look like.
 	Points []string
 }
 

@@ -224,6 +224,11 @@ func TestCompromiseReachesEarlierCertificates(t *testing.T) {
 func TestSignersStayOnTheCRLForTenYears(t *testing.T) {
 	h := &fixture{catest.New(t)}
 	a := h.parted(t, ca.CRLSettings{ShardSize: 3})
+	for range 3 { // shard 0 never ends
+		h.Issue(t, a, csrtest.Good())
+	}
+	h.FreshCRLs(t, a)
+
 	revoked, late := newCodeKey().certificate(t, a), newCodeKey().certificate(t, a)
 	server := h.Issue(t, a, csrtest.Good())
 	for _, c := range []*ca.Certificate{revoked, server} {

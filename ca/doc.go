@@ -52,7 +52,7 @@
 // # Revocation and CRLs
 //
 // A revocation is one transaction, with an entry and a row. A background loop signs a new CRL from the rows, by steps like 6
-// to 11, so a crash only delays it. An issuer's certificates are divided into shards, each with its own CRL. An end
+// to 11, so a crash only delays it. An issuer has one CRL, and can divide it into smaller shards. An end
 // entity's key that is revoked as compromised is blocked, which both step 2 and step 11 check. Package revocation tells the rest.
 //
 // # The life cycle of an issuer

@@ -45,7 +45,8 @@ type CRLSettings struct {
 	// 180 days for an offline CA.
 	Validity certprofile.Duration `json:"validity,omitzero"`
 
-	// ShardSize is the approximate number of certificates that share a CRL. The default is 10,000, and the maximum is 1,000,000.
+	// ShardSize gives new certificates smaller CRLs, /crl/ISSUER/N.crl, each for about this many certificates. The maximum is 1,000,000.
+	// By default, certificates name /crl/ISSUER.crl, which always covers the whole CA.
 	ShardSize int `json:"shard_size,omitzero"`
 
 	// Delta publishes delta CRLs beside the complete CRLs, at /crl/ISSUER/N-delta.crl (RFC 5280 §5.2.4).
@@ -63,7 +64,6 @@ const (
 	offlineCRLValidity = 180 * day // officers have half of this to activate the HSM
 	minCRLValidity     = 5 * time.Minute
 	maxCRLValidity     = 366 * day
-	defaultShardSize   = 10_000
 	maxShardSize       = 1_000_000
 	defaultWithin      = time.Second
 	maxWithin          = 10 * time.Second
@@ -75,7 +75,7 @@ func (c CRLSettings) Check() error {
 	case outOfRange(c.Validity, minCRLValidity, maxCRLValidity):
 		return fmt.Errorf("crl.validity is %s; allowed: 5m to 366d, a day is typical", c.Validity)
 	case c.ShardSize < 0 || c.ShardSize > maxShardSize:
-		return fmt.Errorf("crl.shard_size is %d; allowed: 1 to %d, %d is typical", c.ShardSize, maxShardSize, defaultShardSize)
+		return fmt.Errorf("crl.shard_size is %d; allowed: 1 to %d, 10000 is typical", c.ShardSize, maxShardSize)
 	case outOfRange(c.Within, time.Second, maxWithin):
 		return fmt.Errorf("crl.within is %s; allowed: 1s to %s", c.Within, certprofile.Duration(maxWithin))
 	}
@@ -104,9 +104,6 @@ func (i *Issuer) CRLSettings() CRLSettings {
 		}
 	}
 
-	if c.ShardSize == 0 {
-		c.ShardSize = defaultShardSize
-	}
 	if c.Within == 0 {
 		c.Within = certprofile.Duration(defaultWithin)
 	}

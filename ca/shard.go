@@ -15,12 +15,16 @@ type openShard struct {
 	room   atomic.Int64
 }
 
-// OpenShard returns the shard that new certificates are put into.
+// OpenShard returns the newest shard. New certificates are put into it if the issuer's settings ask for shards.
 func (i *Issuer) OpenShard() uint64 { return i.shard.number.Load() }
 
 // nextShard returns the shard for the next certificate. When the shard is full the CRL loop opens another shard, by issuing its first CRL:
 // until that exists, this shard stays in use.
 func (i *Issuer) nextShard() uint64 {
+	if i.settings().CRL.ShardSize == 0 {
+		return 0
+	}
+
 	if i.shard.room.Add(-1) == 0 {
 		i.registry.RequestCRL()
 	}
@@ -36,11 +40,11 @@ func (i *Issuer) LoadShard(ctx context.Context) (full bool, err error) {
 	}
 	i.shard.number.Store(shard)
 	i.shard.room.Store(int64(size - n))
-	return n >= size, nil
+	return size > 0 && n >= size, nil
 }
 
-// CRLURL returns the distribution point of a shard (RFC 5280 §4.2.1.13), or where its delta CRL is. Shard 0 keeps the URL from
-// before sharding.
+// CRLURL returns the distribution point of a shard (RFC 5280 §4.2.1.13), or where its delta CRL is. The CRL of shard 0 covers
+// the whole issuer, and has its plain name.
 func (c *Config) CRLURL(issuer string, shard uint64, delta bool) string {
 	return c.URL + "/crl/" + CRLPath(issuer, shard, delta)
 }

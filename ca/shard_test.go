@@ -80,8 +80,8 @@ func (h *fixture) checks(t *testing.T, ok bool, c *ca.Certificate, crls [][]byte
 	return catest.RunTool(t, ok, "openssl", append(args, write("leaf.pem", "CERTIFICATE", c.DER))...)
 }
 
-// An issuer's certificates are split among CRLs of bounded size. While there is one shard its CRL is complete as every client
-// knows it; then each names its scope, and one does not cover another's certificates.
+// An issuer's certificates are split among CRLs of bounded size. Each names its scope, and does not cover another's
+// certificates. The exception is the CRL of shard 0, which stays complete as every client knows it.
 //
 // Threat (certificates): CRL of another shard is substituted. Defence: critical scope extension. See also TestVerifyShards.
 func TestShards(t *testing.T) {
@@ -120,14 +120,14 @@ func TestShards(t *testing.T) {
 	if err := a.Publisher.CRLs(t.Context(), "parted", collect); err != nil {
 		t.Fatal(err)
 	}
-	if len(all) != 4 { // three shards, and the root's
+	if len(all) != 2 { // the issuer's and the root's
 		t.Fatalf("%d CRLs", len(all))
 	}
 
 	numbers := map[string]bool{}
 	for shard := range uint64(3) {
 		l, entries := list(t, a, shard, false)
-		if named, ok := audit.ShardOfCRL(l); !ok || named != shard {
+		if named, ok := audit.ShardOfCRL(l); ok != (shard > 0) || named != shard {
 			t.Errorf("the CRL of shard %d says that it is for %d, %v", shard, named, ok)
 		}
 		if numbers[l.Number.String()] {
@@ -136,7 +136,7 @@ func TestShards(t *testing.T) {
 
 		numbers[l.Number.String()] = true
 		for _, c := range []*ca.Certificate{first, last} {
-			if _, on := entries[c.Serial]; on != (shardOf(c) == shard) {
+			if _, on := entries[c.Serial]; on != (shardOf(c) == shard || shard == 0) {
 				t.Errorf("shard %d lists %s of shard %d: %v", shard, c.Serial, shardOf(c), on)
 			}
 		}
@@ -146,8 +146,12 @@ func TestShards(t *testing.T) {
 	h.checks(t, false, last, all)
 	h.checks(t, true, second, all)
 
-	zero, _ := list(t, a, 0, false)
-	if out := h.checks(t, false, second, [][]byte{zero.Raw}); !strings.Contains(out, "scope") {
+	own, _ := list(t, a, 2, false)
+	h.checks(t, false, last, [][]byte{own.Raw})
+	h.checks(t, true, second, [][]byte{own.Raw})
+
+	other, _ := list(t, a, 1, false)
+	if out := h.checks(t, false, second, [][]byte{other.Raw}); !strings.Contains(out, "scope") {
 		t.Errorf("with another shard's CRL: %s", out)
 	}
 
@@ -157,10 +161,69 @@ func TestShards(t *testing.T) {
 	h.Advance(48 * time.Hour)
 	h.FreshCRLs(t, a)
 
-	ended, _ := list(t, a, 0, false)
+	if whole, _ := list(t, a, 0, false); h.Now().After(whole.NextUpdate) {
+		t.Errorf("at %v the CRL of the whole issuer has ended at %v", h.Now(), whole.NextUpdate)
+	}
+	ended, _ := list(t, a, 1, false)
 	open, _ := list(t, a, 2, false)
 	if h.Now().Before(ended.NextUpdate) || h.Now().After(open.NextUpdate) {
 		t.Errorf("at %v the CRL of an ended shard lasts to %v, that of the open one to %v", h.Now(), ended.NextUpdate, open.NextUpdate)
+	}
+	h.Verify(t)
+}
+
+// sharded returns a node whose issuer parted puts new certificates into shard 1.
+func sharded(t *testing.T) (*fixture, *catest.Node) {
+	t.Helper()
+
+	h := &fixture{catest.New(t)}
+	a := h.parted(t, ca.CRLSettings{ShardSize: 2})
+	h.Issue(t, a, csrtest.Good())
+	h.Issue(t, a, csrtest.Good())
+	h.FreshCRLs(t, a)
+	return h, a
+}
+
+func TestShardsAreOnlyForThoseWhoChooseThem(t *testing.T) {
+	h, a := sharded(t)
+	before := h.Issue(t, a, csrtest.Good())
+	expect.Equal(t, "the shard with shard_size", shardOf(before), 1)
+
+	hooks(a).Set("parted", ca.IssuerSettings{})
+	expect.Equal(t, "the shard without shard_size", shardOf(h.Issue(t, a, csrtest.Good())), 0)
+
+	expect.Outcome(t, "Revoke", a.Revoker.Revoke(t.Context(), revocation.Request{Serial: before.Serial, Reason: ca.Superseded}), "")
+	h.FreshCRLs(t, a)
+	if _, entries := list(t, a, 1, false); len(entries) != 1 {
+		t.Errorf("the CRL that the earlier certificate names lists %v, want %s", entries, before.Serial)
+	}
+	h.Verify(t)
+}
+
+// The CRL of a whole issuer does not say which shard a serial is in. If its certificate is lost, every shard must list it.
+func TestSerialOfUnknownShardIsOnEveryCRL(t *testing.T) {
+	h, a := sharded(t)
+	is := must(a.Registry.Issuer("parted"))
+	row := ca.CarryRevocation{
+		Issuer: is.SPKI(), Serial: []byte{0x4f, 0x2a}, Shard: audit.AnyShard, Reason: ca.Superseded, At: h.Now(),
+		NotAfter: is.Certificate().NotAfter,
+	}
+
+	var f audit.Fields
+	f.Hash(audit.TagIssuer, row.Issuer)
+	f.Bytes(audit.TagSerial, row.Serial)
+	f.Text(audit.TagReason, row.Reason.String())
+	f.Uint64(audit.TagRevokedAt, uint64(row.At.Unix()))
+	f.Uint64(audit.TagNotAfter, uint64(row.NotAfter.Unix()))
+	f.Hash(audit.TagForeign, [32]byte{1})
+	f.Shard(row.Shard)
+	must(h.Ledger.Append(t.Context(), audit.Event(audit.OpRevoke, f), row))
+
+	h.FreshCRLs(t, a)
+	for shard := range uint64(2) {
+		if _, entries := list(t, a, shard, false); entries["4f2a"] != int(ca.Superseded) {
+			t.Errorf("the CRL of shard %d lists %v, want 4f2a", shard, entries)
+		}
 	}
 	h.Verify(t)
 }

@@ -88,12 +88,12 @@ type InventoryRows interface {
 	Expiry(ctx context.Context, from, until time.Time) ([]ExpiryCount, error)
 }
 
-// CRLRows reads CRLs, their shards, and what belongs on them.
+// CRLRows reads CRLs, their shards, and what belongs on them. On the CRL of shard 0 belong the revocations of all shards.
 type CRLRows interface {
-	// Revocations returns the revocations of a shard that CRLs must still list at the given time, and the size of the audit log. Both come
+	// Revocations returns what the CRL of a shard must still list at the given time, and the size of the audit log. Both come
 	// from one snapshot, so the list is complete up to that size.
 	Revocations(ctx context.Context, issuer [32]byte, shard uint64, at time.Time) (covers uint64, revoked []RevokedSerial, err error)
-	// Released returns the holds of a shard that were released between two audit log sizes.
+	// Released returns the holds on the CRL of a shard that were released between two audit log sizes.
 	Released(ctx context.Context, issuer [32]byte, shard, from, to uint64) ([]RevokedSerial, error)
 	// LastCertificate returns when the last certificate of a shard expires, or zero if there is none. It ignores the certificates of the
 	// profile but.

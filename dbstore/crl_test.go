@@ -119,20 +119,21 @@ func TestShardCountsAndEnds(t *testing.T) {
 	}
 }
 
-// Revocations and releases make their shard's CRL due, and no other's.
+// Revocations and releases make the CRLs of their shard and of the whole issuer due.
 func TestRevocationMakesItsShardDue(t *testing.T) {
 	r, _ := newShards(t)
 	r.revoke(t, nil, 2, ca.CertificateHold, r.now)
 	r.revoke(t, audit.ErrExists, 2, ca.CertificateHold, r.now)
 	r.revoke(t, audit.ErrNotFound, 9, ca.Superseded, r.now)
-	r.due(t, 1)
+	r.due(t, 0, 1)
+	r.crl(t, 0, r.now.Add(time.Hour))
 	r.crl(t, 1, r.now.Add(time.Hour))
 	r.due(t)
 
 	from := r.led.Head().Size
 	r.commit(t, nil, ca.ReleaseSerial{Issuer: shardIssuer, Serial: []byte{2}})
 	r.commit(t, audit.ErrConflict, ca.ReleaseSerial{Issuer: shardIssuer, Serial: []byte{2}})
-	r.due(t, 1)
+	r.due(t, 0, 1)
 	if list, err := r.store.CA().Released(t.Context(), shardIssuer, 1, from, from+1); err != nil || len(list) != 1 ||
 		list[0].Serial[0] != 2 ||
 		list[0].Reason != 8 {
@@ -148,6 +149,13 @@ func TestRevocationMakesItsShardDue(t *testing.T) {
 		list[0].Reason != ca.KeyCompromise || !list[0].At.Equal(r.now.Add(time.Minute)) {
 		t.Errorf("revoked %+v below %d, %v", list, covers, err)
 	}
+}
+
+// Earlier versions ended shard 0 like any other. Its address is that of the whole issuer, so it must be renewed again.
+func TestEndedShardZeroIsDue(t *testing.T) {
+	r, _ := newShards(t)
+	r.crl(t, 0, ca.Never)
+	r.due(t, 0)
 }
 
 // A delta CRL belongs to the newest complete one, and is due when it lags behind it.
@@ -181,10 +189,10 @@ func TestCRLNumbersAndTimesIncrease(t *testing.T) {
 		Scope: audit.CRLScope{Number: r.number, ThisUpdate: r.now.Add(time.Hour)}})
 	r.commit(t, audit.ErrConflict, ca.BeginCRL{Issuer: shardIssuer,
 		Scope: audit.CRLScope{Number: r.number + 1, ThisUpdate: r.now, Shard: 1}})
-	r.crl(t, 0, ca.Never)
+	r.crl(t, 1, ca.Never)
 	r.now = r.now.Add(2 * time.Hour)
-	r.due(t, 1)
-	if list, err := r.store.CA().CRLs(t.Context(), shardIssuer); err != nil || len(list) != 1 || list[0].Shard != 1 {
+	r.due(t, 0)
+	if list, err := r.store.CA().CRLs(t.Context(), shardIssuer); err != nil || len(list) != 1 || list[0].Shard != 0 {
 		t.Errorf("renewed are %+v, %v", list, err)
 	}
 

@@ -293,6 +293,7 @@ CREATE TABLE revocation (
   client SMALLINT,
   PRIMARY KEY (issuer, serial)
 );
+CREATE INDEX revocation_issuer ON revocation (issuer, leaf);
 CREATE INDEX revocation_key ON revocation (key_id);
 CREATE INDEX revocation_leaf ON revocation (leaf);
 CREATE INDEX revocation_shard ON revocation (issuer, shard, leaf);

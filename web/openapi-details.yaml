@@ -2989,9 +2989,9 @@ paths:
       operationId: crlOfShard
       summary: The CRL of a shard, its delta CRL, or all CRLs
       description: |
-        An issuer with many certificates splits them among CRLs; the distribution point of a certificate names its own. Shard
-        0 is at `/crl/{issuer}.crl`. `all.pem` holds every CRL that is needed to check certificates of the issuer with their
-        chain, for servers that read CRLs from a file.
+        With `crl.shard_size`, the distribution point of a certificate names a smaller CRL; `/crl/{issuer}.crl` still covers all.
+        `all.pem` holds every CRL that is needed to check certificates of the issuer, its predecessors and its successors with
+        their chains, for servers that read CRLs from a file.
       responses:
         '200':
           description: DER, or PEM.

@@ -8,7 +8,11 @@ import (
 )
 
 // An issuer may divide its certificates into shards, each with a CRL of its own. The audit log records the shard of every certificate,
-// revocation and CRL, and verifiers compare that with what the signed object itself says.
+// revocation and CRL, and verifiers compare that with what the signed object itself says. The CRL of shard 0 names no scope, and
+// lists the revocations of all shards. Up to release 0.5.0, it named its scope and listed only its own once there was a second shard.
+
+// AnyShard stands for the shard of a revoked serial number whose certificate is not known. The CRLs of all shards list it.
+const AnyShard = 1<<32 - 1
 
 // ShardOfURL returns the shard that a CRL distribution point stands for: …/crl/ISSUER.crl is 0, and …/crl/ISSUER/N.crl is N.
 func ShardOfURL(url string) (shard uint64, ok bool) {
@@ -42,7 +46,7 @@ func ShardOf(c *x509.Certificate) uint64 {
 var oidIssuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
 
 // ShardOfCRL reads which shard a CRL covers from its issuingDistributionPoint (RFC 5280 §5.2.5); named is false if the CRL has no such
-// extension, as when its issuer has one shard only.
+// extension, and so covers all certificates of its issuer.
 func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) {
 	for _, url := range DistributionPoints(l) {
 		if shard, ok := ShardOfURL(url); ok {

@@ -81,7 +81,7 @@ func (r *rows) compareCRL(
 	// Without its scope, the CRL of one shard would pass for the CRL of all the issuer's certificates.
 	shard, named := audit.ShardOfCRL(l)
 	wrongScope := named && shard != k.shard
-	lacksScope := !named && r.sharded[k.issuer]
+	lacksScope := !named && k.shard != 0
 	if wrongScope || lacksScope {
 		return violate(c.leaf, "does not say which certificates it is for"), nil, nil
 	}
@@ -97,6 +97,11 @@ func (r *rows) compareCRL(
 
 	// Every revocation that the CRL covers must be on it, unless its time on CRLs is over or a delta CRL's base has it.
 	err = src.Revocations.ShardRevocations(ctx, k.issuer, k.shard, func(row RevocationRow) error {
+		// Earlier versions limited the CRL of shard 0 to its own certificates, and it said so.
+		if named && shard == 0 && row.Shard != 0 {
+			return nil
+		}
+
 		onCRL := listed[string(row.Serial)]
 		delete(listed, string(row.Serial))
 		expires := row.Expires

@@ -75,6 +75,7 @@ func TestWrongCRLsAreReported(t *testing.T) {
 		c.after = func(l *testLog) { l.crl = der }
 		return c
 	}
+	empty := crlOf()
 
 	checkTampering(t, byCommand, publishedCRL, map[string]tampering{
 		"deleted":        then("is not in the database", func(l *testLog) { l.crls = nil }),
@@ -91,10 +92,15 @@ func TestWrongCRLsAreReported(t *testing.T) {
 			after:   func(l *testLog) { l.revocations[0].Since = yesterday },
 			reason:  "another date for the compromise",
 		},
-		"names no shard": then("does not say which certificates it is for", func(l *testLog) {
-			index := l.intent("", audit.OpCRL, tags{audit.TagIssuer: testIssuer, audit.TagCRLNumber: 3, audit.TagShard: 1})
-			l.done("", audit.OpCRL, index, nil)
-		}),
+		"omits a serial of another shard": {
+			changes: map[string]tags{"revocation": {audit.TagShard: 1}, "done": {audit.TagArtefact: sha256.Sum256(empty)}},
+			after: func(l *testLog) {
+				l.revocations[0].Shard = 1
+				l.revocations[0].Place = 1
+				l.crl = empty
+			},
+			reason: "does not list 01",
+		},
 	})
 }
 

@@ -161,7 +161,7 @@ func (d *database) BlockedRow(_ context.Context, spki [32]byte) (BlockedRow, err
 }
 
 func (d *database) ShardRevocations(_ context.Context, _ [32]byte, shard uint64, fn func(RevocationRow) error) error {
-	return eachRow(where(d.revocations, func(r RevocationRow) bool { return r.Shard == shard }), fn)
+	return eachRow(where(d.revocations, func(r RevocationRow) bool { return shard == 0 || r.Shard == shard }), fn)
 }
 
 func (d *database) ShardEnds(context.Context, [32]byte, uint64) (time.Time, error) {

@@ -37,7 +37,6 @@ type rows struct {
 	intended    map[crlKey]audit.CRLScope   // the last CRL that has an intent
 	signed      map[crlKey]audit.CRLScope   // the last CRL that has a done entry
 	crls        map[crlKey]recordedCRL      // the same, with its hash; nil in the sweeper's round, as its front checks CRLs
-	sharded     map[[32]byte]bool           // issuers that have CRLs of more than one shard
 	changed     map[crlKey]uint64           // index of the newest revocation or release in a shard
 	above       map[[32]byte][32]byte       // by issuer: digest of the certificates above it that have no key here
 	newest      map[[32]byte][32]byte       // by issuer that was renewed: SHA-256 of its certificate
@@ -75,7 +74,6 @@ func newRows() rows {
 		intended:    map[crlKey]audit.CRLScope{},
 		signed:      map[crlKey]audit.CRLScope{},
 		crls:        map[crlKey]recordedCRL{},
-		sharded:     map[[32]byte]bool{},
 		changed:     map[crlKey]uint64{},
 		above:       map[[32]byte][32]byte{},
 		newest:      map[[32]byte][32]byte{},
@@ -341,6 +339,7 @@ func (r *rows) raiseCRLNumber(index uint64, issuer [32]byte, number uint64, this
 // noteRevocation notes a revocation, or the release of a hold.
 func (r *rows) noteRevocation(e rowEvent) {
 	r.changed[crlKey{issuer: e.issuer, shard: e.shard}] = e.index
+	r.changed[crlKey{issuer: e.issuer}] = e.index // the CRL of shard 0 lists all
 	r.revocations.note(e)
 }
 
@@ -372,9 +371,6 @@ func (r *rows) crlDone(index uint64, in, done audit.Leaf) {
 	issuer, _ := in.Hash(audit.TagIssuer)
 	k := crlKey{issuer, s.Shard, s.Base != nil}
 	r.signed[k] = s
-	if s.Shard != 0 {
-		r.sharded[issuer] = true // from now on each of its CRLs must name its shard
-	}
 
 	if r.crls == nil {
 		return

@@ -73,7 +73,7 @@ type RevocationReader interface {
 	RevocationRow(ctx context.Context, issuer [32]byte, serial []byte) (RevocationRow, error)
 	ReleaseRow(ctx context.Context, issuer [32]byte, serial []byte) (ReleaseRow, error)
 	BlockedRow(ctx context.Context, spki [32]byte) (BlockedRow, error)
-	// ShardRevocations calls fn for each revocation of a shard.
+	// ShardRevocations calls fn for each revocation that belongs on the CRL of a shard: for shard 0, all of the issuer.
 	ShardRevocations(ctx context.Context, issuer [32]byte, shard uint64, fn func(RevocationRow) error) error
 	// ShardEnds returns until when the CRL of a shard may have to list a serial.
 	ShardEnds(ctx context.Context, issuer [32]byte, shard uint64) (time.Time, error)

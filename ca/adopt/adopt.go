@@ -16,7 +16,7 @@
 // So a crash can leave entries about an issuer that does not exist yet, but never an issuer with an incomplete CRL.
 //
 // The certificates above an adopted issuer have no key here and are not issuers. They are stored with it, and their digest is in the entry.
-// Its old certificates belong to shard 0, whose CRL also names their old URLs. A renewal under an external root is a separate operation
+// Its old certificates belong to shard 0, whose CRL is valid for any URL. A renewal under an external root is a separate operation
 // (renew.go) that keeps shards, CRL numbers and settings; the previous certificate and its chain become a cross-certificate.
 //
 // # Restore

@@ -198,7 +198,7 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 		}
 
 		for _, one := range revoked {
-			if one.Shard != 0 && !slices.Contains(row.Shards, one.Shard) {
+			if one.Shard != 0 && one.Shard != audit.AnyShard && !slices.Contains(row.Shards, one.Shard) {
 				row.Shards = append(row.Shards, one.Shard)
 			}
 		}
@@ -235,10 +235,16 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 	return carried, nil
 }
 
-// revocationsOn returns the revocations on the CRLs of an issuer's shards.
+// revocationsOn returns the revocations on the CRLs of an issuer's shards. Shard 0 comes last, because its CRL repeats the others.
 func revocationsOn(crls map[uint64]*x509.RevocationList) (out []ca.CarryRevocation) {
-	for _, shard := range slices.Sorted(maps.Keys(crls)) {
+	seen := map[string]bool{}
+	for _, shard := range slices.Backward(slices.Sorted(maps.Keys(crls))) {
 		for _, e := range crls[shard].RevokedCertificateEntries {
+			if seen[e.SerialNumber.String()] {
+				continue
+			}
+			seen[e.SerialNumber.String()] = true
+
 			out = append(out, ca.CarryRevocation{
 				Serial: e.SerialNumber.Bytes(),
 				Shard:  shard,

@@ -69,23 +69,17 @@ func isLost(k Key, number uint64, err error) bool {
 	return mustExist && errors.Is(err, audit.ErrNotFound)
 }
 
-// currentAll returns the complete CRLs of the issuers, as confirmed by the database.
+// currentAll returns the CRLs of the issuers, as confirmed by the database. It skips an issuer whose first CRL is not signed yet.
 func (c *Cache) currentAll(ctx context.Context, issuers [][32]byte) (all []*CRL, err error) {
 	for _, issuer := range issuers {
-		numbers, err := c.cfg.Source.Numbers(ctx, issuer)
+		crl, err := c.Current(ctx, Key{Issuer: issuer})
+		if errors.Is(err, audit.ErrNotFound) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
-
-		for _, shard := range c.memory.noteShards(issuer, numbers) {
-			k := Key{Issuer: issuer, Shard: shard}
-			c.memory.noteRequest(k)
-			crl, err := c.atLeast(ctx, k, numbers[shard])
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, crl)
-		}
+		all = append(all, crl)
 	}
 
 	return all, nil
@@ -97,8 +91,7 @@ func (c *Cache) Refresh(ctx context.Context, issuer [32]byte) error {
 	if err != nil {
 		return err
 	}
-	c.memory.noteShards(issuer, numbers)
-	c.memory.forgetClosed(issuer)
+	c.memory.forgetClosed(issuer, numbers)
 
 	var errs []error
 	for shard, number := range numbers {

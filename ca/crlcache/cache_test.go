@@ -181,7 +181,7 @@ func TestOutage(t *testing.T) {
 
 				began := time.Now()
 				for range 5 {
-					n.servesAll(1, 2)
+					n.servesAll(1)
 				}
 				if took := time.Since(began); took > crlcache.LookupTimeout {
 					t.Errorf("requests in turn took %v", took)
@@ -201,7 +201,7 @@ func TestOutage(t *testing.T) {
 
 				n.database(works, works)
 				time.Sleep(crlcache.LookupTimeout)
-				n.servesAll(3, 2)
+				n.servesAll(3)
 				n.database(unavailable, unavailable)
 				time.Sleep(24 * time.Hour)
 				n.serves(shard(0), 0)
@@ -271,7 +271,6 @@ func TestIssuerWithoutCRL(t *testing.T) {
 		n.store(shard(0), 1)
 		serves(1)
 		n.database(unavailable, unavailable)
-		serves(1)
 		n.issue(crlcache.Key{Issuer: young}, 1)
 		serves(2)
 	})
@@ -311,29 +310,6 @@ func TestSlowReadOfAnOlderCRL(t *testing.T) {
 	})
 }
 
-// A slow listing does not hide a shard that was opened meanwhile, by this node or another.
-func TestSlowListing(t *testing.T) {
-	onNode(t, 8, func(_ *testing.T, n *node) {
-		n.store(shard(0), 1)
-		resume := make(chan struct{})
-		n.database(until(resume), works)
-
-		var slow sync.WaitGroup
-		slow.Go(n.refresh)
-		synctest.Wait()
-		n.database(works, works)
-		n.store(shard(1), 2)
-		n.servesAll(1, 2)
-		n.store(shard(2), 3)
-		n.issue(shard(3), 4)
-		n.serves(shard(2), 3)
-		close(resume)
-		slow.Wait()
-		n.database(unavailable, unavailable)
-		n.servesAll(1, 2, 3, 4)
-	})
-}
-
 // In a full memory, what is held stays current, and only the CRL that was not requested for longest makes room.
 func TestFullMemory(t *testing.T) {
 	onNode(t, 4, func(t *testing.T, n *node) {
@@ -358,7 +334,6 @@ func TestFullMemory(t *testing.T) {
 		for s, want := range []uint64{20, 0, 22, 23, 24} {
 			n.serves(shard(uint64(s)), want)
 		}
-		n.servesAll()
 	})
 }
 
@@ -387,19 +362,20 @@ func TestClosedShardAndDelta(t *testing.T) {
 		delta := crlcache.Key{Issuer: issuer, Shard: 1, Delta: true}
 		n.store(shard(0), 1)
 		n.store(shard(1), 2)
+		n.store(shard(2), 3)
 		n.store(delta, 2)
 		n.refresh()
 		n.database(unavailable, unavailable)
 		n.serves(delta, 2)
 
 		n.database(works, works)
-		n.store(shard(0), 0)
+		n.store(shard(2), 0)
 		n.store(delta, 0)
 		n.refresh()
 		n.database(unavailable, unavailable)
-		n.serves(shard(0), 0)
+		n.serves(shard(2), 0)
 		n.serves(delta, 0)
-		n.servesAll(2)
+		n.serves(shard(1), 2)
 	})
 }
 
@@ -430,16 +406,16 @@ func TestAttack_CA_33_Shard(t *testing.T) {
 		onNode(t, room, func(t *testing.T, n *node) {
 			n.store(shard(0), 1)
 			n.store(shard(1), 2)
-			n.servesAll(1, 2)
-			n.serves(shard(0), 1)
-			n.store(shard(1), 0)
+			n.servesAll(1)
+			n.serves(shard(1), 2)
+			n.store(shard(0), 0)
 			if room > 1 {
-				n.servesAll(1, 2)
-				n.serves(shard(1), 2)
+				n.servesAll(1)
+				n.serves(shard(0), 1)
 				return
 			}
 
-			_, one := n.Serve(t.Context(), shard(1))
+			_, one := n.Serve(t.Context(), shard(0))
 			_, all := n.ServeAll(t.Context(), [][32]byte{issuer})
 			if !errors.Is(one, audit.ErrTampered) || !errors.Is(all, audit.ErrTampered) {
 				t.Errorf("ATTACK WORKED: %v; %v", one, all)

@@ -2,8 +2,6 @@ package crlcache
 
 import (
 	"crypto/sha256"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 )
@@ -15,9 +13,8 @@ type memory struct {
 
 	mu       sync.Mutex
 	entries  map[Key]entry
-	size     int                   // the total bytes of the CRLs that are held
-	requests uint64                // a logical clock, which each request advances
-	shards   map[[32]byte][]uint64 // for each issuer that was listed, the shards that are still renewed, ascending
+	size     int    // the total bytes of the CRLs that are held
+	requests uint64 // a logical clock, which each request advances
 }
 
 // entry describes the newest CRL that was seen under a key.
@@ -29,7 +26,7 @@ type entry struct {
 }
 
 func newMemory(limit int) *memory {
-	return &memory{limit: limit, entries: map[Key]entry{}, shards: map[[32]byte][]uint64{}}
+	return &memory{limit: limit, entries: map[Key]entry{}}
 }
 
 func (m *memory) get(k Key) entry {
@@ -74,18 +71,6 @@ func (m *memory) put(k Key, crl *CRL) {
 		m.size += e.size
 	}
 	m.entries[k] = e
-
-	// The shard may have been opened since the issuer's shards were last listed. It and those before it join the list, so that an
-	// outage does not serve a set of CRLs that silently lacks one.
-	if shards, listed := m.shards[k.Issuer]; listed {
-		var next uint64
-		if len(shards) > 0 {
-			next = shards[len(shards)-1] + 1
-		}
-		for ; next <= k.Shard; next++ {
-			m.shards[k.Issuer] = append(m.shards[k.Issuer], next)
-		}
-	}
 }
 
 // makeRoom evicts the least recently requested CRLs until e fits, and reports whether it may be held. It evicts none that was
@@ -132,27 +117,12 @@ func (m *memory) forget(k Key) {
 	m.drop(k)
 }
 
-// noteShards records which shards an issuer has, and returns them. They are opened in ascending order and the last is never closed, so a
-// known shard above all of these stays: it was opened after they were listed, or the database was rolled back.
-func (m *memory) noteShards(issuer [32]byte, numbers map[uint64]uint64) []uint64 {
-	shards := slices.Sorted(maps.Keys(numbers))
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, known := range m.shards[issuer] {
-		if len(shards) == 0 || known > shards[len(shards)-1] {
-			shards = append(shards, known)
-		}
-	}
-	m.shards[issuer] = slices.Clone(shards)
-	return shards
-}
-
-// forgetClosed drops the CRLs of shards that are no longer listed, because nothing would keep them current.
-func (m *memory) forgetClosed(issuer [32]byte) {
+// forgetClosed drops the CRLs of an issuer's shards that are no longer renewed, because nothing would keep them current.
+func (m *memory) forgetClosed(issuer [32]byte, renewed map[uint64]uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for k := range m.entries {
-		if _, listed := slices.BinarySearch(m.shards[issuer], k.Shard); k.Issuer == issuer && !listed {
+		if _, listed := renewed[k.Shard]; k.Issuer == issuer && k.Shard > 0 && !listed {
 			m.drop(k)
 		}
 	}
@@ -160,24 +130,19 @@ func (m *memory) forgetClosed(issuer [32]byte) {
 
 func (e entry) isValid(now time.Time) bool { return e.crl != nil && now.Before(e.crl.NextUpdate) }
 
-// allValid returns the complete CRLs of the issuers, if all of them are held and none has expired.
-func (m *memory) allValid(issuers [][32]byte, now time.Time) (all []*CRL, ok bool) {
+// held returns the CRLs of the issuers. ok is false if one is not in memory, or the first has expired. The others may have expired for
+// good, as the CRL of a predecessor whose key is lost.
+func (m *memory) held(issuers [][32]byte, now time.Time) (all []*CRL, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	for _, issuer := range issuers {
-		if _, listed := m.shards[issuer]; !listed {
+		e := m.entries[Key{Issuer: issuer}]
+		if e.crl == nil {
 			return nil, false
 		}
-
-		for _, shard := range m.shards[issuer] {
-			e := m.entries[Key{Issuer: issuer, Shard: shard}]
-			if !e.isValid(now) {
-				return nil, false
-			}
-			all = append(all, e.crl)
-		}
+		all = append(all, e.crl)
 	}
 
-	return all, true
+	return all, now.Before(all[0].NextUpdate)
 }

@@ -24,20 +24,21 @@ func (c *Cache) Serve(ctx context.Context, k Key) (*CRL, error) {
 	return crl, err
 }
 
-// ServeAll returns the complete CRLs of a chain of issuers, in their order and then by shard. If the database does not answer it returns
-// the CRLs in memory, provided that none is missing. It then does not ask again for a moment: requests for a chain take turns, and each
-// would wait for the database.
-func (c *Cache) ServeAll(ctx context.Context, chain [][32]byte) ([]*CRL, error) {
-	inMemory := func() ([]*CRL, bool) { return c.memory.allValid(chain, c.cfg.Now()) }
-	if at, ok := c.lastFallback.Load(chain[0]); ok && time.Since(at.(time.Time)) < LookupTimeout {
+// ServeAll returns the CRLs of shard 0 of one or more issuers, in their order. If the database does not answer it returns the CRLs in
+// memory, provided that none is missing. It then does not ask again for a moment: requests for a bundle take turns, and each would wait for
+// the database.
+func (c *Cache) ServeAll(ctx context.Context, issuers [][32]byte) ([]*CRL, error) {
+	inMemory := func() ([]*CRL, bool) { return c.memory.held(issuers, c.cfg.Now()) }
+	if at, ok := c.lastFallback.Load(issuers[0]); ok && time.Since(at.(time.Time)) < LookupTimeout {
 		if all, ok := inMemory(); ok {
 			return all, nil
 		}
 	}
 
-	all, fromMemory, err := orFromMemory(ctx, c, func(ctx context.Context) ([]*CRL, error) { return c.currentAll(ctx, chain) }, inMemory)
+	current := func(ctx context.Context) ([]*CRL, error) { return c.currentAll(ctx, issuers) }
+	all, fromMemory, err := orFromMemory(ctx, c, current, inMemory)
 	if fromMemory {
-		c.lastFallback.Store(chain[0], time.Now())
+		c.lastFallback.Store(issuers[0], time.Now())
 	}
 
 	return all, err

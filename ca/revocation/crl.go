@@ -267,24 +267,15 @@ func (pub *Publisher) openNextShard(ctx context.Context, is *ca.Issuer) error {
 		return nil
 	}
 
-	last := is.OpenShard()
 	first, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI()}, false)
 	if err != nil {
 		return fmt.Errorf("reading the CRL of shard 0: %w", err)
 	}
 
-	// The CRL of an only shard names no scope, so clients take it to cover all the issuer's certificates. It is reissued with
-	// a scope first, or it could be passed off as the CRL of the new shard.
-	if last == 0 {
-		if err := pub.makeCRL(ctx, is, *first, true); err != nil {
-			return err
-		}
-	}
-
 	// The new CRL is dated after the CRL of shard 0. For an adopted or restored issuer, every CRL must be newer than the old CA's last CRL,
 	// and a backdated thisUpdate would not be if that CRL was issued a moment ago.
-	r := ca.CRLRecord{CRLKey: ca.CRLKey{Issuer: is.SPKI(), Shard: last + 1}, Begun: first.Begun}
-	if err := pub.makeCRL(ctx, is, r, true); err != nil {
+	r := ca.CRLRecord{CRLKey: ca.CRLKey{Issuer: is.SPKI(), Shard: is.OpenShard() + 1}, Begun: first.Begun}
+	if err := pub.makeCRL(ctx, is, r); err != nil {
 		return fmt.Errorf("opening shard %d: %w", r.Shard, err)
 	}
 
@@ -303,16 +294,16 @@ func (pub *Publisher) reissueUnlessBegun(ctx context.Context, is *ca.Issuer, r c
 		return nil
 	}
 
-	return pub.makeCRL(ctx, is, r, r.Shard > 0 || is.OpenShard() > 0)
+	return pub.makeCRL(ctx, is, r)
 }
 
-// makeCRL issues the next complete CRL of a shard, and its delta CRL if enabled. sharded says that it names its scope.
-func (pub *Publisher) makeCRL(ctx context.Context, is *ca.Issuer, r ca.CRLRecord, sharded bool) error {
+// makeCRL issues the next complete CRL of a shard, and its delta CRL if enabled.
+func (pub *Publisher) makeCRL(ctx context.Context, is *ca.Issuer, r ca.CRLRecord) error {
 	this, err := pub.thisUpdate(ctx, r, time.Duration(is.CRLSettings().Validity))
 	if err != nil {
 		return err
 	}
-	err = pub.makeCRLAt(ctx, is, r, this, sharded)
+	err = pub.makeCRLAt(ctx, is, r, this)
 
 	// thisUpdate goes back only to replace a CRL from the future, which operators must learn of. After a conflict that is left
 	// to the node that won.
@@ -324,7 +315,7 @@ func (pub *Publisher) makeCRL(ctx context.Context, is *ca.Issuer, r ca.CRLRecord
 }
 
 // makeCRLAt is makeCRL once thisUpdate has been chosen.
-func (pub *Publisher) makeCRLAt(ctx context.Context, is *ca.Issuer, r ca.CRLRecord, this time.Time, sharded bool) error {
+func (pub *Publisher) makeCRLAt(ctx context.Context, is *ca.Issuer, r ca.CRLRecord, this time.Time) error {
 	set := is.CRLSettings()
 
 	// The revocations are read after thisUpdate was chosen, so the CRL has everything that was revoked before that time.
@@ -349,7 +340,6 @@ func (pub *Publisher) makeCRLAt(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 		scope:   audit.CRLScope{Number: number, ThisUpdate: this, Covers: covers, Shard: r.Shard},
 		next:    this.Add(time.Duration(set.Validity)),
 		turn:    turn,
-		sharded: sharded,
 		delta:   set.Delta,
 	}
 	if plan.renew, err = pub.renewalTime(ctx, is, plan); err != nil {
@@ -387,10 +377,10 @@ func (pub *Publisher) nextNumber(ctx context.Context, is *ca.Issuer) (turn, numb
 }
 
 // renewalTime returns the midpoint of a CRL's validity, or Never if the shard gets no new certificates and no CRL has had to list
-// one of them for a validity period.
+// one of them for a validity period. Shard 0 and the newest shard never end, as the issuer's settings can put certificates into either.
 func (pub *Publisher) renewalTime(ctx context.Context, is *ca.Issuer, plan crlPlan) (time.Time, error) {
 	validity := plan.next.Sub(plan.scope.ThisUpdate)
-	if plan.scope.Shard < is.OpenShard() {
+	if plan.scope.Shard > 0 && plan.scope.Shard < is.OpenShard() {
 		ends, err := pub.cfg.Storage.CRLs.ShardEnds(ctx, is.SPKI(), plan.scope.Shard)
 		if err != nil {
 			return ends, fmt.Errorf("checking when the certificates of shard %d expire: %w", plan.scope.Shard, err)
@@ -485,7 +475,6 @@ type crlPlan struct {
 	renew   time.Time // when the next CRL is due; for a delta CRL, when its base is replaced
 	revoked []ca.RevokedSerial
 	turn    uint64 // a complete CRL's place in the queue for recording intents, see [crlNumbers]
-	sharded bool   // the CRL names its distribution point, because the issuer has other shards
 	delta   bool   // the shard has a delta CRL
 }
 
@@ -519,13 +508,9 @@ func (pub *Publisher) crlTemplate(ctx context.Context, is *ca.Issuer, plan crlPl
 		errs = append(errs, err)
 	}
 
-	// Certificates from before an adoption are in shard 0, so its scope also has the URLs that they name.
-	if plan.sharded {
-		points := []string{pub.cfg.CRLURL(is.Name(), plan.scope.Shard, false)}
-		if plan.scope.Shard == 0 && is.Adoption() != nil {
-			points = append(points, is.Adoption().Points...)
-		}
-		add(scopeExtension(points...))
+	// The CRL of shard 0 names no scope. It is valid for every certificate of the issuer, whichever URL that names (RFC 5280 §6.3.3).
+	if plan.scope.Shard > 0 {
+		add(scopeExtension(pub.cfg.CRLURL(is.Name(), plan.scope.Shard, false)))
 	}
 
 	if plan.scope.Base != nil {

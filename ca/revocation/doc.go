@@ -20,11 +20,12 @@
 //
 // # Publishing
 //
-// The certificates of an issuer are divided into shards, each with a CRL of its own. A shard is open once its first CRL exists, and the
-// publisher opens the next when the last is full. A CRL is due when the audit log has a revocation beyond the size that it covers, or half
-// of its validity has passed. An index finds these CRLs, so no history is read. The exception is a closed shard, one that gets no new
-// certificates. Once all its certificates have been expired for a CRL's validity period, and the certificates for signatures for ten years
-// (package crlentry), its next CRL is the last: that is never due again (Publisher.renewalTime).
+// The CRL of shard 0 covers all certificates of an issuer. If the issuer's settings ask for it, later certificates are divided into further
+// shards, each with a smaller CRL of its own. A shard is open once its first CRL exists, and the publisher opens the next when the last is
+// full. A CRL is due when the audit log has a revocation beyond the size that it covers, or half of its validity has passed. An index finds
+// these CRLs, so no history is read. The exception is a closed shard, one between shard 0 and the newest. Once all its certificates have
+// been expired for a CRL's validity period, and the certificates for signatures for ten years (package crlentry), its next CRL is the last:
+// that is never due again (Publisher.renewalTime).
 //
 // A CRL that is due is issued like a certificate:
 //

@@ -104,3 +104,16 @@ func (rev *Revoker) revokeUnrecorded(ctx context.Context, r pendingRevocation, c
 		mayBeOwnSerial: true,
 	}, c)
 }
+
+// shardToRevokeIn returns the shard for the revocation of a serial without an entry. That is the given shard, unless the serial is revoked
+// already: a new reason or date does not move it to another CRL.
+func (rev *Revoker) shardToRevokeIn(ctx context.Context, is *ca.Issuer, serial []byte, shard uint64) (uint64, error) {
+	state, err := rev.cfg.Storage.Certificates.SerialState(ctx, is.SPKI(), serial)
+	if err != nil {
+		return 0, fmt.Errorf("checking whether %x is revoked: %w", serial, err)
+	}
+	if state.Revoked != nil {
+		return state.Shard, nil
+	}
+	return shard, nil
+}

@@ -55,7 +55,12 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 		res.Number = l.Number.Uint64()
 	}
 	res.Entries = len(l.RevokedCertificateEntries)
-	shard, _ := audit.ShardOfCRL(l)
+
+	// The CRL of the whole issuer does not say which shard a serial is in.
+	shard, named := audit.ShardOfCRL(l)
+	if !named && is.OpenShard() > 0 {
+		shard = audit.AnyShard
+	}
 	by := ForeignSource{
 		Issuer: is.SPKI(), Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, mayBeOwnSerial: true,
 	}
@@ -199,6 +204,9 @@ func (rev *Revoker) importLost(ctx context.Context, is *ca.Issuer, by ForeignSou
 		return fmt.Errorf("looking up certificate %x: %w", octets, err)
 	}
 
+	if by.shard, err = rev.shardToRevokeIn(ctx, is, octets, by.shard); err != nil {
+		return err
+	}
 	return rev.storeRevoked(ctx, by, c)
 }
 
@@ -229,7 +237,7 @@ func (pub *Publisher) raiseCRLs(ctx context.Context, is *ca.Issuer, number uint6
 	}
 
 	for _, r := range served {
-		if err := pub.makeCRL(ctx, is, r, r.Shard > 0 || is.OpenShard() > 0); err != nil {
+		if err := pub.makeCRL(ctx, is, r); err != nil {
 			return fmt.Errorf("issuing a CRL above number %d: %w", number, err)
 		}
 	}

@@ -14,9 +14,7 @@ import (
 // Published is a CRL as it is served.
 type Published = crlcache.CRL
 
-// crlCacheSize bounds the cached bytes. The largest shards are about 40 MB.
-//
-// The cache holds about 1.6 million revocations, at about 40 bytes each.
+// crlCacheSize bounds the cached bytes. That is about 1.6 million revocations, at about 40 bytes each.
 const crlCacheSize = 64 << 20
 
 // NewPublisher returns the publisher for the issuers of a registry, which must have no other. cfg is the configuration of its authority.
@@ -58,54 +56,6 @@ func (pub *Publisher) findCRL(
 		return nil, refusal.New(refusal.NotFound, "issuer", "issuer %s has no such CRL", is.Name())
 	}
 	return p, err
-}
-
-// CRLs calls fn for every complete CRL that a server needs to check certificates of an issuer with their chain: of all its shards that have
-// valid certificates, and of the issuers above. It behaves like [Publisher.CRL] while the database is unavailable.
-func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Published) error) error {
-	var chain [][32]byte
-	var above [][]byte // the certificates above the last of chain
-	for top := false; !top; {
-		is, err := pub.registry.Issuer(issuer)
-		if err != nil {
-			return err
-		}
-
-		chain = append(chain, is.SPKI())
-		issuer = is.Parent()
-		top = is.IsTop()
-		if top && is.Adoption() != nil {
-			above = is.Adoption().Above
-		}
-	}
-
-	all, err := pub.cache.ServeAll(ctx, chain)
-	if err != nil {
-		return err
-	}
-
-	for _, k := range pub.cfg.Keyless.In(above) {
-		for _, shard := range k.Shards() {
-			all = append(all, k.Published[shard])
-		}
-	}
-
-	for _, p := range all {
-		if err := fn(p); err != nil {
-			return err
-		}
-	}
-
-	return nil
-}
-
-// OwnCRLs is [Publisher.CRLs] without the CRLs of the issuers above.
-func (pub *Publisher) OwnCRLs(ctx context.Context, issuer string) ([]*Published, error) {
-	is, err := pub.registry.Issuer(issuer)
-	if err != nil {
-		return nil, err
-	}
-	return pub.cache.ServeAll(ctx, [][32]byte{is.SPKI()})
 }
 
 // followCRLs loads the CRLs of other nodes until ctx is done. It runs apart from issuing, which must not wait for a large read.

@@ -374,7 +374,12 @@ func (rev *Revoker) revokePresented(ctx context.Context, r pendingRevocation, de
 
 // revokeWithoutRow revokes a certificate that is known to be the issuer's, and has no row here.
 func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pendingRevocation, cert *x509.Certificate) error {
-	r.shard = shardOf(r.is, cert)
+	shard, err := rev.shardToRevokeIn(ctx, r.is, r.serial, shardOf(r.is, cert))
+	if err != nil {
+		return err
+	}
+	r.shard = shard
+
 	if rev.cfg.Predecessor == "" {
 		return rev.revokeUnrecorded(ctx, r, cert)
 	}

@@ -30,8 +30,8 @@ func (l *made) about(op audit.Op, shard uint64, serial int64, reason string) uin
 	})
 }
 
-// publish makes the CRLs of two shards, with the serials given. The first names its scope, as
-// both must; scope changes what the second is said to be for.
+// publish makes the CRLs of two shards, with the serials given. The first names its scope, as it did up to
+// release 0.5.0; scope changes what the second is said to be for.
 func (l *made) publish(scope uint64, zero, one []int64) (done uint64) {
 	l.t.Helper()
 
@@ -51,6 +51,17 @@ func (l *made) publish(scope uint64, zero, one []int64) (done uint64) {
 		l.last = s
 	}
 
+	return done
+}
+
+// publishWhole replaces the CRL of shard 0 with one that names no scope.
+func (l *made) publishWhole(serials ...int64) (done uint64) {
+	l.t.Helper()
+
+	l.number++
+	l.now = l.now.Add(2 * time.Second)
+	_, done, l.crls[0] = l.crlOf(audit.CRLScope{Number: l.number, ThisUpdate: l.now.UTC().Truncate(time.Second), Covers: l.size},
+		nil, serials...)
 	return done
 }
 
@@ -90,6 +101,19 @@ func TestVerifyShards(t *testing.T) {
 			l.about(audit.OpRevoke, 1, 50, "superseded")
 			l.publish(1, of(11), of(50))
 			return none
+		}},
+		"the whole CRL beside a shard": {"", func(l *made) uint64 {
+			l.in(1, 50)
+			l.about(audit.OpRevoke, 1, 50, "superseded")
+			l.publish(1, of(11), of(50))
+			l.publishWhole(11, 50)
+			return none
+		}},
+		"the whole CRL lacks a shard's revocation": {"does not list", func(l *made) uint64 {
+			l.in(1, 50)
+			l.about(audit.OpRevoke, 1, 50, "superseded")
+			l.publish(1, of(11), of(50))
+			return l.publishWhole(11)
 		}},
 		"a revocation on the other shard's CRL": {"does not list", func(l *made) uint64 {
 			l.in(1, 50)

@@ -5,8 +5,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"math"
-	"slices"
+	"strconv"
 	"time"
 
 	"chancery/audit"
@@ -155,17 +156,34 @@ func (s *Reader) crls(ctx context.Context, where string, args ...any) (out []ca.
 
 func (s *Reader) crlTable() string { return crlTable(s.db.RowKey()) }
 
+// anyShard is [audit.AnyShard] in SQL.
+var anyShard = strconv.FormatUint(audit.AnyShard, 10)
+
+// onCRL returns the condition that a revocation or a released hold r of an issuer belongs on the CRL of a shard.
+func onCRL(shard uint64) string {
+	if shard == 0 {
+		return "r.issuer = ?"
+	}
+	return fmt.Sprintf("r.issuer = ? AND r.shard IN (%d, %s)", shard, anyShard)
+}
+
 // DueCRLs implements [ca.CRLRows]. It examines each shard, and never its revocations one by one.
 //
 // A shard ends when its serials have expired, and so also while somebody hides them. The revocation of a certificate that was still
-// valid then makes it due again.
+// valid then makes it due again. Shard 0 never ends, although earlier versions ended it.
 func (s *Reader) DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error) {
-	const revokedSince = "SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.shard = c.shard AND r.leaf >= c.cover"
+	const (
+		revoked  = "SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.leaf >= c.cover"
+		released = "SELECT 1 FROM hold_released r WHERE r.issuer = c.issuer AND r.leaf >= c.cover"
+		behind   = "c.renew <= ? OR d.number < c.number"
+	)
+	inShard := " AND r.shard IN (c.shard, " + anyShard + ")"
+
 	return s.crls(ctx, "LEFT JOIN "+s.crlTable()+` d ON d.issuer = c.issuer AND d.shard = c.shard AND d.delta = 1 WHERE c.delta = 0
-		AND CASE WHEN c.renew < ? THEN c.renew <= ? OR d.number < c.number OR EXISTS (`+revokedSince+`)
-			OR EXISTS (SELECT 1 FROM hold_released h WHERE h.issuer = c.issuer AND h.shard = c.shard AND h.leaf >= c.cover)
-		ELSE EXISTS (`+revokedSince+" AND r.not_after >= c.this_update) END",
-		never, now.Unix())
+		AND CASE WHEN c.shard = 0 THEN c.renew = ? OR `+behind+" OR EXISTS ("+revoked+") OR EXISTS ("+released+`)
+		WHEN c.renew < ? THEN `+behind+" OR EXISTS ("+revoked+inShard+") OR EXISTS ("+released+inShard+`)
+		ELSE EXISTS (`+revoked+inShard+" AND r.not_after >= c.this_update) END",
+		never, now.Unix(), never, now.Unix())
 }
 
 // CRLsAhead implements [ca.CRLRows].
@@ -211,18 +229,17 @@ func (s *Reader) OpenShard(ctx context.Context, issuer [32]byte, limit int) (sha
 
 // ShardEnds implements [ca.CRLRows].
 func (s *Reader) ShardEnds(ctx context.Context, issuer [32]byte, shard uint64) (time.Time, error) {
-	shardKey := []any{issuer[:], int64(shard)}
 	var expires, listed int64
-	err := s.db.One(ctx, []any{&expires}, "SELECT COALESCE(max(not_after), 0) FROM serial WHERE issuer = ? AND shard = ?", shardKey...)
+	err := s.db.One(ctx, []any{&expires}, "SELECT COALESCE(max(not_after), 0) FROM serial r WHERE "+onCRL(shard), issuer[:])
 	if err != nil {
 		return time.Time{}, err
 	}
 
 	query := `SELECT COALESCE(max(ends), 0) FROM (
-		SELECT until AS ends FROM ` + s.crlTable() + ` WHERE issuer = ? AND shard = ? AND delta = 0
-		UNION ALL SELECT max(until) FROM lasting_certificate WHERE issuer = ? AND shard = ?
-		UNION ALL SELECT max(listed_until) FROM revocation WHERE issuer = ? AND shard = ?) e`
-	err = s.db.Protected().One(ctx, []any{&listed}, query, slices.Repeat(shardKey, 3)...)
+		SELECT until AS ends FROM ` + s.crlTable() + " r WHERE " + onCRL(shard) + ` AND delta = 0
+		UNION ALL SELECT max(until) FROM lasting_certificate r WHERE ` + onCRL(shard) + `
+		UNION ALL SELECT max(listed_until) FROM revocation r WHERE ` + onCRL(shard) + ") e"
+	err = s.db.Protected().One(ctx, []any{&listed}, query, issuer[:], issuer[:], issuer[:])
 	return time.Unix(max(expires, listed), 0).UTC(), err
 }
 
@@ -286,9 +303,9 @@ func (s *Reader) Revocations(
 	err = s.db.Protected().Read(ctx, func(rows *dbstore.DB, ledgerSize uint64) error {
 		covers = ledgerSize
 		revoked, err = revokedSerials(ctx, rows.Each,
-			`SELECT serial, reason, revoked_at, compromised_at, leaf FROM revocation r WHERE issuer = ? AND shard = ?
-			AND `+stillListed+` ORDER BY leaf`,
-			issuer[:], int64(shard), at.Unix(), at.Unix(), at.Unix())
+			"SELECT serial, reason, revoked_at, compromised_at, leaf FROM revocation r WHERE "+onCRL(shard)+
+				" AND "+stillListed+" ORDER BY leaf",
+			issuer[:], at.Unix(), at.Unix(), at.Unix())
 		return err
 	})
 	return covers, revoked, err
@@ -297,8 +314,8 @@ func (s *Reader) Revocations(
 // Released implements [ca.CRLRows].
 func (s *Reader) Released(ctx context.Context, issuer [32]byte, shard, from, to uint64) ([]ca.RevokedSerial, error) {
 	return revokedSerials(ctx, s.db.Protected().Each,
-		"SELECT serial, 8, 0, 0, leaf FROM hold_released WHERE issuer = ? AND shard = ? AND leaf >= ? AND leaf < ? ORDER BY leaf",
-		issuer[:], int64(shard), int64(from), int64(min(to, math.MaxInt64)))
+		"SELECT serial, 8, 0, 0, leaf FROM hold_released r WHERE "+onCRL(shard)+" AND leaf >= ? AND leaf < ? ORDER BY leaf",
+		issuer[:], int64(from), int64(min(to, math.MaxInt64)))
 }
 
 func revokedSerials(ctx context.Context, each cache.Each, query string, args ...any) (out []ca.RevokedSerial, err error) {

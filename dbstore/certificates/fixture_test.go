@@ -41,6 +41,7 @@ type fixture struct {
 	stop   func()
 	now    time.Time
 	crls   uint64
+	shard  uint64 // of the next certificates and CRLs
 }
 
 func must[T any](v T, err error) T {
@@ -130,9 +131,11 @@ func (f *fixture) putCRL(renew time.Time) {
 	f.t.Helper()
 	f.crls++
 	f.now = f.now.Add(time.Second)
-	scope := audit.CRLScope{Number: f.crls, ThisUpdate: f.now, Covers: f.ledger.Head().Size}
+	scope := audit.CRLScope{Number: f.crls, ThisUpdate: f.now, Covers: f.ledger.Head().Size, Shard: f.shard}
 	f.commit(ca.BeginCRL{Issuer: issuer, Scope: scope})
-	f.commit(ca.PutCRL{Issuer: issuer, Number: f.crls, Covers: scope.Covers, ThisUpdate: f.now, Renew: renew, DER: []byte{byte(f.crls)}})
+	f.commit(ca.PutCRL{
+		Issuer: issuer, Shard: f.shard, Number: f.crls, Covers: scope.Covers, ThisUpdate: f.now, Renew: renew, DER: []byte{byte(f.crls)},
+	})
 }
 
 // reserve reserves a serial, and returns its certificate. All have the same key, and the serial is also the column intent.
@@ -143,9 +146,9 @@ func (f *fixture) reserve(serial byte, usage x509.ExtKeyUsage) ca.PutCertificate
 	}
 	c := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))))
 
-	f.commit(ca.ReserveSerial{Issuer: issuer, Serial: []byte{serial}, NotAfter: c.NotAfter, Evidence: []byte{serial}})
+	f.commit(ca.ReserveSerial{Issuer: issuer, Serial: []byte{serial}, Shard: f.shard, NotAfter: c.NotAfter, Evidence: []byte{serial}})
 	return ca.PutCertificate{
-		Issuer: issuer, Serial: []byte{serial}, Intent: uint64(serial), Profile: "client", Requester: "acme:1",
+		Issuer: issuer, Serial: []byte{serial}, Shard: f.shard, Intent: uint64(serial), Profile: "client", Requester: "acme:1",
 		NotBefore: c.NotBefore, NotAfter: c.NotAfter, SPKI: ca.KeyOf(c), DER: c.Raw,
 	}
 }

@@ -167,12 +167,14 @@ func TestOnlyTheNewestCRLIsRead(t *testing.T) {
 
 func TestRevocationReopensAShardThatEndedEarly(t *testing.T) {
 	f := newProtected(t)
+	f.putCRL(f.now.Add(time.Hour))
+	f.shard = 1
 	c := f.issue(1)
 	f.putCRL(ca.Never)
 	expect.Equal(t, "due CRLs", len(must(f.CA().DueCRLs(t.Context(), f.now))), 0)
 
 	f.revoke(c, ca.KeyCompromise)
-	f.wantRevoked(c, ca.KeyCompromise)
+	expect.Equal(t, "due CRLs, of the issuer and the shard", len(must(f.CA().DueCRLs(t.Context(), f.now))), 2)
 }
 
 func TestChangedCertificateCountsAsMissing(t *testing.T) {

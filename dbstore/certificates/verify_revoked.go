@@ -54,7 +54,7 @@ func (s *Reader) RevocationRows(ctx context.Context, from, to uint64, fn func(ve
 
 // ShardRevocations implements [verify.RevocationReader].
 func (s *Reader) ShardRevocations(ctx context.Context, issuer [32]byte, shard uint64, fn func(verify.RevocationRow) error) error {
-	return s.revocationRows(ctx, fn, "WHERE r.issuer = ? AND r.shard = ? ORDER BY r.leaf", issuer[:], int64(shard))
+	return s.revocationRows(ctx, fn, "WHERE "+onCRL(shard)+" ORDER BY r.leaf", issuer[:])
 }
 
 // RevocationRow implements [verify.RevocationReader].

@@ -142,7 +142,7 @@ func (s *Service) Path(ctx context.Context, m *Mount) (issuer string, path [][]b
 	return issuer, path, err
 }
 
-// CRLs returns the DER of the current CRLs of a mount's issuer: one for each shard.
+// CRLs returns the DER of the CRLs that cover all certificates of a mount's issuer, normally one.
 func (s *Service) CRLs(ctx context.Context, m *Mount) (crls [][]byte, err error) {
 	issuer, _, err := s.Path(ctx, m)
 	if err != nil {

@@ -323,7 +323,6 @@ func TestAdoptCA(whole *testing.T) {
 			resp, err := await.Client.Get("http://" + s.HTTP + "/crl/corp/1.crl")
 			return err == nil && resp.StatusCode == 200
 		})
-		await.Until(t, "the first shard's CRL says what it is for", func() bool { _, named := audit.ShardOfCRL(crl()); return named })
 		verifies(good, true)
 		verifies(late, false)
 		verifies(old.in("new.pem"), true)

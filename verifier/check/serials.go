@@ -31,7 +31,7 @@ type serialRecord struct {
 	shard  uint32
 }
 
-// maxShard is the highest possible shard.
+// maxShard is the highest possible shard. It stands for a revoked serial whose shard is not known, which every CRL must list.
 const maxShard = 1<<32 - 1
 
 // revocation is a revocation, possibly of an orphan, or the end of a hold.
@@ -406,10 +406,8 @@ func (v *verifier) crls() error {
 	}
 
 	missing := map[leaf.Hash]recordedCRL{} // by their hashes
-	sharded := map[leaf.Hash]bool{}        // issuers that have more than one CRL: each says what it is for
 	for _, c := range s.CRLs {
 		missing[c.Hash] = c
-		sharded[c.Issuer] = sharded[c.Issuer] || c.Shard > 0
 	}
 
 	places := s.revocationsByShard()
@@ -433,7 +431,7 @@ func (v *verifier) crls() error {
 			return v.strangeCRL(der)
 		}
 		delete(missing, recorded.Hash)
-		if err := v.crl(der, recorded, sharded[recorded.Issuer], places); err != nil {
+		if err := v.crl(der, recorded, places); err != nil {
 			return err
 		}
 		v.report.CRLs++
@@ -479,6 +477,13 @@ func (s *State) revocationsByShard() []int {
 	return out
 }
 
+// inShards returns the part of the result of revocationsByShard that is in a closed range of an issuer's shards.
+func (s *State) inShards(places []int, issuer uint16, first, last uint32) []int {
+	from := sort.Search(len(places), func(i int) bool { return comparePlace(&s.revoked[places[i]], issuer, first) >= 0 })
+	to := sort.Search(len(places), func(i int) bool { return comparePlace(&s.revoked[places[i]], issuer, last) > 0 })
+	return places[from:to]
+}
+
 func comparePlace(r *revocation, issuer uint16, shard uint32) int {
 	return cmp.Or(cmp.Compare(r.issuer, issuer), cmp.Compare(r.shard, shard))
 }
@@ -496,9 +501,9 @@ func (v *verifier) strangeCRL(der []byte) error {
 	return bad(v.newest.size, "a CRL in the export is not the newest that is recorded of any issuer")
 }
 
-// crl checks that a CRL is what its intent said, its issuer signed it, and it lists every unexpired revocation of its shard
+// crl checks that a CRL is what its intent said, its issuer signed it, and it lists every unexpired revocation in its scope
 // below the size that it covers, and nothing that was not revoked.
-func (v *verifier) crl(der []byte, recorded recordedCRL, sharded bool, places []int) error {
+func (v *verifier) crl(der []byte, recorded recordedCRL, places []int) error {
 	c, err := readCRL(der)
 	if err != nil {
 		return bad(recorded.Leaf, "its CRL: %v", err)
@@ -511,7 +516,7 @@ func (v *verifier) crl(der []byte, recorded recordedCRL, sharded bool, places []
 	case !sameNumber(c.number, recorded.Number) || c.this != int64(recorded.This) || (c.base != nil) != recorded.Delta ||
 		recorded.Delta && !sameNumber(c.base, recorded.Base):
 		return bad(recorded.Leaf, "its CRL has a different number, base or time from the intent")
-	case c.named && c.shard != recorded.Shard || !c.named && sharded:
+	case c.named && c.shard != recorded.Shard || !c.named && recorded.Shard != 0:
 		return bad(recorded.Leaf, "its CRL does not say that it is for shard %d", recorded.Shard)
 	case !ok:
 		return bad(recorded.Leaf, "the certificate of the CRL's issuer is not in the export")
@@ -550,15 +555,17 @@ func (v *verifier) checkCRLEntries(c crl, recorded recordedCRL, places []int) er
 	}
 
 	slices.SortFunc(on, func(a, b listed) int { return bytes.Compare(a.of[:], b.of[:]) })
+
+	// A CRL that names no shard covers all certificates of its issuer (RFC 5280 §5.2.5).
 	issuer, shard := s.issuerNumber(recorded.Issuer), uint32(recorded.Shard)
-	first, _ := slices.BinarySearchFunc(places, 0, func(i, _ int) int { return comparePlace(&s.revoked[i], issuer, shard) })
+	inScope := s.inShards(places, issuer, 0, maxShard)
+	if c.named {
+		inScope = slices.Concat(s.inShards(places, issuer, shard, shard), s.inShards(places, issuer, maxShard, maxShard))
+	}
 
 	lacks := ^uint64(0)
-	for _, i := range places[first:] {
+	for _, i := range inScope {
 		r := &s.revoked[i]
-		if comparePlace(r, issuer, shard) != 0 {
-			break
-		}
 		promised := s.Terms[r.leaf]
 		if r.leaf >= recorded.Covers || r.until < recorded.Covers || r.leaf < recorded.Since || r.release || r.leaf >= lacks ||
 			r.ends != 0 && max(r.ends, promised.ListedUntil) < c.this {

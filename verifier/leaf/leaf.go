@@ -76,7 +76,7 @@ type Leaf struct {
 }
 
 // NewestFormat is the highest version of an export or a proof bundle that this program reads.
-const NewestFormat = 4
+const NewestFormat = 5
 
 // ErrNewer is wrapped by the errors about what a later version may write.
 var ErrNewer = errors.New("newer than this program")

@@ -22,6 +22,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/audit/witness"
 	"chancery/ca"
+	"chancery/ca/crlcache"
 	"chancery/cmd/internal/export/folder"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
@@ -554,6 +555,12 @@ func (e *Snapshot) writeIssuers(ctx context.Context, x folder.Tree) error {
 			if der != nil && e.crls[sha256.Sum256(der)] {
 				if err := record(w, nil, der); err != nil {
 					return err
+				}
+
+				// Earlier verifiers take the CRL of a whole issuer for a forgery if there are shards beside it.
+				hasShards := slices.ContainsFunc(all, func(other verify.CRLRow) bool { return other.Issuer == r.Issuer && other.Shard > 0 })
+				if hasShards && !(&crlcache.CRL{DER: der}).HasScope() {
+					e.Format = max(e.Format, audit.Format5)
 				}
 			} else if name := nameOfCRL(r.Issuer, r.Shard, r.Delta); e.withCRL[name] {
 				e.LeftOut = append(e.LeftOut, name)
