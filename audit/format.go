@@ -38,6 +38,7 @@ var laterForms = []struct {
 	{Format3, datesCompromise},
 	{Format3, namesEarlierUserList},
 	{Format4, Leaf.RevokesUnrecorded},
+	{Format5, importsCertificates},
 }
 
 // Format returns the oldest format that has the entry.
@@ -89,6 +90,8 @@ func (l Leaf) RevokesUnrecorded() bool {
 	state, _ := l.Get(TagState)
 	return l.Op == OpRevoke && string(state) == StateUnrecorded
 }
+
+func importsCertificates(l Leaf) bool { return l.Op == OpImport }
 
 func datesCompromise(l Leaf) bool {
 	_, dated := l.Get(TagCompromised)

@@ -105,6 +105,9 @@ const (
 	// of `spki`, which signs checkpoints from here on. `checkpoint` is the last one by a key of entry 0. If `state` is `with-recovery`,
 	// the entry directly follows a recovery, and the act names the tree before that recovery
 	OpReplace Op = 73
+	// `requester` imported `count` certificates that another CA issued with the key of `issuer`. `foreign` is the SHA-256 of their source,
+	// and `subject` is H("import", a line for each: its serial in hex, its expiry in seconds since 1970, the SHA-256 of its DER in hex)
+	OpImport Op = 74
 	// a tenant key of the family `key_name` was created, rotated, renamed, configured, stopped or started. `state` says which,
 	// `subject` is the digest of its record, and from `expires` on it is destroyed
 	OpTenantKey Op = 90
@@ -160,6 +163,7 @@ var opNames = map[Op]string{
 	OpHSMDevice:      "member-device",
 	OpEndpoints:      "endpoints",
 	OpReplace:        "replacement",
+	OpImport:         "certificate-import",
 	OpTenantKey:      "tenant-key",
 	OpArchive:        "archive",
 	OpInvitation:     "invitation",

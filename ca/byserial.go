@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"chancery/audit"
@@ -49,6 +50,9 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 		if err != nil {
 			return nil, err
 		}
+
+		// Here too, an import does not get in the way of a certificate that was issued here.
+		found, other = unlessHiddenBy(other, found), unlessHiddenBy(found, other)
 		if len(found) > 0 && len(other) > 0 {
 			return nil, refusal.New(refusal.BadSerial, "serial",
 				"two certificates match: one has the hexadecimal serial %[1]x, one the decimal serial %[3]s, which is hexadecimal %[2]x; "+
@@ -61,14 +65,20 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 		return nil, inv.explainMissing(ctx, text, n.Octets)
 	}
 
-	c := inv.registry.Describe(found[0])
-	for _, other := range found[1:] {
-		if o := inv.registry.Describe(other); !bytes.Equal(o.DER, c.DER) || o.Issuer != c.Issuer {
-			c.Namesakes = append(c.Namesakes, o.Issuer)
-		}
+	var all []*Certificate
+	for _, stored := range found {
+		all = append(all, inv.registry.Describe(stored))
 	}
+	return withNamesakes(all), nil
+}
 
-	return c, nil
+// unlessHiddenBy returns the result of one [Inventory.findBySerial], or nothing if it was imported and another result was issued here.
+func unlessHiddenBy(other, found []*StoredCertificate) []*StoredCertificate {
+	issuedHere := func(s *StoredCertificate) bool { return s.Done != 0 }
+	if slices.ContainsFunc(other, issuedHere) && !slices.ContainsFunc(found, issuedHere) {
+		return nil
+	}
+	return found
 }
 
 // explainMissing returns the error for a serial without a certificate, which a recovery or audit revoke-missing may have revoked.
@@ -102,41 +112,54 @@ func (inv *Inventory) SerialRevoked(ctx context.Context, keyID, octets []byte) (
 }
 
 // findBySerial finds the certificates that have a serial. There is at most one for each issuer.
+//
+// A certificate that was issued here hides all imported ones. Our serials are random, so only somebody who has seen one can import it
+// again, and must not get in the way of its revocation.
 func (inv *Inventory) findBySerial(ctx context.Context, octets []byte) (out []*StoredCertificate, err error) {
-	all := inv.registry.All()
-	foundFor := map[*Issuer]bool{}
-	for _, i := range all {
-		s, err := inv.cfg.Storage.Certificates.Certificate(ctx, i.spki, octets)
-		if errors.Is(err, audit.ErrNotFound) {
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("looking up certificate %x: %w", octets, err)
-		}
-		out = append(out, s)
-		foundFor[i] = true
-	}
-
-	// Certificates without an audit log entry are stored apart. Once one of our certificates has matched, only adopted issuers are searched
-	// for them: our serials are random, so only another CA can have used the same serial.
-	issuedHere := len(out) > 0
-	for _, i := range all {
-		worthSearching := !issuedHere || i.adoption != nil
-		if foundFor[i] || !worthSearching {
-			continue
+	rows := inv.cfg.Storage.Certificates
+	for _, find := range []func(context.Context, [32]byte, []byte) (*StoredCertificate, error){rows.Certificate, rows.Foreign} {
+		for _, i := range inv.registry.All() {
+			s, err := find(ctx, i.spki, octets)
+			if errors.Is(err, audit.ErrNotFound) {
+				continue
+			}
+			if err != nil {
+				return nil, fmt.Errorf("looking up certificate %x: %w", octets, err)
+			}
+			out = append(out, s)
 		}
 
-		s, err := inv.cfg.Storage.Certificates.Foreign(ctx, i.spki, octets)
-		if errors.Is(err, audit.ErrNotFound) {
-			continue
+		if len(out) > 0 {
+			break
 		}
-		if err != nil {
-			return nil, fmt.Errorf("looking up certificate %x among those of other CAs: %w", octets, err)
-		}
-		out = append(out, s)
 	}
 
 	return out, nil
+}
+
+// Among returns the first of a certificate and its namesakes that a caller may see, with only such namesakes, or nil. So what is imported
+// under one issuer makes no difference to a caller who is limited to another.
+func (c *Certificate) Among(visible func(*Certificate) bool) *Certificate {
+	if len(c.sameSerial) == 0 && visible(c) {
+		return c
+	}
+	return withNamesakes(slices.DeleteFunc(slices.Clone(c.sameSerial), func(one *Certificate) bool { return !visible(one) }))
+}
+
+// withNamesakes returns the first of the certificates that have a serial, with the others as its namesakes, or nil if there is none.
+func withNamesakes(all []*Certificate) *Certificate {
+	if len(all) == 0 {
+		return nil
+	}
+
+	first := *all[0]
+	first.sameSerial = all
+	for _, other := range all[1:] {
+		if !bytes.Equal(other.DER, first.DER) || other.Issuer != first.Issuer {
+			first.Namesakes = append(first.Namesakes, other.Issuer)
+		}
+	}
+	return &first
 }
 
 // HexSerial returns the serial in a notation that cannot be mistaken for decimal.

@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"chancery/ca"
-	"chancery/ca/adopt"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
@@ -72,20 +71,8 @@ func TestSerialOfTwo(t *testing.T) {
 	h := home(t)
 	h.Ensure(t, catest.OddSpec)
 	a := h.Another(t, "odd", h.Now, h.DB.CA())
-	end := h.Now().AddDate(0, 6, 0)
-	bring := func(issuer string, serials ...int64) {
-		t.Helper()
-		r := adopt.ImportRequest{Issuer: issuer, Requester: "test", Evidence: [32]byte{1}}
-		for _, s := range serials {
-			r.Certificates = append(r.Certificates, ca.ForeignCertificate{Serial: big.NewInt(s).Bytes(), NotAfter: end})
-		}
-		if res, err := h.Adoptions.ImportCertificates(t.Context(), r); err != nil || res.Kept != len(serials) {
-			t.Fatalf("ImportCertificates = %+v, %v; want %d kept", res, err, len(serials))
-		}
-	}
-
-	bring("odd", 0x7654321, 7654321, 0x55512)
-	bring("issuing", 0x55512)
+	h.plant(t, "odd", big.NewInt(0x7654321).Bytes(), big.NewInt(7654321).Bytes(), big.NewInt(0x55512).Bytes())
+	h.plant(t, "issuing", big.NewInt(0x55512).Bytes())
 	find := func(text string) func() error {
 		return func() error { _, err := a.Inventory.Certificate(context.Background(), text); return err }
 	}
@@ -104,6 +91,36 @@ func TestSerialOfTwo(t *testing.T) {
 		t.Fatalf("Certificate of a serial of two issuers = %+v, %v; want one namesake", c, err)
 	}
 	h.Refuses(t, "a serial of two issuers", c.Unique, refusal.BadSerial)
+
+	own := c.Among(func(c *ca.Certificate) bool { return c.Issuer == "odd" })
+	expect.Equal(t, "the issuer for a caller who sees only odd", own.Issuer, "odd")
+	expect.Outcome(t, "Unique for that caller", own.Unique(), "")
+}
+
+// plant stores bare serials under an issuer, as an import does.
+func (h *fixture) plant(t *testing.T, issuer string, serials ...[]byte) {
+	t.Helper()
+	for _, serial := range serials {
+		put := must(ca.NewPutForeign(h.spki(t, issuer), ca.ForeignCertificate{Serial: serial, NotAfter: h.Now().AddDate(0, 6, 0)}))
+		expect.Outcome(t, "storing an imported serial", h.Ledger.Write(t.Context(), put), "")
+	}
+}
+
+func TestImportedSerialDoesNotHideACertificate(t *testing.T) {
+	h := home(t)
+	h.Ensure(t, catest.OddSpec)
+	a := h.Another(t, "issuing", h.Now, catest.Adopted{Rows: h.DB.CA(), Issuer: "odd"})
+	issued := h.Issue(t, a, csrtest.Good())
+	serial := csrtest.Unhex(t, issued.Serial)
+	decimal := new(big.Int).SetBytes(serial).String()
+	digitsAsHex, _ := new(big.Int).SetString(decimal, 16)
+	h.plant(t, "odd", serial, digitsAsHex.Bytes())
+
+	for _, text := range []string{issued.Serial, decimal} {
+		c := must(a.Inventory.Certificate(t.Context(), text))
+		expect.Equal(t, "the issuer of "+text, c.Issuer, "issuing")
+		expect.Outcome(t, "Unique", c.Unique(), "")
+	}
 }
 
 // Anyone who has stolen a key can use all its certificates: they are named, and revoked together if that is asked for.

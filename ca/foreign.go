@@ -15,7 +15,7 @@ type ForeignCertificate struct {
 	Revoked  *Revocation // nil if it is not revoked
 }
 
-// PutForeign stores certificates that another CA issued. They have no entry in the audit log: only their revocations do.
+// PutForeign stores certificates that another CA issued. It commits with the entry of their import, or of a revocation.
 type PutForeign struct {
 	Issuer       [32]byte // SHA-256 of the issuer's SPKI
 	Certificates []ForeignCertificate

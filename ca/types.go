@@ -99,7 +99,8 @@ type Certificate struct {
 	Unrecorded bool
 
 	// Namesakes are other issuers that have a certificate with the same serial; set only for a lookup by serial.
-	Namesakes []string
+	Namesakes  []string
+	sameSerial []*Certificate // this certificate and those of its namesakes
 
 	leftOut func() certprofile.Omissions // set by Issue, which has request and certificate parsed
 }

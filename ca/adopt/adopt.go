@@ -7,8 +7,8 @@
 //
 // The issuer's key is in the cluster already. Then come two steps, in this order:
 //
-//  1. [Service.ImportCertificates] stores the old CA's certificates, and records each revocation with an entry that names its
-//     source. It can be repeated.
+//  1. [Service.ImportCertificates] stores the old CA's certificates, and records them and each revocation with entries that name
+//     their source. It can be repeated.
 //  2. [Service.Adopt] spends the officers' grant, whose act names the key, the certificate and the last CRL number, and appends
 //     the entry that verifiers treat as the issuer's creation. It refuses while fewer revocations are imported than the last CRL
 //     had.

@@ -23,7 +23,7 @@ import (
 func TestImportedCertificateMustBeAuthentic(t *testing.T) {
 	h := catest.Shared(t)
 	der := h.Issue(t, h.Authority, csrtest.Good()).DER
-	_, adoptions := node(t, h, "issuing", catest.Forgetful{Reader: h.DB.CA()})
+	_, adoptions := node(t, h, "issuing", catest.Adopted{Rows: catest.Forgetful{Reader: h.DB.CA()}, Issuer: "issuing"})
 	withSHA256 := must(asn1.Marshal(asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}))
 	withSHA224 := must(asn1.Marshal(asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 1}))
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto"
+	"crypto/sha256"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// ImportRequest asks to import certificates that were signed elsewhere with the key of an issuer, or of an issuer that is to be adopted.
+// ImportRequest asks to import certificates that were signed elsewhere with the key of an issuer that is, or is to be, adopted.
 type ImportRequest struct {
 	Issuer       string // the name of the issuer or of its key
 	Certificates []ca.ForeignCertificate
@@ -44,8 +45,8 @@ type ImportRefusal struct {
 	Why   error // a [*refusal.Error]
 }
 
-// ImportCertificates imports certificates that another CA issued with an issuer's key, and their revocations, each with an entry of its
-// own. It is safe to repeat: existing certificates and revocations are kept. Refused items are skipped and the rest imported.
+// ImportCertificates imports certificates that another CA issued with an issuer's key, with one entry for all and one for each
+// revocation. It is safe to repeat: existing certificates and revocations are kept. Refused items are skipped and the rest imported.
 func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res ImportResult, err error) {
 	key, err := s.signerOf(r.Issuer)
 	if err != nil {
@@ -80,7 +81,7 @@ func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res 
 	if err != nil {
 		return res, err
 	}
-	if err := s.ledger.Write(ctx, put); err != nil {
+	if _, err := s.ledger.Append(ctx, importEntry(key.spki, r, good), put); err != nil {
 		return res, fmt.Errorf("storing certificates of another CA: %w", err)
 	}
 
@@ -90,6 +91,26 @@ func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res 
 	}
 
 	return res, err
+}
+
+// importEntry returns the audit log entry of an import.
+func importEntry(issuer [32]byte, r ImportRequest, imported []ca.ForeignCertificate) audit.Entry {
+	var list []byte
+	for _, c := range imported {
+		list = fmt.Appendf(list, "%x %d %x\n", c.Serial, c.NotAfter.Unix(), sha256.Sum256(c.DER))
+	}
+
+	var f audit.Fields
+	f.Hash(audit.TagIssuer, issuer)
+	f.Text(audit.TagIssuerName, r.Issuer)
+	f.Text(audit.TagRequester, r.Requester)
+	f.Uint64(audit.TagCount, uint64(len(imported)))
+	f.Hash(audit.TagForeign, r.Evidence)
+	f.Hash(audit.TagSubject, audit.Digest("import", list))
+
+	e := audit.Event(audit.OpImport, f)
+	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: r.Client}}
+	return e
 }
 
 // countRevoked counts what would be revoked.
@@ -122,13 +143,20 @@ type signer struct {
 	public  crypto.PublicKey
 }
 
-// signerOf finds the key of an issuer, or of an issuer that is to be adopted.
+// signerOf finds the key of an adopted issuer, or of an issuer that is to be adopted.
 func (s *Service) signerOf(name string) (signer, error) {
 	if is, err := s.issuer(name); err == nil {
+		if is.Adoption == nil {
+			return signer{}, refusal.New(refusal.Invalid, "issuer",
+				"the issuer was created here, so no other CA has signed with its key; "+
+					"revoke by the certificate itself (chancery cert revoke)")
+		}
 		return signer{keyName: is.KeyName, spki: is.SPKI, subject: is.Certificate.RawSubject, public: is.Certificate.PublicKey}, nil
 	}
+
+	// The caller's permission was checked for this name, and does not extend to an issuer of another name that has the key.
 	key, err := s.keys.Key(name)
-	isIssuerKey := err == nil && key.Purpose() == audit.PurposeIssuer
+	isIssuerKey := err == nil && key.Purpose() == audit.PurposeIssuer && !s.registry.UsesKey(name)
 	if !isIssuerKey {
 		return signer{}, refusal.New(refusal.NotFound, "issuer", "there is no issuer or issuer key named %q", refusal.Clip(name))
 	}
@@ -228,25 +256,19 @@ func (s *Service) whyNotRevocable(key signer, c *ca.ForeignCertificate) string {
 	isCA := err == nil && cert.IsCA
 
 	// A bare serial does not show that it belongs to a CA, so it is also compared with the serials of the issuers here.
-	var inService, createdHere bool
+	var inService bool
 	for _, i := range s.registry.Loaded() {
 		if bytes.Equal(i.Certificate.RawIssuer, key.subject) && bytes.Equal(i.Certificate.SerialNumber.Bytes(), c.Serial) {
 			isCA = true
 		}
 		if i.SPKI == key.spki {
 			inService = true
-			createdHere = i.Adoption == nil
 		}
 	}
 
-	switch {
-	case createdHere:
-		return "the issuer was created here, so no other CA has signed with its key; " +
-			"revoke by the certificate itself (chancery cert revoke)"
-	case inService && isCA:
+	if inService && isCA {
 		return "it belongs to a CA; officers must approve its revocation"
 	}
-
 	return ""
 }
 

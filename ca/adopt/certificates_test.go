@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/internal/refusal"
@@ -63,19 +64,20 @@ func TestImportCertificates(t *testing.T) {
 	expect.Equal(t, "the number that were revoked again", res.Revoked, 0)
 
 	serial := csrtest.Unhex(t, c.Serial)
+	_, adoptions := node(t, h, "issuing", catest.Adopted{Rows: h.DB.CA(), Issuer: "issuing"})
 	h.Untouched(t, func() {
-		res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
+		res, err = adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
 			Issuer: "issuing", Requester: "test",
 			Certificates: []ca.ForeignCertificate{{Serial: serial, NotAfter: end, Revoked: revoked}, {DER: c.DER}},
 		})
 		if err != nil {
 			t.Fatalf("importing what was issued here: %v", err)
 		}
-		wantRefusals(t, res, map[int]string{0: "the issuer was created here", 1: "was issued here"})
+		wantRefusals(t, res, map[int]string{0: "was issued here", 1: "was issued here"})
 	})
 
 	negative := bytes.Replace(c.DER, serial, append([]byte{0x80}, serial[1:]...), 1)
-	res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
+	res, err = adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
 		Issuer: "issuing", Requester: "test", Certificates: []ca.ForeignCertificate{{DER: negative}},
 	})
 	if err != nil {
@@ -90,6 +92,51 @@ func TestImportCertificates(t *testing.T) {
 	h.Verify(t)
 }
 
+func TestImportIsAudited(t *testing.T) {
+	h := catest.Shared(t)
+	_, adoptions := node(t, h, "issuing", catest.Adopted{Rows: h.DB.CA(), Issuer: "issuing"})
+	from := h.Ledger.Head().Size
+	must(adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
+		Issuer: "issuing", Requester: "machine:desk", Evidence: [32]byte{1},
+		Certificates: []ca.ForeignCertificate{{Serial: []byte{0x61}, NotAfter: h.Now()}, {Serial: []byte{0x62}, NotAfter: h.Now()}},
+	}))
+
+	entry := must(h.Ledger.Leaf(t.Context(), from))
+	requester, _ := entry.Get(audit.TagRequester)
+	count, _ := entry.Uint(audit.TagCount)
+	expect.Equal(t, "the operation", entry.Op, audit.OpImport)
+	expect.Equal(t, "the requester", string(requester), "machine:desk")
+	expect.Equal(t, "the count", count, 2)
+	h.Verify(t)
+}
+
+func TestImportNeedsAnAdoptedIssuer(t *testing.T) {
+	h := catest.Shared(t)
+	r := adopt.ImportRequest{
+		Issuer: "issuing", Requester: "test", Certificates: []ca.ForeignCertificate{{Serial: []byte{0x66}, NotAfter: h.Now()}},
+	}
+	h.Untouched(t, func() {
+		_, err := h.Adoptions.ImportCertificates(t.Context(), r)
+		expect.Error(t, "ImportCertificates", err, "the issuer was created here")
+	})
+}
+
+// A role may be limited to a name that is also the name of another issuer's key.
+func TestImportDoesNotReachAnIssuerByItsKey(t *testing.T) {
+	h := catest.Shared(t)
+	request := must(x509.ParseCertificateRequest(must(h.Authority.CreateCSR(t.Context(), "spare", nil, "test"))))
+	root := csrtest.NewExternalCA(h.Now())
+	_, adoptions := node(t, h, "issuing", adopted{h.DB.CA(), ca.IssuerRecord{
+		Name: "outer", KeyName: "spare", Parent: "outer", DER: root.Sign(request, func(*x509.Certificate) {}),
+		Adoption: &ca.Adoption{Above: [][]byte{root.Cert.Raw}},
+	}})
+
+	_, err := adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{Issuer: "outer", DryRun: true})
+	expect.Outcome(t, "an import by the issuer's name", err, "")
+	_, err = adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{Issuer: "spare", DryRun: true})
+	expect.Error(t, "an import by the name of its key", err, "there is no issuer")
+}
+
 // wantRefusals checks that the certificates at these places of the request were refused, each for its reason, and no others.
 func wantRefusals(t *testing.T, res adopt.ImportResult, reasons map[int]string) {
 	t.Helper()
@@ -102,14 +149,13 @@ func wantRefusals(t *testing.T, res adopt.ImportResult, reasons map[int]string) 
 	expect.Equal(t, "the places that were refused", places, slices.Sorted(maps.Keys(reasons)))
 }
 
-// Someone who may revoke certificates but is not an officer cannot revoke a CA by its serial alone, or put unissued serials
-// on the CRL of an issuer that was created here.
+// Someone who may revoke certificates but is not an officer cannot revoke a CA by its serial alone.
 func TestAttackForeignRevokesCA(t *testing.T) {
 	h := catest.Shared(t)
 	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
 	end, revoked := issuing.NotAfter, &ca.Revocation{Reason: ca.CessationOfOperation, At: h.Now().Add(-time.Minute).Truncate(time.Second)}
 	forgetful := catest.Forgetful{Reader: h.DB.CA()}
-	_, restored := node(t, h, "issuing", forgetful)
+	_, restored := node(t, h, "issuing", catest.Adopted{Rows: forgetful, Issuer: "root"})
 	bring := func(what string, c ca.ForeignCertificate) {
 		t.Helper()
 		h.Untouched(t, func() {
@@ -121,8 +167,6 @@ func TestAttackForeignRevokesCA(t *testing.T) {
 		})
 	}
 
-	bring("a serial of nobody", ca.ForeignCertificate{Serial: []byte{0x66}, NotAfter: end, Revoked: revoked})
-	_, restored = node(t, h, "issuing", catest.Adopted{Rows: forgetful, Issuer: "root"})
 	bring("the serial of an issuer", ca.ForeignCertificate{Serial: issuing.SerialNumber.Bytes(), NotAfter: end, Revoked: revoked})
 	bring("the certificate of an issuer", ca.ForeignCertificate{DER: issuing.Raw, Revoked: revoked})
 	_, restored = node(t, h, "issuing", catest.Adopted{Rows: keptCA{forgetful, issuing}, Issuer: "root"})

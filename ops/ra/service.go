@@ -137,7 +137,9 @@ func (s *Service) Find(ctx context.Context, by admin.Principal, serial string) (
 	if err != nil {
 		return nil, err
 	}
-	if !by.May(rbac.ReadCertificates, cert.Resource()) {
+
+	cert = cert.Among(func(c *ca.Certificate) bool { return by.May(rbac.ReadCertificates, c.Resource()) })
+	if cert == nil {
 		return nil, s.Inventory.Missing(serial)
 	}
 	return cert, nil

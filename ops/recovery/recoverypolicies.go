@@ -110,7 +110,7 @@ var historyKinds = []recoverypolicy.Kind{
 	{
 		What: "the list of issued and imported certificates, with owners and notes", Recovery: recoverypolicy.Gone,
 		Restore: recoverypolicy.Gone,
-		Ops:     ops{audit.OpCertificate},
+		Ops:     ops{audit.OpCertificate, audit.OpImport},
 		Rows: rows{ca.ReserveSerial{}, ca.PutCertificate{}, ca.PutForeign{}, ca.PutInventory{}, catalog.PutNote{}, catalog.Dismiss{},
 			catalog.PutBrowserKey{}},
 	},

@@ -433,6 +433,10 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		if err := s.renewed(index, l); err != nil {
 			return err
 		}
+	case leaf.OpImport:
+		if _, ofIssuer := l.Hash(leaf.TagIssuer); !ofIssuer || l.Text(leaf.TagRequester) == "" {
+			return bad(index, "it imports certificates, and names no issuer or no requester")
+		}
 	case leaf.OpErase:
 		if err := v.erasure(index, l); err != nil {
 			return err

@@ -54,6 +54,7 @@ const (
 	OpKeyExport      Op = 70
 	OpHSMDevice      Op = 71
 	OpEndpoints      Op = 72
+	OpImport         Op = 74
 	OpReplace        Op = 73
 	OpTenantKey      Op = 90
 	OpArchive        Op = 91
@@ -128,6 +129,7 @@ var ops = map[Op]struct {
 	OpKeyExport:      {"key-export", 0},
 	OpHSMDevice:      {"member-device", 0},
 	OpEndpoints:      {"endpoints", 0},
+	OpImport:         {"certificate-import", 0},
 	OpReplace:        {"replacement", 0},
 	OpTenantKey:      {"tenant-key", 0},
 	OpArchive:        {"archive", 0},

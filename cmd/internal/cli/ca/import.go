@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +18,9 @@ import (
 	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/api/rbac"
+	"chancery/ca/certpath"
 	"chancery/ca/oldca"
+	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/policies"
@@ -110,7 +113,7 @@ type importer struct {
 }
 
 // imported counts.
-type imported struct{ read, kept, revoked, already, mistakes, undated, bare, mayBeDecimal int }
+type imported struct{ read, kept, revoked, already, mistakes, undated, bare int }
 
 // A request stays below the server's size limit.
 const (
@@ -130,15 +133,23 @@ func (im *importer) run(c *cobra.Command, dry, lenient bool) (imported, error) {
 	}
 
 	found, err := im.pass(c, o, source, true)
-	if err != nil || dry {
+	if err != nil {
 		return found, err
 	}
 	if found.mistakes > 0 && !lenient {
 		return found, exit.Errorf(exit.Verify,
 			"%d records cannot be imported; nothing was done. Fix them, or skip them with --skip-mistakes", found.mistakes)
 	}
+	if dry {
+		return found, nil
+	}
 
-	return im.pass(c, o, source, false)
+	done, err := im.pass(c, o, source, false)
+	if err == nil && done.mistakes > found.mistakes {
+		err = exit.Errorf(exit.Verify, "%d records were refused after they had been checked; repeat the command to see why",
+			done.mistakes-found.mistakes)
+	}
+	return done, err
 }
 
 // pass sends all records in batches: certificates first, since lists of serials do not say when these expire.
@@ -183,13 +194,17 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 				return nil
 			}
 
+			// A wrong guess would revoke other certificates than the old CA did.
+			if f.DER == nil && f.MayBeDecimal {
+				mistake(f.Where,
+					"no serial has a letter, so they may be decimal or hexadecimal; name the column serial_decimal or serial_hex")
+				return nil
+			}
+
 			item := im.item(f)
 			n.read++
 			if f.Undated {
 				n.undated++
-			}
-			if f.MayBeDecimal {
-				n.mayBeDecimal++
 			}
 			if f.DER == nil {
 				n.bare++
@@ -278,11 +293,6 @@ func caCertificatesCommand() *cobra.Command {
 			if n.undated > 0 {
 				plaintext.Printf(c.ErrOrStderr(), "%d are revoked without a date: they count as revoked from now on\n", n.undated)
 			}
-			if n.mayBeDecimal > 0 {
-				plaintext.Printf(c.ErrOrStderr(), "%d serials have only digits and are read as hexadecimal, as openssl counts; "+
-					"if they are decimal, import them with the column named serial_decimal\n", n.mayBeDecimal)
-			}
-
 			if n.bare > 0 {
 				plaintext.Printf(c.ErrOrStderr(),
 					"%d have only a serial number, without the certificate: they are shown without names, "+
@@ -472,14 +482,24 @@ func caImportCRLCommand() *cobra.Command {
 		Use: "import-crl ISSUER FILE...", Short: "Import the last published CRL after restoring an older database",
 		Long: "Revokes every serial on the CRL that is not yet revoked here, with its date and reason, even if the database does not\n" +
 			"have the certificate. The issuer's next CRLs get higher numbers. The issuer must have signed the CRL, so any copy will do:\n" +
-			"from a web server, a cache or a client. An issuer with several CRLs needs each of them. It is safe to repeat.",
+			"from a web server, a cache or a client. all.pem will do too. It is safe to repeat.",
 		Example: "  chancery ca import-crl issuing last.crl --dry-run",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) < 2 {
 				return exit.Errorf(exit.Usage, "give ISSUER and the file of its last CRL; see chancery ca import-crl --help")
 			}
+
+			h, err := ceremony.FetchIssuers(c.Context(), &r)
+			if err != nil {
+				return err
+			}
+			issuer, found := h.Issuer(args[0])
+			if !found {
+				return exit.Errorf(exit.Usage, "there is no CA %s; chancery ca list shows all", plaintext.Visible(args[0]))
+			}
+
 			for _, path := range args[1:] {
-				if err := importCRLs(c, &r, args[0], path, dry); err != nil {
+				if err := importCRLs(c, &r, issuer, path, dry); err != nil {
 					return err
 				}
 			}
@@ -489,30 +509,32 @@ func caImportCRLCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the CRLs and count their entries, and import nothing")
-	return command.Needs(c, rbac.RevokeCertificates)
+	return command.Needs(c, rbac.ReadCertificates, rbac.RevokeCertificates)
 }
 
-// importCRLs sends the CRLs of a file that have the same issuer as the first: all.pem continues with the CRLs of the CAs above.
-func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry bool) error {
+// importCRLs sends an issuer's CRLs from a file, which may have those of other CAs too, as all.pem does.
+func importCRLs(c *cobra.Command, r *client.Remote, issuer api.Issuer, path string, dry bool) error {
+	cert, err := cas.ParseCertificate(issuer.Certificate)
+	if err != nil {
+		return err
+	}
 	crls, err := readCRLs(path)
 	if err != nil {
 		return err
 	}
 
-	var own []byte
-	for _, der := range crls {
-		if l, err := certfile.ParseCRL(der); err == nil { // otherwise the server says what is wrong
-			if own == nil {
-				own = l.RawIssuer
-			}
-			if !bytes.Equal(l.RawIssuer, own) {
-				plaintext.Printf(c.ErrOrStderr(), "%s: skipped a CRL of %s\n", path, dn.Text(l.RawIssuer))
-				continue
-			}
-		}
+	// The server says what is wrong with a CRL that cannot be read.
+	crls = slices.DeleteFunc(crls, func(der []byte) bool {
+		l, err := certfile.ParseCRL(der)
+		return err == nil && !certpath.SameName(l.RawIssuer, cert.RawSubject)
+	})
+	if len(crls) == 0 {
+		return exit.Errorf(exit.Failure, "%s: it is not a CRL from this issuer, %s", path, dn.Text(cert.RawSubject))
+	}
 
+	for _, der := range crls {
 		body := api.CRLRequest{CRL: der, DryRun: dry}
-		res, err := r.Post(c.Context(), api.ImportCRL.For(issuer), body)
+		res, err := r.Post(c.Context(), api.ImportCRL.For(issuer.Name), body)
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}

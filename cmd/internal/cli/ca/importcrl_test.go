@@ -19,10 +19,9 @@ import (
 
 	"chancery/cmd/internal/cli/internal/clitest"
 	"chancery/internal/certfile"
-	"chancery/test/kit/expect"
 )
 
-// The all.pem that web servers keep has the issuer's CRLs, and then those of the CAs above it.
+// The all.pem that web servers keep has the issuer's CRLs among those of its predecessors and the CAs above it.
 func TestImportCRLsOfChain(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -30,7 +29,7 @@ func TestImportCRLsOfChain(t *testing.T) {
 	}
 
 	var text []byte
-	for _, name := range []string{"Issuing", "Issuing", "Root"} {
+	for _, name := range []string{"Old", "Issuing", "Issuing", "Root"} {
 		issuer := &x509.Certificate{Subject: pkix.Name{CommonName: name}, KeyUsage: x509.KeyUsageCRLSign, SubjectKeyId: []byte{1}}
 		der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: big.NewInt(1)}, issuer, key)
 		if err != nil {
@@ -39,7 +38,18 @@ func TestImportCRLsOfChain(t *testing.T) {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: certfile.CRL, Bytes: der})...)
 	}
 
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Issuing"}}
+	issuing, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	flags := clitest.ServeAPI(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			fmt.Fprintf(w, `{"issuers": [{"name": "issuing", "certificate": %q}]}`, certfile.PEM(issuing))
+			return
+		}
+
 		var body struct{ CRL []byte }
 		if err := json.NewDecoder(r.Body).Decode(&body); err != nil || !bytes.Contains(body.CRL, []byte("Issuing")) {
 			w.WriteHeader(http.StatusBadRequest)
@@ -61,5 +71,4 @@ func TestImportCRLsOfChain(t *testing.T) {
 	if strings.Count(out.String(), "revoked now") != 2 {
 		t.Errorf("importing the CRLs: want two lines that say revoked now:\n%s", &out)
 	}
-	expect.Contains(t, "importing the CRLs: output", out.String(), "skipped a CRL of CN=Root")
 }
