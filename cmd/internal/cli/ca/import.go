@@ -26,7 +26,6 @@ import (
 	"chancery/cmd/internal/cli/policies"
 	"chancery/dbstore/cfssl"
 	"chancery/internal/certfile"
-	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/cas"
@@ -493,13 +492,9 @@ func caImportCRLCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			issuer, found := h.Issuer(args[0])
-			if !found {
-				return exit.Errorf(exit.Usage, "there is no CA %s; chancery ca list shows all", plaintext.Visible(args[0]))
-			}
 
 			for _, path := range args[1:] {
-				if err := importCRLs(c, &r, issuer, path, dry); err != nil {
+				if err := importCRLs(c, &r, h, args[0], path, dry); err != nil {
 					return err
 				}
 			}
@@ -513,28 +508,27 @@ func caImportCRLCommand() *cobra.Command {
 }
 
 // importCRLs sends an issuer's CRLs from a file, which may have those of other CAs too, as all.pem does.
-func importCRLs(c *cobra.Command, r *client.Remote, issuer api.Issuer, path string, dry bool) error {
-	cert, err := cas.ParseCertificate(issuer.Certificate)
-	if err != nil {
-		return err
-	}
+func importCRLs(c *cobra.Command, r *client.Remote, h *cas.Snapshot, issuer, path string, dry bool) error {
 	crls, err := readCRLs(path)
 	if err != nil {
 		return err
 	}
 
-	// The server says what is wrong with a CRL that cannot be read.
-	crls = slices.DeleteFunc(crls, func(der []byte) bool {
-		l, err := certfile.ParseCRL(der)
-		return err == nil && !certpath.SameName(l.RawIssuer, cert.RawSubject)
-	})
-	if len(crls) == 0 {
-		return exit.Errorf(exit.Failure, "%s: it is not a CRL from this issuer, %s", path, dn.Text(cert.RawSubject))
+	// If none has the issuer's name, or there is no such issuer, the server says what is wrong.
+	known, _ := h.Issuer(issuer)
+	if cert, err := cas.ParseCertificate(known.Certificate); err == nil {
+		own := slices.DeleteFunc(slices.Clone(crls), func(der []byte) bool {
+			l, err := certfile.ParseCRL(der)
+			return err == nil && !certpath.SameName(l.RawIssuer, cert.RawSubject)
+		})
+		if len(own) > 0 {
+			crls = own
+		}
 	}
 
 	for _, der := range crls {
 		body := api.CRLRequest{CRL: der, DryRun: dry}
-		res, err := r.Post(c.Context(), api.ImportCRL.For(issuer.Name), body)
+		res, err := r.Post(c.Context(), api.ImportCRL.For(issuer), body)
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}

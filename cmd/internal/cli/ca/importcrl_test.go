@@ -19,6 +19,7 @@ import (
 
 	"chancery/cmd/internal/cli/internal/clitest"
 	"chancery/internal/certfile"
+	"chancery/test/kit/expect"
 )
 
 // The all.pem that web servers keep has the issuer's CRLs among those of its predecessors and the CAs above it.
@@ -68,7 +69,5 @@ func TestImportCRLsOfChain(t *testing.T) {
 	if err != nil {
 		t.Fatalf("importing the CRLs: %v", err)
 	}
-	if strings.Count(out.String(), "revoked now") != 2 {
-		t.Errorf("importing the CRLs: want two lines that say revoked now:\n%s", &out)
-	}
+	expect.Equal(t, "the number of imported CRLs", strings.Count(out.String(), "revoked now"), 2)
 }
