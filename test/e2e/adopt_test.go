@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/audit"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
@@ -326,6 +325,14 @@ func TestAdoptCA(whole *testing.T) {
 		verifies(good, true)
 		verifies(late, false)
 		verifies(old.in("new.pem"), true)
+	})
+
+	t.Step("every shard lists a serial that is imported from the whole CRL", func() {
+		lost := old.issue("lost.corp.example")
+		old.ca("-revoke", lost, "-crl_reason", "superseded")
+		old.ca("-gencrl", "-out", old.in("later.pem"))
+		cli.Run(0, "ca", "import-crl", "corp", old.in("later.pem"))
+		await.Until(t, "both CRLs list it", func() bool { return s.OnCRL("corp", serialIn(t, lost)) && s.OnCRL("corp/1", serialIn(t, lost)) })
 	})
 
 	var root *oldCA
