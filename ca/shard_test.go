@@ -200,6 +200,22 @@ func TestShardsAreOnlyForThoseWhoChooseThem(t *testing.T) {
 	h.Verify(t)
 }
 
+// GnuTLS ignores the scope of a CRL, and so accepts whatever the CRL that it is given does not list.
+func TestGnuTLSFindsARevocationOfAnyShard(t *testing.T) {
+	h, a := sharded(t)
+	valid, revoked := h.Issue(t, a, csrtest.Good()), h.Issue(t, a, csrtest.Good())
+	expect.Outcome(t, "Revoke", a.Revoker.Revoke(t.Context(), revocation.Request{Serial: revoked.Serial, Reason: ca.Superseded}), "")
+	h.FreshCRLs(t, a)
+
+	whole, _ := list(t, a, 0, false)
+	for c, accepted := range map[*ca.Certificate]bool{valid: true, revoked: false} {
+		catest.RunTool(t, accepted, "certtool", "--verify",
+			"--load-ca-certificate", catest.WritePEM(t, "root.pem", "CERTIFICATE", a.Registry.Roots()...),
+			"--load-crl", catest.WritePEM(t, "crl.pem", "X509 CRL", whole.Raw),
+			"--infile", catest.WritePEM(t, "chain.pem", "CERTIFICATE", append([][]byte{c.DER}, c.Chain...)...))
+	}
+}
+
 // The CRL of a whole issuer does not say which shard a serial is in. If its certificate is lost, every shard must list it.
 func TestSerialOfUnknownShardIsOnEveryCRL(t *testing.T) {
 	h, a := sharded(t)

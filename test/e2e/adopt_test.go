@@ -332,7 +332,9 @@ func TestAdoptCA(whole *testing.T) {
 		old.ca("-revoke", lost, "-crl_reason", "superseded")
 		old.ca("-gencrl", "-out", old.in("later.pem"))
 		cli.Run(0, "ca", "import-crl", "corp", old.in("later.pem"))
-		await.Until(t, "both CRLs list it", func() bool { return s.OnCRL("corp", serialIn(t, lost)) && s.OnCRL("corp/1", serialIn(t, lost)) })
+		for _, name := range []string{"corp", "corp/1"} {
+			await.Until(t, name+" lists it", func() bool { return s.OnCRL(name, serialIn(t, lost)) })
+		}
 	})
 
 	var root *oldCA
@@ -429,8 +431,8 @@ func TestAdoptCA(whole *testing.T) {
 
 		block, _ := pem.Decode(b)
 		theirs, err := x509.ParseRevocationList(block.Bytes)
-		if err != nil || theirs.Number.Cmp(last.Number) <= 0 || len(theirs.RevokedCertificateEntries) != 5 {
-			t.Errorf("the CRL of the next CA = %v, %+v; want a higher number and 5 entries", err, theirs)
+		if err != nil || theirs.Number.Cmp(last.Number) <= 0 || len(theirs.RevokedCertificateEntries) != 6 {
+			t.Errorf("the CRL of the next CA = %v, %+v; want a higher number and 6 entries", err, theirs)
 		}
 
 		for _, e := range last.RevokedCertificateEntries {

@@ -12,6 +12,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
 
@@ -55,7 +56,7 @@ func recordShards(s *site.Site) {
 	write(s.T, s.Dir, "shards.json", must1(json.Marshal(facts)))
 }
 
-// The CRL addresses in the certificates of a release keep working.
+// The CRL addresses in the certificates of a release keep working, and those that servers were given cover the whole CA.
 func TestReleasedShards(t *testing.T) {
 	t.Parallel()
 	forEachArchive(t, oldShards, func(t *testing.T, release string) {
@@ -69,6 +70,17 @@ func TestReleasedShards(t *testing.T) {
 		s.Start()
 
 		expect.Equal(t, "the CRL of the newer certificates", crlOf(facts.Second.Valid), "issuing/1")
+		await.Until(t, "the CRL of the CA has the other shard's revocation", func() bool {
+			return s.OnCRL("issuing", facts.Second.Revoked.Serial)
+		})
+		for _, crls := range []string{"/crl/issuing.crl", "/crl/issuing/all.pem"} {
+			for _, shard := range []shardCertificates{facts.First, facts.Second} {
+				expect.Contains(t, "openssl on a valid certificate, with "+crls, verdictOfOpenSSL(s, shard.Valid, crls), ": OK")
+				expect.Contains(t, "openssl on a revoked one, with "+crls, verdictOfOpenSSL(s, shard.Revoked, crls), "certificate revoked")
+			}
+		}
+		expect.Equal(t, "the CRL of a new certificate", crlOf(must1(s.Issue(s.Client(), s.Token(), "new.example"))), "issuing")
+
 		for _, shard := range []shardCertificates{facts.First, facts.Second} {
 			crl := crlOf(shard.Valid)
 			expect.Equal(t, "whether "+crl+" has the revoked certificate", s.OnCRL(crl, shard.Revoked.Serial), true)
@@ -76,6 +88,19 @@ func TestReleasedShards(t *testing.T) {
 
 			s.Command(0, "cert", "revoke", shard.Valid.Serial, "--cause", "superseded")
 			await.Until(t, crl+" has a new revocation", func() bool { return s.OnCRL(crl, shard.Valid.Serial) })
+			await.Until(t, "the CRL of the CA has it too", func() bool { return s.OnCRL("issuing", shard.Valid.Serial) })
 		}
+
+		s.AuditVerify()
+		s.ExportVerify()
 	})
+}
+
+// verdictOfOpenSSL returns what openssl verify says of a certificate, with the CRLs that the site serves at a path.
+func verdictOfOpenSSL(s *site.Site, issued site.Issued, crls string) string {
+	issuer := certfile.PEM(s.Published("/ca/issuing.cer"))
+	out, _ := program.Run(s.T, nil, "openssl", "verify", "-crl_check", "-attime", fmt.Sprint(s.Now().Unix()),
+		"-CAfile", s.TempFile("trusted.pem", string(s.Published("/roots.pem"))+string(issuer)),
+		"-CRLfile", s.TempFile("crls", string(s.Published(crls))), s.TempFile("leaf.pem", issued.Certificate))
+	return out
 }
