@@ -73,6 +73,16 @@ func (s *Server) revokeCert(ctx context.Context, req *request) (*reply, error) {
 		ask.Certificate = c.DER
 	}
 
+	// The holder of the key speaks for all that the revocation covers, and the account that ordered the certificate has shown that key.
+	// Another account has only proved names, and must do so for each certificate.
+	holdsKey := req.byJWK || c.Requester == who
+	if !holdsKey {
+		ask.May = func(other *ca.Certificate) error {
+			_, err := s.mayRevoke(ctx, req, other)
+			return err
+		}
+	}
+
 	// Once requested, a revocation completes even if the client disconnects.
 	err = s.cfg.Authority.Revoke(context.WithoutCancel(ctx), ask)
 	if err != nil {

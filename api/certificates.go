@@ -61,6 +61,7 @@ type IssueRequest struct {
 	Reason    string    `json:"reason"`     // for the officers, if the profile needs approval
 
 	Lifetime     period.Duration `json:"lifetime,omitzero"`      // from now or from NotBefore, in place of NotAfter
+	Renewable    bool            `json:"renewable,omitzero"`     // the certificate may renew itself beyond NotAfter or Lifetime
 	Names        []string        `json:"names,omitzero"`         // names that are added to the names of the CSR
 	ReplaceNames bool            `json:"replace_names,omitzero"` // the names of the CSR are left out
 }

@@ -39,9 +39,11 @@ var (
 	// RevokeCertificate revokes a certificate.
 	RevokeCertificate = Post[RevokeRequest, RevokeResult]("/api/v1/certificates/{serial}/revoke", rbac.RevokeCertificates)
 	// ReleaseCertificate releases a certificate from hold.
-	ReleaseCertificate = Post[ReasonRequest, CertificateDetail]("/api/v1/certificates/{serial}/release", rbac.RevokeCertificates)
+	ReleaseCertificate = Post[ReasonRequest, ReleaseResult]("/api/v1/certificates/{serial}/release", rbac.RevokeCertificates)
 	// RevokeCertificates revokes many certificates: by serial number, by search or by key.
 	RevokeCertificates = Post[BulkRequest, BulkResult]("/api/v1/revocations", rbac.RevokeCertificates, Slow)
+	// PreviewRevocation lists the certificates that a revocation would cover besides those that it names.
+	PreviewRevocation = Post[BulkRequest, Coverage]("/api/v1/revocations/coverage", rbac.RevokeCertificates, ReadOnly, Slow)
 	// PreviewCompromise lists the certificates and signatures that a key compromise would affect.
 	PreviewCompromise = Post[CompromiseRequest, CompromiseImpact]("/api/v1/revocations/preview", rbac.RevokeCertificates, ReadOnly, Slow)
 	// ListBlockedKeys lists the blocked public keys, newest first.

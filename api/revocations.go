@@ -15,7 +15,8 @@ type Revocation struct {
 type RevokeRequest struct {
 	Reason      string `json:"reason"`            // as RFC 5280 §5.3.1 writes it
 	Certificate string `json:"certificate"`       // PEM or DER in base64; for a certificate that has no entry in this audit log
-	SameKey     bool   `json:"same_key,omitzero"` // with keyCompromise: revoke all others that have the key
+	Only        bool   `json:"only,omitzero"`     // spare its renewal chain, and the other certificates of a compromised key
+	SameKey     bool   `json:"same_key,omitzero"` // with keyCompromise: revoke all others that have the key, even with Only
 	Comment     string `json:"comment,omitzero"`  // free text; appears in the audit log
 
 	Since *time.Time `json:"since,omitempty"` // with keyCompromise: when the key was compromised; implies SameKey
@@ -26,16 +27,34 @@ type RevokeResult struct {
 	CertificateDetail
 	SameKey []Summary `json:"same_key,omitempty"`
 	Already bool      `json:"already,omitzero"`        // the certificate was revoked before
-	Others  int       `json:"others_revoked,omitzero"` // valid certificates with the same key that were revoked too
+	Others  int       `json:"others_revoked,omitzero"` // certificates of its renewal chain or with its key that were revoked too
+	Also    []Summary `json:"also_revoked,omitempty"`  // the first [MaxCovered] of them
+}
+
+// MaxCovered is how many of the certificates that a revocation covers are listed in a response.
+const MaxCovered = 1000
+
+// ReleaseResult is the response to the release of a hold.
+type ReleaseResult struct {
+	CertificateDetail
+	Also []Summary `json:"also_released,omitempty"` // the other certificates of its renewal chain that were on hold
+}
+
+// Coverage is the response to POST /api/v1/revocations/coverage.
+type Coverage struct {
+	Total        int       `json:"total"`        // includes the certificates that the caller may not read
+	Certificates []Summary `json:"certificates"` // the first [MaxCovered]
 }
 
 // BulkRequest is the body of POST /api/v1/revocations.
 type BulkRequest struct {
 	Serials []string `json:"serials,omitzero"`
-	Key     string   `json:"key,omitzero"`   // see [certsearch.KeyOf]
-	Query   string   `json:"query,omitzero"` // see [certsearch.Parse]
-	Reason  string   `json:"reason"`
-	SameKey bool     `json:"same_key,omitzero"` // with keyCompromise: also revoke all with the same keys
+	Key     string   `json:"key,omitzero"`     // see [certsearch.KeyOf]
+	Query   string   `json:"query,omitzero"`   // see [certsearch.Parse]
+	Escaped bool     `json:"escaped,omitzero"` // the valid certificates that earlier revocations cover; takes no Reason
+	Reason  string   `json:"reason,omitzero"`
+	Only    bool     `json:"only,omitzero"`     // as in [RevokeRequest]
+	SameKey bool     `json:"same_key,omitzero"` // as in [RevokeRequest]
 	Comment string   `json:"comment,omitzero"`  // as in [RevokeRequest]
 
 	Since *time.Time `json:"since,omitempty"` // as in [RevokeRequest]; not with Query
@@ -106,6 +125,8 @@ type BulkResult struct {
 	Already int           `json:"already"`
 	Failed  []BulkFailure `json:"failed"`
 	SameKey []Summary     `json:"same_key,omitempty"` // still valid, with the key of a certificate that was revoked for key compromise
+
+	Also []Summary `json:"also_revoked,omitempty"` // the first [MaxCovered] of the revoked certificates that were covered, and not named
 
 	OtherKinds int `json:"revoked_ssh,omitzero"` // SSH certificates that had one of the keys
 

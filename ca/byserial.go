@@ -241,6 +241,7 @@ func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certif
 		NotBefore:   c.NotBefore,
 		NotAfter:    c.NotAfter,
 		Names:       san.Of(c),
+		Key:         KeyOf(c),
 		Predecessor: true,
 		Adopted:     is.adoption != nil,
 		Unrecorded:  inv.cfg.Predecessor == "" && is.adoption == nil,

@@ -123,7 +123,7 @@ func TestImportedSerialDoesNotHideACertificate(t *testing.T) {
 	}
 }
 
-// Anyone who has stolen a key can use all its certificates: they are named, and revoked together if that is asked for.
+// Anyone who has stolen a key can use all its certificates: they are revoked together, or named if that is not wanted.
 func TestSameKey(t *testing.T) {
 	h := home(t)
 
@@ -146,12 +146,12 @@ func TestSameKey(t *testing.T) {
 		t.Errorf("revoking as superseded = %+v, want one revoked and no others named", res)
 	}
 
-	res := revoke(revocation.BulkRequest{Reason: ca.KeyCompromise}, first.Serial)
+	res := revoke(revocation.BulkRequest{Reason: ca.KeyCompromise, Only: true}, first.Serial)
 	if len(res.SameKey) != 2 || res.SameKey[0].Serial != second.Serial || res.SameKey[1].Serial != third.Serial {
 		t.Errorf("revoking as compromised = %+v, want that it names %s and %s", res, second.Serial, third.Serial)
 	}
 
-	res = revoke(revocation.BulkRequest{Reason: ca.KeyCompromise, SameKey: true}, second.Serial)
+	res = revoke(revocation.BulkRequest{Reason: ca.KeyCompromise}, second.Serial)
 	if res.Revoked != 2 || len(res.SameKey) != 0 {
 		t.Errorf("revoking with the others of its key = %+v, want two revoked and none left", res)
 	}
@@ -173,17 +173,19 @@ func TestSameKeyAfterStop(t *testing.T) {
 			csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"stolen.lab.example"}},
 				must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
 			first, second := h.Issue(t, h.Authority, csr), h.Issue(t, h.Authority, csr)
-			h.Revoke(t, first.Serial, ca.KeyCompromise)
+			only := revocation.Request{Serial: first.Serial, Reason: ca.KeyCompromise, Requester: "test", Only: true}
+			expect.ErrorIs(t, "Revoke", h.Authority.Revoker.Revoke(t.Context(), only), nil)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 
-			ask := revocation.BulkRequest{Reason: ca.KeyCompromise, Requester: "test", SameKey: true, May: func(c *ca.Certificate) error {
+			ask := revocation.BulkRequest{Reason: ca.KeyCompromise, Requester: "test", May: func(c *ca.Certificate) error {
 				if name == "the time is up" || c.Serial == second.Serial {
 					cancel()
 				}
 				return nil
 			}}
 
+			ask.Only = name == "the list breaks" // which would not keep the other certificate from being revoked
 			res, err := h.Authority.Revoker.RevokeMany(ctx, ask, func(yield func(string, error) bool) {
 				for range 256 { // a whole page, so that it is handled before the list continues
 					if !yield("0x"+first.Serial, nil) {

@@ -61,6 +61,11 @@ func (r Request) ForOfficers(issuer string) (admin.IssueParameters, error) {
 			"officers must approve certificates of profile %s, which may take days; ask for a lifetime in place of exact times", r.Profile)
 	}
 
+	if r.Renewable {
+		return admin.IssueParameters{}, refusal.New(refusal.BadValidity, "renewable",
+			"officers must approve each certificate of profile %s, so it cannot renew itself", r.Profile)
+	}
+
 	asked, err := certprofile.RequestedWith(r.CSR, r.beside())
 	if err != nil {
 		return admin.IssueParameters{}, err
@@ -104,6 +109,9 @@ func (r Request) Digest() [32]byte {
 	// Without choices the digest is the same as in earlier releases, so that a repetition is recognized across an upgrade.
 	if c := r.Choices; c.Any() {
 		text = fmt.Sprintf("%q %t %d\n%s", c.Names, c.ReplaceNames, c.Lifetime, text)
+	}
+	if r.Renewable {
+		text = "renewable\n" + text
 	}
 	return sha256.Sum256([]byte(text))
 }

@@ -29,6 +29,10 @@ func (p *Prepared) evidence() audit.Evidence {
 		e = append(e, audit.Fact{Name: shortenedFact, Value: p.fullLifetime.String()})
 	}
 
+	if !p.chainEnds.IsZero() {
+		e = append(e, audit.Fact{Name: ChainEndFact, Value: p.chainEnds.UTC().Format(time.RFC3339)})
+	}
+
 	e = append(e, audit.Fact{Name: "profile", Value: fmt.Sprintf("%s %x", p.profile.Name, p.profile.Digest())},
 		audit.Fact{Name: "linter", Value: p.profile.LintSet.Name},
 		audit.Fact{

@@ -43,6 +43,7 @@ type Prepared struct {
 	schemes      san.Schemes   // how the URIs among the names are spelled; nil: as usual
 	lifetime     time.Duration // from notBefore to notAfter, inclusive
 	fullLifetime time.Duration // the lifetime before it was shortened to fit the issuer's, or 0 if it was not
+	chainEnds    time.Time     // the end of the renewal chain that begins here, or zero
 	shard        uint64        // the CRL that the certificate points to, see [CRLKey]
 	givenSubject bool          // another CA chose the subject, so it is copied byte for byte and not linted
 
@@ -228,6 +229,11 @@ func (a *Authority) decideOn(
 	}
 	if err := a.checkNoAccount(ctx, req.PublicKey, r); err != nil {
 		return nil, err
+	}
+
+	if r.Renewable && !isForTLS(prof.EKU) {
+		return nil, refusal.New(refusal.BadValidity, "renewable",
+			"only certificates for TLS servers or clients renew themselves, and profile %s is for neither", prof.Name)
 	}
 
 	// Step 3: names and subject. A renewal proves only that the caller holds the old key, so it gets the old names and no

@@ -256,7 +256,8 @@ func (reg *Registry) Describe(s *StoredCertificate) *Certificate {
 	}
 
 	c := &Certificate{Serial: hex.EncodeToString(s.Serial), Profile: s.Profile, DER: s.DER, NotBefore: s.NotBefore, NotAfter: s.NotAfter,
-		Names: s.Names, Requester: s.Requester, Done: s.Done, Revoked: s.Revoked, Renewed: s.Renewed, Predecessor: s.Done == 0}
+		Names: s.Names, Key: s.SPKI, Requester: s.Requester, Done: s.Done, Revoked: s.Revoked, Renewed: s.Renewed, Archived: s.Archived,
+		Predecessor: s.Done == 0}
 
 	reg.mu.RLock()
 	var found *Issuer

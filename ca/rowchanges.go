@@ -159,6 +159,8 @@ type StoredCertificate struct {
 	Place   int64  // its position in searches: Done, or a negative number for another CA's
 	Revoked *Revocation
 	Renewed bool // a later certificate has the same names and profile
+
+	Archived bool // it was read from the archive
 }
 
 // RevokedSerial is one entry of a CRL.

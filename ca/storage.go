@@ -12,6 +12,7 @@ type Storage struct {
 	Keys         KeyRows
 	Inventory    InventoryRows
 	CRLs         CRLRows
+	Chains       ChainRows
 }
 
 // IssuerRows reads issuers and the reports on them.
@@ -58,8 +59,8 @@ type KeyRows interface {
 	// CertificatesWithKey returns up to limit certificates of a key (SHA-256 of its SPKI) that are valid or on hold at the
 	// given time. They are in ascending order of [StoredCertificate.Place], beginning above after.
 	CertificatesWithKey(ctx context.Context, spki [32]byte, at time.Time, after int64, limit int) ([]StoredCertificate, error)
-	// AllCertificatesWithKey is CertificatesWithKey for all that had not expired at a time, whether they are revoked or not.
-	AllCertificatesWithKey(ctx context.Context, spki [32]byte, at time.Time, after int64, limit int) ([]StoredCertificate, error)
+	// AllCertificatesWithKeys is CertificatesWithKey for a few hundred keys, with the certificates that are expired or revoked.
+	AllCertificatesWithKeys(ctx context.Context, keys [][32]byte, after int64, limit int) ([]StoredCertificate, error)
 	// BlockedKey reports since when and why a public key (SHA-256 of its SPKI) gets no certificates, or audit.ErrNotFound.
 	BlockedKey(ctx context.Context, spki [32]byte) (*BlockedKey, error)
 	// BlockedKeys lists blocked keys, newest first, whose blocking entry is below before.

@@ -40,6 +40,10 @@ type Request struct {
 	CommonName string
 	// Renews is the certificate of this CA that its holder is renewing, or nil. Its names, subject and lifetime are kept.
 	Renews *x509.Certificate
+	// RenewsUntil is the end of the renewal chain of Renews, or zero if it has none.
+	RenewsUntil time.Time
+	// Renewable lets the certificate renew itself beyond the end that NotAfter or Choices.Lifetime sets.
+	Renewable bool
 
 	// Requester is the pseudonym that the audit log records: "acme:<account>", "api:admin-token" or "machine:<name>/<owner>".
 	Requester string
@@ -76,11 +80,13 @@ type Certificate struct {
 	NotBefore time.Time
 	NotAfter  time.Time
 	Names     []san.Name
+	Key       [32]byte // SHA-256 of its SPKI; zero if only the serial is known
 	Requester string
 	Done      uint64 // the index of the audit log entry that records the issuance
 	Receipt   audit.Receipt
 	Revoked   *Revocation // nil unless it is revoked or on hold
 	Renewed   bool        // a later certificate has the same names and profile; set only in search results
+	Archived  bool        // it has expired and left the database
 	Cut       bool        // its chain is cut: its issuer or a CA above that is revoked, or could not be loaded
 
 	// EndsWithIssuer says that it expires together with its issuer or a CA above that, so it is probably shorter than its
@@ -199,6 +205,9 @@ var ErrSerialTaken = errors.New("serial is taken")
 // ErrAlreadyRevoked means that a revocation has changed nothing, as there is one already. Any other audit.ErrExists does not show that,
 // because somebody who can write to the database can have it raised for any row.
 var ErrAlreadyRevoked = fmt.Errorf("%w: the revocation", audit.ErrExists)
+
+// ErrArchived is wrapped by the refusal to revoke a certificate that has expired and left the database.
+var ErrArchived = errors.New("the certificate is archived")
 
 // basicConstraintsOID is the DER of the OID 2.5.29.19.
 var basicConstraintsOID = []byte{6, 3, 0x55, 0x1d, 0x13}

@@ -55,9 +55,17 @@ func (a *Authority) decideValidity(p *Prepared) (from time.Time, err error) {
 	// A renewal does not lengthen the lifetime: a certificate for one day cannot be renewed for a year.
 	case p.renewedLifetime > 0:
 		end = from.Add(min(longest, p.renewedLifetime) - time.Second)
+		if !r.RenewsUntil.IsZero() {
+			end = earlier(end, r.RenewsUntil)
+		}
 
 	default:
 		end = from.Add(longest - time.Second)
+	}
+
+	// An end that the requester has chosen is meant for the holder's access, and not only for this certificate.
+	if chosen := !r.NotAfter.IsZero() || r.Choices.Lifetime != 0; chosen && !r.Renewable {
+		p.chainEnds = end
 	}
 
 	p.lifetime = end.Sub(from) + time.Second

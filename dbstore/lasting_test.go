@@ -103,9 +103,9 @@ func TestCompromiseIsDatedAndMovedBack(t *testing.T) {
 	isIt := func(c ca.StoredCertificate) bool {
 		return c.Serial[0] == 2 && c.Revoked != nil && *c.Revoked == *stored.Revoked
 	}
-	all, err := r.store.CA().AllCertificatesWithKey(t.Context(), stored.SPKI, time.Time{}, math.MinInt64, 10)
+	all, err := r.store.CA().AllCertificatesWithKeys(t.Context(), [][32]byte{stored.SPKI}, math.MinInt64, 10)
 	if err != nil || !slices.ContainsFunc(all, isIt) {
-		t.Errorf("AllCertificatesWithKey = %+v, %v; want the revoked certificate among them", all, err)
+		t.Errorf("AllCertificatesWithKeys = %+v, %v; want the revoked certificate among them", all, err)
 	}
 	valid, err := r.store.CA().CertificatesWithKey(t.Context(), stored.SPKI, r.now, math.MinInt64, 10)
 	if err != nil || slices.ContainsFunc(valid, isIt) {

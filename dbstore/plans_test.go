@@ -36,7 +36,7 @@ func TestCertificatePlans(t *testing.T) {
 	pool := dbstore.ForTest(s.Store).ReadPool()
 	*pool = explaining{*pool, func(step string) { plan += step + "\n" }}
 
-	unbounded := regexp.MustCompile(`SCAN (certificate|inventory|[cil])\b|\(issuer=\?\)`)
+	unbounded := regexp.MustCompile(`SCAN (certificate|inventory|serial|revocation|[cilr])\b|\(issuer=\?\)`)
 	check := func(what string, err error, want string) {
 		t.Helper()
 		if err != nil {
@@ -56,6 +56,15 @@ func TestCertificatePlans(t *testing.T) {
 		_, _, err = s.Inventory().Certificates(t.Context(), ca.Query{Limit: 5, Terms: terms, At: benchNow})
 		check(text, err, "certificate_3 (issuer=? AND serial")
 	}
+
+	// Every renewal and every revocation asks these.
+	serial := strings.Repeat("4f", 16)
+	_, err = s.CA().RenewalLinks(t.Context(), []string{serial}, benchNow)
+	check("the links of a chain", err, "serial_renewal (<expr>=?")
+	_, err = s.CA().ChainRevocations(t.Context(), serial, benchNow)
+	check("the revocations of a chain", err, "serial_renewal (<expr>=?")
+	_, err = s.CA().UnexpiredRenewals(t.Context(), benchNow)
+	check("all renewals", err, "serial_renewal")
 
 	check("reminders", s.Notifications().DueForReminder(t.Context(), notifications.ReminderQuery{}, nil), "inventory_chain (chain=?)")
 }

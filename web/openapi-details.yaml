@@ -282,8 +282,9 @@ paths:
         first date and reason are kept, except that keyCompromise replaces another reason, and any reason replaces a hold.
         The certificate of a CA is refused with 403: officers must approve its revocation. After a restore, or a database
         rollback, a certificate may be missing from the database: without the certificate itself in the body the response is
-        404. After keyCompromise `same_key` lists the other certificates that have the key and are still valid; with
-        `same_key` in the request they are revoked too. If the issuer's key is lost and the issuer is not revoked, the revocation is
+        404. Any reason except superseded also covers the certificate's renewal chain, and keyCompromise all certificates of
+        its key. If one of those cannot be revoked, the response is 409, and what was recorded stays.
+        If the issuer's key is lost and the issuer is not revoked, the revocation is
         recorded and the response is 409 `unpublished`, because no CRL can carry it.
       requestBody:
         required: true
@@ -297,13 +298,13 @@ paths:
     post:
       tags: [certificates]
       description: |
-        A certificate that was revoked with the reason certificateHold is good again. One that was revoked for any other
-        reason stays revoked (409).
+        A certificate that was revoked with the reason certificateHold is good again, and so is the rest of its renewal chain.
+        One that was revoked for any other reason stays revoked (409).
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/Nothing'}}}
       responses:
-        '200': {description: 'Good again.', content: {application/json: {schema: {$ref: '#/components/schemas/Certificate'}}}}
+        '200': {description: 'Good again.', content: {application/json: {schema: {$ref: '#/components/schemas/Released'}}}}
         '409': {$ref: '#/components/responses/Problem'}
   /api/v1/revocations:
     post:
@@ -314,7 +315,7 @@ paths:
         blocked as well: it can no longer be certified. Each revocation has an entry of its own in the audit log. After an error
         some may be revoked, and the problem's `same_key` lists what stays valid with their compromised keys, as far as that can
         be found out; the same request may be repeated. If a search finds more than the `revoke_alone` setting allows,
-        nothing is revoked yet: officers decide on exactly these certificates, and with `same_key` on the others of their keys.
+        nothing is revoked yet: officers decide on these certificates and what they cover. `escaped` takes no `reason`.
       requestBody:
         required: true
         content:
@@ -322,13 +323,12 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [reason]
               properties:
                 serials: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
                 key: {type: string}
                 query: {type: string}
                 reason: {$ref: '#/components/schemas/Reason'}
-                same_key: {type: boolean, description: 'With keyCompromise: also revoke all other certificates that have the same keys.'}
+                same_key: {type: boolean, description: 'With `only` and keyCompromise: do revoke the other certificates of the same keys.'}
                 since: {$ref: '#/components/schemas/CompromisedSince'}
       responses:
         '200':
@@ -359,6 +359,11 @@ paths:
           description: Officers decide.
           headers: {Location: {description: Where the requester can poll for the outcome., schema: {type: string, format: uri}}}
           content: {application/json: {schema: {$ref: '#/components/schemas/CertificateRequest'}}}
+  /api/v1/revocations/coverage:
+    post:
+      tags: [certificates]
+      description: |
+        It takes the body of `POST /api/v1/revocations`, and changes nothing. For a `key` it also lists that key's certificates.
   /api/v1/revocations/preview:
     post:
       tags: [certificates]
@@ -3877,7 +3882,7 @@ components:
       properties:
         reason: {$ref: '#/components/schemas/Reason'}
         certificate: {type: string, description: 'PEM, or DER in base64; needed for one that the database does not have, after a restore, and for a serial that several issuers have used. An issuer of this CA must have signed it, it must have the serial of the URL, not be a CA certificate and not have expired, unless it is for signatures.'}
-        same_key: {type: boolean, description: 'With keyCompromise: also revoke all other certificates that have the key.'}
+        same_key: {type: boolean, description: 'With `only` and keyCompromise: do revoke the other certificates of the key.'}
         since: {$ref: '#/components/schemas/CompromisedSince'}
     CompromisedSince:
       type: string
@@ -3963,6 +3968,12 @@ components:
           properties:
             same_key: {$ref: '#/components/schemas/SameKey'}
             already: {type: boolean, description: It was revoked before.}
+    Released:
+      allOf:
+        - $ref: '#/components/schemas/Certificate'
+        - type: object
+          properties:
+            also_released: {type: array, items: {$ref: '#/components/schemas/Summary'}}
     Summary:
       type: object
       required: [serial, issuer, profile, names, requester, not_after, revoked, renewed]

@@ -271,6 +271,12 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"preview a compromise", Call{
 			Method: post, Path: "/api/v1/revocations/preview", Body: `{"keys": ["` + strings.Repeat("ab", 32) + `"]}`,
 		}, nil, 200, ""},
+		{"preview a revocation", Call{
+			Method: post, Path: "/api/v1/revocations/coverage", Body: `{"serials": ["4f2a"], "reason": "keyCompromise"}`,
+		}, nil, 200, ""},
+		{"escaped with a reason", Call{
+			Method: post, Path: "/api/v1/revocations", Body: `{"escaped": true, "reason": "superseded"}`,
+		}, nil, 400, "bad-parameter"},
 		{"preview nothing", Call{Method: post, Path: "/api/v1/revocations/preview", Body: `{}`}, nil, 400, "bad-parameter"},
 		{"revoke a key", Call{
 			Method: post, Path: "/api/v1/revocations", Body: `{"key": "` + strings.Repeat("ab", 32) + `", "reason": "keyCompromise"}`,

@@ -24,6 +24,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/certfile"
@@ -46,6 +47,7 @@ type rule struct {
 	usages    []x509.ExtKeyUsage // the certificate must have one of these; if nil, any will do
 	protocols []Protocol         // its renewal chain must have begun at one of these protocols; if nil, any will do
 	misuse    string             // what the holder is told if it has none of the usages
+	delegated bool               // the chain lasts only as long as its first requester has allowed, and could allow again
 }
 
 // allowed is the list of what a certificate can prove.
@@ -62,6 +64,7 @@ var allowed = map[Use]rule{
 		usages:    []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 		protocols: []Protocol{Direct},
 		misuse:    "only certificates for TLS servers or clients renew themselves; request a new one",
+		delegated: true,
 	},
 
 	RenewDevice: {protocols: []Protocol{Device}},
@@ -76,6 +79,8 @@ type Inventory interface {
 	LiveEvidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
 	// BlockedKey returns audit.ErrNotFound for a key that is not blocked.
 	BlockedKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) (*ca.BlockedKey, error)
+	// RevokedInChain returns the serial whose revocation has ended the renewal chain with a first certificate, or "".
+	RevokedInChain(ctx context.Context, first string) (string, error)
 }
 
 // Revocation is a certificate for TLS clients that is on hold, or revoked for another reason than that it was superseded.
@@ -90,6 +95,7 @@ type Checker struct {
 	// Revocations lists the client certificates of a key (SHA-256 of its SPKI) that were revoked since a time, including expired
 	// certificates.
 	Revocations func(ctx context.Context, spki [32]byte, since time.Time) ([]Revocation, error)
+	Creators    admin.Creators // finds the first requester of a renewal chain
 	Now         func() time.Time
 
 	renewals ratelimit.Hourly
@@ -187,7 +193,20 @@ func (c *Checker) checkRule(ctx context.Context, rule rule, proof *Proof, issuer
 	if rule.protocols == nil {
 		return nil
 	}
-	return c.checkProtocol(ctx, rule.protocols, proof)
+	if err := c.checkProtocol(ctx, rule.protocols, proof); err != nil {
+		return err
+	}
+	if err := c.checkChain(ctx, proof.Origin); err != nil {
+		return err
+	}
+
+	if !rule.delegated {
+		return nil
+	}
+	if err := checkEnd(proof.Record, proof.Origin); err != nil {
+		return err
+	}
+	return checkRequester(ctx, c.Creators, proof.Record, proof.Origin)
 }
 
 // checkStatus refuses a certificate unless this CA knows that it is good. Not being listed as revoked is not enough.
@@ -292,18 +311,23 @@ func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created ti
 	return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is revoked (%s)", w.Serial, w.Reason)}
 }
 
-// Confirm checks the status of a renewed certificate again, once its successor is recorded. A renewal can wait for an HSM while an
-// administrator revokes the certificate and searches for its successors. If this fails, the successor must not be delivered; if it
-// succeeds, a search after the revocation finds the successor. Errors: *refusal.Error, and errors from the storage.
+// Confirm checks the status of a renewed certificate and its chain again, once its successor is recorded. A renewal can wait for an HSM
+// while an administrator revokes the chain. If this succeeds, the revocation's search finds the successor. If it fails, the successor must
+// not be delivered. Errors: *refusal.Error, and errors from the storage.
 func (c *Checker) Confirm(ctx context.Context, proof *Proof) error {
 	record, err := c.Inventory.CertificateByDER(ctx, proof.Certificate.Raw)
 	if err != nil {
 		return fmt.Errorf("reading certificate %s after its renewal: %w", proof.Record.Serial, err)
 	}
-	if checkStatus(record) != nil {
+
+	err = checkStatus(record)
+	if err == nil {
+		err = c.checkChain(ctx, proof.Origin)
+	}
+	if _, denied := errors.AsType[*Denial](err); denied {
 		return refusal.New(refusal.Denied, "", "certificate %s was revoked during its renewal", record.Serial)
 	}
-	return nil
+	return err
 }
 
 // RenewalsPerHour bounds what the certificates of one line can make a node sign and store. It also keeps a thief from renewing faster

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/credential"
@@ -29,11 +30,16 @@ type records struct {
 	all      []*ca.Certificate
 	evidence map[string]audit.Evidence
 	blocked  map[[32]byte]bool
+
+	revokedChains map[string]string // the revoked serial, by the first one
+	requester     *admin.Principal  // nil: it has lost access
+	asked         []admin.Creator
 }
 
 func newChecker(t *testing.T) (*credential.Checker, *records) {
 	r := &records{t: t, evidence: map[string]audit.Evidence{}, blocked: map[[32]byte]bool{}}
-	return &credential.Checker{Inventory: r, Revocations: r.revocations, Now: func() time.Time { return now }}, r
+	r.requester = &admin.Principal{Kind: admin.ByAdminToken}
+	return &credential.Checker{Inventory: r, Revocations: r.revocations, Creators: r, Now: func() time.Time { return now }}, r
 }
 
 // issue records a certificate for one key, with facts as pairs of name and value.
@@ -88,6 +94,18 @@ func (r *records) BlockedKey(_ context.Context, spki [32]byte, _ crypto.PublicKe
 		return nil, audit.ErrNotFound
 	}
 	return &ca.BlockedKey{Reason: "stolen", At: now}, nil
+}
+
+func (r *records) RevokedInChain(_ context.Context, first string) (string, error) {
+	return r.revokedChains[first], nil
+}
+
+func (r *records) Creator(_ context.Context, c admin.Creator) (admin.Principal, error) {
+	r.asked = append(r.asked, c)
+	if r.requester == nil {
+		return admin.Principal{}, admin.ErrAccessEnded
+	}
+	return *r.requester, nil
 }
 
 func (r *records) revocations(context.Context, [32]byte, time.Time) (all []credential.Revocation, err error) {

@@ -1,13 +1,16 @@
 package credential
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/ca"
@@ -22,6 +25,10 @@ type Origin struct {
 	Inviter    string // who created the invitation that was used for it, or "" if there was none
 	Invitation string // the ID of that invitation
 	Entry      uint64 // the audit log entry of the invitation, or else of the first certificate
+
+	// These are known from release 0.6.0 on, if the first certificate was requested directly.
+	Access string    // with which it was requested; see [AccessFact]
+	Ends   time.Time // the end that the requester has chosen, or zero
 }
 
 // UnknownRequester stands for the requester of a line that began before release 0.4.0, and whose early certificates are archived.
@@ -34,7 +41,14 @@ const (
 	entryFact      = "first-entry"
 	inviterFact    = "invited-by"
 	invitationFact = "invitation"
+	accessFact     = "requester-access"
 )
+
+// AccessFact returns the fact that ties the renewal chain of a new certificate to the access of its requester.
+func AccessFact(requester admin.Principal) (audit.Fact, error) {
+	text, err := requester.Origin().Text()
+	return audit.Fact{Name: accessFact, Value: text}, err
+}
 
 // Facts returns the facts that the evidence of a renewal must have.
 func (o Origin) Facts() audit.Evidence {
@@ -45,6 +59,12 @@ func (o Origin) Facts() audit.Evidence {
 	}
 	if o.Inviter != "" {
 		facts = append(facts, audit.Fact{Name: inviterFact, Value: o.Inviter}, audit.Fact{Name: invitationFact, Value: o.Invitation})
+	}
+	if o.Access != "" {
+		facts = append(facts, audit.Fact{Name: accessFact, Value: o.Access})
+	}
+	if !o.Ends.IsZero() {
+		facts = append(facts, audit.Fact{Name: ca.ChainEndFact, Value: o.Ends.Format(time.RFC3339)})
 	}
 	return facts
 }
@@ -58,6 +78,20 @@ var invitationProof = regexp.MustCompile(`^password of invitation (\w+) \(create
 
 // RenewalProof returns the fact "proof" of a certificate that its holder got for its previous one.
 func RenewalProof(serial string) string { return fmt.Sprintf("key of certificate %s", serial) }
+
+// renewalRequest begins the fact "request" of a renewal at the API. The serial of the previous certificate follows.
+const renewalRequest = "POST /api/v1/renew with the certificate "
+
+// RenewalEvidence returns the evidence of a renewal at the API.
+func (p *Proof) RenewalEvidence() audit.Evidence {
+	return append(audit.Evidence{{Name: "request", Value: renewalRequest + p.Record.Serial}}, p.Origin.Facts()...)
+}
+
+// AncestorIn returns the [ca.RenewalLink.Ancestor] that a certificate's evidence names, or "" if it is not a renewal.
+func AncestorIn(evidence audit.Evidence) string {
+	l := Link{Evidence: evidence}
+	return cmp.Or(l.fact(serialFact), l.previous())
+}
 
 // Link is one certificate of a renewal chain, of whatever kind.
 type Link struct {
@@ -74,6 +108,9 @@ func (l Link) previous() string {
 	if serial, renewed := strings.CutPrefix(l.Requester, RenewalPrefix); renewed {
 		return serial
 	}
+	if serial, renewed := strings.CutPrefix(l.fact("request"), renewalRequest); renewed {
+		return serial
+	}
 	if serial, renewed := strings.CutPrefix(l.fact("proof"), RenewalProof("")); renewed {
 		return serial
 	}
@@ -83,10 +120,15 @@ func (l Link) previous() string {
 // ownOrigin returns the origin without reading other certificates: a renewal states it in its evidence, and the first certificate
 // of a line is its own. ok is false for a renewal by a release before 0.4.0, which did not state it.
 func (l Link) ownOrigin() (origin Origin, ok bool) {
-	if serial := l.fact(serialFact); serial != "" {
-		origin = Origin{Requester: l.fact(requesterFact), Serial: serial, Inviter: l.fact(inviterFact), Invitation: l.fact(invitationFact)}
+	// The time and the number parse, because this program wrote them and the audit log commits to them.
+	origin.Access = l.fact(accessFact)
+	origin.Ends, _ = time.Parse(time.RFC3339, l.fact(ca.ChainEndFact))
 
-		// The number parses, because this package wrote it and the audit log commits to it.
+	if serial := l.fact(serialFact); serial != "" {
+		origin.Requester = l.fact(requesterFact)
+		origin.Serial = serial
+		origin.Inviter = l.fact(inviterFact)
+		origin.Invitation = l.fact(invitationFact)
 		origin.Entry, _ = strconv.ParseUint(l.fact(entryFact), 10, 64)
 		return origin, true
 	}
@@ -94,7 +136,9 @@ func (l Link) ownOrigin() (origin Origin, ok bool) {
 		return Origin{}, false
 	}
 
-	origin = Origin{Requester: l.Requester, Serial: l.Serial, Entry: l.Entry}
+	origin.Requester = l.Requester
+	origin.Serial = l.Serial
+	origin.Entry = l.Entry
 	if parts := invitationProof.FindStringSubmatch(l.fact("proof")); parts != nil {
 		origin.Invitation = parts[1]
 		origin.Inviter = parts[2]

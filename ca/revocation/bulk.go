@@ -8,7 +8,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,12 +23,23 @@ type BulkRequest struct {
 	Comment   string // as in [Request]
 	// May returns an error for a certificate that the caller may not revoke, which is then skipped. If nil, all are allowed.
 	May func(*ca.Certificate) error
-	// SameKey revokes with each certificate all others that have its key, if the reason is KeyCompromise.
-	SameKey bool
-	// Since is when the keys were compromised, or zero. A date is a fact about the key, so it implies SameKey.
+	// Counted, if not nil, is a further check of the certificates that a search finds, but not of those that they cover.
+	Counted func(*ca.Certificate) error
+	// Since is when the keys were compromised, or zero.
 	Since time.Time
+	Extent
 
 	grant [32]byte // the hash of the officers' grant, if they approved the operation
+}
+
+func (r BulkRequest) scope() Scope { return Scope{Extent: r.Extent, Reason: r.Reason, Since: r.Since} }
+
+// single returns the request for one certificate of the operation.
+func (r BulkRequest) single(c *ca.Certificate, as ca.Revocation) Request {
+	return Request{
+		Issuer: c.Issuer, Serial: c.Serial, Certificate: c.DER, Reason: as.Reason, Since: as.Since, Extent: r.Extent,
+		Comment: r.Comment, Requester: r.Requester, Client: r.Client, grant: r.grant,
+	}
 }
 
 // BulkResult is the outcome of many revocations.
@@ -37,6 +47,8 @@ type BulkResult struct {
 	Revoked int
 	Already int // were already revoked; dates and reasons are unchanged
 	Failed  []BulkFailure
+	// Also are those of the revoked certificates that were not named, but covered.
+	Also []*ca.Certificate
 	// OtherKinds counts the certificates of other kinds than X.509 that were revoked because they have a compromised key.
 	OtherKinds int
 	// Unpublished says, for each issuer whose key is lost, that no CRL carries its revocations. They count as Revoked or Already.
@@ -50,14 +62,6 @@ func (r *BulkResult) noteUnpublished(texts ...string) {
 	r.Unpublished = slices.Compact(slices.Sorted(slices.Values(append(r.Unpublished, texts...))))
 }
 
-// addOthers adds the outcome for further certificates of the same keys.
-func (r *BulkResult) addOthers(more BulkResult) {
-	r.Revoked += more.Revoked
-	r.Failed = append(r.Failed, more.Failed...)
-	r.OtherKinds += more.OtherKinds
-	r.noteUnpublished(more.Unpublished...)
-}
-
 // checkBulk refuses a reason or a date that is not valid, and returns the request as it is carried out.
 func (rev *Revoker) checkBulk(ctx context.Context, r BulkRequest) (BulkRequest, error) {
 	if err := checkReason(r.Reason, false); err != nil {
@@ -68,7 +72,6 @@ func (rev *Revoker) checkBulk(ctx context.Context, r BulkRequest) (BulkRequest, 
 	}
 
 	r.Since = wholeSecond(r.Since)
-	r.SameKey = r.SameKey || !r.Since.IsZero()
 	return r, nil
 }
 
@@ -94,7 +97,7 @@ func (rev *Revoker) RevokeMany(ctx context.Context, r BulkRequest, serials iter.
 		return BulkResult{}, err
 	}
 
-	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
+	return rev.revokeAll(ctx, &bulk{}, r, func(yield func(candidate, error) bool) {
 		var page []string
 		flush := func() bool {
 			found, err := rev.findBySerials(ctx, page)
@@ -193,7 +196,7 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q ca.Query) 
 	q.Before = 0
 	q.Limit = bulkPage
 	q.Exhaustive = cmp.Or(q.Exhaustive, &ca.InventoryCheck{})
-	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
+	return rev.revokeAll(ctx, &bulk{}, r, func(yield func(candidate, error) bool) {
 		for {
 			page, err := rev.inventory.Certificates(ctx, q)
 			if err != nil {
@@ -214,8 +217,7 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q ca.Query) 
 	})
 }
 
-// RevokeKey blocks a key and revokes every certificate that has it and is valid, including certificates of other kinds. A compromise
-// reaches all that are [Revoker.Exposed].
+// RevokeKey blocks a key, and revokes its valid certificates of all kinds, and what those [Revoker.Cover].
 func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) (BulkResult, error) {
 	r, err := rev.checkBulk(ctx, r)
 	if err != nil {
@@ -229,14 +231,23 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 	}
 
 	// A hold is not applied to the other kinds, because their revocations could never be released.
-	otherKinds := 0
+	b := &bulk{}
 	if r.Reason != ca.CertificateHold {
-		if otherKinds, err = rev.revokeOtherKinds(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
-			return BulkResult{OtherKinds: otherKinds}, err
+		if b.res.OtherKinds, err = rev.revokeOtherKinds(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
+			return b.res, err
 		}
 	}
 
-	result, err := rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
+	// The key was named, so a compromise covers it even if it has no valid certificate.
+	r.SameKey = true
+	b.named = []*ca.Certificate{{Key: key}}
+
+	return rev.revokeAll(ctx, b, r, rev.validWithKey(ctx, key))
+}
+
+// validWithKey yields the certificates of a key that are valid or on hold.
+func (rev *Revoker) validWithKey(ctx context.Context, key [32]byte) iter.Seq2[candidate, error] {
+	return func(yield func(candidate, error) bool) {
 		for after := int64(math.MinInt64); ; {
 			page, err := rev.cfg.Storage.Keys.CertificatesWithKey(ctx, key, rev.cfg.Now(), after, bulkPage)
 			if err != nil {
@@ -256,18 +267,7 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 				return
 			}
 		}
-	})
-	result.OtherKinds += otherKinds
-	if err != nil {
-		return result, err
 	}
-	if r.Reason != ca.KeyCompromise {
-		return result, nil
-	}
-
-	more, err := rev.revokeExposed(ctx, r, key)
-	result.addOthers(more)
-	return result, err
 }
 
 // candidate is a certificate to be revoked.
@@ -278,94 +278,70 @@ type candidate struct {
 	bySerial bool                  // the certificate was found by its serial, and not by a search
 }
 
-// bulk collects the outcomes of concurrent revocations.
-type bulk struct {
-	mu   sync.Mutex
-	res  BulkResult
-	stop error             // the first error that ends the whole operation
-	keys map[[32]byte]bool // the keys of the certificates that were revoked for keyCompromise
-
-	// signers are the keys whose expired and revoked certificates matter too. Looking at the certificates of every key would double the
-	// work of a mass revocation.
-	signers map[[32]byte]bool
-}
-
-func (b *bulk) stopped() error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.stop
-}
-
-// countOutcome counts one outcome. Any error other than a refusal of this one certificate stops the whole operation.
-func (b *bulk) countOutcome(serial string, refused bool, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	var denial *refusal.Error
-	isRefusal := errors.As(err, &denial)
-	unpublished := isRefusal && denial.Code == refusal.Unpublished
-	if unpublished {
-		b.res.noteUnpublished(denial.Detail)
+// revokeAll revokes candidates as they come, and then what they cover. Each has an entry of its own, so the operation is not atomic: after
+// an error or a crash, the certificates that were recorded stay revoked, and it can be repeated.
+func (rev *Revoker) revokeAll(ctx context.Context, b *bulk, r BulkRequest, all iter.Seq2[candidate, error]) (BulkResult, error) {
+	untilStopped := func(yield func(candidate) bool) {
+		for c, err := range all {
+			b.stopFor(err)
+			if b.stopped() || !yield(c) {
+				return
+			}
+		}
 	}
 
-	concernsOnlyThisOne := isRefusal || refused
-	switch {
-	case WasRevoked(err):
-		b.res.Already++
-	case err == nil, unpublished:
-		b.res.Revoked++
-	case concernsOnlyThisOne && len(b.res.Failed) < bulkFailures:
-		b.res.Failed = append(b.res.Failed, BulkFailure{serial, err})
-	case b.stop == nil:
-		b.stop = err
+	concurrently(untilStopped, func(c candidate) {
+		refused, err := rev.revokeOne(ctx, r, &c)
+		if errors.Is(err, ca.ErrArchived) {
+			c.serial = c.cert.Serial // as [bulk.noteAlso] looks for it
+		}
+		b.countOutcome(c.serial, refused, err)
+
+		revoked := isRecorded(err) || errors.Is(err, ca.ErrArchived)
+		if revoked && r.Reason != ca.Superseded {
+			b.noteNamed(c.cert)
+		}
+	})
+
+	// Even if the operation stopped early, some holders are now meant to be locked out.
+	rev.finish(ctx, b, r)
+	if r.Reason == ca.KeyCompromise {
+		stillValid, err := rev.findStillValid(ctx, b.keys())
+		b.res.SameKey = stillValid
+		b.stopFor(err)
 	}
+	return b.result()
 }
 
-// revokeAll revokes candidates as they come, up to [bulkAtOnce] at a time. Each has an entry of its own, so the operation is not atomic:
-// after an error or a crash, the certificates that were recorded stay revoked, and it can be repeated.
-func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[candidate, error]) (BulkResult, error) {
-	b := bulk{keys: map[[32]byte]bool{}, signers: map[[32]byte]bool{}}
+// finish revokes what follows from the revocation of the named certificates.
+func (rev *Revoker) finish(ctx context.Context, b *bulk, r BulkRequest) {
+	if len(b.named) == 0 {
+		return
+	}
+
+	if r.Reason == ca.KeyCompromise {
+		otherKinds, err := rev.revokeOtherKinds(ctx, b.keys(), r.Requester, r.Reason)
+		b.res.OtherKinds += otherKinds
+		b.stopFor(err)
+	}
+	b.stopFor(rev.revokeCovered(ctx, b, r, b.named))
+}
+
+// concurrently calls fn for all items, up to [bulkAtOnce] at a time.
+func concurrently[T any](items iter.Seq[T], fn func(T)) {
 	var running sync.WaitGroup
 	slots := make(chan struct{}, bulkAtOnce)
-	for c, err := range all {
-		if err == nil {
-			err = b.stopped()
-		}
-		if err != nil {
-			b.countOutcome("", false, err)
-			break
-		}
-
+	for item := range items {
 		slots <- struct{}{}
 		running.Go(func() {
-			refused, err := rev.revokeOne(ctx, r, &c)
-			b.countOutcome(c.serial, refused, err)
-			b.noteCompromisedKey(r, &c, err)
+			fn(item)
 			<-slots
 		})
 	}
 	running.Wait()
-
-	// Even if the operation stopped early, some keys are now known to be compromised. Their other kinds of certificates are
-	// still revoked, and the caller is still told which certificates with these keys remain valid.
-	if len(b.keys) > 0 {
-		otherKinds, err := rev.revokeOtherKinds(ctx, b.keys, r.Requester, r.Reason)
-		b.res.OtherKinds = otherKinds
-		b.stop = cmp.Or(b.stop, err)
-
-		if r.SameKey && b.stop == nil {
-			b.stop = rev.revokeOthers(ctx, &b, r)
-		}
-
-		b.res.SameKey, err = rev.findStillValid(ctx, b.keys)
-		b.stop = cmp.Or(b.stop, err)
-	}
-
-	slices.SortFunc(b.res.Failed, func(x, y BulkFailure) int { return strings.Compare(x.Serial, y.Serial) })
-	return b.res, b.stop
 }
 
-// revokeOne revokes a candidate. refused reports that the error came from r.May, and so concerns only this certificate.
+// revokeOne revokes a candidate. refused reports that the error came from a check of r, and so concerns only this certificate.
 func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) (refused bool, err error) {
 	bySerial := c.cert == nil || c.bySerial
 	if c.cert == nil {
@@ -386,6 +362,12 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 		}
 	}
 
+	if r.Counted != nil {
+		if err := r.Counted(c.cert); err != nil {
+			return true, err
+		}
+	}
+
 	if bySerial {
 		if err := c.cert.Unique(); err != nil {
 			return false, err
@@ -396,17 +378,7 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 		return false, rev.revokeListed(ctx, r, c)
 	}
 
-	return false, rev.revokeX509(ctx, Request{
-		Issuer:      c.cert.Issuer,
-		Serial:      c.cert.Serial,
-		Reason:      r.Reason,
-		Comment:     r.Comment,
-		Since:       r.Since,
-		Requester:   r.Requester,
-		Client:      r.Client,
-		Certificate: c.cert.DER,
-		grant:       r.grant,
-	})
+	return false, rev.revokeX509(ctx, r.single(c.cert, ca.Revocation{Reason: r.Reason, Since: r.Since}))
 }
 
 // isSerialNotFound reports whether err is a refusal that says that there is no certificate with a serial.
@@ -433,7 +405,7 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 
 	w := pendingRevocation{
 		is: is, serial: c.stored.Serial, reason: r.Reason, comment: r.Comment, since: r.Since,
-		requester: r.Requester, client: r.Client, grant: r.grant,
+		requester: r.Requester, client: r.Client, grant: r.grant, limited: r.Only,
 	}
 	err = rev.revokeStored(ctx, w, c.stored)
 	if errors.Is(err, ca.ErrAlreadyRevoked) {

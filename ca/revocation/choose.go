@@ -26,6 +26,7 @@ type Chosen struct {
 	More   bool // more matched than the limit; Digest is then meaningless
 	Digest [32]byte
 	First  []*ca.Certificate // the newest ones
+	Brief  []*ca.Certificate // all of them, see [Brief]
 	Query  ca.Query          // the query that found them
 	list   []string          // see [ChosenList]
 	listed map[string]bool   // the items of list, for lookups
@@ -89,6 +90,7 @@ func Choose(
 			item := listItemOf(c)
 			out.listed[item] = true
 			out.list = append(out.list, item)
+			out.Brief = append(out.Brief, Brief(c))
 			out.Number++
 			if len(out.First) < firstChosen {
 				out.First = append(out.First, c)
@@ -179,8 +181,8 @@ func MayRevokeFor(cause string) error {
 	return err
 }
 
-// RevokeChosen revokes what officers decided on: exactly the certificates of the list that p names. The act is quorum.RevokeManyAct.
-// Certificates revoked in the meantime are unchanged.
+// RevokeChosen revokes what officers decided on: the certificates of the list that p names, and what those [Revoker.Cover]. The act is
+// quorum.RevokeManyAct. Certificates revoked in the meantime are unchanged.
 func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.RevokeManyParameters) (BulkResult, error) {
 	reason, err := reasonForEndEntity(p.Cause)
 	if err != nil {
@@ -207,14 +209,15 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 		return BulkResult{}, fmt.Errorf("revoking certificates: %w", err)
 	}
 
-	may := func(c *ca.Certificate) error {
+	counted := func(c *ca.Certificate) error {
 		if !revocableNow(c) {
 			return refusal.New(refusal.AlreadyRevoked, "serial", "certificate %s is already revoked", c.Serial)
 		}
 		return c.EndEntity()
 	}
 
-	return rev.revokeAll(ctx, BulkRequest{Reason: reason, Comment: p.Reason, Requester: "officers", May: may, grant: g.Hash()},
+	r := BulkRequest{Reason: reason, Comment: p.Reason, Requester: "officers", Counted: counted, grant: g.Hash()}
+	return rev.revokeAll(ctx, &bulk{}, r,
 		func(yield func(candidate, error) bool) {
 			for _, item := range chosen.Certificates {
 				c, err := rev.findListed(ctx, item)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"math"
-	"strings"
 	"time"
 
 	"chancery/audit"
@@ -85,7 +84,7 @@ func (rev *Revoker) Exposed(ctx context.Context, key [32]byte, since time.Time) 
 	return func(yield func(*ca.Certificate, error) bool) {
 		now := rev.cfg.Now()
 		for after := int64(math.MinInt64); ; {
-			page, err := rev.cfg.Storage.Keys.AllCertificatesWithKey(ctx, key, time.Time{}, after, bulkPage)
+			page, err := rev.cfg.Storage.Keys.AllCertificatesWithKeys(ctx, [][32]byte{key}, after, bulkPage)
 			if err != nil {
 				yield(nil, fmt.Errorf("looking for certificates with the key: %w", err))
 				return
@@ -94,13 +93,7 @@ func (rev *Revoker) Exposed(ctx context.Context, key [32]byte, since time.Time) 
 			for i := range page {
 				c := rev.registry.Describe(&page[i])
 				after = page[i].Place
-				if c.NotAfter.Before(since) && !c.Revoked.IsCompromiseAfter(since) {
-					continue
-				}
-
-				valid := !now.After(c.NotAfter) && revocableNow(c)
-				lasting := now.Before(crlentry.RetainedUntil(c.DER))
-				if (valid || lasting) && !yield(c, nil) {
+				if isExposed(c, since, now) && !yield(c, nil) {
 					return
 				}
 			}
@@ -112,45 +105,13 @@ func (rev *Revoker) Exposed(ctx context.Context, key [32]byte, since time.Time) 
 	}
 }
 
-// joinedTo returns the outcome of one revocation that was extended to the other certificates of its key, whose result this is. It is
-// no success while clients would accept one of them.
-func (r *BulkResult) joinedTo(outcome error) error {
-	if len(r.Failed) > 0 {
-		first := r.Failed[0]
-		return refusal.New(refusal.WrongState, "serial",
-			"this certificate is revoked, but %d more of its key could not be, among them %s: %v", len(r.Failed), first.Serial, first.Err)
-	}
-	if len(r.Unpublished) == 0 {
-		return outcome
+// isExposed reports whether a certificate is among those that [Revoker.Exposed] yields for its key.
+func isExposed(c *ca.Certificate, since, now time.Time) bool {
+	if c.NotAfter.Before(since) && !c.Revoked.IsCompromiseAfter(since) {
+		return false
 	}
 
-	if refusal.Is(outcome, refusal.Unpublished) {
-		r.noteUnpublished(refusal.As(outcome).Detail)
-	}
-	unpublished := refusal.New(refusal.Unpublished, "issuer", "%s", strings.Join(r.Unpublished, "; "))
-	if WasRevoked(outcome) {
-		return repeatedError{unpublished}
-	}
-	return unpublished
-}
-
-// revokeExposed records a compromise for the [Revoker.Exposed] certificates that do not show it yet. It leaves out the certificates that
-// r.May refuses, as the caller did not name them.
-func (rev *Revoker) revokeExposed(ctx context.Context, r BulkRequest, key [32]byte) (BulkResult, error) {
-	r.SameKey = false
-	compromise := ca.Revocation{Reason: ca.KeyCompromise, Since: r.Since}
-
-	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
-		for c, err := range rev.Exposed(ctx, key, r.Since) {
-			if err != nil {
-				yield(candidate{}, err)
-				return
-			}
-
-			allowed := r.May == nil || r.May(c) == nil
-			if allowed && compromise.Replaces(c.Revoked) && !yield(candidate{serial: c.Serial, cert: c}, nil) {
-				return
-			}
-		}
-	})
+	valid := !now.After(c.NotAfter) && revocableNow(c)
+	lasting := now.Before(crlentry.RetainedUntil(c.DER))
+	return valid || lasting
 }

@@ -11,6 +11,9 @@
 // short-lived CA is blocked in the same entry, unless only the certificate's serial is known. The row names the last entry that
 // changed it, so verifiers can compare rows and entries page by page.
 //
+// A revocation is meant to lock the holder out, so it covers more than the certificates that it names. [Revoker.Cover] decides what, for
+// every interface, and [Revoker.Escaped] finds what is covered and valid all the same.
+//
 // A compromise can have a date, which CRLs and OCSP state in place of the date of the revocation. It is a fact about the key, so it goes to
 // every certificate that the thief could use (compromise.go).
 //

@@ -45,15 +45,24 @@ type Request struct {
 
 	// Since is when the key was compromised, or zero if that is not known. It needs the reason KeyCompromise.
 	Since time.Time
-	// Others, if not nil, extends a KeyCompromise to the [Revoker.Exposed] certificates of the key for which it returns nil.
-	// If one of these cannot be revoked, the refusal is [refusal.WrongState], and what was recorded stays.
-	Others func(*ca.Certificate) error
+	Extent
+	// May returns an error for a covered certificate that the requester may not revoke. If nil, all end-entity certificates are allowed.
+	May func(*ca.Certificate) error
 
 	// Certificate is the DER of the certificate. It is needed only if the database does not have it, as after a restore.
 	// Issuer and Serial must be its own.
 	Certificate []byte
 
 	grant [32]byte // the hash of the officers' grant, or zero if they did not decide on it
+}
+
+// Undelivered returns the request for a renewal that is withheld from its requester. The reason says nothing about its chain, which may
+// only be on hold.
+func Undelivered(c *ca.Certificate) Request {
+	return Request{
+		Issuer: c.Issuer, Serial: c.Serial, Reason: ca.Superseded, Requester: c.Requester,
+		Comment: "not delivered, because of a revocation",
+	}
 }
 
 // allowedReasons are the reasons that may be asked for (RFC 5280 §5.3.1). aACompromise is about attribute certificates, which
@@ -82,77 +91,87 @@ func checkReason(r ca.Reason, isCA bool) error {
 	return nil
 }
 
-// Revoke records a revocation (RFC 5280 §5.3.1). When it returns nil the revocation is durable, and a CRL will carry it within
-// seconds. The caller has checked that the requester may revoke this certificate.
+// Revoke is [Revoker.RevokeListing] for callers that show no list.
+func (rev *Revoker) Revoke(ctx context.Context, r Request) error {
+	_, err := rev.RevokeListing(ctx, r)
+	return err
+}
+
+// RevokeListing revokes a certificate (RFC 5280 §5.3.1) and all that this [Revoker.Cover]s, and returns the latter. When the error is nil
+// the revocations are durable, and a CRL will carry them within seconds. The caller has checked that the requester may revoke the named
+// certificate.
 //
 // A certificate that is already revoked keeps its date and reason, and is refused with [refusal.AlreadyRevoked]. The exceptions are listed
 // at [ca.Revocation.Replaces]. keyCompromise also blocks the key, and revokes its certificates of other kinds.
 //
-// The refusal [refusal.Unpublished] means that the revocation is recorded, now or before, but that no CRL can carry it.
-func (rev *Revoker) Revoke(ctx context.Context, r Request) error {
+// The refusal [refusal.Unpublished] means that a revocation is recorded, now or before, but that no CRL can carry it. The refusal
+// [refusal.WrongState] means that the named certificate is revoked, but not all that it covers.
+func (rev *Revoker) RevokeListing(ctx context.Context, r Request) (also []*ca.Certificate, err error) {
 	if err := rev.mayDate(ctx, r.Reason, r.Since); err != nil {
-		return err
+		return nil, err
 	}
 
 	outcome := rev.revokeX509(ctx, r)
-	recorded := outcome == nil || refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished)
-	if r.Reason != ca.KeyCompromise || !recorded {
-		return outcome
+	archived := errors.Is(outcome, ca.ErrArchived)
+	if !isRecorded(outcome) && !archived || r.Reason == ca.Superseded {
+		return nil, outcome
 	}
 
-	// The other kinds are revoked in entries of their own, so a failure or a crash can come between the two steps. A repeated
-	// request gets here too, and finishes the work.
-	key, err := rev.keyOf(ctx, r)
+	// The rest has entries of its own, so a failure or a crash can come between the steps. A repeated request gets here too, and finishes
+	// the work.
+	named, err := rev.reread(ctx, r)
 	if err != nil {
-		return err
-	}
-	if _, err := rev.revokeOtherKinds(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
-		return err
+		return nil, fmt.Errorf("reading certificate %s after its revocation: %w", r.Serial, err)
 	}
 
-	if r.Others != nil {
-		others := BulkRequest{Reason: r.Reason, Comment: r.Comment, Since: r.Since, Requester: r.Requester, Client: r.Client, May: r.Others}
-		result, err := rev.revokeExposed(ctx, others, key)
-		if err != nil {
-			return err
-		}
-		return result.joinedTo(outcome)
+	b := &bulk{named: []*ca.Certificate{named}}
+	rev.finish(ctx, b, BulkRequest{
+		Reason: r.Reason, Comment: r.Comment, Since: wholeSecond(r.Since), Extent: r.Extent, May: r.May,
+		Requester: r.Requester, Client: r.Client,
+	})
+	result, err := b.result()
+	if err != nil {
+		return result.Also, err
 	}
 
-	return outcome
+	// An old file still identifies its holder, although no CRL would list that certificate itself.
+	if archived && len(result.Also) > 0 {
+		outcome = nil
+	}
+	return result.Also, result.joinedTo(outcome)
 }
 
-// keyOf returns the SHA-256 of the SPKI of a certificate that has just been revoked.
-func (rev *Revoker) keyOf(ctx context.Context, r Request) ([32]byte, error) {
+// isRecorded reports whether the outcome of a revocation means that the certificate is revoked, now or before.
+func isRecorded(outcome error) bool {
+	return outcome == nil || refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished)
+}
+
+// reread returns the certificate that has just been revoked.
+func (rev *Revoker) reread(ctx context.Context, r Request) (*ca.Certificate, error) {
 	is, err := rev.registry.Issuer(r.Issuer)
 	if err != nil {
-		return [32]byte{}, err
+		return nil, err
 	}
 	serial, err := ca.ParseSerial(r.Serial)
 	if err != nil {
-		return [32]byte{}, err
+		return nil, err
 	}
 
 	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	if errors.Is(err, audit.ErrNotFound) && r.Certificate != nil {
-		stored = &ca.StoredCertificate{DER: r.Certificate}
+		stored = &ca.StoredCertificate{Issuer: is.SPKI(), Serial: serial, DER: r.Certificate}
 		err = nil
 	}
 	if errors.Is(err, audit.ErrNotFound) {
 		stored, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial)
 	}
 	if err != nil {
-		return [32]byte{}, fmt.Errorf("reading certificate %s after its revocation: %w", r.Serial, err)
+		return nil, err
 	}
-
-	cert, err := certfile.Parse(stored.DER)
-	if err != nil {
-		return [32]byte{}, fmt.Errorf("reading certificate %s after its revocation: %w", r.Serial, err)
-	}
-	return ca.KeyOf(cert), nil
+	return rev.registry.Describe(stored), nil
 }
 
-// revokeX509 is [Revoker.Revoke] without the other kinds, which a bulk revocation looks for once, for all its keys.
+// revokeX509 revokes exactly one certificate. A bulk revocation looks only once for what all its certificates cover.
 func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 	// Whether the certificate is a CA's is not known yet, so this refuses only a reason that is valid for none. It is checked
 	// again once the certificate has been read.
@@ -172,7 +191,7 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 
 	w := pendingRevocation{
 		is: is, serial: serial, reason: r.Reason, comment: r.Comment, since: wholeSecond(r.Since),
-		requester: r.Requester, client: r.Client, grant: r.grant,
+		requester: r.Requester, client: r.Client, grant: r.grant, limited: r.Only,
 	}
 	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	switch {
@@ -279,6 +298,7 @@ type pendingRevocation struct {
 	listedUntil       time.Time // zero: CRLs list it until it expires
 	requester, client string
 	grant             [32]byte // the hash of the officers' grant, or zero
+	limited           bool     // see [Extent.Only]
 }
 
 // event returns the audit log entry of the revocation. more adds fields to it.
@@ -294,6 +314,9 @@ func (r pendingRevocation) event(at time.Time, more func(*audit.Fields)) audit.E
 	AddTerms(&f, r.since, r.listedUntil)
 	if r.grant != ([32]byte{}) {
 		f.Hash(audit.TagGrant, r.grant)
+	}
+	if r.limited {
+		f.Text(audit.TagState, ca.StateLimited)
 	}
 
 	more(&f)

@@ -9,40 +9,7 @@ import (
 	"time"
 
 	"chancery/ca"
-	"chancery/internal/certfile"
-	"chancery/internal/crlentry"
-	"chancery/internal/refusal"
 )
-
-// noteCompromisedKey remembers the key of a candidate if it was to be revoked for keyCompromise, and is revoked now or was
-// before. outcome is the result of its revocation.
-func (b *bulk) noteCompromisedKey(r BulkRequest, c *candidate, outcome error) {
-	if r.Reason != ca.KeyCompromise || c.cert == nil {
-		return
-	}
-
-	recorded := outcome == nil || refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished)
-	if !recorded {
-		return
-	}
-
-	var key [32]byte
-	if c.stored != nil {
-		key = c.stored.SPKI
-	} else if cert, err := certfile.Parse(c.cert.DER); err == nil {
-		key = ca.KeyOf(cert)
-	}
-
-	signs := !r.Since.IsZero() || !crlentry.RetainedUntil(c.cert.DER).IsZero()
-
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	b.keys[key] = true
-	if signs {
-		b.signers[key] = true
-	}
-}
 
 // validWithKeys finds up to [ca.MaxSameKey] certificates that are valid or on hold, and have any of the given keys. With an error it
 // returns the certificates found so far.
@@ -93,36 +60,4 @@ func (rev *Revoker) findStillValid(ctx context.Context, keys map[[32]byte]bool) 
 	}
 
 	return again, err
-}
-
-// revokeOthers revokes the other certificates with the compromised keys.
-func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) error {
-	others, err := rev.validWithKeys(ctx, b.keys)
-	if err != nil {
-		return err
-	}
-
-	// These have no further keys, so one level of recursion is enough.
-	r.SameKey = false
-	more, err := rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
-		for _, o := range others {
-			if !yield(candidate{serial: o.Serial, cert: o}, nil) {
-				return
-			}
-		}
-	})
-	b.res.addOthers(more)
-	if err != nil {
-		return err
-	}
-
-	for key := range b.signers {
-		more, err := rev.revokeExposed(ctx, r, key)
-		b.res.addOthers(more)
-		if err != nil {
-			return err
-		}
-	}
-
-	return nil
 }

@@ -386,7 +386,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		for _, a := range asked {
 			// the server is asked to check only
 			checks := a == "POST /api/v1/keys/inspect" || a == "POST /api/v1/policies/plan" || a == "POST /api/v1/connections/plan" ||
-				path == "ca import-certificates" || path == "ca import-crl" || path == "sign"
+				a == "POST /api/v1/revocations/coverage" || path == "ca import-certificates" || path == "ca import-crl" || path == "sign"
 			if !strings.HasPrefix(a, "GET ") && !checks {
 				t.Errorf("%s --dry-run asks %s", path, a)
 			}

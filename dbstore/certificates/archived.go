@@ -37,7 +37,9 @@ func asStored(a archive.Certificate) (ca.StoredCertificate, error) {
 		Requester: a.Requester, Names: strings.Join(a.Names, ","), NotBefore: c.NotBefore.Unix(), NotAfter: c.NotAfter.Unix(),
 		SpkiHash: spki[:], Der: a.DER, Shard: int64(audit.ShardOf(c)),
 	}
-	return row.stored(), nil
+	stored := row.stored()
+	stored.Archived = true
+	return stored, nil
 }
 
 // TraceOf returns the number by which something that has left is remembered.
@@ -203,5 +205,6 @@ func whyMissing(t *dbstore.Tx, issuer [32]byte, serial []byte) error {
 	if err := t.Row([]any{&one}, "SELECT 1 FROM archive_trace WHERE hash = ? LIMIT 1", TraceOf(issuer[:], serial)); err != nil {
 		return err
 	}
-	return refusal.New(refusal.Invalid, "serial", "certificate %x has expired and is in the archive; no CRL would list it", serial)
+	refused := refusal.New(refusal.Invalid, "serial", "certificate %x has expired and is in the archive; no CRL would list it", serial)
+	return fmt.Errorf("%w: %w", ca.ErrArchived, refused)
 }

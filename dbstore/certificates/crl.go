@@ -1,7 +1,6 @@
 package certificates
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"errors"
@@ -332,48 +331,4 @@ func revokedSerials(ctx context.Context, each cache.Each, query string, args ...
 	}, query, args...)
 
 	return out, err
-}
-
-// CertificatesWithKey implements [ca.KeyRows].
-func (s *Reader) CertificatesWithKey(
-	ctx context.Context, spki [32]byte, at time.Time, after int64, limit int,
-) ([]ca.StoredCertificate, error) {
-	return s.certificatesWithKey(ctx, spki, at, after, limit, false)
-}
-
-// AllCertificatesWithKey implements [ca.KeyRows].
-func (s *Reader) AllCertificatesWithKey(
-	ctx context.Context, spki [32]byte, at time.Time, after int64, limit int,
-) ([]ca.StoredCertificate, error) {
-	return s.certificatesWithKey(ctx, spki, at, after, limit, true)
-}
-
-func (s *Reader) certificatesWithKey(
-	ctx context.Context, spki [32]byte, at time.Time, after int64, limit int, revokedToo bool,
-) (out []ca.StoredCertificate, err error) {
-	counts := func(c *ca.StoredCertificate) bool {
-		return revokedToo || c.Revoked == nil || c.Revoked.Reason == ca.CertificateHold
-	}
-
-	// What is found here may be revoked for its key, so the key is taken from the certificate, and not from the index that led to it.
-	if after < 0 {
-		wanted := func(c *ca.StoredCertificate) bool {
-			id, _ := revokedKey(parseOrNil(c.DER))
-			return bytes.Equal(id, keyID(spki)) && counts(c)
-		}
-		out, err = firstOf(limit, after, wanted, func(after int64, size int) (page, error) {
-			const ofKey = "i.done < 0 AND i.spki_hash = ? AND f.not_after >= ? AND i.done > ? ORDER BY i.done LIMIT ?"
-			return s.readForeignPage(ctx, ofKey, spki[:], at.Unix(), after, size)
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-
-	wanted := func(c *ca.StoredCertificate) bool { return c.SPKI == spki && counts(c) }
-	here, err := firstOf(limit-len(out), max(0, after), wanted, func(after int64, size int) (page, error) {
-		const ofKey = "c.spki_hash = ? AND c.not_after >= ? AND c.done > ? ORDER BY c.done LIMIT ?"
-		return s.readPage(ctx, ofKey, spki[:], at.Unix(), after, size)
-	})
-	return append(out, here...), err
 }

@@ -39,10 +39,9 @@ func (s *Reader) addRevocations(ctx context.Context, certs []ca.StoredCertificat
 		}
 
 		for some := range slices.Chunk(all, serialsAtOnce) {
-			// The list is filled up to a power of two, so that there are few different statements.
-			size := 1 << bits.Len(uint(len(some)-1))
-			args := slices.Concat([]any{issuer[:]}, some, slices.Repeat(some[:1], size-len(some)))
-			query := "SELECT serial, reason, revoked_at, compromised_at FROM revocation WHERE issuer = ? AND serial IN " + marks(size)
+			some = padded(some)
+			args := slices.Concat([]any{issuer[:]}, some)
+			query := "SELECT serial, reason, revoked_at, compromised_at FROM revocation WHERE issuer = ? AND serial IN " + marks(len(some))
 			if err := s.db.Protected().Each(ctx, note, query, args...); err != nil {
 				return err
 			}
@@ -56,6 +55,12 @@ func (s *Reader) addRevocations(ctx context.Context, certs []ca.StoredCertificat
 }
 
 func serialKey(issuer [32]byte, serial []byte) string { return string(issuer[:]) + string(serial) }
+
+// padded fills a list, which is not empty, up to a power of two, so that there are few different statements.
+func padded(values []any) []any {
+	size := 1 << bits.Len(uint(len(values)-1))
+	return slices.Concat(values, slices.Repeat(values[:1], size-len(values)))
+}
 
 // marks returns a list of n placeholders, at least one.
 func marks(n int) string { return "(?" + strings.Repeat(", ?", n-1) + ")" }

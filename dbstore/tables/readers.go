@@ -94,7 +94,7 @@ func (r readers) SSHCertificates() *sshcerts.Reader { return sshcerts.NewReader(
 // CAStorage returns what package ca reads.
 func (r readers) CAStorage() ca.Storage {
 	rows := r.CA()
-	return ca.Storage{Issuers: rows, Certificates: rows, Keys: rows, CRLs: rows, Inventory: r.Inventory()}
+	return ca.Storage{Issuers: rows, Certificates: rows, Keys: rows, CRLs: rows, Chains: rows, Inventory: r.Inventory()}
 }
 
 // VerifySource returns the readers that a verification of this database needs.

@@ -13,6 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/credential"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
@@ -58,7 +59,12 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 		if err != nil {
 			return nil, err
 		}
-		if err := s.cfg.Credentials.Confirm(ctx, e.renews); err != nil {
+
+		err = s.cfg.Credentials.Confirm(ctx, e.renews)
+		if refusal.Is(err, refusal.Denied) {
+			return nil, errors.Join(err, s.cfg.Revoker.Revoke(context.WithoutCancel(ctx), revocation.Undelivered(cert)))
+		}
+		if err != nil {
 			return nil, err
 		}
 		return cert, nil

@@ -86,6 +86,9 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 	if found.Predecessor {
 		ask.Certificate = found.DER
 	}
+	if !own {
+		ask.May = func(renewal *ca.Certificate) error { return c.Require(rbac.RevokeCertificates, resourceOf(renewal)) }
+	}
 
 	if err := s.cfg.Revoker.Revoke(ctx, ask); err != nil && !refusal.Is(err, refusal.AlreadyRevoked) {
 		return nil, err

@@ -22,7 +22,7 @@ const (
 	// Expired is sent when a certificate has expired, and no valid certificate has replaced it.
 	Expired Type = "certificate.expired"
 
-	// CRLOld is sent when a CRL is out of date or cannot be published.
+	// CRLOld is sent when a CRL is out of date, cannot be published, or lacks a certificate that a revocation covers.
 	CRLOld Type = "crl.old"
 
 	// OCSPOld is sent when an OCSP responder cannot answer.

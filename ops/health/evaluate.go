@@ -29,10 +29,10 @@ func Evaluate(f *Facts) *Report {
 		server.clock, server.disks, server.hsms, server.moduleWarnings, server.settings,
 		issuers.issuance, issuers.unusableIssuers, issuers.issuerEnds, issuers.subordinateEnds,
 		issuers.successors, issuers.unfinishedRotations,
-		revocation.crls, revocation.responders, revocation.deliveries,
+		revocation.crls, revocation.responders, revocation.deliveries, revocation.escaped,
 		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
 		backups.recoveryLosses, backups.restore, backups.archive,
-		access.https, access.credentials, access.policyMistakes, access.endpoints,
+		access.https, access.credentials, access.policyMistakes, access.endpoints, access.renewals,
 		j.qualifySummaries, features.unusedFeatures, server.oneUser, server.signingLimits, server.protection,
 	} {
 		check()

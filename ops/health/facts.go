@@ -105,6 +105,7 @@ type Stored struct {
 	PatternMistakes []PatternMistake
 	Retried         []jobs.Job // CRL uploads and notifications that keep failing
 	SigningLimits   SigningLimits
+	Chains          Chains
 
 	Evaluators []func(*healthcheck.Present) healthcheck.Verdict // the evaluators of the features, each with the facts that it has collected
 	Use        Use                                              // empty in development

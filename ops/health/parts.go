@@ -47,6 +47,7 @@ type Parts struct {
 	Uploads       *publish.Publisher
 	Keyless       keyless.Issuers
 	Endpoints     *endpoint.Watcher
+	Chains        *ChainSurvey
 	SigningLimits SigningLimitSource
 	Features      Features
 	Dev           bool // features are on to be tried, so none is noted as unused
@@ -179,6 +180,7 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 		return s, fmt.Errorf("reading the owners of service accounts: %w", err)
 	}
 
+	s.Chains = p.Chains.recent(ctx)
 	return s, nil
 }
 

@@ -2,11 +2,8 @@ package ra
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"strings"
-	"sync"
 	"time"
 
 	"chancery/admin"
@@ -15,7 +12,6 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/revocation"
-	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -29,7 +25,7 @@ type BulkOutcome struct {
 
 func (s *Service) bulkRequest(by admin.Caller, why Revocation) revocation.BulkRequest {
 	return revocation.BulkRequest{
-		Reason: why.Reason, Comment: why.Comment, Since: why.Since, SameKey: why.SameKey,
+		Reason: why.Reason, Comment: why.Comment, Since: why.Since, Extent: why.Extent,
 		Requester: by.Actor(), Client: by.Address, May: s.revocableBy(by.Principal),
 	}
 }
@@ -81,8 +77,8 @@ type Search struct {
 	Text    string
 	At      time.Time
 	Limit   int    // the most certificates to select
-	SameKey bool   // also the other certificates of their keys
 	Comment string // as in [Revocation]
+	revocation.Extent
 }
 
 // Selection is the result of [Service.Select]. Only the certificates that were counted can be revoked with it.
@@ -96,78 +92,12 @@ type Selection struct {
 
 // Select finds the results of a search that the caller may revoke. It changes nothing. Errors: [*certsearch.Error].
 func (s *Service) Select(ctx context.Context, by admin.Caller, search Search) (*Selection, error) {
-	sel := &Selection{service: s, by: by, search: search}
-	if err := sel.choose(ctx, s.Inventory.Certificates); err != nil {
+	query := ca.Query{At: search.At, Within: ca.Revocable(by.Principal)}
+	chosen, err := revocation.Choose(ctx, s.Inventory.Certificates, search.Text, query, search.Limit, s.revocableBy(by.Principal))
+	if err != nil {
 		return nil, err
 	}
-	if !search.SameKey || sel.More || !sel.NeedsApproval() {
-		return sel, nil
-	}
-
-	// Officers approve a fixed list, so the other certificates of the keys must be on it.
-	if by.MustSign() {
-		return nil, refusal.New(refusal.NeedsVotes, "/same_key",
-			"revoking %d certificates needs the officers' approval, and an officer's own request cannot include same_key; "+
-				"send it with a token, or revoke by key (--of-key)", sel.Number)
-	}
-	if err := sel.choose(ctx, sel.findWithSameKey()); err != nil {
-		return nil, err
-	}
-	return sel, nil
-}
-
-// finder returns a page of search results.
-type finder = func(context.Context, ca.Query) (ca.Page, error)
-
-func (sel *Selection) choose(ctx context.Context, find finder) (err error) {
-	query := ca.Query{At: sel.search.At, Within: ca.Revocable(sel.by.Principal)}
-	sel.Chosen, err = revocation.Choose(ctx, find, sel.search.Text, query, sel.search.Limit, sel.service.revocableBy(sel.by.Principal))
-	return err
-}
-
-// findWithSameKey returns a search in which each certificate that may be revoked is followed by the other certificates of its key. It fails
-// if it would have to leave one of them out.
-func (sel *Selection) findWithSameKey() finder {
-	inventory := sel.service.Inventory
-	listed := map[[2]string]bool{}
-
-	return func(ctx context.Context, q ca.Query) (ca.Page, error) {
-		page, err := inventory.Certificates(ctx, q)
-		if err != nil {
-			return page, err
-		}
-
-		out := ca.Page{Next: page.Next}
-		for _, cert := range page.Certificates {
-			if listed[[2]string{cert.Issuer, cert.Serial}] || MayRevoke(sel.by.Principal, cert) != nil || len(listed) > sel.search.Limit {
-				continue
-			}
-
-			others, err := inventory.SameKey(ctx, cert)
-			if err != nil {
-				return out, err
-			}
-			if len(others)+1 >= ca.MaxSameKey {
-				return out, refusal.New(refusal.Invalid, "/same_key",
-					"the key of %s has %d or more certificates; revoke by that key first (--of-key), then repeat this request",
-					cert.Serial, ca.MaxSameKey)
-			}
-
-			for _, one := range append([]*ca.Certificate{cert}, others...) {
-				if MayRevoke(sel.by.Principal, one) != nil {
-					return out, refusal.New(refusal.Invalid, "/same_key",
-						"the key of %s has a certificate that you may not revoke; leave out same_key and tell an administrator",
-						cert.Serial)
-				}
-				if id := [2]string{one.Issuer, one.Serial}; !listed[id] {
-					listed[id] = true
-					out.Certificates = append(out.Certificates, one)
-				}
-			}
-		}
-
-		return out, nil
-	}
+	return &Selection{Chosen: chosen, service: s, by: by, search: search}, nil
 }
 
 // NeedsApproval reports whether the certificates are so many that officers must approve their revocation.
@@ -189,8 +119,8 @@ func (sel *Selection) Revoke(ctx context.Context, reason ca.Reason) (BulkOutcome
 		return BulkOutcome{Request: request}, err
 	}
 
-	bulk := sel.service.bulkRequest(sel.by, Revocation{Reason: reason, Comment: sel.search.Comment, SameKey: sel.search.SameKey})
-	bulk.May = sel.onlyCounted(bulk.May)
+	bulk := sel.service.bulkRequest(sel.by, Revocation{Reason: reason, Comment: sel.search.Comment, Extent: sel.search.Extent})
+	bulk.Counted = sel.checkCounted
 	result, err := sel.service.Revoker.RevokeFound(ctx, bulk, sel.Query)
 	return bulkOutcome(sel.by, result), err
 }
@@ -205,36 +135,11 @@ func (e UncountedError) Error() string {
 // Objection implements [feature.Objection].
 func (e UncountedError) Objection() (detail string, conflict bool) { return e.Error(), true }
 
-// onlyCounted narrows a check to the certificates that were counted. With SameKey it also admits the others of their keys, which are
-// checked after them.
-func (sel *Selection) onlyCounted(may func(*ca.Certificate) error) func(*ca.Certificate) error {
-	var keys sync.Map
-
-	return func(cert *ca.Certificate) error {
-		if err := may(cert); err != nil {
-			return err
-		}
-
-		allowed := sel.Has(cert)
-		if sel.search.SameKey {
-			parsed, err := certfile.Parse(cert.DER)
-			if err != nil {
-				return err
-			}
-
-			key := sha256.Sum256(parsed.RawSubjectPublicKeyInfo)
-			if allowed {
-				keys.Store(key, true)
-			} else {
-				_, allowed = keys.Load(key)
-			}
-		}
-
-		if !allowed {
-			return UncountedError{cert.Serial}
-		}
-		return nil
+func (sel *Selection) checkCounted(cert *ca.Certificate) error {
+	if !sel.Has(cert) {
+		return UncountedError{cert.Serial}
 	}
+	return nil
 }
 
 func (sel *Selection) request(ctx context.Context, reason ca.Reason) (*admin.Approval, error) {
@@ -255,6 +160,13 @@ func (sel *Selection) Draft(ctx context.Context, reason ca.Reason) (*admin.Revok
 		return nil, err
 	}
 
+	// Officers sign the list and the cause, and nothing else may decide what their approval does.
+	if sel.search.Only {
+		return nil, refusal.New(refusal.Invalid, "/only",
+			"revoking %d search results needs the officers' approval, which always includes what they cover; to revoke less, "+
+				"give the serials", sel.Number)
+	}
+
 	// The list is recorded permanently, so the approvals service must have room for the request. Officers who sign have no limit of their
 	// own.
 	limited := sel.by.Proposer()
@@ -266,11 +178,7 @@ func (sel *Selection) Draft(ctx context.Context, reason ca.Reason) (*admin.Revok
 	}
 
 	parameters := &admin.RevokeManyParameters{Search: sel.search.Text, Cause: reason.String()}
-	parameters.Reason = sel.search.Comment
-	if sel.search.SameKey {
-		parameters.Reason = strings.TrimSuffix("includes all other certificates with the same keys; "+sel.search.Comment, "; ")
-	}
-	parameters.Reason = audit.Text(parameters.Reason, admin.MaxReason) // a request takes nothing else
+	parameters.Reason = audit.Text(sel.search.Comment, admin.MaxReason) // a request takes nothing else
 	if err := sel.service.Lists.KeepChosen(ctx, &sel.Chosen, parameters, sel.by.Actor(), sel.by.Address); err != nil {
 		return nil, err
 	}

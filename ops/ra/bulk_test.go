@@ -16,8 +16,8 @@ import (
 
 var someKey = strings.Repeat("ab", 32)
 
-func search(sameKey bool) ra.Search {
-	return ra.Search{Text: "example", At: time.Now(), Limit: 10, SameKey: sameKey}
+func search() ra.Search {
+	return ra.Search{Text: "example", At: time.Now(), Limit: 10}
 }
 
 // crowded has two certificates, of which one caller may revoke only one without approval.
@@ -58,21 +58,18 @@ func TestSelectionLeavesOutWhatTheCallerMayNotRevoke(t *testing.T) {
 	f.add("issuing", false)
 	f.add("issuing", true)
 	f.add("other", false)
-	expect.Equal(t, "selected", must(f.Select(t.Context(), reader, search(false))).Number, 1)
+	expect.Equal(t, "selected", must(f.Select(t.Context(), reader, search())).Number, 1)
 }
 
-func TestOnlyCountedCertificatesAndTheirKeysAreRevoked(t *testing.T) {
-	for _, sameKey := range []bool{false, true} {
-		f := newFixture()
-		counted := f.add("issuing", false)
-		must(must(f.Select(t.Context(), limited, search(sameKey))).Revoke(t.Context(), ca.KeyCompromise))
+func TestOnlyCountedSearchResultsAreRevoked(t *testing.T) {
+	f := newFixture()
+	counted := f.add("issuing", false)
+	must(must(f.Select(t.Context(), limited, search())).Revoke(t.Context(), ca.KeyCompromise))
 
-		may := f.bulk[0].May
-		expect.Equal(t, "the check of a counted certificate", may(counted), nil)
-		expect.Equal(t, "its twin is admitted", may(f.twin(counted, "issuing")) == nil, sameKey)
-		if err := may(f.add("issuing", false)); !errors.As(err, &ra.UncountedError{}) {
-			t.Errorf("the check of a later certificate = %v, want UncountedError", err)
-		}
+	check := f.bulk[0].Counted
+	expect.Equal(t, "the check of a counted certificate", check(counted), nil)
+	if err := check(f.add("issuing", false)); !errors.As(err, &ra.UncountedError{}) {
+		t.Errorf("the check of a later certificate = %v, want UncountedError", err)
 	}
 }
 
@@ -87,7 +84,7 @@ func TestManyCertificatesNeedApproval(t *testing.T) {
 	for alone, needsApproval := range map[int]bool{0: false, 1: true, 2: false} {
 		f := crowded()
 		f.RevokeAlone = alone
-		outcome := must(must(f.Select(t.Context(), limited, search(false))).Revoke(t.Context(), ca.Superseded))
+		outcome := must(must(f.Select(t.Context(), limited, search())).Revoke(t.Context(), ca.Superseded))
 
 		if requested := outcome.Request != nil; requested != needsApproval || (len(f.bulk) == 0) != needsApproval {
 			t.Errorf("limit %d: requested %t, %d revocations; want requested: %t", alone, requested, len(f.bulk), needsApproval)
@@ -98,7 +95,7 @@ func TestManyCertificatesNeedApproval(t *testing.T) {
 func TestRefusedRequestRecordsNoList(t *testing.T) {
 	f := crowded()
 	revoke := func(by admin.Caller) error {
-		_, err := must(f.Select(t.Context(), by, search(false))).Revoke(t.Context(), ca.Superseded)
+		_, err := must(f.Select(t.Context(), by, search())).Revoke(t.Context(), ca.Superseded)
 		return err
 	}
 
@@ -107,28 +104,36 @@ func TestRefusedRequestRecordsNoList(t *testing.T) {
 
 	f.roomErr = errors.New("too many requests")
 	expect.ErrorIs(t, "a request without room", revoke(limited), f.roomErr)
-	_, err := must(f.Select(t.Context(), officer, search(false))).Draft(t.Context(), ca.Superseded)
+	_, err := must(f.Select(t.Context(), officer, search())).Draft(t.Context(), ca.Superseded)
 	expect.ErrorIs(t, "a draft without room", err, f.roomErr)
 
 	expect.Equal(t, "lists, requests and revocations", len(f.lists)+len(f.proposed)+len(f.bulk), 0)
 }
 
-func TestListForOfficersHasAllCertificatesOfTheKeysOrNone(t *testing.T) {
+func TestOfficersAreNotAskedToRevokeLess(t *testing.T) {
 	f := crowded()
-	f.twin(f.certs[0], "issuing")
-	expect.Equal(t, "selected with their keys", must(f.Select(t.Context(), limited, search(true))).Number, 3)
+	limitedSearch := search()
+	limitedSearch.Only = true
 
-	_, err := f.Select(t.Context(), officer, search(true))
-	wantRefusal(t, err, refusal.NeedsVotes)
-
-	f.twin(f.certs[0], "other")
-	_, err = f.Select(t.Context(), limited, search(true))
+	_, err := must(f.Select(t.Context(), limited, limitedSearch)).Revoke(t.Context(), ca.KeyCompromise)
 	wantRefusal(t, err, refusal.Invalid)
+	expect.Equal(t, "requests", len(f.proposed), 0)
+}
+
+func TestEscapedCertificatesNeedAnUnlimitedRole(t *testing.T) {
+	f := newFixture()
+	_, err := f.Escaped(t.Context(), limited.Principal)
+	wantForbidden(t, err, rbac.RevokeCertificates)
+	_, err = f.RevokeEscaped(t.Context(), limited, "")
+	wantForbidden(t, err, rbac.RevokeCertificates)
+
+	must(f.RevokeEscaped(t.Context(), unlimited, ""))
+	expect.Equal(t, "revocations", len(f.bulk), 1)
 }
 
 func TestOnlyItsAuthorSubmitsADraft(t *testing.T) {
 	f := crowded()
-	draft := must(must(f.Select(t.Context(), officer, search(false))).Draft(t.Context(), ca.Superseded))
+	draft := must(must(f.Select(t.Context(), officer, search())).Draft(t.Context(), ca.Superseded))
 	expect.Equal(t, "the check for its author", f.CheckRevocationDraft(t.Context(), officer.Principal, *draft), nil)
 
 	another := officer.Principal

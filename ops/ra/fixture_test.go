@@ -56,6 +56,7 @@ type fixture struct {
 
 	certs     []*ca.Certificate
 	sameKey   []*ca.Certificate
+	chain     []ca.ChainMember
 	revokeErr error
 	roomErr   error
 	request   *admin.Approval
@@ -144,6 +145,34 @@ func (backend) Missing(string) error { return refusal.New(refusal.NotFound, "ser
 func (b backend) Revoke(_ context.Context, r revocation.Request) error {
 	b.revoked = append(b.revoked, r)
 	return b.revokeErr
+}
+
+func (b backend) RevokeListing(ctx context.Context, r revocation.Request) ([]*ca.Certificate, error) {
+	return nil, b.Revoke(ctx, r)
+}
+
+func (b backend) Chains(context.Context, []string) ([]ca.ChainMember, error) { return b.chain, nil }
+
+func (b backend) Cover(ctx context.Context, _ revocation.Scope, named []*ca.Certificate) ([]revocation.Covered, error) {
+	if len(named) == 0 {
+		return nil, nil
+	}
+	return b.Escaped(ctx)
+}
+
+func (b backend) CoverKey(ctx context.Context, _ revocation.Scope, _ [32]byte) ([]revocation.Covered, error) {
+	return b.Escaped(ctx)
+}
+
+func (b backend) Escaped(context.Context) (covered []revocation.Covered, err error) {
+	for _, c := range b.sameKey {
+		covered = append(covered, revocation.Covered{Certificate: c})
+	}
+	return covered, nil
+}
+
+func (b backend) RevokeEscaped(ctx context.Context, r revocation.BulkRequest) (revocation.BulkResult, error) {
+	return b.RevokeFound(ctx, r, ca.Query{})
 }
 
 func (b backend) Release(_ context.Context, r revocation.ReleaseRequest) error {

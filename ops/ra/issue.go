@@ -8,8 +8,10 @@ import (
 
 	"chancery/admin"
 	"chancery/api/rbac"
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/credential"
 	"chancery/internal/refusal"
 )
 
@@ -19,6 +21,7 @@ type Order struct {
 	service *Service
 	by      admin.Caller
 	on      rbac.Resource
+	access  audit.Fact // of the caller, on which the certificate's renewals depend
 }
 
 // NewOrder checks the caller's permission on the issuer that would really sign. If issuer is "", the profile or the CA chooses it.
@@ -27,7 +30,12 @@ func (s *Service) NewOrder(ctx context.Context, by admin.Caller, profile, issuer
 	if err := by.Require(rbac.IssueCertificates, on); err != nil {
 		return nil, err
 	}
-	return &Order{s, by, on}, nil
+
+	access, err := credential.AccessFact(by.Principal)
+	if err != nil {
+		return nil, err
+	}
+	return &Order{service: s, by: by, on: on, access: access}, nil
 }
 
 func (o *Order) complete(r ca.Request) ca.Request {
@@ -35,6 +43,7 @@ func (o *Order) complete(r ca.Request) ca.Request {
 	r.Issuer = o.on.Issuer
 	r.Requester = o.by.Actor()
 	r.Client = o.by.Address
+	r.Evidence = append(slices.Clip(r.Evidence), o.access)
 	return r
 }
 

@@ -2,15 +2,17 @@ package ra
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/credential"
 	"chancery/ca/renewal"
+	"chancery/ca/revocation"
+	"chancery/internal/refusal"
 )
 
 // Renewal is the request of a client that has authenticated with the certificate to be renewed.
@@ -33,7 +35,6 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (*ca.Certificate, error)
 	}
 
 	old := proof.Record
-	evidence := audit.Evidence{{Name: "request", Value: "POST /api/v1/renew with the certificate " + old.Serial}}
 	issued, err := s.issue(ctx, ca.Request{
 		Profile:   old.Profile,
 		Issuer:    old.Issuer,
@@ -41,14 +42,20 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (*ca.Certificate, error)
 		Renews:    proof.Certificate,
 		Requester: credential.RenewalPrefix + old.Serial,
 		Client:    r.Address,
-		Evidence:  append(evidence, proof.Origin.Facts()...),
+		Evidence:  proof.RenewalEvidence(),
+
+		RenewsUntil: proof.Origin.Ends,
 	}, r.IdempotencyKey)
 	if err != nil {
 		undo()
 		return nil, err
 	}
 
-	if err := s.Credentials.Confirm(ctx, proof); err != nil {
+	err = s.Credentials.Confirm(ctx, proof)
+	if refusal.Is(err, refusal.Denied) {
+		return nil, errors.Join(err, s.Revoker.Revoke(ctx, revocation.Undelivered(issued)))
+	}
+	if err != nil {
 		return nil, err
 	}
 	return issued, nil

@@ -20,16 +20,19 @@ type Revocation struct {
 	Reason ca.Reason
 	// Comment is the caller's own text, for the audit log.
 	Comment string
-	// Since is when the key was compromised, or zero. A date is a fact about the key, so it implies SameKey.
+	// Since is when the key was compromised, or zero.
 	Since time.Time
-	// SameKey extends a keyCompromise to the other certificates of the key that the caller may revoke.
-	SameKey bool
+	revocation.Extent
+}
+
+func (r Revocation) scope() revocation.Scope {
+	return revocation.Scope{Extent: r.Extent, Reason: r.Reason, Since: r.Since}
 }
 
 // Revoked is the outcome of revoking one certificate.
 type Revoked struct {
 	Already    bool              // the certificate was revoked before; its date and reason are unchanged
-	Others     int               // valid certificates with the same key that were revoked too
+	Also       []*ca.Certificate // what the revocation has covered
 	StillValid []*ca.Certificate // the other certificates of a compromised key, as far as the caller may read them
 }
 
@@ -139,64 +142,85 @@ func (s *Service) FindByFile(ctx context.Context, by admin.Principal, file strin
 	return cert, nil
 }
 
-// Revoke revokes a certificate, or puts it on hold. It is safe to repeat. The named certificate is revoked before the others of its
-// key, because that blocks the key.
+// Revoke revokes a certificate or puts it on hold, with all that this covers. It is safe to repeat.
 //
-// The outcome is also valid with the refusal [refusal.Unpublished], and with a failure that interrupted the revocation of a whole key.
+// The outcome is also valid with the refusals [refusal.Unpublished] and [refusal.WrongState], and with a failure that interrupted it.
 func (s *Service) Revoke(ctx context.Context, by admin.Caller, cert *ca.Certificate, why Revocation) (Revoked, error) {
 	if err := MayRevoke(by.Principal, cert); err != nil {
 		return Revoked{}, err
 	}
 
 	request := revocation.Request{
-		Issuer: cert.Issuer, Serial: cert.Serial, Reason: why.Reason, Comment: why.Comment, Since: why.Since,
-		Requester: by.Actor(), Client: by.Address,
+		Issuer: cert.Issuer, Serial: cert.Serial, Reason: why.Reason, Comment: why.Comment, Since: why.Since, Extent: why.Extent,
+		Requester: by.Actor(), Client: by.Address, May: s.revocableBy(by.Principal),
 	}
 	if cert.Predecessor {
 		request.Certificate = cert.DER
 	}
-	compromised := why.Reason == ca.KeyCompromise
-	wholeKey := compromised && (why.SameKey || !why.Since.IsZero())
-	var validBefore []*ca.Certificate
-	if wholeKey {
-		request.Others = s.revocableBy(by.Principal)
-		validBefore, _ = s.Inventory.SameKey(ctx, cert) // only for the count, which must not hold up a revocation
-	}
 
-	outcome := s.Revoker.Revoke(ctx, request)
-	out := Revoked{Already: revocation.WasRevoked(outcome)}
+	also, outcome := s.Revoker.RevokeListing(ctx, request)
+	out := Revoked{Already: revocation.WasRevoked(outcome), Also: also}
 	if refusal.Is(outcome, refusal.AlreadyRevoked) {
 		outcome = nil
 	}
 
 	recorded := outcome == nil || refusal.Is(outcome, refusal.Unpublished)
-	interrupted := wholeKey && refusal.As(outcome) == nil
-	if compromised && (recorded || interrupted) {
+	interrupted := refusal.As(outcome) == nil
+	if why.Reason == ca.KeyCompromise && (recorded || interrupted) {
 		others, err := s.Inventory.SameKey(ctx, cert)
 		if err != nil && recorded {
-			return Revoked{}, err
+			return out, err
 		}
 		out.StillValid = readable(by.Principal, others)
-		out.Others = max(0, len(readable(by.Principal, validBefore))-len(out.StillValid))
 	}
 
 	return out, outcome
 }
 
-// RevocableWithKey lists the other valid certificates that have the key of cert, and that the caller may revoke.
-func (s *Service) RevocableWithKey(ctx context.Context, by admin.Principal, cert *ca.Certificate) ([]*ca.Certificate, error) {
-	others, err := s.Inventory.SameKey(ctx, cert)
+// Release ends the hold of a certificate, and of the others in its renewal chain, which it returns.
+func (s *Service) Release(ctx context.Context, by admin.Caller, cert *ca.Certificate, comment string) (also []*ca.Certificate, err error) {
+	if err := by.Require(rbac.RevokeCertificates, cert.Resource()); err != nil {
+		return nil, err
+	}
+
+	also, err = s.heldWith(ctx, by.Principal, cert)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(others), func(other *ca.Certificate) bool { return MayRevoke(by, other) != nil }), nil
+
+	// The named certificate comes last, so that a release that was interrupted can be repeated.
+	for _, one := range append(slices.Clip(also), cert) {
+		request := revocation.ReleaseRequest{
+			Issuer: one.Issuer, Serial: one.Serial, Requester: by.Actor(), Client: by.Address, Comment: comment,
+		}
+		if err := s.Revoker.Release(ctx, request); err != nil {
+			return nil, err
+		}
+	}
+	return also, nil
 }
 
-// Release ends the hold of a certificate.
-func (s *Service) Release(ctx context.Context, by admin.Caller, cert *ca.Certificate, comment string) error {
-	if err := by.Require(rbac.RevokeCertificates, cert.Resource()); err != nil {
-		return err
+// heldWith returns the other certificates on hold in the renewal chain of one that is on hold. The caller must be allowed to release all.
+func (s *Service) heldWith(ctx context.Context, by admin.Principal, cert *ca.Certificate) (held []*ca.Certificate, err error) {
+	isHeld := func(c *ca.Certificate) bool { return c.Revoked != nil && c.Revoked.Reason == ca.CertificateHold }
+	if cert.Predecessor || !isHeld(cert) {
+		return nil, nil
 	}
-	return s.Revoker.Release(ctx,
-		revocation.ReleaseRequest{Issuer: cert.Issuer, Serial: cert.Serial, Requester: by.Actor(), Client: by.Address, Comment: comment})
+
+	members, err := s.Inventory.Chains(ctx, []string{cert.Serial})
+	if err != nil {
+		return nil, err
+	}
+
+	for _, m := range members {
+		if !isHeld(m.Certificate) {
+			continue
+		}
+		if err := by.Require(rbac.RevokeCertificates, m.Resource()); err != nil {
+			return nil, err
+		}
+		m.Revoked = nil // as it is about to be
+		held = append(held, m.Certificate)
+	}
+	return held, nil
 }

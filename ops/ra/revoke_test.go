@@ -3,6 +3,7 @@ package ra_test
 import (
 	"errors"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -20,7 +21,7 @@ import (
 
 var (
 	superseded = ra.Revocation{Reason: ca.Superseded}
-	wholeKey   = ra.Revocation{Reason: ca.KeyCompromise, SameKey: true}
+	wholeKey   = ra.Revocation{Reason: ca.KeyCompromise}
 )
 
 func TestUnreadableCertificateSeemsNotToExist(t *testing.T) {
@@ -40,6 +41,7 @@ func TestRevocationRecordsTheCaller(t *testing.T) {
 	must(f.Revoke(t.Context(), officer, cert, superseded))
 
 	want := revocation.Request{Issuer: "issuing", Serial: cert.Serial, Reason: ca.Superseded, Requester: "officer:dan", Client: "192.0.2.7"}
+	f.revoked[0].May = nil
 	if !reflect.DeepEqual(f.revoked, []revocation.Request{want}) {
 		t.Errorf("revoked %+v, want %+v", f.revoked, want)
 	}
@@ -51,7 +53,8 @@ func TestRoleMustCoverTheCertificate(t *testing.T) {
 
 	_, err := f.Revoke(t.Context(), reader, cert, superseded)
 	wantForbidden(t, err, rbac.RevokeCertificates)
-	wantForbidden(t, f.Release(t.Context(), reader, cert, ""), rbac.RevokeCertificates)
+	_, err = f.Release(t.Context(), reader, cert, "")
+	wantForbidden(t, err, rbac.RevokeCertificates)
 	_, err = f.FindByFile(t.Context(), reader.Principal, string(certfile.PEM(cert.DER)))
 	wantForbidden(t, err, rbac.RevokeCertificates)
 
@@ -94,33 +97,53 @@ func TestAmbiguousSerialNeedsTheMatchingCertificate(t *testing.T) {
 	}
 }
 
-func TestOnlyACompromiseExtendsToTheKey(t *testing.T) {
-	for why, extends := range map[ra.Revocation]bool{
-		{Reason: ca.KeyCompromise}:                    false,
-		{Reason: ca.Superseded, SameKey: true}:        false,
-		{Reason: ca.KeyCompromise, SameKey: true}:     true,
-		{Reason: ca.KeyCompromise, Since: time.Now()}: true,
-	} {
-		f := newFixture()
-		must(f.Revoke(t.Context(), limited, f.add("issuing", false), why))
-		if got := f.revoked[0].Others != nil; got != extends {
-			t.Errorf("%+v extends to the key: %t, want %t", why, got, extends)
-		}
-	}
-}
-
-func TestSameKeyReachesOnlyWhatTheCallerMayRevoke(t *testing.T) {
+func TestRevocationCoversOnlyWhatTheCallerMayRevoke(t *testing.T) {
 	f := newFixture()
 	cert := f.add("issuing", false)
 	own := f.twin(cert, "issuing")
 	foreign := f.twin(cert, "other")
 
 	revoked := must(f.Revoke(t.Context(), limited, cert, wholeKey))
-	expect.Equal(t, "the check of the caller's own twin", f.revoked[0].Others(own), nil)
-	wantRefusal(t, f.revoked[0].Others(foreign), refusal.NotFound)
+	expect.Equal(t, "the check of the caller's own twin", f.revoked[0].May(own), nil)
+	wantRefusal(t, f.revoked[0].May(foreign), refusal.NotFound)
 	expect.Equal(t, "certificates that are reported as valid", len(revoked.StillValid), 1)
+}
 
-	expect.Equal(t, "twins that a reader may revoke", len(must(f.RevocableWithKey(t.Context(), reader.Principal, cert))), 1)
+func TestCoverageHidesWhatTheCallerMayNotRead(t *testing.T) {
+	f := newFixture()
+	cert := f.add("issuing", false)
+	own := f.twin(cert, "issuing")
+	f.twin(cert, "other")
+
+	got := must(f.CoverSerials(t.Context(), limited.Principal, []string{cert.Serial}, wholeKey))
+	if !slices.Equal(got.Certificates, []*ca.Certificate{own}) || got.Hidden != 1 {
+		t.Errorf("CoverSerials = %+v, want the caller's own twin, and one that is hidden", got)
+	}
+
+	foreign := []*ca.Certificate{f.add("other", false)}
+	expect.Equal(t, "the coverage of another's certificate", must(f.Cover(t.Context(), reader.Principal, foreign, wholeKey)), ra.Coverage{})
+
+	_, err := f.CoverKey(t.Context(), limited.Principal, someKey, wholeKey)
+	wantForbidden(t, err, rbac.RevokeCertificates)
+}
+
+func TestReleaseCoversTheHeldChain(t *testing.T) {
+	f := newFixture()
+	hold := func(c *ca.Certificate) *ca.Certificate {
+		c.Revoked = &ca.Revocation{Reason: ca.CertificateHold}
+		return c
+	}
+	cert := hold(f.add("issuing", false))
+	renewal := hold(f.add("other", false))
+	f.chain = []ca.ChainMember{{Certificate: renewal}, {Certificate: f.add("issuing", false)}}
+
+	_, err := f.Release(t.Context(), limited, cert, "")
+	wantForbidden(t, err, rbac.RevokeCertificates)
+	expect.Equal(t, "releases by a limited role", len(f.released), 0)
+
+	also := must(f.Release(t.Context(), unlimited, cert, ""))
+	expect.Equal(t, "the others", len(also), 1)
+	expect.Equal(t, "the releases", []string{f.released[0].Serial, f.released[1].Serial}, []string{renewal.Serial, cert.Serial})
 }
 
 func TestRepeatedRevocationSucceeds(t *testing.T) {

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 	os.Exit(catest.Run(m))
 }
 
-// On a real CA, a compromise is first reported without SameKey. Repeating it with SameKey finishes the work, also for a hold.
+// On a real CA, a compromise is first limited to one certificate. Repeating it without the limit finishes the work, also for a hold.
 func TestSameKeyRevokesEveryCertificateOfTheKey(t *testing.T) {
 	home := catest.Shared(t)
 	service := &ra.Service{Inventory: home.Authority.Inventory, Revoker: home.Authority.Revoker}
@@ -31,13 +31,13 @@ func TestSameKeyRevokesEveryCertificateOfTheKey(t *testing.T) {
 	held := home.Issue(t, home.Authority, request)
 	home.Revoke(t, held.Serial, ca.CertificateHold)
 
-	first := must(service.Revoke(t.Context(), limited, named, ra.Revocation{Reason: ca.KeyCompromise}))
-	expect.Equal(t, "certificates that stay valid without SameKey", len(first.StillValid), 2)
+	first := must(service.Revoke(t.Context(), limited, named, ra.Revocation{Reason: ca.KeyCompromise, Only: true}))
+	expect.Equal(t, "certificates that stay valid with Only", len(first.StillValid), 2)
 
 	second := must(service.Revoke(t.Context(), limited, named, wholeKey))
 	expect.Equal(t, "Already", second.Already, true)
-	expect.Equal(t, "Others", second.Others, 2)
-	expect.Equal(t, "certificates that stay valid with SameKey", len(second.StillValid), 0)
+	expect.Equal(t, "Also", len(second.Also), 2)
+	expect.Equal(t, "certificates that stay valid without Only", len(second.StillValid), 0)
 
 	for _, cert := range []*ca.Certificate{valid, held} {
 		now := must(service.Find(t.Context(), limited.Principal, cert.HexSerial()))

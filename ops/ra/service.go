@@ -72,12 +72,18 @@ type Inventory interface {
 	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
 	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
 	SameKey(ctx context.Context, c *ca.Certificate) ([]*ca.Certificate, error)
+	Chains(ctx context.Context, serials []string) ([]ca.ChainMember, error)
 	Missing(serial string) error
 }
 
 // Revoker is implemented by [*revocation.Revoker].
 type Revoker interface {
 	Revoke(ctx context.Context, r revocation.Request) error
+	RevokeListing(ctx context.Context, r revocation.Request) ([]*ca.Certificate, error)
+	Cover(ctx context.Context, s revocation.Scope, named []*ca.Certificate) ([]revocation.Covered, error)
+	CoverKey(ctx context.Context, s revocation.Scope, key [32]byte) ([]revocation.Covered, error)
+	Escaped(ctx context.Context) ([]revocation.Covered, error)
+	RevokeEscaped(ctx context.Context, r revocation.BulkRequest) (revocation.BulkResult, error)
 	Release(ctx context.Context, r revocation.ReleaseRequest) error
 	RevokeMany(ctx context.Context, r revocation.BulkRequest, serials iter.Seq2[string, error]) (revocation.BulkResult, error)
 	RevokeKey(ctx context.Context, r revocation.BulkRequest, key [32]byte) (revocation.BulkResult, error)

@@ -47,6 +47,14 @@ func describeBulkRevocation(p admin.RevokeManyParameters) request.Description {
 		phrase.Of("Clients that check revocation will reject these certificates. Their holders will need new certificates."))
 	d.Heading = phrase.Count(p.Number, "%s certificate to revoke", "%s certificates to revoke")
 	d.Rows = []request.Row{request.Fact("Search", p.Search).Stated(), request.Fact("Reason", p.Cause)}
+
+	switch p.Cause {
+	case ca.Superseded.String():
+	case ca.KeyCompromise.String():
+		d.Rows = append(d.Rows, request.Fact("Also revoked", phrase.Of("all certificates with the same keys, and all renewal chains")))
+	default:
+		d.Rows = append(d.Rows, request.Fact("Also revoked", phrase.Of("their renewal chains")))
+	}
 	return d
 }
 

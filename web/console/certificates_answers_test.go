@@ -27,9 +27,8 @@ func TestReleasedAnswersToRevocation(t *testing.T) {
 			cert := f.Certificate("mesh", nil, "acme:17", Start.AddDate(-1, 0, 0), Start.AddDate(1, 0, 0), c.isCA)
 			c.edit(cert)
 
-			// Without a compromise, the console ignores same_key.
 			w := v.Post("/console/certificates/"+cert.Serial+"/revoke",
-				"form_token", token, "serial", cert.Serial, "digest", Digest(cert), "reason", "superseded", "same_key", "yes")
+				"form_token", token, "serial", cert.Serial, "digest", Digest(cert), "reason", "superseded")
 			if got := len(f.CA.Revocations()); w.Code != c.status || got != c.revoked {
 				t.Errorf("got status %d and %d revocations, want %d and %d", w.Code, got, c.status, c.revoked)
 			}

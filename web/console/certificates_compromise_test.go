@@ -38,7 +38,7 @@ func TestDateACompromise(t *testing.T) {
 
 	asked := f.CA.Revocations()
 	last := asked[len(asked)-1]
-	if last.Reason != ca.KeyCompromise || !last.Since.Equal(time.Date(2026, 2, 1, 8, 0, 0, 0, time.UTC)) || last.Others == nil {
+	if last.Reason != ca.KeyCompromise || !last.Since.Equal(time.Date(2026, 2, 1, 8, 0, 0, 0, time.UTC)) || last.May == nil {
 		t.Errorf("the last revocation = %+v, want a compromise of the whole key since 1 February", last)
 	}
 }

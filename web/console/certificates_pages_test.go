@@ -168,7 +168,7 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// Someone who revokes for a compromised key sees what else has it, and revokes that with it only by saying so.
+// Someone who revokes for a compromised key sees what else has it, and revokes that with it.
 func TestRevocationOfSameKey(t *testing.T) {
 	f := Filled(t)
 	v := f.SignedIn(t)
@@ -185,7 +185,7 @@ func TestRevocationOfSameKey(t *testing.T) {
 
 	h := HiddenFields(page)
 	if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
-		"reason", "keyCompromise", "same_key", "yes"); w.Code != 303 {
+		"reason", "keyCompromise"); w.Code != 303 {
 		t.Fatalf("revoking with the same key: status %d, want 303: %s", w.Code, w.Body)
 	}
 	if got := f.CA.Revocations(); len(got) != 2 || got[0].Serial != c.Serial || got[1].Serial != twin.Serial {
@@ -193,6 +193,30 @@ func TestRevocationOfSameKey(t *testing.T) {
 	}
 	if !strings.Contains(page, "Revoke 2 certificates") {
 		t.Error("the button counts one")
+	}
+}
+
+func TestRevocationCoversTheRenewalChain(t *testing.T) {
+	for only, want := range map[string]int{"": 2, "yes": 1} {
+		f := Filled(t)
+		c := f.CA.Certs[4]
+		renewal := f.Certificate("renewal", nil, "renewal:"+c.Serial, Start.AddDate(-1, 0, 0), Start.AddDate(1, 0, 0), false)
+
+		v := f.SignedIn(t)
+		path := "/console/certificates/" + c.Serial
+		Has(t, v.Get(path+"/hold"), 200, `id="renewal-chain"`, renewal.Serial)
+		h := HiddenFields(Has(t, v.Get(path+"/revoke"), 200, `id="renewal-chain"`, renewal.Serial, "Revoke 2 certificates"))
+
+		w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
+			"reason", "cessationOfOperation", "only", only)
+		if got := len(f.CA.Revocations()); got != want {
+			t.Errorf("with only=%q: %d revocations, want %d", only, got, want)
+		}
+
+		result := Has(t, v.Get(w.Header().Get("Location")), 200)
+		if said := strings.Contains(result, "also covered 1 other certificate"); said != (want == 2) {
+			t.Errorf("with only=%q: the result names the renewal: %t", only, said)
+		}
 	}
 }
 
@@ -208,7 +232,7 @@ func TestAllRevokedWithAKeyAreListedWhenTheSearchStopsEarly(t *testing.T) {
 	path := "/console/certificates/" + c.Serial + "/revoke"
 	h := HiddenFields(Has(t, v.Get(path), 200))
 	w := v.Post(path, "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
-		"reason", "keyCompromise", "same_key", "yes")
+		"reason", "keyCompromise")
 
 	Has(t, v.Get(w.Header().Get("Location")), 200, `id="together"`, twin.Serial)
 }
@@ -272,7 +296,11 @@ func TestRevocation(t *testing.T) {
 	}
 
 	want := revocation.Request{Issuer: "issuing", Serial: c.Serial, Reason: ca.KeyCompromise, Requester: "officer:ada", Client: "192.0.2.7"}
-	if got := f.CA.Revocations(); len(got) != 1 || !reflect.DeepEqual(got[0], want) {
+	got := slices.Clone(f.CA.Revocations())
+	for i := range got {
+		got[i].May = nil // functions cannot be compared
+	}
+	if len(got) != 1 || !reflect.DeepEqual(got[0], want) {
 		t.Errorf("the revocations are %+v, want %+v", got, want)
 	}
 

@@ -49,7 +49,7 @@ func TestReleasedRefusalsOfRevocationAndIssuance(t *testing.T) {
 		},
 		{"a key by a limited role", limited, "revocations", `{"key": "` + key + `", "reason": "superseded"}`, 403, "forbidden", ""},
 		{"many by an officer", "officer", "revocations", many + `}`, 403, "needs-officers", "/query"},
-		{"many keys by an officer", "officer", "revocations", many + `, "same_key": true}`, 403, "needs-officers", "/same_key"},
+		{"many keys by an officer", "officer", "revocations", many + `, "same_key": true}`, 403, "needs-officers", "/query"},
 		{"many by single sign-on", "sso", "revocations", many + `}`, 403, "forbidden", ""},
 		{"a preview of a key by a limited role", limited, "revocations/preview", `{"keys": ["` + key + `"]}`, 403, "forbidden", ""},
 		{"a preview by name without the audit log", "officer", "revocations/preview", `{"key_name": "release"}`, 403, "forbidden", ""},

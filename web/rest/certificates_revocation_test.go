@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 
@@ -101,12 +100,10 @@ func (breaking) RevokeFound(context.Context, revocation.BulkRequest, ca.Query) (
 	return revocation.BulkResult{Revoked: 1, SameKey: twins}, audit.ErrUnavailable
 }
 
-// Revoke records the named certificate, and fails at the others of its key.
-func (b breaking) Revoke(ctx context.Context, r revocation.Request) error {
-	if outcome := b.FakeCA.Revoke(ctx, r); r.Others == nil {
-		return outcome
-	}
-	return audit.ErrUnavailable
+// RevokeListing records the named certificate, and fails at the others of its key.
+func (b breaking) RevokeListing(ctx context.Context, r revocation.Request) ([]*ca.Certificate, error) {
+	_ = b.Revoke(ctx, r) // it may be revoked already
+	return nil, audit.ErrUnavailable
 }
 
 // twins have the key of a certificate that is revoked.
@@ -145,32 +142,18 @@ func TestStoppedRevocationNamesSameKey(t *testing.T) {
 	}
 }
 
-// With same_key, the list for the officers has the other certificates of the keys, each once, or the request is refused.
-func TestSameKeyForOfficers(t *testing.T) {
-	k := &KeepingCA{}
-	f := NewFixture(t, func(cfg *Parts) { k.Drills, cfg.Drills = cfg.Drills, k })
-	ask := func(same string, status int, text string) {
-		t.Helper()
-		body := `{"query": "-san:nowhere", "reason": "keyCompromise", "same_key": ` + same + `}`
-		w := f.Do(Call{Method: "POST", Path: "/api/v1/revocations", Body: body})
-		if w.Code != status || !strings.Contains(w.Body.String(), text) {
-			t.Fatalf("with same_key %s: got %d %s, want %d with %q", same, w.Code, w.Body, status, text)
-		}
-	}
+func TestCoverageListsWhatTheCallerMayRead(t *testing.T) {
+	f := NewFixture(t)
+	f.CA.WithSameKey = twins
 
-	twin := *Must(f.CA.Certificate(t.Context(), "4f2a"))
-	twin.Serial, twin.Revoked = "7777", nil
-	f.CA.WithSameKey = []*ca.Certificate{&twin}
-	ask("false", 202, "")
-	want := slices.Insert(k.Last, 1, twin.Issuer+"/7777")
-	if ask("true", 202, ""); !slices.Equal(k.Last, want) {
-		t.Errorf("%v, want %v", k.Last, want)
+	w := f.Do(Call{
+		Method: "POST", Path: "/api/v1/revocations/coverage", Body: `{"serials": ["4f2a"], "reason": "keyCompromise"}`,
+		Header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=issuing"},
+	})
+	text := w.Body.String()
+	if w.Code != 200 || !strings.Contains(text, `"total":2,"certificates":[{"serial":"7777"`) || strings.Contains(text, "8888") {
+		t.Errorf("got %d %s; want 200 with the total 2, and only the serial 7777", w.Code, text)
 	}
-
-	twin.DER = nil
-	ask("true", 400, "leave out same_key")
-	f.CA.WithSameKey = slices.Repeat(f.CA.WithSameKey, ca.MaxSameKey)
-	ask("true", 400, "--of-key")
 }
 
 // takenOver knows every serial as one that was issued before a restore, or before its issuer was adopted.

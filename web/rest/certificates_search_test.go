@@ -117,7 +117,7 @@ func (c counting) RevokeFound(ctx context.Context, r revocation.BulkRequest, q c
 
 	page, err := c.Certificates(ctx, q)
 	for _, f := range page.Certificates {
-		if r.May(f) == nil {
+		if r.May(f) == nil && r.Counted(f) == nil {
 			*c.revoked = append(*c.revoked, f.Serial)
 		}
 	}

@@ -52,6 +52,7 @@ func (s *API) issue(ctx context.Context, c web.Context, body api.IssueRequest) e
 		CSR:       csr,
 		NotBefore: body.NotBefore,
 		NotAfter:  body.NotAfter,
+		Renewable: body.Renewable,
 		Choices:   ca.Choices{Names: names, ReplaceNames: body.ReplaceNames, Lifetime: body.Lifetime.Std()},
 		Evidence:  append(evidence, web.Principal(c).Evidence()...),
 	}, key, body.Reason)

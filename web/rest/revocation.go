@@ -12,6 +12,7 @@ import (
 
 	"chancery/api"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/ops/ra"
 	"chancery/web"
@@ -23,6 +24,7 @@ func (s *API) revocationRoutes() []web.Route {
 		web.Custom(api.RevokeCertificate.Operation, s.revoke),
 		web.Custom(api.ReleaseCertificate.Operation, s.release),
 		web.CustomResponse(api.RevokeCertificates, s.revokeMany),
+		web.Action(api.PreviewRevocation, s.coverage),
 		web.Action(api.PreviewCompromise, s.preview),
 	}
 }
@@ -34,7 +36,7 @@ func (s *API) revoke(c web.Context) error {
 	if err := s.readBody(c, &body); err != nil {
 		return err
 	}
-	why, err := readRevocation(body.Reason, body.Comment, body.SameKey, body.Since)
+	why, err := readRevocation(body.Reason, body.Comment, revocation.Extent{Only: body.Only, SameKey: body.SameKey}, body.Since)
 	if err != nil {
 		return err
 	}
@@ -58,14 +60,22 @@ func (s *API) revoke(c web.Context) error {
 	if cert.Predecessor && (byFile || body.Certificate != "" && !cert.Adopted) {
 		return web.WriteJSON(c, http.StatusAccepted, struct {
 			SameKey []api.Summary `json:"same_key,omitempty"`
-		}{others})
+			Others  int           `json:"others_revoked,omitzero"`
+			Also    []api.Summary `json:"also_revoked,omitempty"`
+		}{others, len(revoked.Also), firstCovered(revoked.Also)})
 	}
 	if cert, err = s.RA.Find(ctx, web.Principal(c), cert.HexSerial()); err != nil {
 		return withOutcome(fmt.Errorf("reading certificate after its revocation: %w", err), others, false)
 	}
 
-	result := api.RevokeResult{CertificateDetail: certificateOf(cert), SameKey: others, Already: revoked.Already, Others: revoked.Others}
-	return web.WriteJSON(c, http.StatusOK, result)
+	return web.WriteJSON(c, http.StatusOK, api.RevokeResult{
+		CertificateDetail: certificateOf(cert), SameKey: others, Already: revoked.Already,
+		Others: len(revoked.Also), Also: firstCovered(revoked.Also),
+	})
+}
+
+func firstCovered(all []*ca.Certificate) []api.Summary {
+	return summariesOf(all[:min(len(all), api.MaxCovered)])
 }
 
 // readBody reads the body of a request about the certificate in the path. If the path alone shows that the caller may not revoke the
@@ -101,42 +111,113 @@ func (s *API) release(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.RA.Release(ctx, web.Caller(c), cert, body.Reason); err != nil {
+	also, err := s.RA.Release(ctx, web.Caller(c), cert, body.Reason)
+	if err != nil {
 		return err
 	}
 
 	if cert, err = s.RA.Find(ctx, web.Principal(c), cert.HexSerial()); err != nil {
 		return fmt.Errorf("reading certificate after its release: %w", err)
 	}
-	return web.WriteJSON(c, http.StatusOK, certificateOf(cert))
+	return web.WriteJSON(c, http.StatusOK, api.ReleaseResult{CertificateDetail: certificateOf(cert), Also: summariesOf(also)})
+}
+
+// readBulk checks the members of a request about many certificates.
+func readBulk(c web.Context, body api.BulkRequest) (why ra.Revocation, err error) {
+	if body.Key != "" { // the service checks this too, but the refusal comes before any complaint about the other members
+		if err := ra.MayRevokeKeys(web.Principal(c)); err != nil {
+			return why, err
+		}
+	}
+
+	extent := revocation.Extent{Only: body.Only, SameKey: body.SameKey}
+	if body.Escaped {
+		why, err = readEscaped(body, extent)
+	} else {
+		why, err = readRevocation(body.Reason, body.Comment, extent, body.Since)
+	}
+	if err != nil {
+		return why, err
+	}
+
+	searches := strings.TrimSpace(body.Query) != ""
+	if !exactlyOne(len(body.Serials) > 0, body.Key != "", searches, body.Escaped) || len(body.Serials) > web.MaxSerials {
+		return why, problem.New(problem.BadParameter, "give one of serials, 1 to %d, key, query and escaped", web.MaxSerials).
+			At("/serials", "")
+	}
+	if searches && !why.Since.IsZero() {
+		return why, problem.New(problem.BadParameter, "since is for keys that you name: give serials or key, not query").At("/since", "")
+	}
+	return why, nil
+}
+
+func readEscaped(body api.BulkRequest, extent revocation.Extent) (ra.Revocation, error) {
+	if body.Reason != "" || body.Since != nil || extent != (revocation.Extent{}) {
+		return ra.Revocation{}, problem.New(problem.BadParameter,
+			"escaped completes earlier revocations as they were made; leave out reason, since, only and same_key").At("/escaped", "")
+	}
+	return ra.Revocation{Comment: body.Comment}, web.CheckReason("comment", body.Comment)
+}
+
+// coverage handles [api.PreviewRevocation], which changes nothing.
+func (s *API) coverage(_ context.Context, c web.Context, body api.BulkRequest) (api.Coverage, error) {
+	why, err := readBulk(c, body)
+	if err != nil {
+		return api.Coverage{}, err
+	}
+
+	ctx, stop := web.UntilHangUp(c)
+	defer stop()
+
+	var found ra.Coverage
+	switch {
+	case body.Escaped:
+		found, err = s.RA.Escaped(ctx, web.Principal(c))
+	case body.Key != "":
+		found, err = s.RA.CoverKey(ctx, web.Principal(c), body.Key, why)
+	case len(body.Serials) > 0:
+		found, err = s.RA.CoverSerials(ctx, web.Principal(c), body.Serials, why)
+	default:
+		found, err = s.coverFound(ctx, c, body.Query, why)
+	}
+	if err != nil {
+		return api.Coverage{}, err
+	}
+
+	out := api.Coverage{Total: len(found.Certificates) + found.Hidden, Certificates: []api.Summary{}}
+	out.Certificates = append(out.Certificates, firstCovered(found.Certificates)...)
+	return out, nil
+}
+
+func (s *API) coverFound(ctx context.Context, c web.Context, query string, why ra.Revocation) (ra.Coverage, error) {
+	selection, err := s.RA.Select(ctx, web.Caller(c), searchOf(query, why))
+	if err != nil {
+		return ra.Coverage{}, err
+	}
+	return selection.Cover(ctx, why.Reason)
+}
+
+func searchOf(query string, why ra.Revocation) ra.Search {
+	return ra.Search{Text: strings.TrimSpace(query), At: time.Now(), Limit: maxSelected, Extent: why.Extent, Comment: why.Comment}
 }
 
 // revokeMany handles [api.RevokeCertificates]. It is safe to repeat.
 func (s *API) revokeMany(ctx context.Context, c web.Context, body api.BulkRequest) error {
-	if body.Key != "" { // the service checks this too, but the refusal comes before any complaint about the other members
-		if err := ra.MayRevokeKeys(web.Principal(c)); err != nil {
-			return err
-		}
-	}
-
-	why, err := readRevocation(body.Reason, body.Comment, body.SameKey, body.Since)
+	why, err := readBulk(c, body)
 	if err != nil {
 		return err
 	}
 
-	query := strings.TrimSpace(body.Query)
-	if !exactlyOne(len(body.Serials) > 0, body.Key != "", query != "") || len(body.Serials) > web.MaxSerials {
-		return problem.New(problem.BadParameter, "give one of serials, 1 to %d, key and query", web.MaxSerials).At("/serials", "")
-	}
-
 	var outcome ra.BulkOutcome
 	switch {
-	case query != "":
-		outcome, err = s.revokeFound(ctx, c, query, why)
+	case body.Escaped:
+		outcome, err = s.RA.RevokeEscaped(ctx, web.Caller(c), why.Comment)
 	case body.Key != "":
 		outcome, err = s.RA.RevokeKey(ctx, web.Caller(c), body.Key, why)
-	default:
+	case len(body.Serials) > 0:
 		outcome, err = s.RA.RevokeSerials(ctx, web.Caller(c), body.Serials, why)
+	default:
+		outcome, err = s.revokeFound(ctx, c, body.Query, why)
 	}
 	if err != nil {
 		return withOutcome(err, summariesOf(outcome.SameKey), false)
@@ -147,7 +228,7 @@ func (s *API) revokeMany(ctx context.Context, c web.Context, body api.BulkReques
 
 	out := api.BulkResult{
 		Revoked: outcome.Revoked, OtherKinds: outcome.OtherKinds, Already: outcome.Already, Unpublished: outcome.Unpublished,
-		Failed: []api.BulkFailure{}, SameKey: summariesOf(outcome.SameKey),
+		Failed: []api.BulkFailure{}, SameKey: summariesOf(outcome.SameKey), Also: firstCovered(outcome.Also),
 	}
 	for _, f := range outcome.Failed {
 		p := problem.For(f.Err)
@@ -162,16 +243,10 @@ const maxSelected = 200_000
 
 // revokeFound revokes the results of a search. The search ends when the client hangs up; the revocation does not.
 func (s *API) revokeFound(ctx context.Context, c web.Context, query string, why ra.Revocation) (ra.BulkOutcome, error) {
-	if !why.Since.IsZero() {
-		return ra.BulkOutcome{},
-			problem.New(problem.BadParameter, "since is for keys that you name: give serials or key, not query").At("/since", "")
-	}
-
 	searching, stop := web.UntilHangUp(c)
 	defer stop()
 
-	search := ra.Search{Text: query, At: time.Now(), Limit: maxSelected, SameKey: why.SameKey, Comment: why.Comment}
-	selection, err := s.RA.Select(searching, web.Caller(c), search)
+	selection, err := s.RA.Select(searching, web.Caller(c), searchOf(query, why))
 	if err != nil {
 		return ra.BulkOutcome{}, err
 	}
@@ -192,7 +267,7 @@ var reasons = []ca.Reason{
 }
 
 // readRevocation reads the members that say why certificates are revoked.
-func readRevocation(name, comment string, sameKey bool, since *time.Time) (ra.Revocation, error) {
+func readRevocation(name, comment string, extent revocation.Extent, since *time.Time) (ra.Revocation, error) {
 	if err := web.CheckReason("comment", comment); err != nil {
 		return ra.Revocation{}, err
 	}
@@ -207,10 +282,10 @@ func readRevocation(name, comment string, sameKey bool, since *time.Time) (ra.Re
 	}
 
 	reason := reasons[at]
-	if sameKey && reason != ca.KeyCompromise {
+	if extent.SameKey && reason != ca.KeyCompromise {
 		return ra.Revocation{}, problem.New(problem.BadParameter, "same_key requires the reason keyCompromise").At("/same_key", "")
 	}
 
 	date, err := readSince(since, reason)
-	return ra.Revocation{Reason: reason, Comment: comment, SameKey: sameKey, Since: date}, err
+	return ra.Revocation{Reason: reason, Comment: comment, Extent: extent, Since: date}, err
 }

@@ -27,6 +27,7 @@ func (s *servingCA) buildAccounts(ctx context.Context) (err error) {
 		CheckKey: s.checkAccountKey,
 	}
 	s.workloads, err = s.newWorkloads(ctx)
+	s.credentials.Creators = s.workloads
 	return err
 }
 

@@ -40,6 +40,14 @@ func cut(column []byte) (beginning, id []byte, split bool) {
 	return column[:at], column[at+1:], true
 }
 
+// Beginning returns a record with all the facts of a column that come before the ending.
+func Beginning(column []byte) []byte {
+	if beginning, _, split := cut(column); split {
+		return slices.Concat(beginning, []byte("\n"))
+	}
+	return column
+}
+
 // Put stores the ending of a record, and returns what belongs into the row of its serial. On PostgreSQL that is the whole record, because
 // nodes of an earlier version may be reading there.
 func Put(t *dbstore.Tx, record []byte) (column []byte, err error) {

@@ -438,6 +438,7 @@ func (h *CA) Storage(r Rows) ca.Storage {
 		Certificates: reader.(ca.CertificateRows),
 		Keys:         reader.(ca.KeyRows),
 		CRLs:         reader.(ca.CRLRows),
+		Chains:       reader.(ca.ChainRows),
 		Inventory:    h.DB.Inventory(),
 	}
 }

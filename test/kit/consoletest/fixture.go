@@ -183,20 +183,77 @@ func (f *FakeCA) Missing(string) error {
 	return &refusal.Error{Code: refusal.NotFound, Field: "serial", Detail: "no certificate has the serial"}
 }
 
-// Revoke revokes the named certificate, and then the others of its key if the request extends to them.
 func (f *FakeCA) Revoke(ctx context.Context, r revocation.Request) error {
-	if err := f.revokeOne(r); err != nil || r.Others == nil {
-		return err
+	_, err := f.RevokeListing(ctx, r)
+	return err
+}
+
+// RevokeListing revokes the named certificate, and then what it covers.
+func (f *FakeCA) RevokeListing(ctx context.Context, r revocation.Request) (also []*ca.Certificate, err error) {
+	if err := f.revokeOne(r); err != nil || r.May == nil {
+		return nil, err
 	}
 
-	others, err := f.SameKey(ctx, Must(f.Certificate(ctx, r.Serial)))
-	for _, other := range others {
-		if r.Others(other) == nil {
+	scope := revocation.Scope{Extent: r.Extent, Reason: r.Reason}
+	covered, err := f.Cover(ctx, scope, []*ca.Certificate{Must(f.Certificate(ctx, r.Serial))})
+	for _, other := range covered {
+		if r.May(other.Certificate) == nil {
 			next := revocation.Request{Issuer: other.Issuer, Serial: other.Serial, Reason: r.Reason, Since: r.Since}
 			err = errors.Join(err, f.revokeOne(next))
+			also = append(also, other.Certificate)
 		}
 	}
-	return err
+	return also, err
+}
+
+// Cover returns the valid certificates that name one of the given ones as their requester, and for a compromise those of [FakeCA.SameKey].
+func (f *FakeCA) Cover(ctx context.Context, s revocation.Scope, named []*ca.Certificate) (covered []revocation.Covered, err error) {
+	if s.Only || s.Reason == ca.Superseded {
+		return nil, nil
+	}
+
+	for _, c := range named {
+		others := f.renewalsOf(c)
+		if s.Reason == ca.KeyCompromise {
+			twins, err := f.SameKey(ctx, c)
+			if err != nil {
+				return nil, err
+			}
+			others = append(others, twins...)
+		}
+
+		for _, other := range others {
+			covered = append(covered, revocation.Covered{Certificate: other})
+		}
+	}
+	return covered, nil
+}
+
+func (f *FakeCA) renewalsOf(c *ca.Certificate) (out []*ca.Certificate) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, o := range f.Certs {
+		if o.Requester == "renewal:"+c.Serial && o.Revoked == nil {
+			out = append(out, new(*o))
+		}
+	}
+	return out
+}
+
+func (*FakeCA) Chains(context.Context, []string) ([]ca.ChainMember, error) { return nil, nil }
+
+// The console has no pages for these.
+
+func (*FakeCA) CoverKey(context.Context, revocation.Scope, [32]byte) ([]revocation.Covered, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (*FakeCA) Escaped(context.Context) ([]revocation.Covered, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (*FakeCA) RevokeEscaped(context.Context, revocation.BulkRequest) (revocation.BulkResult, error) {
+	return revocation.BulkResult{}, errors.ErrUnsupported
 }
 
 func (f *FakeCA) revokeOne(r revocation.Request) error {

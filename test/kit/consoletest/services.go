@@ -2,6 +2,7 @@ package consoletest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/x509"
@@ -49,7 +50,7 @@ func (f *FakeCA) RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca
 	q.Limit = 100_000
 	found, err := f.Certificates(ctx, q)
 	for _, c := range found.Certificates {
-		if err := r.May(c); err != nil {
+		if err := cmp.Or(r.May(c), r.Counted(c)); err != nil {
 			res.Failed = append(res.Failed, revocation.BulkFailure{Serial: c.Serial, Err: err})
 			continue
 		}

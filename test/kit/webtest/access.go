@@ -107,6 +107,7 @@ var ValidBodies = map[string]string{
 	"/api/v1/sign/cms":                     `{"sha256": "` + strings.Repeat("00", 32) + `"}`,
 	"/api/v1/certificates/{serial}/revoke": `{"reason": "superseded"}`,
 	"/api/v1/revocations":                  `{"serials": ["4f2a"], "reason": "superseded"}`,
+	"/api/v1/revocations/coverage":         `{"serials": ["4f2a"], "reason": "unspecified"}`,
 	"/api/v1/revocations/preview":          `{"serials": ["4f2a"]}`,
 	"/api/v1/blocked-keys":                 `{"key": "` + strings.Repeat("ab", 32) + `", "reason": "lost"}`,
 }

@@ -301,6 +301,35 @@ func (f *FakeCA) SameKey(_ context.Context, c *ca.Certificate) (out []*ca.Certif
 	return f.WithSameKey, nil
 }
 
+func (f *FakeCA) RevokeListing(ctx context.Context, r revocation.Request) ([]*ca.Certificate, error) {
+	return nil, f.Revoke(ctx, r)
+}
+
+// Cover returns [FakeCA.WithSameKey] for a key compromise.
+func (f *FakeCA) Cover(ctx context.Context, s revocation.Scope, _ []*ca.Certificate) (covered []revocation.Covered, err error) {
+	others, err := f.SameKey(ctx, nil)
+	for _, c := range others {
+		if s.Reason == ca.KeyCompromise {
+			covered = append(covered, revocation.Covered{Certificate: c})
+		}
+	}
+	return covered, err
+}
+
+func (f *FakeCA) CoverKey(ctx context.Context, s revocation.Scope, _ [32]byte) ([]revocation.Covered, error) {
+	return f.Cover(ctx, s, nil)
+}
+
+func (f *FakeCA) Escaped(context.Context) ([]revocation.Covered, error) { return nil, f.Fail }
+
+func (f *FakeCA) RevokeEscaped(context.Context, revocation.BulkRequest) (revocation.BulkResult, error) {
+	return revocation.BulkResult{}, f.Fail
+}
+
+func (*FakeCA) Chains(context.Context, []string) ([]ca.ChainMember, error) { return nil, nil }
+
+func (*FakeCA) RevokedInChain(context.Context, string) (string, error) { return "", nil }
+
 func (f *FakeCA) ImportCRL(_ context.Context, r revocation.CRLRequest) (revocation.CRLResult, error) {
 	if r.Issuer != "issuing" {
 		return revocation.CRLResult{}, &refusal.Error{Code: refusal.NotFound, Field: "issuer", Detail: "there is no issuer " + r.Issuer}

@@ -28,6 +28,7 @@ import (
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/faketasks"
+	"chancery/test/fake/stub"
 	"chancery/web"
 	"chancery/web/bodies"
 	"chancery/web/compat/gateway"
@@ -107,6 +108,10 @@ func role[Role any](fake any) Role {
 	return r
 }
 
+func stillAuthorized(context.Context, admin.Creator) (admin.Principal, error) {
+	return admin.Principal{Kind: admin.ByAdminToken}, nil
+}
+
 // Budget has room for two files of one caller, and refuses at once.
 var Budget = bodies.Limits{
 	WithRole:    bodies.Size{Memory: 128 << 20, Disk: 1 << 20, Files: 4},
@@ -117,7 +122,7 @@ var Budget = bodies.Limits{
 func (p Parts) NewServer() (*web.Server, error) {
 	terminals := fakelogins.New(func(ctx context.Context) (admin.History, error) { return p.Approvals.UserLists(ctx) }, time.Now)
 	fakelogins.Fill(terminals, ApprovalID)
-	credentials := &credential.Checker{Inventory: role[credential.Inventory](p.CA), Now: time.Now}
+	credentials := &credential.Checker{Inventory: role[credential.Inventory](p.CA), Creators: stub.Creators(stillAuthorized), Now: time.Now}
 	cfg := web.Config{
 		Registry:    role[web.Registry](p.CA),
 		Credentials: credentials,

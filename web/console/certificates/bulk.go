@@ -47,6 +47,11 @@ type bulkData struct {
 	CannotRequest bool   // … and the user cannot submit a request
 	Asked         string // ID of the submitted request
 	selection     *ra.Selection
+
+	Only          bool  // the user spares what the revocation covers
+	InChains      int   // other certificates of the same renewal chains
+	IfCompromised int   // these, and what only a key compromise covers
+	Covered       []Row // the first of them
 }
 
 // bulkDone is the result.
@@ -89,7 +94,9 @@ func (pg *Handlers) countRevocable(v *kit.View, r *kit.Request, q string, limit 
 		d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
 	}
 
-	selection, err := pg.RA.Select(r.Context(), r.Caller(), ra.Search{Text: q, At: v.Now, Limit: limit, Comment: v.Sent("comment")})
+	d.Only = v.Sent("only") == "yes"
+	search := ra.Search{Text: q, At: v.Now, Limit: limit, Comment: v.Sent("comment"), Only: d.Only}
+	selection, err := pg.RA.Select(r.Context(), r.Caller(), search)
 	if bad, ok := errors.AsType[*certsearch.Error](err); ok {
 		d.Bad = SearchError(v, bad)
 		return d, nil
@@ -106,6 +113,22 @@ func (pg *Handlers) countRevocable(v *kit.View, r *kit.Request, q string, limit 
 	d.Uncounted = selection.More && !d.TooMany
 	d.Officers = selection.NeedsApproval()
 	d.CannotRequest = d.Officers && v.NeedsPasskey()
+	if selection.More {
+		return d, nil
+	}
+
+	chains, err := selection.Cover(r.Context(), ca.Unspecified)
+	if err != nil {
+		return d, err
+	}
+	all, err := selection.Cover(r.Context(), ca.KeyCompromise)
+	if err != nil {
+		return d, err
+	}
+
+	d.InChains = len(chains.Certificates) + chains.Hidden
+	d.IfCompromised = len(all.Certificates) + all.Hidden
+	d.Covered = Rows(v, all.Certificates[:min(len(all.Certificates), kit.PerPage)])
 	return d, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"chancery/api"
@@ -60,8 +61,11 @@ type certificateData struct {
 	Compromised kit.Timestamp
 	Shown       string       // PEM of a certificate that is not in the database, from the search
 	Together    []Row        // revoked for its key's compromise, if it is not the only such certificate
-	SameKey     []Row        // other valid certificates with its key
 	Versions    []versionRow // other versions of its key that have signed
+
+	RenewalChain []Row // the other valid certificates of its renewal chain
+	SameKey      []Row // what only a key compromise covers
+	Also         int   // how many the change on the previous page has covered
 }
 
 type name struct {
@@ -204,6 +208,7 @@ func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 	v.SetEquivalent("cert show "+found.Serial, api.ShowCertificate.For(found.Serial).Path)
 	if x := change(r.URL.Query().Get("done")); x.isApplied(found) {
 		d.Just = x
+		d.Also, _ = strconv.Atoi(r.URL.Query().Get("also")) // absent if there were none
 	}
 
 	if others := r.URL.Query().Get("already"); others != "" && revoke.isApplied(found) {

@@ -56,7 +56,7 @@ func (pg *Handlers) Table() kit.Table {
 			{
 				Path: "/console/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
 				Get: pg.changePage(revoke), Post: pg.applyChange(revoke),
-				Fields: []string{"serial", "digest", "reason", "certificate", "same_key", "since", "comment"},
+				Fields: []string{"serial", "digest", "reason", "certificate", "only", "since", "comment"},
 			},
 			{
 				Path: "/console/certificates/{serial}/date", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
@@ -64,7 +64,7 @@ func (pg *Handlers) Table() kit.Table {
 			},
 			{
 				Path: "/console/certificates/{serial}/hold", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
-				Get: pg.changePage(hold), Post: pg.applyChange(hold), Fields: []string{"serial", "digest", "comment"},
+				Get: pg.changePage(hold), Post: pg.applyChange(hold), Fields: []string{"serial", "digest", "only", "comment"},
 			},
 			{
 				Path: "/console/certificates/{serial}/release", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
@@ -82,7 +82,7 @@ func (pg *Handlers) Table() kit.Table {
 			},
 			{
 				Path: "/console/certificates/revoke", Permission: rbac.RevokeCertificates, Keeps: urls.KeepSearch, StepUp: true,
-				Get: pg.revokeFoundPage, Post: pg.revokeFound, Fields: []string{"q", "shown", "reason", "why", "comment"},
+				Get: pg.revokeFoundPage, Post: pg.revokeFound, Fields: []string{"q", "shown", "reason", "why", "only", "comment"},
 			},
 			{
 				Path: "/console/certificates/revoke/ask", Permission: rbac.RevokeCertificates,

@@ -36,6 +36,7 @@ var errNeedsOfficers = kit.Failure{Status: http.StatusForbidden, Text: "error.ne
 // changeForm is what was typed into the form of a change, if it is shown again.
 type changeForm struct {
 	Since    kit.Untrusted
+	Only     bool
 	NoReason bool
 	BadSince bool
 }
@@ -111,8 +112,41 @@ func (pg *Handlers) loadForChange(ctx context.Context, r *kit.Request, x change,
 	return found, err
 }
 
+// WithChain is how many certificates a hold covers, or a revocation for most reasons.
+func (d certificateData) WithChain() int { return len(d.RenewalChain) + 1 }
+
 // WithSameKey is how many certificates a revocation for key compromise covers.
-func (d certificateData) WithSameKey() int { return len(d.SameKey) + 1 }
+func (d certificateData) WithSameKey() int { return d.WithChain() + len(d.SameKey) }
+
+// addCoverage lists what a revocation or a hold of the certificate would cover.
+func (pg *Handlers) addCoverage(r *kit.Request, v *kit.View, d *certificateData, found *ca.Certificate) error {
+	cover := func(reason ca.Reason) (ra.Coverage, error) {
+		return pg.RA.Cover(r.Context(), r.Session.Principal, []*ca.Certificate{found}, ra.Revocation{Reason: reason})
+	}
+
+	if d.Change == hold {
+		chain, err := cover(ca.CertificateHold)
+		d.RenewalChain = Rows(v, chain.Certificates)
+		return err
+	}
+
+	chain, err := cover(ca.Unspecified)
+	if err != nil {
+		return err
+	}
+	all, err := cover(ca.KeyCompromise)
+	if err != nil {
+		return err
+	}
+
+	inChain := map[uint64]bool{}
+	for _, c := range chain.Certificates {
+		inChain[c.Done] = true
+	}
+	d.RenewalChain = Rows(v, chain.Certificates)
+	d.SameKey = Rows(v, slices.DeleteFunc(all.Certificates, func(c *ca.Certificate) bool { return inChain[c.Done] }))
+	return nil
+}
 
 // revokedWithKey lists the revoked certificates of a key that would still be valid, if there are several.
 func (pg *Handlers) revokedWithKey(ctx context.Context, v *kit.View, spki string) ([]Row, error) {
@@ -153,16 +187,16 @@ func (pg *Handlers) showChange(w http.ResponseWriter, r *kit.Request, status int
 			d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
 		}
 
-		others, err := pg.RA.RevocableWithKey(r.Context(), r.Session.Principal, found)
-		if err != nil {
-			return err
-		}
-		d.SameKey = Rows(v, others)
 		if found.Predecessor {
 			d.Shown = string(certfile.PEM(found.DER))
 		}
 	}
 
+	if x != release {
+		if err := pg.addCoverage(r, v, &d, found); err != nil {
+			return err
+		}
+	}
 	if d.Datable && (x == revoke || x == date) {
 		d.Versions = pg.otherVersions(r, v, found)
 	}
@@ -234,15 +268,14 @@ func (pg *Handlers) applyChange(x change) kit.Handler {
 		var revoked ra.Revoked
 		comment := r.Fields.Get("comment")
 		if x == release {
-			err = pg.RA.Release(ctx, r.Caller(), found, comment)
+			_, err = pg.RA.Release(ctx, r.Caller(), found, comment)
 		} else {
-			sameKey := r.Fields.Get("same_key") == "yes"
 			revoked, err = pg.RA.Revoke(ctx, r.Caller(), found,
-				ra.Revocation{Reason: why.Reason, Comment: comment, Since: why.Since, SameKey: sameKey})
+				ra.Revocation{Reason: why.Reason, Comment: comment, Since: why.Since, Only: form.Only})
 		}
 
 		if err == nil && revoked.Already {
-			return redirectToRevoked(w, found, revoked.Others)
+			return redirectToRevoked(w, found, len(revoked.Also))
 		}
 		if refusal.Is(err, refusal.NotHeld) { // somebody was faster
 			return kit.Redirect(w, urls.Certificates.Show(found.Serial))
@@ -256,19 +289,26 @@ func (pg *Handlers) applyChange(x change) kit.Handler {
 
 		r.Site.Log.Info("certificate changed at the console",
 			"id", r.ID, "serial", found.Serial, "change", x, "reason", why.Reason, "remote", r.Addr())
-		return kit.Redirect(w, urls.Certificates.Show(found.Serial).With("done", string(x)))
+		return kit.Redirect(w, urls.Certificates.Show(found.Serial).With("done", string(x), "also", countOrNone(revoked.Also)))
 	}
 }
 
-// redirectToRevoked leads to the page of a certificate, which says that it was revoked before. others counts the certificates with the
-// same key that were revoked now.
+func countOrNone(certs []*ca.Certificate) string {
+	if len(certs) == 0 {
+		return ""
+	}
+	return strconv.Itoa(len(certs))
+}
+
+// redirectToRevoked leads to the page of a certificate, which says that it was revoked before. others counts the certificates that this
+// covers, and that were revoked now.
 func redirectToRevoked(w http.ResponseWriter, c *ca.Certificate, others int) error {
 	return kit.Redirect(w, urls.Certificates.Show(c.Serial).With("already", strconv.Itoa(others)))
 }
 
 // readChange reads the reason and the date of a compromise from the form. The time is in the user's zone.
 func readChange(r *kit.Request, x change, found *ca.Certificate) (why ca.Revocation, form changeForm) {
-	form = changeForm{Since: kit.Untrusted(r.Fields.Get("since"))}
+	form = changeForm{Since: kit.Untrusted(r.Fields.Get("since")), Only: r.Fields.Get("only") == "yes"}
 	switch x {
 	case date:
 		why.Reason = ca.KeyCompromise

@@ -58,7 +58,7 @@ type fixture struct {
 	services.Proposer // not called
 	ra.Authority      // only for forms
 	ra.Inventory      // only Certificate is called
-	ra.Revoker        // only Revoke is called
+	ra.Revoker        // only RevokeListing is called
 
 	t        *testing.T
 	handler  http.Handler
@@ -151,9 +151,9 @@ func (f *fixture) IssueOnce(ctx context.Context, _ ca.Request, once ca.Once) (*c
 	return f.Certificate(ctx, newSerial)
 }
 
-func (f *fixture) Revoke(_ context.Context, r revocation.Request) error {
+func (f *fixture) RevokeListing(_ context.Context, r revocation.Request) ([]*ca.Certificate, error) {
 	f.revoked = append(f.revoked, r)
-	return f.revokeErr
+	return nil, f.revokeErr
 }
 
 // Certificate finds one for old.example under any serial.

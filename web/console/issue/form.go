@@ -48,6 +48,7 @@ type formValues struct {
 	Revoke                                       bool
 
 	Lifetime, NotBefore, NotAfter string
+	Renewable                     bool // the certificate may renew itself beyond the chosen end
 	ReplaceNames                  bool // the names of the CSR are left out
 }
 
@@ -57,7 +58,7 @@ func readValues(r *kit.Request) formValues {
 		Profile: field("profile"), Issuer: field("issuer"), Names: field("names"), KeyType: field("key_type"), CSR: field("csr"),
 		Reason: field("reason"), Revoke: field("revoke") == "yes", Subject: map[string]string{}, Whole: field("subject"),
 		Lifetime: field("lifetime"), NotBefore: field("not_before"), NotAfter: field("not_after"),
-		ReplaceNames: field("replace_names") == "yes",
+		ReplaceNames: field("replace_names") == "yes", Renewable: field("renewable") == "yes",
 	}
 	for _, name := range ownFields {
 		if value := field(subjectField + name); value != "" {
@@ -79,7 +80,7 @@ func (values formValues) template() (*x509.CertificateRequest, error) {
 
 // request returns what the form asks for beside the CSR. Times are read in the user's zone.
 func (values formValues) request(zone *time.Location) (r ca.Request, err error) {
-	r = ca.Request{Profile: values.Profile, Issuer: values.Issuer}
+	r = ca.Request{Profile: values.Profile, Issuer: values.Issuer, Renewable: values.Renewable}
 
 	// A CSR that script made has the names already.
 	if values.CSR != "" {

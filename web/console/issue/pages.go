@@ -41,7 +41,7 @@ func (pg *Handlers) Table() kit.Table {
 	const may = rbac.IssueCertificates
 	fields := []string{
 		"once", "profile", "issuer", "names", "subject", "key_type", "csr", "generated", "spki", "revoke", "reason",
-		"lifetime", "not_before", "not_after", "replace_names",
+		"lifetime", "renewable", "not_before", "not_after", "replace_names",
 	}
 	for _, name := range ownFields {
 		fields = append(fields, subjectField+name)

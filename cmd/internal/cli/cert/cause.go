@@ -31,7 +31,7 @@ func (v *revoker) readCause(c *cobra.Command) error {
 	}
 
 	flag := c.Flags().Lookup("cause") // cert hold has none
-	if flag == nil || !c.Flags().Changed("reason") || v.looked {
+	if flag == nil || !c.Flags().Changed("reason") {
 		return nil
 	}
 

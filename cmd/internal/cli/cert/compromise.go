@@ -92,10 +92,9 @@ func (v *revoker) lookFirst(c *cobra.Command, args []string, sum *revocationView
 			"give --cause keyCompromise, no --search")
 	}
 	wanted := dated || named || v.asJSON || (dry || atTerminal) && v.list == ""
-	if v.looked || !aboutKeys || !wanted {
+	if !aboutKeys || !wanted {
 		return args, nil
 	}
-	v.looked = true
 
 	args, err := v.readList(c, args)
 	if err != nil {

@@ -89,6 +89,7 @@ func certIssue() *cobra.Command {
 	cmdline.ValidFor(f, &is.lifetime, 0, "how long the certificate is valid, from now; default: as long as the profile allows")
 	f.StringVar(&is.notBefore, "not-before", "", "start of validity, as 2027-01-31 or 2027-01-31T12:00:00Z; in UTC unless it has a zone")
 	f.StringVar(&is.notAfter, "not-after", "", "end of validity, in place of --valid-for; a date means its last second")
+	f.BoolVar(&is.ask.Renewable, "renewable", false, "let chancery cert renew go beyond the end that --valid-for or --not-after sets")
 
 	command.OutFlag(c, &is.out, "path of the files to write, without extension")
 	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")

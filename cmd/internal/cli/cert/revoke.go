@@ -2,7 +2,6 @@ package cert
 
 import (
 	"bufio"
-	"context"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/pem"
@@ -20,7 +19,6 @@ import (
 	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca"
-	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -86,6 +84,7 @@ func (v *revocationView) sentence(done string) string {
 func (v *revocationView) add(more revocationView) {
 	v.ID = more.ID
 	v.OtherKinds += more.OtherKinds
+	v.Also = append(v.Also, more.Also...)
 	v.Revoked, v.Already, v.Failed = v.Revoked+more.Revoked, v.Already+more.Already, append(v.Failed, more.Failed...)
 	v.Unpublished = slices.Compact(slices.Sorted(slices.Values(append(v.Unpublished, more.Unpublished...))))
 	for _, c := range more.SameKey {
@@ -109,7 +108,9 @@ type revoker struct {
 	list    string
 	key     string
 	found   string
-	same    bool // with keyCompromise: also revoke all with the same keys
+	escaped bool // what earlier revocations should have covered
+	only    bool // nothing but the named certificates
+	same    bool // with only and keyCompromise: and all with the same keys
 	asJSON  bool
 	yes     bool
 
@@ -119,7 +120,6 @@ type revoker struct {
 
 	sinceText string
 	since     *time.Time // when the keys were compromised; nil if that is not known
-	looked    bool       // what the compromise takes back has been listed
 }
 
 func (v *revoker) flags(c *cobra.Command) {
@@ -202,7 +202,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	}
 
 	given := 0
-	for _, b := range []bool{len(args) > 0, v.list != "", v.key != "", v.found != "", v.keyName != ""} {
+	for _, b := range []bool{len(args) > 0, v.list != "", v.key != "", v.found != "", v.keyName != "", v.escaped} {
 		if b {
 			given++
 		}
@@ -210,7 +210,10 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 
 	if given != 1 {
 		return exit.Errorf(exit.Usage,
-			"give serials, or --list FILE, or --search SEARCH, or --of-key KEY, or --key-name NAME; see %s --help", c.CommandPath())
+			"give serials, or --list FILE, --search SEARCH, --of-key KEY, --key-name NAME or --escaped; see %s --help", c.CommandPath())
+	}
+	if v.escaped && slices.ContainsFunc([]string{"cause", "since", "only", "same-key"}, c.Flags().Changed) {
+		return exit.Errorf(exit.Usage, "--escaped completes earlier revocations as they were made; leave out --cause, --since and --only")
 	}
 
 	words, _ := files(args)
@@ -245,6 +248,11 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	if errors.Is(err, errOnlyLooked) {
 		return nil
 	}
+	if err != nil {
+		return err
+	}
+
+	args, err = v.confirmCoverage(c, args)
 	if err != nil {
 		return err
 	}
@@ -285,6 +293,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	if perr := sum.print(c.OutOrStdout(), v.asJSON); perr != nil {
 		return perr
 	}
+	if !v.asJSON {
+		v.printCovered(c.ErrOrStderr(), sum.Also)
+	}
 	if v.key != "" && err == nil {
 		plaintext.Printf(c.ErrOrStderr(), "The key is blocked.\n")
 	}
@@ -301,15 +312,15 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	}
 
 	if v.found != "" && sum.Revoked+sum.Already+len(sum.Failed) == 0 {
-		plaintext.Printf(c.ErrOrStderr(), "warning: no certificate matches %q; try the search with %s cert list\n", v.found,
-			command.Program())
+		return v.explainNoMatch(c)
 	}
 
-	if err := v.offerSameKey(c, sum.SameKey); err != nil {
-		return err
-	}
+	printSameKey(c.ErrOrStderr(), sum.SameKey)
 	if len(sum.Failed) > 0 {
 		return fmt.Errorf("certificates that were not revoked: %d", len(sum.Failed))
+	}
+	if len(sum.SameKey) > 0 && !v.only {
+		return fmt.Errorf("certificates with the same key that were not revoked: %d", len(sum.SameKey))
 	}
 	if len(sum.Unpublished) > 0 {
 		return errors.New("not every revocation can be published, so clients still accept those certificates")
@@ -318,35 +329,66 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// revokeSelected revokes the certificates of --key-name, --of-key, --search, --list or the serials given.
+// explainNoMatch fails a search that has revoked nothing, unless that is because it is being repeated.
+func (v *revoker) explainNoMatch(c *cobra.Command) error {
+	done, err := v.r.Get(c.Context(), api.ListCertificates.Where(url.Values{"q": {v.found + " state:revoked"}, "limit": {"1"}}))
+	if err != nil {
+		return err
+	}
+	if len(done.Certificates) > 0 {
+		return nil
+	}
+	return exit.Errorf(exit.Usage,
+		"no certificate that you may revoke matches %q, so nothing was revoked; try the search with %s cert list",
+		v.found, command.Program())
+}
+
+// revokeSelected revokes the certificates of --key-name, or those that [revoker.eachRequest] selects.
 func (v *revoker) revokeSelected(c *cobra.Command, serials []string, sum *revocationView) error {
-	switch {
-	case v.keyName != "":
+	if v.keyName != "" {
 		return v.revokeVersions(c, sum)
+	}
+	return v.eachRequest(c, serials, func(body api.BulkRequest) error { return v.post(c, body, sum) })
+}
+
+// eachRequest calls fn with the selection of --escaped, --of-key or --search, or with each batch of --list or the serials given.
+func (v *revoker) eachRequest(c *cobra.Command, serials []string, fn func(api.BulkRequest) error) error {
+	switch {
+	case v.escaped:
+		return fn(api.BulkRequest{Escaped: true})
 	case v.key != "":
 		key, err := keyText(v.key)
 		if err != nil {
 			return err
 		}
-		return v.post(c, api.BulkRequest{Key: key}, sum)
+		return fn(api.BulkRequest{Key: key})
 	case v.found != "":
-		return v.post(c, api.BulkRequest{Query: v.found}, sum)
+		return fn(api.BulkRequest{Query: v.found})
 	}
 
 	stdin := interrupt.Reader(c.Context(), c.InOrStdin())
-	return v.serials(stdin, serials, func(batch []string) error { return v.post(c, api.BulkRequest{Serials: batch}, sum) })
+	return v.serials(stdin, serials, func(batch []string) error { return fn(api.BulkRequest{Serials: batch}) })
+}
+
+// complete adds to a selection why its certificates are revoked.
+func (v *revoker) complete(body api.BulkRequest) api.BulkRequest {
+	body.Comment = v.comment
+	if body.Escaped {
+		return body
+	}
+
+	body.Reason = v.reason
+	body.Only = v.only
+	body.SameKey = body.SameKey || v.same
+	body.Since = v.since
+	return body
 }
 
 // post sends one request for revocations, and adds its outcome to sum.
 func (v *revoker) post(c *cobra.Command, body api.BulkRequest, sum *revocationView) error {
-	body.Reason = v.reason
-	body.Comment = v.comment
-	body.SameKey = body.SameKey || v.same
-	body.Since = v.since
-
 	// If the officers must decide, the response is their request.
 	op := api.Action[api.BulkRequest, revocationView](api.RevokeCertificates)
-	one, err := v.r.Post(c.Context(), op, body)
+	one, err := v.r.Post(c.Context(), op, v.complete(body))
 	if err != nil {
 		return err
 	}
@@ -415,7 +457,7 @@ func certRevoke() *cobra.Command {
 		Long: "Revocation is permanent, unless the cause is certificateHold. When the command exits, all revocations are in the\n" +
 			"audit log; the CRLs have them within seconds. --list takes any number of serials. It is safe to repeat: existing\n" +
 			"revocations are unchanged, but keyCompromise replaces another cause, and any cause replaces a hold.\n" +
-			"After keyCompromise the key is blocked, its SSH certificates are revoked, and its other certificates are listed.\n\n" +
+			"\n" + coverageHelp + "\n\n" +
 			"With --since, signatures that were time-stamped before that time stay valid; without --since, all of the key's\n" +
 			"signatures become invalid. The date applies to all certificates of the key, and you can make it earlier by running the\n" +
 			"command again. The command first lists what the key has signed since that date; with --dry-run it does nothing else. A\n" +
@@ -425,19 +467,20 @@ func certRevoke() *cobra.Command {
 			"also works for a certificate that the database does not have, as after a restore. Every end-entity certificate in the\n" +
 			"file is revoked; the CA certificates of their chains are not.\n\n" + NameHelp,
 		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --cause superseded --reason \"moved to ACME\"\n" +
-			"  chancery cert revoke server.pem --cause keyCompromise --same-key\n" +
+			"  chancery cert revoke server.pem --cause keyCompromise\n" +
 			"  chancery cert revoke --key-name release --cause keyCompromise --since 2026-01-31 --dry-run",
 		RunE: v.run,
 	}
 
 	v.flags(c)
-	c.Flags().BoolVar(&v.same, "same-key", false, "with keyCompromise: also revoke all other certificates that have the same keys")
+	v.coverageFlags(c)
+	c.Flags().BoolVar(&v.same, "same-key", false, "with --only and keyCompromise: do revoke the other certificates of the same keys")
+	c.Flags().BoolVar(&v.escaped, "escaped", false, "all valid certificates that an earlier revocation covers; see chancery status")
 	c.Flags().StringVar(&v.keyName, "key-name", "",
 		"with keyCompromise: the `NAME` of a signing key; its versions that have signed since the date are revoked and blocked")
 	c.Flags().StringSliceVar(&v.except, "except", nil, "with --key-name: a `VERSION` not to revoke, such as release.v3")
 	c.Flags().StringVar(&v.sinceText, "since", "",
 		"with keyCompromise: the `TIME` of the compromise: 2027-01-31 (UTC), 2027-01-31T08:00:00+01:00, or 36h for that long ago")
-	c.Flags().BoolVarP(&v.yes, "yes", "y", false, "with a NAME, --since or --key-name: do not ask for confirmation")
 	c.Flags().BoolVar(&v.asJSON, "json", false, "print the outcome as JSON, with what a compromised key has signed")
 	c.Flags().StringVar(&v.reason, "cause", "unspecified",
 		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+
@@ -446,168 +489,4 @@ func certRevoke() *cobra.Command {
 	c.Flag("reason").Usage += "; the name of a cause counts as --cause"
 	command.CompleteFlag(c, "cause", command.FixedWords(causes...))
 	return command.Needs(c, rbac.RevokeCertificates)
-}
-
-func certHold() *cobra.Command {
-	v := revoker{reason: "certificateHold"}
-	c := &cobra.Command{
-		Use: "hold SERIAL|FILE.pem... | hold NAME", Short: "Put certificates on hold",
-		Example: "  chancery cert hold www.pem",
-		RunE:    v.run,
-		Long:    "They count as revoked until chancery cert release, or are revoked permanently with chancery cert revoke.\n\n" + NameHelp,
-	}
-	v.r.Flags(c)
-	command.ReasonFlag(c, &v.comment)
-	c.Flags().BoolVar(&v.asJSON, "json", false, "print JSON")
-	c.Flags().StringVar(&v.list, "list", "", "`FILE` with one serial per line; - is standard input")
-	return command.Needs(c, rbac.RevokeCertificates)
-}
-
-func certRelease() *cobra.Command {
-	var r client.Remote
-	var body api.ReasonRequest
-	c := &cobra.Command{
-		Use: "release SERIAL|FILE.pem|NAME...", Short: "Release certificates from hold",
-		Long:    NameHelp,
-		Example: "  chancery cert release 4f2a9c07d1e35b68",
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return exit.Errorf(exit.Usage, "give at least one SERIAL")
-			}
-			if err := refuseSplitSerial(args); err != nil {
-				return err
-			}
-
-			serials, err := serialsOf(args)
-			if err != nil {
-				return err
-			}
-
-			for _, text := range serials {
-				which, err := onHold.Serial(c, &r, text)
-				if err != nil {
-					return err
-				}
-
-				one, err := r.Post(c.Context(), api.ReleaseCertificate.For(which), body)
-				if err != nil {
-					return fmt.Errorf("%s: %w", plaintext.Visible(text), err)
-				}
-
-				out := c.OutOrStdout()
-				if err := plaintext.Printf(out, "%s is %s again\n", one.Serial, states.Shown(out, "good")); err != nil {
-					return err
-				}
-			}
-
-			return nil
-		},
-	}
-
-	r.Flags(c)
-	command.ReasonFlag(c, &body.Reason)
-	return command.Needs(c, rbac.RevokeCertificates)
-}
-
-// keyChanger is what blocking and unblocking a key have in common.
-func keyChanger(c *cobra.Command, ask func(r *client.Remote, c *cobra.Command, key, reason string) error) *cobra.Command {
-	var r client.Remote
-	var reason string
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return exit.Errorf(exit.Usage, "give one KEY")
-		}
-		key, err := keyText(args[0])
-		if err != nil {
-			return err
-		}
-		return ask(&r, c, key, command.OrNoReason(reason))
-	}
-
-	r.Flags(c)
-	command.ReasonFlag(c, &reason)
-	return c
-}
-
-func certBlockKey() *cobra.Command {
-	c := keyChanger(&cobra.Command{
-		Use: "block-key KEY", Short: "Block a public key from being certified",
-		Example: "  chancery cert block-key leaked.pem --reason \"found in a public repository\"",
-		Long: "KEY is the SHA-256 of its SubjectPublicKeyInfo in hex, or a PEM file of the public key, of a certificate or of a\n" +
-			"request. A blocked key cannot be certified, and cannot be used to renew or to log in. Its existing\n" +
-			"certificates stay valid for others; chancery cert revoke --of-key revokes those too.",
-	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
-		out, err := r.Post(c.Context(), api.BlockKey, api.BlockRequest{Key: key, Reason: reason})
-		if err != nil {
-			return err
-		}
-		return plaintext.Printf(c.OutOrStdout(), "%s is blocked\n", out.Key)
-	})
-
-	return command.Needs(c, rbac.RevokeCertificates)
-}
-
-func certUnblockKey() *cobra.Command {
-	c := keyChanger(&cobra.Command{
-		Use: "unblock-key KEY", Short: "Unblock a public key",
-		Example: "  chancery cert unblock-key www.pem --reason \"blocked by mistake\"",
-		Long:    "KEY is its SHA-256 as chancery cert blocked-keys shows it, or a PEM file.",
-	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
-		hash, err := certsearch.KeyOf(key)
-		if err != nil {
-			return err
-		}
-
-		out, err := r.Post(c.Context(), api.UnblockKey.For(hex.EncodeToString(hash[:])), api.ReasonRequest{Reason: reason})
-		if err != nil {
-			return err
-		}
-
-		return plaintext.Printf(c.OutOrStdout(), "%s may have certificates again\n", out.Key)
-	})
-
-	return command.Needs(c, rbac.RevokeCertificates)
-}
-
-func certBlockedKeys() *cobra.Command {
-	var v client.View
-	c := &cobra.Command{
-		Use: "blocked-keys", Short: "List blocked public keys", Args: command.NoArgs,
-		Example: "  chancery cert blocked-keys",
-		RunE: func(c *cobra.Command, _ []string) error {
-			keys, err := fetchBlockedKeys(c.Context(), &v.API)
-			if err != nil {
-				return err
-			}
-
-			return v.PrintItem(c, api.BlockedPage{Keys: keys}, func(w io.Writer) {
-				for _, k := range keys {
-					plaintext.Printf(w, "%s  %s  %s\n", k.Key, k.At, k.Reason)
-				}
-			})
-		},
-	}
-
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadCertificates)
-}
-
-func fetchBlockedKeys(ctx context.Context, r *client.Remote) ([]api.BlockedKey, error) {
-	all := []api.BlockedKey{}
-	for query := (url.Values{}); ; {
-		page, err := r.Get(ctx, api.ListBlockedKeys.Where(query))
-		if err != nil {
-			return nil, err
-		}
-		all = append(append(all, page.Keys...), page.OfOtherKinds...)
-		if page.Next == "" {
-			return all, nil
-		}
-
-		next, err := url.Parse(page.Next)
-		if err != nil {
-			return nil, err
-		}
-		query = next.Query()
-	}
 }

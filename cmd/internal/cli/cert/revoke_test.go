@@ -3,6 +3,7 @@ package cert
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -54,5 +55,25 @@ func TestLaterBatchRevokesSameKey(t *testing.T) {
 	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch) + "7A:77\n8A88\n256\n"))
 	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
 	expect.Error(t, "cert revoke", c.ExecuteContext(t.Context()), "certificates that were not revoked: 1")
-	expect.Contains(t, "its output", out.String(), "keyCompromise 8a88 9a99\n")
+	for _, want := range []string{"2 other certificates have the same key", "\n  8a88 ", "\n  9a99 "} {
+		expect.Contains(t, "its output", out.String(), want)
+	}
+}
+
+func TestSearchWithoutAMatchFails(t *testing.T) {
+	for revokedBefore, failure := range map[string]string{`[]`: "nothing was revoked", `[{"serial": "4f2a"}]`: ""} {
+		flags := clitest.ServeAPI(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				fmt.Fprintf(w, `{"certificates": %s}`, revokedBefore)
+				return
+			}
+			fmt.Fprint(w, `{"revoked": 0}`)
+		})
+
+		c := certRevoke()
+		c.SetOut(io.Discard)
+		c.SetErr(io.Discard)
+		c.SetArgs(append(flags, "--search", "typo.example"))
+		expect.Outcome(t, "cert revoke --search, with the revoked matches "+revokedBefore, c.ExecuteContext(t.Context()), failure)
+	}
 }

@@ -9,16 +9,13 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"chancery/api"
-	"chancery/ca"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"
-	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 	"chancery/web/problem"
 )
@@ -122,7 +119,9 @@ var refusalsOfOne = []int{http.StatusBadRequest, http.StatusForbidden, http.Stat
 func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, sum *revocationView) error {
 	text := pem.EncodeToMemory(&pem.Block{Type: certfile.Certificate, Bytes: cert.Raw})
 	which := serial.Number{Octets: cert.SerialNumber.Bytes()}.Exact()
-	body := api.RevokeRequest{Reason: v.reason, Comment: v.comment, Certificate: string(text), SameKey: v.same, Since: v.since}
+	body := api.RevokeRequest{
+		Reason: v.reason, Comment: v.comment, Certificate: string(text), Only: v.only, SameKey: v.same, Since: v.since,
+	}
 
 	out, err := v.r.Post(c.Context(), api.RevokeCertificate.For(which), body)
 	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Kind == problem.Unpublished {
@@ -136,27 +135,8 @@ func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, su
 	sum.SameKey = slices.DeleteFunc(sum.SameKey, func(o api.Summary) bool { return o.Serial == out.Serial && o.Issuer == out.Issuer })
 	sum.add(oneRevoked(out.Already, out.SameKey))
 	sum.Revoked += out.Others
-
-	if v.reason != ca.KeyCompromise.String() { // which lists all certificates with the key
-		v.noteRenewals(c, out.CertificateDetail)
-	}
+	sum.Also = append(sum.Also, out.Also...)
 	return nil
-}
-
-// noteRenewals warns if the certificate before or after a revoked one in its renewal chain is still valid.
-func (v *revoker) noteRenewals(c *cobra.Command, revoked api.CertificateDetail) {
-	for _, neighbour := range []*string{revoked.Renews, revoked.RenewedBy} {
-		if neighbour == nil {
-			continue
-		}
-
-		other, err := v.r.Get(c.Context(), api.ShowCertificate.For("0x"+*neighbour))
-		if err == nil && isValid(other.Summary) {
-			plaintext.Printf(c.ErrOrStderr(),
-				"note: certificate %s of the same renewal chain stays valid until %s, unless you revoke it too\n",
-				other.Serial, other.NotAfter.UTC().Format(time.DateOnly))
-		}
-	}
 }
 
 func oneRevoked(already bool, sameKey []api.Summary, unpublished ...string) revocationView {

@@ -22,7 +22,6 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/opsapi"
-	"chancery/web/problem"
 )
 
 // maxRounds bounds how often the search is repeated. A thief can renew a certificate between the search and its revocation, but each
@@ -208,21 +207,10 @@ func (r *revocation) revokeOne(ctx context.Context, d lineage.Descendant) error 
 			_, err := r.api.Post(ctx, op, ending.Body(d.ID, required))
 			return err
 		}
-		return r.withReason(func(reason string) error {
-			_, err := r.api.Post(ctx, op.For(d.ID), any(api.ReasonRequest{Reason: reason}))
-			return err
-		})
+		_, err := r.api.Post(ctx, op.For(d.ID), any(api.ReasonRequest{Reason: r.reason}))
+		return err
 	}
 	return fmt.Errorf("this version of the command cannot revoke a %s", plaintext.Visible(string(d.Kind)))
-}
-
-// withReason sends a revocation with the reason, and again without it to a server of 0.4.0, which refuses it as an unknown member.
-func (r *revocation) withReason(send func(reason string) error) error {
-	err := send(r.reason)
-	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Kind == problem.BadJSON && r.reason != "" {
-		return send("")
-	}
-	return err
 }
 
 // cancel cancels a request, unless the revocation of its service account has just done so.
@@ -241,12 +229,9 @@ func (r *revocation) cancel(ctx context.Context, id string) error {
 }
 
 func (r *revocation) revokeCertificates(ctx context.Context, serials []string) error {
-	var result api.BulkResult
-	err := r.withReason(func(reason string) (err error) {
-		body := api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String(), Comment: reason}
-		result, err = r.api.Post(ctx, api.RevokeCertificates, body)
-		return err
-	})
+	// The trace has found the renewal chains itself, and has set apart the members whose revocation could stop somebody else.
+	body := api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String(), Comment: r.reason, Only: true}
+	result, err := r.api.Post(ctx, api.RevokeCertificates, body)
 	if isRefusal(err) {
 		for _, serial := range serials {
 			r.count("certificate "+serial, err)
