@@ -31,7 +31,9 @@ func checkUpgrade(s *site.Site, want int) string {
 }
 
 func TestUpgradeCheckReadsEveryRelease(t *testing.T) {
-	for release, version := range map[string]string{"f5f3348": "0.1.0", "ce5275c": "0.2.0", "9bea278": "0.3.0", "a9a3429": "0.4.0"} {
+	for release, version := range map[string]string{
+		"f5f3348": "0.1.0", "ce5275c": "0.2.0", "9bea278": "0.3.0", "a9a3429": "0.4.0", "1570e52": "0.5.0",
+	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			onSQLite := site.New(t)

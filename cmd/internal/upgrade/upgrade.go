@@ -39,6 +39,7 @@ var releases = []struct {
 	{"0.2.0", 100, (*check).from020},
 	{"0.3.0", 200, (*check).from030},
 	{"0.4.0", 281, (*check).from040},
+	{"0.5.0", 300, (*check).from050},
 }
 
 type check struct {
@@ -150,4 +151,11 @@ func (c *check) from040() {
 	add(&c.After, c.Policies["server/names"], "Approve the request that moves server/names into its own signing limit")
 	add(&c.After, c.ACMEAccounts, "Web servers that were set up with chancery connect or the console do not renew. Run the new commands "+
 		"there, and compare other ACME clients with docs/clients/README.md")
+}
+
+func (c *check) from050() {
+	add(&c.Before, c.Renewals > 0, "Hosts renew with chancery cert renew (certificates: %d). A host stops renewing if the "+
+		"requester of its first certificate has lost access, or if one of its certificates is revoked. "+
+		"Its certificate stays valid until it expires", c.Renewals)
+	add(&c.After, true, "Run chancery status, which lists the certificates that have escaped a revocation or no longer renew")
 }

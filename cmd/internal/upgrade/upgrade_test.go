@@ -25,19 +25,21 @@ func TestOnlyLaterReleasesHaveSteps(t *testing.T) {
 	expect.Contains(t, "its required steps", strings.Join(oldest.Required, "\n"), "Move the SO PIN of alpha")
 	expect.Contains(t, "the steps of later releases", strings.Join(oldest.After, "\n"), "Move to the signer")
 
-	expect.Equal(t, "the plan for 0.4.0", stepsOf(281, withSOPIN), Plan{From: "0.4.0"})
-	expect.Equal(t, "the plan for a newer database", stepsOf(300, withSOPIN), Plan{})
+	expect.Equal(t, "the release of schema 281", stepsOf(281, withSOPIN).From, "0.4.0")
+	expect.Equal(t, "the steps that 0.4.0 requires", len(stepsOf(281, withSOPIN).Required), 0)
+	expect.Equal(t, "the plan for a newer database", stepsOf(301, withSOPIN), Plan{})
 }
 
 func TestStepsDependOnWhatTheCAUses(t *testing.T) {
 	for step, use := range map[string]func(*check){
 		"build machines": func(c *check) { c.Purposes = map[audit.Purpose]bool{audit.PurposeCode: true} },
 		"server/names":   func(c *check) { c.Policies = map[string]bool{"server/names": true} },
+		"cert renew":     func(c *check) { c.Renewals = 1 },
 		"do not renew":   func(c *check) { c.ACMEAccounts = true },
 	} {
 		plan := stepsOf(281, use)
 		steps := append(plan.Before, plan.After...)
-		expect.Equal(t, "the number of steps for "+step, len(steps), 1)
+		expect.Equal(t, "the number of steps for "+step, len(steps), len(stepsOf(281, func(*check) {}).After)+1)
 		expect.Contains(t, "the steps", strings.Join(steps, "\n"), step)
 	}
 }
