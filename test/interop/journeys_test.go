@@ -261,7 +261,7 @@ func stolenKey(d *site.Desk) {
 		d.T.Errorf("%d of 9 are revoked", n)
 	}
 
-	// Ticked rows are revoked, and then the rest of their key is named.
+	// Ticked rows are revoked, together with the rest of their key.
 	d.Line().Run(0, "cert", "issue", "ticked0.example.lab", "--out", out+"2")
 	for _, name := range []string{"ticked1.example.lab", "overlooked.example.lab"} {
 		d.Line().Run(0, "cert", "issue", name, "--key", out+"2.key", "--out", out+"2")
@@ -270,8 +270,8 @@ func stolenKey(d *site.Desk) {
 	d.Do(browse.Click(`[aria-label^="ticked0"]`), browse.Click(`[aria-label^="ticked1"]`))
 	click(d, `.selection [value="revoke"]`, "#do-bulk")
 	d.Do(browse.Click(`#why [value="keyCompromise"]`))
-	click(d, "#do-bulk", `#bulk-done[data-revoked="2"]`)
-	d.Contains(d.Text("#exposed"), "overlooked.example.lab")
+	d.Contains(d.Text("#covered"), "overlooked.example.lab")
+	click(d, "#do-bulk", `#bulk-done[data-revoked="3"]`)
 }
 
 func expiredInTheNight(d *site.Desk) {
@@ -410,9 +410,9 @@ func stolenKeyByCommand(d *site.Desk) {
 			which := map[string]string{"file": out + n + ".pem", "search": "--search=bysearch" + n}[by]
 			return d.Line().Run(0, append([]string{"cert", "revoke", which, "--reason", "keyCompromise"}, flags...)...)
 		}
-		d.Contains(revoke("0"), "2 other certificates have the same key", by+"1.example.lab", by+"2.example.lab", "Revoke them too")
+		d.Contains(revoke("0", "--only"), "2 other certificates have the same key", by+"1.example.lab", by+"2.example.lab")
 
-		revoke("1", "--same-key")
+		d.Contains(revoke("1"), "2 revoked", by+"2.example.lab")
 		if n := strings.Count(d.Line().Run(0, "cert", "list", "by"+by), "keyCompromise"); n != 3 {
 			d.T.Errorf("by %s: %d of 3 are revoked", by, n)
 		}

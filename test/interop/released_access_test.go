@@ -349,6 +349,9 @@ func clientsComeBack(whole *testing.T, s *site.Site) {
 
 	t.Step("programs log in", func() { c.logInAgain(held) })
 	t.Step("certificates renew, and a blocked key stays so", func() { c.useCertificates(held) })
+	if held.Escaped != nil {
+		t.Step("status lists what has escaped a revocation, and one command revokes it", func() { c.findsEscaped(held.Escaped) })
+	}
 	t.Step("devices enrol and renew", func() { c.useDevices(held) })
 	t.Step("SSH hosts enrol and renew, and revocations hold", func() { c.useSSH(held) })
 	t.Step("the officers approve the ceilings that the old policies need", s.ApproveSigningLimits)
