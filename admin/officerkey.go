@@ -15,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/internal/certfile"
 	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // OfficerKey is the private half of an officer's CLI key: a software key in a
@@ -56,7 +57,9 @@ func (k *OfficerKey) Save(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("creating the officers' folder: %w", err)
 	}
-	if err := safefile.WriteNew(path, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
+
+	file := userfile.Output{Path: path, Mode: userfile.Private}
+	if err := file.Write(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})); err != nil {
 		return fmt.Errorf("saving the key of officer %s: %w", k.Name, err)
 	}
 

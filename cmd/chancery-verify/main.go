@@ -19,10 +19,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"unicode"
 
+	"chancery/internal/safefile/userfile"
 	"chancery/verifier/check"
 	"chancery/verifier/evidence"
 	"chancery/verifier/folder"
@@ -443,7 +443,8 @@ func (s settings) verifyExport() (r result, err error) {
 		return r, err
 	}
 
-	return r, writeAtomically(s.state, b)
+	// An existing file has been read as a state above.
+	return r, userfile.Output{Path: s.state, Kind: userfile.Own, Mode: userfile.Private}.Write(b)
 }
 
 func readFile(name string, most int64) ([]byte, error) {
@@ -457,24 +458,6 @@ func readFile(name string, most int64) ([]byte, error) {
 		err = fmt.Errorf("%s has more than %d bytes", name, most)
 	}
 	return b, err
-}
-
-// writeAtomically writes a file atomically.
-func writeAtomically(name string, b []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
-	if err != nil {
-		return err
-	}
-
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-
-	return nil
 }
 
 // maxArtefact bounds a certificate, CRL, signature or report, in bytes.

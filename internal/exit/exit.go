@@ -5,6 +5,8 @@ package exit
 import (
 	"errors"
 	"fmt"
+
+	"chancery/internal/safefile"
 )
 
 // The exit codes.
@@ -36,10 +38,13 @@ func Errorf(code int, format string, args ...any) error {
 	return With(code, fmt.Errorf(format, args...))
 }
 
-// Code returns the outermost exit code in err, or [Failure] if it has none.
+// Code returns the outermost exit code in err. Without one, it is [Usage] for a file that must not be replaced, and else [Failure].
 func Code(err error) int {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code
+	}
+	if errors.Is(err, safefile.ErrRefused) {
+		return Usage
 	}
 	return Failure
 }

@@ -70,26 +70,7 @@ func createPrivate(dir, prefix string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return create(dir, prefix, descriptor)
-}
 
-// createLike creates a file with the ACL of another.
-func createLike(dir, prefix string, old *os.File) (*os.File, error) {
-	descriptor, err := windows.GetSecurityInfo(windows.Handle(old.Fd()), windows.SE_FILE_OBJECT, windows.DACL_SECURITY_INFORMATION)
-	if err != nil {
-		return nil, err
-	}
-
-	// A private file may have been moved here. It must not begin to inherit from this folder.
-	if CheckPrivate(old.Name()) == nil {
-		if err := descriptor.SetControl(windows.SE_DACL_PROTECTED, windows.SE_DACL_PROTECTED); err != nil {
-			return nil, err
-		}
-	}
-	return create(dir, prefix, descriptor)
-}
-
-func create(dir, prefix string, descriptor *windows.SECURITY_DESCRIPTOR) (*os.File, error) {
 	attributes := &windows.SecurityAttributes{SecurityDescriptor: descriptor}
 	attributes.Length = uint32(unsafe.Sizeof(*attributes))
 

@@ -1,4 +1,5 @@
-// Package safefile writes files that must survive a crash or a power cut. It knows no file format.
+// Package safefile writes files that must survive a crash or a power cut. It knows no file format. The files that
+// commands write for their users have more rules, which are in package userfile.
 //
 // A file is written in one of four ways:
 //

@@ -13,6 +13,9 @@ import (
 	"syscall"
 )
 
+// ErrRefused means that a command was told to write a file that must stay as it is.
+var ErrRefused = errors.New("the file must not be replaced")
+
 // Write replaces the file at path with data. The mode is not subject to the umask.
 func Write(path string, data []byte, mode fs.FileMode) error {
 	return Stream(path, mode, func(w io.Writer) error {
@@ -23,16 +26,6 @@ func Write(path string, data []byte, mode fs.FileMode) error {
 
 // Stream replaces the file at path with what fill writes. If fill fails, the old file stays.
 func Stream(path string, mode fs.FileMode, fill func(io.Writer) error) error {
-	return stream(path, mode, fill, true)
-}
-
-// StreamUnsynced is [Stream] without waiting for the disk, for the many files of a set that can be written again.
-// Readers never see half a file, but a power cut may leave one.
-func StreamUnsynced(path string, mode fs.FileMode, fill func(io.Writer) error) error {
-	return stream(path, mode, fill, false)
-}
-
-func stream(path string, mode fs.FileMode, fill func(io.Writer) error, durable bool) error {
 	f, err := Temp(path)
 	if err != nil {
 		return err
@@ -46,7 +39,7 @@ func stream(path string, mode fs.FileMode, fill func(io.Writer) error, durable b
 		return errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
 
-	return commit(f, path, mode, durable)
+	return Commit(f, path, mode)
 }
 
 // WriteNew writes a file that must not exist yet; otherwise the error wraps [fs.ErrExist]. It is for secrets, which must never replace
@@ -83,29 +76,13 @@ func Temp(path string) (*os.File, error) {
 	return createPrivate(filepath.Dir(path), "."+filepath.Base(path)+".")
 }
 
-// TempLike is [Temp] for the replacement of an open file, whose permissions it gets. [Commit] it with mode 0600, which changes nothing.
-func TempLike(old *os.File) (*os.File, error) {
-	return createLike(filepath.Dir(old.Name()), "."+filepath.Base(old.Name())+".", old)
-}
-
-// CopyOwner gives a file from [Temp] the owner and the group of the file that it will replace, if the system has owners.
-func CopyOwner(f *os.File, from fs.FileInfo) error {
-	uid, gid, ok := Owner(from)
-	if !ok {
-		return nil
-	}
-	return f.Chown(int(uid), int(gid))
-}
-
 // Commit closes a file from [Temp] and moves it to path. If that fails, the file is removed.
-func Commit(f *os.File, path string, mode fs.FileMode) error { return commit(f, path, mode, true) }
-
-func commit(f *os.File, path string, mode fs.FileMode, durable bool) error {
+func Commit(f *os.File, path string, mode fs.FileMode) error {
 	var err error
 	if mode != 0o600 { // the mode of Temp; file systems without modes refuse chmod
 		err = setMode(f, mode)
 	}
-	if err == nil && durable {
+	if err == nil {
 		err = f.Sync()
 	}
 
@@ -114,9 +91,6 @@ func commit(f *os.File, path string, mode fs.FileMode, durable bool) error {
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
-	}
-	if !durable {
-		return nil
 	}
 
 	return SyncFolder(filepath.Dir(path))

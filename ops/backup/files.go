@@ -13,7 +13,7 @@ import (
 	"chancery/feature"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 const (
@@ -57,11 +57,15 @@ func Save(dir string, b hsmapi.BackupManifest) (path string, err error) {
 		return "", exit.Errorf(exit.Verify, "the manifest has the name %q", b.Name)
 	}
 
+	write := func(path string, content []byte) error {
+		return userfile.Output{Path: path, Kind: userfile.Own, Mode: userfile.Private}.Write(content)
+	}
+
 	path = filepath.Join(dir, b.Name+ManifestSuffix)
-	if err := safefile.Write(filepath.Join(dir, b.Name+ProofSuffix), b.Proof, 0o600); err != nil {
+	if err := write(filepath.Join(dir, b.Name+ProofSuffix), b.Proof); err != nil {
 		return "", fmt.Errorf("writing the proof of a manifest: %w", err)
 	}
-	if err := safefile.Write(path, b.Manifest, 0o600); err != nil {
+	if err := write(path, b.Manifest); err != nil {
 		return "", fmt.Errorf("writing a manifest: %w", err)
 	}
 

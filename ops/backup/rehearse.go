@@ -11,7 +11,7 @@ import (
 
 	"chancery/hsmstore"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // rehearsal is the report of a rehearsal.
@@ -33,6 +33,12 @@ type rehearsal struct {
 	Officers  []string               `json:"officers"`
 }
 
+// ReportFile describes the file of a rehearsal's report.
+func ReportFile(path string) userfile.Output {
+	kind := userfile.Matching("the report of a restore rehearsal", `^# Restore rehearsal|"manifest_sha256":`)
+	return userfile.Output{Path: path, Kind: kind, Mode: userfile.Private}
+}
+
 // Write writes the report, as JSON if the name asks for it.
 func (r *rehearsal) Write(stdout io.Writer, out string) error {
 	var text []byte
@@ -50,7 +56,7 @@ func (r *rehearsal) Write(stdout io.Writer, out string) error {
 		_, err := stdout.Write(text)
 		return err
 	}
-	if err := safefile.Write(out, text, 0o600); err != nil {
+	if err := ReportFile(out).Write(text); err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
 

@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/internal/exit"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/internal/textfile"
 )
 
@@ -36,7 +36,16 @@ func (w *SignedApprovalFile) Save(path string) error {
 	if err != nil {
 		return err
 	}
-	return safefile.Write(path, b, 0o600)
+	return RequestFile(path).Write(b)
+}
+
+// RequestFile describes the file of a request.
+func RequestFile(path string) userfile.Output {
+	isRequest := func(text []byte) bool {
+		w, ok := ParseSignedApprovalFile(text)
+		return ok && len(w.SignedApproval.Proposal) > 0
+	}
+	return userfile.Output{Path: path, Kind: &userfile.Kind{Name: "a request", Matches: isRequest}, Mode: userfile.Private}
 }
 
 // Text returns the content of the file.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chancery/formats/openpgp"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // The files of a Debian upload list each other's checksums, which a signature changes: the .buildinfo lists the checksums of the .dsc, and
@@ -113,5 +113,5 @@ func refreshChecksums(path string) error {
 	if err != nil {
 		return err
 	}
-	return safefile.Write(path, refreshed, info.Mode().Perm())
+	return userfile.Output{Path: path, Original: info}.Write(refreshed)
 }

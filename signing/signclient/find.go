@@ -228,7 +228,7 @@ func isSameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(one, other)
 }
 
-// leftover matches the name of a temporary file of safefile.Temp, and gives the name that it was to have.
+// leftover matches the name of a temporary file of userfile.Output, and gives the name that it was to have.
 var leftover = regexp.MustCompile(`^\.(.+)\.[0-9]+$`)
 
 // isLeftover reports whether a file is named like a half-written copy of its neighbour, or of that neighbour's signature.

@@ -15,7 +15,7 @@ import (
 	"chancery/formats/container"
 	"chancery/formats/registry"
 	"chancery/internal/interrupt"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/signing/release"
 	"chancery/signing/signapi"
 )
@@ -54,7 +54,7 @@ func (s *session) describePackage(ctx context.Context, f *source) (*release.Pack
 }
 
 // signPackage signs the content of a package, and then the package.
-func (s *session) signPackage(ctx context.Context, f *source, described release.File) (result, error) {
+func (s *session) signPackage(ctx context.Context, f *source, described release.File, out userfile.Output) (result, error) {
 	signatures, inside, err := s.signContent(ctx, described.Package)
 	if err != nil {
 		return result{}, err
@@ -68,7 +68,7 @@ func (s *session) signPackage(ctx context.Context, f *source, described release.
 
 	format := registry.ByName(described.Package.Format)
 	if format == nil {
-		return s.writeArchive(f, rebuilt, inside)
+		return s.writeArchive(f, rebuilt, out, inside)
 	}
 
 	t, err := s.prepare(ctx, rebuilt, f.job, format, s.recipe.ForPackage())
@@ -93,7 +93,7 @@ func (s *session) signPackage(ctx context.Context, f *source, described release.
 	if err := f.Close(); err != nil {
 		return result{}, err
 	}
-	return s.finish(ctx, f, t)
+	return s.finish(ctx, f, t, out)
 }
 
 // signContent gets and checks the signatures of the files in a package. A builder sends all of them before it waits for one.
@@ -138,7 +138,7 @@ func (s *session) signContent(ctx context.Context, p *release.Package) (map[[32]
 	return signatures, inside, nil
 }
 
-// rebuild writes a package with its signed content to a temporary file, which has the name and the mode of the original.
+// rebuild writes a package with its signed content to a temporary file, which has the name of the original.
 func (s *session) rebuild(ctx context.Context, f *source, p *release.Package, made map[[32]byte][]byte) (*os.File, func(), error) {
 	folder, err := os.MkdirTemp("", "chancery-sign-")
 	if err != nil {
@@ -155,9 +155,6 @@ func (s *session) rebuild(ctx context.Context, f *source, p *release.Package, ma
 		signatures := func(of formats.Statement) ([]byte, error) { return made[release.StatementIdentity(of)], nil }
 		err = s.recipe.Rebuild(interrupt.Writer(ctx, rebuilt), p, f.File, signatures, release.Workspace{})
 	}
-	if err == nil {
-		err = rebuilt.Chmod(f.opened.Mode().Perm())
-	}
 	if err != nil {
 		remove()
 		return nil, nil, err
@@ -166,18 +163,12 @@ func (s *session) rebuild(ctx context.Context, f *source, p *release.Package, ma
 }
 
 // writeArchive puts a rebuilt archive into place that gets no signature of its own.
-func (s *session) writeArchive(f *source, rebuilt *os.File, inside []result) (r result, err error) {
+func (s *session) writeArchive(f *source, rebuilt *os.File, out userfile.Output, inside []result) (result, error) {
 	if registry.ImpliesEmbedded(f.path) {
 		s.warn("%s itself stays unsigned: key %s signs only its content", f.path, s.options.key)
 	}
 
-	r = result{File: f.out, Key: s.options.key, Inside: inside}
-	if r.File == "" {
-		if r.File, err = filepath.EvalSymlinks(f.path); err != nil {
-			return result{}, err
-		}
-	}
-
+	r := result{File: out.Path, Key: s.options.key, Inside: inside}
 	if err := errors.Join(f.checkUnchanged(), f.Close()); err != nil {
 		return result{}, err
 	}
@@ -185,7 +176,7 @@ func (s *session) writeArchive(f *source, rebuilt *os.File, inside []result) (r 
 		return result{}, err
 	}
 
-	return r, safefile.Stream(r.File, f.opened.Mode().Perm(), func(w io.Writer) error {
+	return r, out.Stream(func(w io.Writer) error {
 		_, err := io.Copy(w, whole(rebuilt))
 		return err
 	})

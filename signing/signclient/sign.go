@@ -16,6 +16,7 @@ import (
 	"chancery/formats/registry"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
+	"chancery/internal/safefile/userfile"
 	"chancery/signing/release"
 )
 
@@ -170,6 +171,15 @@ func (s *session) sign(ctx context.Context, j job) (result, error) {
 			return result{}, err
 		}
 	}
+
+	// A signature counts even if it cannot be written, so the place for it is tried first.
+	out := s.outputOf(f, described, t)
+	if out.Path != stdout {
+		if err := out.Check(); err != nil {
+			return result{}, err
+		}
+	}
+
 	if s.uploadsEachFile() {
 		if err := s.upload(ctx, s.recipe, described, f.File); err != nil {
 			return result{}, err
@@ -177,9 +187,9 @@ func (s *session) sign(ctx context.Context, j job) (result, error) {
 	}
 
 	if described.Package != nil {
-		return s.signPackage(ctx, f, described)
+		return s.signPackage(ctx, f, described, out)
 	}
-	return s.finish(ctx, f, t)
+	return s.finish(ctx, f, t, out)
 }
 
 // describe reads a file, and says what its signatures would be over. A package whose content is signed has no target yet.
@@ -194,7 +204,7 @@ func (s *session) describe(ctx context.Context, f *source) (release.File, *targe
 		return described, nil, err
 	}
 	if described.Package != nil {
-		return described, nil, nil
+		return described, nil, checkExisting(s.outputOf(f, described, nil))
 	}
 
 	format, err := chooseFormat(f.File, s.key, s.options.of(f.job))
@@ -214,7 +224,7 @@ func (s *session) describe(ctx context.Context, f *source) (release.File, *targe
 	}
 
 	described.Statement = new(t.prepared.Statement())
-	return described, t, nil
+	return described, t, checkExisting(s.outputOf(f, described, t))
 }
 
 // checkFormatOptions refuses options that the format of a single file does not take. Among many files they are for the others.
@@ -273,22 +283,12 @@ func unsignedNotice(f *os.File, w options) string {
 }
 
 // finish gets the signature of a prepared file, and writes the result.
-func (s *session) finish(ctx context.Context, f *source, t *target) (result, error) {
+func (s *session) finish(ctx context.Context, f *source, t *target, out userfile.Output) (result, error) {
 	if t.notice != "" {
 		s.warn("%s", t.notice)
 	}
 	for _, advice := range formats.Advice(t.prepared) {
 		s.warn("%s: %s", f.path, advice)
-	}
-
-	// A signature counts even if it cannot be written, so the place for it is tried first.
-	w := s.options.of(f.job)
-	out, err := t.destination(w)
-	if err == nil {
-		err = checkWritable(out)
-	}
-	if err != nil {
-		return result{}, err
 	}
 
 	// The signature comes now, or once officers have approved it.
@@ -307,13 +307,13 @@ func (s *session) finish(ctx context.Context, f *source, t *target) (result, err
 	}
 
 	r := s.resultOf(sig, t.format.Name())
-	r.File = out
+	r.File = out.Path
 	r.Inside = t.inside
 	t.beforeCommit = func(signed *os.File) error { return s.journal.noteSigned(f.path, signed, r) }
 
 	done := s.showStep("writing " + filepath.Base(f.path))
 	defer done()
-	return r, t.write(ctx, r.File, w.level, s.cmd.OutOrStdout())
+	return r, t.write(ctx, out, s.options.level, s.cmd.OutOrStdout())
 }
 
 // warn prints a line on standard error, over the progress bar if there is one.

@@ -2,9 +2,9 @@ package signclient
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"crypto"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -20,7 +20,7 @@ import (
 	"chancery/formats/timestamp"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/signing/release"
 )
 
@@ -37,108 +37,67 @@ type target struct {
 	beforeCommit func(signed *os.File) error
 }
 
-// destination returns the path of the signed file, or of the signature beside it.
-func (t *target) destination(w options) (string, error) {
-	ending, alone := t.prepared.Detached()
-	path := cmp.Or(w.out, w.path) // among many files, --out is a folder, and w.out the file's own name in it
-	switch {
-	case w.out != "" && !w.many:
-		return w.out, nil
-	case alone:
-		return path + ending, nil
-	case t.format.Name() == "inrelease" && filepath.Base(path) == "Release": // apt requires both
-		return filepath.Join(filepath.Dir(path), "InRelease"), nil
-	case w.out != "":
-		return w.out, nil
-	}
-
-	// A symbolic link stays, and the real file is signed.
-	return filepath.EvalSymlinks(w.path)
-}
-
-// checkWritable tries whether a file can be made beside path.
-func checkWritable(path string) error {
-	if path == stdout {
-		return nil
-	}
-
-	f, err := safefile.Temp(path)
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", path, exit.RootCause(err))
-	}
-	return errors.Join(f.Close(), os.Remove(f.Name()))
-}
-
 // write puts the signed file, or the signature beside it, into place: complete and verified, or not at all.
-func (t *target) write(ctx context.Context, out string, level pdf.Level, standardOutput io.Writer) error {
-	_, alone := t.prepared.Detached()
-	mode := os.FileMode(0o644)
-	original, err := t.source.Stat()
-	if err != nil {
-		return err
-	}
-	if !alone {
-		mode = original.Mode().Perm()
+func (t *target) write(ctx context.Context, out userfile.Output, level pdf.Level, standardOutput io.Writer) error {
+	toStandardOutput := out.Path == stdout
+	if toStandardOutput { // it gets only what has been read back and verified
+		out = userfile.Output{Path: filepath.Join(os.TempDir(), "chancery-sign-"+rand.Text()), Mode: userfile.Private}
 	}
 
-	beside := out
-	if out == stdout { // standard output gets only what has been read back and verified
-		beside = filepath.Join(os.TempDir(), "chancery-sign")
-	}
-
-	open := []*os.File{t.source}
-	scratch := func() (*os.File, error) {
-		f, err := safefile.Temp(beside)
-		if err == nil {
-			open = append(open, f)
-		}
-		return f, err
-	}
-
+	// A PDF with long-term validation data takes several drafts, of which one is committed.
+	drafts := map[*os.File]*userfile.Draft{}
 	defer func() {
-		for _, f := range open[1:] {
-			_, _ = f.Close(), os.Remove(f.Name()) // both fail for the file that was committed
+		for _, draft := range drafts {
+			draft.Discard()
 		}
 	}()
 
-	f, err := scratch()
-	if err != nil {
-		return fmt.Errorf("writing the signature: %w", err)
-	}
-
-	b := bufio.NewWriterSize(interrupt.Writer(ctx, f), 128<<10)
-	err = t.prepared.Embed(b, t.signature)
-	if err == nil {
-		err = errors.Join(b.Flush(), t.verifyWritten(f, alone))
-	}
-	if err == nil && level.Lasting() && t.format.Name() == "pdf" {
-		if f, err = pdf.Extend(ctx, f, level, scratch, t.lasting); err == nil {
-			err = t.verifyWritten(f, alone)
+	f, err := t.embed(ctx, level, func() (*os.File, error) {
+		draft, err := out.Create()
+		if err != nil {
+			return nil, err
 		}
-	}
+		drafts[draft.File] = draft
+		return draft.File, nil
+	})
 	if err == nil {
 		err = t.beforeCommit(f)
 	}
 
-	// Windows cannot replace a file that is open. Commit closes f itself.
-	for _, other := range open {
-		if other != f {
-			err = errors.Join(err, other.Close())
-		}
+	// Windows cannot replace a file that is open.
+	if err := errors.Join(err, t.source.Close()); err != nil {
+		return fmt.Errorf("writing %s: %w", out.Path, err)
 	}
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", out, err)
-	}
-	if out == stdout {
+	if toStandardOutput {
 		_, err := io.Copy(interrupt.Writer(ctx, standardOutput), whole(f))
 		return err
 	}
+	return drafts[f].Commit()
+}
 
-	// Root often signs the files of another user, as in a build container. Other users may not change a file's owner, so they keep it.
-	if replaced, err := os.Stat(out); err == nil {
-		_ = safefile.CopyOwner(f, replaced)
+// embed writes the result into a file from create, and verifies it.
+func (t *target) embed(ctx context.Context, level pdf.Level, create func() (*os.File, error)) (*os.File, error) {
+	f, err := create()
+	if err != nil {
+		return nil, err
 	}
-	return safefile.Commit(f, out, mode)
+
+	_, alone := t.prepared.Detached()
+	b := bufio.NewWriterSize(interrupt.Writer(ctx, f), 128<<10)
+	if err := t.prepared.Embed(b, t.signature); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(b.Flush(), t.verifyWritten(f, alone)); err != nil {
+		return nil, err
+	}
+	if !level.Lasting() || t.format.Name() != "pdf" {
+		return f, nil
+	}
+
+	if f, err = pdf.Extend(ctx, f, level, create, t.lasting); err != nil {
+		return nil, err
+	}
+	return f, t.verifyWritten(f, alone)
 }
 
 // checkAnswer checks that the server has sent a signature of this statement by this key.

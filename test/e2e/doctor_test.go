@@ -223,7 +223,7 @@ func TestQualify(t *testing.T) {
 		{append(args, "--out", report), 2, "exists"}, // a report is never lost
 		{append(args, "--profile", report), 2, "not a device profile"},
 		{append(args, "--profile", filepath.Join(home, "pin")), 2, "not a device profile"},
-		{append(args, "--profile", home), 2, "not a device profile"},
+		{append(args, "--profile", home), 2, "is a folder"},
 		{append(args, "--profile", profile, "--out", home+"/./profile.json"), 2, "the same file"},
 		{append(args, "--profile", profile, "--algorithms", "P-256"), 0, "encryption keys: yes"},
 		{append(args, "--profile", profile, "--module", "/nowhere.so"), 6, "encryption keys: not tested"}, // it could be replaced

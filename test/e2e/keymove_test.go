@@ -45,6 +45,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		id := from.Asked("key", "export", version, "--to", in("wrap.pem"))
 		shown = from.Command(0, "approve", "show", id)
 		from.Approve(id)
+		_ = os.Remove(in("blob")) // an earlier export is never replaced
 		from.Command(0, "key", "export", version, "--request", id, "--out", in("blob"))
 		id = to.Asked(append([]string{"key", "import", name, "--session", session, "--blob", in("blob")}, flags...)...)
 		shown += to.Command(0, "approve", "show", id)

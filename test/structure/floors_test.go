@@ -186,7 +186,8 @@ func checkImport(t *testing.T, pkg, imp string) {
 	}
 
 	isVerifier := within(pkg, "verifier") || pkg == "cmd/chancery-verify"
-	storesFiles := pkg == "verifier/watch/store" && target == "internal/safefile" // it imports nothing else of ours
+	writesState := pkg == "verifier/watch/store" || pkg == "cmd/chancery-verify"
+	storesFiles := writesState && within(target, "internal/safefile") // it imports nothing else of ours
 	if isVerifier && !within(target, "verifier") && !storesFiles {
 		t.Errorf("%s imports %s: a verifier that shares code with what it verifies shares its faults", pkg, imp)
 	}

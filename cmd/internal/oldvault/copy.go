@@ -22,7 +22,7 @@ import (
 
 	"chancery/ca/oldca"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // The files of an issuer, in its [Issuer.Folder].
@@ -124,7 +124,7 @@ func (run *copier) begin(i *Issuer) error {
 	}
 
 	for name, content := range files {
-		if err := safefile.Write(filepath.Join(folder, name), content, 0o644); err != nil {
+		if err := ownFile(filepath.Join(folder, name)).Write(content); err != nil {
 			return err
 		}
 	}
@@ -217,7 +217,8 @@ func (run *copier) fetch(ctx context.Context, listed string) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
-	if err := safefile.StreamUnsynced(file, 0o644, func(w io.Writer) error { return pem.Encode(w, block(cert)) }); err != nil {
+	out := userfile.Output{Path: file, Kind: userfile.Own, Unsynced: true}
+	if err := out.Write(pem.EncodeToMemory(block(cert))); err != nil {
 		return err
 	}
 
@@ -242,9 +243,11 @@ func (run *copier) writeRevocations(i *Issuer) error {
 	for _, serial := range slices.Sorted(maps.Keys(run.revoked[i])) {
 		rows = append(rows, []string{serial, run.revoked[i][serial].UTC().Format(time.RFC3339)})
 	}
-	return safefile.Stream(filepath.Join(i.Folder(run.dir), Revocations), 0o644, func(w io.Writer) error {
+	return ownFile(filepath.Join(i.Folder(run.dir), Revocations)).Stream(func(w io.Writer) error {
 		return csv.NewWriter(w).WriteAll(rows)
 	})
 }
+
+func ownFile(path string) userfile.Output { return userfile.Output{Path: path, Kind: userfile.Own} }
 
 func block(c *x509.Certificate) *pem.Block { return &pem.Block{Type: "CERTIFICATE", Bytes: c.Raw} }

@@ -18,7 +18,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/sshca/sshapi"
 )
 
@@ -182,7 +182,7 @@ func replace(file string, content []byte) error {
 	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, content) {
 		return nil
 	}
-	return safefile.Write(file, content, 0o644)
+	return userfile.Output{Path: file, Kind: userfile.Own, IgnoreUmask: true}.Write(content)
 }
 
 func asFile(lines []string) (file []byte) {

@@ -19,7 +19,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/sshca/sshapi"
 )
 
@@ -102,16 +102,10 @@ func (o output) write(c *cobra.Command, send Send, op api.Operation, request any
 		return o.print(c, got, sshapi.Line(got.cert))
 	}
 
-	if err := checkReplaceable(file); err != nil {
+	out := userfile.Output{Path: file, Kind: certificateKind}
+	if err := out.Check(); err != nil {
 		return err
 	}
-
-	f, err := safefile.Temp(file)
-	if err != nil {
-		return fmt.Errorf("%s cannot be written: %w", file, exit.RootCause(err))
-	}
-	defer os.Remove(f.Name())
-	defer f.Close()
 
 	got, err := send.askForCertificate(c.Context(), op, request)
 	if err != nil {
@@ -125,27 +119,17 @@ func (o output) write(c *cobra.Command, send Send, op api.Operation, request any
 		return nil
 	}
 
-	if _, err := f.Write(ssh.MarshalAuthorizedKey(got.cert)); err != nil {
-		return err
-	}
-	if err := safefile.Commit(f, file, 0o644); err != nil {
+	if err := out.Write(ssh.MarshalAuthorizedKey(got.cert)); err != nil {
 		return err
 	}
 
 	return o.print(c, got, file+": "+got.describe())
 }
 
-// checkReplaceable refuses a file that holds something other than a certificate, such as the key itself.
-func checkReplaceable(file string) error {
-	info, err := os.Stat(file)
-	if err != nil || info.Mode().IsRegular() && info.Size() == 0 {
-		return nil // creating it says what is wrong
-	}
-	if _, err := Read(file, sshapi.ReadCertificate); err != nil {
-		return exit.Errorf(exit.Usage, "%s exists and is not an SSH certificate, so it is not replaced", file)
-	}
-	return nil
-}
+var certificateKind = &userfile.Kind{Name: "an SSH certificate", Matches: func(text []byte) bool {
+	_, err := sshapi.ReadCertificate(text)
+	return err == nil
+}}
 
 func (got issued) describe() string {
 	return plaintext.Visible(fmt.Sprintf("%s certificate for %s until %s, serial %s",

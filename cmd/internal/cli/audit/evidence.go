@@ -3,7 +3,6 @@ package audit
 import (
 	"errors"
 	"io"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,7 +13,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/ops/audittask"
 )
 
@@ -38,9 +37,6 @@ func evidenceCommand(local Local) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			if out == "" {
 				return exit.Errorf(exit.Usage, "--out FILE.zip is needed; see chancery audit evidence --help")
-			}
-			if _, err := os.Lstat(out); err == nil {
-				return exit.Errorf(exit.Usage, "%s exists already, and earlier evidence is never replaced; name a new file", out)
 			}
 
 			order, err := audittask.Complete(order, time.Now())
@@ -75,6 +71,14 @@ func evidenceCommand(local Local) *cobra.Command {
 
 // writeEvidence writes the file, which appears under its name only when it is whole.
 func writeEvidence(c *cobra.Command, at *sourceFlags, order api.AuditOrder, out string) (api.AuditResult, error) {
+	file := userfile.Output{Path: out} // earlier evidence is never replaced
+	if order.PersonalData {
+		file.Mode = userfile.Private
+	}
+	if err := file.Check(); err != nil {
+		return api.AuditResult{}, err
+	}
+
 	log, err := at.open(c)
 	if err != nil {
 		return api.AuditResult{}, err
@@ -83,13 +87,8 @@ func writeEvidence(c *cobra.Command, at *sourceFlags, order api.AuditOrder, out 
 	p := command.ProgressOf(c)
 	defer p.End()
 
-	mode := os.FileMode(0o644)
-	if order.PersonalData {
-		mode = 0o600
-	}
-
 	var result api.AuditResult
-	err = safefile.Stream(out, mode, func(w io.Writer) error {
+	err = file.Stream(func(w io.Writer) error {
 		result, err = log.Write(c.Context(), order, w, ShowSteps(p))
 		return err
 	})

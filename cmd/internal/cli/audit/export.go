@@ -13,7 +13,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // formatTiles is the format of a folder for chancery-verify. The other formats have the names of their kinds of task.
@@ -90,6 +90,11 @@ func exportCommand(local Local) *cobra.Command {
 	return command.Needs(c, rbac.ReadAuditLog)
 }
 
+var lineFiles = map[api.AuditTaskKind]*userfile.Kind{
+	api.AuditJSONL:  userfile.Matching("an audit log in JSON lines", `^\{"index":\d+,"tree_size":`),
+	api.AuditSyslog: userfile.Matching("an audit log in syslog lines", `^<\d+>1 \S+ \S+ chancery - `),
+}
+
 // exportLines writes a line for each entry to a file, or to standard output if out is "".
 func exportLines(c *cobra.Command, log Log, order api.AuditOrder, out string) error {
 	p := command.ProgressOf(c)
@@ -100,7 +105,7 @@ func exportLines(c *cobra.Command, log Log, order api.AuditOrder, out string) er
 		return err
 	}
 	if out != "" {
-		return safefile.Stream(out, 0o644, write)
+		return userfile.Output{Path: out, Kind: lineFiles[order.Kind]}.Stream(write)
 	}
 
 	p = &command.Progress{} // It is silent, so that the lines have the terminal to themselves.

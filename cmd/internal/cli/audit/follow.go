@@ -17,7 +17,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // followPause is the time between two queries of a follower that has read all entries, or whose query has failed.
@@ -62,6 +62,8 @@ func (l *listFlags) follow(c *cobra.Command, source eventSource) (err error) {
 	return nil
 }
 
+var cursorFile = userfile.JSON("a cursor file", "next")
+
 // firstCursor returns the position in the cursor file, or else the position of --from, or else nil.
 func (l *listFlags) firstCursor(c *cobra.Command) (*whyapi.Cursor, error) {
 	text, err := os.ReadFile(l.cursorFile)
@@ -96,7 +98,8 @@ func (l *listFlags) deliver(out io.Writer, page whyapi.EventPage) error {
 	if file, ok := out.(interface{ Sync() error }); ok {
 		_ = file.Sync() // this fails for a pipe or a terminal
 	}
-	return safefile.Stream(l.cursorFile, 0o644, func(w io.Writer) error { return json.MarshalWrite(w, page.Cursor) })
+	file := userfile.Output{Path: l.cursorFile, Kind: cursorFile}
+	return file.Stream(func(w io.Writer) error { return json.MarshalWrite(w, page.Cursor) })
 }
 
 // isPermanent reports whether the query or the credential was refused, so that repeating the query cannot help.

@@ -16,7 +16,7 @@ import (
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/ops/backup/sets"
 )
 
@@ -104,14 +104,20 @@ func newKeyCommand() *cobra.Command {
 				return err
 			}
 
-			err = safefile.WriteNew(out, private, 0o600)
+			privateFile := userfile.Output{Path: out, Mode: userfile.Private}
+			publicFile := userfile.Output{Path: out + ".pub", Kind: userfile.Matching("a public key of age", `^age1\S+\s*$`)}
+			if err := publicFile.Check(); err != nil {
+				return err
+			}
+
+			err = privateFile.Write(private)
 			if errors.Is(err, fs.ErrExist) {
 				return exit.Errorf(exit.Usage, "%s exists, and backups may need the key in it; name another file", out)
 			}
 			if err != nil {
 				return err
 			}
-			if err := safefile.Write(out+".pub", public, 0o644); err != nil {
+			if err := publicFile.Write(public); err != nil {
 				return err
 			}
 

@@ -20,7 +20,7 @@ import (
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // Command returns chancery bootstrap.
@@ -81,7 +81,8 @@ func (b *bootstrap) run(c *cobra.Command) error {
 		for _, r := range roots {
 			all.Write(certfile.PEM(r.Raw))
 		}
-		if err := safefile.Write(b.out, all.Bytes(), 0o644); err != nil {
+		file := userfile.Output{Path: b.out, Kind: command.CAFile}
+		if err := file.Write(all.Bytes()); err != nil {
 			return err
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"path/filepath"
 
 	"chancery/internal/certfile"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // folderStore is a folder of PEM files, with the command that rebuilds the system's bundle from it, if there is one.
@@ -29,7 +29,8 @@ func (s folderStore) path(fingerprint [32]byte) string {
 }
 
 func (s folderStore) add(_ context.Context, root *x509.Certificate) error {
-	return safefile.Write(s.path(sha256.Sum256(root.Raw)), certfile.PEM(root.Raw), 0o644)
+	file := userfile.Output{Path: s.path(sha256.Sum256(root.Raw)), Kind: userfile.Own, IgnoreUmask: true}
+	return file.Write(certfile.PEM(root.Raw))
 }
 
 // remove takes the root out of every file below the folder, whatever its name: the commands for ACME clients install it too.
@@ -72,7 +73,7 @@ func removeFromFile(path string, fingerprint [32]byte) (found bool, err error) {
 	if _, err := os.Readlink(path); err == nil {
 		return false, fmt.Errorf("%s is a link to a bundle that has other certificates too; remove the root from that bundle", path)
 	}
-	return true, safefile.Write(path, rest, info.Mode().Perm())
+	return true, userfile.Output{Path: path, Original: info}.Write(rest)
 }
 
 // withoutRoot returns a file in PEM or DER without a certificate, and otherwise unchanged.

@@ -33,7 +33,7 @@ import (
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/internal/serial"
 	"chancery/ops/cas"
 )
@@ -66,6 +66,11 @@ func caRequestCommand() *cobra.Command {
 		Example: "  chancery ca csr inner --out inner.csr\n" +
 			"  chancery ca csr release --subject \"O=Corp,CN=Corp Releases\" --out release.csr",
 		RunE: command.WithName(func(c *cobra.Command, name string) error {
+			file := userfile.Output{Path: out, Kind: userfile.PEM("a certificate request", "CERTIFICATE REQUEST")}
+			if err := command.CheckOptional(file); err != nil {
+				return err
+			}
+
 			answer, err := r.Post(c.Context(), hsmapi.CreateCSR.For(name), hsmapi.CSRRequest{Subject: subject})
 			if err != nil {
 				return err
@@ -77,7 +82,7 @@ func caRequestCommand() *cobra.Command {
 				return err
 			}
 
-			return safefile.Write(out, text, 0o644)
+			return file.Write(text)
 		}),
 	}
 
@@ -411,7 +416,7 @@ func writeChain(file string, h *cas.Snapshot, text, issuer string) error {
 		}
 		text += i.Certificate
 		if i.Parent == i.Name {
-			return safefile.Write(file, []byte(text+i.ExternalChain), 0o644)
+			return userfile.Output{Path: file, Kind: command.CAFile}.Write([]byte(text + i.ExternalChain))
 		}
 		issuer = i.Parent
 	}

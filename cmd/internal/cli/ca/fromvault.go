@@ -22,7 +22,7 @@ import (
 	"chancery/cmd/internal/oldvault"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/ops/cas"
 )
 
@@ -180,7 +180,7 @@ func (v *vaultMove) writeDraft(file string, draft []byte) error {
 		return err
 	}
 
-	return safefile.Write(file, draft, 0o644)
+	return userfile.Output{Path: file}.Write(draft)
 }
 
 func (v *vaultMove) explainAdoption(i *oldvault.Issuer) {

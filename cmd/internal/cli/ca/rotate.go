@@ -24,7 +24,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/ops/cas"
 )
 
@@ -206,6 +206,11 @@ func caDrillCommand() *cobra.Command {
 			"it. During a real replacement (chancery ca rotate --compromised) the report is the evidence of what was done.",
 		Example: "  chancery ca drill issuing --out drill.json\n  chancery ca drill issuing --reason \"yearly exercise\" --json",
 		RunE: command.WithName(func(c *cobra.Command, name string) error {
+			file := userfile.Output{Path: out, Kind: userfile.JSON("the report of a drill", "issuer_sha256")}
+			if err := command.CheckOptional(file); err != nil {
+				return err
+			}
+
 			made, err := v.API.Post(c.Context(), api.RunDrill.For(name), api.DrillRequest{Reason: reason})
 			if err != nil {
 				return err
@@ -217,7 +222,7 @@ func caDrillCommand() *cobra.Command {
 			}
 
 			if out != "" {
-				if err := safefile.Write(out, body, 0o644); err != nil {
+				if err := file.Write(body); err != nil {
 					return err
 				}
 			}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -23,6 +22,7 @@ import (
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/internal/safefile/userfile"
 	"chancery/ops/cas"
 )
 
@@ -145,6 +145,11 @@ func ceremonyRunCommand() *cobra.Command {
 				out = strings.TrimSuffix(strings.TrimSuffix(file, ".yaml"), ".yml") + ".transcript.json"
 			}
 
+			transcript := userfile.Output{Path: out, Kind: userfile.JSON("a transcript", "file_sha256")}
+			if err := transcript.Check(); err != nil {
+				return err
+			}
+
 			g.Wait = !leave
 			if err := runCeremony(c, &g, cer); err != nil {
 				return err
@@ -159,8 +164,7 @@ func ceremonyRunCommand() *cobra.Command {
 				return err
 			}
 
-			// Not safefile: out may be a pipe or /dev/stdout, and running the command again rewrites it.
-			if err := os.WriteFile(out, append(b, '\n'), 0o644); err != nil {
+			if err := transcript.Write(append(b, '\n')); err != nil {
 				return err
 			}
 

@@ -26,7 +26,7 @@ import (
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // Command returns chancery cert.
@@ -170,6 +170,13 @@ var exports = map[string]api.Query[api.Raw]{
 	"pem": api.CertificatePEM, "der": api.CertificateDER, "p7c": api.CertificatePKCS7,
 }
 
+// exportFiles are the kinds of files that the formats replace.
+var exportFiles = map[string]*userfile.Kind{
+	"csv":   userfile.Matching("a list of certificates in CSV", `^\x{feff}?serial,issuer,`),
+	"jsonl": userfile.Matching("a list of certificates in JSON lines", `^\{"serial":`),
+	"pem":   command.LeafFile, "der": command.LeafDERFile, "p7c": command.LeafDERFile,
+}
+
 func certExportCommand() *cobra.Command {
 	var r client.Remote
 	var format, out string
@@ -195,6 +202,11 @@ func certExportCommand() *cobra.Command {
 					format, strings.Join(manyFormats, ", "), strings.Join(oneFormats, ", "))
 			}
 
+			file := userfile.Output{Path: out, Kind: exportFiles[format]}
+			if err := command.CheckOptional(file); err != nil {
+				return err
+			}
+
 			resp, err := r.Send(c.Context(), op.Operation, nil)
 			if err != nil {
 				return err
@@ -204,7 +216,7 @@ func certExportCommand() *cobra.Command {
 			if out == "" {
 				_, err = io.Copy(c.OutOrStdout(), resp.Body)
 			} else {
-				err = safefile.Stream(out, 0o644, func(w io.Writer) error {
+				err = file.Stream(func(w io.Writer) error {
 					_, err := io.Copy(w, resp.Body)
 					return err
 				})

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http/httptrace"
 	"os"
 	"path"
@@ -35,14 +34,14 @@ import (
 	"chancery/ca/csr"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/internal/p12"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/period"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
-	"chancery/internal/textfile"
+	"chancery/internal/safefile/userfile"
 	"chancery/web/problem"
 )
 
@@ -101,7 +100,7 @@ func certIssue() *cobra.Command {
 }
 
 func (is *issuance) run(c *cobra.Command, names []string) error {
-	if err := is.checkFlags(names); err != nil {
+	if err := is.checkFlags(names, c.Flags().Changed("p12-encryption")); err != nil {
 		return exit.With(exit.Usage, err)
 	}
 	if err := is.readValidity(c.Flags().Changed("valid-for")); err != nil {
@@ -119,6 +118,9 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 
 	key, fresh, err := is.privateKey()
 	if err != nil {
+		return err
+	}
+	if err := is.checkFiles(key, fresh, password); err != nil {
 		return err
 	}
 
@@ -139,10 +141,6 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 	}
 	if err := is.save(c.Context(), serial, key, password); err != nil {
 		return fmt.Errorf("certificate %s was issued but not saved: %w", plaintext.Visible(serial), err)
-	}
-
-	if password == "" {
-		is.warnOfNoPKCS12(c.Flags().Changed("p12-encryption"))
 	}
 
 	return is.Show(c, api.ShowCertificate.For(serial), func(w io.Writer, issued api.CertificateDetail) {
@@ -187,24 +185,16 @@ func (is *issuance) warnf(format string, args ...any) {
 	is.fileWarnings = append(is.fileWarnings, fmt.Sprintf(format, args...))
 }
 
-// warnOfNoPKCS12 speaks up if there are signs that such a file was expected.
-func (is *issuance) warnOfNoPKCS12(encryptionGiven bool) {
-	if encryptionGiven {
-		is.warnf("--p12-encryption has no effect without --p12-password-file; no PKCS#12 file was written")
-	}
-	if _, err := os.Stat(is.out + ".p12"); err == nil {
-		is.warnf("%s.p12 was not updated and lacks the new certificate; --p12-password-file writes it again", is.out)
-	}
-}
-
-func (is *issuance) checkFlags(names []string) error {
+func (is *issuance) checkFlags(names []string, encryptionGiven bool) error {
 	named := len(names)+len(is.subject) > 0
 	needsKey := is.keyFile != "" || is.passwordFile != ""
 	switch {
 	case is.out == "":
 		return errors.New("--out is missing; --out www writes www.key and www.pem")
-	case pkcs12Schemes[is.encryption] == nil:
+	case p12.Schemes[is.encryption] == nil:
 		return errors.New("--p12-encryption must be compatible or modern")
+	case encryptionGiven && is.passwordFile == "":
+		return errors.New("--p12-encryption needs --p12-password-file")
 	case is.csrFile != "" && (len(is.subject) > 0 || needsKey):
 		return errors.New("--csr has its own subject and key; leave out --subject, --key and --p12-password-file")
 	case is.ask.ReplaceNames && (is.csrFile == "" || len(names) == 0):
@@ -213,12 +203,29 @@ func (is *issuance) checkFlags(names []string) error {
 		return errors.New("give names, --subject or --csr")
 	}
 
-	if key, err := os.Stat(is.keyFile); err == nil {
-		if out, err := os.Stat(is.out + ".pem"); err == nil && os.SameFile(key, out) {
-			return errors.New("the certificate would overwrite --key; choose another --out")
-		}
+	return nil
+}
+
+func (is *issuance) certificateFile() userfile.Output {
+	return userfile.Output{Path: is.out + ".pem", Kind: command.LeafFile}
+}
+
+// checkFiles refuses, before anything is issued, a file that must not be replaced or that would keep an earlier certificate.
+func (is *issuance) checkFiles(key crypto.Signer, fresh bool, password string) error {
+	if _, err := os.Lstat(is.out + ".key"); err == nil && fresh {
+		return exit.Errorf(exit.Usage, "%s.key exists; reuse it with --key %[1]s.key, or choose another --out for a new key, "+
+			"as you must after a leak", is.out)
+	}
+	if err := is.certificateFile().Check(); err != nil {
+		return err
 	}
 
+	if password != "" {
+		return p12.Output(is.out+".p12", password, key.Public()).Check()
+	}
+	if _, err := os.Lstat(is.out + ".p12"); err == nil {
+		return exit.Errorf(exit.Usage, "%s.p12 would keep the old certificate; add --p12-password-file, or remove that file", is.out)
+	}
 	return nil
 }
 
@@ -252,18 +259,12 @@ func (is *issuance) password() (string, error) {
 		return "", nil
 	}
 
-	b, err := command.ReadFile(is.passwordFile)
+	password, hasMoreLines, err := p12.ReadPassword(is.passwordFile)
 	if err != nil {
 		return "", err
 	}
 
-	password, rest, _ := strings.Cut(string(textfile.Text(b)), "\n")
-	password = strings.TrimRight(password, "\r")
-	if password == "" {
-		return "", exit.Errorf(exit.Usage, "the first line of --p12-password-file %s is empty", is.passwordFile)
-	}
-
-	if strings.Trim(rest, "\r\n") != "" {
+	if hasMoreLines {
 		is.warnf("%s has several lines; the password is the first", is.passwordFile)
 	}
 	if strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
@@ -338,12 +339,8 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 			return nil, err
 		}
 
-		err := safefile.WriteNew(file, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600)
-		if errors.Is(err, fs.ErrExist) {
-			return nil, exit.Errorf(exit.Usage, "%s exists; reuse it with --key %s, or choose another --out for a new key, "+
-				"as you must after a leak", file, file)
-		}
-		if err != nil {
+		keyFile := userfile.Output{Path: file, Mode: userfile.Private}
+		if err := keyFile.Write(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})); err != nil {
 			return nil, err
 		}
 	}
@@ -428,19 +425,19 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 		}
 	}
 
-	if err := safefile.Write(is.out+".pem", text, 0o644); err != nil {
+	if err := is.certificateFile().Write(text); err != nil {
 		return err
 	}
 	if password == "" {
 		return nil
 	}
 
-	archive, err := pkcs12Schemes[is.encryption].encode(key, chain, password)
+	archive, err := p12.Schemes[is.encryption].Encode(key, chain, password, "")
 	if err != nil {
 		return err
 	}
 
-	return safefile.Write(is.out+".p12", archive, 0o600)
+	return p12.Output(is.out+".p12", password, key.Public()).Write(archive)
 }
 
 // fetchRequest returns the state of the earlier request that --request names.

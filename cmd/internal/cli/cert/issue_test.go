@@ -1,9 +1,14 @@
 package cert
 
 import (
+	"crypto"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
+	"math/big"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -12,7 +17,9 @@ import (
 
 	"chancery/ca/csr"
 	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/internal/p12"
 	"chancery/internal/certfile"
+	"chancery/test/kit/expect"
 )
 
 // A new key stays whenever the server may have issued a certificate for it.
@@ -89,18 +96,44 @@ func TestThePasswordIsTheFirstLine(t *testing.T) {
 	}
 }
 
-func TestWarningsWhenNoPKCS12IsWritten(t *testing.T) {
-	is := issuance{out: t.TempDir() + "/www"}
-	is.warnOfNoPKCS12(false)
-	if is.fileWarnings != nil {
-		t.Errorf("without a reason: %q", is.fileWarnings)
-	}
-	if err := os.WriteFile(is.out+".p12", nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+func selfSigned(t *testing.T, key crypto.Signer, isCA bool) *x509.Certificate {
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), IsCA: isCA, BasicConstraintsValid: true}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	expect.ErrorIs(t, "creating a certificate", err, nil)
+	cert, err := x509.ParseCertificate(der)
+	expect.ErrorIs(t, "parsing it", err, nil)
+	return cert
+}
 
-	is.warnOfNoPKCS12(true)
-	if said := strings.Join(is.fileWarnings, "\n"); !strings.Contains(said, "no effect") || !strings.Contains(said, "was not updated") {
-		t.Errorf("it warns %q", said)
+func TestIssueReplacesOnlyAnEarlierCertificate(t *testing.T) {
+	key, errKey := csr.GenerateKey("P-256")
+	otherKey, errOther := csr.GenerateKey("P-256")
+	keyDER, errDER := x509.MarshalPKCS8PrivateKey(key)
+	expect.ErrorIs(t, "generating keys", errors.Join(errKey, errOther, errDER), nil)
+
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})
+	leaf := selfSigned(t, key, false)
+	root := selfSigned(t, otherKey, true)
+	archive, errArchive := p12.Schemes["modern"].Encode(key, []*x509.Certificate{leaf}, "secret", "")
+	otherArchive, errOther := p12.Schemes["modern"].Encode(otherKey, []*x509.Certificate{root}, "secret", "")
+	expect.ErrorIs(t, "encoding PKCS #12", errors.Join(errArchive, errOther), nil)
+
+	for name, c := range map[string]struct {
+		extension         string
+		content           []byte
+		password, refusal string
+	}{
+		"a certificate with its chain":  {".pem", certfile.PEM(leaf.Raw, root.Raw), "", ""},
+		"an officer's key":              {".pem", keyPEM, "", "has a private key"},
+		"a certificate with its key":    {".pem", append(certfile.PEM(leaf.Raw), keyPEM...), "", "has a private key"},
+		"a key in DER":                  {".pem", keyDER, "", "is not an end-entity certificate"},
+		"a root":                        {".pem", certfile.PEM(root.Raw), "", "is not an end-entity certificate"},
+		"PKCS #12 of the key":           {".p12", archive, "secret", ""},
+		"PKCS #12 of another key":       {".p12", otherArchive, "secret", "the same key"},
+		"PKCS #12 without its password": {".p12", archive, "", "would keep the old certificate"},
+	} {
+		is := issuance{out: t.TempDir() + "/www"}
+		expect.ErrorIs(t, "writing "+name, os.WriteFile(is.out+c.extension, c.content, 0o600), nil)
+		expect.Outcome(t, "checkFiles over "+name, is.checkFiles(key, false, c.password), c.refusal)
 	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"chancery/internal/safefile/userfile"
 )
 
 // The most bytes that a command holds of one file.
@@ -43,6 +45,14 @@ func readAtMost(path string, limit int64) ([]byte, error) {
 	}
 
 	return b, nil
+}
+
+// CheckOptional is [userfile.Output.Check] for a file that is written only if the user has named one.
+func CheckOptional(file userfile.Output) error {
+	if file.Path == "" {
+		return nil
+	}
+	return file.Check()
 }
 
 // OutFlag adds --out to a command that cannot write its result to standard output. It refuses "-".

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ import (
 	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/internal/textfile"
 	"chancery/ops/opsapi"
 )
@@ -209,10 +208,7 @@ func (o *connection) ask(c *cobra.Command) error {
 	dry, _ := c.Flags().GetBool("dry-run")
 	if hasToken && !dry { // first, so that no request lacks its token
 		o.out = cmp.Or(o.out, strings.ToLower(o.options.Name)+".token")
-		err := safefile.WriteNew(o.out, []byte(token+"\n"), 0o600)
-		if errors.Is(err, fs.ErrExist) {
-			return exit.Errorf(exit.Usage, "%s exists; remove it, or name another file with --out", o.out)
-		}
+		err := userfile.Output{Path: o.out, Mode: userfile.Private}.Write([]byte(token + "\n"))
 		if err != nil {
 			return fmt.Errorf("--out: %w", err)
 		}

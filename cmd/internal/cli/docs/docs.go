@@ -2,6 +2,7 @@
 package docs
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"chancery/internal/doclink"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/internal/safefile/userfile"
 	"chancery/web/manual"
 )
 
@@ -94,12 +96,21 @@ func writeSite(w io.Writer, dir string) error {
 		return err
 	}
 
+	// Another site's index.html or style sheet would be lost.
+	index, _ := os.ReadFile(filepath.Join(dir, "index.html")) // a new folder has none
+	for name := range site {
+		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil && !bytes.Contains(index, []byte("Chancery")) {
+			return exit.Errorf(exit.Usage, "%s has a %s that is not part of this manual; name another folder", dir, name)
+		}
+	}
+
 	for name, content := range site {
 		file := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			return err
 		}
-		if err := os.WriteFile(file, content, 0o644); err != nil {
+		page := userfile.Output{Path: file, Kind: userfile.Own, Unsynced: true}
+		if err := page.Write(content); err != nil {
 			return err
 		}
 	}

@@ -21,7 +21,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile/unnamed"
+	"chancery/internal/safefile/userfile"
 	"chancery/kms/envelope"
 	"chancery/kms/kmsapi"
 )
@@ -51,11 +51,8 @@ func withInput(c *cobra.Command, file string, use func(io.Reader) error) error {
 	return use(f)
 }
 
-func refuseExisting(out string) error {
-	if _, err := os.Lstat(out); err == nil {
-		return exit.Errorf(exit.Usage, "%s exists; remove it, or name another file with --out", out)
-	}
-	return nil
+func secretFile(path string) userfile.Output {
+	return userfile.Output{Path: path, Mode: userfile.Private}
 }
 
 // writeOutput has fill write a new file, or standard output. A file appears only if all went well.
@@ -63,10 +60,7 @@ func writeOutput(c *cobra.Command, out string, fill func(io.Writer) error) error
 	if out == stdio {
 		return fill(interrupt.Writer(c.Context(), c.OutOrStdout()))
 	}
-	if err := refuseExisting(out); err != nil {
-		return err
-	}
-	if err := unnamed.StreamSecret(out, fill); err != nil {
+	if err := secretFile(out).Stream(fill); err != nil {
 		return err
 	}
 

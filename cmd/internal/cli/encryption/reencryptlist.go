@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -19,7 +20,6 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
 	"chancery/internal/textfile"
 	"chancery/kms/blob"
 )
@@ -210,7 +210,7 @@ func (m *resealer) checkList(in io.Reader) error {
 // convertKeepingPart writes the file of --out. After a failure it keeps the new ciphertexts under another name, because the server no
 // longer lists the old ciphertexts as pending.
 func (m *resealer) convertKeepingPart(c *cobra.Command, list io.Reader) error {
-	if err := refuseExisting(m.out); err != nil {
+	if err := secretFile(m.out).Check(); err != nil {
 		return err
 	}
 
@@ -229,11 +229,14 @@ func (m *resealer) convertKeepingPart(c *cobra.Command, list io.Reader) error {
 		return errors.Join(err, part.Sync(), part.Close(), kept)
 	}
 
-	if err := safefile.Commit(part, m.out, 0o600); err != nil {
+	err = writeOutput(c, m.out, func(w io.Writer) error {
+		_, err := io.Copy(w, io.NewSectionReader(part, 0, math.MaxInt64))
 		return err
+	})
+	if err != nil {
+		return errors.Join(err, part.Sync(), part.Close(), fmt.Errorf("%s has the new list", part.Name()))
 	}
-
-	return plaintext.Printf(c.OutOrStdout(), "wrote %s\n", m.out)
+	return errors.Join(part.Close(), os.Remove(part.Name()))
 }
 
 // convertList writes the list with new ciphertexts, and counts them. After a failure or a signal it sends no more. Between keys

@@ -1,12 +1,9 @@
 package key
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,7 +21,7 @@ import (
 	"chancery/hsmstore/versions"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 func keyExportCommand() *cobra.Command {
@@ -46,8 +43,8 @@ func keyExportCommand() *cobra.Command {
 			if (to == "") == (id == "") || (out != "") != (g.Wait || id != "") {
 				return exit.Errorf(exit.Usage, "give --to FILE.pem, alone or with --wait --out FILE; or --request ID --out FILE")
 			}
-			if err := checkExportFile(out); err != nil {
-				return err
+			if err := command.CheckOptional(exportFile(out)); err != nil { // before the officers are asked
+				return exit.Errorf(exit.Usage, "--out: %w", err)
 			}
 
 			p.Mechanism = strings.ToUpper(p.Mechanism)
@@ -113,21 +110,10 @@ func keyExportCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 
-// checkExportFile refuses, before the officers are asked, a place that the wrapped key cannot or must not be written to.
-func checkExportFile(path string) error {
-	if _, err := os.Stat(filepath.Dir(path)); err != nil {
-		return exit.Errorf(exit.Usage, "--out: %w", err)
-	}
-
-	var old []byte
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		old, _ = command.ReadFile(path) // what cannot be read is not known to be a key
-	}
-	if bytes.Contains(old, []byte("PRIVATE KEY-----")) {
-		return exit.Errorf(exit.Usage, "--out: %s has a private key, which would be lost; name another file", path)
-	}
-
-	return nil
+// exportFile is never written over an earlier export, which may be the only copy of another key.
+func exportFile(path string) userfile.Output {
+	empty := &userfile.Kind{Name: "empty", Matches: func([]byte) bool { return false }}
+	return userfile.Output{Path: path, Kind: empty, Mode: userfile.Private}
 }
 
 // saveExport writes the wrapped key of a finished request.
@@ -141,7 +127,7 @@ func saveExport(c *cobra.Command, a *approve.Proposal, name, path string) error 
 		return exit.Errorf(exit.Usage, "request %s holds no export of key %s", plaintext.Visible(a.ID), plaintext.Visible(name))
 	}
 
-	if err := safefile.Write(path, got.Blob, 0o600); err != nil {
+	if err := exportFile(path).Write(got.Blob); err != nil {
 		return fmt.Errorf("%w; fetch it again with --request %s", err, plaintext.Visible(a.ID))
 	}
 	if number > 1 && name == owner {

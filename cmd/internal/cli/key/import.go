@@ -28,7 +28,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/ops/requests"
 )
 
@@ -57,6 +57,11 @@ func keyImportSessionCommand() *cobra.Command {
 			if out == "" {
 				return exit.Errorf(exit.Usage, "give --out FILE.pem for the wrapping key")
 			}
+
+			file := userfile.Output{Path: out, Kind: command.PublicKeyFile}
+			if err := file.Check(); err != nil {
+				return err
+			}
 			if err := signers.Load(c, &r); err != nil {
 				return err
 			}
@@ -73,7 +78,7 @@ func keyImportSessionCommand() *cobra.Command {
 				return err
 			}
 
-			if err := safefile.Write(out, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: t.WrappingKey}), 0o644); err != nil {
+			if err := file.Write(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: t.WrappingKey})); err != nil {
 				return err
 			}
 

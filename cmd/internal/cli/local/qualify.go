@@ -3,15 +3,12 @@ package local
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -23,7 +20,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 func hsmQualifyCommand() *cobra.Command {
@@ -160,7 +157,7 @@ func (q *qualify) checkFlags() error {
 		}
 	}
 
-	if err := checkReplaceable(q.profile); err != nil {
+	if err := command.CheckOptional(q.profileFile()); err != nil {
 		return usage(fmt.Errorf("--profile: %w", err))
 	}
 	if q.hsm == "" {
@@ -170,34 +167,12 @@ func (q *qualify) checkFlags() error {
 	return nil
 }
 
-// checkReplaceable accepts a file that is missing, empty or a profile. Its error quotes nothing of a file, which may hold a PIN.
-func checkReplaceable(path string) error {
-	const maxProfile = 1 << 20
-	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+func (q *qualify) profileFile() userfile.Output {
+	isProfile := func(text []byte) bool {
+		_, err := device.Parse(text) // its error is not shown, because it may quote a PIN
+		return err == nil
 	}
-	if err != nil {
-		return err
-	}
-
-	other := fmt.Errorf("%s exists and is not a device profile; choose another name, or remove it", path)
-	if !info.Mode().IsRegular() || info.Size() > maxProfile {
-		return other
-	}
-	if info.Size() == 0 {
-		return nil
-	}
-
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	if _, err := device.Parse(text); err != nil {
-		return other
-	}
-
-	return nil
+	return userfile.Output{Path: q.profile, Kind: &userfile.Kind{Name: "a device profile", Matches: isProfile}}
 }
 
 // profileIsReport reports whether --profile leads to the file of --out, which exists by now.
@@ -221,7 +196,7 @@ func (q *qualify) writeProfile(r doctor.Qualification) error {
 		return err
 	}
 
-	return safefile.Write(q.profile, text, 0o644)
+	return q.profileFile().Write(text)
 }
 
 func (q *qualify) run(c *cobra.Command) (err error) {
@@ -231,7 +206,8 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 
 	var report *os.File
 	if q.out != "" { // before minutes of work
-		if report, err = os.OpenFile(q.out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644); err != nil {
+		file := userfile.Output{Path: q.out}
+		if report, err = file.OpenInPlace(); err != nil {
 			return usage(fmt.Errorf("--out: %w", err))
 		}
 		defer func() { err = errors.Join(err, report.Close()) }()
@@ -246,8 +222,8 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 		}
 	}
 
-	if err := unix.Access(filepath.Dir(q.profile), unix.W_OK); q.profile != "" && err != nil {
-		return usage(fmt.Errorf("--profile: %s: %w; choose a folder that the server's user can write", filepath.Dir(q.profile), err))
+	if err := command.CheckOptional(q.profileFile()); err != nil { // again, because the user may have changed
+		return usage(fmt.Errorf("--profile: %w; choose a folder that the server's user can write", err))
 	}
 
 	p := command.ProgressOf(c)

@@ -90,6 +90,10 @@ func (t *manifestTest) run(c *cobra.Command) error {
 		return exit.Errorf(exit.Usage, "--manifest FILE and --config FILE are needed")
 	}
 
+	if err := command.CheckOptional(backup.ReportFile(t.out)); err != nil {
+		return err
+	}
+
 	manifestFile, err := newestManifest(t.manifest, t.configFile)
 	if err != nil {
 		return err

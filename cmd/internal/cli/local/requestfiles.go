@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -130,18 +129,9 @@ func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(c
 // openAsRoot opens the file of --request while the command is still root, because the service user may have no access to it.
 func (r *requestFiles) openAsRoot() (err error) {
 	if r.request != "" && os.Geteuid() == 0 {
-		r.into, err = openRequest(r.request)
+		r.into, err = requests.RequestFile(r.request).OpenInPlace()
 	}
 	return err
-}
-
-// openRequest follows no symbolic link: the service user may own the folder, and would choose which file root writes.
-func openRequest(path string) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
-	if errors.Is(err, syscall.ELOOP) {
-		return nil, exit.Errorf(exit.Usage, "--request: %s is a symbolic link; name another file", path)
-	}
-	return f, err
 }
 
 // save writes the file of --request.

@@ -6,8 +6,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,7 +29,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/internal/textfile"
 )
 
@@ -587,10 +589,15 @@ func officerNew() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
+			public := userfile.Output{Path: out + ".pub", Kind: command.PublicKeyFile}
+			if err := public.Check(); err != nil && !errors.Is(err, fs.ErrNotExist) { // Save creates the folder
+				return err
+			}
 			if err := k.Save(out); err != nil {
 				return err
 			}
-			if err := safefile.Write(out+".pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: o.SPKI}), 0o644); err != nil {
+			if err := public.Write(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: o.SPKI})); err != nil {
 				return err
 			}
 

@@ -27,6 +27,7 @@ import (
 	"chancery/feature"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/internal/safefile/userfile"
 	"chancery/internal/yamlfile"
 	"chancery/ops/requests"
 )
@@ -137,7 +138,7 @@ func (e *editing) write(dir string) (file string, _ error) {
 		"# To cancel, close the editor without saving a change.\n", shownKind(e.kind.Name), plaintext.Visible(e.name), state)
 
 	file = filepath.Join(dir, "policy.yaml")
-	return file, os.WriteFile(file, append([]byte(header), text...), 0o600)
+	return file, userfile.Output{Path: file, Mode: userfile.Private}.Write(append([]byte(header), text...))
 }
 
 // asYAML returns a document in YAML's block style, or as JSON, which is YAML too, if a value would not survive the conversion.

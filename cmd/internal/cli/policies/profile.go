@@ -33,7 +33,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/internal/textfile"
 )
 
@@ -336,10 +336,11 @@ func profileImportCommand() *cobra.Command {
 			}
 
 			for _, p := range found {
-				if err := safefile.Write(filepath.Join(dir, p.Name+".json"), p.JSON, 0o644); err != nil {
+				file := userfile.Output{Path: filepath.Join(dir, p.Name+".json"), Kind: profileFile}
+				if err := file.Write(p.JSON); err != nil {
 					return err
 				}
-				plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(filepath.Join(dir, p.Name+".json")))
+				plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(file.Path))
 			}
 
 			for _, n := range notes {
@@ -353,3 +354,8 @@ func profileImportCommand() *cobra.Command {
 	command.OutFlag(c, &out, "folder for the policies")
 	return command.NeedsNone(c, "turns one file into others")
 }
+
+var profileFile = &userfile.Kind{Name: "a profile", Matches: func(text []byte) bool {
+	_, err := certprofile.Read("existing", text)
+	return err == nil
+}}

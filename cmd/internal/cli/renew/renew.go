@@ -17,7 +17,7 @@ import (
 	"chancery/cmd/internal/connection"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/internal/serial"
 )
 
@@ -165,7 +165,7 @@ func (r *renewal) renew(c *cobra.Command, holder *Holder) error {
 	marker := pendingReload(holder.certFile)
 	isNewMarker := false
 	if r.reload != "" {
-		err := safefile.WriteNew(marker, nil, 0o644)
+		err := userfile.Output{Path: marker}.Write(nil)
 		if err != nil && !errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("cannot write to the folder of %s: %w", holder.certFile, exit.RootCause(err))
 		}
@@ -211,7 +211,8 @@ func (r *renewal) install(c *cobra.Command, program string, holder *Holder) (nam
 			return "", err
 		}
 		roots = withExtension(holder.certFile, ".roots.pem")
-		if err := safefile.Write(roots, text, 0o644); err != nil {
+		file := userfile.Output{Path: roots, Kind: command.CAFile}
+		if err := file.Write(text); err != nil {
 			return "", err
 		}
 	}

@@ -5,63 +5,40 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"chancery/api"
-	"chancery/hsmstore/protocol"
 	"chancery/internal/certfile"
-	"chancery/internal/exit"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // replacement is the next version of a certificate's file. It has the file's permissions, and what else is in it, such as the key.
 type replacement struct {
-	file   *os.File
-	target string
+	file *userfile.Draft
 
 	certificates int    // with only one, the program that reads the file takes the chain from elsewhere
 	others       []byte // the PEM blocks that are not certificates
 }
 
 func prepareReplacement(path string) (*replacement, error) {
-	target, err := followLink(path)
-	if err != nil {
-		return nil, err
-	}
-
 	// Content and permissions come from one open file, so that swapping the file cannot put one user's key into another's file.
-	old, err := os.Open(target)
+	old, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer old.Close()
 
-	r := &replacement{target: target}
+	r := &replacement{}
 	if err := r.read(old); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if r.file, err = safefile.TempLike(old); err != nil {
-		return nil, fmt.Errorf("cannot write to the folder of %s: %w", target, exit.RootCause(err))
+	info, err := old.Stat()
+	if err != nil {
+		return nil, err
 	}
-	return r, nil
-}
-
-// followLink returns the file that a path stands for. Root follows no link that another user could point at any file.
-func followLink(path string) (string, error) {
-	info, err := os.Lstat(path)
-	if err != nil || info.Mode()&fs.ModeSymlink == 0 {
-		return path, err
-	}
-
-	if os.Geteuid() == 0 {
-		if err := protocol.CheckProtected(path); err != nil {
-			return "", fmt.Errorf("%s is a link, and %w; or specify the file that the link points to", path, err)
-		}
-	}
-	return filepath.EvalSymlinks(path)
+	r.file, err = userfile.Output{Path: path, Original: info}.Create()
+	return r, err
 }
 
 // maxFile bounds the file of a certificate with its chain and key, in bytes.
@@ -99,12 +76,7 @@ func (r *replacement) commit(issued api.CertificateDetail) error {
 	if _, err := r.file.Write(append(text, r.others...)); err != nil {
 		return err
 	}
-	return safefile.Commit(r.file, r.target, 0o600)
+	return r.file.Commit()
 }
 
-// discard removes the file, unless it was committed.
-func (r *replacement) discard() {
-	if r.file.Close() == nil {
-		_ = os.Remove(r.file.Name()) // the caller has an error to report already
-	}
-}
+func (r *replacement) discard() { r.file.Discard() }

@@ -20,7 +20,7 @@ import (
 
 	"chancery/hsmstore/protocol"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 )
 
 // timer is a command line that the system runs regularly.
@@ -82,7 +82,7 @@ func writeDefinition(folder, name string, text []byte) error {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
 	}
-	return safefile.Write(filepath.Join(folder, name), text, 0o644)
+	return userfile.Output{Path: filepath.Join(folder, name), Kind: userfile.Own}.Write(text)
 }
 
 func (t timer) installSystemd(ctx context.Context, notes io.Writer) error {

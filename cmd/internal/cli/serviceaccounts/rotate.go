@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,7 +18,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/internal/textfile"
 )
 
@@ -117,7 +116,7 @@ func (r *rotation) askOfficers(c *cobra.Command, account adminapi.ServiceAccount
 	}
 
 	token := admin.PlanToken()
-	if err := safefile.WriteNew(r.out, []byte(token+"\n"), 0o600); err != nil {
+	if err := newTokenFile(r.out).Write([]byte(token + "\n")); err != nil {
 		return fmt.Errorf("--out: %w", err)
 	}
 
@@ -146,9 +145,13 @@ func serviceAccountRenewOwn() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give --token-file FILE, the file whose token is replaced")
 			}
 
-			file, err := filepath.EvalSymlinks(named)
+			old, err := os.Stat(named)
 			if err != nil {
 				return exit.Errorf(exit.Usage, "--token-file must name a file that can be replaced")
+			}
+			file := userfile.Output{Path: named, Original: old}
+			if err := file.Check(); err != nil {
+				return err
 			}
 
 			body := adminapi.OwnTokenRequest{Overlap: new(int64(wholeSeconds(overlap)))}
@@ -156,7 +159,7 @@ func serviceAccountRenewOwn() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := replaceToken(file, one.Token); err != nil {
+			if err := file.Write([]byte(one.Token + "\n")); err != nil {
 				return fmt.Errorf("the new token cannot be written; fix this and repeat the command within the overlap: %w", err)
 			}
 

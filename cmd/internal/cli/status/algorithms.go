@@ -14,7 +14,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/userfile"
 	"chancery/ops/algorithms"
 	"chancery/ops/opsapi"
 	"chancery/web/problem"
@@ -46,7 +46,7 @@ func AlgorithmsCommand() *cobra.Command {
 				return err
 			}
 
-			return safefile.Write(out, file.Bytes(), 0o644)
+			return userfile.Output{Path: out, Kind: algorithmsFile}.Write(file.Bytes())
 		},
 	}
 
@@ -55,6 +55,10 @@ func AlgorithmsCommand() *cobra.Command {
 	command.OutOrStdoutFlag(c, &out, "file to write; default standard output")
 	return command.Needs(c, rbac.ReadCertificates)
 }
+
+// algorithmsFile is a report in any of the three forms. Of the bills of materials, it is only one with cryptographic assets.
+var algorithmsFile = userfile.Matching("a report of algorithms",
+	`^\d+ of \d+ valid certificates|"partly_resistant":|"type":\s*"cryptographic-asset"`)
 
 // showAlgorithms asks until the server has finished counting.
 func showAlgorithms(c *cobra.Command, v *client.View, op api.Query[*algorithms.Report]) error {

@@ -5,12 +5,10 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
-
-	"chancery/internal/safefile"
 )
 
-// writeFile leaves the syncing to [syncAll], because a sync of each of tens of thousands of files would take minutes.
-var writeFile = safefile.StreamUnsynced
+// syncsAtOnce leaves the syncing to [syncAll], because a sync of each of tens of thousands of files would take minutes.
+const syncsAtOnce = true
 
 // syncAll syncs the file system of a folder (syncfs(2)).
 func syncAll(dir string) error {

@@ -2,9 +2,7 @@
 
 package folder
 
-import "chancery/internal/safefile"
-
-// writeFile syncs each file, because these systems have no call that syncs a whole file system and waits for it.
-var writeFile = safefile.Stream
+// syncsAtOnce is false, because these systems have no call that syncs a whole file system and waits for it.
+const syncsAtOnce = false
 
 func syncAll(string) error { return nil }

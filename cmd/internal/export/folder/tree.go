@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"chancery/audit"
+	"chancery/internal/safefile/userfile"
 )
 
 // Tree is a folder whose files are never half-written.
@@ -54,10 +55,11 @@ func (x Tree) Stream(name string, fn func(io.Writer) error) error {
 		return err
 	}
 
+	file := userfile.Output{Path: path, Kind: userfile.Own, Unsynced: syncsAtOnce}
 	if name == OpeningsFile {
-		return writeFile(path, 0o600, fn)
+		file.Mode = userfile.Private
 	}
-	return writeFile(path, 0o644, fn)
+	return file.Stream(fn)
 }
 
 // Sync makes everything under the folder durable.

@@ -1,7 +1,9 @@
-package cert
+// Package p12 writes and updates the PKCS #12 files of cert issue and cert renew.
+package p12
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/hmac"
 	"crypto/x509"
@@ -16,18 +18,18 @@ import (
 	"chancery/ca/san"
 )
 
-// pkcs12Scheme is how a file is protected.
-type pkcs12Scheme struct {
+// Scheme is how a file is protected.
+type Scheme struct {
 	encoder *pkcs12.Encoder
 	mac     crypto.Hash // the hash that the encoder uses
 }
 
-// pkcs12Schemes are the values of --p12-encryption.
+// Schemes are the values of --p12-encryption.
 //
 // The choice of algorithms follows Microsoft's API reference and the source of Apple's Security framework; neither system was tested.
 // The modern encoder writes a MAC salt of 16 bytes, which macOS is reported to refuse. Both encoders derive the key in only 2,048
 // rounds, so the password must be long and random.
-var pkcs12Schemes = map[string]*pkcs12Scheme{
+var Schemes = map[string]*Scheme{
 	"compatible": {pkcs12.LegacyDES.WithIterations(2048), crypto.SHA1},
 	"modern":     {pkcs12.Modern2023, crypto.SHA256},
 }
@@ -43,7 +45,7 @@ type (
 				Value     []byte
 			}
 			Salt       []byte
-			Iterations int
+			Iterations int `asn1:"optional,default:1"`
 		}
 	}
 	dataContent struct {
@@ -57,7 +59,7 @@ type (
 	safeBag struct {
 		Type       asn1.ObjectIdentifier
 		Value      asn1.RawValue
-		Attributes []bagAttribute `asn1:"set"`
+		Attributes []bagAttribute `asn1:"set,optional"`
 	}
 	bagAttribute struct {
 		Type   asn1.ObjectIdentifier
@@ -67,9 +69,9 @@ type (
 
 var oidFriendlyName = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 20} // RFC 2985 §5.5.1
 
-// encode makes a PKCS #12 file whose key has the certificate's name: Java's alias and NSS's nickname. The library writes
-// none, so it is added to the key's bag, which is outside the encryption, and the MAC is computed again.
-func (s *pkcs12Scheme) encode(key crypto.Signer, chain []*x509.Certificate, password string) ([]byte, error) {
+// Encode makes a PKCS #12 file whose key has an alias, by default the certificate's name: Java's alias and NSS's nickname. The library
+// writes none, so it is added to the key's bag, which is outside the encryption, and the MAC is computed again.
+func (s *Scheme) Encode(key crypto.PrivateKey, chain []*x509.Certificate, password, alias string) ([]byte, error) {
 	der, err := s.encoder.Encode(key, chain[0], chain[1:], password)
 	if err != nil {
 		return nil, err
@@ -85,7 +87,7 @@ func (s *pkcs12Scheme) encode(key crypto.Signer, chain []*x509.Certificate, pass
 		return nil, err
 	}
 
-	name := asn1.RawValue{Tag: asn1.TagBMPString, Bytes: bmp(friendlyName(chain[0]))}
+	name := asn1.RawValue{Tag: asn1.TagBMPString, Bytes: bmp(cmp.Or(alias, friendlyName(chain[0])))}
 	for i := range bags {
 		bags[i].Attributes = append(bags[i].Attributes, bagAttribute{oidFriendlyName, []asn1.RawValue{name}})
 	}

@@ -1,2 +1,0 @@
-// Package unnamed writes files that have no name until they are complete.
-package unnamed
