@@ -71,6 +71,11 @@ type RenewRequest struct {
 	CSR string `json:"csr"` // PEM, for the same names; the key may be a new key
 }
 
+// RenewalStatus is the response to GET /api/v1/renew.
+type RenewalStatus struct {
+	Due time.Time `json:"due"` // when to renew
+}
+
 // CertificateRequest is a request for a certificate that officers decide on.
 type CertificateRequest struct {
 	ID          string    `json:"id"`

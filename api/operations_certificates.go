@@ -10,6 +10,8 @@ var (
 	IssueCertificate = Post[IssueRequest, CertificateDetail]("/api/v1/certificates", rbac.IssueCertificates, Created, Frequent)
 	// RenewCertificate renews the client certificate of the connection.
 	RenewCertificate = Post[RenewRequest, CertificateDetail]("/api/v1/renew", Public, Created)
+	// ShowRenewalStatus says when the client certificate of the connection is due for renewal.
+	ShowRenewalStatus = Get[RenewalStatus]("/api/v1/renew", Public)
 	// ShowCertificateRequest shows its requester the state of a certificate request that needs approval.
 	ShowCertificateRequest = Get[CertificateRequest]("/api/v1/certificate-requests/{id}", rbac.IssueCertificates)
 	// ListCertificates lists certificates, newest first.
@@ -30,7 +32,7 @@ var (
 	CertificateDER = Get[Raw]("/api/v1/certificates/{serial}/certificate.der", rbac.ReadCertificates)
 	// CertificatePKCS7 returns the certificate and its issuers without the root, as PKCS #7 (RFC 8551, certs-only).
 	CertificatePKCS7 = Get[Raw]("/api/v1/certificates/{serial}/certificate.p7c", rbac.ReadCertificates)
-	// RenewEarly tells ACME clients to renew early (RFC 9773).
+	// RenewEarly tells ACME clients (RFC 9773) and chancery cert renew to renew early.
 	RenewEarly = Post[RenewalsRequest, RenewalsResult]("/api/v1/renewals", rbac.RevokeCertificates, Slow)
 )
 

@@ -81,6 +81,15 @@ paths:
         default: {description: A page., content: {text/html: {schema: {type: string}}}}
   /api/v1/renew:
     servers: [{url: /, description: 'The admin listener, for client certificates (`listen.admin`).'}]
+    get:
+      tags: [certificates]
+      description: |
+        A certificate is due at half of its lifetime, or earlier after `POST /api/v1/renewals`. One that could not be renewed now,
+        because it is revoked for example, is refused.
+      responses:
+        '200': {description: Done., content: {application/json: {schema: {type: object, additionalProperties: false, required: [due], properties: {due: {type: string, format: date-time}}}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Problem'}
     post:
       tags: [certificates]
       description: |

@@ -694,6 +694,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 			Method: post, Path: "/api/v1/renew", Admin: true, NoToken: true,
 			Body: string(Must(json.Marshal(map[string]string{"csr": f.CSR}))),
 		}, nil, 401, "unauthorized"},
+		{"renewal status without certificate", Call{Path: "/api/v1/renew", Admin: true, NoToken: true}, nil, 401, "unauthorized"},
 		{"cfssl info", Call{Method: post, Path: "/api/v1/cfssl/info", NoToken: true, Body: `{"label": "issuing"}`}, nil, 200, ""},
 		{"cfssl sign", Call{
 			Method: post, Path: "/api/v1/cfssl/sign",

@@ -71,5 +71,5 @@ func exitCode(err error) int {
 		return exit.Unavailable
 	}
 
-	return exit.Failure
+	return exit.Code(err)
 }

@@ -44,6 +44,7 @@ type Service struct {
 	CRLImporter CRLImporter
 	Renewals    Renewals
 	Credentials *credential.Checker `optional:"true"` // only for [Service.Renew]
+	Schedule    renewal.Schedule    `optional:"true"` // only for [Service.RenewalDue]
 
 	// RevokeAlone is how many results of a search one caller may revoke without approval; 0 means any number.
 	RevokeAlone int

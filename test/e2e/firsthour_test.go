@@ -71,6 +71,20 @@ func TestFirstHour(whole *testing.T) {
 		expect.Contains(t, "the next run", s.Command(0, "cert", "renew", www+".pem", "--reload", "echo reloading"), "reloading")
 		expect.Lacks(t, "the run after it", s.Command(0, "cert", "renew", www+".pem", "--reload", "echo reloading"), "reloading")
 	})
+	t.Step("cert renew obeys an early renewal once, updates PKCS #12, and reports a revocation", func() {
+		app := filepath.Join(t.TempDir(), "app")
+		password := site.SecretFile(t, t.TempDir(), "password", "correct horse")
+		s.Command(0, "cert", "issue", "app.example.org", "--out", app, "--p12-password-file", password)
+		expect.Contains(t, "without the password", s.Command(2, "cert", "renew", app+".pem"), "add --p12-password-file")
+
+		renew := []string{"cert", "renew", app + ".pem", "--p12-password-file", password}
+		s.Command(0, "acme", "renew-early", "--issuer", "issuing", "--within", "1h")
+		expect.Contains(t, "after renew-early", s.Command(0, renew...), "Updated "+app+".p12")
+		expect.Contains(t, "the next run", s.Command(0, renew...), "is not due")
+
+		s.Command(0, "cert", "revoke", app+".pem", "--cause", "cessationOfOperation")
+		expect.Contains(t, "after the revocation", s.Command(4, renew...), "revoked")
+	})
 	t.Step("a file and a name stand for a certificate", func() {
 		serial := fmt.Sprintf("%x", site.Certificate(t, www+".pem").SerialNumber)
 		expect.Contains(t, "cert show", s.Command(0, "cert", "show", www+".pem"), serial)

@@ -15,6 +15,7 @@ func (s *API) issuanceRoutes() []web.Route {
 	return []web.Route{
 		web.CustomResponse(api.IssueCertificate, s.issue),
 		web.CustomResponse(api.RenewCertificate, s.renew).At(web.ListenerAdmin),
+		web.Query(api.ShowRenewalStatus, s.renewalStatus).At(web.ListenerAdmin),
 		web.Action(cfsslInfo, s.cfsslInfo),
 		web.Action(cfsslSign, s.cfsslSign),
 		web.Action(cfsslAuthSign, s.cfsslAuthSign),

@@ -7,6 +7,7 @@ import (
 
 	"chancery/ca/catalog"
 	"chancery/ca/compromise"
+	"chancery/ca/renewal"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/why"
 	"chancery/internal/clients"
@@ -54,6 +55,7 @@ func (s *servingCA) ra() *ra.Service {
 		Registry: s.authority.Registry, Authority: s.authority, Inventory: s.authority.Inventory, Archive: s.authority.Archive,
 		Revoker: s.revoker, Lists: s.revoker, Compromises: s.compromises(), Approvals: s.approvals, Credentials: s.credentials,
 		Drills: s.drills, Importer: s.adoptions, CRLImporter: s.revoker, Renewals: s.acme.Office, RevokeAlone: s.cfg.RevokeAloneLimit(),
+		Schedule: renewal.Schedule{Window: s.db.ACME().ACMEWindow, Entry: s.ledger.Leaf},
 	}
 }
 

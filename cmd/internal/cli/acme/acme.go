@@ -511,7 +511,7 @@ func renewEarly() *cobra.Command {
 	var after, within time.Duration
 	var waves int
 	c := &cobra.Command{
-		Use: "renew-early [SERIAL|NAME…]", Short: "Ask ACME clients to renew early",
+		Use: "renew-early [SERIAL|NAME…]", Short: "Ask ACME clients and cert renew to renew early",
 		Long: "Clients that support RFC 9773 (ARI) poll for their renewal window every few hours, and renew at a random moment between\n" +
 			"--after and --within from now. For a mass revocation, run this first, and revoke when the clients have renewed:\n" +
 			"chancery cert list state:valid. Certificates that are issued later are not affected. The command is safe to repeat.\n\n" +

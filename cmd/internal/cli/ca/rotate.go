@@ -40,7 +40,7 @@ func caRotateCommand() *cobra.Command {
 			"issuer. The old issuer signs client certificates for one more day, while servers fetch the new issuer's CRL. Its CRLs\n" +
 			"and OCSP responses continue until its last certificate has expired; then it can be revoked. Run the command again\n" +
 			"after each step.\n\n" +
-			"With --compromised, the old issuer stops at once, ACME clients are told to renew now, in waves, and the old issuer is\n" +
+			"With --compromised, the old issuer stops at once, clients are told to renew now, in waves, and the old issuer is\n" +
 			"then revoked without waiting for its certificates to expire. Rehearse this first with chancery ca drill.\n\n" +
 			"With --one-vote, and for an issuer in the last third of its lifetime, one request covers the first two steps.\n" +
 			"For a root, the command guides you through the rollover.\n" +
@@ -112,7 +112,7 @@ func caRotateCommand() *cobra.Command {
 	c.Flags().BoolVar(&plan, "plan", false, "show the steps, and do nothing")
 	c.Flags().BoolVar(&oneVote, "one-vote", false, "create the successor and switch to it in one request")
 	c.Flags().BoolVar(&compromised, "compromised", false, "the issuer's key is compromised: replace its certificates, and revoke it")
-	c.Flags().IntVar(&w.number, "waves", w.number, "with --compromised: number of waves in which ACME clients renew")
+	c.Flags().IntVar(&w.number, "waves", w.number, "with --compromised: number of waves in which clients renew")
 	cmdline.Duration(c.Flags(), &w.every, "every", w.every, "with --compromised: length of each wave")
 	c.MarkFlagsMutuallyExclusive("one-vote", "compromised")
 	c.MarkFlagsMutuallyExclusive("to", "compromised") // the server counts what the issuer with the next number has signed
@@ -191,7 +191,7 @@ func (w waves) begin(c *cobra.Command, g *approve.Request, issuer string) error 
 	if err != nil {
 		return err
 	}
-	return plaintext.Printf(c.ErrOrStderr(), "ACME clients of %s are told to renew (waves: %d, each of %s). They poll every few hours.\n",
+	return plaintext.Printf(c.ErrOrStderr(), "Clients of %s are told to renew (waves: %d, each of %s). They poll every few hours.\n",
 		issuer, w.number, w.every)
 }
 

@@ -65,8 +65,8 @@ func certIssue() *cobra.Command {
 		Use: "issue [NAME…] --out PREFIX", Aliases: []string{"create"}, RunE: is.run,
 		Short: "Issue a certificate for a key that stays on this machine",
 		Long: "Writes a new key to PREFIX.key, the certificate with its chain to PREFIX.pem, and with --p12-password-file both to\n" +
-			"PREFIX.p12. A key is never overwritten; chancery cert renew renews the certificate. If the profile needs approval,\n" +
-			"the exit code is 5; collect the certificate later with --request.",
+			"PREFIX.p12. Only an earlier certificate is overwritten; chancery cert renew renews it. If the profile needs\n" +
+			"approval, the exit code is 5; collect the certificate later with --request.",
 		Example: "  chancery cert issue www.example.internal 10.0.0.5 --out www\n" +
 			"  chancery cert issue jane@example.com --profile smime --subject 'CN=Jane Doe' --out jane --p12-password-file password.txt\n" +
 			"  chancery cert issue upn:jane@corp.example sid:S-1-5-21-1-2-3-1104 --profile smartcard-logon --out jane\n" +

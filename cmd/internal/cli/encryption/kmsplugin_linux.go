@@ -171,8 +171,14 @@ func keepCertificate(ctx context.Context, r *client.Remote, log *slog.Logger) {
 
 func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 	holder, err := renew.Load(r.ClientCert, r.ClientKey)
-	if err != nil || time.Now().Before(holder.Due()) {
+	if err != nil {
 		return false, err
 	}
-	return true, holder.Renew(ctx, *r)
+
+	due, err := holder.Due(ctx, *r)
+	if err != nil || time.Now().Before(due) {
+		return false, err
+	}
+	_, err = holder.Renew(ctx, *r)
+	return true, err
 }

@@ -14,9 +14,11 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"slices"
 	"time"
 
 	"chancery/api"
+	schedule "chancery/ca/renewal"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/certfile"
@@ -27,6 +29,9 @@ import (
 // Holder is a certificate with its private key, as read from their files.
 type Holder struct {
 	Certificate *x509.Certificate
+
+	Also     []string // files that have the certificate or its chain, besides those that are found by their names
+	Password string   // of its PKCS #12 files
 
 	certFile, keyFile string
 	pair              tls.Certificate
@@ -48,52 +53,86 @@ func Load(certFile, keyFile string) (*Holder, error) {
 	return &Holder{Certificate: cert, certFile: certFile, keyFile: keyFile, pair: pair}, nil
 }
 
-// Due returns when half of the lifetime has passed. That leaves time for many attempts before the server calls a renewal overdue, at
-// two thirds.
-func (h *Holder) Due() time.Time { return h.Certificate.NotBefore.Add(h.lifetime() / 2) }
+func (h *Holder) halfway() time.Time {
+	return schedule.Halfway(h.Certificate.NotBefore, h.Certificate.NotAfter)
+}
 
-func (h *Holder) lifetime() time.Duration { return h.Certificate.NotAfter.Sub(h.Certificate.NotBefore) }
+// Due asks the server when to renew. It fails if the certificate could not be renewed now, because it is revoked for example, or if
+// one of its files could not be updated. If a file lacks the current certificate, the renewal is due at once.
+func (h *Holder) Due(ctx context.Context, server client.Remote) (time.Time, error) {
+	var status api.RenewalStatus
+	err := h.ask(server, func(listener client.Remote) (err error) {
+		status, err = listener.Get(ctx, api.ShowRenewalStatus)
+		return err
+	})
+	if err != nil {
+		return time.Time{}, err
+	}
 
-// Renew gets the successor of the certificate, and replaces the file. It keeps the key, to which a service account may be bound.
-func (h *Holder) Renew(ctx context.Context, server client.Remote) error {
+	files, err := h.readFiles()
+	if err != nil {
+		return time.Time{}, err
+	}
+	if slices.ContainsFunc(files, func(f *file) bool { return f.isStale(h.Certificate) }) {
+		return h.Certificate.NotBefore, nil
+	}
+	return status.Due, nil
+}
+
+// Renew gets the successor of the certificate, and updates all of its files, whose paths it returns. It keeps the key, to which a
+// service account may be bound.
+func (h *Holder) Renew(ctx context.Context, server client.Remote) (updated []string, _ error) {
 	csr, err := h.request()
 	if err != nil {
-		return err
+		return nil, err
+	}
+	files, err := h.readFiles()
+	if err != nil {
+		return nil, err
 	}
 
-	// Preparing the new file first keeps a read-only folder from costing a certificate at every attempt.
-	next, err := prepareReplacement(h.certFile)
-	if err != nil {
+	var issued api.CertificateDetail
+	err = h.ask(server, func(listener client.Remote) (err error) {
+		issued, err = listener.Post(ctx, api.RenewCertificate, api.RenewRequest{CSR: csr})
 		return err
-	}
-	defer next.discard()
-
-	issued, err := h.send(ctx, server, api.RenewRequest{CSR: csr})
+	})
 	if err != nil {
-		return h.explain(err)
+		return nil, err
 	}
-	cert, err := h.checkIssued(issued.Certificate)
+	chain, err := h.checkIssued(issued)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	if err := next.commit(issued); err != nil {
-		return fmt.Errorf("certificate %s was issued but not saved: %w", plaintext.Visible(issued.Serial), err)
+	if err := save(files, chain); err != nil {
+		return nil, fmt.Errorf("certificate %s %w: %w", plaintext.Visible(issued.Serial), errNotSaved, err)
 	}
-	h.Certificate = cert
-	return nil
+	h.Certificate = chain[0]
+
+	for _, f := range slices.Backward(files) {
+		updated = append(updated, f.output.Path)
+	}
+	return updated, nil
 }
 
 // subjectAltName is the extension of RFC 5280 §4.2.1.6.
 var subjectAltName = asn1.ObjectIdentifier{2, 5, 29, 17}
 
-// request returns a CSR for the same subject and names. It copies the extension, because Go does not parse all kinds of names.
+// namesOf returns the whole extension, because Go does not parse all kinds of names. Its ID is nil if there is none.
+func namesOf(c *x509.Certificate) pkix.Extension {
+	for _, extension := range c.Extensions {
+		if extension.Id.Equal(subjectAltName) {
+			return extension
+		}
+	}
+	return pkix.Extension{}
+}
+
+// request returns a CSR for the same subject and names.
 func (h *Holder) request() (string, error) {
 	template := &x509.CertificateRequest{RawSubject: h.Certificate.RawSubject}
-	for _, extension := range h.Certificate.Extensions {
-		if extension.Id.Equal(subjectAltName) {
-			template.ExtraExtensions = []pkix.Extension{extension}
-		}
+	if names := namesOf(h.Certificate); names.Id != nil {
+		template.ExtraExtensions = []pkix.Extension{names}
 	}
 
 	der, err := x509.CreateCertificateRequest(rand.Reader, template, h.pair.PrivateKey)
@@ -103,52 +142,52 @@ func (h *Holder) request() (string, error) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})), nil
 }
 
-// send asks the server, and then its listener for client certificates if the server names one.
-func (h *Holder) send(ctx context.Context, server client.Remote, request api.RenewRequest) (api.CertificateDetail, error) {
+// ask sends a request to the server, and then to its listener for client certificates if the server names one.
+func (h *Holder) ask(server client.Remote, send func(client.Remote) error) error {
 	server.Anonymous = true
 	server.Credential = connection.Credential{ClientCert: h.certFile, ClientKey: h.keyFile}
 
-	issued, err := server.Post(ctx, api.RenewCertificate, request)
+	err := send(server)
 	refusal, isRefused := errors.AsType[client.StatusError](err)
 	if !isRefused || !refusal.IsUnknownName() {
-		return issued, err
+		return h.explain(err)
 	}
 	if refusal.Listener == "" {
-		return issued, fmt.Errorf("%s has no listener for client certificates; an administrator must set listen.admin in its "+
+		return fmt.Errorf("%s has no listener for client certificates; an administrator must set listen.admin in its "+
 			"configuration file, or you specify that listener's URL with --server", server.Server)
 	}
 
 	if server.Server, err = connection.ParseServer(refusal.Listener); err != nil {
-		return issued, fmt.Errorf("the server's listener for client certificates: %w", err)
+		return fmt.Errorf("the server's listener for client certificates: %w", err)
 	}
-	return server.Post(ctx, api.RenewCertificate, request)
+	return h.explain(send(server))
 }
 
 // explain replaces the advice for a refused login with advice for a refused certificate.
 func (h *Holder) explain(err error) error {
-	const remedy = "to get a new certificate, log in and use chancery cert issue"
+	const remedy = "to get a new certificate, log in and use chancery cert issue, with a new key if this one may have leaked"
 	if refusal, ok := errors.AsType[client.StatusError](err); ok && refusal.Status == http.StatusUnauthorized {
 		return exit.Errorf(exit.Auth, "%s cannot be renewed: %w; %s", h.certFile, refusal, remedy)
 	}
 	if errors.Is(err, client.ErrClientCertificate) {
-		return exit.Errorf(exit.Auth, "the server does not accept %s, which may be from another CA; %s", h.certFile, remedy)
+		return exit.Errorf(exit.Auth, "the server does not accept %s, whose CA may be revoked or another one; %s", h.certFile, remedy)
 	}
 	return err
 }
 
-// checkIssued keeps a response that would break the service out of its file.
-func (h *Holder) checkIssued(text string) (*x509.Certificate, error) {
-	ders, err := certfile.Certificates([]byte(text))
+// checkIssued returns the new certificate and its chain. It keeps a response that would break the service out of the files.
+func (h *Holder) checkIssued(issued api.CertificateDetail) ([]*x509.Certificate, error) {
+	ders, err := certfile.Certificates([]byte(issued.Certificate + issued.Chain))
 	if err != nil {
 		return nil, fmt.Errorf("the server's certificate: %w", err)
 	}
-	cert, err := certfile.Parse(ders[0])
+	chain, err := certfile.ParseAll(bytes.Join(ders, nil))
 	if err != nil {
 		return nil, fmt.Errorf("the server's certificate: %w", err)
 	}
 
-	if !bytes.Equal(cert.RawSubjectPublicKeyInfo, h.Certificate.RawSubjectPublicKeyInfo) {
+	if !bytes.Equal(chain[0].RawSubjectPublicKeyInfo, h.Certificate.RawSubjectPublicKeyInfo) {
 		return nil, errors.New("the server sent a certificate for a different key")
 	}
-	return cert, nil
+	return chain, nil
 }

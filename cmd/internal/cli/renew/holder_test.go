@@ -18,8 +18,10 @@ import (
 	"testing"
 	"time"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/internal/clitest"
 	"chancery/internal/certfile"
+	"chancery/internal/exit"
 	"chancery/test/kit/expect"
 )
 
@@ -57,10 +59,20 @@ func renewAt(t *testing.T, server http.HandlerFunc, args ...string) error {
 	return c.ExecuteContext(t.Context())
 }
 
+// issuing is a server for which every certificate is due.
 func issuing(t *testing.T, certificate string) http.HandlerFunc {
+	return answering(t, time.Now().Add(-time.Minute), certificate, "")
+}
+
+func answering(t *testing.T, due time.Time, certificate, chain string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		expect.Equal(t, "the credential besides the certificate", r.Header.Get("Authorization"), "")
-		expect.ErrorIs(t, "answering", json.NewEncoder(w).Encode(map[string]string{"certificate": certificate}), nil)
+
+		var answer any = api.CertificateDetail{Certificate: certificate, Chain: chain}
+		if r.Method == http.MethodGet {
+			answer = api.RenewalStatus{Due: due}
+		}
+		expect.ErrorIs(t, "answering", json.NewEncoder(w).Encode(answer), nil)
 	}
 }
 
@@ -70,15 +82,33 @@ func readFile(t *testing.T, path string) string {
 	return string(text)
 }
 
-func TestRenewalIsDueAtHalfOfTheLifetime(t *testing.T) {
-	for daysOld, want := range map[int]bool{44: false, 46: true} {
+func TestServerSaysWhenRenewalIsDue(t *testing.T) {
+	for dueIn, want := range map[time.Duration]bool{time.Hour: false, -time.Hour: true} {
 		key := newKey(t)
-		path, _ := combinedFile(t, key, daysOld)
+		path, _ := combinedFile(t, key, 1)
 		next := certificateFor(t, key, 2, 0)
 
-		expect.ErrorIs(t, "cert renew", renewAt(t, issuing(t, next), path), nil)
-		expect.Equal(t, fmt.Sprintf("renewed after %d days", daysOld), strings.HasPrefix(readFile(t, path), next), want)
+		expect.ErrorIs(t, "cert renew", renewAt(t, answering(t, time.Now().Add(dueIn), next, ""), path), nil)
+		expect.Equal(t, fmt.Sprintf("renewed when due in %s", dueIn), strings.HasPrefix(readFile(t, path), next), want)
 	}
+}
+
+func TestRevokedCertificateFailsLongBeforeItIsDue(t *testing.T) {
+	path, _ := combinedFile(t, newKey(t), 1)
+	err := renewAt(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusUnauthorized)
+		fmt.Fprint(w, `{"title": "Unauthorized", "detail": "it or its issuer is revoked"}`)
+	}, path)
+
+	expect.Error(t, "cert renew", err, "is revoked")
+	expect.Error(t, "cert renew", err, "chancery cert issue")
+	expect.Equal(t, "the exit code", exit.Code(err), exit.Auth)
+}
+
+func TestRenewalThatGainsNoTimeFails(t *testing.T) {
+	key := newKey(t)
+	path, _ := combinedFile(t, key, 60)
+	expect.Error(t, "cert renew", renewAt(t, issuing(t, certificateFor(t, key, 2, 61)), path), "still expires")
 }
 
 func TestRenewalKeepsTheKeyTheModeAndALink(t *testing.T) {

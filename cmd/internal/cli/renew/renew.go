@@ -1,19 +1,19 @@
 package renew
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/internal/p12"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -24,8 +24,10 @@ import (
 // renewal is the command cert renew.
 type renewal struct {
 	client.View
-	keyFile, reload     string
-	force, installTimer bool
+	keyFile, passwordFile string
+	also                  []string
+	reload                string
+	force, installTimer   bool
 }
 
 // result is what the command prints.
@@ -34,6 +36,7 @@ type result struct {
 	Serial   string    `json:"serial"`
 	NotAfter time.Time `json:"not_after"`
 	Due      time.Time `json:"due"`
+	Files    []string  `json:"files,omitempty"` // that were updated
 	Reloaded bool      `json:"reloaded"`
 	Timer    string    `json:"timer,omitempty"`
 }
@@ -43,13 +46,15 @@ func Command() *cobra.Command {
 	var r renewal
 	c := &cobra.Command{
 		Use: "renew FILE", Short: "Renew a certificate when it is due, with the certificate itself as the credential", RunE: r.run,
-		Long: "Once half of the certificate's lifetime has passed, the command replaces FILE and runs the --reload command. Before\n" +
-			"that it does nothing, so it is safe to run often. The names and the key stay the same. A reload that fails is\n" +
-			"repeated at the next run.\n\n" +
+		Long: "Each run asks the server. Once half of the certificate's lifetime has passed, or the CA asks for an early renewal, the\n" +
+			"command replaces FILE and runs the --reload command. It is safe to run often, and fails if the certificate is revoked.\n" +
+			"The names and the key stay the same. A reload that fails is repeated at the next run.\n\n" +
+			"Files beside FILE that have the certificate or its chain are updated too: for www.pem, those like www.p12, www.crt\n" +
+			"and www-chain.pem. If one cannot be updated, nothing is renewed.\n\n" +
 			"It needs no login: specify --server, and --roots unless the system trusts the root. The server must have the\n" +
 			"listener listen.admin. Certificates from ACME, EST or SCEP are renewed by their own clients.\n\n" +
-			"--install-timer renews once now, as a test, and then schedules this command with systemd, launchd or the Task\n" +
-			"Scheduler.",
+			"--install-timer renews once now, exactly as the timer will, and then schedules this command with systemd, launchd\n" +
+			"or the Task Scheduler.",
 		Example: "  chancery cert renew www.pem --force\n" +
 			"  sudo chancery cert renew /etc/nginx/www.pem --server https://ca.example --reload \"systemctl reload nginx\" --install-timer",
 	}
@@ -58,6 +63,8 @@ func Command() *cobra.Command {
 	f := c.Flags()
 	f.Lookup("json").Usage = "print JSON"
 	f.StringVar(&r.keyFile, "key", "", "`FILE` of the private key; default: FILE with the extension .key, or else FILE itself")
+	f.StringArrayVar(&r.also, "also", nil, "another `FILE` with the certificate or its chain, to be updated too; repeatable")
+	f.StringVar(&r.passwordFile, "p12-password-file", "", "`FILE` whose first line is the password of the PKCS#12 file")
 	f.StringVar(&r.reload, "reload", "", "shell `COMMAND` to run after a renewal")
 	f.BoolVar(&r.force, "force", false, "renew now, even if it is not due")
 	f.BoolVar(&r.installTimer, "install-timer", false, "renew now, and then automatically")
@@ -74,41 +81,42 @@ func (r *renewal) run(c *cobra.Command, args []string) error {
 		return err
 	}
 
-	var program string
-	if r.installTimer {
-		if program, err = os.Executable(); err != nil {
-			return err
-		}
-		if err := checkProgram(program); err != nil {
-			return err
-		}
-	}
-
-	var out result
-	var renewErr, reloadErr error
-	if r.force || r.installTimer || !time.Now().Before(holder.Due()) {
-		renewErr = r.renew(c, holder)
-		out.Renewed = renewErr == nil
-	}
-
-	// An earlier renewal may still wait for its reload, even if this one has failed.
-	out.Reloaded, reloadErr = r.reloadIfPending(c, file)
-	if err := errors.Join(renewErr, reloadErr); err != nil && r.installTimer {
-		return fmt.Errorf("%w; no timer was installed", err)
-	} else if err != nil {
+	if err := r.resolveServer(); err != nil {
 		return err
 	}
 
-	if r.installTimer {
-		if out.Timer, err = r.install(c, program, holder); err != nil {
-			return fmt.Errorf("the certificate was renewed, but no timer was installed: %w", err)
+	holder.Also = r.also
+	if r.passwordFile != "" {
+		if holder.Password, _, err = p12.ReadPassword(r.passwordFile); err != nil {
+			return err
 		}
+	}
+
+	run := r.renewAndReload
+	if r.installTimer {
+		run = r.install
+	}
+	out, err := run(c, holder)
+	if err != nil {
+		return err
 	}
 
 	out.Serial = serial.Number{Octets: holder.Certificate.SerialNumber.Bytes()}.String()
 	out.NotAfter = holder.Certificate.NotAfter
-	out.Due = holder.Due().Truncate(time.Second)
+	if out.Renewed {
+		out.Due = holder.halfway()
+	}
+	out.Due = out.Due.Truncate(time.Second)
 	return r.PrintItem(c, out, func(w io.Writer) { out.print(w, file) })
+}
+
+func (r *renewal) renewAndReload(c *cobra.Command, holder *Holder) (result, error) {
+	out, renewErr := r.renewIfDue(c.Context(), holder)
+
+	// An earlier renewal may still wait for its reload, even if this one has failed.
+	reloaded, reloadErr := r.reloadIfPending(c, holder.certFile)
+	out.Reloaded = reloaded
+	return out, errors.Join(renewErr, reloadErr)
 }
 
 func (r *renewal) load(file string) (*Holder, error) {
@@ -139,15 +147,11 @@ func (r *renewal) load(file string) (*Holder, error) {
 	return holder, nil
 }
 
-func withExtension(file, extension string) string {
-	return strings.TrimSuffix(file, filepath.Ext(file)) + extension
-}
-
 // pendingReload is a file that exists from before a renewal until its reload has succeeded. Without it, a reload that fails once would
 // leave the service with the old certificate, because the next run finds nothing due.
 func pendingReload(file string) string { return file + ".reload-pending" }
 
-func (r *renewal) renew(c *cobra.Command, holder *Holder) error {
+func (r *renewal) resolveServer() error {
 	r.API.Anonymous = true
 	err := r.API.Resolve()
 	if errors.Is(err, connection.ErrNoServer) {
@@ -158,32 +162,44 @@ func (r *renewal) renew(c *cobra.Command, holder *Holder) error {
 		return err
 	}
 
-	if _, err := connection.ParseServer(r.API.Server); err != nil {
-		return err
+	_, err = connection.ParseServer(r.API.Server)
+	return err
+}
+
+func (r *renewal) renewIfDue(ctx context.Context, holder *Holder) (result, error) {
+	due, err := holder.Due(ctx, r.API)
+	if err != nil {
+		return result{}, err
+	}
+	if !r.force && time.Now().Before(due) {
+		return result{Due: due}, nil
 	}
 
-	marker := pendingReload(holder.certFile)
+	marker := userfile.Output{Path: pendingReload(holder.certFile)}
 	isNewMarker := false
 	if r.reload != "" {
-		err := userfile.Output{Path: marker}.Write(nil)
+		err := marker.Write(nil)
 		if err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("cannot write to the folder of %s: %w", holder.certFile, exit.RootCause(err))
+			return result{}, err
 		}
 		isNewMarker = err == nil
 	}
 
-	if err := holder.Renew(c.Context(), r.API); err != nil {
-		if isNewMarker {
-			_ = os.Remove(marker) // at worst, the next run reloads without need
+	oldEnd := holder.Certificate.NotAfter
+	isAging := time.Now().After(holder.halfway())
+	files, err := holder.Renew(ctx, r.API)
+	if err != nil {
+		if isNewMarker && !errors.Is(err, errNotSaved) {
+			_ = os.Remove(marker.Path) // at worst, the next run reloads without need
 		}
-		return err
+		return result{}, err
 	}
 
-	archive := withExtension(holder.certFile, ".p12")
-	if _, err := os.Stat(archive); err == nil {
-		plaintext.Printf(c.ErrOrStderr(), "warning: %s was not updated, and lacks the new certificate\n", archive)
+	if isAging && !holder.Certificate.NotAfter.After(oldEnd) {
+		return result{}, fmt.Errorf("%s was renewed, but still expires at %s; ask an administrator, because its CA may expire then",
+			holder.certFile, holder.Certificate.NotAfter.Format(time.RFC3339))
 	}
-	return nil
+	return result{Renewed: true, Files: files}, nil
 }
 
 func (r *renewal) reloadIfPending(c *cobra.Command, file string) (reloaded bool, _ error) {
@@ -193,6 +209,7 @@ func (r *renewal) reloadIfPending(c *cobra.Command, file string) (reloaded bool,
 	}
 
 	reload := command.Shell(c.Context(), r.reload)
+	reload.Env = append(os.Environ(), "NoDefaultCurrentDirectoryInExePath=1") // or cmd.exe would search the folder before PATH
 	reload.Stdout = c.ErrOrStderr()
 	reload.Stderr = c.ErrOrStderr()
 	if err := reload.Run(); err != nil {
@@ -201,51 +218,13 @@ func (r *renewal) reloadIfPending(c *cobra.Command, file string) (reloaded bool,
 	return true, os.RemoveAll(marker) // another run may have removed it
 }
 
-// install schedules this command, with everything that it has found out, because a timer has no login and no variables.
-func (r *renewal) install(c *cobra.Command, program string, holder *Holder) (name string, _ error) {
-	// The roots of a login disappear at logout.
-	roots := r.API.Roots
-	if r.API.Context != "" && roots != "" && !c.Flags().Changed("roots") {
-		text, err := command.ReadFile(roots)
-		if err != nil {
-			return "", err
-		}
-		roots = withExtension(holder.certFile, ".roots.pem")
-		file := userfile.Output{Path: roots, Kind: command.CAFile}
-		if err := file.Write(text); err != nil {
-			return "", err
-		}
-	}
-
-	file, err := filepath.Abs(holder.certFile)
-	if err != nil {
-		return "", err
-	}
-	folder, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-
-	line := []string{program, "cert", "renew", file, "--server", r.API.Server}
-	for _, flag := range [][2]string{{"--key", holder.keyFile}, {"--roots", roots}} {
-		if flag[1] != "" && !filepath.IsAbs(flag[1]) {
-			flag[1] = filepath.Join(folder, flag[1])
-		}
-		if flag[1] != "" {
-			line = append(line, flag[:]...)
-		}
-	}
-	if r.reload != "" {
-		line = append(line, "--reload", r.reload)
-	}
-
-	return newTimer(file, line, folder, holder.lifetime()).install(c.Context(), c.ErrOrStderr())
-}
-
 func (r result) print(w io.Writer, file string) {
 	until := r.NotAfter.Format(time.RFC3339)
 	if r.Renewed {
 		plaintext.Printf(w, "Renewed %s: serial %s, valid until %s.\n", file, r.Serial, until)
+		for _, other := range r.Files[min(1, len(r.Files)):] {
+			plaintext.Printf(w, "Updated %s.\n", other)
+		}
 	} else {
 		plaintext.Printf(w, "%s expires at %s, and is not due before %s. To renew it now, add --force.\n",
 			file, until, r.Due.Format(time.RFC3339))

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 
+	"chancery/internal/exit"
 	"chancery/test/kit/expect"
 )
 
@@ -22,7 +24,7 @@ func TestArgumentsStayText(t *testing.T) {
 	expect.Contains(t, "the service", string(service),
 		`ExecStart="/bin/chancery" "C:\\my certs\\" "kill $$PID & echo \"100%%\" <a>\nb"`+"\n")
 
-	expect.Contains(t, "the service", string(service), "WorkingDirectory=-/srv/100%%\n")
+	expect.Contains(t, "the service", string(service), "WorkingDirectory=/srv/100%%\n")
 	expect.Contains(t, "the line for cron", awkward.cronLine(), ` * * * * cd '/srv/100\%' && /bin/chancery `)
 
 	var plist struct {
@@ -62,4 +64,40 @@ func TestTimerOfRootRefusesAProgramOfAnotherUser(t *testing.T) {
 	expect.ErrorIs(t, "writing the program", errors.Join(os.WriteFile(program, nil, 0o755), os.Chown(program, 1, 1)), nil)
 	expect.Error(t, "checkProgram", checkProgram(program), program+" belongs to another user")
 	expect.ErrorIs(t, "checkProgram of the system's shell", checkProgram("/bin/sh"), nil)
+}
+
+func TestTrialHasOnlyWhatTheTimerHas(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("elsewhere the trial is a job of the system's scheduler")
+	}
+
+	folder := t.TempDir()
+	t.Setenv("PATH", "/usr/bin:relative:/usr/bin")
+	t.Setenv("HTTPS_PROXY", "http://proxy.example:3128")
+	t.Setenv("https_proxy", "http://user:secret@proxy.example:3128")
+	t.Setenv("OF_THE_CALLER", "yes")
+
+	script := `echo "$PWD $PATH $HTTPS_PROXY [$https_proxy$OF_THE_CALLER] $1" >&2; exit 4`
+	line, workingFolder := surroundings("linux", []string{"/bin/sh", "-c", script, "sh"}, folder+"/www.pem")
+
+	var said bytes.Buffer
+	err := newTimer("/www.pem", line, workingFolder, time.Hour).try(t.Context(), &said)
+	expect.Equal(t, "the trial's surroundings", said.String(), folder+" /usr/bin http://proxy.example:3128 [] --force\n")
+	expect.Equal(t, "the exit code", exit.Code(err), 4)
+}
+
+func TestTimerOfRootSearchesNoFolderOfAnotherUser(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can become another user")
+	}
+
+	folder := t.TempDir()
+	expect.ErrorIs(t, "Chown", os.Chown(folder, 1, 1), nil)
+	t.Setenv("PATH", folder+":/usr/bin")
+	expect.Equal(t, "the first variable", environment()[0], "PATH=/usr/bin")
+}
+
+func TestWindowsTaskRunsInTheProtectedFolderOfItsProgram(t *testing.T) {
+	_, folder := surroundings("windows", []string{"/Program Files/Chancery/chancery.exe"}, "/certificates/www.pem")
+	expect.Equal(t, "the working folder", filepath.ToSlash(folder), "/Program Files/Chancery")
 }

@@ -1,0 +1,5 @@
+package renew
+
+import "syscall"
+
+func withoutTerminal() *syscall.SysProcAttr { return nil }
