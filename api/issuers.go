@@ -94,7 +94,7 @@ type Replacement struct {
 	Reports   []uint64          `json:"reports"`
 }
 
-// RenewalWindow is the period in which ACME clients are told to renew.
+// RenewalWindow is the period in which clients are told to renew.
 type RenewalWindow struct {
 	Start       time.Time `json:"start"`
 	End         time.Time `json:"end"`

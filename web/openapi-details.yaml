@@ -2260,7 +2260,7 @@ paths:
                   window:
                     type: object
                     additionalProperties: false
-                    description: 'The window in which ACME clients are told to renew (POST /api/v1/renewals); absent: they are not.'
+                    description: 'The window in which clients are told to renew (POST /api/v1/renewals); absent: they are not.'
                     required: [start, end, waves]
                     properties: {start: {type: string, format: date-time}, end: {type: string, format: date-time}, waves: {type: integer}, explanation: {type: string, format: uri}}
                   steps: {type: array, items: {$ref: '#/components/schemas/DrillStep'}}

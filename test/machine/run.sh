@@ -151,7 +151,7 @@ check "after a crash it comes back" "$ready"
 
 check "cert renew installs its timer" "chancery cert issue timer.lab.internal --out 'my timer' &&
 	sudo chancery cert renew 'my timer.pem' --server https://ca.lab.internal --roots root.pem --reload 'echo 100% \"\$HOME\" >>reloaded' --install-timer"
-check "the timer runs the command, with its reload" "sudo rm reloaded && touch 'my timer.pem.reload-pending' &&
+check "the timer runs the command, with its reload" "sudo rm reloaded && touch '.my timer.pem.reload-pending' &&
 	for i in \$(seq 600); do grep -q '^100% ' reloaded && exit 0; sleep 1; done; exit 1"
 
 late() { # a power cut after which a part is a minute late: its name, and the commands that take it away and bring it back

@@ -110,6 +110,18 @@ func save(files []*file, chain []*x509.Certificate) error {
 		drafts = append(drafts, draft)
 	}
 
+	// Another timer may serve a copy of the certificate. It will find nothing due, and must still run its reload command.
+	for _, f := range files[:len(files)-1] {
+		if f.leaf == nil || isPKCS12(f.output.Path) {
+			continue
+		}
+
+		marker := userfile.Output{Path: pendingReload(f.output.Path)}
+		if err := marker.Write(nil); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+
 	for _, draft := range drafts {
 		if err := draft.Commit(); err != nil {
 			return err

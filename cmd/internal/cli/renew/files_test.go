@@ -107,6 +107,16 @@ func TestEveryFileOfTheCertificateIsUpdated(t *testing.T) {
 	}
 }
 
+func TestTimerOfACopyReloadsAfterAnotherHasRenewedIt(t *testing.T) {
+	r := newRotation(t)
+	writeFiles(t, map[string]string{"www.pem": asPEM(r.old), "www-combined.pem": asPEM(r.old) + r.keyPEM})
+	expect.ErrorIs(t, "cert renew", renewAt(t, r.server(t, -time.Hour), "www.pem"), nil)
+
+	err := renewAt(t, r.server(t, time.Hour), "www-combined.pem", "--reload", "echo done >log")
+	expect.ErrorIs(t, "cert renew of the copy", err, nil)
+	expect.Equal(t, "the output of the reload", readFile(t, "log"), "done\n")
+}
+
 func TestCertificateWithoutAChainGetsThatOfANewIssuer(t *testing.T) {
 	r := newRotation(t)
 	writeFiles(t, map[string]string{"www.pem": asPEM(r.old)})

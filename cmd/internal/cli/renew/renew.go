@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -148,8 +149,10 @@ func (r *renewal) load(file string) (*Holder, error) {
 }
 
 // pendingReload is a file that exists from before a renewal until its reload has succeeded. Without it, a reload that fails once would
-// leave the service with the old certificate, because the next run finds nothing due.
-func pendingReload(file string) string { return file + ".reload-pending" }
+// leave the service with the old certificate, because the next run finds nothing due. It is hidden from services that load a whole folder.
+func pendingReload(file string) string {
+	return filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+".reload-pending")
+}
 
 func (r *renewal) resolveServer() error {
 	r.API.Anonymous = true
