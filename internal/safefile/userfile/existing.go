@@ -51,7 +51,10 @@ func (o Output) followLinks() (string, error) {
 			return "", o.refuse(notARealFile)
 		}
 
-		if target, err := os.Stat(path); isForeign(link) && (err != nil || !haveSameOwner(link, target)) {
+		// Its owner could redirect a link at any moment, so it may lead only to a file that the command has opened already.
+		target, _ := os.Stat(path) // a missing file is not the Original
+		leadsToOwnFile := os.SameFile(target, o.Original) && haveSameOwner(link, o.Original)
+		if isForeign(link) && !leadsToOwnFile {
 			return "", o.refuse("is a link that belongs to another user; specify the file that it points to")
 		}
 
@@ -97,7 +100,7 @@ func (o Output) openReplaceable(target string) (*os.File, error) {
 	if err != nil {
 		return nil, o.refuse("exists and cannot be read (%v); %s", errors.Unwrap(err), remedy)
 	}
-	if err := o.checkReplaceable(old); err != nil {
+	if err := o.checkReplaceable(old, info); err != nil {
 		_ = old.Close() // it was only read
 		return nil, err
 	}
@@ -107,10 +110,13 @@ func (o Output) openReplaceable(target string) (*os.File, error) {
 // maxHead is how many bytes of a file are read to tell its kind.
 const maxHead = 1 << 20
 
-func (o Output) checkReplaceable(old *os.File) error {
+func (o Output) checkReplaceable(old *os.File, named fs.FileInfo) error {
 	info, err := old.Stat()
 	if err != nil {
 		return err
+	}
+	if !os.SameFile(info, named) { // a link may have taken its place
+		return fmt.Errorf("%s was replaced meanwhile", o.Path)
 	}
 	if names := countNames(old, info); names > 1 {
 		return o.refuse("has %d hard links, and the others would keep the old content; replace it with a copy, or name another file", names)

@@ -241,6 +241,10 @@ func TestWhatAnotherUserHasPlantedIsRefused(t *testing.T) {
 	must(t, os.Symlink("victim", "report"), os.Lchown("report", 1, 1))
 	expectRefusal(t, report, "is a link that belongs to another user")
 
+	must(t, os.Chown("victim", 1, 1))
+	own := userfile.Output{Path: "report", Original: stat(t, "victim")}
+	expect.ErrorIs(t, "Check of a link to its owner's file, which was read", own.Check(), nil)
+
 	_, err := report.OpenInPlace()
 	expect.ErrorIs(t, "OpenInPlace", err, safefile.ErrRefused)
 

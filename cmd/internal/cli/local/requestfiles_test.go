@@ -13,13 +13,19 @@ import (
 	"chancery/ops/requests"
 )
 
-func TestRequestIsNotWrittenThroughALink(t *testing.T) {
+func TestRequestIsNotWrittenThroughAnotherUsersLink(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root opens the file early")
+	}
+
 	dir := t.TempDir()
 	link, target := filepath.Join(dir, "request.json"), filepath.Join(dir, "target")
-	if err := os.Symlink(target, link); err != nil {
+	if err := errors.Join(os.Symlink(target, link), os.Lchown(link, 1, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openRequest(link); exit.Code(err) != exit.Usage {
+
+	files := requestFiles{request: link}
+	if err := files.openAsRoot(); exit.Code(err) != exit.Usage {
 		t.Errorf("opening the link: %v", err)
 	}
 	if _, err := os.Stat(target); !errors.Is(err, fs.ErrNotExist) {

@@ -128,7 +128,8 @@ func TestCertificateWithoutAChainGetsThatOfANewIssuer(t *testing.T) {
 func TestPKCS12KeepsItsPasswordAliasAndEncryption(t *testing.T) {
 	for scheme := range p12.Schemes {
 		r := newRotation(t)
-		writeFiles(t, map[string]string{"www.pem": asPEM(r.old), "www.p12": r.pkcs12(t, scheme, r.old, r.oldIssuer), "password": "secret\n"})
+		archive := r.pkcs12(t, scheme, r.old, r.oldIssuer)
+		writeFiles(t, map[string]string{"www.pem": asPEM(r.old), "www.p12": archive, "password": "secret\n"})
 		expect.ErrorIs(t, "cert renew", renewAt(t, r.server(t, -time.Hour), "www.pem", "--p12-password-file", "password"), nil)
 
 		got, err := p12.Decode([]byte(readFile(t, "www.p12")), "secret", r.key.Public())

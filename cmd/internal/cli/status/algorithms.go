@@ -56,9 +56,9 @@ func AlgorithmsCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-// algorithmsFile is a report in any of the three forms. Of the bills of materials, it is only one with cryptographic assets.
+// algorithmsFile is a report in any of the three forms. A bill of materials is recognized by its properties.
 var algorithmsFile = userfile.Matching("a report of algorithms",
-	`^\d+ of \d+ valid certificates|"partly_resistant":|"type":\s*"cryptographic-asset"`)
+	`^\d+ of \d+ valid certificates|"partly_resistant":|"name":\s*"chancery:certificates"`)
 
 // showAlgorithms asks until the server has finished counting.
 func showAlgorithms(c *cobra.Command, v *client.View, op api.Query[*algorithms.Report]) error {
