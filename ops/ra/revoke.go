@@ -91,8 +91,8 @@ func (s *Service) PrecheckRevocation(ctx context.Context, by admin.Principal, se
 	return by.Require(rbac.RevokeCertificates, cert.Resource())
 }
 
-// Identify finds the certificate to revoke by its serial. If that is unknown, as after a restore, or is ambiguous, it uses file, which
-// is the certificate itself or "", and reports that it did.
+// Identify finds the certificate to revoke by its serial. If that is unknown, as after a restore, is ambiguous, or leads to another
+// certificate, it uses file, which is the certificate itself or "", and reports that it did.
 func (s *Service) Identify(ctx context.Context, by admin.Principal, number, file string) (cert *ca.Certificate, byFile bool, err error) {
 	cert, err = s.Find(ctx, by, number)
 	if err == nil {
@@ -100,7 +100,8 @@ func (s *Service) Identify(ctx context.Context, by admin.Principal, number, file
 	}
 
 	serialOnly := err == nil && len(cert.DER) == 0
-	needsFile := serialOnly || refusal.Is(err, refusal.NotFound, refusal.BadSerial)
+	isAnother := err == nil && holdsAnother(file, cert)
+	needsFile := serialOnly || isAnother || refusal.Is(err, refusal.NotFound, refusal.BadSerial)
 	if file == "" || !needsFile {
 		return cert, false, err
 	}
@@ -113,6 +114,13 @@ func (s *Service) Identify(ctx context.Context, by admin.Principal, number, file
 			cert.Serial)
 	}
 	return cert, true, nil
+}
+
+// holdsAnother reports whether a file begins with a certificate other than cert. An imported certificate can have the serial of one that
+// was issued here, and is then found only by its file.
+func holdsAnother(file string, cert *ca.Certificate) bool {
+	all, err := certfile.Certificates([]byte(file))
+	return err == nil && !bytes.Equal(all[0], cert.DER)
 }
 
 // hasSerial reports whether a text is the certificate's serial, in hexadecimal or decimal.

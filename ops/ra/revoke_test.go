@@ -97,6 +97,14 @@ func TestAmbiguousSerialNeedsTheMatchingCertificate(t *testing.T) {
 	}
 }
 
+func TestFileOfAnotherCertificateDoesNotRevokeTheSerial(t *testing.T) {
+	f := newFixture()
+	cert, another := f.add("issuing", false), f.add("issuing", false)
+
+	_, _, err := f.Identify(t.Context(), limited.Principal, cert.Serial, string(certfile.PEM(another.DER)))
+	wantRefusal(t, err, refusal.Invalid)
+}
+
 func TestRevocationCoversOnlyWhatTheCallerMayRevoke(t *testing.T) {
 	f := newFixture()
 	cert := f.add("issuing", false)
