@@ -154,8 +154,13 @@ func (c *check) from040() {
 }
 
 func (c *check) from050() {
+	add(&c.Before, c.Shards && !strings.HasPrefix(c.cfg.Database, "sqlite:"),
+		"Stop all nodes before you upgrade the first, because older nodes reject the complete CRL of a CA with shards")
+	add(&c.Before, c.signsFiles(), "Check that pipelines which run verify can reach the CRLs, and that folders have no unsigned files")
 	add(&c.Before, c.Renewals > 0, "Hosts renew with chancery cert renew (certificates: %d). A host stops renewing if the "+
 		"requester of its first certificate has lost access, or if one of its certificates is revoked. "+
 		"Its certificate stays valid until it expires", c.Renewals)
+
+	add(&c.After, c.Renewals > 0, "Upgrade the hosts that use chancery cert renew, and install their timers again")
 	add(&c.After, true, "Run chancery status, which lists the certificates that have escaped a revocation or no longer renew")
 }

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -35,11 +36,13 @@ func TestStepsDependOnWhatTheCAUses(t *testing.T) {
 		"build machines": func(c *check) { c.Purposes = map[audit.Purpose]bool{audit.PurposeCode: true} },
 		"server/names":   func(c *check) { c.Policies = map[string]bool{"server/names": true} },
 		"cert renew":     func(c *check) { c.Renewals = 1 },
+		"Stop all nodes": func(c *check) { c.Shards, c.cfg.Database = true, "postgres://db" },
 		"do not renew":   func(c *check) { c.ACMEAccounts = true },
 	} {
 		plan := stepsOf(281, use)
 		steps := append(plan.Before, plan.After...)
-		expect.Equal(t, "the number of steps for "+step, len(steps), len(stepsOf(281, func(*check) {}).After)+1)
+		without := stepsOf(281, func(*check) {})
+		expect.Equal(t, "whether every CA has the step "+step, strings.Contains(fmt.Sprint(without), step), false)
 		expect.Contains(t, "the steps", strings.Join(steps, "\n"), step)
 	}
 }
