@@ -16,6 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"chancery/api"
 	"chancery/sshca/sshapi"
 	"chancery/test/kit/site"
@@ -53,7 +55,7 @@ func blockKey(which func(*visit) crypto.Signer) rule {
 func revokeForSSH(which func(*visit) crypto.Signer) rule {
 	return rule{apply: func(c *fullCA, visits []*visit) {
 		for _, v := range visits {
-			c.Run(0, "ssh", "revoke", "--key", c.Write("key.pub", sshLine(which(v))))
+			c.Run(0, "ssh", "revoke", "--key", ssh.FingerprintSHA256(sshSigner(which(v)).PublicKey()))
 		}
 		c.awaitFront()
 	}}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/internal/certfile"
+	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
@@ -99,6 +100,14 @@ func locksTheHolderOut(whole *testing.T, s *site.Site) {
 
 		c.Command(0, "cert", "revoke", "--search", "serial:0x"+second.serial())
 		c.awaitRevoked(first, second)
+	})
+
+	t.Step("a key that is stolen for SSH loses its X.509 certificates", func() {
+		c.Decided("ssh", "create", "--file", c.TempFile("ssh.json", `{"users": {"roles": {"default": {"requesters": ["*"],
+			"principals": ["jane"]}}}}`))
+		k := must1(c.certify(newKeyed(), "laptop.example"))
+		c.Command(0, "ssh", "revoke", "--key", c.TempFile("laptop.pub", sshapi.Line(k.sshSigner().PublicKey())))
+		c.awaitRevoked(k)
 	})
 
 	t.Step("a chain ends on its chosen date, unless it is renewable", func() {

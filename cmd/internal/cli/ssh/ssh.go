@@ -2,8 +2,6 @@
 package ssh
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -13,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/crypto/ssh"
 
 	"chancery/admin/adminapi"
 	"chancery/api"
@@ -206,108 +203,4 @@ func printCertificate(w io.Writer, one sshapi.Certificate) {
 	client.Row(w, "extensions", strings.Join(one.Extensions, ", "))
 	client.Row(w, "critical options", strings.Join(one.CriticalOptions, ", "))
 	client.Row(w, "audit log", fmt.Sprintf("entry %d", one.Entry))
-}
-
-func revokeCommand() *cobra.Command {
-	var r client.Remote
-	var key, reason string
-	c := &cobra.Command{
-		Use: "revoke SERIAL|FILE…", Short: "Revoke SSH certificates, or a key with all its certificates",
-		Long: "Revoking the certificate of an invited host also revokes all its renewals. A revoked key is refused permanently, even\n" +
-			"in authorized_keys. Revocation cannot be undone. Hosts learn of it when they next run ssh setup --out.",
-		Example: "  chancery ssh revoke 7342980114563029541 --reason \"left the company\"\n" +
-			"  chancery ssh revoke --key id_ed25519.pub --reason \"laptop stolen\"",
-	}
-
-	c.RunE = func(c *cobra.Command, args []string) error {
-		requests, err := revocations(args, key)
-		if err != nil {
-			return err
-		}
-
-		var failures []error
-		for _, body := range requests {
-			body.Reason = reason
-			if err := revoke(c, &r, body); err != nil {
-				failures = append(failures, err)
-			}
-		}
-
-		if len(failures) > 0 && len(requests) > 1 {
-			return fmt.Errorf("%d of %d are not revoked: %w", len(failures), len(requests), errors.Join(failures...))
-		}
-
-		return errors.Join(failures...)
-	}
-
-	r.Flags(c)
-	c.Flags().StringVar(&key, "key", "", "revoke this `KEY` instead: its fingerprint (SHA256:…), or a file with the key or its certificate")
-	command.ReasonFlag(c, &reason)
-	return command.Needs(c, rbac.RevokeCertificates)
-}
-
-func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error {
-	done, err := r.Post(c.Context(), sshapi.Revoke, body)
-	if err != nil {
-		return err
-	}
-
-	printRevoked(c, *done)
-	if done.Key != "" {
-		plaintext.Printf(c.ErrOrStderr(), "The key is blocked for X.509 too. If it has such certificates, revoke them: "+
-			"chancery cert revoke --of-key FILE.pub --cause keyCompromise\n")
-	}
-	if done.Unknown {
-		plaintext.Printf(c.ErrOrStderr(), "Warning: no certificate in the list has this key. If one should, check the fingerprint.\n")
-	}
-
-	return nil
-}
-
-func printRevoked(c *cobra.Command, r sshapi.Revocation) {
-	what := cmp.Or(r.Serial, r.Key, "host "+r.KeyID+" with all its renewals")
-	plaintext.Printf(c.OutOrStdout(), "%s: revoked since %s\n", what, r.At)
-}
-
-// revocations reads all arguments before anything is revoked.
-func revocations(args []string, key string) (requests []sshapi.RevokeRequest, err error) {
-	if (len(args) == 0) == (key == "") {
-		return nil, exit.Errorf(exit.Usage, "give either certificates, by serial or file, or --key")
-	}
-	if key != "" {
-		fingerprint, err := fingerprintOf(key)
-		return []sshapi.RevokeRequest{{Key: fingerprint}}, err
-	}
-
-	for _, arg := range args {
-		if _, err := sshca.ParseSerial(arg); err == nil {
-			requests = append(requests, sshapi.RevokeRequest{Serial: arg})
-			continue
-		}
-
-		cert, err := sshclient.Read(arg, sshapi.ReadCertificate)
-		if err != nil {
-			return nil, fmt.Errorf(
-				"give serials, as chancery ssh list NAME shows them, or files of certificates; a key goes after --key: %w", err)
-		}
-		requests = append(requests, sshapi.RevokeRequest{Certificate: sshapi.Line(cert)})
-	}
-
-	return requests, nil
-}
-
-func fingerprintOf(arg string) (string, error) {
-	if strings.HasPrefix(arg, "SHA256:") {
-		return strings.TrimRight(arg, "="), nil
-	}
-
-	key, err := sshclient.Read(arg, sshapi.Read)
-	if err != nil {
-		return "", err
-	}
-	if cert, ok := key.(*ssh.Certificate); ok {
-		key = cert.Key
-	}
-
-	return ssh.FingerprintSHA256(key), nil
 }
