@@ -17,6 +17,7 @@ import (
 	"chancery/formats/container"
 	"chancery/formats/openpgp"
 	"chancery/formats/registry"
+	"chancery/internal/exit"
 	"chancery/signing/release"
 )
 
@@ -93,14 +94,15 @@ func (f *finder) addFolder(folder string) error {
 		case f.options.exclude.match(name):
 		case !entry.Type().IsRegular():
 			if !leadsInto(folder, path) {
-				f.warn("%s stays unsigned: links in a folder are not followed", path)
+				return exit.Errorf(exit.Usage, "%s is not a file of this folder, and would stay unsigned; "+
+					"copy its content here, or leave it out with --exclude", path)
 			}
 		case f.takesSignature(path):
 			return f.addOwn(path, filepath.FromSlash(name))
 		case f.takesDetached(path):
-			return f.add(job{path: path, detached: true}, filepath.FromSlash(name))
+			return f.addDetached(path, filepath.FromSlash(name))
 		case f.options.format == "auto" && (f.options.out == "" || registry.ImpliesEmbedded(path)):
-			f.warn("%s stays unsigned: key %s does not sign its type, or it has another signer's detached signature", path, f.options.key)
+			f.warn("%s stays unsigned: key %s does not sign its type", path, f.options.key)
 		}
 		f.passedOver++
 		return nil
@@ -119,6 +121,9 @@ func (f *finder) addOwn(path, name string) error {
 	case f.key.Policy.Approval:
 		f.warn("%s itself stays unsigned; after this run, sign it without --inside", path)
 	default:
+		if err := f.checkNotSignedByOthers(path); err != nil {
+			return err
+		}
 		f.jobs = append(f.jobs, job{path: path, detached: true, follows: true})
 	}
 	return nil
@@ -126,8 +131,7 @@ func (f *finder) addOwn(path, name string) error {
 
 // takesDetached reports whether a file that embeds no signature of this key gets a detached one.
 func (f *finder) takesDetached(path string) bool {
-	format := f.key.detachedFormat()
-	if format == nil || f.options.out != "" || f.options.format != "auto" {
+	if f.key.detachedFormat() == nil || f.options.out != "" || f.options.format != "auto" {
 		return false
 	}
 
@@ -139,10 +143,30 @@ func (f *finder) takesDetached(path string) bool {
 	defer content.Close()
 
 	// The key for the file's own format will change the file, which would break a detached signature.
-	if own, _ := release.EmbeddedFormat(content, registry.Names()); own != nil {
-		return false
+	own, _ := release.EmbeddedFormat(content, registry.Names())
+	return own == nil
+}
+
+func (f *finder) addDetached(path, name string) error {
+	if err := f.checkNotSignedByOthers(path); err != nil {
+		return err
 	}
-	return f.options.replace || !f.key.hasSignatureOfOthers(content, format)
+	return f.add(job{path: path, detached: true}, name)
+}
+
+// checkNotSignedByOthers refuses to choose between destroying somebody else's detached signature and leaving a file without ours.
+func (f *finder) checkNotSignedByOthers(path string) error {
+	content, err := open(path)
+	if err != nil {
+		return nil // signing reports it with the other files' failures
+	}
+	defer content.Close()
+
+	if !f.options.replace && f.key.hasSignatureOfOthers(content, f.key.detachedFormat()) {
+		return exit.Errorf(exit.Usage,
+			"%s has another signer's detached signature; keep it with --exclude, or overwrite it with --replace", path)
+	}
+	return nil
 }
 
 // hasSignatureOfOthers reports whether signing would overwrite somebody else's detached signature, such as that of an upstream archive.

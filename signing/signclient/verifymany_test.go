@@ -149,9 +149,21 @@ func TestSigningAFolderKeepsTheDetachedSignaturesOfOthers(t *testing.T) {
 	ours.Chain[0], err = x509.ParseCertificate(der)
 	expect.Outcome(t, "ParseCertificate", err, "")
 
-	_, said := command(t, signclient.SignCommand(&server{t: t, shown: ours, signs: ours}, "release"), r.dir)
-	expect.Contains(t, "the output", said, "upstream.tar stays unsigned")
+	code, said := command(t, signclient.SignCommand(&server{t: t, shown: ours, signs: ours}, "release"), r.dir)
+	expect.Equal(t, "the exit code", code, 2)
+	expect.Contains(t, "the output", said, "upstream.tar has another signer's detached signature")
 	expect.Equal(t, "upstream's signature", readText(t, signature), before)
+}
+
+func TestSigningAFolderRefusesALinkThatLeadsOut(t *testing.T) {
+	r := newReleaseFolder(t)
+	r.write("README", "ours")
+	expect.Outcome(t, "Symlink", os.Symlink(t.TempDir(), filepath.Join(r.dir, "vendor")), "")
+
+	ours := softsigner.New(t, "P-256")
+	code, said := command(t, signclient.SignCommand(&server{t: t, shown: ours, signs: ours}, "release"), r.dir)
+	expect.Equal(t, "the exit code", code, 2)
+	expect.Contains(t, "the output", said, "vendor is not a file of this folder")
 }
 
 func TestVerifyFolderGoesOnAfterAFailure(t *testing.T) {
