@@ -138,8 +138,7 @@ func copyACL(path, from string, protect bool) error {
 		return err
 	}
 
-	acl, _, err := descriptor.DACL()
-	if err != nil || acl == nil { // a file without an ACL, as on a FAT drive
+	if acl, _, err := descriptor.DACL(); err != nil || acl == nil { // a file without an ACL, as on a FAT drive
 		return nil
 	}
 	control, _, err := descriptor.Control()
@@ -147,11 +146,33 @@ func copyACL(path, from string, protect bool) error {
 		return err
 	}
 
-	var what windows.SECURITY_INFORMATION = windows.UNPROTECTED_DACL_SECURITY_INFORMATION
-	if protect || control&windows.SE_DACL_PROTECTED != 0 {
-		what = windows.PROTECTED_DACL_SECURITY_INFORMATION
+	// The system keeps the flag for automatic inheritance only if it is requested too.
+	var flags windows.SECURITY_DESCRIPTOR_CONTROL
+	if control&windows.SE_DACL_AUTO_INHERITED != 0 {
+		flags |= windows.SE_DACL_AUTO_INHERIT_REQ
 	}
-	return windows.SetNamedSecurityInfo(path, windows.SE_FILE_OBJECT, windows.DACL_SECURITY_INFORMATION|what, nil, nil, acl, nil)
+	if protect {
+		flags |= windows.SE_DACL_PROTECTED
+	}
+	if err := descriptor.SetControl(flags, flags); err != nil {
+		return err
+	}
+	return setACL(path, descriptor)
+}
+
+// setACL sets an ACL exactly as it is. SetNamedSecurityInfo would add entries from the folder.
+func setACL(path string, descriptor *windows.SECURITY_DESCRIPTOR) error {
+	name, err := windows.UTF16PtrFromString(path)
+	if err != nil {
+		return err
+	}
+
+	const share = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE
+	handle, err := windows.CreateFile(name, windows.READ_CONTROL|windows.WRITE_DAC, share, nil, windows.OPEN_EXISTING, 0, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(windows.SetKernelObjectSecurity(handle, windows.DACL_SECURITY_INFORMATION, descriptor), windows.CloseHandle(handle))
 }
 
 func countNames(f *os.File, _ fs.FileInfo) int {
