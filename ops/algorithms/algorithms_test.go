@@ -265,6 +265,8 @@ func checkBill(t *testing.T, file []byte) map[string]cdx.Component {
 func TestCBOM(t *testing.T) {
 	file := must(must(estate().Report(t.Context(), everybody)).CBOM())
 	components := checkBill(t, file)
+	expect.Equal(t, "the type of an algorithm", components["algorithm/ML-DSA-65"].Type, "cryptographic-asset")
+
 	pq := components["algorithm/ML-DSA-65"].CryptoProperties
 	a := pq.AlgorithmProperties
 	expect.Equal(t, "ML-DSA-65: OID", pq.OID, "2.16.840.1.101.3.4.3.18")

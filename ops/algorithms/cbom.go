@@ -97,8 +97,12 @@ func (r *Report) CBOM() ([]byte, error) {
 	bom.Dependencies = &b.dependencies
 	bom.Properties = &properties
 
+	// EncodeVersion would turn every cryptographic asset into an application (supportsComponentType in cyclonedx-go's convert.go).
+	bom.SpecVersion = cdx.SpecVersion1_6
+	bom.JSONSchema = "http://cyclonedx.org/schema/bom-1.6.schema.json"
+
 	var out bytes.Buffer
-	if err := cdx.NewBOMEncoder(&out, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6); err != nil {
+	if err := cdx.NewBOMEncoder(&out, cdx.BOMFileFormatJSON).SetPretty(true).Encode(bom); err != nil {
 		return nil, fmt.Errorf("encoding the bill of materials: %w", err)
 	}
 
