@@ -73,8 +73,9 @@ func (s *Server) revokeCert(ctx context.Context, req *request) (*reply, error) {
 		ask.Certificate = c.DER
 	}
 
-	// The holder of the key speaks for all that the revocation covers, and the account that ordered the certificate has shown that key.
+	// The key speaks for all that the revocation covers, and the account that ordered the certificate has shown that key.
 	// Another account has only proved names, and must do so for each certificate.
+	ask.ByKey = req.byJWK
 	holdsKey := req.byJWK || c.Requester == who
 	if !holdsKey {
 		ask.May = func(other *ca.Certificate) error {

@@ -212,3 +212,28 @@ func TestChosenEndIsRecordedAndKept(t *testing.T) {
 	renewal := h.issue(key, ca.Request{Renews: must(x509.ParseCertificate(byProfile.DER)), RenewsUntil: byDate.NotAfter})
 	expect.Equal(t, "the end of a renewal", renewal.NotAfter, byDate.NotAfter)
 }
+
+func TestOldKeyDoesNotRevokeTheRenewals(t *testing.T) {
+	hidden := func(*ca.Certificate) error { return refusal.New(refusal.NotFound, "serial", "hidden") }
+	for name, test := range map[string]struct {
+		before *revocation.Request
+		want   string
+	}{
+		"valid":      {nil, "privilegeWithdrawn"},
+		"superseded": {&revocation.Request{Reason: ca.Superseded}, "good"},
+		"spared":     {&revocation.Request{Reason: ca.KeyCompromise, Only: true}, "good"},
+		"escaped":    {&revocation.Request{May: hidden}, "privilegeWithdrawn"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := holder{t, catest.Shared(t)}
+			chain := h.chain(h.newKey(), h.newKey())
+			if test.before != nil {
+				_, _ = h.revoke(chain[0], *test.before) // it fails if the renewal escapes
+				expect.Equal(t, "the renewal at first", h.states(chain[1]), []string{"good"})
+			}
+
+			_, _ = h.revoke(chain[0], revocation.Request{Reason: ca.KeyCompromise, ByKey: true}) // it may be revoked already
+			expect.Equal(t, "the states", h.states(chain...), []string{"keyCompromise", test.want})
+		})
+	}
+}

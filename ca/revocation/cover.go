@@ -36,6 +36,25 @@ func (s Scope) coversKeys() bool {
 	return s.Reason == ca.KeyCompromise && (!s.Only || s.SameKey || !s.Since.IsZero())
 }
 
+// extentByKey returns what a requester may revoke who has shown only a certificate's key. Once that certificate is expired or revoked, its
+// key speaks for no renewal, which may have been given a new key for that very reason.
+func (rev *Revoker) extentByKey(ctx context.Context, r Request) (Extent, error) {
+	c, err := rev.certificateOf(ctx, r)
+	if err != nil {
+		return Extent{}, fmt.Errorf("reading certificate %s: %w", r.Serial, err)
+	}
+	if revocableNow(c) && !rev.cfg.Now().After(c.NotAfter) {
+		return Extent{}, nil
+	}
+
+	// A limited revocation would replace one that has ended the chain, and so revive that chain.
+	endedBy, err := rev.inventory.RevokedInChain(ctx, c.Serial)
+	if err != nil {
+		return Extent{}, err
+	}
+	return Extent{Only: endedBy == "", SameKey: true}, nil
+}
+
 // Covered is a certificate that the revocation of another one covers.
 type Covered struct {
 	*ca.Certificate

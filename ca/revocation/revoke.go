@@ -48,6 +48,8 @@ type Request struct {
 	Extent
 	// May returns an error for a covered certificate that the requester may not revoke. If nil, all end-entity certificates are allowed.
 	May func(*ca.Certificate) error
+	// ByKey says that the requester has shown nothing but the certificate's key.
+	ByKey bool
 
 	// Certificate is the DER of the certificate. It is needed only if the database does not have it, as after a restore.
 	// Issuer and Serial must be its own.
@@ -111,6 +113,12 @@ func (rev *Revoker) RevokeListing(ctx context.Context, r Request) (also []*ca.Ce
 		return nil, err
 	}
 
+	if r.ByKey {
+		if r.Extent, err = rev.extentByKey(ctx, r); err != nil {
+			return nil, err
+		}
+	}
+
 	outcome := rev.revokeX509(ctx, r)
 	archived := errors.Is(outcome, ca.ErrArchived)
 	if !isRecorded(outcome) && !archived || r.Reason == ca.Superseded {
@@ -119,7 +127,7 @@ func (rev *Revoker) RevokeListing(ctx context.Context, r Request) (also []*ca.Ce
 
 	// The rest has entries of its own, so a failure or a crash can come between the steps. A repeated request gets here too, and finishes
 	// the work.
-	named, err := rev.reread(ctx, r)
+	named, err := rev.certificateOf(ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("reading certificate %s after its revocation: %w", r.Serial, err)
 	}
@@ -146,8 +154,8 @@ func isRecorded(outcome error) bool {
 	return outcome == nil || refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished)
 }
 
-// reread returns the certificate that has just been revoked.
-func (rev *Revoker) reread(ctx context.Context, r Request) (*ca.Certificate, error) {
+// certificateOf returns the certificate that a request names.
+func (rev *Revoker) certificateOf(ctx context.Context, r Request) (*ca.Certificate, error) {
 	is, err := rev.registry.Issuer(r.Issuer)
 	if err != nil {
 		return nil, err
