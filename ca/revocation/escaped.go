@@ -53,41 +53,55 @@ func (rev *Revoker) escapedFrom(ctx context.Context, is *ca.Issuer, page []ca.Re
 		return nil, err
 	}
 
-	// Usually nothing has escaped, and the widest scope shows that with a few queries for the whole page.
-	var compromised, others []*ca.Certificate
-	for _, c := range revoked {
-		if c.Revoked.Reason == ca.KeyCompromise {
-			compromised = append(compromised, c)
-		} else {
-			others = append(others, c)
-		}
-	}
-
-	ofKeys, err := rev.Cover(ctx, Scope{Reason: ca.KeyCompromise}, compromised)
-	if err != nil {
-		return nil, err
-	}
-	ofChains, err := rev.Cover(ctx, Scope{Reason: ca.Unspecified}, others)
-	if err != nil {
-		return nil, err
-	}
-	if len(ofKeys)+len(ofChains) == 0 {
-		return nil, nil
-	}
-
-	for _, r := range page {
-		c := revoked[hex.EncodeToString(r.Serial)]
-		if c == nil {
-			continue
-		}
-
-		found, err := rev.escapedFromOne(ctx, r, c)
+	// Usually nothing has escaped, and a few queries show that for the whole page. Only the suspects are examined one by one.
+	for {
+		suspects, err := rev.suspects(ctx, revoked)
 		if err != nil {
 			return nil, err
 		}
-		escaped = append(escaped, found...)
+		if len(suspects) == 0 {
+			return escaped, nil
+		}
+
+		for _, r := range page {
+			serial := hex.EncodeToString(r.Serial)
+			if !suspects[serial] {
+				continue
+			}
+
+			found, err := rev.escapedFromOne(ctx, r, revoked[serial])
+			if err != nil {
+				return nil, err
+			}
+			escaped = append(escaped, found...)
+			delete(revoked, serial)
+		}
 	}
-	return escaped, nil
+}
+
+// suspects returns the serials of revoked certificates that cover something under the widest scope. Of those that share a chain or a key,
+// it may return only one.
+func (rev *Revoker) suspects(ctx context.Context, revoked map[string]*ca.Certificate) (map[string]bool, error) {
+	byScope := map[Scope][]*ca.Certificate{}
+	for _, c := range revoked {
+		scope := Scope{Reason: ca.Unspecified}
+		if c.Revoked.Reason == ca.KeyCompromise {
+			scope.Reason = ca.KeyCompromise
+		}
+		byScope[scope] = append(byScope[scope], c)
+	}
+
+	suspects := map[string]bool{}
+	for scope, named := range byScope {
+		covered, err := rev.Cover(ctx, scope, named)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range covered {
+			suspects[c.By] = true
+		}
+	}
+	return suspects, nil
 }
 
 // revokedCertificates returns the end-entity certificates of some revocations, by serial. Imported certificates have no chains, so only
