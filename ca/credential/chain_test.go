@@ -84,7 +84,7 @@ func TestChainEndsAtItsChosenEnd(t *testing.T) {
 
 func TestChainEndsWithTheAccessOfItsRequester(t *testing.T) {
 	checker, r := newChecker(t)
-	desk := admin.Principal{Kind: admin.ByServiceAccount, Name: "desk", Account: "17"}
+	desk := admin.Principal{Kind: admin.ByServiceAccount, Name: "desk", Account: "17", Token: &admin.ShortToken{}}
 	access, err := credential.AccessFact(desk)
 	expect.ErrorIs(t, "AccessFact", err, nil)
 	last := r.renew(checker, r.issue(x509.ExtKeyUsageClientAuth, "machine:desk", "request", byAPI, access.Name, access.Value))
@@ -106,7 +106,8 @@ func TestChainEndsWithTheAccessOfItsRequester(t *testing.T) {
 			r.requester = test.requester
 			_, err := checker.Check(t.Context(), credential.RenewByAPI, last.DER)
 			want(t, err, test.denial)
-			expect.Equal(t, "the account that is looked for", r.asked[len(r.asked)-1].Origin.Account, "17")
+			expect.Equal(t, "the account that is looked for", r.asked[len(r.asked)-1].Origin,
+				admin.Origin{Kind: admin.ByServiceAccount, Account: "17"})
 		})
 	}
 }

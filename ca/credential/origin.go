@@ -46,7 +46,13 @@ const (
 
 // AccessFact returns the fact that ties the renewal chain of a new certificate to the access of its requester.
 func AccessFact(requester admin.Principal) (audit.Fact, error) {
-	text, err := requester.Origin().Text()
+	// A short token is only the way in which a service account has logged in, and a recovery ends all such tokens.
+	origin := requester.Origin()
+	if origin.Kind == admin.ByServiceAccount {
+		origin.Token = nil
+	}
+
+	text, err := origin.Text()
 	return audit.Fact{Name: accessFact, Value: text}, err
 }
 
