@@ -148,6 +148,18 @@ func TestFileThatWasLeftBehindMakesTheRenewalDue(t *testing.T) {
 	expect.Equal(t, "www.crt", readFile(t, "www.crt"), asPEM(r.next, r.newIssuer))
 }
 
+func TestOnlyAChainOfTheSameRootIsReplaced(t *testing.T) {
+	partner := newRotation(t)
+	r := newRotation(t)
+	writeFiles(t, map[string]string{
+		"www.pem": asPEM(r.next, r.newIssuer), "www-chain.pem": asPEM(r.oldIssuer), "www.chain.pem": asPEM(partner.oldIssuer),
+	})
+
+	expect.ErrorIs(t, "cert renew", renewAt(t, r.server(t, time.Hour), "www.pem"), nil)
+	expect.Equal(t, "the predecessor's chain", readFile(t, "www-chain.pem"), asPEM(r.newIssuer))
+	expect.Equal(t, "another root's chain", readFile(t, "www.chain.pem"), asPEM(partner.oldIssuer))
+}
+
 func TestFileThatCannotBeUpdatedIsRefusedBeforeTheRenewal(t *testing.T) {
 	withPassword := []string{"--p12-password-file", "password"}
 	for _, c := range []struct {

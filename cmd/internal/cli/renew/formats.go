@@ -83,6 +83,16 @@ func (h *Holder) isVersion(c *x509.Certificate) bool {
 
 func signs(ca, c *x509.Certificate) bool { return c.CheckSignatureFrom(ca) == nil }
 
+// isBesideIssuer reports whether a CA has the same parent as the holder's issuer, as its predecessor has. Only a chain shows that parent.
+func (h *Holder) isBesideIssuer(c *x509.Certificate) bool {
+	if len(h.pair.Certificate) < 2 {
+		return false
+	}
+
+	issuer, err := certfile.Parse(h.pair.Certificate[1])
+	return err == nil && bytes.Equal(c.RawIssuer, issuer.RawIssuer) && bytes.Equal(c.AuthorityKeyId, issuer.AuthorityKeyId)
+}
+
 // assign divides certificates into the leaf and its CAs. Without a leaf, they must be the holder's chain.
 func (h *Holder) assign(f *file, all []*x509.Certificate) error {
 	if at := slices.IndexFunc(all, h.isVersion); at >= 0 {
@@ -93,7 +103,8 @@ func (h *Holder) assign(f *file, all []*x509.Certificate) error {
 
 	hasOnlyCAs := len(all) > 0 && !slices.ContainsFunc(all, func(c *x509.Certificate) bool { return !c.IsCA })
 	hasIssuer := slices.ContainsFunc(all, func(c *x509.Certificate) bool { return signs(c, h.Certificate) })
-	if !hasOnlyCAs || !hasIssuer && !strings.Contains(filepath.Base(f.output.Path), "chain") {
+	isOldChain := strings.Contains(filepath.Base(f.output.Path), "chain") && slices.ContainsFunc(all, h.isBesideIssuer)
+	if !hasOnlyCAs || !hasIssuer && !isOldChain {
 		return errUnrelated
 	}
 	f.cas = all
