@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,10 +40,11 @@ type certificateStatus struct {
 	err        error
 }
 
-// Limits on the size of a CRL and the time to fetch it.
+// Limits on the distribution points that are tried for one certificate, the size of a CRL, and the time to fetch it.
 const (
-	maxList  = 128 << 20
-	listTime = 15 * time.Second
+	maxPoints = 4
+	maxList   = 128 << 20
+	listTime  = 15 * time.Second
 )
 
 // Revoked is for [Anchors.Revoked]. It looks a certificate up in the CRL that it names. The URL can be trusted, because the certificate
@@ -85,10 +87,8 @@ func (l *CRLCache) lookUp(c, issuer *x509.Certificate) (*Revocation, error) {
 // CRLFor fetches the CRL that a certificate names.
 func (l *CRLCache) CRLFor(c, issuer *x509.Certificate) (list *x509.RevocationList, err error) {
 	err = errors.New("it names no CRL that can be fetched")
-	for _, url := range c.CRLDistributionPoints {
-		if !IsHTTP(url) {
-			continue
-		}
+	urls := slices.DeleteFunc(slices.Clone(c.CRLDistributionPoints), func(url string) bool { return !IsHTTP(url) })
+	for _, url := range urls[:min(len(urls), maxPoints)] {
 		if list, err = l.current(url, issuer); err != nil {
 			continue
 		}

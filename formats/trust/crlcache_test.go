@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"fmt"
 	"math/big"
 	"net/http"
 	"net/http/httptest"
@@ -63,4 +64,24 @@ func TestCRLCacheRefusesUntrustworthyLists(t *testing.T) {
 		_, err = cache.current("cached", s.Issuer())
 		expect.Outcome(t, c.name, err, c.reason)
 	}
+}
+
+func TestOnlyAFewDistributionPointsAreTried(t *testing.T) {
+	asked := 0
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		asked++
+		http.NotFound(w, r)
+	}))
+	defer server.Close()
+
+	s := softsigner.New(t, "P-256")
+	c := *s.Chain[0]
+	c.CRLDistributionPoints = nil
+	for i := range 2 * maxPoints {
+		c.CRLDistributionPoints = append(c.CRLDistributionPoints, fmt.Sprintf("%s/%d.crl", server.URL, i))
+	}
+
+	_, err := NewCRLCache(t.Context(), server.Client()).Revoked(&c, s.Issuer())
+	expect.Error(t, "Revoked", err, "404")
+	expect.Equal(t, "the requests", asked, maxPoints)
 }
