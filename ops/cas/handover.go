@@ -126,7 +126,7 @@ func isNamed(i api.Issuer, policies []adminapi.Policy) bool {
 type handOverTerms struct {
 	follow  bool          // roles and requests that name the old issuer follow it
 	overlap bool          // the old issuer signs client certificates until servers have the successor's CRL
-	waited  time.Duration // how long the successor has existed, which does not count towards that
+	waited  time.Duration // see [unannouncedTime]
 }
 
 // handOver returns the changes that put a successor in an issuer's place, in an order in which every state between them works: the

@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
@@ -64,6 +65,30 @@ func (r *Rotation) Print(w io.Writer) error {
 	return t.Flush()
 }
 
+// unannouncedTime returns how much of a successor's life does not count towards the overlap. It changes only once a day, so that a repeated
+// command plans the same request.
+func unannouncedTime(old, next api.Issuer) (time.Duration, error) {
+	const day = 24 * time.Hour
+	age := max(0, time.Since(next.NotBefore).Truncate(day))
+
+	oldCert, err := ParseCertificate(old.Certificate)
+	if err != nil {
+		return 0, err
+	}
+	nextCert, err := ParseCertificate(next.Certificate)
+	if err != nil {
+		return 0, err
+	}
+
+	// Under the usual names, servers have been getting its CRL from the start. Otherwise they get it only once the officers have voted.
+	usualName := next.Name == ca.Numbered(old.Name, "-")
+	usualSubject := nextCert.Subject.CommonName == ca.Numbered(oldCert.Subject.CommonName, " ")
+	if usualName && usualSubject {
+		return age, nil
+	}
+	return age + day + quorum.DefaultLifetime, nil
+}
+
 // PlanRotation finds out where the rotation of an issuer stands. With now, its key is compromised.
 func PlanRotation(h *Snapshot, policies []adminapi.Policy, name, to, commonName string, now *Compromise) (*Rotation, error) {
 	old, _, err := h.find(name)
@@ -94,7 +119,9 @@ func PlanRotation(h *Snapshot, policies []adminapi.Policy, name, to, commonName 
 	above, _ := h.Issuer(old.Parent)
 	terms := handOverTerms{follow: true, overlap: true}
 	if next, made := h.Issuer(to); made {
-		terms.waited = max(0, time.Since(next.NotBefore).Truncate(24*time.Hour))
+		if terms.waited, err = unannouncedTime(old, next); err != nil {
+			return nil, err
+		}
 	}
 
 	// Nothing follows a compromised issuer, with two exceptions. What has followed a predecessor to it must go on following, and after

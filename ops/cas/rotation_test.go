@@ -85,7 +85,9 @@ func TestRotationSteps(t *testing.T) {
 	for _, want := range []string{
 		`{"issuers":["issuing-2","other"],"validity":"1d"}`, `{"issuer":"issuing-2"}`,
 		`"name":"issuing-2","document":{"crl":{"validity":"2d"}}`,
-		`{"closed":true,"crl":{"validity":"2d"},"overlap":"2d","successor":"issuing-2"}`,
+
+		// The successor's subject is not numbered, so the overlap also covers the time in which the officers may vote.
+		`{"closed":true,"crl":{"validity":"2d"},"overlap":"4d","successor":"issuing-2"}`,
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the second step lacks %s: %s", want, got)
