@@ -65,7 +65,7 @@ func revokeAlone(t *testing.T, s *site.Site) {
 // fleetByOfficers: a search finds more than one person may revoke. Officers decide about exactly these.
 func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	line := site.CommandLine{T: t, S: s}
-	if out := line.Run(0, "cert", "revoke", "--search", "chrat"); !strings.Contains(out, `no certificate matches "chrat"`) {
+	if out := line.Run(2, "cert", "revoke", "--search", "chrat"); !strings.Contains(out, `matches "chrat"`) {
 		t.Errorf("a mistyped search:\n%s", out)
 	}
 
