@@ -180,9 +180,10 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if !s.cluster.anyUp() {
 		err := s.whyNoneIsUp(cfg.Enrolled != nil)
 
-		// Only an outage ends by itself. Without the signer, nobody has confirmed that the database has the history that it knows.
-		isOutage := cfg.Enrolled != nil && followErr == nil && !NeedsPerson(err) && !errors.Is(err, protocol.ErrSigner)
-		if !isOutage || !cfg.MayStartDown {
+		// Only an outage ends by itself. Follow compares the database with the signer's files before it needs the signer's service.
+		isOutage := cfg.Enrolled != nil && !NeedsPerson(err)
+		historyCompared := followErr == nil || errors.Is(followErr, protocol.ErrSigner)
+		if !isOutage || !historyCompared || !cfg.MayStartDown {
 			s.Close()
 			return nil, fmt.Errorf("opening the HSM store: %w", err)
 		}
