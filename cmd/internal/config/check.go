@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -23,25 +24,8 @@ func (c *Config) Check() error {
 		return bad("%w", err)
 	}
 
-	for name, v := range map[string]string{
-		"listen.https":    c.Listen.HTTPS,
-		"listen.http":     c.Listen.HTTP,
-		"listen.metrics":  c.Listen.Metrics,
-		"listen.admin":    c.Listen.Admin,
-		"listen.programs": c.Listen.Programs,
-		"listen.est":      c.Listen.EST,
-	} {
-		if name != "listen.https" && name != "listen.http" && v == "" {
-			continue
-		}
-
-		_, port, err := net.SplitHostPort(v)
-		if err == nil {
-			_, err = net.LookupPort("tcp", port)
-		}
-		if err != nil {
-			return bad("%s: %q is not an address; write host:port, e.g. 127.0.0.1:8443", name, v)
-		}
+	if err := c.checkListeners(); err != nil {
+		return bad("%w", err)
 	}
 
 	urls := map[string]string{"public_url": c.PublicURL, "public_http_url": c.PublicHTTPURL}
@@ -148,6 +132,55 @@ func (c *Config) Check() error {
 	}
 
 	return nil
+}
+
+// checkListeners refuses an address that is malformed, or that another listener has.
+func (c *Config) checkListeners() error {
+	type listener struct {
+		name, host string
+		port       int
+	}
+	var earlier []listener
+
+	for i, setting := range [][2]string{
+		{"https", c.Listen.HTTPS}, {"http", c.Listen.HTTP}, {"metrics", c.Listen.Metrics},
+		{"admin", c.Listen.Admin}, {"programs", c.Listen.Programs}, {"est", c.Listen.EST},
+	} {
+		this, address := listener{name: "listen." + setting[0]}, setting[1]
+		if isOptional := i >= 2; isOptional && address == "" {
+			continue
+		}
+
+		host, port, err := net.SplitHostPort(address)
+		if err == nil {
+			this.port, err = net.LookupPort("tcp", port)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %q is not an address; write host:port, e.g. 127.0.0.1:8443", this.name, address)
+		}
+		if !net.ParseIP(host).IsUnspecified() {
+			this.host = host
+		}
+
+		for _, other := range earlier {
+			sharesHost := this.host == other.host || this.host == "" || other.host == ""
+			if sharesHost && this.port == other.port && this.port != 0 {
+				return fmt.Errorf("%s: %s has port %d too; choose another", this.name, other.name, this.port)
+			}
+		}
+		earlier = append(earlier, this)
+	}
+	return nil
+}
+
+// DatabaseFolder returns the folder of an SQLite database, which must exist. It is "" for PostgreSQL, and for the default, which systemd
+// creates.
+func (c *Config) DatabaseFolder() string {
+	path, isSQLite := strings.CutPrefix(c.Database, "sqlite:")
+	if !isSQLite || c.Database == defaultDatabase {
+		return ""
+	}
+	return filepath.Dir(path)
 }
 
 // HostName returns a DNS name or an IP address of this server as a certificate has it.

@@ -98,6 +98,10 @@ func CheckMachine(cfg *config.Config) error {
 		}
 	}
 
+	if _, err := os.Stat(cfg.DatabaseFolder()); cfg.DatabaseFolder() != "" && errors.Is(err, fs.ErrNotExist) {
+		faults = append(faults, "database: there is no folder "+cfg.DatabaseFolder())
+	}
+
 	if len(faults) > 0 {
 		return exit.Errorf(exit.Config, "config: %s", strings.Join(faults, "\n"))
 	}
