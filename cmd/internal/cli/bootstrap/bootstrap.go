@@ -81,7 +81,7 @@ func (b *bootstrap) run(c *cobra.Command) error {
 		for _, r := range roots {
 			all.Write(certfile.PEM(r.Raw))
 		}
-		file := userfile.Output{Path: b.out, Kind: command.CAFile}
+		file := userfile.Output{Path: b.out, Kind: command.CAFileLike(all.Bytes())}
 		if err := file.Write(all.Bytes()); err != nil {
 			return err
 		}

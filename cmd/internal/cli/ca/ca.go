@@ -416,7 +416,8 @@ func writeChain(file string, h *cas.Snapshot, text, issuer string) error {
 		}
 		text += i.Certificate
 		if i.Parent == i.Name {
-			return userfile.Output{Path: file, Kind: command.CAFile}.Write([]byte(text + i.ExternalChain))
+			chain := []byte(text + i.ExternalChain)
+			return userfile.Output{Path: file, Kind: command.CAFileLike(chain)}.Write(chain)
 		}
 		issuer = i.Parent
 	}

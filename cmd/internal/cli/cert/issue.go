@@ -286,21 +286,25 @@ func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
 		return key, true, nil
 	}
 
-	file := cmp.Or(is.keyFile, is.out+".key")
+	key, err = readPrivateKey(cmp.Or(is.keyFile, is.out+".key"))
+	return key, false, err
+}
+
+func readPrivateKey(file string) (crypto.Signer, error) {
 	b, err := command.ReadFile(file)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 
 	blocks, _ := certfile.Blocks(b) // the message below covers a file that is not PEM
 	for _, block := range blocks {
 		parsed, _ := pemutil.ParseDER(certfile.SeedOnly(block.Bytes)) // other blocks may come first
 		if key, ok := parsed.(crypto.Signer); ok {
-			return key, false, nil
+			return key, nil
 		}
 	}
 
-	return nil, false, fmt.Errorf("%s holds no unencrypted private key in PEM of a supported type; openssl pkey converts most other "+
+	return nil, fmt.Errorf("%s holds no unencrypted private key in PEM of a supported type; openssl pkey converts most other "+
 		"forms, but an ML-DSA key without its seed needs --csr", file)
 }
 
@@ -326,6 +330,9 @@ func (is *issuance) certificateRequest(names []string, key crypto.Signer) ([]byt
 func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signer, fresh bool) (raw json.RawMessage, err error) {
 	der, err := is.certificateRequest(names, key)
 	if err != nil {
+		return nil, err
+	}
+	if err := is.checkKeyBeside(der); err != nil {
 		return nil, err
 	}
 	is.ask.CSR = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
@@ -362,6 +369,21 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 	}
 
 	return nil, errors.Join(err, os.Remove(file))
+}
+
+// checkKeyBeside refuses to replace a certificate by one that does not match the key beside it. A server that uses both would fail.
+func (is *issuance) checkKeyBeside(requestDER []byte) error {
+	_, noCertificate := os.Lstat(is.out + ".pem")
+	beside, noKey := readPrivateKey(is.out + ".key")
+	request, unreadable := x509.ParseCertificateRequest(requestDER) // which the server explains
+	if errors.Join(noCertificate, noKey, unreadable) != nil {
+		return nil //nolint:nilerr // there is no pair to compare
+	}
+
+	if beside.Public().(interface{ Equal(crypto.PublicKey) bool }).Equal(request.PublicKey) {
+		return nil
+	}
+	return exit.Errorf(exit.Usage, "%s.pem would no longer match %[1]s.key; choose another --out, or remove that key", is.out)
 }
 
 // withHintOnNames adds the remedy to the refusal of a CSR, which its owner often cannot change.

@@ -137,3 +137,21 @@ func TestIssueReplacesOnlyAnEarlierCertificate(t *testing.T) {
 		expect.Outcome(t, "checkFiles over "+name, is.checkFiles(key, false, c.password), c.refusal)
 	}
 }
+
+func TestIssueKeepsACertificateAndItsKeyTogether(t *testing.T) {
+	key, errKey := csr.GenerateKey("P-256")
+	otherKey, errOther := csr.GenerateKey("P-256")
+	keyDER, errDER := x509.MarshalPKCS8PrivateKey(key)
+	expect.ErrorIs(t, "generating keys", errors.Join(errKey, errOther, errDER), nil)
+
+	is := issuance{out: t.TempDir() + "/www"}
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})
+	expect.ErrorIs(t, "writing the key", os.WriteFile(is.out+".key", keyPEM, 0o600), nil)
+	expect.ErrorIs(t, "writing the certificate", os.WriteFile(is.out+".pem", certfile.PEM(selfSigned(t, key, false).Raw), 0o600), nil)
+
+	for refusal, signer := range map[string]crypto.Signer{"": key, "would no longer match": otherKey} {
+		request, err := is.certificateRequest([]string{"www.example"}, signer)
+		expect.ErrorIs(t, "certificateRequest", err, nil)
+		expect.Outcome(t, "checkKeyBeside", is.checkKeyBeside(request), refusal)
+	}
+}
