@@ -188,7 +188,7 @@ func (r *renewal) renewIfDue(ctx context.Context, holder *Holder) (result, error
 		isNewMarker = err == nil
 	}
 
-	oldEnd := holder.Certificate.NotAfter
+	old := holder.Certificate
 	isAging := time.Now().After(holder.halfway())
 	files, err := holder.Renew(ctx, r.API)
 	if err != nil {
@@ -198,7 +198,8 @@ func (r *renewal) renewIfDue(ctx context.Context, holder *Holder) (result, error
 		return result{}, err
 	}
 
-	if isAging && !holder.Certificate.NotAfter.After(oldEnd) {
+	inSameSecond := holder.Certificate.NotBefore.Equal(old.NotBefore)
+	if isAging && !inSameSecond && !holder.Certificate.NotAfter.After(old.NotAfter) {
 		return result{}, fmt.Errorf("%s was renewed, but still expires at %s; ask an administrator, because its CA may expire then",
 			holder.certFile, holder.Certificate.NotAfter.Format(time.RFC3339))
 	}
