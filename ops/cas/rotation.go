@@ -135,7 +135,11 @@ func PlanRotation(h *Snapshot, policies []adminapi.Policy, name, to, commonName 
 	if err != nil {
 		return nil, err
 	}
-	r.add(fmt.Sprintf(StepHandOver, to, name), old.Closed && len(changes) == 0,
+	text := StepHandOver
+	if terms.overlap && !old.Lost {
+		text = StepOverlap
+	}
+	r.add(fmt.Sprintf(text, to, name), old.Closed && len(changes) == 0,
 		Step{Action: admin.ChangePolicy, Parameters: policy.Parameters{Changes: changes}}, nil)
 
 	if now != nil {

@@ -13,6 +13,7 @@ const (
 	StepCross    = "cross-certificate of %s by %s, as %s has one"
 	StepNoCross  = "no cross-certificate is needed: who trusts %s trusts %s"
 	StepHandOver = "%s signs in place of %s, which issues no more certificates"
+	StepOverlap  = "%s signs in place of %s, which goes on issuing only client certificates, for at least a day"
 	StepWaves    = "clients are told to renew, in waves"
 	StepReplaced = "certificates in use are replaced: %v of %v"
 	StepLast     = "the last certificate of %s ends; until then its CRLs and OCSP answers go on"

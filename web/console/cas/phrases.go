@@ -17,6 +17,7 @@ var phrases = map[string]string{
 	"phrase.cross":          cas.StepCross,
 	"phrase.noCross":        cas.StepNoCross,
 	"phrase.handOver":       cas.StepHandOver,
+	"phrase.overlap":        cas.StepOverlap,
 	"phrase.waves":          cas.StepWaves,
 	"phrase.replaced":       cas.StepReplaced,
 	"phrase.last":           cas.StepLast,
