@@ -12,14 +12,16 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// TestSecondImplementation checks that chancery-verify shares no logic with what it checks. Of this module it uses only the package
-// that writes files, and of others only what reads signed notes, Merkle trees and Unicode's normal form C (which the standard library
+// TestSecondImplementation checks that chancery-verify shares no logic with what it checks. Of this module it uses only the packages
+// that write files, and of others only what reads signed notes, Merkle trees and Unicode's normal form C (which the standard library
 // lacks).
 func TestSecondImplementation(t *testing.T) {
 	tier.Real(t) // it runs the go command
 
 	allowed := map[string]string{
 		"chancery/internal/safefile":           "locks and durable writes for the watch's store; it judges nothing",
+		"chancery/internal/safefile/userfile":  "writes the state file without harming another file",
+		"golang.org/x/sys/unix":                "used by userfile",
 		"golang.org/x/mod/sumdb/note":          "signed notes",
 		"golang.org/x/mod/sumdb/tlog":          "hashes and tiles",
 		"golang.org/x/text/unicode/norm":       "normal form C of texts in leaves",
