@@ -29,6 +29,8 @@ type RevokeResult struct {
 	Already bool      `json:"already,omitzero"`        // the certificate was revoked before
 	Others  int       `json:"others_revoked,omitzero"` // certificates of its renewal chain or with its key that were revoked too
 	Also    []Summary `json:"also_revoked,omitempty"`  // the first [MaxCovered] of them
+
+	Unpublished []string `json:"unpublished,omitempty"` // why no CRL carries the revocation yet
 }
 
 // MaxCovered is how many of the certificates that a revocation covers are listed in a response.
@@ -44,6 +46,9 @@ type ReleaseResult struct {
 type Coverage struct {
 	Total        int       `json:"total"`        // includes the certificates that the caller may not read
 	Certificates []Summary `json:"certificates"` // the first [MaxCovered]
+
+	Matches int       `json:"matches,omitzero"` // the results of a query, which Total does not count
+	Newest  []Summary `json:"newest,omitempty"` // the first ten of them
 }
 
 // BulkRequest is the body of POST /api/v1/revocations.

@@ -69,6 +69,9 @@ func (i *Issuer) KeyName() string { return i.key.Name() }
 // KeyLost reports whether its key was lost with the HSMs.
 func (i *Issuer) KeyLost() bool { return i.key.Lost() }
 
+// KeyReachable reports whether this node has an HSM that can sign with its key now.
+func (i *Issuer) KeyReachable() bool { return i.key.Reachable() }
+
 // KeyUnavailable reports whether its key cannot sign for now: it is lost, or is on an offline HSM that nobody has activated.
 func (i *Issuer) KeyUnavailable() bool {
 	_, inactive := i.key.Offline()

@@ -95,6 +95,9 @@ func (k *Key) HSMs() []string { return slices.Clone(*k.hsms.Load()) }
 // Lost is [KeyRecord.Lost].
 func (k *Key) Lost() bool { return k.ShownState() == KeyLost }
 
+// Reachable reports whether this node has an HSM that can sign with the key now.
+func (k *Key) Reachable() bool { return k.signingPath.cluster.canSign(k) }
+
 // ShownState is [KeyRecord.ShownState].
 func (k *Key) ShownState() KeyState {
 	return KeyRecord{Members: *k.hsms.Load(), State: k.State()}.ShownState()

@@ -372,7 +372,8 @@ paths:
     post:
       tags: [certificates]
       description: |
-        It takes the body of `POST /api/v1/revocations`, and changes nothing. For a `key` it also lists that key's certificates.
+        It takes the body of `POST /api/v1/revocations`, and changes nothing. For a `key` it also lists that key's certificates,
+        and for a `query` it counts the `matches`.
   /api/v1/revocations/preview:
     post:
       tags: [certificates]

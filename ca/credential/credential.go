@@ -211,6 +211,9 @@ func (c *Checker) checkRule(ctx context.Context, rule rule, proof *Proof, issuer
 
 // checkStatus refuses a certificate unless this CA knows that it is good. Not being listed as revoked is not enough.
 func checkStatus(record *ca.Certificate) error {
+	if record.Revoked != nil && record.Revoked.Reason == ca.CertificateHold && !record.Cut {
+		return &Denial{Why: "it is on hold, and counts as revoked until it is released"}
+	}
 	if record.Revoked != nil || record.Cut {
 		return &Denial{Why: "it or its issuer is revoked"}
 	}

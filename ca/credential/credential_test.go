@@ -187,6 +187,9 @@ func TestAUseNeedsItsKeyUsage(t *testing.T) {
 
 func TestWhatEndsEveryUse(t *testing.T) {
 	for reason, end := range map[string]func(*credential.Checker, *records, *ca.Certificate){
+		"it is on hold": func(_ *credential.Checker, _ *records, c *ca.Certificate) {
+			c.Revoked = &ca.Revocation{Reason: ca.CertificateHold}
+		},
 		"it or its issuer is revoked": func(_ *credential.Checker, _ *records, c *ca.Certificate) { c.Revoked = &ca.Revocation{} },
 		"its issuer is revoked":       func(_ *credential.Checker, _ *records, c *ca.Certificate) { c.Cut = true },
 		"no record":                   func(_ *credential.Checker, _ *records, c *ca.Certificate) { c.Predecessor = true },

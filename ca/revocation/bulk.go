@@ -53,6 +53,8 @@ type BulkResult struct {
 	OtherKinds int
 	// Unpublished says, for each issuer whose key is lost, that no CRL carries its revocations. They count as Revoked or Already.
 	Unpublished []string
+	// Delayed is the result of [Revoker.Delays] for the revoked certificates.
+	Delayed []string
 	// SameKey are certificates that are still valid although their key was compromised: the certificates that have the key of a certificate
 	// that was revoked for that reason. After an error it has the certificates that could still be found.
 	SameKey []*ca.Certificate
@@ -298,7 +300,7 @@ func (rev *Revoker) revokeAll(ctx context.Context, b *bulk, r BulkRequest, all i
 		b.countOutcome(c.serial, refused, err)
 
 		revoked := isRecorded(err) || errors.Is(err, ca.ErrArchived)
-		if revoked && r.Reason != ca.Superseded {
+		if revoked {
 			b.noteNamed(c.cert)
 		}
 	})
@@ -310,6 +312,8 @@ func (rev *Revoker) revokeAll(ctx context.Context, b *bulk, r BulkRequest, all i
 		b.res.SameKey = stillValid
 		b.stopFor(err)
 	}
+
+	b.res.Delayed = rev.Delays(slices.Concat(b.named, b.res.Also))
 	return b.result()
 }
 

@@ -16,7 +16,7 @@ func TestCompromiseThatPartlyFailedIsNoSuccess(t *testing.T) {
 
 		failed := BulkResult{Failed: []BulkFailure{{Serial: "0a", Err: errors.New("no such issuer")}}}
 		err := failed.joinedTo(outcome)
-		expect.Error(t, "with a failure", err, "but 1 more of its key could not be, among them 0a: no such issuer")
+		expect.Error(t, "with a failure", err, "but 1 more with its key or of its renewal chain could not be; 0a: no such issuer")
 		expect.Equal(t, "whether callers take it for recorded", refusal.Is(err, refusal.AlreadyRevoked, refusal.Unpublished), false)
 
 		unpublished := BulkResult{Revoked: 1, Unpublished: []string{"the key of old was lost"}}

@@ -261,7 +261,7 @@ func (r BulkRequest) refuseCovered(c Covered) (serial string, err error) {
 	}
 	if isSerialNotFound(err) {
 		return c.By, refusal.New(refusal.NotAllowed, "serial", "a certificate with the same key or of the same renewal chain stays valid, "+
-			"because your role does not cover it; ask an administrator to repeat the revocation")
+			"because your role does not cover it; ask a registration-officer whose role has no limits to repeat the revocation")
 	}
 	if err != nil {
 		return c.Serial, err

@@ -86,6 +86,22 @@ func (b *bulk) result() (BulkResult, error) {
 	return b.res, b.stop
 }
 
+// Delays says, for each issuer of some revoked certificates, that no HSM can sign its CRL now. An issuer whose key is lost has the refusal
+// Unpublished instead.
+func (rev *Revoker) Delays(revoked []*ca.Certificate) (texts []string) {
+	issuers := map[string]bool{}
+	for _, c := range revoked {
+		issuers[c.Issuer] = true
+	}
+
+	for _, is := range rev.registry.All() {
+		if issuers[is.Name()] && !is.KeyLost() && !is.KeyReachable() {
+			texts = append(texts, "this is recorded, but no HSM can sign the CRL of "+is.Name()+" now. It is published as soon as one can")
+		}
+	}
+	return texts
+}
+
 // joinedTo returns the outcome of one revocation together with what it covered, whose result this is. It is no success while clients
 // would accept one of those certificates.
 func (r *BulkResult) joinedTo(outcome error) error {

@@ -15,6 +15,9 @@ import (
 type Coverage struct {
 	Certificates []*ca.Certificate // that the caller may read
 	Hidden       int               // the number of the others
+
+	Matches int               // the number of the results of a search
+	Newest  []*ca.Certificate // the first of them
 }
 
 func coverageFor(by admin.Principal, all []revocation.Covered) (c Coverage) {
@@ -86,7 +89,14 @@ func (s *Service) CoverKey(ctx context.Context, by admin.Principal, text string,
 
 // Cover previews [Selection.Revoke].
 func (sel *Selection) Cover(ctx context.Context, reason ca.Reason) (Coverage, error) {
-	return sel.service.cover(ctx, sel.by.Principal, sel.Brief, Revocation{Reason: reason, Extent: sel.search.Extent})
+	found, err := sel.service.cover(ctx, sel.by.Principal, sel.Brief, Revocation{Reason: reason, Extent: sel.search.Extent})
+	if err != nil {
+		return Coverage{}, err
+	}
+
+	found.Matches = sel.Number
+	found.Newest = sel.First
+	return found, nil
 }
 
 // Escaped previews [Service.RevokeEscaped].

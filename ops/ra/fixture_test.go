@@ -147,6 +147,8 @@ func (b backend) Revoke(_ context.Context, r revocation.Request) error {
 	return b.revokeErr
 }
 
+func (backend) Delays([]*ca.Certificate) []string { return nil }
+
 func (b backend) RevokeListing(ctx context.Context, r revocation.Request) ([]*ca.Certificate, error) {
 	return nil, b.Revoke(ctx, r)
 }

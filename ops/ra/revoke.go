@@ -34,6 +34,7 @@ type Revoked struct {
 	Already    bool              // the certificate was revoked before; its date and reason are unchanged
 	Also       []*ca.Certificate // what the revocation has covered
 	StillValid []*ca.Certificate // the other certificates of a compromised key, as far as the caller may read them
+	Delayed    []string          // see [revocation.Revoker.Delays]
 }
 
 // MayRevoke refuses a certificate that the caller may not revoke. The refusal of a CA certificate, which only officers can revoke
@@ -168,6 +169,7 @@ func (s *Service) Revoke(ctx context.Context, by admin.Caller, cert *ca.Certific
 
 	also, outcome := s.Revoker.RevokeListing(ctx, request)
 	out := Revoked{Already: revocation.WasRevoked(outcome), Also: also}
+	out.Delayed = s.Revoker.Delays(append(slices.Clip(also), cert))
 	if refusal.Is(outcome, refusal.AlreadyRevoked) {
 		outcome = nil
 	}
@@ -197,7 +199,12 @@ func (s *Service) Release(ctx context.Context, by admin.Caller, cert *ca.Certifi
 	}
 
 	// The named certificate comes last, so that a release that was interrupted can be repeated.
-	for _, one := range append(slices.Clip(also), cert) {
+	all := slices.Clip(also)
+	if isHeld(cert) || len(also) == 0 {
+		all = append(all, cert)
+	}
+
+	for _, one := range all {
 		request := revocation.ReleaseRequest{
 			Issuer: one.Issuer, Serial: one.Serial, Requester: by.Actor(), Client: by.Address, Comment: comment,
 		}
@@ -208,10 +215,13 @@ func (s *Service) Release(ctx context.Context, by admin.Caller, cert *ca.Certifi
 	return also, nil
 }
 
-// heldWith returns the other certificates on hold in the renewal chain of one that is on hold. The caller must be allowed to release all.
+func isHeld(c *ca.Certificate) bool {
+	return c.Revoked != nil && c.Revoked.Reason == ca.CertificateHold
+}
+
+// heldWith returns the other certificates on hold in the renewal chain of a certificate. The caller must be allowed to release all.
 func (s *Service) heldWith(ctx context.Context, by admin.Principal, cert *ca.Certificate) (held []*ca.Certificate, err error) {
-	isHeld := func(c *ca.Certificate) bool { return c.Revoked != nil && c.Revoked.Reason == ca.CertificateHold }
-	if cert.Predecessor || !isHeld(cert) {
+	if cert.Predecessor {
 		return nil, nil
 	}
 

@@ -80,6 +80,7 @@ type Inventory interface {
 // Revoker is implemented by [*revocation.Revoker].
 type Revoker interface {
 	Revoke(ctx context.Context, r revocation.Request) error
+	Delays(revoked []*ca.Certificate) []string
 	RevokeListing(ctx context.Context, r revocation.Request) ([]*ca.Certificate, error)
 	Cover(ctx context.Context, s revocation.Scope, named []*ca.Certificate) ([]revocation.Covered, error)
 	CoverKey(ctx context.Context, s revocation.Scope, key [32]byte) ([]revocation.Covered, error)

@@ -199,7 +199,8 @@ var rulesAgainstEntryPoints = []row{
 }
 
 // accessHasEnded are the cells that hold however a service account has lost its access. What it has handed out ends with it, unless
-// that has been used: an administrator who leaves must not stop the devices that they have enrolled.
+// that has been used: an administrator who leaves must not stop the devices that they have enrolled. A certificate that the
+// account has requested itself stops renewing.
 var accessHasEnded = []cell{
 	refused("the bearer token gives no access", restBearers),
 	refused("invalid token", vaultBearers),
@@ -209,7 +210,8 @@ var accessHasEnded = []cell{
 	refused("does not match a valid access key", accessKeys),
 	refused("the client certificate gives no access", certificateLogins),
 	refused("became invalid when its creator lost access", invitations, acmeExternalKey),
-	keepsWorking(enrolled, selfRenewal),
+	refused("no longer has access", selfRenewal),
+	keepsWorking(enrolled),
 }
 
 type row struct {

@@ -57,6 +57,11 @@ func optionCases() []optionCase {
 		{name: "a profile", csr: device.Named("Jane Doe"), ask: api.IssueRequest{Profile: "vpn"}, want: "CN=Jane Doe []"},
 		{name: "an issuer", csr: onlyCN, ask: api.IssueRequest{Issuer: "second"}, want: plain},
 		{name: "a lifetime", csr: onlyCN, ask: api.IssueRequest{Lifetime: week}, want: plain, lasts: 7 * day},
+		{name: "a renewable lifetime", csr: onlyCN, ask: api.IssueRequest{Lifetime: week, Renewable: true}, want: plain, lasts: 7 * day},
+		{
+			name: "a renewable certificate that cannot renew", csr: onlyCN,
+			ask: api.IssueRequest{Profile: voted, Lifetime: week, Renewable: true, Reason: "a test"}, refused: "is for neither",
+		},
 		{name: "the whole lifetime", csr: onlyCN, ask: api.IssueRequest{Lifetime: period.Duration(90 * day)}, want: plain, lasts: 90 * day},
 		{name: "too long a lifetime", csr: onlyCN, ask: api.IssueRequest{Lifetime: period.Duration(91 * day)}, refused: "allows 1m to 90d"},
 		{name: "an end", csr: onlyCN, ask: api.IssueRequest{NotAfter: tomorrow}, want: plain},
@@ -144,6 +149,7 @@ func (e entrances) byCommand(ask api.IssueRequest) (string, error) {
 	flag("issuer", ask.Issuer != "", ask.Issuer)
 	flag("reason", ask.Reason != "", ask.Reason)
 	flag("replace-names", ask.ReplaceNames, "true")
+	flag("renewable", ask.Renewable, "true")
 	flag("lifetime", ask.Lifetime != 0, ask.Lifetime.String())
 	flag("not-before", !ask.NotBefore.IsZero(), ask.NotBefore.Format(time.RFC3339))
 	flag("not-after", !ask.NotAfter.IsZero(), ask.NotAfter.Format("2006-01-02 15:04"))
@@ -172,6 +178,9 @@ func (e entrances) byConsole(ask api.IssueRequest) (string, error) {
 	enter("#reason", ask.Reason != "", ask.Reason)
 	enter("#names", ask.Names != nil, strings.Join(ask.Names, ", "))
 	enter("#lifetime", ask.Lifetime != 0, ask.Lifetime.String())
+	if ask.Renewable {
+		d.Do(browse.Click(`[name="renewable"]`))
+	}
 	if ask.ReplaceNames {
 		d.Do(browse.Click("#replace-names"))
 	}

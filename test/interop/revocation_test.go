@@ -83,6 +83,22 @@ func locksTheHolderOut(whole *testing.T, s *site.Site) {
 		c.works("a renewal after the release", err)
 	})
 
+	t.Step("a superseded certificate stands for its chain in a hold and a release", func() {
+		chain := c.chain("guest.example")
+		c.Command(0, "cert", "revoke", chain[0].serial(), "--cause", "superseded")
+		c.Command(0, "cert", "hold", chain[0].serial())
+		c.Command(0, "cert", "release", chain[0].serial())
+		_, err := c.renew(chain[2], "guest.example")
+		c.works("a renewal after the release", err)
+	})
+
+	t.Step("what was issued separately for the same names is listed", func() {
+		first := must1(c.certify(newKeyed(), "twice.example"))
+		second := must1(c.certify(newKeyed(), "twice.example"))
+		expect.Contains(t, "the dry run", c.Command(0, "cert", "revoke", "--search", "twice", "--dry-run"), second.serial())
+		expect.Contains(t, "cert revoke", c.Command(0, "cert", "revoke", c.fileOf(first)), second.serial())
+	})
+
 	t.Step("what is spared goes on renewing, and is no finding", func() {
 		chain := c.chain("moved.example")
 		c.Command(0, "cert", "revoke", chain[0].serial(), "--cause", "keyCompromise", "--only")

@@ -185,6 +185,23 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		p.Start()
 	})
 
+	t.Step("a server that starts before the signer serves the last CRLs", func() {
+		p.Certificate("doomed")
+		p.S.Stop()
+		p.StopSigner(syscall.SIGTERM)
+		p.S = p.Serve()
+		last := p.S.CRL("issuing")
+		expect.Contains(t, "the status", p.Run(1, "status"), "The signer is not available")
+		expect.Contains(t, "cert revoke", p.Run(1, "cert", "revoke", "doomed.example.lab"), "no HSM can sign the CRL of issuing")
+
+		p.StartSigner()
+		await.Until(t, "the CRL has the revocation", func() bool {
+			return len(p.S.CRL("issuing").RevokedCertificateEntries) > len(last.RevokedCertificateEntries)
+		})
+		awaitAll(p, "up")
+		p.Certificate("late-signer")
+	})
+
 	t.Step("nothing was refused, and the ledger verifies", func() {
 		program.Must(t, nil, p.Bin, "doctor", "--config", p.Config, "--hsm", "alpha")
 		program.Must(t, nil, p.Bin, "audit", "verify", "--config", p.Config)

@@ -62,7 +62,8 @@ func (s *API) revoke(c web.Context) error {
 			SameKey []api.Summary `json:"same_key,omitempty"`
 			Others  int           `json:"others_revoked,omitzero"`
 			Also    []api.Summary `json:"also_revoked,omitempty"`
-		}{others, len(revoked.Also), firstCovered(revoked.Also)})
+			Delayed []string      `json:"unpublished,omitempty"`
+		}{others, len(revoked.Also), firstCovered(revoked.Also), revoked.Delayed})
 	}
 	if cert, err = s.RA.Find(ctx, web.Principal(c), cert.HexSerial()); err != nil {
 		return withOutcome(fmt.Errorf("reading certificate after its revocation: %w", err), others, false)
@@ -70,7 +71,7 @@ func (s *API) revoke(c web.Context) error {
 
 	return web.WriteJSON(c, http.StatusOK, api.RevokeResult{
 		CertificateDetail: certificateOf(cert), SameKey: others, Already: revoked.Already,
-		Others: len(revoked.Also), Also: firstCovered(revoked.Also),
+		Others: len(revoked.Also), Also: firstCovered(revoked.Also), Unpublished: revoked.Delayed,
 	})
 }
 
@@ -185,6 +186,8 @@ func (s *API) coverage(_ context.Context, c web.Context, body api.BulkRequest) (
 	}
 
 	out := api.Coverage{Total: len(found.Certificates) + found.Hidden, Certificates: []api.Summary{}}
+	out.Matches = found.Matches
+	out.Newest = summariesOf(found.Newest)
 	out.Certificates = append(out.Certificates, firstCovered(found.Certificates)...)
 	return out, nil
 }
@@ -227,8 +230,9 @@ func (s *API) revokeMany(ctx context.Context, c web.Context, body api.BulkReques
 	}
 
 	out := api.BulkResult{
-		Revoked: outcome.Revoked, OtherKinds: outcome.OtherKinds, Already: outcome.Already, Unpublished: outcome.Unpublished,
-		Failed: []api.BulkFailure{}, SameKey: summariesOf(outcome.SameKey), Also: firstCovered(outcome.Also),
+		Revoked: outcome.Revoked, OtherKinds: outcome.OtherKinds, Already: outcome.Already,
+		Unpublished: slices.Concat(outcome.Unpublished, outcome.Delayed),
+		Failed:      []api.BulkFailure{}, SameKey: summariesOf(outcome.SameKey), Also: firstCovered(outcome.Also),
 	}
 	for _, f := range outcome.Failed {
 		p := problem.For(f.Err)

@@ -955,3 +955,6 @@ func Busy(t *testing.T, edit ...func(*Fixture, *Backend)) *Fixture {
 func (f *Fixture) FormTokenOf(v *Visitor) string {
 	return HiddenFields(v.Get("/console/step-up").Body.String())["form_token"]
 }
+
+// Delays reports that every CRL can be signed.
+func (*FakeCA) Delays([]*ca.Certificate) []string { return nil }

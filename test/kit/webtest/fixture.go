@@ -1017,3 +1017,6 @@ func (FakeFiles) Files(context.Context, *admin.Approval) (admin.ReleaseParameter
 	statement := signing.DigestStatement("sha256", make([]byte, 32))
 	return admin.ReleaseParameters{}, &release.List{Files: []release.File{{Name: "a", Statement: &statement}}}, nil
 }
+
+// Delays reports that every CRL can be signed.
+func (*FakeCA) Delays([]*ca.Certificate) []string { return nil }

@@ -212,7 +212,7 @@ func (pg *Handlers) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	d.Done.Exposed, d.Done.Search = res.Exposed, serialSearch(serials...)
-	for _, why := range res.Unpublished {
+	for _, why := range slices.Concat(res.Unpublished, res.Delayed) {
 		d.Done.Unpublished = append(d.Done.Unpublished, kit.Untrusted(why))
 	}
 

@@ -58,7 +58,7 @@ type fixture struct {
 	services.Proposer // not called
 	ra.Authority      // only for forms
 	ra.Inventory      // only Certificate is called
-	ra.Revoker        // only RevokeListing is called
+	ra.Revoker        // only RevokeListing and Delays are called
 
 	t        *testing.T
 	handler  http.Handler
@@ -150,6 +150,8 @@ func (f *fixture) IssueOnce(ctx context.Context, _ ca.Request, once ca.Once) (*c
 	f.issued = append(f.issued, once)
 	return f.Certificate(ctx, newSerial)
 }
+
+func (*fixture) Delays([]*ca.Certificate) []string { return nil }
 
 func (f *fixture) RevokeListing(_ context.Context, r revocation.Request) ([]*ca.Certificate, error) {
 	f.revoked = append(f.revoked, r)

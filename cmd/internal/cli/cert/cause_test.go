@@ -37,6 +37,11 @@ func TestReasonIsACauseOnlyIfItSpellsOne(t *testing.T) {
 	} {
 		var sent api.BulkRequest
 		flags := clitest.ServeAPI(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet { // the search for certificates with the same names
+				http.NotFound(w, r)
+				return
+			}
+
 			if err := json.UnmarshalRead(r.Body, &sent); err != nil {
 				t.Error(err)
 			}

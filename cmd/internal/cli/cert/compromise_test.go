@@ -43,10 +43,15 @@ func TestSpellingsOfSince(t *testing.T) {
 	}
 }
 
-// revokeAgainst runs cert revoke against a server whose preview has a status, and returns the requests that it got.
+// revokeAgainst runs cert revoke against a server whose preview has a status, and returns the POST requests that it got.
 func revokeAgainst(t *testing.T, previewStatus int, args ...string) (stdout, stderr string, requests []string, err error) {
 	t.Helper()
 	flags := clitest.ServeAPI(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet { // the search for certificates with the same names
+			http.NotFound(w, r)
+			return
+		}
+
 		body, _ := io.ReadAll(r.Body)
 		requests = append(requests, r.URL.Path+" "+string(body))
 		if !strings.HasSuffix(r.URL.Path, "/preview") {

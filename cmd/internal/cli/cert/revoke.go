@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"os"
 	"slices"
@@ -257,11 +258,14 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return err
 	}
 
-	args, paths := files(args)
+	serials, paths := files(args)
 	skipped, err := v.revokeFiles(c, paths, &sum)
-	onlyFiles := len(paths) > 0 && len(args) == 0
+	onlyFiles := len(paths) > 0 && len(serials) == 0
 	if err == nil && !onlyFiles {
-		err = v.revokeSelected(c, args, &sum)
+		err = v.revokeSelected(c, serials, &sum)
+	}
+	if command.IsDryRun(c.Context()) && skipped == nil {
+		return err
 	}
 	if err == nil && sum.ID != "" {
 		if v.asJSON {
@@ -304,10 +308,12 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	}
 
 	if err = errors.Join(err, skipped); err != nil {
-		if stopped, ok := errors.AsType[client.StatusError](err); ok {
-			sum.add(revocationView{SameKey: stopped.SameKey})
-		}
+		stopped, _ := errors.AsType[client.StatusError](err)
+		sum.add(revocationView{SameKey: stopped.SameKey})
 		printSameKey(c.ErrOrStderr(), sum.SameKey)
+		if stopped.Status == http.StatusBadRequest && sum.Revoked == 0 {
+			return err
+		}
 		return fmt.Errorf("%w; completed revocations remain in effect, and the command may be repeated", err)
 	}
 
@@ -326,6 +332,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return errors.New("not every revocation can be published, so clients still accept those certificates")
 	}
 
+	v.noteSameNames(c, args)
 	return nil
 }
 

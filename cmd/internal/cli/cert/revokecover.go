@@ -33,7 +33,8 @@ func (v *revoker) confirmCoverage(c *cobra.Command, args []string) ([]string, er
 	dry := command.IsDryRun(c.Context())
 	asks := command.AtTerminal(c.InOrStdin()) && !v.yes && !dry
 	alreadyListed := v.keyName != "" || v.since != nil
-	if !dry && !asks || alreadyListed || v.reason == ca.Superseded.String() {
+	onlyNamed := v.reason == ca.Superseded.String() && v.found == "" && v.key == ""
+	if !dry && !asks || alreadyListed || onlyNamed {
 		return args, nil
 	}
 
@@ -46,19 +47,16 @@ func (v *revoker) confirmCoverage(c *cobra.Command, args []string) ([]string, er
 	if err != nil {
 		return nil, fmt.Errorf("nothing was revoked, because what it covers cannot be listed: %w; --yes revokes without a list", err)
 	}
-	if found.Total == 0 {
+	if found.Total+found.Matches == 0 {
 		return args, nil
 	}
 
 	w := c.ErrOrStderr()
+	printSome(w, "The search matches %s:", found.Matches, found.Newest)
 	if v.escaped || v.key != "" {
-		plaintext.Printf(w, "This covers %s:\n", cmdline.Count(found.Total, "certificate"))
+		printSome(w, "This covers %s:", found.Total, found.Certificates)
 	} else {
-		plaintext.Printf(w, "This also covers %s of the same renewal chain or key:\n", cmdline.Count(found.Total, "certificate"))
-	}
-	printCertificates(w, found.Certificates)
-	if more := found.Total - len(found.Certificates); more > 0 {
-		plaintext.Printf(w, "  … and %d more\n", more)
+		printSome(w, "This also covers %s of the same renewal chain or key:", found.Total, found.Certificates)
 	}
 
 	if asks && !command.Confirm(c, "Continue?") {
@@ -86,6 +84,8 @@ func (v *revoker) coverage(c *cobra.Command, args []string) (all api.Coverage, e
 			return nil
 		}
 
+		all.Matches = found.Matches
+		all.Newest = found.Newest
 		all.Total += found.Total
 		all.Certificates = append(all.Certificates, found.Certificates...)
 		return err
@@ -103,6 +103,19 @@ func (v *revoker) printCovered(w io.Writer, list []api.Summary) {
 		plaintext.Printf(w, "Among them, of the same renewal chain or key:\n")
 	}
 	printCertificates(w, list)
+}
+
+// printSome lists the first of a number of certificates, under a heading with a verb for that number.
+func printSome(w io.Writer, heading string, total int, first []api.Summary) {
+	if total == 0 {
+		return
+	}
+
+	plaintext.Printf(w, heading+"\n", cmdline.Count(total, "certificate"))
+	printCertificates(w, first)
+	if more := total - len(first); more > 0 {
+		plaintext.Printf(w, "  … and %d more\n", more)
+	}
 }
 
 func printCertificates(w io.Writer, list []api.Summary) {

@@ -124,16 +124,20 @@ func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, su
 	}
 
 	out, err := v.r.Post(c.Context(), api.RevokeCertificate.For(which), body)
-	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Kind == problem.Unpublished {
+	answer, _ := errors.AsType[client.StatusError](err)
+	if answer.Kind == problem.Unpublished {
 		sum.add(oneRevoked(answer.Already, answer.SameKey, answer.Error()))
 		return nil
+	}
+	if answer.Kind == problem.HSMConflict && v.since == nil { // it is revoked, but not all that it covers
+		sum.add(oneRevoked(answer.Already, answer.SameKey))
 	}
 	if err != nil {
 		return err
 	}
 
 	sum.SameKey = slices.DeleteFunc(sum.SameKey, func(o api.Summary) bool { return o.Serial == out.Serial && o.Issuer == out.Issuer })
-	sum.add(oneRevoked(out.Already, out.SameKey))
+	sum.add(oneRevoked(out.Already, out.SameKey, out.Unpublished...))
 	sum.Revoked += out.Others
 	sum.Also = append(sum.Also, out.Also...)
 	return nil
