@@ -151,7 +151,7 @@ func TestRevocationMakesItsShardDue(t *testing.T) {
 	}
 }
 
-// Earlier versions ended shard 0 like any other. Its address is that of the whole issuer, so it must be renewed again.
+// Earlier versions ended shard 0 like any other. Its address now covers the whole issuer, so it must be renewed again.
 func TestEndedShardZeroIsDue(t *testing.T) {
 	r, _ := newShards(t)
 	r.crl(t, 0, ca.Never)

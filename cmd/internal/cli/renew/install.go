@@ -102,7 +102,7 @@ func (r *renewal) lastingRoots(c *cobra.Command, certFile string) (string, error
 
 // surroundings makes a line independent of where it was installed from, and of the scheduler that runs it.
 func surroundings(system string, line []string, certFile string) (_ []string, folder string) {
-	// Windows looks for programs and libraries in the working folder. Only that of the program is known to be protected.
+	// Windows looks for programs and libraries in the working folder. Only the program's folder is known to be protected.
 	if system == "windows" {
 		return line, filepath.Dir(line[0])
 	}

@@ -39,7 +39,7 @@ type Content struct {
 
 var oidSHA1 = asn1.ObjectIdentifier{1, 3, 14, 3, 2, 26} // RFC 3279 §2.2.1
 
-// Decode reads a file, whose only private key must be that of the public key.
+// Decode reads a file, whose only private key must match the public key.
 func Decode(der []byte, password string, public crypto.PublicKey) (Content, error) {
 	key, leaf, others, err := pkcs12.DecodeChain(der, password)
 	if err != nil {
