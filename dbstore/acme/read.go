@@ -255,7 +255,8 @@ func isGoneOrForged(err error) bool {
 func (s *Reader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
 	key := s.db.RowKey()
 	var r orderRow
-	if err := s.db.One(ctx, r.fields(), selectFrom(&r)+"WHERE id = ?", id); err != nil {
+	query := "SELECT " + r.columns() + ", r.warning FROM acme_order r WHERE id = ?"
+	if err := s.db.One(ctx, append(r.fields(), &r.Warning), query, id); err != nil {
 		return acme.Order{}, err
 	}
 

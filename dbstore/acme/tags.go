@@ -17,6 +17,7 @@ import (
 type taggedRow interface {
 	TableName() string
 	// columns lists what fields scans, for a table with the alias r. The first is the ID.
+	// columns must exist in every release, because backups are checked before they are migrated.
 	columns() string
 	fields() []any
 	// stored returns what the database has.
@@ -69,12 +70,12 @@ func (r *accountRow) proof(key *dbkey.Key) []byte {
 
 func (*orderRow) columns() string {
 	return "r.id, r.account, r.provisioner, r.status, r.names, r.authzs, r.created, r.expires, r.profile, r.not_before, r.not_after, " +
-		"r.replaces, r.csr, r.serial, r.error, r.warning, r.tag, r.proof"
+		"r.replaces, r.csr, r.serial, r.error, r.tag, r.proof"
 }
 
 func (r *orderRow) fields() []any {
 	return []any{&r.ID, &r.Account, &r.Provisioner, &r.Status, &r.Names, &r.Authzs, &r.Created, &r.Expires, &r.Profile,
-		&r.NotBefore, &r.NotAfter, &r.Replaces, &r.CSR, &r.Serial, &r.Error, &r.Warning, &r.Tag, &r.Proof}
+		&r.NotBefore, &r.NotAfter, &r.Replaces, &r.CSR, &r.Serial, &r.Error, &r.Tag, &r.Proof}
 }
 
 func (r *orderRow) stored() (id string, tag, proof []byte) { return r.ID, r.Tag, r.Proof }
