@@ -139,6 +139,9 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	issuing := ctx
 	ctx = sharedread.AsOfNow(ctx)
 
+	// Only an entry can fill a shard, or change its size. The count comes first, so that the settings are at least as new.
+	size := pub.cfg.Ledger.Head().Size
+
 	next = crlTick
 	if _, err := pub.registry.Refresh(ctx); err != nil {
 		return next, fmt.Errorf("reading the settings of issuers: %w", err)
@@ -216,8 +219,6 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	}
 	tasks.wait(failed)
 
-	// Only an entry can fill a shard, or change its size.
-	size := pub.cfg.Ledger.Head().Size
 	for _, is := range issuers {
 		if size != pub.counted && !is.KeyUnavailable() {
 			failed(is, pub.openNextShard(issuing, is))
