@@ -354,7 +354,7 @@ func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 // is complete; a second call does nothing.
 func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 	// A signer serves the server only once an operator's command has founded its state log.
-	if err := bs.cluster.approvals.Deliver(ctx); err != nil {
+	if err := bs.cluster.approvals.Deliver(ctx); err != nil && !bs.cluster.approvals.IsOutage(err) {
 		return fmt.Errorf("sending the officers to the signer: %w", err)
 	}
 

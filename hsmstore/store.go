@@ -180,9 +180,9 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if !s.cluster.anyUp() {
 		err := s.whyNoneIsUp(cfg.Enrolled != nil)
 
-		// Only an outage ends by itself. Follow compares the database with the signer's files before it needs the signer's service.
+		// Only an outage ends by itself.
 		isOutage := cfg.Enrolled != nil && !NeedsPerson(err)
-		historyCompared := followErr == nil || errors.Is(followErr, protocol.ErrSigner)
+		historyCompared := followErr == nil || s.cluster.approvals.IsOutage(followErr)
 		if !isOutage || !historyCompared || !cfg.MayStartDown {
 			s.Close()
 			return nil, fmt.Errorf("opening the HSM store: %w", err)

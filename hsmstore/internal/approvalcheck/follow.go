@@ -63,6 +63,16 @@ func (s *Source) Follow(ctx context.Context, checkpoint *audit.Checkpoint) error
 	return nil
 }
 
+// IsOutage reports whether an error of [Source.Follow] means only that the signer's service is down. Follow has then compared the audit log
+// with the signer's position, which it reads from a file.
+func (s *Source) IsOutage(err error) bool {
+	if !errors.Is(err, protocol.ErrSigner) || !s.Signer.IsRemote() {
+		return false
+	}
+	_, unread := follower.Read(s.Signer.Folder)
+	return unread == nil
+}
+
 // HasUnreadDecision reports whether the audit log has a grant or a user list that the signer may not have read yet.
 func (s *Source) HasUnreadDecision() bool { return s.Ledger.DecidedUpTo() > s.shown.Load() }
 
