@@ -40,6 +40,8 @@ const MaxCovered = 1000
 type ReleaseResult struct {
 	CertificateDetail
 	Also []Summary `json:"also_released,omitempty"` // the other certificates of its renewal chain that were on hold
+
+	Unpublished []string `json:"unpublished,omitempty"` // why no CRL carries the release yet
 }
 
 // Coverage is the response to POST /api/v1/revocations/coverage.

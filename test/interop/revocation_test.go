@@ -87,7 +87,7 @@ func locksTheHolderOut(whole *testing.T, s *site.Site) {
 		chain := c.chain("guest.example")
 		c.Command(0, "cert", "revoke", chain[0].serial(), "--cause", "superseded")
 		c.Command(0, "cert", "hold", chain[0].serial())
-		c.Command(0, "cert", "release", chain[0].serial())
+		expect.Lacks(t, "cert release", c.Command(0, "cert", "release", chain[0].serial()), chain[0].serial())
 		_, err := c.renew(chain[2], "guest.example")
 		c.works("a renewal after the release", err)
 	})

@@ -120,7 +120,9 @@ func (s *API) release(c web.Context) error {
 	if cert, err = s.RA.Find(ctx, web.Principal(c), cert.HexSerial()); err != nil {
 		return fmt.Errorf("reading certificate after its release: %w", err)
 	}
-	return web.WriteJSON(c, http.StatusOK, api.ReleaseResult{CertificateDetail: certificateOf(cert), Also: summariesOf(also)})
+	return web.WriteJSON(c, http.StatusOK, api.ReleaseResult{
+		CertificateDetail: certificateOf(cert), Also: summariesOf(also), Unpublished: s.RA.Revoker.Delays(append(also, cert)),
+	})
 }
 
 // readBulk checks the members of a request about many certificates.

@@ -159,7 +159,7 @@ func (c *Config) checkListeners() error {
 			return fmt.Errorf("%s: %q is not an address; write host:port, e.g. 127.0.0.1:8443", this.name, address)
 		}
 		if !net.ParseIP(host).IsUnspecified() {
-			this.host = host
+			this.host = strings.Replace(host, "localhost", "127.0.0.1", 1) // net.Listen prefers IPv4
 		}
 
 		for _, other := range earlier {

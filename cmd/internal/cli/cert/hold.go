@@ -2,8 +2,10 @@ package cert
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -54,19 +56,23 @@ func certRelease() *cobra.Command {
 			}
 
 			var released []api.Summary
+			var delayed error
 			for _, text := range serials {
 				if slices.ContainsFunc(released, func(s api.Summary) bool { return isSerialOf(s, text) }) {
 					continue
 				}
 
-				more, err := release(c, &r, text, body)
+				more, unpublished, err := release(c, &r, text, body)
 				if err != nil {
 					return err
 				}
 				released = append(released, more...)
+				if len(unpublished) > 0 {
+					delayed = errors.New(strings.Join(unpublished, "; "))
+				}
 			}
 
-			return nil
+			return delayed
 		},
 	}
 
@@ -76,25 +82,28 @@ func certRelease() *cobra.Command {
 }
 
 // release ends the hold of one certificate, and returns it with the others of its renewal chain.
-func release(c *cobra.Command, r *client.Remote, text string, body api.ReasonRequest) ([]api.Summary, error) {
+func release(c *cobra.Command, r *client.Remote, text string, body api.ReasonRequest) (all []api.Summary, unpublished []string, _ error) {
 	which, err := onHold.Serial(c, r, text)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	result, err := r.Post(c.Context(), api.ReleaseCertificate.For(which), body)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", plaintext.Visible(text), err)
+		return nil, nil, fmt.Errorf("%s: %w", plaintext.Visible(text), err)
 	}
 
-	released := append([]api.Summary{result.Summary}, result.Also...)
+	all = append([]api.Summary{result.Summary}, result.Also...)
 	out := c.OutOrStdout()
-	for _, one := range released {
+	for _, one := range all {
+		if one.Revoked != nil { // it has only stood for its renewal chain
+			continue
+		}
 		if err := plaintext.Printf(out, "%s is %s again\n", one.Serial, states.Shown(out, "good")); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return released, nil
+	return all, result.Unpublished, nil
 }
 
 // isSerialOf reports whether a text spells the serial of a certificate.

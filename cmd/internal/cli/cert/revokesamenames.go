@@ -16,11 +16,11 @@ import (
 // maxNamesakeSearches is the number of revoked certificates above which the command does not look for others with their names.
 const maxNamesakeSearches = 10
 
-// noteSameNames lists the valid certificates that have the names and the profile of a revoked one. They were issued separately, as with
+// noteSameNames lists the valid certificates that have the first name and the profile of a revoked one. They were issued separately, as with
 // ACME, so only the user can tell whether they have the same holder. A user who may not search gets no list.
 func (v *revoker) noteSameNames(c *cobra.Command, args []string) {
 	serials, _ := serialsOf(args) // the revocation has read these files
-	if v.reason == ca.Superseded.String() || v.only || v.asJSON || len(serials) > maxNamesakeSearches {
+	if v.reason == ca.Superseded.String() || v.only || len(serials) > maxNamesakeSearches {
 		return
 	}
 
@@ -33,7 +33,7 @@ func (v *revoker) noteSameNames(c *cobra.Command, args []string) {
 		}
 	}
 
-	const heading = "Still valid, with the same names: %s. These were issued separately; if they have the same holder, revoke them too:"
+	const heading = "Still valid, with the same name: %s. These were issued separately; if they have the same holder, revoke them too:"
 	printSome(c.ErrOrStderr(), heading, len(all), all[:min(len(all), maxNamesakeSearches)])
 }
 
@@ -58,7 +58,7 @@ func (v *revoker) sameNames(c *cobra.Command, text string) []api.Summary {
 	query := url.Values{"q": {fmt.Sprintf(`"%s" state:good`, name)}}
 	listing := client.Listing[api.Summary]{Noun: "certificate", List: api.ListCertificates.Operation, Member: "certificates"}
 	found, _ := listing.Find(c, &v.r, query, func(one api.Summary) bool {
-		return one.Profile == revoked.Profile && one.CommonName == revoked.CommonName && slices.Equal(one.Names, revoked.Names)
+		return one.Profile == revoked.Profile && hasName(one, name)
 	})
 	return found
 }
