@@ -163,11 +163,16 @@ func TestReleasedBackup(t *testing.T) {
 		c := unpackSigner(t, archive)
 		c.Remove("database/*", "journal/*", "signer/*")
 
-		// The plan lists only the changes that the database in the backup set lacks.
+		// The plan lists only the changes that the restored database lacks. Since 0.5.0, the redo log of the updates has them all.
 		request := c.path("recovery.json")
 		plan := c.local("recover", "--ledger", c.facts.Ledger, "--key", c.path("recovery.key"), "--request", request)
-		expect.Contains(t, "the recovery plan", plan, "key later")
-		expect.Contains(t, "the recovery plan", plan, "service account revoked")
+		changes := []string{"the journals record no others"}
+		if lacksRedoLog := filepath.Base(filepath.Dir(archive)) == "a9a3429"; lacksRedoLog {
+			changes = []string{"key later", "service account revoked"}
+		}
+		for _, change := range changes {
+			expect.Contains(t, "the recovery plan", plan, change)
+		}
 
 		for _, officer := range []string{"alice", "bob"} {
 			program.Must(t, nil, c.Bin, "approve", "sign", "--file", request, "--officer", officer, "--key", c.path(officer+".pem"))
