@@ -104,7 +104,7 @@ func TestDeviceSetupRefusesBeforeTheVote(t *testing.T) {
 		"network --names a.example --protocols est --software-key":  "only SCEP needs a key",
 		"network --names a.example --file x.yaml":                   "leave --names out",
 		"network --file " + filepath.Join(t.TempDir(), "none.yaml"): "none.yaml",
-		"network --file " + s.TempFile("empty.yaml", ""):            "provisioner network",
+		"network --file " + s.TempFile("empty.yaml", ""):            "is empty",
 		"network --file " + s.TempFile("open.yaml", "names:\n"):     "has no value",
 		"network --file " + s.TempFile("odd.json", `{"nmes": []}`):  "nmes",
 	} {

@@ -101,7 +101,7 @@ func TestWatch(test *testing.T) {
 		s.Start()
 
 		bundle := s.TempFile("proof.json", s.AwaitCosignedProof(".json", witness))
-		program.Must(t, nil, program.Verifier(t), "--policy", s.TempFile("policy", "witness w "+key+"\nquorum w\n"), bundle)
+		program.Must(t, nil, program.Verifier(t), "--any-ledger", "--policy", s.TempFile("policy", "witness w "+key+"\nquorum w\n"), bundle)
 	})
 
 	t.Step("it reports the team's certificates and no others", func() {
