@@ -149,7 +149,7 @@ func auditWithoutAShell(test *testing.T, database string) {
 		expect.Contains(t, "an empty period", ask(auditor, 1, "--period", "2001"), "no entry in this period")
 		expect.Contains(t, "a wrong date", ask(auditor, 2, "--from", "1.12.2026"), "write it as 2026-12-31")
 		expect.Contains(t, "another role", ask(newLaptop(s.Site, "build", "signer"), 4, "--period", "all"), "ledger.read")
-		expect.Contains(t, "an earlier file", ask(auditor, 2, "--period", "all", "--out", file), "never replaced")
+		expect.Contains(t, "an earlier file", ask(auditor, 2, "--period", "all", "--out", file), "exists; remove it")
 
 		_, err := os.Stat(none)
 		expect.ErrorIs(t, "the file", err, fs.ErrNotExist)

@@ -42,6 +42,7 @@ func newLifetime(t *testing.T) *lifetime {
 	tier.Slow(t)
 
 	l := &lifetime{Site: site.New(t), born: time.Now(), dir: t.TempDir()}
+	l.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	l.UseMovableClock()
 	l.Start()
 	l.firstRoot = site.Certificate(t, filepath.Join(l.Dir, "root.pem"))

@@ -418,7 +418,7 @@ func TestApproverChecksFilesInTheBrowser(t *testing.T) {
 	s.setPolicy(`{"checked": true, "approvers": {"people": ["rita"], "need": 1}}`)
 
 	dir := scripts(t, "browser", 2)
-	id := s.ask(dir)
+	id := s.ask(dir, "--exclude", "*.txt")
 	b.SignIn(site.ConsoleURL(s.Site))
 	expect.Contains(t, "the overview", b.Text("main"), "needs your approval")
 	b.Do(browse.Open(site.ConsoleURL(s.Site)+"approvals/"+id), browse.Shown("#check-first"), browse.Shown("#approve-later:disabled"))
@@ -441,7 +441,7 @@ func TestApproverChecksFilesInTheBrowser(t *testing.T) {
 	check(filepath.Join(dir, "s1.ps1"))
 	b.Do(browse.Click("#approve"), browse.Shown("#outcome"))
 
-	s.sign(0, "build-a", dir)
+	s.sign(0, "build-a", dir, "--exclude", "*.txt")
 	expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(2))
 	s.ExportVerify()
 }
