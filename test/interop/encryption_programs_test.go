@@ -91,8 +91,8 @@ func pluginCertificates(s *site.KMS, files map[string]string) (certify func(notA
 	csr := program.Must(s.T, nil, "openssl", "req", "-new", "-key", key, "-subj", "/", "-addext", "subjectAltName=DNS:cp1.example.lab")
 	var got site.Issued
 	certify = func(notAfter time.Time) {
-		_, err := s.API(s.Client(), s.Token(),
-			"POST", "/api/v1/certificates", members{"csr": csr, "profile": "tls-client", "not_after": notAfter}, &got)
+		request := members{"csr": csr, "profile": "tls-client", "not_after": notAfter, "renewable": true}
+		_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates", request, &got)
 		s.Check(err)
 		files["kms.pem"] = got.Certificate + got.Chain
 	}
