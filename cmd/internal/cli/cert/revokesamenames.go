@@ -16,8 +16,8 @@ import (
 // maxNamesakeSearches is the number of revoked certificates above which the command does not look for others with their names.
 const maxNamesakeSearches = 10
 
-// noteSameNames lists the valid certificates that have the first name and the profile of a revoked one. They were issued separately, as with
-// ACME, so only the user can tell whether they have the same holder. A user who may not search gets no list.
+// noteSameNames lists the valid certificates that have the first name and the profile of a revoked one. They were issued separately, as
+// with ACME, so only the user can tell whether they have the same holder. A user who may not search gets no list.
 func (v *revoker) noteSameNames(c *cobra.Command, args []string) {
 	serials, _ := serialsOf(args) // the revocation has read these files
 	if v.reason == ca.Superseded.String() || v.only || len(serials) > maxNamesakeSearches {
