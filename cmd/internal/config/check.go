@@ -173,14 +173,15 @@ func (c *Config) checkListeners() error {
 	return nil
 }
 
-// DatabaseFolder returns the folder of an SQLite database, which must exist. It is "" for PostgreSQL, and for the default, which systemd
-// creates.
-func (c *Config) DatabaseFolder() string {
-	path, isSQLite := strings.CutPrefix(c.Database, "sqlite:")
-	if !isSQLite || c.Database == defaultDatabase {
-		return ""
+// StateFolders returns the folders of the journal and of an SQLite database. It leaves out the defaults, which systemd creates.
+func (c *Config) StateFolders() (folders []string) {
+	if path, isSQLite := strings.CutPrefix(c.Database, "sqlite:"); isSQLite && c.Database != defaultDatabase {
+		folders = append(folders, filepath.Dir(path))
 	}
-	return filepath.Dir(path)
+	if c.Ledger.Journal != defaultJournal {
+		folders = append(folders, filepath.Dir(c.Ledger.Journal))
+	}
+	return folders
 }
 
 // HostName returns a DNS name or an IP address of this server as a certificate has it.

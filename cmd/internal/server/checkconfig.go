@@ -98,8 +98,10 @@ func CheckMachine(cfg *config.Config) error {
 		}
 	}
 
-	if _, err := os.Stat(cfg.DatabaseFolder()); cfg.DatabaseFolder() != "" && errors.Is(err, fs.ErrNotExist) {
-		faults = append(faults, "database: there is no folder "+cfg.DatabaseFolder())
+	for _, folder := range cfg.StateFolders() {
+		if _, err := os.Stat(folder); errors.Is(err, fs.ErrNotExist) {
+			faults = append(faults, "there is no folder "+folder)
+		}
 	}
 
 	if len(faults) > 0 {

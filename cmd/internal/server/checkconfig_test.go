@@ -46,8 +46,9 @@ func TestCheckSettingsRefusesWhatAServerWould(t *testing.T) {
 }
 
 func TestCheckMachineNamesMissingFiles(t *testing.T) {
-	cfg, err := loadSettings(t, "{name: a, module: /absent/m.so, token: t, pin: 'file:/absent/pin'}", "database: sqlite:/absent/ca.db")
+	const state = "database: sqlite:/absent/db/ca.db\nledger: {journal: /absent/journal/intents}"
+	cfg, err := loadSettings(t, "{name: a, module: /absent/m.so, token: t, pin: 'file:/absent/pin'}", state)
 	expect.Outcome(t, "LoadChecked", err, "")
 	expect.Error(t, "CheckMachine", CheckMachine(cfg), "there is no file /absent/m.so\nthere is no file /absent/pin")
-	expect.Error(t, "CheckMachine", CheckMachine(cfg), "there is no folder /absent")
+	expect.Error(t, "CheckMachine", CheckMachine(cfg), "there is no folder /absent/db\nthere is no folder /absent/journal")
 }
