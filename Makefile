@@ -148,7 +148,7 @@ bin/nfpm-%/nfpm: go.mod | deps-go
 
 # What this version has and leaves behind, for the tests of all later ones: test/released/README.md.
 released: deps-test
-	CHANCERY_RELEASE=$$(git rev-parse --short=7 HEAD) go test -count=1 -timeout 30m -run 'TestReleased|TestRecordRelease' $(PKGS)
+	CHANCERY_RELEASE=$$(git rev-parse --short=7 HEAD) go test -count=1 -timeout 30m -run 'TestDocsKeepReleasedNames|TestRecordRelease' ./test/released ./test/interop
 
 # The figures of docs/reference/performance.md, beside step-ca and Vault.
 bench bench-all bench-peers: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bin

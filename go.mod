@@ -47,7 +47,6 @@ require (
 	github.com/mattn/go-sqlite3 v1.14.58
 	github.com/miekg/dns v1.1.76
 	github.com/miekg/pkcs11 v1.1.2
-	github.com/oasdiff/oasdiff v1.46.0
 	github.com/pressly/goose/v3 v3.30.2
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
@@ -80,7 +79,6 @@ require (
 )
 
 require (
-	cloud.google.com/go v0.123.0 // indirect
 	dario.cat/mergo v1.1.0 // indirect
 	filippo.io/hpke v0.4.0 // indirect
 	filippo.io/mldsa v1.0.0 // indirect
@@ -134,16 +132,9 @@ require (
 	github.com/shopspring/decimal v1.6.0 // indirect
 	github.com/spf13/cast v1.11.0 // indirect
 	github.com/thales-e-security/pool v0.0.2 // indirect
-	github.com/tidwall/gjson v1.22.4 // indirect
-	github.com/tidwall/match v1.2.3 // indirect
-	github.com/tidwall/pretty v1.4.0 // indirect
-	github.com/tidwall/sjson v1.2.14 // indirect
 	github.com/tinylib/msgp v1.6.5 // indirect
-	github.com/wI2L/jsondiff v0.7.2 // indirect
 	github.com/weppos/publicsuffix-go v0.50.4 // indirect
 	github.com/x448/float16 v0.8.4 // indirect
-	github.com/yargevad/filepathx v1.0.0 // indirect
-	github.com/yuin/goldmark v1.8.8 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.6 // indirect
 )

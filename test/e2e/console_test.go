@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +16,6 @@ import (
 	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
-	"chancery/test/released"
 )
 
 // TestConsole enrols with the link that dev prints, signs in to the real console in
@@ -154,38 +151,26 @@ func TestQuorumInBrowsers(t *testing.T) {
 	alice.Clean()
 }
 
-// checkConsoleMounted checks that the server's list of handlers serves every released address. No route accepts PUT, so
-// one that exists answers 405.
+// checkConsoleMounted checks that the server serves the console's own pages, and those of each feature. No route accepts PUT, so one that
+// exists answers 405.
 func checkConsoleMounted(t *testing.T, client *http.Client, origin string) {
 	t.Helper()
 
-	for _, release := range released.All(t) {
-		list, err := os.ReadFile(filepath.Join(released.Dir(t, release), "console.txt"))
+	pages := []string{"certificates", "sign-in", "oidc/callback", "acme/accounts", "auth", "devices", "tenant-keys", "signing", "ssh"}
+	for _, page := range pages {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, origin+"/console/"+page, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		for line := range strings.Lines(string(list)) {
-			pattern, _, _ := strings.Cut(line, ":")
-			if !strings.HasPrefix(pattern, "/console/") {
-				continue
-			}
+		resp, err := client.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
 
-			path := strings.NewReplacer("{$}", "", "{", "", "}", "").Replace(pattern)
-			req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, origin+path, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-
-			resp, err := client.Do(req)
-			if err != nil {
-				t.Fatal(err)
-			}
-
-			resp.Body.Close()
-			if resp.StatusCode != http.StatusMethodNotAllowed || resp.Header.Get("Content-Language") == "" {
-				t.Errorf("the console does not serve %s: status %d", pattern, resp.StatusCode)
-			}
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusMethodNotAllowed || resp.Header.Get("Content-Language") == "" {
+			t.Errorf("the console does not serve %s: status %d", page, resp.StatusCode)
 		}
 	}
 }

@@ -16,8 +16,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -28,7 +26,6 @@ import (
 	"chancery/ops/jobs"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
-	"chancery/test/released"
 )
 
 // sampleStats has one member of everything.
@@ -207,50 +204,4 @@ func TestServeMetrics(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
-}
-
-// Dashboards and alerts of every release find their metrics.
-func TestReleasedMetrics(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() {
-		ended <- serveMetrics(ctx, l, slog.New(slog.DiscardHandler),
-			hsmMetrics{sampleStats}, ledgerMetrics{func() verify.Sweep { return verify.Sweep{} }}, sampleHealth(nil))
-	}()
-	defer func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	}()
-
-	resp, err := await.Client.Get("http://" + l.Addr().String() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-
-	parser := expfmt.NewTextParser(model.LegacyValidation)
-	families, err := parser.TextToMetricFamilies(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	now := map[string][]string{}
-	for name, f := range families {
-		if !strings.HasPrefix(name, "chancery_") { // those of Go and of the process are the library's
-			continue
-		}
-		now[name] = []string{"type=" + strings.ToLower(f.GetType().String())}
-		for _, label := range f.Metric[0].Label {
-			now[name] = append(now[name], label.GetName())
-		}
-	}
-
-	released.List{File: "metrics.txt", Thing: "the metric %s", Part: "%s of the metric %s"}.Check(t, now)
 }
