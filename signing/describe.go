@@ -26,7 +26,7 @@ func describeOrder(o Order) request.Description {
 	d := request.Reversible(phrase.Of("sign a file with the key %s", o.Key), signatureIsTrusted(o.Key))
 	d.Heading = phrase.Of("File to sign")
 	d.Rows = []request.Row{
-		request.Fact("Digest that is signed", signed).Piped("signs"),
+		request.Fact("Digest that is signed", signed),
 		request.Fact("Signing key", o.Key),
 		request.Fact("Requested by", requesters.InWords(o.Requester)),
 		request.Fact("File SHA-256", fileHash).Stated(),
@@ -39,7 +39,7 @@ func describeOrder(o Order) request.Description {
 	d.Rows = append(d.Rows, claimRows(o.Claims)...)
 	d.Rows = append(d.Rows,
 		request.Warning("the requester states that this is a file of %s bytes with the SHA-256 %s.", fmt.Sprint(s.Size), fileHash),
-		request.Warning("The server has not seen the file. The signature may be for another one, even if sha256sum agrees.").Piped(" "))
+		request.Warning("The server has not seen the file. The signature may be for another one, even if sha256sum agrees."))
 	return d
 }
 
@@ -65,16 +65,16 @@ func checkRows(by audit.CheckedBy) []request.Row {
 	switch by {
 	case audit.CheckedByServer:
 		byServer := phrase.Of("by the server, which has seen each file. Compare the SHA-256 with sha256sum.")
-		return []request.Row{request.Fact("Checked", byServer).Piped("checked")}
+		return []request.Row{request.Fact("Checked", byServer)}
 
 	case audit.CheckedByApprovers:
 		byApprovers := phrase.Of("by each approver: approve with --file and your own copy of the files.")
-		return []request.Row{request.Fact("Checked", byApprovers).Piped("checked")}
+		return []request.Row{request.Fact("Checked", byApprovers)}
 	}
 
 	return []request.Row{
 		request.Warning("the requester states the SHA-256 of each file, and the server has not seen the files."),
-		request.Warning("The signatures may be for others, even if sha256sum agrees. Approve with --file to check them.").Piped(" "),
+		request.Warning("The signatures may be for others, even if sha256sum agrees. Approve with --file to check them."),
 	}
 }
 

@@ -93,16 +93,16 @@ func describeSigner(s *Signer, p connect.Parameters) (rows []request.Row) {
 		for _, limit := range r.Limits() {
 			role = phrase.Of("%s; %s", role, limit)
 		}
-		rows = append(rows, request.Fact(label, role).Piped("means"))
+		rows = append(rows, request.Fact(label, role))
 	}
 
 	if slices.Contains(p.Generate, s.Key) {
-		return append(rows, request.Fact("Key", phrase.Of("key %s is generated", s.Key)).Piped("means"),
+		return append(rows, request.Fact("Key", phrase.Of("key %s is generated", s.Key)),
 			request.Fact("Algorithm", cmp.Or(p.Algorithm, KeyAlgorithm)))
 	}
 
 	existing := phrase.Of("it signs with the existing key %s, so every machine that trusts this key accepts its certificates", s.Key)
-	return append(rows, request.Fact("Key", existing).Piped("means"))
+	return append(rows, request.Fact("Key", existing))
 }
 
 // keyToGenerate gives a key the purpose of the signer that names it.

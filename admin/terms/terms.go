@@ -107,8 +107,8 @@ func (t Terms) checkSignatures(action string) error {
 
 // The kinds of a [Line].
 const (
-	OfSigningLimit   = "ceiling"
-	OfSignedApproval = "warrant"
+	OfSigningLimit   = "signing limit"
+	OfSignedApproval = "signed approval"
 )
 
 // Line is one term in words.

@@ -77,15 +77,15 @@ func describeEnrolment(p *Provisioner) []request.Row {
 	}
 
 	certificates := phrase.Of("devices get certificates of profile %s by %s for %s", p.Profile, phrase.List(p.protocolNames()), names)
-	rows := []request.Row{request.Fact("Certificates", certificates).Piped("means"), request.Fact("Issuing CA", p.Issuer)}
+	rows := []request.Row{request.Fact("Certificates", certificates), request.Fact("Issuing CA", p.Issuer)}
 
 	if p.ServiceAccounts != nil {
 		accounts := phrase.Of("%s enrol without an invitation", strings.Join(p.ServiceAccounts.Requesters, ", "))
-		rows = append(rows, request.Fact("Enrolment", accounts).Piped("means"))
+		rows = append(rows, request.Fact("Enrolment", accounts))
 	}
 	if len(p.Manufacturers) > 0 {
 		devices := phrase.Of("devices with a certificate of their manufacturer enrol without an invitation")
-		rows = append(rows, request.Fact("Enrolment", devices).Piped("means"))
+		rows = append(rows, request.Fact("Enrolment", devices))
 	}
 	return rows
 }
@@ -93,7 +93,7 @@ func describeEnrolment(p *Provisioner) []request.Row {
 // describeKey names the key that SCEP needs, if there is one.
 func describeKey(p connect.Parameters) (rows []request.Row) {
 	if len(p.Generate) > 0 {
-		rows = append(rows, request.Fact("Key", phrase.Of("key %s is generated for SCEP", p.Key)).Piped("means"),
+		rows = append(rows, request.Fact("Key", phrase.Of("key %s is generated for SCEP", p.Key)),
 			request.Fact("Algorithm", p.Algorithm))
 	} else if p.Key != "" {
 		rows = append(rows, request.Fact("Key", phrase.Of("%s (existing key, %s), including everything it protects", p.Key, p.Algorithm)))

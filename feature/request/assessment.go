@@ -24,8 +24,6 @@ type Viewer struct {
 	admin.Principal
 	// Decided is set once the vote is over. The present state of the server then says nothing about the effects of the request.
 	Decided bool
-	// Notation names requesters as the audit log does, instead of in words.
-	Notation bool
 }
 
 // Assessor assesses the requests of one action.

@@ -25,16 +25,15 @@ type Description struct {
 	Heading phrase.Phrase
 	// Rows explain parameters that users cannot read, such as a certificate.
 	Rows []Row
-	// Notes are further rows, which the command line prints last, and only while the request is pending.
+	// Notes are further rows, which the command line also shows to the requester. It prints their warnings only while the request is
+	// pending.
 	Notes []Row
 	// Policies are shown as their differences from the policies in force.
 	Policies []policy.Change
 	// CoversNewPolicies is set if the rows say all that those policies do which replace nothing.
 	CoversNewPolicies bool
-
-	// These keep the released layout of some requests in a pipe.
-	PipedHeading       string // the rows are indented below it
-	ReplacesParameters bool   // the rows are printed instead of the parameters
+	// CoversParameters is set if the rows say all that the parameters do, so that the command line prints the rows instead.
+	CoversParameters bool
 }
 
 // Reversible describes a request that can be undone.
@@ -52,14 +51,12 @@ func (d Description) Sentence(who string) phrase.Phrase {
 	return phrase.Of("%s wants to %s.", who, d.Title)
 }
 
-// Row is a labelled value, or a warning. A row that is neither repeats a consequence for pipes, and the console leaves it out.
+// Row is a labelled value, or a warning.
 type Row struct {
 	Label     phrase.Phrase
 	Value     phrase.Phrase
 	IsWarning bool
 	IsDetail  bool // the console folds it away
-	// PipedLabel is the label that scripts read. A row without this label is not printed into a pipe, which gets the parameters anyway.
-	PipedLabel string
 }
 
 // Fact returns a row with any value that a phrase takes. A row whose value is "" is not shown.
@@ -72,7 +69,7 @@ func Fact(label phrase.Form, value any) Row {
 
 // Warning returns a row that stands out.
 func Warning(form phrase.Form, values ...any) Row {
-	return Row{Value: phrase.Of(form, values...), IsWarning: true, PipedLabel: "warning"}
+	return Row{Value: phrase.Of(form, values...), IsWarning: true}
 }
 
 // Warnings returns a warning for each finished text.
@@ -81,12 +78,6 @@ func Warnings(texts ...string) (rows []Row) {
 		rows = append(rows, Warning("%s", phrase.Message(text)))
 	}
 	return rows
-}
-
-// Piped returns the row with a label for pipes.
-func (r Row) Piped(label string) Row {
-	r.PipedLabel = label
-	return r
 }
 
 // Detail marks a row that is not needed to decide.

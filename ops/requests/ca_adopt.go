@@ -75,7 +75,6 @@ func describeAdoption(p admin.AdoptIssuerParameters) (d request.Description) {
 		return d
 	}
 
-	d.PipedHeading = "the certificate of the issuer"
 	d.Rows = append([]request.Row{request.Fact("Name", p.Name), request.Fact("Key", p.Key)}, certificateRows(cert)...)
 	for _, der := range p.Chain {
 		if above, err := certfile.Parse(der); err == nil {
@@ -104,15 +103,15 @@ func certificateRows(cert *x509.Certificate) []request.Row {
 	none := phrase.Of("none")
 	permitted, excluded := certpath.Rules(cert)
 	return []request.Row{
-		request.Fact("Subject", dn.Text(cert.RawSubject)).Piped("subject"),
-		request.Fact("Issuer", dn.Text(cert.RawIssuer)).Piped("signed by"),
+		request.Fact("Subject", dn.Text(cert.RawSubject)),
+		request.Fact("Issuer", dn.Text(cert.RawIssuer)),
 		request.Fact("Serial", hex.EncodeToString(cert.SerialNumber.Bytes())),
-		request.Fact("Validity", phrase.Of("%s to %s", cert.NotBefore, cert.NotAfter)).Piped("valid"),
+		request.Fact("Validity", phrase.Of("%s to %s", cert.NotBefore, cert.NotAfter)),
 		request.Fact("Public key", certfile.KeyType(cert.PublicKey)),
 		request.Fact("SHA-256 fingerprint", fingerprint),
-		request.Fact("Path length constraint", pathLength).Piped("CAs below"),
-		request.Fact("Permitted names", joinOr(permitted, none)).Piped("only names"),
-		request.Fact("Excluded names", joinOr(excluded, none)).Piped("no names"),
+		request.Fact("Path length constraint", pathLength),
+		request.Fact("Permitted names", joinOr(permitted, none)),
+		request.Fact("Excluded names", joinOr(excluded, none)),
 	}
 }
 

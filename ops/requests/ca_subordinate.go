@@ -39,7 +39,6 @@ func describeSubordinate(p admin.SubordinateParameters) request.Description {
 		trustPasses(p.Issuer, p.Name), namesOfCA(p.Permit),
 		phrase.Of("Its key is held outside Chancery, so its signatures will not appear in the audit log."))
 	d.Heading = phrase.Of("External CA (signatures are not recorded in the audit log)")
-	d.PipedHeading = "a CA whose key is elsewhere; what it signs will not be in the audit log"
 
 	asked, namesErr := certprofile.RequestedNames(p.CSR)
 	csr, csrErr := certfile.ParseRequest(p.CSR)
@@ -51,15 +50,15 @@ func describeSubordinate(p admin.SubordinateParameters) request.Description {
 	permitted := joinOr(p.Permit, phrase.Of("ANY NAME that its profile and the CAs above it allow"))
 	d.Rows = []request.Row{
 		request.Fact("Name", p.Name),
-		request.Fact("Subject", phrase.Of("%s", strings.Join(asked, "; "))).Piped("subject"),
+		request.Fact("Subject", phrase.Of("%s", strings.Join(asked, "; "))),
 		request.Fact("Public key", certfile.KeyType(csr.PublicKey)),
-		request.Fact("Key fingerprint", fmt.Sprintf("SHA-256 %x", sha256.Sum256(csr.RawSubjectPublicKeyInfo))).Piped("its key"),
+		request.Fact("Key fingerprint", fmt.Sprintf("SHA-256 %x", sha256.Sum256(csr.RawSubjectPublicKeyInfo))),
 		request.Fact("Issuer", p.Issuer),
 		request.Fact("Profile", p.Profile),
 		request.Fact("Validity", p.Validity),
-		request.Fact("Path length constraint", p.PathLen).Piped("CAs below"),
-		request.Fact("Permitted names", permitted).Piped("only names"),
-		request.Fact("Excluded names", joinOr(p.Deny, phrase.Of("none"))).Piped("no names"),
+		request.Fact("Path length constraint", p.PathLen),
+		request.Fact("Permitted names", permitted),
+		request.Fact("Excluded names", joinOr(p.Deny, phrase.Of("none"))),
 	}
 	return d
 }

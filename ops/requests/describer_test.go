@@ -77,11 +77,11 @@ func TestAFailedAssessmentSaysSo(t *testing.T) {
 	}
 }
 
-func TestImpactKeepsItsReleasedRows(t *testing.T) {
-	use := activity.Use{Requester: "machine:ci/ada", Count: 1234, Last: time.Date(2026, 11, 25, 9, 30, 0, 0, time.UTC)}
-	got := requests.ImpactWarnings("k", keys.Impact{Effects: []string{"It stops"}, Users: slices.Repeat([]activity.Use{use}, 12)}, true)
+func TestImpactNamesTheFirstUsers(t *testing.T) {
+	use := activity.Use{Requester: "officer:ada", Count: 1234, Last: time.Date(2026, 11, 25, 9, 30, 0, 0, time.UTC)}
+	got := requests.ImpactWarnings("k", keys.Impact{Effects: []string{"It stops"}, Users: slices.Repeat([]activity.Use{use}, 12)})
 
-	users := slices.Repeat([]string{"machine:ci/ada used it in the last 30 days (uses: 1234), last at 2026-11-25T09:30:00Z"}, 10)
+	users := slices.Repeat([]string{"ada used it 1,234 times in the last 30 days, most recently at 2026-11-25T09:30:00Z"}, 10)
 	more := "more requesters: 2; chancery audit list --key k --summary lists all"
 	wantWarnings(t, got, slices.Concat([]string{"It stops"}, users, []string{more})...)
 }

@@ -74,22 +74,19 @@ func (d *Describer) assessImpact(ctx context.Context, v request.Viewer, clusterK
 		a.Rows = append(a.Rows, request.Fact("Recent use", phrase.Of("Not used in the last 30 days.")))
 	}
 
-	a.Warnings = ImpactWarnings(k.Name, impact, v.Notation)
+	a.Warnings = ImpactWarnings(k.Name, impact)
 	return a, nil
 }
 
-// ImpactWarnings puts the impact on a key into words. With notation, it names requesters as the audit log does.
-func ImpactWarnings(key string, impact keys.Impact, notation bool) []phrase.Phrase {
+// ImpactWarnings puts the impact on a key into words.
+func ImpactWarnings(key string, impact keys.Impact) []phrase.Phrase {
 	const shownUsers = 10
 
 	warnings := phrase.Messages(impact.Effects...)
 	for _, u := range impact.Users[:min(len(impact.Users), shownUsers)] {
-		warning := phrase.Of("%s used it %s in the last 30 days, most recently at %s",
-			userInWords(u.Requester), phrase.Count(int(u.Count), "%s time", "%s times"), u.Last)
-		if notation { // scripts read the released wording
-			warning = phrase.Of("%s used it in the last 30 days (uses: %s), last at %s", u.Requester, u.Count, u.Last)
-		}
-		warnings = append(warnings, warning)
+		times := phrase.Count(int(u.Count), "%s time", "%s times")
+		warnings = append(warnings,
+			phrase.Of("%s used it %s in the last 30 days, most recently at %s", userInWords(u.Requester), times, u.Last))
 	}
 
 	if more := len(impact.Users) - shownUsers; more > 0 {

@@ -41,7 +41,7 @@ func describeExport(p admin.ExportParameters) request.Description {
 	d.Heading = phrase.Of("Key to export")
 
 	recipient := fmt.Sprintf("%x", sha256.Sum256(p.WrappingKey))
-	confirm := request.Fact("Recipient", phrase.Of("confirm the SHA-256 of the recipient's key with them: %s", recipient)).Piped("note")
+	confirm := request.Fact("Recipient", phrase.Of("confirm the SHA-256 of the recipient's key with them: %s", recipient))
 	d.Notes = append([]request.Row{confirm}, request.Warnings(anyExport...)...)
 	return d
 }

@@ -48,9 +48,7 @@ func describeKeyRotation(purposes feature.Purposes, p keys.Rotation) request.Des
 	d.Heading = phrase.Of("Key to rotate")
 	d.Rows = append(keyRows(p.Name, p.Purpose), request.Fact("Algorithm", keys.DisplayAlgorithm(p.Purpose, p.Algorithm)))
 
-	for _, effect := range request.Warnings(p.Describe(purposes)...) {
-		d.Notes = append(d.Notes, effect.Piped("note"))
-	}
+	d.Notes = request.Warnings(p.Describe(purposes)...)
 	d.Notes = append(d.Notes, warnOfVendorBackup(admin.KeyParameters{Purpose: p.Purpose, HSMs: p.Options.HSMs})...)
 	return d
 }

@@ -30,7 +30,17 @@ func describeRecovery(p admin.RecoverParameters) request.Description {
 	d := request.Irreversible(phrase.Of("continue the audit log from an older database"),
 		phrase.Of("This discards %s and revokes %s whose entries were lost.", discarded, countCertificates(p.Serials)))
 
-	d.Rows = []request.Row{request.Fact("Reason", p.Reason)}
+	d.CoversParameters = true
+	d.Rows = []request.Row{
+		request.Fact("Reason", p.Reason),
+		request.Fact("Entries that are left", int(p.Size)),
+		request.Fact("Entries that are kept", int(p.Common)),
+		request.Fact("Entries that were written", int(p.Known)),
+		request.Fact("SHA-256 of the lost entries", p.Lost),
+	}
+	if p.Replayed > 0 {
+		d.Rows = append(d.Rows, request.Fact("Entries that are restored", int(p.Replayed)))
+	}
 	for _, line := range p.NotBack {
 		d.Rows = append(d.Rows, request.Fact("Lost", line))
 	}

@@ -27,7 +27,7 @@ func describeReplacement(p admin.ReplaceParameters) request.Description {
 	d := request.Irreversible(phrase.Of("use the backup HSM %s to replace the lost HSMs %s", p.Recipient, phrase.List(lost)),
 		phrase.Of("The CA continues with %s from the backup HSM. All other keys are lost.", countKeys(p.Keys)))
 	d.Rows = append(keptRows(p), lostRows(p)...)
-	d.ReplacesParameters = true
+	d.CoversParameters = true
 	return d
 }
 
@@ -42,22 +42,22 @@ func keptRows(p admin.ReplaceParameters) []request.Row {
 	joins := phrase.Of("the backup token %s (token %s), as HSM %s; it takes no more backups", p.Recipient, p.Serial, p.HSM)
 
 	return []request.Row{
-		request.Fact("Continues", continues).Piped("continues"),
-		request.Fact("Joins", joins).Piped("joins"),
-		request.Fact("Restored", phrase.Of("the keys on that token (%s)", strconv.Itoa(p.Keys))).Piped("come back"),
+		request.Fact("Continues", continues),
+		request.Fact("Joins", joins),
+		request.Fact("Restored", phrase.Of("the keys on that token (%s)", strconv.Itoa(p.Keys))),
 	}
 }
 
 func lostRows(p admin.ReplaceParameters) (rows []request.Row) {
 	for _, m := range p.Lost {
-		rows = append(rows, request.Fact("Removed", phrase.Of("HSM %s (token %s), for good", m.Name, m.Serial)).Piped("removed"))
+		rows = append(rows, request.Fact("Removed", phrase.Of("HSM %s (token %s), for good", m.Name, m.Serial)))
 	}
 
 	if len(p.NotBack) == 0 {
-		rows = append(rows, request.Fact("Lost", phrase.Of("no key")).Piped("lost"))
+		rows = append(rows, request.Fact("Lost", phrase.Of("no key")))
 	}
 	for _, lost := range slices.Concat(p.NotBack, p.Unread) {
-		rows = append(rows, request.Fact("Lost", lost).Piped("lost"))
+		rows = append(rows, request.Fact("Lost", lost))
 	}
 	return rows
 }

@@ -28,10 +28,8 @@ var setSigningLimits = kind[admin.Why]{
 }
 
 func describeSigningLimits(admin.Why) request.Description {
-	d := request.Reversible(phrase.Of("update the signing limits to match the policies"),
+	return request.Reversible(phrase.Of("update the signing limits to match the policies"),
 		phrase.Of("Anything that the signing limits do not allow will be refused."))
-	d.Notes = []request.Row{{PipedLabel: "note", Value: phrase.Of("From the grant on, whatever the ceilings do not allow is refused")}}
-	return d
 }
 
 // SigningLimits derives the signing limits from the policies. It is the approvals service's [admin.SignerTerms], and handles the request

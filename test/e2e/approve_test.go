@@ -60,7 +60,7 @@ func TestApprove(whole *testing.T) {
 	t.Step("two different officers approve a key", func() {
 		id = propose("contracts")
 		if out := cli(0, "approve", "list"); !strings.Contains(out, id) ||
-			!strings.Contains(out, "generate key contracts document P-256") ||
+			!strings.Contains(out, "key contracts") ||
 			!strings.Contains(out, "0 of 2") {
 			t.Errorf("approve list must show the request for the key contracts, with 0 of 2:\n%s", out)
 		}

@@ -35,7 +35,7 @@ func TestEverydayCommands(whole *testing.T) {
 	t.Step("the hint of a request approves it as pasted", func() {
 		hint := s.Command(5, "key", "generate", "notes")
 		matches(`without --purpose, this has asked for a key that signs documents \(P-256\)`, hint)
-		matches(`\n\w{16} +pending .* the admin token +generate key notes document P-256\n`, s.Command(0, "approve", "list"))
+		matches(`\n.*key notes +pending .* admin token +\w{16}\n`, s.Command(0, "approve", "list"))
 		out := ""
 		for _, line := range regexp.MustCompile(`.* approve sign .*`).FindAllString(hint, -1) {
 			out = program.Must(t, nil, "sh", "-c", line)
@@ -66,7 +66,7 @@ func TestEverydayCommands(whole *testing.T) {
 			matches(`^`+heading+` `, program.Must(t, nil, "script", "-qec", line, "/dev/null"))
 		}
 	})
-	t.Step("a request is told in a sentence on a terminal, and a pipe keeps its rows", func() {
+	t.Step("a request is told in a sentence on a terminal and in a pipe", func() {
 		id := s.Asked("ca", "revoke", "issuing", "--cause", "superseded")
 		defer s.Command(0, "approve", "cancel", id)
 
@@ -75,11 +75,11 @@ func TestEverydayCommands(whole *testing.T) {
 			onTerminal("approve show "+id))
 		matches(`\nRevoke the CA issuing +pending`, onTerminal("approve list"))
 
-		matches(`^request +`+id+`(.|\n)*\nfingerprint [0-9a-f ]+\n$`, s.Command(0, "approve", "show", id))
+		matches(`^admin token wants to revoke (.|\n)*\nrequest +`+id+`(.|\n)*\nfingerprint [0-9a-f ]+\n$`, s.Command(0, "approve", "show", id))
 		if out := s.Command(0, "approve", "show", id, "--json"); strings.Contains(out, `"brief"`) {
 			t.Errorf("approve show --json has more than its released members:\n%s", out)
 		}
-		matches(`revoke issuer issuing superseded`, s.Command(0, "approve", "list"))
+		matches(`Revoke the CA issuing`, s.Command(0, "approve", "list"))
 	})
 	t.Step("the public link of a certificate verifies alone", func() {
 		cert := must1(s.Issue(s.Client(), s.Token(), "www.example.org"))
@@ -130,16 +130,16 @@ func TestEverydayCommands(whole *testing.T) {
 		matches(`^\w{16}: revoked`, s.Command(0, "enrol", "revoke", "sw1.net.example"))
 		matches(`there is no SSH certificate for web1`, s.Command(1, "ssh", "show", "web1"))
 	})
-	t.Step("a terminal shows a change as fields, before and after", func() {
+	t.Step("a change is shown as fields, before and after", func() {
 		longer := strings.Replace(s.Command(0, "profile", "show", "week"), `"7d"`, `"14d"`, 1)
 		id := s.Asked("profile", "activate", "week", "-f", s.TempFile("week.json", longer))
 		matches(`in force:\r\n  validity  7d → 14d\r\n\r\n`, onTerminal("approve show "+id))
-		matches(`^request `, s.Command(0, "approve", "show", id))
+		matches(`in force:\n  validity  7d → 14d\n\n`, s.Command(0, "approve", "show", id))
 		matches(`1 of 2 approvals`, s.Command(0, "approve", id, "--officer", "officer-1"))
 
 		id = s.Asked("people", "quorum", "--cli-votes", "1")
 		matches(`approval rules:\r\n  approvals by CLI key  0 → 1\r\n`, onTerminal("approve show "+id))
-		matches(`\n  approvals by CLI key: 0 → 1\n`, s.Command(0, "approve", "show", id))
+		matches(`\n  approvals by CLI key  0 → 1\n`, s.Command(0, "approve", "show", id))
 
 		matches(`^You have asked to .*encryption key orders`, onTerminal("encryption create orders"))
 	})

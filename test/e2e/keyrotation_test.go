@@ -121,7 +121,7 @@ func TestKeysRotate(whole *testing.T) {
 		old := "key:" + key("release").Versions[0].SPKI
 		decided("key retire release --version 1")
 		id := s.Asked("key", "destroy", "release")
-		says(0, "approve show "+id, "never signs again", "admin-token used it in the last 30 days (uses: 1)")
+		says(0, "approve show "+id, "never signs again", "admin token used it 1 time in the last 30 days")
 
 		s.Approve(id)
 		says(0, "cert list "+old, "revoked")
@@ -130,7 +130,7 @@ func TestKeysRotate(whole *testing.T) {
 		says(0, "key show release.v1", "version 1;", "state destroyed")
 		says(2, "key destroy release", "give --version N")
 		says(0, "key destroy release --version 2 --dry-run", "Version 2 of release never signs again", `"release.v2"`)
-		says(0, "key disable release --reason test", "Nothing is signed with release", "(uses: 4)", "No version of release signs")
+		says(0, "key disable release --reason test", "Nothing is signed with release", "used it 4 times", "No version of release signs")
 		if out, _ := s.Try("sign", s.TempFile("fifth.txt", "five"), "--key", "release"); !strings.Contains(out, "key enable release") {
 			t.Errorf("signing with a disabled key: %s", out)
 		}

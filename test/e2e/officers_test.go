@@ -61,7 +61,8 @@ func TestOfficers(t *testing.T) {
 
 	add := ask("officer", "add", "dan", "--public", key+".pub",
 		"--role", "crypto-officer", "--role", "administrator", "--reason", "the new colleague")
-	if out := line.Run(0, "approve", "show", add); !strings.Contains(out, "roles of officer dan: none → crypto-officer administrator") ||
+	if out := line.Run(0, "approve", "show", add); !strings.Contains(out, "roles of dan ") ||
+		!strings.Contains(out, "(not set) → crypto-officer administrator") ||
 		!strings.Contains(out, "fingerprint ") || !strings.Contains(out, "the new colleague") {
 		t.Errorf("the officers see:\n%s", out)
 	}

@@ -90,8 +90,8 @@ func TestChainsOfOthers(whole *testing.T) {
 	t.Step("officers see the limits of a CA whose key is elsewhere, and clients apply them", func() {
 		id := s.Asked("ca", "sign", "mesh", "--csr", csr, "--issuer", "root", "--permit", "mesh.test,URI:cluster.local",
 			"--reason", "ticket 4711")
-		says(s.Command(0, "approve", "show", id), "CN=Mesh CA,O=Corp", "ticket 4711", "CAs below  0",
-			"only names dns:mesh.test, uri:cluster.local")
+		says(s.Command(0, "approve", "show", id), "CN=Mesh CA,O=Corp", "ticket 4711", "Path length constraint  0",
+			"Permitted names         dns:mesh.test, uri:cluster.local")
 
 		s.Approve(id)
 		s.Command(0, "ca", "show", "mesh", "--out", file)

@@ -421,7 +421,7 @@ func TestP12RemediesOfALostRoot(t *testing.T) {
 	p.Decided("hsm", "backup", "far", "--designate")
 	p.Generate("orders", "sealing", "HMAC-256")
 	id := p.Asked("sealing", "rotate", "orders", "--members", "alpha")
-	p.says(0, "approve show "+id, "note .*vendor_backup")
+	p.says(0, "approve show "+id, "warning .*vendor_backup")
 
 	p.Approve(id)
 	p.statusComes(0, func(out string) bool { return strings.Contains(out, "vendor_backup: true") })

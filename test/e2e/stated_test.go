@@ -29,7 +29,7 @@ func TestTheHashOfAFileIsShownAsTheRequestersStatement(t *testing.T) {
 	shown := s.Command(0, "approve", "show", pending.ID)
 	for _, want := range []string{
 		"unchecked  reason, statement: as stated by the requester",
-		fmt.Sprintf("signs      the sha256 digest %x", signed),
+		fmt.Sprintf("  the sha256 digest %x", signed),
 		fmt.Sprintf("the requester states that this is a file of 8 bytes with the SHA-256 %x", named),
 	} {
 		if !strings.Contains(shown, want) {

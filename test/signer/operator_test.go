@@ -136,7 +136,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 	})
 
 	t.Step("it needs ceilings first, and a new CA does not ask for them", func() {
-		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "set-ceilings")
+		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "Update the signing limits")
 		out, _ := p.Try(apply(p, "server/names", `{"permit": ["dns:lab.example"]}`)...)
 		expect.Contains(t, "bounding its names", out, "has none yet")
 
@@ -159,7 +159,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 		p.Start()
 		expect.Equal(t, "the request after a restart", serversRequest(p), first)
 
-		p.Says(0, "ceiling    profile tls-server: certificates for up to 90d", "approve", "show", first)
+		p.Says(0, "signing limit profile tls-server: certificates for up to 90d", "approve", "show", first)
 		expect.Equal(t, "the first ceilings", p.Approve(first).State, "done")
 	})
 

@@ -59,7 +59,7 @@ func TestHonestServerCertifiesUnderSignedApprovals(whole *testing.T) {
 
 	t.Step("a root, and a CA below it with a key in another HSM", func() {
 		_, shown := decide(p, ceremonyOf(p, `root: {name: second, subject: {CN: Second}, members: [alpha]}`)...)
-		expect.Contains(t, "the request", shown, "warrant    issuer second: one certificate for the signer's key of CA second")
+		expect.Contains(t, "the request", shown, "signed approval issuer second: one certificate for the signer's key of CA second")
 
 		step := `intermediate: {name: lab, issuer: second, subject: {CN: Lab}, members: [beta], permit: ["dns:lab.example"]}`
 		_, shown = decide(p, ceremonyOf(p, step)...)
@@ -154,7 +154,7 @@ func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 
 		for format, key := range map[string]string{"cms": "release", "ssh": "release", "openpgp": "packages"} {
 			id, collect := askToSign(p, "sign", p.Write(format+".txt", format), "--key", key, "--format", format)
-			p.Says(0, "warrant    signing "+key+": signatures: 1, each once", "approve", "show", id)
+			p.Says(0, "signed approval signing "+key+": signatures: 1, each once", "approve", "show", id)
 			expect.Equal(t, "the request for "+format, p.Approve(id).State, "done")
 			p.Run(0, collect...)
 		}

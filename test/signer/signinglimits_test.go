@@ -176,7 +176,7 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 	t.Step("a new CA has its ceilings without a vote", func() {
 		expectSigningLimitsInStep(p)
 		p.Says(0, "certificates for up to 90d", "hsm", "ceilings", "show")
-		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "set-ceilings")
+		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "Update the signing limits")
 
 		out, _ := p.Try("hsm", "ceilings", "propose")
 		expect.Contains(t, "proposing them again", out, "already allow exactly what the policies need")

@@ -167,7 +167,7 @@ func (s *API) approval(ctx context.Context, c web.Context) (adminapi.Approval, e
 }
 
 func (s *API) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *adminapi.Brief {
-	viewer := request.Viewer{Principal: reader, Decided: a.State != admin.Pending, Notation: true}
+	viewer := request.Viewer{Principal: reader, Decided: a.State != admin.Pending}
 	description := s.Describer.Describe(ctx, a.Asked.Action, a.Parameters)
 	assessment := s.Describer.Assess(ctx, viewer, a.Asked.Action, a.Parameters)
 

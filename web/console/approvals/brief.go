@@ -103,7 +103,6 @@ func (d *proposalData) addRows(v *kit.View, heading phrase.Phrase, rows []reques
 		switch {
 		case row.IsWarning:
 			d.Warnings = append(d.Warnings, asSentence(shown.Value))
-		case row.Label.IsZero():
 		case row.IsDetail || d.Subject != "":
 			d.Details = append(d.Details, shown)
 		default:

@@ -5,7 +5,6 @@ package approve
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -25,6 +24,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
+	"chancery/admin/requesters"
 	"chancery/admin/terms"
 	"chancery/api"
 	"chancery/api/rbac"
@@ -42,10 +42,6 @@ import (
 type Proposal struct {
 	adminapi.Approval
 	inForce *quorum.UserList // as reported by the server; nil: not fetched
-
-	onTerminal      bool // the introduction has shown the description, so only a pipe needs its rows
-	peopleShown     bool // the introduction has listed the changes of users, so the rows need not
-	fromOlderServer bool // the server sends no warnings
 }
 
 var idOrAddress = regexp.MustCompile(`^[0-9a-f]{16}$|/console/`)
@@ -94,7 +90,7 @@ func approveList() *cobra.Command {
 			for _, a := range list.Approvals {
 				listed := Proposal{Approval: a, inForce: &list.Terms.UserList}
 				plaintext.Printf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
-					listed.title(c.OutOrStdout()), a.State, approvalCount(a.Votes), a.Quorum,
+					listed.title(), a.State, approvalCount(a.Votes), a.Quorum,
 					a.Expires, cmdline.Requester(w, a.Requester), a.ID)
 			}
 
@@ -166,7 +162,7 @@ func approveShow() *cobra.Command {
 				return err
 			}
 
-			a.printNotes(c.OutOrStdout())
+			a.printWarnings(c.OutOrStdout())
 			return a.showFiles(c.Context(), c.OutOrStdout(), &r)
 		},
 	}
@@ -237,7 +233,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 				return err
 			}
 
-			a.printNotes(c.ErrOrStderr())
+			a.printWarnings(c.ErrOrStderr())
 			checked := false
 			if d == quorum.Approve {
 				if checked, err = a.reviewFiles(c.Context(), c.ErrOrStderr(), &r, files); err != nil {
@@ -357,13 +353,7 @@ func fetchApproval(ctx context.Context, r *client.Remote, id string) (*Proposal,
 
 // fetchToRead is fetchApproval with the server's assessment.
 func fetchToRead(ctx context.Context, r *client.Remote, id string) (*Proposal, json.RawMessage, error) {
-	a, raw, err := fetchFrom(ctx, r, adminapi.ShowApproval.For(id).Where(url.Values{"brief": {"true"}}))
-	if err != nil {
-		return nil, nil, err
-	}
-
-	a.fromOlderServer = a.Brief == nil || a.Brief.Warnings == nil
-	return a, raw, nil
+	return fetchFrom(ctx, r, adminapi.ShowApproval.For(id).Where(url.Values{"brief": {"true"}}))
 }
 
 func fetchFrom(ctx context.Context, r *client.Remote, op api.Query[adminapi.Approval]) (*Proposal, json.RawMessage, error) {
@@ -433,10 +423,12 @@ func (a *Proposal) own() []byte {
 func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	var b bytes.Buffer
 	plaintext.Printf(&b, "request    %s, %s\naction     %s\n", a.ID, a.State, p.Action)
-	if !slices.Contains(signedInFiles, p.Action) { // nobody authenticates to write a file
+
+	// The description has named the requester, though perhaps not exactly. Nobody authenticates to write a file.
+	if requesters.LosesDetailInWords(p.Requester) && !slices.Contains(signedInFiles, p.Action) {
 		plaintext.Printf(&b, "asked by   %s\n", p.Requester)
 	}
-	plaintext.Printf(&b, "valid      %s to %s\nledger     %x\n", p.NotBefore, p.Expires, p.Ledger)
+	plaintext.Printf(&b, "valid      %s to %s\naudit log  %x\n", p.NotBefore, p.Expires, p.Ledger)
 
 	for _, act := range p.Acts {
 		plaintext.Printf(&b, "would      %s\n", act)
@@ -447,7 +439,7 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	}
 
 	for _, v := range a.Votes {
-		plaintext.Printf(&b, "vote       %s by %s, ledger entry %d\n", v.Decision, v.Officer, v.Leaf)
+		plaintext.Printf(&b, "vote       %s by %s, audit log entry %d\n", v.Decision, v.Officer, v.Leaf)
 		if v.Reason != "" {
 			plaintext.Printf(&b, "           because: %s\n", v.Reason)
 		}
@@ -457,7 +449,7 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	if a.Obsolete != "" {
 		plaintext.Printf(&b, "warning    %s", plaintext.Verbatim(a.waitNote()))
 	} else if a.WaitsFor != "" {
-		plaintext.Printf(&b, "lacks      %s\n", withID(a.WaitsFor, a.ID))
+		plaintext.Printf(&b, "blocked by %s\n", withID(a.WaitsFor, a.ID))
 	}
 
 	if a.Grant != "" {
@@ -475,7 +467,7 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	return err
 }
 
-// printUserList shows how a user list differs from the user list in force, whose digest it names.
+// printUserList shows the whole user list, unless [Proposal.printUserChanges] could show how it differs from the user list in force.
 func (a *Proposal) printUserList(b *bytes.Buffer) error {
 	next, err := admin.DecodeParameters[admin.UserListParameters](a.Parameters)
 	if err != nil {
@@ -486,7 +478,7 @@ func (a *Proposal) printUserList(b *bytes.Buffer) error {
 	}
 
 	if a.inForce == nil {
-		plaintext.Printf(b, "  the whole roster: %s\n", string(a.Parameters))
+		plaintext.Printf(b, "  the whole list of users: %s\n", string(a.Parameters))
 		return nil
 	}
 	if err := a.inForce.Check(); err != nil { // its digest does not cover everything that the server could add
@@ -498,19 +490,9 @@ func (a *Proposal) printUserList(b *bytes.Buffer) error {
 		// the server may lie about the user list in force
 		plaintext.Printf(b,
 			"  it is based on a list of users other than the current one: it is obsolete, or was already carried out\n"+
-				"  the whole roster: %s\n",
+				"  the whole list of users: %s\n",
 			string(a.Parameters))
-		return nil
 	}
-
-	if a.peopleShown {
-		return nil
-	}
-
-	for _, d := range admin.Differences(*a.inForce, next.UserList) {
-		plaintext.Printf(b, "  %s: %s → %s\n", d.What, cmp.Or(d.Before, "none"), cmp.Or(d.After, "none"))
-	}
-
 	return nil
 }
 

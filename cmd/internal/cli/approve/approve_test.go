@@ -114,6 +114,7 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 	for name, said := range map[string]quorum.UserList{"the truth": now, "a lie": lie, "another one": next} {
 		a := Proposal{Action: quorum.ChangeUserList, Parameters: parameters, inForce: &said}
 		var out bytes.Buffer
+		a.printUserChanges(&out)
 		err := a.printUserList(&out)
 		if name == "a lie" {
 			if exit.Code(err) != exit.Verify {
@@ -122,9 +123,9 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 			continue
 		}
 
-		shown := strings.Contains(out.String(), "passkey of officer ada") || strings.Contains(out.String(), "the whole roster")
+		shown := strings.Contains(out.String(), "passkey of ada") || strings.Contains(out.String(), "the whole list")
 		if err != nil || !shown {
-			t.Errorf("printUserList with %s = %v, want it to show ada's passkey or the whole roster:\n%s", name, err, &out)
+			t.Errorf("printUserList with %s = %v, want it to show ada's passkey or the whole list:\n%s", name, err, &out)
 		}
 	}
 }
@@ -148,7 +149,7 @@ func TestTheServerCannotDescribeARequest(t *testing.T) {
 
 	var out strings.Builder
 	a.printDescription(&out)
-	a.printNotes(&out)
+	a.printWarnings(&out)
 
 	derived, reported, _ := strings.Cut(out.String(), "Reported by the server:")
 	for _, want := range []string{"wants to adopt the CA corp", "CN=Inner", "2031-01-02T03:04:05Z", "any number", "dns:lab.internal"} {

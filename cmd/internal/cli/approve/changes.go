@@ -58,11 +58,10 @@ func (a *Proposal) printUserChanges(w io.Writer) {
 		fields[i] = inUserWords(d)
 	}
 
-	printFields(w, "Changes of people and approval rules", fields)
-	a.peopleShown = true
+	printFields(w, "Changes of users and approval rules", fields)
 }
 
-// inUserWords rewords a difference for a terminal, where only those who vote are called officers.
+// inUserWords rewords a difference so that only those who vote are called officers.
 func inUserWords(d admin.Difference) admin.Difference {
 	name, isPresence := strings.CutPrefix(d.What, "officer ")
 	if !isPresence {

@@ -1,11 +1,10 @@
 package approve
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
-
-	"cmp"
 	"text/tabwriter"
 
 	"chancery/admin"
@@ -14,7 +13,6 @@ import (
 	"chancery/admin/requesters"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
-	"chancery/cmd/internal/cmdline"
 	"chancery/feature/request"
 	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
@@ -31,20 +29,13 @@ func (a *Proposal) describe() request.Description {
 	return requests.Describe(requests.Declared(features.All()), known, a.Action, a.own())
 }
 
-// title is the request in a list. A pipe gets the released words.
-func (a *Proposal) title(out io.Writer) string {
-	if !cmdline.IsTerminal(out) {
-		return summary(a.Approval)
-	}
+// title is the request in a list.
+func (a *Proposal) title() string {
 	return phrase.Capitalized(a.describe().Title.String())
 }
 
-// introduce begins the output for a checked request with its description and what it changes. A pipe gets the released rows alone.
+// introduce begins the output for a checked request with its description and what it changes.
 func (a *Proposal) introduce(ctx context.Context, w io.Writer, r *client.Remote) {
-	if !cmdline.IsTerminal(w) {
-		return
-	}
-
 	a.printDescription(w)
 	a.printPolicyChanges(ctx, w, r)
 	if a.Action == quorum.ChangeUserList {
@@ -52,7 +43,7 @@ func (a *Proposal) introduce(ctx context.Context, w io.Writer, r *client.Remote)
 	}
 }
 
-// printDescription says on a terminal who wants what, what follows from it unless it is decided, and what its parameters mean.
+// printDescription says who wants what, what follows from it unless it is decided, and what its parameters mean.
 func (a *Proposal) printDescription(w io.Writer) {
 	d := a.describe()
 	if slices.Contains(signedInFiles, a.Action) { // it has no requester
@@ -71,20 +62,16 @@ func (a *Proposal) printDescription(w io.Writer) {
 	}
 	plaintext.Printf(w, "\n")
 
-	printTable(w, d.Heading.String(), tableRows(d))
+	printTable(w, d.Heading.String(), facts(slices.Concat(d.Rows, d.Notes)))
 	printTable(w, "Reported by the server", a.assessment().Rows)
-	a.onTerminal = true
 }
 
-// tableRows returns the rows of a description, and the notes that [Proposal.printNotes] does not print.
-func tableRows(d request.Description) (table []adminapi.BriefRow) {
-	isPrintedLast := func(note request.Row) bool { return note.PipedLabel != "" }
-	for _, row := range append(d.Rows, slices.DeleteFunc(d.Notes, isPrintedLast)...) {
-		label := row.Label.String()
-		if row.IsWarning {
-			label = "Warning"
+// facts returns the rows that are not warnings.
+func facts(rows []request.Row) (table []adminapi.BriefRow) {
+	for _, row := range rows {
+		if !row.IsWarning {
+			table = append(table, adminapi.BriefRow{Label: row.Label.String(), Value: row.Value.String()})
 		}
-		table = append(table, adminapi.BriefRow{Label: label, Value: row.Value.String()})
 	}
 	return table
 }
@@ -103,7 +90,7 @@ func printTable(w io.Writer, heading string, rows []adminapi.BriefRow) {
 	plaintext.Printf(w, "\n")
 }
 
-// assessment is only the server's word. A server of an earlier version sends less, or nothing.
+// assessment is only the server's word. A request in a file has none.
 func (a *Proposal) assessment() adminapi.Brief {
 	if a.Brief == nil {
 		return adminapi.Brief{}

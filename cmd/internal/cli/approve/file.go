@@ -10,7 +10,6 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/requests"
@@ -41,7 +40,7 @@ func signApprovalFile(c *cobra.Command, args []string, file, officer, key string
 		if shown.Len() > 0 {
 			shown.WriteString("\nand with the same vote:\n\n")
 		}
-		if err := showPart(&shown, file, part, signer, cmdline.IsTerminal(c.ErrOrStderr())); err != nil {
+		if err := showPart(&shown, file, part, signer); err != nil {
 			return err
 		}
 	}
@@ -71,7 +70,7 @@ func signApprovalFile(c *cobra.Command, args []string, file, officer, key string
 }
 
 // showPart checks one request of a file, and that the officer may sign it, and describes it.
-func showPart(shown *bytes.Buffer, file string, w *requests.SignedApprovalFile, signer quorum.Officer, onTerminal bool) error {
+func showPart(shown *bytes.Buffer, file string, w *requests.SignedApprovalFile, signer quorum.Officer) error {
 	p, err := quorum.DecodeProposal(w.SignedApproval.Proposal)
 	if err != nil {
 		return exit.With(exit.Verify, err)
@@ -105,8 +104,6 @@ func showPart(shown *bytes.Buffer, file string, w *requests.SignedApprovalFile, 
 		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(signer.Name))
 	}
 
-	if onTerminal {
-		a.printDescription(shown)
-	}
+	a.printDescription(shown)
 	return a.print(shown, p)
 }

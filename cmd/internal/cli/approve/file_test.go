@@ -50,7 +50,7 @@ func TestRequestFileAsEditorsSaveIt(t *testing.T) {
 			}
 
 			var shown bytes.Buffer
-			expect.Outcome(t, "showPart", showPart(&shown, "recovery.json", read, officer, false), "")
+			expect.Outcome(t, "showPart", showPart(&shown, "recovery.json", read, officer), "")
 			expect.Contains(t, "what the officer reads", shown.String(), "a fire")
 		})
 	}
@@ -78,7 +78,7 @@ func FuzzRequestFile(f *testing.F) {
 			// Each process of the fuzzer has its own keys, so the signer is taken from the file.
 			signer, listed := part.SignedApproval.UserList.Officer(officer.Name)
 			var shown bytes.Buffer
-			if !listed || showPart(&shown, "recovery.json", part, signer, false) != nil {
+			if !listed || showPart(&shown, "recovery.json", part, signer) != nil {
 				continue
 			}
 

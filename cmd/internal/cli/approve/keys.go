@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"chancery/cmd/internal/cli/client"
-	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
 	"chancery/ops/opsapi"
@@ -32,7 +31,7 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 		return
 	}
 
-	for _, warning := range requests.ImpactWarnings(name, impact, !cmdline.IsTerminal(w)) {
+	for _, warning := range requests.ImpactWarnings(name, impact) {
 		printLine(w, "warning", warning.String())
 	}
 }

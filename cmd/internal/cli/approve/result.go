@@ -11,7 +11,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// PrintResult says that a request is done. A terminal gets its title and rows, and a pipe the released line, with the result as JSON.
+// PrintResult says that a request is done. Programs read the result as JSON, so a pipe gets that instead of rows.
 func PrintResult(out io.Writer, id, title string, result []byte) error {
 	if !cmdline.IsTerminal(out) {
 		return plaintext.Printf(out, "%s: done, %s\n", id, string(result))

@@ -16,7 +16,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// printContent prints the parameters of a checked request, the rows that explain them, and its terms, in the released order.
+// printContent prints the parameters of a checked request, and its terms.
 func (a *Proposal) printContent(b *bytes.Buffer) error {
 	d := a.describe()
 	if d.Unreadable != nil {
@@ -33,36 +33,19 @@ func (a *Proposal) printContent(b *bytes.Buffer) error {
 		return exit.With(exit.Verify, err)
 	}
 
-	rows := d.Rows
-	if a.onTerminal {
-		rows = nil
-	}
-
-	switch {
-	case a.Action == quorum.ChangeUserList:
+	if a.Action == quorum.ChangeUserList {
 		if err := a.printUserList(b); err != nil {
 			return err
 		}
-	case a.onTerminal && a.Action == admin.RecoverLedger: // the description has all parameters but the digests
-	case d.ReplacesParameters:
-		printPiped(b, "", rows)
-		rows = nil
-	default:
+	} else if !d.CoversParameters {
 		a.printParameters(b)
 	}
 
 	if names := admin.StatedParameters(a.Action, canonical); len(names) > 0 {
 		printLine(b, "unchecked", strings.Join(names, ", ")+": as stated by the requester")
 	}
-	if d.PipedHeading == "" {
-		printPiped(b, "", rows)
-	}
 	for _, term := range t.Words() {
 		printLine(b, term.Kind, term.Subject+": "+term.Text)
-	}
-	if d.PipedHeading != "" && rows != nil {
-		plaintext.Printf(b, "%s\n", d.PipedHeading)
-		printPiped(b, "  ", rows)
 	}
 	return nil
 }
@@ -107,28 +90,29 @@ func parameterText(value json.RawMessage) string {
 	return strings.Join(lines, "\n")
 }
 
-// printNotes prints the warnings about a pending request last, where an officer reads them before voting. The server supplies only
-// the text of its own warnings, so it cannot imitate a row that is derived here.
-func (a *Proposal) printNotes(w io.Writer) {
+// printWarnings comes last, where an officer reads it before voting. The server supplies only the text of its own warnings, so it cannot
+// imitate a row that is derived here.
+func (a *Proposal) printWarnings(w io.Writer) {
+	printWarningRows(w, a.describe().Rows)
+	a.printPendingWarnings(w)
+}
+
+// printPendingWarnings prints the warnings that speak of what would happen now.
+func (a *Proposal) printPendingWarnings(w io.Writer) {
 	if a.State != admin.Pending {
 		return
 	}
 
-	printPiped(w, "", a.describe().Notes)
+	printWarningRows(w, a.describe().Notes)
 	for _, warning := range a.assessment().Warnings {
 		printLine(w, "warning", warning)
 	}
-	if a.fromOlderServer {
-		printLine(w, "warning", "the server is of an earlier version, and shows whom a request affects only in the console")
-	}
 }
 
-// printPiped prints the rows that have a label for pipes.
-func printPiped(w io.Writer, indent string, rows []request.Row) {
+func printWarningRows(w io.Writer, rows []request.Row) {
 	for _, row := range rows {
-		if row.PipedLabel != "" {
-			plaintext.Printf(w, "%s", indent)
-			printLine(w, row.PipedLabel, row.Value.String())
+		if row.IsWarning {
+			printLine(w, "warning", row.Value.String())
 		}
 	}
 }

@@ -48,9 +48,11 @@ func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 		printLine(w, "warning", "the server did not say whom this affects")
 	} else {
 		a.Brief = assessed.Brief
-		a.fromOlderServer = assessed.fromOlderServer
 	}
-	a.printNotes(w)
+
+	d := a.describe()
+	printTable(w, d.Heading.String(), facts(d.Notes))
+	a.printPendingWarnings(w)
 }
 
 // waitNote says what the request lacks besides votes or why it can no longer work, or returns "".

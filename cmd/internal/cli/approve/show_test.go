@@ -24,10 +24,9 @@ import (
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/internal/clitest"
 	"chancery/ops/requests"
-	"chancery/test/kit/expect"
 )
 
-var update = flag.Bool("update", false, "rewrite testdata/piped.golden")
+var update = flag.Bool("update", false, "rewrite testdata/shown.golden")
 
 // placeholders fills in the binary values of testdata/requests.json. Ed25519 signatures are deterministic.
 func placeholders() *strings.Replacer {
@@ -72,8 +71,8 @@ func pendingRequest(t *testing.T, action string, parameters []byte) adminapi.App
 	}
 }
 
-// showInPipe returns what chancery approve show prints for a request, on a server that has nothing else to report.
-func showInPipe(t *testing.T, a adminapi.Approval) string {
+// show returns what chancery approve show prints for a request, on a server that has nothing else to report.
+func show(t *testing.T, a adminapi.Approval) string {
 	flags := clitest.ServeAPI(t, func(w http.ResponseWriter, r *http.Request) {
 		var answer any = struct{}{}
 		switch r.URL.Path {
@@ -103,30 +102,31 @@ func showInPipe(t *testing.T, a adminapi.Approval) string {
 	return strings.NewReplacer(quorum.Fingerprint(a.Proposal), "FINGERPRINT", a.ID, "ID").Replace(out.String())
 }
 
-// Scripts read these rows. The examples are grouped by action; a kind of request that is added later needs none.
-func TestPipesKeepTheReleasedRows(t *testing.T) {
+// Officers vote on what they read here. The examples are grouped by action.
+func TestShowPrintsEveryFact(t *testing.T) {
 	var examples map[string][]json.RawMessage
 	document := placeholders().Replace(string(must(os.ReadFile("testdata/requests.json"))))
 	if err := json.Unmarshal([]byte(document), &examples); err != nil {
 		t.Fatal(err)
 	}
 
+	const separator = "-----\n"
 	var got strings.Builder
 	for _, action := range slices.Sorted(maps.Keys(examples)) {
 		for _, parameters := range examples[action] {
-			got.WriteString(showInPipe(t, pendingRequest(t, action, parameters)) + "\n")
+			got.WriteString(show(t, pendingRequest(t, action, parameters)) + separator)
 		}
 	}
 
-	const golden = "testdata/piped.golden"
+	const golden = "testdata/shown.golden"
 	if *update {
 		if err := os.WriteFile(golden, []byte(got.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	want := strings.Split(string(must(os.ReadFile(golden))), "\n\n")
-	shown := strings.Split(got.String(), "\n\n")
+	want := strings.Split(string(must(os.ReadFile(golden))), separator)
+	shown := strings.Split(got.String(), separator)
 	if len(shown) != len(want) {
 		t.Fatalf("%d requests were shown, want the %d of %s", len(shown), len(want), golden)
 	}
@@ -135,10 +135,4 @@ func TestPipesKeepTheReleasedRows(t *testing.T) {
 			t.Errorf("approve show printed\n%s\n\nwant\n%s", shown[i], want[i])
 		}
 	}
-}
-
-func TestOfficersLearnThatAnOlderServerSendsNoWarnings(t *testing.T) {
-	a := pendingRequest(t, admin.DestroyKey, []byte(`{"name": "orders", "spki_sha256": "`+strings.Repeat("ab", 32)+`"}`))
-	a.Brief = nil
-	expect.Contains(t, "approve show", showInPipe(t, a), "warning    the server is of an earlier version")
 }
